@@ -39,7 +39,7 @@ struct definitions_file {
     uint64_t waited_ms, retry_ms;
     struct admin_req req;
     struct api_call *call;
-    bool is_busy, is_stopped;
+    bool is_busy, is_stopped, has_just_switched;
     void (*done)(void *data);
     void *data;
 };
@@ -179,11 +179,12 @@ static void on_applied(void *data, unsigned status, json_t *body)
     record_digest(f);
 }
 
-/* The pause counts too, because a small restore can end before this node has recorded its file. */
-static bool awaits_archive(const struct cluster *cluster)
+/* The switch counts too, because a small restore can end before this node has recorded its file. */
+static bool awaits_archive(const struct definitions_file *f)
 {
+    const struct cluster *cluster = f->service->cluster;
     return cluster_role(cluster) == ROLE_STANDBY || cluster_role(cluster) == ROLE_RESTORING ||
-           cluster_paused_ms(cluster) != INT64_MAX;
+           f->has_just_switched;
 }
 
 static void on_caught_up(struct admin_req *req, int status)
@@ -196,7 +197,7 @@ static void on_caught_up(struct admin_req *req, int status)
             f->digest);
         monitor_set_definitions_failure(f->monitoring->monitor, NULL);
         end_attempt(f, NULL);
-    } else if (awaits_archive(f->service->cluster)) {
+    } else if (awaits_archive(f)) {
         LOG(f->service->logger, LOG_INFO,
             "definitions-file is skipped, because the archive has the definitions", "digest=%s", f->digest);
         monitor_set_definitions_failure(f->monitoring->monitor, NULL);
@@ -212,9 +213,9 @@ static void on_timer(struct env_timer *timer)
     struct definitions_file *f = container_of(timer, struct definitions_file, timer);
     const struct cluster *cluster = f->service->cluster;
     bool is_ready =
-        access_is_ready(&f->service->sessions) && (cluster_is_active(cluster) || awaits_archive(cluster));
+        access_is_ready(&f->service->sessions) && (cluster_is_active(cluster) || awaits_archive(f));
     f->waited_ms += is_ready ? POLL_MS : 0;
-    bool defers = cluster_controller(cluster) != cluster_self(cluster) && !awaits_archive(cluster);
+    bool defers = cluster_controller(cluster) != cluster_self(cluster) && !awaits_archive(f);
     if (!is_ready || (defers && f->waited_ms < FOLLOWER_DELAY_MS)) {
         env_timer_start(f->service->env, timer, POLL_MS * NS_PER_MS, on_timer);
         return;
@@ -223,10 +224,12 @@ static void on_timer(struct env_timer *timer)
     admin_catch_up(&f->session, &f->req, on_caught_up);
 }
 
-void definitions_file_start(struct definitions_file *f, const struct monitoring *monitoring)
+void definitions_file_start(struct definitions_file *f, const struct monitoring *monitoring,
+                            bool has_just_switched)
 {
     struct service *service = f->service = monitoring->service;
     f->monitoring = monitoring;
+    f->has_just_switched = has_just_switched;
     f->req.data = f;
     f->retry_ms = RETRY_MIN_MS;
     /* The users are skipped then, so the file must be applied again when access control is turned on. */

@@ -15,7 +15,9 @@ struct definitions_file;
 /* Reads and checks the file. Returns 0, or ERR_INVALID_CONFIG and a message. */
 int definitions_file_read(struct env *env, const char *path, struct definitions_file **file, char *message,
                           size_t message_size);
-void definitions_file_start(struct definitions_file *file, const struct monitoring *monitoring);
+/* `has_just_switched` is true if this start of the node is the first one on restored data. */
+void definitions_file_start(struct definitions_file *file, const struct monitoring *monitoring,
+                            bool has_just_switched);
 /* These two accept NULL. The first starts no further attempt, and cancels the current one. */
 void definitions_file_stop(struct definitions_file *file);
 /* Calls `done` once that attempt has ended, possibly before it returns. */

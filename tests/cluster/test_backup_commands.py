@@ -226,7 +226,11 @@ def test_archived_password_wins_unless_the_login_is_kept():
         with cluster(*secure, "--archive-key", primary.archive + ".key") as c:
             assert "restored the point" in c.tool("restore", primary.archive, "--keep-login")
         with cluster(*secure, "--archive", primary.archive, OFTEN) as c:
-            assert "this login has ended" in switch_over(primary, c)
+            c.tool("standby", "start")
+            primary.tool("standby", "demote")
+            done = run(c, "standby", "promote", "--planned")
+            assert "this login has ended" in done.stdout, done
+            assert done.returncode == (0 if "this cluster is the primary" in done.stdout else 3), done
             assert run(c, "user", "whoami").returncode != 0
             shutil.copy(primary.environment["FLOTILLA_PASSWORD_FILE"], c.environment["FLOTILLA_PASSWORD_FILE"])
             c.local("restart", "1")
@@ -241,6 +245,18 @@ def test_definitions_file_of_a_standby_applies_only_after_it_has_changed():
             switch_over(primary, c)
             c.local("restart", "1")
             add_restore_point(c)
+            assert "deleted" not in c.tool("topic", "list")
+            print("  added: {partitions: 1}", file=file, flush=True)
+            c.local("restart", "1")
+            eventually(lambda: "added" in c.tool("topic", "list"))
+
+
+def test_definitions_file_that_changes_during_the_pause_applies():
+    with archived_cluster("--nodes", "1") as primary, tempfile.NamedTemporaryFile("w") as file:
+        print("topics:\n  deleted: {partitions: 1}", file=file, flush=True)
+        await_restore_point(primary)
+        with cluster("--nodes", "1", "--archive", primary.archive, "--node-option=--definitions-file=" + file.name) as c:
+            c.tool("restore", primary.archive)
             assert "deleted" not in c.tool("topic", "list")
             print("  added: {partitions: 1}", file=file, flush=True)
             c.local("restart", "1")

@@ -119,8 +119,8 @@ static void print_status(const json_t *status)
     if (has(status, "url"))
         display_field("Archive", "%s", cli_member_text(status, "url"));
     if (has(status, "restore_point_ms"))
-        display_field("Restore point", "%s (%s ago)%s", restore_point_of(text, status),
-                      cli_duration(age, sizeof(age), age_ms > 0 ? age_ms : 0),
+        display_field(has(status, "stale") ? "Later state" : "Restore point", "%s (%s ago)%s",
+                      restore_point_of(text, status), cli_duration(age, sizeof(age), age_ms > 0 ? age_ms : 0),
                       is_final  ? ", final"
                       : follows ? "; a primary adds none while it is idle, down or cut off"
                                 : "");
@@ -131,6 +131,7 @@ static void print_status(const json_t *status)
                           : "unknown until all nodes have a whole restore point",
                       has(status, "lag_ms") ? " behind the archive" : "");
     state_choice_print_stale(status);
+    state_choice_print_contested(status);
     if (cli_member_integer(status, "total_bytes") > 0)
         display_field("Downloaded", "%s, on all nodes together",
                       describe_download(text, sizeof(text), status));
@@ -170,7 +171,7 @@ static void print_outcome(const json_t *status)
     if (json_array_size(json_object_get(json_object_get(status, "remote_copy"), "sources")) > 0)
         printf("the remote records are still in that archive; keep it while `flotilla restore status` lists "
                "it\n");
-    if (cli_member_is_true(status, "paused"))
+    if (cli_member_is_true(status, "paused") || is_in(status, "switching"))
         printf("retention, expiry and webhooks are paused; check the data, then run `flotilla restore "
                "finish`\n");
 }
@@ -203,6 +204,10 @@ static bool has_lost_login(int error, const json_t *last_status)
 static void print_lost_login(const json_t *last_status)
 {
     bool is_standby = cli_member_is_true(last_status, "standby");
+    if (is_in(last_status, "switching"))
+        print_outcome(last_status);
+    else
+        print_left_out(last_status);
     printf("this login has ended, as it does when the cluster switches to the archive's users and rights\n"
            "log in as on the old primary, and confirm the result with `flotilla %s status --wait`\n"
            "without that password, see docs/how-to/back-up.md#what-the-new-site-keeps\n",
@@ -269,7 +274,9 @@ static int follow_job(const struct cli_command *self, struct cli_session *s, int
         error = await(s, &status, judge_job);
     if (has_lost_login(error, status)) {
         json_object_set_new(status, "login_ended", json_true());
-        return conclude(self, s, 0, status, print_lost_login, NULL);
+        bool is_certain = is_in(status, "switching"); /* Nothing can stop the job from then on. */
+        int rc = conclude(self, s, 0, status, print_lost_login, NULL);
+        return rc == CLI_OK && !is_certain ? CLI_UNREACHABLE : rc;
     }
     const char *failure = is_in(status, "done")              ? NULL
                           : is_in(status, "failed")          ? cli_member_text(status, "obstacle")
@@ -309,7 +316,8 @@ static int review(const struct cli_command *self, struct cli_session *s, int err
         state_choice_print_preview(status);
     fflush(stdout);
     if (deletion_asks(s->target.json) &&
-        (must_choose ? !state_choice_ask(choice) : confirms && !deletion_continues()))
+        (must_choose ? !state_choice_ask(choice, has(preview, "restore_point_ms"))
+                     : confirms && !deletion_continues()))
         return conclude(self, s, 0, status, print_status, "nothing was changed");
     json_decref(status);
     return -1;
@@ -363,7 +371,6 @@ static int restore(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     const char *at = NULL;
-    bool skips_damaged = false;
     bool keeps_login = false;
     struct clone_choice clone = {0};
     struct state_choice choice = {0};
@@ -372,8 +379,6 @@ static int restore(const struct cli_command *self, int argc, char **argv)
         {"at", 0, CLI_TEXT, &at, "TIME",
          "the newest restore point at or before this time (UTC, or with +HH:MM), or time ago (-5m)", 0, 0},
         STATE_CHOICE_OPTIONS(choice),
-        {"skip-damaged", 0, CLI_FLAG, &skips_damaged, NULL,
-         "leave out the partitions that need a damaged object", 0, 0},
         {"topic", 0, CLI_TEXT, &clone.topic, "NAME", "restore only this topic, into the running cluster", 0,
          0},
         {"queue", 0, CLI_TEXT, &clone.queue, "NAME", "restore only this queue, into the running cluster", 0,
@@ -388,7 +393,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     if (rc >= 0)
         return rc;
     const char *mistake = check_choice(&clone, s.rest_count > 0, &choice);
-    if (mistake == NULL && skips_damaged && clone.name != NULL)
+    if (mistake == NULL && (choice.skips_damaged || choice.accepts_loss) && clone.name != NULL)
         mistake = "--skip-damaged applies only to a whole cluster";
     if (mistake != NULL) {
         cli_error(self, "%s", mistake);
@@ -408,8 +413,6 @@ static int restore(const struct cli_command *self, int argc, char **argv)
         json_object_set_new(arguments, "keep_login", json_true());
     if (at != NULL)
         json_object_set_new(arguments, "at_ms", json_integer(at_ms));
-    if (skips_damaged)
-        json_object_set_new(arguments, "skip_damaged", json_true());
     if (clone.name == NULL)
         return restore_cluster(self, &s, arguments, &choice);
     int error = call_start(&s, "startClone", arguments, &status);
@@ -498,17 +501,20 @@ static int start_standby(const struct cli_command *self, int argc, char **argv)
 
 static enum verdict judge_final_restore_point(const json_t *status)
 {
-    return is_in(status, "following") && !cli_member_is_true(status, "final") ? PENDING : REACHED;
+    return is_in(status, "following") && !cli_member_is_true(status, "final") &&
+                   !cli_member_is_true(status, "contested")
+               ? PENDING
+               : REACHED;
 }
 
 static int promote(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct state_choice choice = {0};
-    bool is_planned = false, skips_damaged = false, yes = false;
+    bool is_planned = false, ignores_claim = false, yes = false;
     struct cli_option options[] = {
-        {"skip-damaged", 0, CLI_FLAG, &skips_damaged, NULL,
-         "leave out the partitions that need a damaged object", 0, 0},
+        {"ignore-claim", 0, CLI_FLAG, &ignores_claim, NULL, "promote although two clusters claim the archive",
+         0, 0},
         {"planned", 0, CLI_FLAG, &is_planned, NULL, "wait until the primary is demoted, and so lose nothing",
          0, 0},
         STATE_CHOICE_OPTIONS(choice),
@@ -527,7 +533,7 @@ static int promote(const struct cli_command *self, int argc, char **argv)
         error = await(&s, &status, judge_final_restore_point);
     }
     bool may_lose = error == 0 && !is_planned && (is_in(status, "following") || is_in(status, "claiming"));
-    json_t *arguments = json_pack("{sb sb}", "planned", is_planned, "skip_damaged", skips_damaged);
+    json_t *arguments = json_pack("{sb sb}", "planned", is_planned, "ignore_claim", ignores_claim);
     json_decref(status);
     status = NULL;
     if (error == 0 && (may_lose || choice.is_dry_run))

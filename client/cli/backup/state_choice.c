@@ -9,18 +9,22 @@ json_t *state_choice_arguments(const struct state_choice *c, const json_t *argum
     json_t *copy = json_deep_copy(arguments);
     json_object_set_new(copy, "allow_stale", json_boolean(c->allows_stale));
     json_object_set_new(copy, "discard_later", json_boolean(c->discards_later));
+    json_object_set_new(copy, "skip_damaged", json_boolean(c->skips_damaged));
+    json_object_set_new(copy, "accept_data_loss", json_boolean(c->accepts_loss));
     json_object_set_new(copy, "dry_run", json_boolean(is_dry_run));
     return copy;
 }
 
-bool state_choice_ask(struct state_choice *c)
+bool state_choice_ask(struct state_choice *c, bool has_restore_point)
 {
     char line[256];
-    fputs("Take the later state (l), the restore point (r), or neither? [l/r/N] ", stderr);
+    fputs(!has_restore_point ? "Take the later state (l)? [l/N] "
+                             : "Take the later state (l), the restore point (r), or neither? [l/r/N] ",
+          stderr);
     if (fgets(line, sizeof(line), stdin) == NULL)
         return false;
     c->allows_stale = strcasecmp(line, "l\n") == 0;
-    c->discards_later = strcasecmp(line, "r\n") == 0;
+    c->discards_later = has_restore_point && strcasecmp(line, "r\n") == 0;
     return state_choice_is_made(c);
 }
 
@@ -39,6 +43,13 @@ void state_choice_print_stale(const json_t *object)
     if (left > 0)
         display_field(stale == NULL ? "Stale" : "", "%" PRId64 " %spartition(s)", left,
                       stale == NULL ? "" : "more ");
+}
+
+void state_choice_print_contested(const json_t *object)
+{
+    if (cli_member_is_true(object, "contested"))
+        display_field("Warning", "two clusters claim the archive, so this may be the state of a copy, "
+                                 "without production's records");
 }
 
 static void print_time(const char *label, int64_t time_ms)
@@ -62,6 +73,9 @@ void state_choice_print_preview(const json_t *status)
         print_time("Restore point", point_ms);
     else
         display_field("Restore point", "none is in the window");
+    state_choice_print_contested(preview);
+    if (cli_member_is_true(preview, "damaged"))
+        display_field("Warning", "the archive has a damaged object, which that restore point may need");
     if (stale == NULL) {
         display_field("Loses", "%s",
                       cli_member_is_true(preview, "final") ? "nothing, because the primary is demoted"
@@ -72,6 +86,8 @@ void state_choice_print_preview(const json_t *status)
     if (point_ms > 0)
         display_field("Loses", "whatever was acknowledged after that, of which the archive has %s",
                       cli_duration(span, sizeof(span), later_ms - point_ms));
+    if (point_ms > 0 && cli_member_is_true(status, "standby"))
+        display_field("Needs", "a new download of each partition that has changed since");
     print_time("Later state", later_ms);
     state_choice_print_stale(preview);
     display_field(

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 
 struct state_choice {
-    bool allows_stale, discards_later, is_dry_run;
+    bool allows_stale, discards_later, skips_damaged, accepts_loss, is_dry_run;
 };
 
 /* clang-format off */
@@ -16,6 +16,10 @@ struct state_choice {
      "take a later state in which partitions without a leader are older", 0, 0}, \
     {"discard-later", 0, CLI_FLAG, &(c).discards_later, NULL, \
      "take the restore point although there is such a state", 0, 0}, \
+    {"skip-damaged", 0, CLI_FLAG, &(c).skips_damaged, NULL, \
+     "leave out the partitions that need a damaged object", 0, 0}, \
+    {"accept-data-loss", 0, CLI_FLAG, &(c).accepts_loss, NULL, \
+     "do that even if the standby has records of them", 0, 0}, \
     {"dry-run", 0, CLI_FLAG, &(c).is_dry_run, NULL, "only show what would be lost", 0, 0}
 /* clang-format on */
 
@@ -27,10 +31,12 @@ static inline bool state_choice_is_made(const struct state_choice *c)
 /* Returns a copy of an operation's arguments with the choice. */
 json_t *state_choice_arguments(const struct state_choice *c, const json_t *arguments, bool is_dry_run);
 /* Asks on the terminal, and stores the choice. Returns false if the user makes none. */
-bool state_choice_ask(struct state_choice *c);
+bool state_choice_ask(struct state_choice *c, bool has_restore_point);
 /* Prints the member `preview` of a dry run's result. */
 void state_choice_print_preview(const json_t *status);
 /* Prints the partitions of the member `stale` or, without it, the number `stale_partitions`. */
 void state_choice_print_stale(const json_t *object);
+/* Prints a warning if the member `contested` is true. */
+void state_choice_print_contested(const json_t *object);
 
 #endif

@@ -164,23 +164,24 @@ const staleNames = ({ count, partitions }) => [
   ...(count > partitions.length ? [`${fmt.count(count - partitions.length)} more`] : []),
 ].join(', ');
 
-const stateChoice = ({ restore_point_ms, stale }) => ({
+const stateChoice = ({ restore_point_ms, stale, damaged }) => ({
   name: 'choice', label: 'State',
   options: {
     allow_stale: `The later state of ${fmt.time(stale.time_ms)}`,
-    ...(restore_point_ms && { discard_later: `The restore point of ${fmt.time(restore_point_ms)}, which loses ${fmt.duration(stale.time_ms - restore_point_ms)} more` }),
+    ...(restore_point_ms && { discard_later: `The restore point of ${fmt.time(restore_point_ms)}, which loses ${fmt.duration(stale.time_ms - restore_point_ms)} more${damaged ? ', and may be damaged' : ''}` }),
   },
   hint: `In the later state, these partitions are older, which can split transactions: ${staleNames(stale)}.`,
 });
 
 // If the primary was demoted, the promotion must not go ahead once that has been canceled.
-const askToPromote = ({ final, restore_point_ms, stale }) => ask({
+const askToPromote = ({ final, restore_point_ms, stale, damaged, contested }) => ask({
   title: 'Promote this standby?', action: 'Promote', danger: true, retype: 'promote',
-  text: final ? 'The primary is demoted, and the archive has everything that it acknowledged.'
+  text: contested ? 'Two clusters claim the archive. If this standby has followed a copy, all that production has acknowledged since the copy is lost.'
+    : final ? 'The primary is demoted, and the archive has everything that it acknowledged.'
     : `The primary is not demoted, so whatever it has acknowledged after ${stale ? 'the state that you choose' : fmt.time(restore_point_ms)} is lost. `
       + 'A primary that cannot reach the bucket keeps accepting writes.',
-  fields: stale ? [stateChoice({ restore_point_ms, stale })] : [],
-  submit: ({ choice }) => change('POST', 'standby/promote', { planned: final, ...(choice && { [choice]: true }) }).then(() => 'Started the promotion.'),
+  fields: stale ? [stateChoice({ restore_point_ms, stale, damaged })] : [],
+  submit: ({ choice }) => change('POST', 'standby/promote', { planned: final, ignore_claim: contested, ...(choice && { [choice]: true }) }).then(() => 'Started the promotion.'),
 });
 
 // Without a preview, the form offers no choice, and the cluster rejects a promotion that needs one.
@@ -189,10 +190,11 @@ async function previewPromotion(job) {
   askToPromote(result?.preview ?? { ...job, stale: null });
 }
 
-const askToSkipDamage = () => ask({
+// The cluster refuses to erase records that the standby has until its list of them is confirmed.
+const askToSkipDamage = refusal => ask({
   title: 'Leave out the damaged partitions?', action: 'Leave them out', danger: true, retype: 'lose',
-  text: 'The promotion continues without the archived records of each partition that needs a damaged object.',
-  submit: () => change('POST', 'standby/promote', { skip_damaged: true }).then(() => 'The promotion continues.'),
+  text: refusal ?? 'The promotion continues without the archived records of each partition that needs a damaged object.',
+  submit: () => change('POST', 'standby/promote', { skip_damaged: true, accept_data_loss: !!refusal }).then(() => 'The promotion continues.'),
 });
 
 /** The restore or the standby that this cluster is, or results from. */
@@ -213,9 +215,15 @@ const ClusterRestore = component(() => {
             ${fmt.sentence(job.obstacle)}
             ${job.earlier_restore_point_ms > 0 && `The restore point ${fmt.time(job.earlier_restore_point_ms)} does not need that object.`}
             ${job.standby && job.phase !== 'following' && job.obstacle.includes('--skip-damaged')
-              && html`<button class="danger" onclick=${askToSkipDamage}>Leave out</button>`}
+              && html`<button class="danger" onclick=${() => askToSkipDamage()}>Leave out</button>`}
           </p>`}
-        ${job.promotion_failure && html`<p class="note bad">The last promotion did not happen: ${job.promotion_failure}.</p>`}
+        ${job.contested && html`<p class="note warn">Two clusters claim the archive, so this standby may be following a copy of the primary.</p>`}
+        ${job.promotion_failure && html`
+          <p class="note bad">
+            The last promotion did not happen: ${job.promotion_failure}.
+            ${job.promotion_failure.includes('--accept-data-loss')
+              && html`<button class="danger" onclick=${() => askToSkipDamage(job.promotion_failure)}>Erase them</button>`}
+          </p>`}
         <div class="card stack">
           <dl class="pairs">
             ${job.registration && html`<dt>Registration at the primary</dt><dd>${job.registration}</dd>`}

@@ -335,7 +335,8 @@ static void stop_webhooks(struct node *n)
 static int start_definitions(struct module_start *s)
 {
     if (s->node->definitions_file != NULL)
-        definitions_file_start(s->node->definitions_file, &s->node->monitoring);
+        definitions_file_start(s->node->definitions_file, &s->node->monitoring,
+                               s->node->staging.has_just_switched);
     return 0;
 }
 

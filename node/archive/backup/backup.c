@@ -37,12 +37,15 @@ static int64_t lag_since(const struct backup *b, int64_t confirmed_ms)
 
 int64_t backup_lag_ms(const struct backup *b)
 {
-    return damage_summarize(b).blocking == NULL ? lag_since(b, b->status->confirmed_ms) : -1;
+    return b->status->restore_point != 0 && damage_summarize(b).blocking == NULL
+               ? lag_since(b, b->status->confirmed_ms)
+               : -1;
 }
 
 int64_t backup_healthy_lag_ms(const struct backup *b)
 {
-    return b->status->stale != NULL && damage_summarize(b).blocking == NULL
+    const archive_damage *damage = damage_summarize(b).blocking;
+    return b->status->stale != NULL && (damage == NULL || damage->replaced_cut != 0)
                ? lag_since(b, b->status->stale->time_ms)
                : backup_lag_ms(b);
 }

@@ -76,7 +76,8 @@ void coordinator_publish_status(struct backup_coordinator *c)
         /* Cuts keep the time of a clock that was ahead, which says nothing about the lag. */
         bool is_past = h->restore_point_ms <= cluster_time_ms(options(c)->cluster);
         status.confirmed_ms = max_i64(c->confirmed_ms, is_past ? h->restore_point_ms : 0);
-        status.oldest_ms = c->sweeper.oldest_ms != 0 ? c->sweeper.oldest_ms : h->first_restore_point_ms;
+        status.oldest_ms =
+            h->restore_point != 0 ? max_i64(c->sweeper.oldest_ms, h->first_restore_point_ms) : 0;
         if (c->round.is_archived)
             status.stale = c->stale_groups > 0 ? &c->round.stale.message : NULL;
         status.is_final = h->is_final;

@@ -1,6 +1,7 @@
 /* The last steps of a round: writes its cut, confirms the restore point, and starts the bucket's maintenance.
  */
 #include "node/archive/backup/coordinator.h"
+#include "node/archive/backup/damage.h"
 #include "node/archive/backup/scrubber.h"
 #include "node/archive/remote/sweep.h"
 #include "node/cluster/archive_changes.h"
@@ -75,17 +76,18 @@ static void sweep_remote_objects(struct backup_coordinator *c)
                                        coordinator_stop_remote_sweep, c});
 }
 
-static bool has_copy(const struct backup_coordinator *c, uint64_t group_id)
+static bool has_copy(const struct backup_coordinator *c, const Flotilla__Archive__Header *h,
+                     uint64_t group_id)
 {
     const struct catalog_group *g = catalog_group(&c->catalog, group_id);
-    return g != NULL && catalog_group_is_whole(g);
+    return g != NULL && catalog_group_is_whole(g) && !archive_group_has_regressed(h, group_id);
 }
 
 /* Returns false if only earlier cuts may have a copy of a stale group. */
 static bool keeps_stale_groups(const struct backup_coordinator *c, const Flotilla__Archive__Header *h)
 {
     for (size_t i = 0; i < h->n_stale_group_ids; i++)
-        if (!has_copy(c, h->stale_group_ids[i]))
+        if (!has_copy(c, h, h->stale_group_ids[i]))
             return false;
     return h->n_stale_group_ids > 0;
 }
@@ -277,6 +279,7 @@ void coordinator_start_over(struct backup_coordinator *c, const Flotilla__Archiv
     c->round.time_ms = cluster_time_ms(options(c)->cluster);
     Flotilla__Archive__Header h = next_header(c, previous);
     h.full_cut = h.number;
+    h.has_started_over = h.number > 1 || h.restarted_ms != 0;
     cut.header = &h;
     archive_scrubber_restart(c->scrubber);
     coordinator_stop_remote_sweep(c);
@@ -332,8 +335,6 @@ static void make_restore_point(const struct backup_coordinator *c, Flotilla__Arc
 static int64_t archived_until_ms(const struct backup_coordinator *c, uint64_t group_id)
 {
     const Flotilla__Archive__Header *previous = c->catalog.header;
-    if (!has_copy(c, group_id))
-        return 0;
     return max_i64(
         max_i64(previous->restore_point_ms, staleness_group_time_ms(previous->stale, group_id)),
         max_i64(c->confirmed_ms, staleness_group_time_ms(backup_status(c->backup)->stale, group_id)));
@@ -344,23 +345,29 @@ static void make_stale_cut(struct backup_coordinator *c, Flotilla__Archive__Head
     char name[STALE_NAME_SIZE];
     staleness_init(&c->round.stale, h->time_ms, h->stale_groups);
     for (size_t i = 0; i < h->stale_groups && i < STALE_NAMES_MAX; i++)
-        staleness_add(&c->round.stale, ids[i], name_group(c, ids[i], name), archived_until_ms(c, ids[i]));
+        staleness_add(&c->round.stale, ids[i], name_group(c, ids[i], name),
+                      has_copy(c, h, ids[i]) ? archived_until_ms(c, ids[i]) : 0);
     h->stale = &c->round.stale.message;
     h->stale_group_ids = ids;
     h->n_stale_group_ids = env_sabotaged(c->env, SABOTAGE_STALE_UNNAMED) ? 0 : h->stale_groups;
     /* A promotion may build on the restore point that the newest cut names, so a cut must give it up before
      * the sweep does. */
     bool has_expired = max_i64(c->confirmed_ms, h->restore_point_ms) < find_window_start_ms(c, h);
-    if (c->catalog.header->stale != NULL && has_expired && keeps_stale_groups(c, h))
+    if (c->catalog.header->stale != NULL && has_expired && keeps_stale_groups(c, h)) {
         h->restore_point = 0;
+        h->first_restore_point_ms = 0;
+    }
+    h->stale->doubts_restore_point = damage_may_affect(c->backup, h->restore_point);
 }
 
-static bool have_same_stale_groups(const Flotilla__Archive__Header *a, const Flotilla__Archive__Header *b)
+static bool have_same_staleness(const Flotilla__Archive__Header *a, const Flotilla__Archive__Header *b)
 {
     for (size_t i = 0; i < a->n_stale_group_ids; i++)
         if (!archive_group_is_stale(b, a->stale_group_ids[i]))
             return false;
-    return a->n_stale_group_ids == b->n_stale_group_ids;
+    return a->n_stale_group_ids == b->n_stale_group_ids &&
+           (a->stale == NULL || b->stale == NULL ||
+            a->stale->doubts_restore_point == b->stale->doubts_restore_point);
 }
 
 /* A copy is the only topic that has records when it is created. If the cut has its creation, but not its
@@ -384,6 +391,9 @@ void coordinator_finish_cut(struct backup_coordinator *c)
     bool is_restore_point = result.consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
     h.consistency = result.consistency;
     h.stale_groups = c->stale_groups = result.stale_groups;
+    h.regressed_group_ids = result.regressed_group_ids;
+    h.n_regressed_group_ids = result.regressed_groups;
+    h.has_started_over = false;
     c->appended_bytes = result.appended_bytes;
     bool is_stale = result.consistency == FLOTILLA__ARCHIVE__CONSISTENCY__STALE;
     if (is_restore_point || is_stale) {
@@ -404,7 +414,7 @@ void coordinator_finish_cut(struct backup_coordinator *c)
     /* A stale cut that only repeated the restore point would make a restore ask for no reason. */
     bool has_news = (is_restore_point || (is_stale && previous->restore_point != previous->number)) &&
                     (is_full || (is_stale && previous->restore_point != h.restore_point) ||
-                     !have_same_stale_groups(previous, &h) || previous->consistency != h.consistency ||
+                     !have_same_staleness(previous, &h) || previous->consistency != h.consistency ||
                      previous->is_final != h.is_final || previous->settled_group_id != h.settled_group_id);
     result.cut.header = &h;
     if (result.cut.n_groups > 0 || result.cut.n_deleted_groups > 0 || has_news)

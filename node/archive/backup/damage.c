@@ -56,6 +56,24 @@ const archive_integrity *damage_list(const struct backup *b)
     return k->list;
 }
 
+static bool may_affect(const archive_damage *d, uint64_t cut)
+{
+    uint64_t object_cut, id;
+    return cut != 0 && d->found_ms != 0 && d->part == NULL &&
+           (d->replaced_cut == 0 || cut < d->replaced_cut) &&
+           (!archive_parse_name(d->name, &object_cut, &id) || object_cut <= cut);
+}
+
+bool damage_may_affect(const struct backup *b, uint64_t cut)
+{
+    const archive_integrity *list = damage_list(b);
+    for (size_t i = 0; i < list->n_damage; i++)
+        if (may_affect(list->damage[i], cut))
+            return true;
+    return false;
+}
+
+/* A stale cut replaces an object only for the later state, and not for the newest restore point. */
 struct damage_summary damage_summarize(const struct backup *b)
 {
     const archive_integrity *list = damage_list(b);
@@ -67,7 +85,8 @@ struct damage_summary damage_summarize(const struct backup *b)
             s.has_suspects = true;
         else if (d->replaced_cut == 0 && d->part != NULL)
             s.remote = d;
-        else if (d->replaced_cut == 0)
+        else if (d->replaced_cut == 0 || (s.blocking == NULL && b->status->stale_groups > 0 &&
+                                          may_affect(d, b->status->restore_point)))
             s.blocking = d;
         else if (s.replaced == NULL || d->replaced_cut > s.replaced->replaced_cut)
             s.replaced = d;

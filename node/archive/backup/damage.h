@@ -32,6 +32,8 @@ struct damage_summary {
     bool has_suspects;
 };
 struct damage_summary damage_summarize(const struct backup *b);
+/* Returns true if a restore of this cut may need a damaged object. Returns false for the cut 0. */
+bool damage_may_affect(const struct backup *b, uint64_t cut);
 
 /* ---- for the rest of the backup ---- */
 

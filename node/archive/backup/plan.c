@@ -42,7 +42,7 @@ struct cut_plan {
     struct planned_group *groups, **end;
     struct id_map groups_by_id;
     struct list nodes;
-    uint64_t *stale_group_ids;
+    uint64_t *stale_group_ids, *regressed_group_ids;
     Flotilla__Archive__Cut cut;
 };
 
@@ -75,6 +75,7 @@ void cut_plan_destroy(struct cut_plan *p)
     id_map_close(&p->groups_by_id);
     free(p->cut.groups);
     free(p->stale_group_ids);
+    free(p->regressed_group_ids);
     free(p->cut.deleted_groups);
     free(p);
 }
@@ -384,6 +385,15 @@ static bool stays_whole(const struct cut_plan *p, const struct planned_group *g,
     return catalog_group_is_whole(&after);
 }
 
+/* Returns true if an earlier cut may have more of a group that is not current. */
+static bool has_regressed(const struct cut_plan *p, const struct planned_group *g, bool is_changed)
+{
+    const struct catalog_group *before = catalog_group(p->catalog, g->id);
+    return archive_group_has_regressed(p->catalog->header, g->id) ||
+           (before != NULL &&
+            (!stays_whole(p, g, is_changed) || (is_changed && g->change.last_index < before->last_index)));
+}
+
 struct cut_plan_result cut_plan_finish(struct cut_plan *p)
 {
     struct cut_plan_result result = {.consistency = FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT};
@@ -391,6 +401,8 @@ struct cut_plan_result cut_plan_finish(struct cut_plan *p)
     bool is_incomplete = false;
     result.stale_group_ids = p->stale_group_ids =
         memory_alloc((p->groups_by_id.count + 1) * sizeof *p->stale_group_ids);
+    result.regressed_group_ids = p->regressed_group_ids =
+        memory_alloc((p->groups_by_id.count + 1) * sizeof *p->regressed_group_ids);
     cut->groups = memory_alloc((p->groups_by_id.count + 1) * sizeof *cut->groups);
     cut->deleted_groups = memory_alloc((p->catalog->groups_by_id.count + 1) * sizeof *cut->deleted_groups);
     for (struct planned_group *g = p->groups; g != NULL; g = g->next) {
@@ -402,6 +414,10 @@ struct cut_plan_result cut_plan_finish(struct cut_plan *p)
         if (g->is_current)
             continue;
         result.stale_group_ids[result.stale_groups++] = g->id;
+        if (has_regressed(p, g, is_changed)) {
+            result.regressed_group_ids[result.regressed_groups++] = g->id;
+            is_incomplete |= g->image != NULL; /* Its leader has what the cut lacks. */
+        }
         /* Without a leader, half an upload would make the cuts of all other groups useless for good. */
         if (g->image == NULL && g->id != METADATA_GROUP_ID && !stays_whole(p, g, false))
             cut->deleted_groups[cut->n_deleted_groups++] = g->id;
@@ -409,6 +425,7 @@ struct cut_plan_result cut_plan_finish(struct cut_plan *p)
             is_incomplete |= g->id == METADATA_GROUP_ID || !stays_whole(p, g, is_changed);
     }
     stale_groups_sort(result.stale_group_ids, result.stale_groups);
+    stale_groups_sort(result.regressed_group_ids, result.regressed_groups);
     LIST_FOR_EACH (node, &p->catalog->groups) {
         uint64_t id = LIST_ITEM(node, struct catalog_group, node)->id;
         if (id_map_find(&p->groups_by_id, id) == NULL)

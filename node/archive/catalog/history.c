@@ -214,8 +214,11 @@ static void choose(struct history_search *s, uint64_t number)
 {
     if (number == 0 || number < s->req->oldest_cut) {
         fail(s, ERR_NOT_FOUND,
-             s->query.at_ms == INT64_MAX ? "the archive has no restore point yet"
-                                         : "the archive has no restore point at or before that time");
+             s->query.at_ms != INT64_MAX ? "the archive has no restore point at or before that time"
+             : s->req->newest->stale != NULL && !s->query.allows_stale
+                 ? "the archive has no restore point, but only a state in which some partitions are older "
+                   "than the rest; take it with --allow-stale"
+                 : "the archive has no restore point yet");
     } else if (s->target != NULL && s->target->header->number == number) {
         load_target(s);
     } else if (s->catalog != NULL && catalog_number(s->catalog) == number && !s->lists_all) {
@@ -354,6 +357,11 @@ void history_load(struct history_req *req, struct bucket *b, struct history_quer
     if (!s->lists_all)
         archive_cut_name(catalog_number(catalog) - 1, after);
     bucket_list(b, &s->request, ARCHIVE_CUTS, after, on_listed);
+}
+
+bool history_is_contested(const struct history_req *req)
+{
+    return req->newest != NULL && (req->is_claimed || req->found->branch != req->newest->branch);
 }
 
 void history_close(struct history_req *req)

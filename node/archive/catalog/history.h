@@ -45,6 +45,9 @@ struct history_req {
  * missing or damaged, ERR_UNSUPPORTED_VERSION for another format, or another error of bucket.h. */
 void history_load(struct history_req *req, struct bucket *b, struct history_query query,
                   struct catalog *catalog, void (*cb)(struct history_req *req, int status));
+/* Returns true if the cut that a successful search has found may be that of a copy of the primary's disks.
+ * The archive shows that two such clusters exist, but not which of them serves the clients. */
+bool history_is_contested(const struct history_req *req);
 /* Cancels the request if it is pending, and frees the results. The request may be used again. */
 void history_close(struct history_req *req);
 

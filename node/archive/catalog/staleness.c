@@ -26,6 +26,7 @@ void staleness_add(struct staleness *s, uint64_t group_id, const char *name, int
 void staleness_copy(struct staleness *s, const Flotilla__Archive__Staleness *from)
 {
     staleness_init(s, from->time_ms, from->count);
+    s->message.doubts_restore_point = from->doubts_restore_point;
     for (size_t i = 0; i < from->n_partitions; i++)
         staleness_add(s, from->partitions[i]->group_id, from->partitions[i]->name,
                       from->partitions[i]->time_ms);
@@ -52,10 +53,20 @@ void stale_groups_sort(uint64_t *ids, size_t count)
     qsort(ids, count, sizeof *ids, compare_ids);
 }
 
+static bool has_id(const uint64_t *ids, size_t count, uint64_t id)
+{
+    return count > 0 && bsearch(&id, ids, count, sizeof id, compare_ids) != NULL;
+}
+
+bool archive_group_has_regressed(const Flotilla__Archive__Header *h, uint64_t group_id)
+{
+    return h != NULL &&
+           (h->has_started_over || has_id(h->regressed_group_ids, h->n_regressed_group_ids, group_id));
+}
+
 bool archive_group_is_stale(const Flotilla__Archive__Header *h, uint64_t group_id)
 {
-    return h->n_stale_group_ids > 0 &&
-           bsearch(&group_id, h->stale_group_ids, h->n_stale_group_ids, sizeof group_id, compare_ids) != NULL;
+    return has_id(h->stale_group_ids, h->n_stale_group_ids, group_id);
 }
 
 int64_t archive_state_time_ms(const Flotilla__Archive__Header *h)

@@ -25,6 +25,8 @@ int64_t staleness_group_time_ms(const Flotilla__Archive__Staleness *s, uint64_t 
 /* Sorts the ids for a header's stale_group_ids. */
 void stale_groups_sort(uint64_t *ids, size_t count);
 bool archive_group_is_stale(const Flotilla__Archive__Header *h, uint64_t group_id);
+/* Returns true if an earlier cut may have records of the group that this one lacks. `h` may be NULL. */
+bool archive_group_has_regressed(const Flotilla__Archive__Header *h, uint64_t group_id);
 /* Returns the time of the newest state that can be restored as of this cut, whether it is stale or not. */
 int64_t archive_state_time_ms(const Flotilla__Archive__Header *h);
 

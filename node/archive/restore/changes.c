@@ -243,15 +243,20 @@ static void begin_search(struct restore_change *c, uint64_t below_cut,
 
 /* ---- choosing between a restore point and a later, stale cut ---- */
 
-const char *changes_explain_choice(const Flotilla__Archive__Staleness *later, char out[RESTORE_MESSAGE_SIZE])
+const char *changes_explain_choice(const Flotilla__Archive__Header *h, char out[RESTORE_MESSAGE_SIZE])
 {
+    const Flotilla__Archive__Staleness *later = h->stale;
     char time[TIME_SIZE];
     snprintf(out, RESTORE_MESSAGE_SIZE,
-             "the archive has a state of %s, later than its restore point, in which %" PRIu32
-             " partition(s), such as %.100s, "
-             "are older than the rest; take it with --allow-stale, or give it up with --discard-later",
+             "the archive has %s a state of %s, in which %" PRIu32
+             " partition(s), such as %.100s, are older than the rest%s; take it with --allow-stale%s",
+             h->restore_point == 0         ? "no restore point, but only"
+             : later->doubts_restore_point ? "a restore point that may be damaged, and after it"
+                                           : "a restore point, and after it",
              format_time(time, later->time_ms), later->count,
-             later->n_partitions > 0 ? later->partitions[0]->name : "?");
+             later->n_partitions > 0 ? later->partitions[0]->name : "?",
+             h->n_regressed_group_ids > 0 ? ", or empty" : "",
+             h->restore_point != 0 ? ", or give it up with --discard-later" : "");
     return out;
 }
 
@@ -264,12 +269,13 @@ static bool check_choice(struct restore_change *c)
     if (preview != NULL) {
         preview->is_known = true;
         preview->restore_point_ms = h->restore_point >= c->history.oldest_cut ? h->restore_point_ms : 0;
-        preview->is_final = h->is_final && h->number == c->history.newest->number;
+        preview->is_contested = history_is_contested(&c->history);
+        preview->is_final = h->is_final && !preview->is_contested && h->number == c->history.newest->number;
         if (h->stale != NULL)
             staleness_copy(&preview->later, h->stale);
         succeed(c);
     } else if (h->stale != NULL && !c->asked.allows_stale) {
-        finish(c, ERR_CONFLICT, "%s", changes_explain_choice(h->stale, message));
+        finish(c, ERR_CONFLICT, "%s", changes_explain_choice(h, message));
     } else {
         return true;
     }
@@ -350,6 +356,9 @@ static void store_start(struct restore_change *c, const cluster_job *active)
         next.at_ms = c->asked.at_ms;
         next.allows_stale = c->asked.allows_stale;
         next.skips_damaged = c->asked.skips_damaged;
+        /* Only a former standby can have records that the archive has lost. */
+        next.accepts_loss =
+            c->asked.accepts_loss || active == NULL || (!active->is_standby && active->accepts_loss);
         next.cut = h->number;
         next.chosen_ms = cluster_time_ms(c->restore->options.cluster);
         next.cut_id = h->id;
@@ -368,7 +377,7 @@ static void store_start(struct restore_change *c, const cluster_job *active)
 /* Returns true if the request allows a running job to leave out what it could not so far. */
 static bool adds_skipping(const struct restore_change *c, const cluster_job *job)
 {
-    return c->asked.skips_damaged && !job->skips_damaged &&
+    return c->asked.skips_damaged && (!job->skips_damaged || (c->asked.accepts_loss && !job->accepts_loss)) &&
            (job_phase(job) == RESTORE_CLAIMING || job_phase(job) == RESTORE_FILLING);
 }
 
@@ -508,6 +517,11 @@ static void plan_promotion(struct restore_change *c)
     next.skips_damaged = c->asked.skips_damaged;
     next.allows_stale = c->asked.allows_stale;
     next.discards_later = c->asked.discards_later;
+    next.accepts_loss = c->asked.accepts_loss;
+    next.ignores_claim =
+        c->asked.ignores_claim || (job_phase(job) != RESTORE_FOLLOWING && job->ignores_claim);
+    if (job_phase(job) == RESTORE_CLAIMING)
+        next.n_left_out = 0; /* Another state may have other damage. */
     if (job_phase(job) == RESTORE_FOLLOWING) {
         uint64_t seen_owner = follower_seen_owner(c->restore->follower);
         next.phase = FLOTILLA__RESTORE__PHASE__CLAIMING;
@@ -517,7 +531,7 @@ static void plan_promotion(struct restore_change *c)
     } else if (!adds_skipping(c, job) &&
                (job_phase(job) != RESTORE_CLAIMING ||
                 (job->is_planned == next.is_planned && job->allows_stale == next.allows_stale &&
-                 job->discards_later == next.discards_later))) {
+                 job->discards_later == next.discards_later && job->ignores_claim == next.ignores_claim))) {
         succeed(c);
         return;
     }
@@ -577,6 +591,8 @@ static void plan(struct env_timer *timer)
     struct cluster *cluster = c->restore->options.cluster;
     if (c->asked.allows_stale && c->asked.discards_later)
         finish(c, ERR_INVALID_ARGUMENT, "--allow-stale and --discard-later exclude each other; choose one");
+    else if (c->asked.accepts_loss && !c->asked.skips_damaged)
+        finish(c, ERR_INVALID_ARGUMENT, "--accept-data-loss needs --skip-damaged");
     else if (!cluster_metadata_loaded(cluster) || !cluster_metadata_current(cluster))
         plan_again(c, ERR_LEADER_NOT_AVAILABLE, "this node is not in contact with a controller");
     else
@@ -639,6 +655,15 @@ void changes_advance(struct restore *r, const cluster_job *next)
         store_step(create(r), *next, next->sealed_version);
 }
 
+void changes_give_up(struct restore *r, cluster_job job, const char *reason)
+{
+    job.phase = FLOTILLA__RESTORE__PHASE__FOLLOWING;
+    job.failure = (char *)(uintptr_t)reason;
+    job.n_left_out = 0;
+    job.allows_stale = job.ignores_claim = job.skips_damaged = job.accepts_loss = false;
+    changes_advance(r, &job);
+}
+
 void changes_follow_branch(struct restore *r, uint64_t branch)
 {
     const cluster_job *job = restore_active_job(r);
@@ -647,6 +672,7 @@ void changes_follow_branch(struct restore *r, uint64_t branch)
         return;
     cluster_job next = *job;
     next.branch = branch;
+    next.n_left_out = 0;
     next.id = env_random(r->options.env) | 1;
     store_step(create(r), next, 0);
 }

@@ -4,14 +4,30 @@
 #include "node/cluster/cluster.h"
 #include <inttypes.h>
 
-static void give_up(struct claim *c, const char *reason)
+/* A later cut with this job's owner comes from a copy of this standby that has completed the promotion. */
+bool claim_has_succeeded(const cluster_job *job, const Flotilla__Archive__Header *newest)
 {
-    cluster_job next = *c->job;
-    next.phase = FLOTILLA__RESTORE__PHASE__FOLLOWING;
-    next.former_owner = c->newest->owner;
-    next.failure = (char *)(uintptr_t)reason;
-    changes_advance(c->restore, &next);
-    c->cb(c, 0, "");
+    return newest->owner == job->owner && newest->is_promotion;
+}
+
+const char *claim_objection(const cluster_job *job, const struct history_req *history,
+                            char out[RESTORE_MESSAGE_SIZE])
+{
+    const Flotilla__Archive__Header *newest = history->newest;
+    if (claim_has_succeeded(job, newest))
+        return NULL;
+    if (newest->owner != job->former_owner)
+        return "another standby has been promoted, and this one now follows it";
+    if (history_is_contested(history) && !job->ignores_claim)
+        return "two clusters claim the archive, so this state may be that of a copy, and lack all that "
+               "production has acknowledged since. End the conflict with `flotilla backup take-over` and "
+               "`flotilla backup release` on production, or promote with --ignore-claim";
+    if (job->is_planned && !newest->is_final)
+        return "the primary is not demoted, so a promotion could lose messages; run `flotilla standby "
+               "demote` on the primary";
+    if (newest->stale != NULL && !job->allows_stale && !job->discards_later)
+        return changes_explain_choice(newest, out);
+    return NULL;
 }
 
 /* An unreadable cut only means that the promotion cannot be reported as free of loss. */
@@ -30,7 +46,7 @@ static void on_previous_cut(struct history_req *req, int status)
     next.restore_point_ms = archive_state_time_ms(c->newest);
     next.stale_groups = c->newest->stale_groups;
     next.stale = c->newest->stale;
-    next.is_final = status == 0 && req->found->is_final;
+    next.is_final = status == 0 && req->found->is_final && !c->is_contested && next.n_left_out == 0;
     next.stale_ms = status == 0 && next.stale == NULL ? archive_stale_time_ms(req->found) : 0;
     LOG(c->restore->options.logger, LOG_INFO, "this standby has taken over the archive",
         "cut=%" PRIu64 " is_final=%d", next.cut, next.is_final);
@@ -64,21 +80,11 @@ static void on_probed(struct bucket_req *req, int status)
 
 void claim_start(struct claim *c)
 {
-    char message[RESTORE_MESSAGE_SIZE];
     c->request.data = c->history.data = c;
-    /* A later cut with this job's owner comes from a copy of this standby that has completed the promotion.
-     */
-    if (c->newest->owner == c->job->owner && c->newest->is_promotion)
+    if (claim_has_succeeded(c->job, c->newest))
         history_load(&c->history, c->bucket,
                      (struct history_query){.target = HISTORY_CUT, .number = c->newest->number - 1}, NULL,
                      on_previous_cut);
-    else if (c->newest->owner != c->job->former_owner)
-        give_up(c, "another standby has been promoted, and this one now follows it");
-    else if (c->job->is_planned && !c->newest->is_final)
-        give_up(c, "the primary is not demoted, so a promotion could lose messages; run `flotilla standby "
-                   "demote` on the primary");
-    else if (c->newest->stale != NULL && !c->job->allows_stale && !c->job->discards_later)
-        give_up(c, changes_explain_choice(c->newest->stale, message));
     else
         bucket_probe(c->bucket, &c->request, on_probed);
 }

@@ -1,17 +1,18 @@
 /* An operation is a series of steps over all logs. Each step begins once the I/O of the previous one is over:
  *
- *     list -> close -> erase -> open -> compare -> download -> conclude
- *               ^                          |                      |
- *               +------ a log must start over --------------------+
+ *     list -> permit -> close -> erase -> open -> compare -> download -> conclude
+ *               ^                                    |                      |
+ *               +---------------- a log must start over --------------------+
  *
  * A seal takes the same steps, which find nothing to do after a fill. restored_log.h has the rules for one
  * log. */
-#include "node/archive/catalog/fetch.h"
 #include "node/archive/restore/filler.h"
+#include "node/archive/catalog/fetch.h"
 #include "node/archive/restore/restored_log.h"
 #include "node/base/assert.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/format.h"
+#include "node/storage/log/log_cleaning.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
@@ -37,6 +38,7 @@ struct local_log {
     uint64_t id;
     char name[sizeof "0123456789abcdef"];
     struct restored_log restored; /* Its target has no group unless the current operation names the log. */
+    bool is_unfit; /* It is intact, but the current operation cannot use it. See step_permit. */
     bool must_erase;
     bool was_erased; /* In the current operation. */
     bool is_skipped; /* In the current or last one. */
@@ -60,8 +62,9 @@ struct filler {
 
     enum operation operation;
     bool skips_damage;
-    struct slice state; /* For OPERATION_SEAL_SNAPSHOT. */
-    filler_cb cb;       /* NULL between operations. */
+    bool (*may_erase)(void *data, uint64_t raft_group_id); /* May be NULL. */
+    struct slice state;                                    /* For OPERATION_SEAL_SNAPSHOT. */
+    filler_cb cb;                                          /* NULL between operations. */
     void *data;
     struct fill_result result;
     char message[BUCKET_MESSAGE_SIZE];
@@ -371,7 +374,7 @@ static void on_entries(const struct reader_source *source, const Flotilla__Archi
 {
     struct local_log *l = container_of(source->data, struct local_log, restored);
     struct filler *f = l->filler;
-    if (l->must_erase)
+    if (l->must_erase || l->is_unfit)
         return;
     if (f->options.reserve != NULL && disk_reserve_space(f->options.reserve) != DISK_SPACE_OK) {
         fail_disk(f, ERR_NO_SPACE);
@@ -386,7 +389,7 @@ static void on_entries(const struct reader_source *source, const Flotilla__Archi
     if (l->restored.is_matched)
         fail_object(f, extent);
     else
-        l->must_erase = true;
+        l->is_unfit = true;
 }
 
 static void on_damaged(const struct reader_source *source)
@@ -402,9 +405,28 @@ static void on_read(void *f, int status, const Flotilla__Archive__Extent *object
         stop_reading(f);
 }
 
+static void start_reading(struct filler *f, const struct reader_source *sources, size_t count,
+                          const struct reader_callbacks *callbacks)
+{
+    f->reader = archive_reader_create(f->options.env, f->options.bucket, sources, count, callbacks, f);
+    if (f->skips_damage)
+        archive_reader_skip_damage(f->reader, on_damaged);
+}
+
+static void ignore_snapshot(const struct reader_source *source, struct slice record)
+{
+    (void)source, (void)record;
+}
+
+static void ignore_entries(const struct reader_source *source, const Flotilla__Archive__Extent *extent,
+                           const struct log_entry *entries, unsigned count)
+{
+    (void)source, (void)extent, (void)entries, (void)count;
+}
+
 /* ---- the steps, last one first ---- */
 
-static void step_close(struct filler *f);
+static void step_permit(struct filler *f);
 
 static void step_finish(struct filler *f)
 {
@@ -418,7 +440,7 @@ static void step_finish(struct filler *f)
     LIST_FOR_EACH (node, &f->logs) {
         struct local_log *l = log_of(node);
         l->restored.target.group = NULL;
-        l->was_erased = false;
+        l->was_erased = l->is_unfit = false;
     }
     /* The callback may start the next operation. */
     char message[BUCKET_MESSAGE_SIZE];
@@ -448,8 +470,8 @@ static void step_conclude(struct filler *f)
         struct local_log *l = log_of(node);
         const struct catalog_group *g = l->restored.target.group;
         f->sequence = max_u64(f->sequence, l->restored.sequence);
-        if (l->must_erase) {
-            f->step = step_close;
+        if (l->must_erase || l->is_unfit) {
+            f->step = step_permit;
         } else if (is_downloaded(l) && !restored_log_is_complete(&l->restored)) {
             l->must_erase = true;
             fail_object(f, g->extent_count > 0 ? &g->extents[g->extent_count - 1] : &g->snapshot);
@@ -483,9 +505,7 @@ static void step_download(struct filler *f)
         f->progress.done_bytes += total - missing;
         count += missing > 0;
     }
-    f->reader = archive_reader_create(f->options.env, f->options.bucket, sources, count, &callbacks, f);
-    if (f->skips_damage)
-        archive_reader_skip_damage(f->reader, on_damaged);
+    start_reading(f, sources, count, &callbacks);
     free(sources);
     f->step = step_conclude;
 }
@@ -495,10 +515,13 @@ static void step_compare(struct filler *f)
     f->step = step_download;
     LIST_FOR_EACH (node, &f->logs) {
         struct local_log *l = log_of(node);
-        if (!is_target(l) || (!l->must_erase && (!is_downloaded(l) || restored_log_compare(&l->restored))))
+        if (!is_target(l))
             continue;
-        l->must_erase = true;
-        f->step = step_close;
+        if (!l->must_erase && !l->is_skipped)
+            l->is_unfit =
+                l->restored.target.is_left_out ? !l->was_erased : !restored_log_compare(&l->restored);
+        if (l->must_erase || l->is_unfit)
+            f->step = step_permit;
     }
 }
 
@@ -528,7 +551,8 @@ static void step_close(struct filler *f)
 {
     LIST_FOR_EACH (node, &f->logs) {
         struct local_log *l = log_of(node);
-        l->must_erase |= f->operation == (is_target(l) ? OPERATION_SEAL_SNAPSHOT : OPERATION_FILL);
+        l->must_erase |= l->is_unfit && !l->is_skipped;
+        l->is_unfit = false;
         if (!l->must_erase)
             continue;
         LOG(f->options.logger, LOG_DEBUG, "erasing a log that does not fit the archive", "group=%s", l->name);
@@ -538,11 +562,34 @@ static void step_close(struct filler *f)
     f->step = step_erase;
 }
 
+/* Every erasure of an intact log passes this step. */
+static void step_permit(struct filler *f)
+{
+    static const struct reader_callbacks callbacks = {ignore_snapshot, ignore_entries, on_read};
+    struct reader_source *sources = memory_alloc((f->logs_by_id.count + 1) * sizeof *sources);
+    size_t count = 0;
+    LIST_FOR_EACH (node, &f->logs) {
+        struct local_log *l = log_of(node);
+        l->is_unfit |= f->operation == (is_target(l) ? OPERATION_SEAL_SNAPSHOT : OPERATION_FILL);
+        if (!l->is_unfit || l->must_erase || f->may_erase == NULL ||
+            (l->restored.log != NULL && !log_has_records(l->restored.log)))
+            continue;
+        if (f->result.status == 0 && !f->may_erase(f->data, l->id))
+            fail(f, ERR_IN_USE, 0, "");
+        else if (is_downloaded(l))
+            sources[count++] = (struct reader_source){l->restored.target.group, true, 0, &l->restored};
+    }
+    if (f->result.status == 0 && count > 0)
+        start_reading(f, sources, count, &callbacks);
+    free(sources);
+    f->step = step_close;
+}
+
 static void step_list(struct filler *f)
 {
     if (!f->has_listed)
         start_job(f, list_directory, on_listed);
-    f->step = step_close;
+    f->step = step_permit;
 }
 
 static void on_journal_durable(struct journal_wait *wait, int status)
@@ -624,13 +671,13 @@ static void begin(struct filler *f, enum operation operation, const struct fill_
     f->message[0] = '\0';
     f->step = step_list;
     f->skips_damage = false;
+    f->may_erase = NULL;
     LIST_FOR_EACH (node, &f->logs)
         log_of(node)->is_skipped = false;
     for (size_t i = 0; i < count; i++) {
         char message[BUCKET_MESSAGE_SIZE];
         struct local_log *l = find_or_add(f, targets[i].group->id);
         l->restored.target = targets[i];
-        l->must_erase |= targets[i].is_left_out;
         if (operation == OPERATION_SEAL_SNAPSHOT || catalog_group_is_whole(targets[i].group))
             continue;
         snprintf(message, sizeof message, "the cut lacks a part of Raft group %" PRIu64, l->id);
@@ -660,6 +707,11 @@ void filler_seal_snapshot(struct filler *f, const struct fill_target *target, co
 void filler_skip_damage(struct filler *f)
 {
     f->skips_damage = true;
+}
+
+void filler_protect(struct filler *f, bool (*may_erase)(void *data, uint64_t raft_group_id))
+{
+    f->may_erase = may_erase;
 }
 
 size_t filler_skipped(const struct filler *f, uint64_t *ids, size_t capacity)

@@ -56,6 +56,10 @@ void filler_seal_snapshot(struct filler *f, const struct fill_target *target, co
 
 /* Makes the operation that has just begun succeed without the logs that need a damaged object. */
 void filler_skip_damage(struct filler *f);
+/* Makes the operation that has just begun treat its logs as the last copy. It erases an intact one only if
+ * `may_erase`, which receives the operation's data, returns true, and after it has read all of the
+ * replacement. If `may_erase` returns false, the operation fails with ERR_IN_USE. */
+void filler_protect(struct filler *f, bool (*may_erase)(void *data, uint64_t raft_group_id));
 /* Writes the ids of at most `capacity` logs that the last operation has skipped, and returns how many. */
 size_t filler_skipped(const struct filler *f, uint64_t *ids, size_t capacity);
 

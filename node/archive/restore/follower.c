@@ -12,6 +12,7 @@
 #include "node/storage/data_dir.h"
 #include "node/storage/format.h"
 #include "node/storage/journal/journal.h"
+#include "proto/node_id.h"
 #include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -21,7 +22,7 @@
 
 enum { RETRY_MIN_MS = 250, RETRY_MAX_MS = 5000, POLLS_PER_INTERVAL = 4, POLL_MAX_MS = 5000 };
 
-enum { REPORTED_GROUPS_MAX = 256 }; /* They must fit a report. */
+enum { REPORTED_GROUPS_MAX = 256, NAMES_SIZE = 320 }; /* They must fit a report. */
 
 struct archive_follower {
     struct restore *restore;
@@ -55,7 +56,8 @@ struct archive_follower {
 
     node_report report;
     uint64_t damaged_groups[REPORTED_GROUPS_MAX];
-    char failure[BUCKET_MESSAGE_SIZE + 100];
+    char failure[RESTORE_MESSAGE_SIZE];
+    char refusal[RESTORE_MESSAGE_SIZE]; /* Why the current fill may not erase a log, or "". */
     void (*closed)(void *data);
     void *closed_data;
 };
@@ -214,6 +216,68 @@ static void set_staging(struct archive_follower *f, enum staging_step step, uint
     env_work(f->env, &f->work, change_staging, on_staging_changed);
 }
 
+/* ---- what the node keeps. It may have the last copy, so only an operator can choose a state with less. ----
+ */
+
+#define OWN_STATE "`flotilla restore URL --at` with the standby's restore point"
+
+/* Returns false once the job's cut is fixed. */
+static bool may_choose(const struct archive_follower *f)
+{
+    return !seals(f) && !claim_has_succeeded(f->job, f->history.newest);
+}
+
+static void explain_left_out(struct archive_follower *f)
+{
+    char name[PARTITION_LABEL_SIZE], names[NAMES_SIZE] = "";
+    size_t size = 0;
+    for (size_t i = 0; i < f->job->n_left_out && size < sizeof names; i++)
+        size += (size_t)snprintf(names + size, sizeof names - size, "%s%s", i > 0 ? ", " : "",
+                                 fill_plan_name(f->archived, f->job->left_out[i], name));
+    snprintf(f->refusal, sizeof f->refusal,
+             "%s%zu partition(s) would lose all their records, although node %" PRIu32
+             " has some of them: %s%s. To keep those, repair or remove the nodes that cannot read the "
+             "archive, or run " OWN_STATE ". To erase them, add --accept-data-loss",
+             f->job->n_left_out >= REPORTED_GROUPS_MAX ? "at least " : "", f->job->n_left_out,
+             host_of_node(cluster_self(options(f)->cluster)), names, size < sizeof names ? "" : "...");
+}
+
+/* Sets `refusal` if it returns false. */
+static bool may_erase(void *data, uint64_t raft_group_id)
+{
+    struct archive_follower *f = data;
+    char name[PARTITION_LABEL_SIZE];
+    if (!f->job->accepts_loss && job_leaves_out(f->job, raft_group_id))
+        explain_left_out(f);
+    else if (may_choose(f) && !f->job->ignores_claim && history_is_contested(&f->history))
+        snprintf(f->refusal, sizeof f->refusal,
+                 "two clusters claim the archive, so the standby erases nothing; it follows again after "
+                 "`flotilla backup release` on the primary");
+    else if (may_choose(f) && !f->job->allows_stale &&
+             archive_group_has_regressed(f->catalog.header, raft_group_id))
+        snprintf(f->refusal, sizeof f->refusal,
+                 "the standby keeps its state, because the newest one lacks its records of %.300s, which "
+                 "`flotilla standby promote --allow-stale` would erase; it follows again once that partition "
+                 "has a leader or is deleted",
+                 fill_plan_name(f->archived, raft_group_id, name));
+    else
+        return true;
+    return false;
+}
+
+/* A takeover is an operator's choice of the other branch, but not of a part of it. */
+static void follow_branch(struct archive_follower *f)
+{
+    if (f->catalog.header->n_regressed_group_ids > 0 && !f->job->allows_stale) {
+        retry(f, "a copy of the primary has taken the archive over; the standby keeps its state until that "
+                 "cluster has archived all partitions");
+        return;
+    }
+    if (is_job_current(f))
+        changes_follow_branch(f->restore, f->catalog.header->branch);
+    retry(f, "a copy of the primary has taken the archive over, so the standby downloads everything again");
+}
+
 /* ---- filling and sealing ---- */
 
 /* Returns true after ending the pass. */
@@ -223,12 +287,21 @@ static bool has_failed(struct archive_follower *f, const struct fill_result *res
         return false;
     char message[sizeof f->failure];
     snprintf(message, sizeof message,
-             "%s; `flotilla %s --skip-damaged` leaves out the partitions that need it", result->message,
+             "%s; %s`flotilla %s --skip-damaged` leaves out the partitions that need it", result->message,
+             f->job->is_standby && f->report.restore_point_ms != 0 ? OWN_STATE
+                 " loses only the later records, and "
+                                                                   : "",
              f->job->is_standby ? "standby promote" : "restore");
-    if (result->bad_cut != 0)
-        stop(f, result->bad_cut, f->job->skips_damaged ? result->message : message);
-    else
+    if (f->refusal[0] != '\0') {
+        stop(f, 0, f->refusal);
+        f->report.is_stopped |=
+            job_phase(f->job) == RESTORE_CLAIMING && may_choose(f) && !f->report.has_caught_up;
+    } else if (result->bad_cut != 0) {
+        stop(f, result->bad_cut,
+             f->job->skips_damaged || result->status == ERR_WRONG_KEY ? result->message : message);
+    } else {
         retry(f, result->message);
+    }
     return true;
 }
 
@@ -269,13 +342,14 @@ static void on_filled(void *data, const struct fill_result *result)
     if (has_failed(f, result))
         return;
     size_t skipped = filler_skipped(f->filler, f->damaged_groups, REPORTED_GROUPS_MAX);
-    if (!seals(f)) {
-        f->filled_id = skipped == 0 ? f->catalog.header->id : 0;
-        note_caught_up(f);
-    } else if (skipped > 0) {
+    if (skipped > 0) {
         f->report.damaged_groups = f->damaged_groups;
         f->report.n_damaged_groups = skipped;
+        f->report.has_caught_up = true;
         succeed(f, 0);
+    } else if (!seals(f)) {
+        f->filled_id = f->catalog.header->id;
+        note_caught_up(f);
     } else if (f->plan.version != host_version(f)) {
         succeed(f, 0);
     } else {
@@ -292,13 +366,16 @@ static void fill(struct archive_follower *f)
         return;
     }
     f->filled_id = 0;
-    if (fill_plan_make(&f->plan, f->restore, &f->catalog, f->archived, seals(f) ? f->job : NULL, message,
-                       sizeof message) != 0) {
+    if (fill_plan_make(&f->plan, f->restore, &f->catalog, f->archived, f->job, message, sizeof message) !=
+        0) {
         stop(f, 0, message);
         return;
     }
+    f->refusal[0] = '\0';
     filler_fill(f->filler, f->plan.targets, f->plan.count, on_filled, f);
-    if (f->job->skips_damaged && job_phase(f->job) != RESTORE_FOLLOWING)
+    if (f->job->is_standby || !f->job->accepts_loss)
+        filler_protect(f->filler, may_erase);
+    if (f->job->skips_damaged)
         filler_skip_damage(f->filler);
 }
 
@@ -339,7 +416,7 @@ static void load_metadata(struct archive_follower *f)
 static bool may_claim(struct archive_follower *f)
 {
     return job_phase(f->job) == RESTORE_CLAIMING && is_job_current(f) && changes_may_advance(f->restore) &&
-           reports_are_complete(f->restore, f->job, 0);
+           reports_are_complete(f->restore, f->job, 0) && !reports_have_damage(f->restore, f->job);
 }
 
 static void on_claimed(struct claim *claim, int status, const char *message)
@@ -359,26 +436,42 @@ static void start_claim(struct archive_follower *f)
                               .job = f->job,
                               .catalog = &f->catalog,
                               .newest = f->history.newest,
+                              .is_contested = history_is_contested(&f->history),
                               .cb = on_claimed};
     claim_start(&f->claim);
+}
+
+/* No node downloads or erases anything for a promotion that cannot happen. */
+static void give_up(struct archive_follower *f, const char *reason)
+{
+    cluster_job next = *f->job;
+    next.former_owner = f->history.newest->owner;
+    if (changes_may_advance(f->restore))
+        changes_give_up(f->restore, next, reason);
+    f->report.has_caught_up = false;
+    end_pass(f, RETRY_MIN_MS);
 }
 
 static void on_catalog_loaded(struct history_req *req, int status)
 {
     struct archive_follower *f = req->data;
-    char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
+    char name[BUCKET_NAME_SIZE], message[RESTORE_MESSAGE_SIZE];
+    const char *objection =
+        status == 0 && job_phase(f->job) == RESTORE_CLAIMING ? claim_objection(f->job, req, message) : NULL;
     bool is_foreign = req->newest != NULL && !job_has_archive(f->job, req->newest);
     if (req->newest != NULL && !is_foreign)
         f->seen_owner = req->newest->owner;
+    if (status == 0)
+        f->report.is_contested = history_is_contested(req);
     if (is_foreign) {
         retry(f, "the archive has been replaced by that of another cluster; to follow that one, run "
                  "`flotilla restore cancel` and `flotilla standby start`");
     } else if (status != 0) {
         fail_read(f, status, req->bad_cut, req->message);
+    } else if (objection != NULL) {
+        give_up(f, objection);
     } else if (!seals(f) && req->found->branch != f->job->branch) {
-        changes_follow_branch(f->restore, req->found->branch);
-        retry(f,
-              "a copy of the primary has taken the archive over, so the standby downloads everything again");
+        follow_branch(f);
     } else if (seals(f) && req->found->id != f->job->cut_id) {
         snprintf(message, sizeof message, "the object %s is not the one that the restore began with",
                  archive_cut_name(f->job->cut, name));
@@ -459,6 +552,8 @@ static void adopt(struct archive_follower *f, const cluster_job *job)
         f->report = (node_report)FLOTILLA__RESTORE__REPORT__INIT;
         f->seen_owner = 0;
     }
+    if (job->n_left_out > 0 || (f->job != NULL && f->job->n_left_out > 0))
+        f->filled_id = 0;
     flotilla__restore__cluster_job__free_unpacked(f->job, NULL);
     f->job = memory_checked(flotilla__restore__cluster_job__unpack(NULL, packed.size, packed.data));
     slice_unref(&packed);

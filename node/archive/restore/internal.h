@@ -24,6 +24,7 @@ struct restore {
     uint64_t next_change_ms;  /* The controller starts no change of its own before this time. */
     uint64_t obstacle_ms;     /* The env_now_ms since which the job has had an obstacle, or 0. */
     struct rpc_restore order; /* The switch that this node must make, once it knows of it. */
+    uint64_t switch_ms;       /* The env_now_ms before which it does not make that switch. */
     char start_failure[RESTORE_MESSAGE_SIZE];
     bool is_closing;
     struct env_timer timer;
@@ -43,6 +44,7 @@ enum restore_phase job_phase(const cluster_job *job); /* Accepts NULL. */
 /* Returns true if the cut belongs to the archive that the job began with. The logs of another one may have
  * the same ids, indexes and terms, so they must not continue the downloads. */
 bool job_has_archive(const cluster_job *job, const Flotilla__Archive__Header *h);
+bool job_leaves_out(const cluster_job *job, uint64_t raft_group_id);
 /* Makes the next loop iteration check the job. */
 void restore_wake(struct restore *r);
 /* Opens a bucket with this node's keys and credentials, under the rules of bucket_open. */
@@ -60,6 +62,8 @@ void reports_publish(struct restore *r, const node_report *report);
 const node_report *reports_current(const struct restore *r, const cluster_job *job, uint32_t node_id);
 /* Returns true if each node is up, and has sealed this version or, with version 0, has caught up. */
 bool reports_are_complete(const struct restore *r, const cluster_job *job, uint64_t version);
+/* Returns true if a node has found a damaged group that the job does not leave out yet. */
+bool reports_have_damage(const struct restore *r, const cluster_job *job);
 
 /* ---- changes.c: changes of the job, on request or by the controller ---- */
 
@@ -74,9 +78,10 @@ void changes_follow_branch(struct restore *r, uint64_t branch);
 void changes_fail(struct restore *r, const node_report *report);
 /* Tries STANDBY_START without a request. It stores the cause of a failure in `start_failure`. */
 void changes_start_standby(struct restore *r);
-/* Returns, in `out`, why a job that has not chosen between a restore point and this later state is rejected.
- */
-const char *changes_explain_choice(const Flotilla__Archive__Staleness *later, char out[RESTORE_MESSAGE_SIZE]);
+/* Ends a promotion that has not taken over the archive, under the rule of changes_advance. */
+void changes_give_up(struct restore *r, cluster_job job, const char *reason);
+/* Returns, in `out`, why a job that has not chosen between the states of this stale cut is rejected. */
+const char *changes_explain_choice(const Flotilla__Archive__Header *h, char out[RESTORE_MESSAGE_SIZE]);
 void changes_close(struct restore *r);
 
 /* ---- plan.c: what this node must hold for a cut ---- */
@@ -89,11 +94,15 @@ struct fill_plan {
     struct bytes snapshot;
 };
 
-/* Replaces the plan, which starts out zeroed. With a `job`, it prepares the seal too. The plan points into
- * the catalog. Returns 0, or an error and a message. */
+/* Replaces the plan, which starts out zeroed. In RESTORE_FILLING, it prepares the seal too. The plan points
+ * into the catalog. Returns 0, or an error and a message. */
 int fill_plan_make(struct fill_plan *plan, const struct restore *r, const struct catalog *catalog,
                    struct metadata *archived, const cluster_job *job, char *message, size_t message_size);
 void fill_plan_clear(struct fill_plan *plan);
+enum { PARTITION_LABEL_SIZE = 600 };
+/* Returns the name of the Raft group's partition for display, which may be in `name`. */
+const char *fill_plan_name(const struct metadata *archived, uint64_t raft_group_id,
+                           char name[PARTITION_LABEL_SIZE]);
 
 /* ---- claim.c: the controller's attempt to take over the archive ---- */
 
@@ -104,13 +113,19 @@ struct claim {
     const cluster_job *job;
     const struct catalog *catalog; /* At the newest cut that the job may use. */
     const Flotilla__Archive__Header *newest;
+    bool is_contested; /* See history_is_contested. */
     /* Receives 0 if the job is changing, or if the attempt should be repeated immediately. */
     void (*cb)(struct claim *claim, int status, const char *message);
     struct bucket_req request; /* private from here */
     struct history_req history;
 };
 
-/* May call `cb` before it returns. */
+/* Returns true if the cut is the promotion of this job. */
+bool claim_has_succeeded(const cluster_job *job, const Flotilla__Archive__Header *newest);
+/* Returns why the promotion must give up, possibly in `out`, or NULL. */
+const char *claim_objection(const cluster_job *job, const struct history_req *history,
+                            char out[RESTORE_MESSAGE_SIZE]);
+/* Needs a job without an objection. May call `cb` before it returns. */
 void claim_start(struct claim *c);
 void claim_stop(struct claim *c);
 

@@ -30,17 +30,20 @@ struct restore_planning {
     size_t name_count;
 };
 
-static void name_left_out(struct restore_planning *p, const struct topic_meta *topic, uint32_t index)
+const char *fill_plan_name(const struct metadata *archived, uint64_t raft_group_id,
+                           char name[PARTITION_LABEL_SIZE])
 {
-    const struct queue_meta *queue = metadata_queue_by_id(p->archived, topic->queue_id);
-    char name[600];
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(archived, raft_group_id, &partition);
+    if (topic == NULL)
+        return "a deleted partition";
+    const struct queue_meta *queue = metadata_queue_by_id(archived, topic->queue_id);
     if (queue != NULL)
-        snprintf(name, sizeof name, "queue %.255s/%" PRIu32 " (vhost %.255s)", queue->name, index,
-                 queue->vhost);
+        snprintf(name, PARTITION_LABEL_SIZE, "queue %.255s/%" PRIu32 " (vhost %.255s)", queue->name,
+                 partition->index, queue->vhost);
     else
-        snprintf(name, sizeof name, "%s/%" PRIu32, topic->name, index);
-    if (p->name_count < LEFT_OUT_NAMES_MAX)
-        p->left_out_names[p->name_count++] = memory_strdup(name);
+        snprintf(name, PARTITION_LABEL_SIZE, "%s/%" PRIu32, topic->name, partition->index);
+    return name;
 }
 
 /* A partition that the cut lacks is empty, and its replicas start as new ones. */
@@ -54,8 +57,10 @@ static void add_topic(void *data, const struct topic_meta *topic)
                              group != NULL ? group->end_offset : 0);
         p->highest_offset = max_i64(p->highest_offset, group != NULL ? group->end_offset : 0);
         bool is_left_out = id_map_find(&p->left_out, topic->partitions[i].raft_group_id) != NULL;
-        if (is_left_out)
-            name_left_out(p, topic, i);
+        char name[PARTITION_LABEL_SIZE];
+        if (is_left_out && p->name_count < LEFT_OUT_NAMES_MAX)
+            p->left_out_names[p->name_count++] =
+                memory_strdup(fill_plan_name(p->archived, topic->partitions[i].raft_group_id, name));
         if (group != NULL && node_set_has(&voters, p->node_id))
             p->plan->targets[p->plan->count++] =
                 (struct fill_target){.group = group,
@@ -137,11 +142,11 @@ int fill_plan_make(struct fill_plan *plan, const struct restore *r, const struct
     fill_plan_clear(plan);
     plan->version = metadata_version(p.host);
     plan->targets = memory_alloc((metadata_partition_count(archived) + 1) * sizeof *plan->targets);
-    for (size_t i = 0; job != NULL && i < job->n_left_out; i++)
+    for (size_t i = 0; i < job->n_left_out; i++)
         if (id_map_find(&p.left_out, job->left_out[i]) == NULL)
             id_map_add(&p.left_out, job->left_out[i], &p);
     metadata_each_stored_topic(archived, add_topic, &p);
-    int status = job != NULL ? prepare_seal(&p, job, message, message_size) : 0;
+    int status = job_phase(job) == RESTORE_FILLING ? prepare_seal(&p, job, message, message_size) : 0;
     id_map_close(&p.left_out);
     while (p.name_count > 0)
         free(p.left_out_names[--p.name_count]);

@@ -173,7 +173,8 @@ static void skip_damage(struct archive_reader *r, struct fetch *f)
     end_fetch(r, f);
 }
 
-/* Delivers at most one object, so that the loop is not held. */
+/* Delivers at most one object, so that the loop is not held. An unknown key is never skipped, because it is
+ * more likely a fault of this node than of the object. */
 static void on_timer(struct env_timer *timer)
 {
     struct archive_reader *r = container_of(timer, struct archive_reader, timer);
@@ -181,7 +182,7 @@ static void on_timer(struct env_timer *timer)
     struct fetch *f = first_fetch(r);
     if (r->is_paused || (f != NULL && !f->is_done))
         return;
-    if (f != NULL && r->damaged != NULL && fetch_status_is_damage(f->status)) {
+    if (f != NULL && r->damaged != NULL && fetch_status_is_damage(f->status) && f->status != ERR_WRONG_KEY) {
         skip_damage(r, f);
         return;
     }

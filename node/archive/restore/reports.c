@@ -131,6 +131,16 @@ bool reports_are_complete(const struct restore *r, const cluster_job *job, uint6
     return tally.complete == metadata_node_count(restore_metadata(r));
 }
 
+bool reports_have_damage(const struct restore *r, const cluster_job *job)
+{
+    for (unsigned i = 0; i < cluster_peer_count(r->options.cluster); i++) {
+        const node_report *report = reports_current(r, job, cluster_peer_at(r->options.cluster, i).id);
+        if (report != NULL && report->n_damaged_groups > 0)
+            return true;
+    }
+    return false;
+}
+
 /* ---- the status ---- */
 
 struct summary {
@@ -166,6 +176,7 @@ static void add_node(void *data, const Flotilla__NodeRecord *node)
         report->restore_point_ms < sum->restore_point_ms ? report->restore_point_ms : sum->restore_point_ms;
     sum->current_ms = report->current_ms < sum->current_ms ? report->current_ms : sum->current_ms;
     sum->is_final &= report->is_final;
+    s->is_contested |= report->is_contested;
     if (s->phase == RESTORE_SWITCHING)
         return;
     if (!cluster_node_alive(sum->restore->options.cluster, node->id))
@@ -185,7 +196,7 @@ static void summarize(const struct restore *r, const cluster_job *job, struct re
     metadata_each_node(restore_metadata(r), add_node, &sum);
     if (s->phase == RESTORE_FOLLOWING || s->phase == RESTORE_CLAIMING) {
         s->restore_point_ms = sum.restore_point_ms;
-        s->is_final = sum.is_final;
+        s->is_final = sum.is_final && !s->is_contested;
         s->stale = follower_staleness(r->follower);
         s->stale_groups = s->stale != NULL ? s->stale->count : 0;
         s->lag_ms = sum.current_ms <= 0 ? -1 : now_ms > sum.current_ms ? now_ms - sum.current_ms : 0;

@@ -2,11 +2,12 @@
  * switch. */
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
-enum { ACTIVE_CHECK_MS = 100, IDLE_CHECK_MS = 1000 };
+enum { ACTIVE_CHECK_MS = 100, IDLE_CHECK_MS = 1000, SWITCH_NOTICE_MS = 300 };
 
 const struct metadata *restore_metadata(const struct restore *r)
 {
@@ -34,6 +35,14 @@ enum restore_phase job_phase(const cluster_job *job)
 bool job_has_archive(const cluster_job *job, const Flotilla__Archive__Header *h)
 {
     return h->owner == job->former_owner || archive_has_superseded(h, job->former_owner);
+}
+
+bool job_leaves_out(const cluster_job *job, uint64_t raft_group_id)
+{
+    for (size_t i = 0; i < job->n_left_out; i++)
+        if (job->left_out[i] == raft_group_id)
+            return true;
+    return false;
 }
 
 const cluster_job *restore_active_job(struct restore *r)
@@ -69,14 +78,20 @@ static void await_switch(struct restore *r, const cluster_job *job)
 }
 
 /* All replicas of a partition must be equal, so the job decides for every node. */
-static void leave_out(struct restore *r, const cluster_job *job, const node_report *report)
+static void leave_out(struct restore *r, const cluster_job *job)
 {
     cluster_job next = *job;
-    next.n_left_out += report->n_damaged_groups;
-    next.left_out = memory_alloc(next.n_left_out * sizeof *next.left_out);
-    for (size_t i = 0; i < next.n_left_out; i++)
-        next.left_out[i] =
-            i < job->n_left_out ? job->left_out[i] : report->damaged_groups[i - job->n_left_out];
+    next.left_out =
+        job->n_left_out > 0 ? memory_dup(job->left_out, job->n_left_out * sizeof *job->left_out) : NULL;
+    for (unsigned i = 0; i < cluster_peer_count(r->options.cluster); i++) {
+        const node_report *report = reports_current(r, job, cluster_peer_at(r->options.cluster, i).id);
+        for (size_t k = 0; report != NULL && k < report->n_damaged_groups; k++) {
+            if (job_leaves_out(&next, report->damaged_groups[k]))
+                continue;
+            next.left_out = memory_realloc(next.left_out, (next.n_left_out + 1) * sizeof *next.left_out);
+            next.left_out[next.n_left_out++] = report->damaged_groups[k];
+        }
+    }
     next.is_final = false;
     changes_advance(r, &next);
     free(next.left_out);
@@ -85,20 +100,25 @@ static void leave_out(struct restore *r, const cluster_job *job, const node_repo
 static void decide(struct restore *r, const cluster_job *job)
 {
     uint64_t version = metadata_version(restore_metadata(r));
-    if (job_phase(job) != RESTORE_FILLING || !changes_may_advance(r))
+    bool is_claiming = job_phase(job) == RESTORE_CLAIMING;
+    if ((!is_claiming && job_phase(job) != RESTORE_FILLING) || !changes_may_advance(r))
         return;
+    /* A promotion waits for all nodes, so that a refusal names the damage of all. */
+    if (reports_have_damage(r, job) && (!is_claiming || reports_are_complete(r, job, 0))) {
+        leave_out(r, job);
+        return;
+    }
     for (unsigned i = 0; i < cluster_peer_count(r->options.cluster); i++) {
         const node_report *report = reports_current(r, job, cluster_peer_at(r->options.cluster, i).id);
-        if (report != NULL && report->n_damaged_groups > 0) {
-            leave_out(r, job, report);
-            return;
-        }
-        if (report != NULL && report->is_stopped) {
+        if (report == NULL || !report->is_stopped)
+            continue;
+        if (is_claiming)
+            changes_give_up(r, *job, report->failure);
+        else
             changes_fail(r, report);
-            return;
-        }
+        return;
     }
-    if (reports_are_complete(r, job, version)) {
+    if (!is_claiming && reports_are_complete(r, job, version)) {
         cluster_job next = *job;
         next.phase = FLOTILLA__RESTORE__PHASE__SWITCHING;
         next.sealed_version = version;
@@ -110,8 +130,17 @@ static void on_check(struct env_timer *timer)
 {
     struct restore *r = container_of(timer, struct restore, timer);
     const cluster_job *job = restore_active_job(r);
-    if (job_phase(job) == RESTORE_SWITCHING)
+    if (job_phase(job) == RESTORE_SWITCHING && r->order.id == 0) {
         r->order = (struct rpc_restore){job->id, job->sealed_version};
+        /* The switch may end the login of the command that polls for it, so that gets time to see the order.
+         */
+        if (metadata_user_count(restore_metadata(r)) > 0)
+            r->switch_ms = env_now_ms(r->options.env) + SWITCH_NOTICE_MS;
+    }
+    if (env_now_ms(r->options.env) < r->switch_ms) {
+        env_timer_start(r->options.env, timer, ACTIVE_CHECK_MS * NS_PER_MS, on_check);
+        return;
+    }
     if (r->order.id != 0) {
         r->is_closing = true;
         rpc_await_restore(r->options.rpc, r->order.id, NULL, NULL);

@@ -27,6 +27,7 @@ struct restore_preview {
     bool is_known;            /* False if the action has been done already. */
     int64_t restore_point_ms; /* 0 if the archive has only the later state. */
     bool is_final;
+    bool is_contested;      /* The states may be those of a copy of the primary. */
     struct staleness later; /* Its count is 0 if there is no later state. */
 };
 
@@ -35,6 +36,8 @@ struct restore_req {
 
     enum restore_action action;
     bool skips_damaged; /* For RESTORE_START and STANDBY_PROMOTE: leave out damaged partitions. */
+    bool accepts_loss;  /* Do that even if a standby has records of them. */
+    bool ignores_claim; /* For STANDBY_PROMOTE: take a state that may be that of a copy of the primary. */
     char kept_user[USER_NAME_MAX + 1]; /* For RESTORE_START; see restored_snapshot. */
     const char *url; /* For both starts; copied. NULL or "" selects the setting `archive`. */
     int64_t at_ms;   /* For RESTORE_START. INT64_MAX selects the newest restore point. */
@@ -87,6 +90,7 @@ struct restore_status {
      * restore point.
      */
     bool is_final;
+    bool is_contested;     /* The standby may be following a copy of the primary. */
     uint32_t stale_groups; /* Partitions that are restored to an earlier instant. */
     const Flotilla__Archive__Staleness
         *stale;                       /* Names them, or is NULL. Valid until the next loop iteration. */

@@ -191,7 +191,8 @@ int staging_open(struct env *env, const char *data_dir, struct rpc_restore order
     }
     if (status == 0 && order.id != 0)
         status = begin_switch(&p, state, order);
-    if (status == 0 && state->step >= STAGING_SWITCHING) {
+    staging->has_just_switched = status == 0 && state->step >= STAGING_SWITCHING;
+    if (staging->has_just_switched) {
         status = complete_switch(&p, state->step);
         *state = (struct staging_state){0};
     }

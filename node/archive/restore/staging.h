@@ -27,6 +27,7 @@ struct staging_state {
 struct staging {
     struct staging_state state;
     struct rpc_restore completed; /* The last switch that the node has made. */
+    bool has_just_switched;       /* staging_open has made it. */
 };
 
 /* Makes the switch `order` unless it is zeroed, or completes one that was interrupted, and reads the state.

@@ -10,6 +10,8 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { DETAIL_SIZE = 128 };
+
 static int admit(const struct session *session, enum acl_operation operation)
 {
     int denial = authorize(session, operation, ACL_CLUSTER, ACL_CLUSTER_NAME);
@@ -23,6 +25,13 @@ static void on_done(struct restore_req *inner, int status)
     req->cb(inner, status);
 }
 
+static void note_option(char detail[DETAIL_SIZE], bool is_set, const char *name)
+{
+    size_t used = strlen(detail);
+    if (is_set)
+        snprintf(detail + used, DETAIL_SIZE - used, "%s%s", used > 0 ? " " : "", name);
+}
+
 int admin_restore(const struct session *session, struct admin_restore_req *req, restore_cb cb)
 {
     static const char *const operations[] = {
@@ -32,7 +41,7 @@ int admin_restore(const struct session *session, struct admin_restore_req *req, 
         [STANDBY_RESUME] = "cancel-demotion",  [ACCEPT_WRITES] = "accept-writes",
     };
     const struct restore_req *asked = &req->req;
-    char detail[64] = "";
+    char detail[DETAIL_SIZE] = "";
     int rv = admit(session, ACL_ALTER);
     if (rv != 0)
         return rv;
@@ -42,13 +51,12 @@ int admin_restore(const struct session *session, struct admin_restore_req *req, 
     }
     if (asked->action == RESTORE_START && asked->at_ms != INT64_MAX)
         snprintf(detail, sizeof detail, "at_ms=%" PRId64, asked->at_ms);
-    if (asked->kept_user[0] != '\0')
-        snprintf(detail + strlen(detail), sizeof detail - strlen(detail), "%skeep_login=true",
-                 detail[0] != '\0' ? " " : "");
-    size_t used = strlen(detail);
-    if (asked->allows_stale || asked->discards_later)
-        snprintf(detail + used, sizeof detail - used, "%s%s", used > 0 ? " " : "",
-                 asked->allows_stale ? "allow_stale" : "discard_later");
+    note_option(detail, asked->kept_user[0] != '\0', "keep_login=true");
+    note_option(detail, asked->allows_stale, "allow_stale");
+    note_option(detail, asked->discards_later, "discard_later");
+    note_option(detail, asked->skips_damaged, "skip_damaged");
+    note_option(detail, asked->accepts_loss, "accept_data_loss");
+    note_option(detail, asked->ignores_claim, "ignore_claim");
     req->cb = cb;
     req->change = access_change_begin(session, operations[asked->action], "cluster",
                                       asked->url != NULL ? asked->url : "", detail);

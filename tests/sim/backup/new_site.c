@@ -210,8 +210,10 @@ static bool follow_and_promote(struct site *s, const struct site_plan *plan)
     }
     cluster_use_bucket(&r->cluster, plan->bucket);
     run_note(r, "promote the standby");
-    return submit(s, (struct restore_req){
-                         .action = STANDBY_PROMOTE, .is_planned = plan->is_planned, .discards_later = true});
+    return submit(s, (struct restore_req){.action = STANDBY_PROMOTE,
+                                          .is_planned = plan->is_planned,
+                                          .discards_later = true,
+                                          .ignores_claim = true});
 }
 
 /* Returns true if all nodes run on the restored data. Otherwise `status` is that of one that does not. */

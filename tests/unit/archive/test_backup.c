@@ -1,6 +1,7 @@
 /* Tests the backup of three simulated nodes against a model of S3, by what the bucket holds. */
 #include "node/app/node_internal.h"
 #include "node/archive/backup/backup.h"
+#include "node/archive/backup/damage.h"
 #include "node/archive/catalog/history.h"
 #include "node/cluster/archive_changes.h"
 #include "node/consensus/image.h"
@@ -240,6 +241,44 @@ static void test_healthy_partitions_are_archived_and_swept_beside_stale_one(void
     run_ms(2 * SETTLE_MS);
     assert_null(status()->stale);
     assert_int_equal(archived_records(INT64_MAX, false), ROUNDS);
+}
+
+static void test_stale_window_leaves_no_restore_point_in_status(void **state)
+{
+    (void)state;
+    lose_only_replica();
+    produce_to("t", topic_id, 0);
+    run_ms(3 * WINDOW_MS);
+    assert_int_equal(backup_lag_ms(service(0)->backup), -1);
+    assert_true(backup_is_behind(service(0)->backup));
+    assert_int_equal(status()->oldest_ms, 0);
+    assert_int_equal(load_restore_point(INT64_MAX, false), ERR_NOT_FOUND);
+    assert_non_null(strstr(history.message, "--allow-stale"));
+    int64_t back_ms = sim_wall_ms(cluster->sim);
+    local_nodes_start_node(cluster, 2);
+    run_ms(SETTLE_MS);
+    assert_true(status()->oldest_ms >= back_ms);
+}
+
+static void test_stale_repair_leaves_restore_point_damaged(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    archive_damage damage = FLOTILLA__ARCHIVE__DAMAGE__INIT;
+    (void)state;
+    for (unsigned i = 0; i < NODES; i++)
+        cluster->nodes[i]->config.archive.window_ms = 100 * WINDOW_MS;
+    lose_only_replica();
+    assert_int_equal(load_restore_point(INT64_MAX, false), 0);
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(service(0)->cluster), "t");
+    archive_object_name(catalog_group(&catalog, topic->partitions[0].raft_group_id)->extents, name);
+    assert_true(sim_bucket_lose(store, damage.name = name));
+    damage_suspect(service(0)->backup, &damage);
+    run_ms(3 * SETTLE_MS);
+    assert_int_not_equal(damage_list(service(0)->backup)->damage[0]->replaced_cut, 0);
+    assert_int_equal(backup_lag_ms(service(0)->backup), -1);
+    assert_in_range(backup_healthy_lag_ms(service(0)->backup), 0, SETTLE_MS);
+    assert_int_equal(load_restore_point(INT64_MAX, true), 0);
+    assert_true(catalog.header->stale->doubts_restore_point);
 }
 
 static void test_last_copy_of_stale_partition_outlives_window(void **state)
@@ -743,6 +782,8 @@ int main(void)
         TEST(test_outage_delays_only_backup_and_leaves_gap),
         TEST(test_partition_without_leader_makes_cuts_stale),
         TEST(test_healthy_partitions_are_archived_and_swept_beside_stale_one),
+        TEST(test_stale_window_leaves_no_restore_point_in_status),
+        TEST(test_stale_repair_leaves_restore_point_damaged),
         TEST(test_last_copy_of_stale_partition_outlives_window),
         TEST(test_leaderless_partition_is_stale_unless_survivor_ends_with_archive),
         TEST(test_slow_nodes_neither_stop_restore_points_nor_hold_others),

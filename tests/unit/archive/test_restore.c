@@ -279,7 +279,7 @@ static void test_standby_follows_copy_that_takes_over_and_supersedes_loser(void 
     run_ms(&other, SETTLE_MS);
     run_ms(&primary, SETTLE_MS);
     assert_true(backup_has_conflict(primary.nodes[0]->service.backup));
-    succeed(&host, "promoteStandby", "{}");
+    succeed(&host, "promoteStandby", "{'ignore_claim': true}");
     await_switch(&host);
     struct client client;
     const struct offset_set *skips = connect_to_leader(&host, 0, &client);
@@ -521,7 +521,7 @@ static void test_stuck_promotion_leaves_out_damaged_partition_and_continues_back
     succeed(&host, "promoteStandby", "{}");
     run_ms(&host, SETTLE_MS);
     assert_non_null(strstr(status_of(&host).obstacle, "promote --skip-damaged"));
-    succeed(&host, "promoteStandby", "{'skip_damaged': true}");
+    succeed(&host, "promoteStandby", "{'skip_damaged': true, 'accept_data_loss': true}");
     expect_first_partition_left_out();
     open_cluster(&other, 1);
     succeed(&other, "startRestore", "{}");
@@ -950,6 +950,140 @@ static void test_standby_does_not_mix_archives_of_two_clusters(void **state)
     expect_last_batch(&host, "other", 0);
 }
 
+/* ---- what a standby keeps ---- */
+
+static void lose_data_object(void *data, const char *name, const void *bytes, size_t size)
+{
+    (void)data, (void)bytes, (void)size;
+    if (strncmp(name, ARCHIVE_DATA, strlen(ARCHIVE_DATA)) == 0)
+        assert_true(sim_bucket_lose(store, name));
+}
+
+static void count_entry(void *count, const char *name)
+{
+    (void)name;
+    ++*(unsigned *)count;
+}
+
+static unsigned count_downloaded_logs(void)
+{
+    unsigned count = 0;
+    assert_int_equal(env_dir_list(local_nodes_env(&host, 0), "/nodes/1/" STAGING_GROUPS, count_entry, &count),
+                     0);
+    return count;
+}
+
+static void expect_refused_promotion(const char *arguments, const char *reason)
+{
+    succeed(&host, "promoteStandby", arguments);
+    run_ms(&host, SETTLE_MS);
+    assert_int_equal(status_of(&host).phase, RESTORE_FOLLOWING);
+    assert_non_null(strstr(status_of(&host).promotion_failure, reason));
+}
+
+static void test_standby_keeps_last_copy_while_backup_starts_over(void **state)
+{
+    (void)state;
+    open_standby(&host, 1);
+    struct sim_bucket *before = sim_bucket_clone(store);
+    sim_bucket_each(before, lose_data_object, NULL);
+    sim_bucket_destroy(before);
+    sim_bucket_attach(NULL, primary.hosts[cluster_controller(primary.nodes[0]->cluster) % 3]);
+    succeed(&primary, "restartBackup", "{}");
+    run_ms(&primary, BUCKET_PATIENCE_MS + 3 * SETTLE_MS);
+    run_ms(&host, SETTLE_MS);
+    succeed(&host, "promoteStandby", "{'allow_stale': true}");
+    await_switch(&host);
+    expect_last_batch(&host, "first", 0);
+}
+
+static void test_standby_keeps_leaderless_partition_that_archive_drops(void **state)
+{
+    (void)state;
+    archive_later_state();
+    open_standby(&host, 1);
+    unsigned count = count_downloaded_logs();
+    succeed(&primary, "restartBackup", "{}");
+    run_ms(&primary, 2 * SETTLE_MS);
+    local_nodes_kill_node(&host, 0);
+    start_again(&host, 0);
+    run_ms(&host, SETTLE_MS);
+    assert_int_equal(count_downloaded_logs(), count);
+    assert_non_null(strstr(status_of(&host).obstacle, "scratch/"));
+    succeed(&host, "promoteStandby", "{'allow_stale': true}");
+    await_switch(&host);
+    expect_last_batch(&host, "second", RECORDS);
+}
+
+static void test_standby_keeps_later_state_if_restore_point_is_unreadable(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    (void)state;
+    newest_object(ARCHIVE_DATA, name);
+    archive_later_state();
+    open_standby(&host, 1);
+    assert_true(sim_bucket_lose(store, name));
+    succeed(&host, "promoteStandby", "{'discard_later': true}");
+    run_ms(&host, SETTLE_MS);
+    assert_non_null(strstr(status_of(&host).obstacle, name));
+    succeed(&host, "promoteStandby", "{'allow_stale': true}");
+    await_switch(&host);
+    expect_last_batch(&host, "second", RECORDS);
+}
+
+static void test_standby_keeps_data_and_primary_if_copy_has_written_first(void **state)
+{
+    (void)state;
+    open_standby(&host, 1);
+    unsigned count = count_downloaded_logs();
+    open_copy(&primary);
+    run_ms(&other, 3 * SETTLE_MS);
+    succeed(&other, "deleteTopic", "{'topic': 't'}");
+    succeed(&other, "demotePrimary", "{}");
+    run_ms(&other, SETTLE_MS);
+    run_ms(&primary, SETTLE_MS);
+    run_ms(&host, SETTLE_MS);
+    expect_refused_promotion("{'planned': true}", "--ignore-claim");
+    assert_int_equal(count_downloaded_logs(), count);
+    assert_true(status_of(&host).is_contested);
+    succeed(&host, "promoteStandby", "{'ignore_claim': true}");
+    await_switch(&host);
+    assert_false(status_of(&host).is_final);
+}
+
+/* One node cannot read an object that the others have downloaded. */
+static void test_standby_keeps_replicas_that_one_node_cannot_download(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    (void)state;
+    struct sim_bucket *replica = sim_bucket_clone(store);
+    assert_true(sim_bucket_lose(replica, newest_object(ARCHIVE_DATA, name)));
+    open_cluster(&host, 3);
+    sim_bucket_attach(replica, host.hosts[cluster_controller(host.nodes[0]->cluster) % 3]);
+    succeed(&host, "startStandby", "{}");
+    expect_refused_promotion("{'skip_damaged': true}", "t/");
+    for (unsigned i = 0; i < host.count; i++)
+        sim_bucket_attach(store, host.hosts[i]);
+    succeed(&host, "promoteStandby", "{}");
+    await_switch(&host);
+    expect_last_batch(&host, "first", 0);
+    close_cluster(&host);
+    sim_bucket_destroy(replica);
+}
+
+static void test_standby_keeps_partition_whose_newest_object_is_missing(void **state)
+{
+    (void)state;
+    open_standby(&host, 2);
+    int64_t restore_point_ms = status_of(&host).restore_point_ms;
+    damage_bulk_records(true);
+    expect_refused_promotion("{'skip_damaged': true}", "t/0");
+    assert_int_equal(status_of(&host).restore_point_ms, restore_point_ms);
+    assert_int_equal(restore_at(restore_point_ms), 0);
+    await_switch(&host);
+    expect_last_batch(&host, "first", 0);
+}
+
 /* ---- starts ---- */
 
 enum { CHECK_MS = 5000 };
@@ -1290,6 +1424,12 @@ int main(void)
         TEST(test_promotion_with_dead_node_waits_for_its_removal),
         TEST(test_refused_promotion_does_not_supersede_primary_later),
         TEST(test_standby_does_not_mix_archives_of_two_clusters),
+        TEST(test_standby_keeps_last_copy_while_backup_starts_over),
+        TEST(test_standby_keeps_leaderless_partition_that_archive_drops),
+        TEST(test_standby_keeps_later_state_if_restore_point_is_unreadable),
+        TEST(test_standby_keeps_data_and_primary_if_copy_has_written_first),
+        TEST(test_standby_keeps_replicas_that_one_node_cannot_download),
+        TEST(test_standby_keeps_partition_whose_newest_object_is_missing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,10 +5,16 @@
 #include "node/api/operations/cluster/stale_state.h"
 #include "node/api/values.h"
 
+#define CONTESTED_FIELD                                                                                      \
+    BOOLEAN("contested", OPTIONAL,                                                                           \
+            "True if two clusters claim the archive, so that its state may be a copy's.")
+
 static const struct field preview_fields[] = {
     INTEGER("restore_point_ms", OPTIONAL,
             "The restore point, unless the archive has only the later, stale state."),
     BOOLEAN("final", REQUIRED, "True if nothing was acknowledged after the restore point."),
+    CONTESTED_FIELD,
+    BOOLEAN("damaged", REQUIRED, "True if the later state records damage that the restore point may have."),
     STALE_STATE_FIELD,
     {0},
 };
@@ -30,6 +36,7 @@ static const struct field status_fields[] = {
             "archived."),
     BOOLEAN("final", REQUIRED,
             "True if the primary was demoted, and acknowledged nothing after the restore point."),
+    CONTESTED_FIELD,
     INTEGER("stale_partitions", REQUIRED, "The number of partitions that are restored to an earlier time."),
     INTEGER("stale_ms", OPTIONAL, "The time of a later state in which some partitions are behind the rest."),
     STALE_STATE_FIELD,
@@ -74,7 +81,8 @@ static void set_left_out(json_t *object, const struct restore_status *s)
 
 static json_t *describe_preview(const struct restore_preview *p)
 {
-    json_t *result = json_pack("{sb}", "final", p->is_final);
+    json_t *result = json_pack("{sb sb sb}", "final", p->is_final, "contested", p->is_contested, "damaged",
+                               p->later.message.doubts_restore_point);
     set_integer(result, "restore_point_ms", p->restore_point_ms, p->restore_point_ms > 0);
     stale_state_describe(&p->later.message, result);
     return result;
@@ -111,6 +119,8 @@ static void respond(struct api_call *call, const struct restore_preview *preview
     set_text(result, "obstacle", s.obstacle);
     set_integer(result, "earlier_restore_point_ms", s.whole_ms, s.whole_ms > 0);
     set_left_out(result, &s);
+    if (s.is_contested)
+        json_object_set_new(result, "contested", json_true());
     set_text(result, "promotion_failure", s.promotion_failure);
     remote_copy_describe(call, result);
     stale_state_describe(s.stale, result);
@@ -138,6 +148,8 @@ static void submit(struct api_call *call, enum restore_action action)
     req->req = (struct restore_req){.data = call,
                                     .action = action,
                                     .skips_damaged = api_boolean(call, "skip_damaged"),
+                                    .accepts_loss = api_boolean(call, "accept_data_loss"),
+                                    .ignores_claim = api_boolean(call, "ignore_claim"),
                                     .url = api_string(call, "url", NULL),
                                     .at_ms = api_integer(call, "at_ms", INT64_MAX),
                                     .allows_stale = api_boolean(call, "allow_stale"),
@@ -196,7 +208,9 @@ static void accept_writes(struct api_call *call)
 
 #define URL_FIELD                                                                                            \
     STRING_IN("url", OPTIONAL, 1, RESTORE_URL_SIZE - 1, "The archive. The default is the setting archive.")
-#define SKIP_FIELD BOOLEAN("skip_damaged", OPTIONAL, "Leaves out the partitions that need a damaged object.")
+#define SKIP_FIELDS                                                                                          \
+    BOOLEAN("skip_damaged", OPTIONAL, "Leaves out the partitions that need a damaged object."),              \
+        BOOLEAN("accept_data_loss", OPTIONAL, "Does that even if the standby has records of them.")
 
 #define CHOICE_FIELDS                                                                                        \
     BOOLEAN("allow_stale", OPTIONAL,                                                                         \
@@ -206,7 +220,7 @@ static void accept_writes(struct api_call *call)
 
 static const struct field restore_fields[] = {
     URL_FIELD,
-    SKIP_FIELD,
+    SKIP_FIELDS,
     BOOLEAN("keep_login", OPTIONAL, "The caller keeps its password, instead of the archived one."),
     INTEGER_IN("at_ms", OPTIONAL, 0, INT64_MAX, "Selects the newest restore point at or before this time."),
     CHOICE_FIELDS,
@@ -214,7 +228,8 @@ static const struct field restore_fields[] = {
 };
 
 static const struct field promotion_fields[] = {
-    SKIP_FIELD,
+    SKIP_FIELDS,
+    BOOLEAN("ignore_claim", OPTIONAL, "Promotes although two clusters claim the archive."),
     BOOLEAN("planned", OPTIONAL, "Gives up unless the primary is demoted, so that nothing is lost."),
     CHOICE_FIELDS,
     {0},
