@@ -148,6 +148,7 @@ def test_promotion_asks_before_it_drops_healthy_topics():
             c.tool("produce", "t", input="late\n")
             now_ms = backup(c)["time_ms"] + 50
             eventually(lambda: (stale := backup(c).get("stale")) and stale["time_ms"] > now_ms and stale["count"] == 1)
+            eventually(lambda: backup(c)["state"] == "behind")
             fails(c, "lone/0, as of", "backup", "status", status=5)
             c.tool("restore", "--topic", "t", "--as", "back")
             assert "late" in records(c, "back")

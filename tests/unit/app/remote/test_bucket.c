@@ -130,12 +130,12 @@ static void on_put(struct bucket_req *req, int error)
     *(int *)req->data = error;
 }
 
-static void put_orphan(uint32_t nonce)
+static void put_orphan(uint64_t raft_group_id, uint32_t nonce)
 {
     char name[BUCKET_NAME_SIZE];
     int error = PENDING;
     struct bucket_req req = {.data = &error};
-    remote_object_name(group_id, (struct remote_object){1, 1, nonce}, name);
+    remote_object_name(raft_group_id, (struct remote_object){1, 1, nonce}, name);
     bucket_put(service(0)->bucket, &req, name, slice_copy("x", 1), on_put);
     WAIT_UNTIL(error == 0);
 }
@@ -151,7 +151,7 @@ static void test_idle_cluster_frees_orphan_that_arrives_late(void **state)
     (void)state;
     run(2 * SWEPT_MS);
     unsigned objects = remote_objects();
-    put_orphan(1);
+    put_orphan(group_id, 1);
     run(SWEPT_MS);
     assert_int_equal(remote_objects(), objects);
     assert_history(0);
@@ -183,15 +183,20 @@ static void test_sweep_stops_when_a_partition_loses_its_majority(void **state)
 {
     enum { ORPHANS = 150 };
     (void)state;
-    call("createTopic", "{'name': 'single', 'partitions': 3, 'replicas': 1}");
+    unsigned node = cluster_controller(cluster.nodes[0]->cluster) % NODES; /* The one after it. */
+    CALL("createTopic", "{'name': 'single', 'assignment': [{'replicas': [%u]}]}", node + 1);
+    run(SWEPT_MS);
+    crash(node); /* The orphans then have an earlier term than the partition. */
+    restart(node, false);
     run(2 * SWEPT_MS);
+    uint64_t single =
+        metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), "single")->partitions[0].raft_group_id;
     unsigned objects = remote_objects();
     for (uint32_t nonce = 0; nonce < ORPHANS; nonce++)
-        put_orphan(nonce);
+        put_orphan(single, nonce);
     set_latency(300);
     unsigned before = remote_objects();
     WAIT_UNTIL(remote_objects() < before);
-    unsigned node = cluster_controller(cluster.nodes[0]->cluster) % NODES; /* The one after it. */
     crash(node);
     run(SWEPT_MS);
     before = remote_objects();
@@ -215,7 +220,7 @@ static void test_sweeps_during_a_copy_keep_its_objects(void **state)
     WAIT_UNTIL(remote_objects() > objects);
     run(SWEPT_MS);
     char orphan[BUCKET_NAME_SIZE];
-    put_orphan(1);
+    put_orphan(group_id, 1);
     run(SWEPT_MS);
     assert_false(
         sim_bucket_lose(bucket, remote_object_name(group_id, (struct remote_object){1, 1, 1}, orphan)));
