@@ -168,7 +168,10 @@ static void continue_search(struct epoch_search *search)
         end_search(search, search->from >= search->to ? 0 : ERR_NOT_LEADER);
         return;
     }
-    search->probe = search->from + (search->to - search->from) / 2;
+    /* Bisecting a skip would take about 47 reads, which may all go to the bucket. */
+    int64_t count = partition_count_offsets(partition, search->from, search->to);
+    search->probe =
+        count > 1 ? skips_move(partition_skips(partition), search->from, count / 2) : search->from;
     if (partition_is_remote(partition, search->from)) {
         int64_t local_start = partition_local_start_offset(partition);
         if (local_start < search->to) {

@@ -1,5 +1,6 @@
 /* Tests that readers notice only latency when their records are in the bucket. */
 #include "node/monitor/trace/tracer.h"
+#include "node/remote/internal.h"
 #include "node/service/data/positions.h"
 #include "node/service/groups/lag.h"
 #include "proto/kafka/errors.h"
@@ -443,6 +444,23 @@ static void test_epoch_end_needs_the_bucket_only_if_it_is_there(void **state)
     }
 }
 
+static void test_epoch_end_before_a_skip_needs_few_reads(void **state)
+{
+    (void)state;
+    open_topic_with_replicas(8, 1, TIERED);
+    write_batches(1);
+    int32_t epoch = (int32_t)partition_leader_term(leading());
+    int64_t end = leading()->high_watermark;
+    leading()->offset_floor = INT64_C(1) << 46;
+    raft_group_check_next_offset(leading()->group);
+    WAIT_UNTIL(leading()->high_watermark > end);
+    push_out();
+    const struct remote_store *remote_store = cluster.nodes[leader()]->service.remote;
+    uint64_t before = remote_store->counts.hits + remote_store->counts.misses;
+    assert_int_equal(find_epoch(epoch, epoch, end), 0);
+    assert_in_range(remote_store->counts.hits + remote_store->counts.misses - before, 1, 8);
+}
+
 static bool is_measured;
 
 static void on_lag(struct lag_call *call, int status)
@@ -630,6 +648,7 @@ int main(void)
         TEST(test_read_committed_hides_aborts_across_the_boundary),
         TEST(test_read_and_search_that_eviction_overtakes_continue_in_the_bucket),
         TEST(test_epoch_end_needs_the_bucket_only_if_it_is_there),
+        TEST(test_epoch_end_before_a_skip_needs_few_reads),
         TEST(test_lag_does_not_hang_and_is_read_once),
         TEST(test_subscription_fails_retriably_and_resumes),
         TEST(test_api_read_without_wait_returns_records_or_error),
