@@ -108,6 +108,8 @@ static int force_bootstrap(struct repair_run *r)
 static void mark_for_recovery(void *data, uint64_t group_id)
 {
     struct repair_run *r = data;
+    if (group_id == METADATA_GROUP_ID)
+        journal_put_must_skip(r->journal, group_id, true);
     r->sequence = journal_put_mark(r->journal, group_id, JOURNAL_MARK_RECOVER);
     r->count++;
 }

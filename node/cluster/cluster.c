@@ -36,6 +36,7 @@ static void run_steps(struct env_task *task)
         metadata_members_step(c);
         departures_step(c);
         metadata_copy_step(c);
+        loss_report_step(c);
         role_step(c);
         queue_changes_step(c);
         routing_lease_step(c);
@@ -143,6 +144,7 @@ static void on_metadata_opened(void *data, int status, const char *message)
     }
     c->phase = status == 0 ? CLUSTER_RUNNING : CLUSTER_STOPPED;
     if (status == 0) {
+        loss_report_start(c);
         role_start(c);
         leadership_start(c);
         slow_disk_start(c);

@@ -90,9 +90,13 @@ struct reconciler {
     uint64_t version;  /* The metadata version that was last reconciled. */
     bool has_run;
     bool orphans_checked;
-    bool has_deferred;          /* Some new replicas wait until the metadata has caught up. */
-    bool has_recorded_recovery; /* The metadata counts this core's forced recovery. */
-    uint64_t record_retry_ns;   /* Earliest time of the next request for that. */
+    bool has_deferred; /* Some new replicas wait until the metadata has caught up. */
+};
+
+struct loss_report {
+    bool is_due;
+    uint64_t retry_ms; /* Earliest time of the next request; UINT64_MAX while one is pending. */
+    uint64_t version;  /* The metadata version that has the loss, or 0. */
 };
 
 struct transfer_all {
@@ -309,6 +313,7 @@ struct cluster {
     struct peer_tracking tracking;
     struct metadata_log metadata_log;
     struct reconciler reconciler;
+    struct loss_report loss_report;
     struct role_state role;
     struct replica_mover mover;
     struct known_leadership leadership;
@@ -398,6 +403,9 @@ void role_step(struct cluster *c);
 /* Returns 0 if the controller may propose the entry, ERR_NOT_PRIMARY, or ERR_NOT_LEADER during a check. */
 int role_check_entry(const struct cluster *c, const Flotilla__MetadataEntry *entry);
 void role_check(const struct cluster *c, struct problem_list *list);
+/* These two are defined in recovery/loss_report.c. */
+void loss_report_start(struct cluster *c);
+void loss_report_step(struct cluster *c);
 /* Calls queues_changed, and then the two step functions below. */
 void queue_changes_step(struct cluster *c);
 void queue_batches_init(struct cluster *c);

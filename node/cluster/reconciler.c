@@ -4,7 +4,6 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/moves/removal.h"
-#include "node/cluster/recovery/offset_floor.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -273,37 +272,6 @@ static bool hold_for_operator(struct cluster *c, struct replica *replica)
     return true;
 }
 
-static void on_forced_recovery_recorded(void *data, int status, const Flotilla__ControllerResponse *response,
-                                        bool uncertain)
-{
-    struct cluster *c = data;
-    (void)uncertain; /* A retry only invalidates the positions once more. */
-    c->reconciler.has_recorded_recovery |= status == 0 && response->error == 0;
-    cluster_wake(c);
-}
-
-/* Returns true if the replica must wait until the metadata has recorded its forced recovery. It may have lost
- * records, so the positions that clients keep must become invalid first. */
-static bool awaits_recovery_record(struct cluster *c, const struct replica *replica)
-{
-    struct reconciler *r = &c->reconciler;
-    struct journal_group state;
-    journal_get(c->options.journal, replica->raft_group_id, &state);
-    if (state.mark != JOURNAL_MARK_RECOVER || r->has_recorded_recovery) {
-        return false;
-    }
-    if (env_now_ns(c->env) >= r->record_retry_ns) {
-        Flotilla__Recover body = FLOTILLA__RECOVER__INIT;
-        body.is_forced = true;
-        body.offset_floor = offset_after_loss(cluster_time_ms(c), 0);
-        const Flotilla__ControllerRequest request =
-            request_for_command(METADATA_COMMAND(RECOVER, .recover = &body));
-        r->record_retry_ns = env_now_ns(c->env) + retry_pause_ns;
-        request_send(c, &request, retry_pause_ns / NS_PER_MS, on_forced_recovery_recorded, c);
-    }
-    return true;
-}
-
 static void start(struct cluster *c, struct replica *replica)
 {
     const struct partition_meta *partition;
@@ -333,8 +301,7 @@ static void start_next(struct cluster *c)
     struct reconciler *r = &c->reconciler;
     while (!list_empty(&r->waiting)) {
         struct replica *replica = LIST_ITEM(list_first(&r->waiting), struct replica, node);
-        if (r->starting >= (replica->is_established ? OPENING_MAX : CREATING_MAX) ||
-            awaits_recovery_record(c, replica)) {
+        if (r->starting >= (replica->is_established ? OPENING_MAX : CREATING_MAX) || c->loss_report.is_due) {
             break;
         }
         list_remove(&replica->node);

@@ -23,7 +23,8 @@ enum cluster_role cluster_role(const struct cluster *c)
 bool cluster_is_checking_role(const struct cluster *c)
 {
     const struct role_finding *f = &c->role.finding;
-    return (f->is_checking || (f->expires_ms != 0 && env_uptime_ms(c->env) >= f->expires_ms)) &&
+    return (f->is_checking || c->loss_report.is_due ||
+            (f->expires_ms != 0 && env_uptime_ms(c->env) >= f->expires_ms)) &&
            cluster_role(c) == ROLE_PRIMARY;
 }
 
@@ -79,6 +80,10 @@ int role_check_entry(const struct cluster *c, const Flotilla__MetadataEntry *ent
     const struct metadata *m = c->metadata_log.metadata;
     if (!metadata_entry_is_permitted(m, entry))
         return ERR_NOT_PRIMARY;
+    /* The check may end with the record of a loss, which skips the next ids. */
+    if (cluster_is_checking_role(c) && entry->command != NULL &&
+        entry->command->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_ALLOCATE_PRODUCER_IDS)
+        return ERR_NOT_LEADER;
     return archive_of(c)->role == ROLE_PRIMARY && metadata_entry_needs_primary(m, entry) ? check_write(c) : 0;
 }
 

@@ -3,7 +3,6 @@
 #include "node/consensus/admission.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
-#include "proto/kafka/migration.h"
 
 bool streak_is_confirmed(const struct raft_group *g, struct streak *s)
 {
@@ -22,14 +21,9 @@ bool streak_is_confirmed(const struct raft_group *g, struct streak *s)
 
 /* ---- terms ---- */
 
-/* The terms of a migrated topic begin at MIGRATION_FIRST_EPOCH, but its wiped and added replicas do not.
- * Raising their term in steps would take minutes. The exception can apply only once to a replica. */
 static bool term_jumps(const struct raft_group *g, const struct message *message)
 {
-    uint64_t term = libraft_term(g->libraft);
-    if (term < MIGRATION_FIRST_EPOCH && message->term >= MIGRATION_FIRST_EPOCH)
-        term = MIGRATION_FIRST_EPOCH;
-    return message->type < MESSAGE_READ_INDEX && message->term > term + MESSAGE_TERM_JUMP_MAX;
+    return message->type < MESSAGE_READ_INDEX && message_term_jumps(libraft_term(g->libraft), message->term);
 }
 
 /* Raises this replica's term by MESSAGE_TERM_JUMP_MAX, after a peer has repeatedly sent a much higher term.

@@ -208,7 +208,7 @@ static const char *check_info(const struct consensus *c, uint32_t from, const Fl
         return "too many in-sync replicas announced";
     if (info->term == 0 || info->term > MESSAGE_TERM_MAX)
         return "announced term out of range";
-    if (is_current(c, known) && info->term > known->term + MESSAGE_TERM_JUMP_MAX)
+    if (is_current(c, known) && message_term_jumps(known->term, info->term))
         return "announced term is too far ahead";
     return NULL;
 }

@@ -51,8 +51,12 @@ struct raft_group_callbacks {
     int64_t (*remote_end)(const void *state, size_t size);
     /* Returns the offset at which a log that ends at `end_offset` continues. A new leader commits a skip
      * (batch.h) to a higher one before it is ready, and `apply` receives that. `may_have_lost` is true if
-     * this replica has continued without entries that may have been committed. May be NULL. */
+     * this replica has continued without entries that may have been committed. If the callback is NULL, the
+     * owner must handle and clear the journal's `must_skip`. */
     int64_t (*next_offset)(void *data, int64_t end_offset, bool may_have_lost);
+    /* Returns the lowest term in which a leader may become ready: 0, or one that message_term_jumps exempts.
+     * May be NULL. */
+    uint64_t (*term_floor)(void *data);
     /* Reports that a wiped replica has applied everything that was committed before its disk was replaced.
      * Records that this callback writes to the journal are durable before the replica counts as repaired.
      * Used only with detects_wiped_disk; may be NULL. */
@@ -90,8 +94,8 @@ struct raft_group_options {
      * it. Without detects_wiped_disk, one of `replicas` that has never stored a change of the members is not
      * wiped. */
     bool joins;
-    /* A new log's elections begin above this term. It is 0 unless the Raft group restarts empty, or receives
-     * a migration. */
+    /* A new log's elections begin above this term. It is 0 unless the Raft group restarts empty, has a
+     * term floor, or receives a migration. */
     uint64_t first_term;
     uint64_t segment_bytes;
     uint64_t segment_ms;

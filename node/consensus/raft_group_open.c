@@ -3,9 +3,22 @@
 #include <stdio.h>
 #include <string.h>
 
+/* A replica may always enter a later term. One that is new or corrupt takes its term from the others, and so
+ * does one that merely opens: a takeover may follow, which would add its gap to the floor. */
+static void raise_term_to_floor(struct raft_group *g)
+{
+    struct journal *journal = g->consensus->options.journal;
+    struct journal_group state;
+    journal_get(journal, g->id, &state);
+    if ((g->leader.must_skip || g->reload.count > 0) && state.term < leader_term_floor(g) &&
+        !g->repair.is_corrupt && log_last_index(g->log) > FIRST_INDEX)
+        raft_group_await_record(g, journal_put_hard_state(journal, g->id, leader_term_floor(g), 0));
+}
+
 int raft_group_start(struct raft_group *g, char *message, size_t message_size)
 {
     struct journal_group state;
+    raise_term_to_floor(g);
     libraft_init(g->libraft);
     journal_get(g->consensus->options.journal, g->id, &state);
     if (libraft_loads_nothing(g->libraft) || state.snapshot.size == 0)

@@ -3,7 +3,7 @@
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
-#include "node/cluster/recovery/offset_floor.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/cluster/role.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
@@ -220,7 +220,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
     return 0;
 }
 
-/* A migration copies the lost records again, to the same offsets. */
+/* A migration copies the lost records again, to the same offsets. The floor applies from its cutover. */
 static int64_t on_next_offset(void *data, int64_t end_offset, bool may_have_lost)
 {
     const struct partition *p = data;
@@ -228,6 +228,12 @@ static int64_t on_next_offset(void *data, int64_t end_offset, bool may_have_lost
         return end_offset;
     int64_t offset = MAX(end_offset, p->offset_floor);
     return may_have_lost ? offset_after_loss(partition_time_ms(p), offset) : offset;
+}
+
+static uint64_t on_term_floor(void *data)
+{
+    const struct partition *p = data;
+    return loss_term_floor(p->offset_floor);
 }
 
 static void on_failed(void *data, int status, const char *message)
@@ -269,6 +275,7 @@ static const struct raft_group_callbacks partition_group_callbacks = {
     .restore = on_restore,
     .remote_end = partition_state_remote_end,
     .next_offset = on_next_offset,
+    .term_floor = on_term_floor,
     .members_changed = on_members_changed,
     .failed = on_failed,
 };
@@ -367,6 +374,7 @@ int partition_open(struct partition *p, const struct partition_meta *meta, struc
     char directory[4096];
     partition_directory(p, directory, sizeof directory);
     struct node_set voters = partition_voters(meta);
+    uint64_t first_term = MAX(on_term_floor(p), p->config.is_migrating ? MIGRATION_FIRST_EPOCH : 0);
     struct raft_group_options options = {
         .raft_group_id = p->raft_group_id,
         .name = p->name,
@@ -374,7 +382,7 @@ int partition_open(struct partition *p, const struct partition_meta *meta, struc
         .replicas = voters.ids,
         .replica_count = voters.count,
         .joins = start.joins,
-        .first_term = MAX(meta->members_term, p->config.is_migrating ? MIGRATION_FIRST_EPOCH : 0),
+        .first_term = MAX(meta->members_term, first_term),
         .segment_bytes = segment_bytes(p),
         .segment_ms = segment_ms(p),
         .cache_bytes = b->options.cache_bytes,

@@ -5,7 +5,7 @@
  * continues the archive only if it knows the id of the newest cut. */
 #include "node/archive/backup/coordinator.h"
 #include "node/cluster/metadata/commands.h"
-#include "node/cluster/recovery/offset_floor.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/env/sabotage.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
@@ -138,14 +138,13 @@ static void on_skipped(struct backup_coordinator *c)
  */
 static void skip_offsets(struct backup_coordinator *c)
 {
-    Flotilla__Recover body = FLOTILLA__RECOVER__INIT;
     int64_t end_offset = 0;
     LIST_FOR_EACH (node, &c->catalog.groups)
         end_offset = max_i64(end_offset, LIST_ITEM(node, struct catalog_group, node)->end_offset);
-    body.offset_floor = offset_after_loss(cluster_time_ms(options(c)->cluster), end_offset);
-    body.raises_all_floors = true;
+    int64_t known_ms = c->catalog.header != NULL ? c->catalog.header->time_ms : 0;
+    Flotilla__Loss loss = loss_describe(options(c)->cluster, known_ms, end_offset);
     cluster_submit(options(c)->cluster, coordinator_begin_change(c, on_skipped),
-                   METADATA_COMMAND(RECOVER, .recover = &body), coordinator_on_changed);
+                   METADATA_COMMAND(RECORD_LOSS, .record_loss = &loss), coordinator_on_changed);
 }
 
 bool coordinator_skip_if_due(struct backup_coordinator *c)

@@ -5,7 +5,7 @@
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/topic_subjects.h"
-#include "node/cluster/recovery/offset_floor.h"
+#include "node/cluster/recovery/loss.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -214,10 +214,10 @@ static Flotilla__TopicRecord *define_partitions(struct clone_definition *d, cons
     return topic;
 }
 
-/* A topic that returns under its name meets clients that have seen its later records. */
+/* A topic or queue that returns under its name meets clients that have seen its later records. */
 static int64_t offset_floor(const struct clone_definition *d, const struct topic_meta *source, int64_t now_ms)
 {
-    if (strcmp(source->name, d->query->name) != 0)
+    if (strcmp(d->query->source, d->query->name) != 0 && strcmp(source->name, d->query->name) != 0)
         return 0;
     int64_t highest = 0;
     for (uint32_t i = 0; i < source->partition_count; i++) {
@@ -233,6 +233,7 @@ static int define_topic(struct clone_definition *d, const struct topic_meta *sou
     const struct topic_meta *coordinators = metadata_topic(d->archived, TRANSACTIONS_TOPIC);
     job->source_groups = allocate(d, (source->partition_count + 1) * sizeof *job->source_groups);
     job->topic = define_partitions(d, source);
+    job->topic->offset_floor = offset_floor(d, source, now_ms);
     job->n_transaction_groups = coordinators != NULL ? coordinators->partition_count : 0;
     job->transaction_groups = allocate(d, job->n_transaction_groups * sizeof *job->transaction_groups);
     for (size_t i = 0; i < job->n_transaction_groups; i++)
@@ -240,7 +241,6 @@ static int define_topic(struct clone_definition *d, const struct topic_meta *sou
     if (source->queue_id != 0)
         return 0;
     job->topic->name = copy_text(d, d->query->name);
-    job->topic->offset_floor = offset_floor(d, source, now_ms);
     job->topic->owner = copy_text(d, source->owner);
     job->topic->management = define_management(d, source->name, &source->management);
     return define_topic_settings(d, source);
@@ -257,6 +257,8 @@ static int define_queue(struct clone_definition *d, const struct queue_meta *sou
     queue->created_ms = queue->changed_ms = max_i64(now_ms, d->job->restore_point_ms + 1);
     d->job->source_queue_id = source->id;
     d->job->inbox = source->inbox != NULL ? define_partitions(d, source->inbox) : NULL;
+    if (source->inbox != NULL)
+        d->job->inbox->offset_floor = offset_floor(d, source->inbox, now_ms);
     return define_queue_settings(d, source);
 }
 

@@ -7,6 +7,7 @@
 #include "node/cluster/role.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -360,7 +361,7 @@ static void store_start(struct restore_change *c, const cluster_job *active)
         next.accepts_loss =
             c->asked.accepts_loss || active == NULL || (!active->is_standby && active->accepts_loss);
         next.cut = h->number;
-        next.chosen_ms = cluster_time_ms(c->restore->options.cluster);
+        next.chosen_ms = max_i64(cluster_time_ms(c->restore->options.cluster), c->history.newest->time_ms);
         next.cut_id = h->id;
         next.restore_point_ms = archive_state_time_ms(h);
         next.stale = h->stale;

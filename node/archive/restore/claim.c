@@ -2,6 +2,7 @@
  * new controller reaches the same conclusion as the one that wrote it. */
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 
 /* A later cut with this job's owner comes from a copy of this standby that has completed the promotion. */
@@ -41,7 +42,7 @@ static void on_previous_cut(struct history_req *req, int status)
     cluster_job next = *c->job;
     next.phase = FLOTILLA__RESTORE__PHASE__FILLING;
     next.cut = c->newest->number;
-    next.chosen_ms = cluster_time_ms(c->restore->options.cluster);
+    next.chosen_ms = max_i64(cluster_time_ms(c->restore->options.cluster), c->newest->time_ms);
     next.cut_id = c->newest->id;
     next.restore_point_ms = archive_state_time_ms(c->newest);
     next.stale_groups = c->newest->stale_groups;

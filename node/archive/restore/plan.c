@@ -4,8 +4,9 @@
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
-#include "node/cluster/recovery/offset_floor.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/cluster/recovery/restored_metadata.h"
+#include "node/consensus/raft_group.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -22,6 +23,7 @@ struct restore_planning {
     const struct catalog *catalog;
     struct metadata *archived;
     const struct metadata *host;
+    struct logger *logger;
     uint32_t node_id;
     struct node_set voters;
     int64_t highest_offset; /* The highest end of a partition. */
@@ -79,6 +81,23 @@ static void add_voter(void *data, const Flotilla__NodeRecord *node)
         node_set_add(&p->voters, node->id);
 }
 
+/* Returns false if nothing is lost. Only a promotion proves that no other cluster has continued a final cut.
+ */
+static bool plan_loss(struct restore_planning *p, const cluster_job *job, Flotilla__Loss *loss)
+{
+    if (job->is_final && job->is_standby && job->stale_groups == 0 && job->n_left_out == 0)
+        return false;
+    loss->time_ms = job->chosen_ms;
+    loss->end_offset = p->highest_offset;
+    loss_check_clock(p->archived, loss, p->logger);
+    for (size_t i = 0; i < p->plan->count; i++) {
+        struct fill_target *t = &p->plan->targets[i];
+        t->term_distance =
+            loss_term_distance(p->archived, loss, t->group->last_term + RAFT_GROUP_TAKEOVER_TERM_GAP);
+    }
+    return true;
+}
+
 static int prepare_seal(struct restore_planning *p, const cluster_job *job, char *message,
                         size_t message_size)
 {
@@ -119,13 +138,9 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
     p->plan->metadata = (struct fill_target){.group = catalog_group(p->catalog, METADATA_GROUP_ID),
                                              .segment_bytes = METADATA_SEGMENT_BYTES,
                                              .voters = p->voters};
-    if (job->stale_groups > 0 || job->n_left_out > 0)
-        restored_expect_orphans(p->archived);
-    /* Only a promotion proves that no other cluster has continued a final cut. */
-    if (!job->is_final || !job->is_standby)
-        offset_floor_raise_all(p->archived, offset_after_loss(job->chosen_ms, p->highest_offset));
-    status = restored_snapshot(p->archived, p->host, job->kept_user, &meta, &p->plan->snapshot, message,
-                               message_size);
+    Flotilla__Loss loss = FLOTILLA__LOSS__INIT;
+    status = restored_snapshot(p->archived, plan_loss(p, job, &loss) ? &loss : NULL, p->host, job->kept_user,
+                               &meta, &p->plan->snapshot, message, message_size);
     slice_unref(&packed);
     slice_unref(&location);
     return status;
@@ -138,6 +153,7 @@ int fill_plan_make(struct fill_plan *plan, const struct restore *r, const struct
                                  .catalog = catalog,
                                  .archived = archived,
                                  .host = restore_metadata(r),
+                                 .logger = r->options.logger,
                                  .node_id = cluster_self(r->options.cluster)};
     fill_plan_clear(plan);
     plan->version = metadata_version(p.host);

@@ -203,7 +203,7 @@ bool restored_log_append(struct restored_log *c, const struct log_entry *entries
 
 static uint64_t seal_term(const struct restored_log *c)
 {
-    return c->target.group->last_term + RAFT_GROUP_TAKEOVER_TERM_GAP;
+    return c->target.group->last_term + RAFT_GROUP_TAKEOVER_TERM_GAP + c->target.term_distance;
 }
 
 static struct slice seal_configuration(const struct restored_log *c)

@@ -95,8 +95,7 @@ static void describe_remove_core(const Flotilla__MetadataCommand *command, char 
 
 static void describe_recover(const Flotilla__MetadataCommand *command, char *text, size_t text_size)
 {
-    (void)snprintf(text, text_size, "change=recover lost_nodes=%zu forced=%d", command->recover->n_lost,
-                   command->recover->is_forced);
+    (void)snprintf(text, text_size, "change=recover lost_nodes=%zu", command->recover->n_lost);
 }
 
 static void describe_pause_balancer(const Flotilla__MetadataCommand *command, char *text, size_t text_size)
@@ -127,6 +126,7 @@ static const struct command_type command_types[] = {
                            .is_unlogged = true},
     ROW(RECOVER) = {COMMAND_PLAIN, command_recover, .demand = SPACE_EXEMPT, .in_any_role = true,
                     .describe = describe_recover},
+    ROW(RECORD_LOSS) = {COMMAND_PLAIN, command_record_loss, .demand = SPACE_EXEMPT, .in_any_role = true},
 
     /* The cluster as a whole. */
     ROW(PAUSE_BALANCER) = {COMMAND_PLAIN, command_pause_balancer, .demand = SPACE_EXEMPT, .in_any_role = true,

@@ -384,7 +384,7 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     }
     tables_set_management(topic, &management.value);
     topic->meta.config = topic_effective_config(&topic->meta, &topic->meta.settings, &m->defaults);
-    topic->meta.offset_floor = topic->meta.config.is_migrating ? 0 : record->offset_floor;
+    topic->meta.offset_floor = record->offset_floor;
     if (record->queue_id == 0) {
         index_name(m, topic);
     }

@@ -123,7 +123,7 @@ struct topic_meta {
     /* Producers with an id below this may have written to a deleted topic of the same name. Kafka clients
      * continue their sequences in the new topic, so these producers need not start at sequence 0. */
     int64_t inherited_producer_ids;
-    /* Lost records may have had any lower offset, so no new record gets one (recovery/offset_floor.h). */
+    /* Lost records may have had any lower offset, so no new record gets one (recovery/loss.h). */
     int64_t offset_floor;
     /* The metadata version in which the topic last changed. Restoring a snapshot counts as a change. */
     uint64_t changed;

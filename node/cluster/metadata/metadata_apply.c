@@ -77,10 +77,10 @@ int tables_create_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     uint64_t next;
     int rc = check_new_group_ids(m, record->partitions, record->n_partitions, &next);
     if (rc == 0) {
-        /* The lost end of the metadata may have had a topic of this name, whose readers still run. No client
-         * keeps an offset of a queue across its deletion. */
+        /* The lost end of the metadata may have had a topic or queue of this name, whose clients still run.
+         */
         Flotilla__TopicRecord created = *record;
-        created.offset_floor = record->queue_id == 0 ? m->recovery.offset_floor : 0;
+        created.offset_floor = m->recovery.offset_floor;
         rc = tables_add_topic(m, &created);
     }
     if (rc == 0) {

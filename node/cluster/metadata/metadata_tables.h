@@ -50,14 +50,15 @@ struct deleted_topics {
     int64_t inherited_producer_ids;
 };
 
-/* The results of all recoveries from a lost majority. */
+/* The results of all recoveries and restores. */
 struct recovery_tables {
     uint64_t *skipped_group_ids; /* The first id of each skipped range. */
     size_t count;
     uint32_t first_node_id;       /* Lower ids are not assigned any more. */
     int64_t first_producer_id;    /* See metadata_recovered_producer_id. */
     int64_t restored_producer_id; /* See metadata_restored_producer_id. */
-    int64_t offset_floor;         /* That of new topics. */
+    int64_t offset_floor;         /* That of new logs. */
+    int64_t loss_ms;              /* The time of the loss that has set it. */
 };
 
 /* Returns a stored level, but at least FEATURE_LEVEL_MIN. The log and the snapshot of a cluster may begin
@@ -228,6 +229,6 @@ command_apply_fn command_create_queue, command_alter_queue, command_put_move_tas
 command_apply_fn command_change_schemas;
 
 /* node/cluster/recovery/tables.c */
-command_apply_fn command_recover;
+command_apply_fn command_recover, command_record_loss;
 
 #endif

@@ -11,8 +11,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { SKIPPED_ID_BITS = 32, SKIPPED_SCHEMA_IDS = 100000 }; /* As after a recovery (tables.c). */
-enum { RANDOM_SKIP_BITS = 44 }; /* Hundreds of restores keep the ids exact in JavaScript. */
+enum { SKIPPED_ID_BITS = 32 };
 
 /* ---- placement ---- */
 
@@ -100,11 +99,6 @@ void restored_limit_start(struct metadata *archived, uint64_t raft_group_id, int
 {
     struct partition_meta *p = tables_partition(archived, raft_group_id, NULL);
     p->start_offset = min_i64(p->start_offset, end_offset);
-}
-
-void restored_expect_orphans(struct metadata *archived)
-{
-    archived->recovery.first_producer_id = archived->next_producer_id;
 }
 
 /* ---- users and rights ---- */
@@ -199,27 +193,27 @@ static uint64_t beyond(uint64_t archived, uint64_t of_host)
     return ((max_u64(archived, of_host) >> SKIPPED_ID_BITS) + 2) << SKIPPED_ID_BITS;
 }
 
-/* No directory of an earlier time survives the restore, so no range of group ids counts as skipped. */
-static void skip_ids(struct metadata *m, const struct metadata *host)
+/* A loss moves the counter by the time. A fixed distance before that would put it ahead of a later loss. */
+static uint64_t merged(uint64_t archived, uint64_t of_host, const Flotilla__Loss *loss)
 {
-    m->version = beyond(m->version, host->version);
-    m->next_group_id = beyond(m->next_group_id, host->next_group_id);
-    m->next_producer_id = (int64_t)beyond((uint64_t)m->next_producer_id, (uint64_t)host->next_producer_id);
-    m->queues.last_queue_id = beyond(m->queues.last_queue_id, host->queues.last_queue_id);
-    if (m->schemas.last_id < host->schemas.last_id)
-        m->schemas.last_id = host->schemas.last_id;
-    if (m->schemas.last_id <= INT32_MAX - SKIPPED_SCHEMA_IDS)
-        m->schemas.last_id += SKIPPED_SCHEMA_IDS;
-    m->recovery.count = 0;
-    m->recovery.first_node_id = host->recovery.first_node_id;
+    return loss != NULL ? max_u64(archived, beyond(0, of_host)) : beyond(archived, of_host);
 }
 
-/* Two restores of one archive would otherwise assign the same producer ids, and a partition could take the
- * batch of a client of the first for a duplicate. The owner is random. */
-static void begin_history(struct metadata *m, const struct archive_meta *archive)
+/* No directory of an earlier time survives the restore, so no range of group ids counts as skipped. */
+static void skip_ids(struct metadata *m, const struct metadata *host, const Flotilla__Loss *loss)
 {
-    m->next_producer_id += (int64_t)(archive->owner % (UINT64_C(1) << RANDOM_SKIP_BITS));
+    m->version = merged(m->version, host->version, loss);
+    m->next_group_id = beyond(m->next_group_id, host->next_group_id);
+    m->next_producer_id =
+        (int64_t)merged((uint64_t)m->next_producer_id, (uint64_t)host->next_producer_id, loss);
+    m->queues.last_queue_id = merged(m->queues.last_queue_id, host->queues.last_queue_id, loss);
+    if (m->schemas.last_id < host->schemas.last_id)
+        m->schemas.last_id = host->schemas.last_id;
     m->recovery.restored_producer_id = m->next_producer_id;
+    m->recovery.count = 0;
+    m->recovery.first_node_id = host->recovery.first_node_id;
+    if (loss != NULL)
+        loss_apply(m, loss);
 }
 
 /* ---- the snapshot ---- */
@@ -243,7 +237,6 @@ static void adapt(struct metadata *m, const struct metadata *host)
 {
     while (m->queues.transient.count > 0)
         tables_remove_queue(m, m->queues.transient.items[m->queues.transient.count - 1], NULL);
-    skip_ids(m, host);
     m->feature_level = host->feature_level;
     merge_cluster_record(m, host);
     m->secrets.erase_below = 0; /* The new metadata log begins with this snapshot. */
@@ -293,9 +286,9 @@ static int load(struct metadata *m, const struct bytes *packed, size_t from, cha
     return status;
 }
 
-int restored_snapshot(const struct metadata *archived, const struct metadata *host, const char *kept_user,
-                      const struct archive_meta *archive, struct bytes *out, char *message,
-                      size_t message_size)
+int restored_snapshot(const struct metadata *archived, const Flotilla__Loss *loss,
+                      const struct metadata *host, const char *kept_user, const struct archive_meta *archive,
+                      struct bytes *out, char *message, size_t message_size)
 {
     if (archived->feature_level > host->feature_level) {
         snprintf(message, message_size,
@@ -312,8 +305,8 @@ int restored_snapshot(const struct metadata *archived, const struct metadata *ho
     out->size = from;
     if (status == 0) {
         adapt(m, host);
+        skip_ids(m, host, loss);
         add_access(m, archived, host, kept_user);
-        begin_history(m, archive);
         pack_for_host(m, host, archive, out);
         status = load(m, out, from, message, message_size); /* No node could start with an invalid result. */
     }

@@ -4,6 +4,7 @@
 #define CLUSTER_RECOVERY_RESTORED_METADATA_H
 
 #include "node/cluster/metadata/archive/metadata_archive.h"
+#include "node/cluster/recovery/loss.h"
 
 /* Returns the voters of an archived partition among the nodes of `host`, the preferred leader first. The
  * choice never has two cores of one process, spreads over the racks, and depends only on the partition and
@@ -16,17 +17,13 @@ struct node_set restored_replicas(const struct metadata *host, const struct topi
  * records would otherwise count as deleted. */
 void restored_limit_start(struct metadata *archived, uint64_t raft_group_id, int64_t end_offset);
 
-/* For a stale cut, in which a partition can have an open transaction that its coordinator does not know. The
- * partition then aborts it when it is overdue, as after the loss of a majority. */
-void restored_expect_orphans(struct metadata *archived);
-
 /* Appends to `out` the snapshot with which the restored cluster starts. It is `archived` with the nodes of
  * `host` and the placement above, with those users of `host` that the archive has never had, with the host's
- * password for `kept_user` (which may be ""), and with `archive` as its struct archive_meta. It skips the ids
- * that the archived cluster may have assigned later, and drops what belonged to that cluster's processes.
+ * password for `kept_user` (which may be ""), and with `archive` as its struct archive_meta. It applies
+ * `loss`, which is NULL only if nothing is lost, and drops what belonged to the archived cluster's processes.
  * Returns 0, or an error and a message for the operator. */
-int restored_snapshot(const struct metadata *archived, const struct metadata *host, const char *kept_user,
-                      const struct archive_meta *archive, struct bytes *out, char *message,
-                      size_t message_size);
+int restored_snapshot(const struct metadata *archived, const Flotilla__Loss *loss,
+                      const struct metadata *host, const char *kept_user, const struct archive_meta *archive,
+                      struct bytes *out, char *message, size_t message_size);
 
 #endif

@@ -1,6 +1,6 @@
 /* A survivor's part in a recovery: describes and freezes its replicas, and lets them take over. */
 #include "node/cluster/internal.h"
-#include "node/cluster/recovery/offset_floor.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/cluster/recovery/poll.h"
 #include "node/cluster/recovery/recovery.h"
 #include "proto/node_id.h"
@@ -40,8 +40,8 @@ static struct slice first_command(const struct cluster *c, const Flotilla__Recov
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     body.lost = request->lost;
     body.n_lost = request->n_lost;
-    body.skips_ids = true;
-    body.offset_floor = offset_after_loss(cluster_time_ms(c), 0);
+    Flotilla__Loss loss = loss_describe(c, 0, 0);
+    body.loss = &loss;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER;
     command.recover = &body;
     return metadata_log_command_batch(c->env, METADATA_ENTRY(&command));

@@ -1,15 +1,14 @@
-/* The command with which the cluster continues without nodes that are lost for good (decision 81). */
+/* The commands with which the cluster continues without lost nodes (decision 81) or lost records. */
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/recovery/offset_floor.h"
+#include "node/cluster/recovery/loss.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
-#include "proto/util/minmax.h"
 
-/* The lost end of the metadata log may have assigned ids that clients and surviving logs still carry. It is
- * assumed to have assigned fewer than these. Node and schema ids skip less: they have 32 bits, and operators
- * type them. */
+/* The lost end of the metadata log may have assigned ids that surviving nodes and logs still carry. It is
+ * assumed to have assigned fewer than these. Node ids skip less, because operators type them. */
 static const uint64_t skipped_ids = UINT64_C(1) << 32;
-enum { SKIPPED_NODE_IDS = 100, SKIPPED_SCHEMA_IDS = 100000, RECOVERIES_MAX = 1 << 16 };
+enum { SKIPPED_NODE_IDS = 100, RECOVERIES_MAX = 1 << 16 };
+#define LOSS_NUMBER_MAX (UINT64_C(1) << 56) /* Sums of such times and offsets cannot overflow. */
 
 bool metadata_group_was_skipped(const struct metadata *m, uint64_t raft_group_id)
 {
@@ -31,17 +30,21 @@ static void note_skipped(struct recovery_tables *r, uint64_t first_group_id)
     r->skipped_group_ids[r->count++] = first_group_id;
 }
 
-static void skip_ids(struct metadata *m)
+static int record_loss(struct metadata *m, const Flotilla__Loss *loss)
 {
+    if ((uint64_t)loss->time_ms > LOSS_NUMBER_MAX || (uint64_t)loss->end_offset > LOSS_NUMBER_MAX)
+        return ERR_INVALID_ARGUMENT;
+    if (m->recovery.count >= RECOVERIES_MAX)
+        return ERR_TOO_LARGE;
     note_skipped(&m->recovery, m->next_group_id);
-    m->recovery.first_node_id = metadata_next_node_id(m) + SKIPPED_NODE_IDS;
     m->next_group_id += skipped_ids;
-    m->next_producer_id += (int64_t)skipped_ids;
-    m->queues.last_queue_id += skipped_ids;
-    if (m->schemas.last_id <= INT32_MAX - SKIPPED_SCHEMA_IDS)
-        m->schemas.last_id += SKIPPED_SCHEMA_IDS;
-    m->version += skipped_ids;
-    m->access.sessions.floor = m->version; /* The lost end may also have logged out any session. */
+    loss_apply(m, loss);
+    return 0;
+}
+
+int command_record_loss(struct metadata *m, const Flotilla__MetadataCommand *message)
+{
+    return record_loss(m, message->record_loss);
 }
 
 /* The target keeps its size, and so the replication factor. */
@@ -89,20 +92,18 @@ static void shorten(struct metadata *m, const Flotilla__ShortenedPartition *reco
 int command_recover(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__Recover *command = message->recover;
-    if (command->skips_ids && m->recovery.count >= RECOVERIES_MAX)
-        return ERR_TOO_LARGE;
+    int rc = command->loss != NULL ? record_loss(m, command->loss) : 0;
+    if (rc != 0)
+        return rc;
     for (size_t i = 0; i < command->n_lost; i++)
         if (tables_node(m, command->lost[i]) != NULL)
             tables_retire_node(m, command->lost[i]);
-    if (command->skips_ids)
-        skip_ids(m);
+    if (command->loss != NULL)
+        m->recovery.first_node_id = metadata_next_node_id(m) + SKIPPED_NODE_IDS;
     for (size_t i = 0; i < command->n_partitions; i++)
         shorten(m, command->partitions[i]);
-    if (command->skips_ids || command->n_partitions > 0)
+    if (command->n_partitions > 0)
         m->recovery.first_producer_id = m->next_producer_id;
-    m->recovery.offset_floor = max_i64(m->recovery.offset_floor, command->offset_floor);
-    if (command->raises_all_floors)
-        offset_floor_raise_all(m, command->offset_floor);
     return 0;
 }
 
@@ -118,6 +119,7 @@ Flotilla__RecoverySnapshot *recovery_encode(const struct recovery_tables *r,
     record->first_producer_id = r->first_producer_id;
     record->restored_producer_id = r->restored_producer_id;
     record->offset_floor = r->offset_floor;
+    record->loss_ms = r->loss_ms;
     return r->count > 0 || r->first_producer_id > 0 || r->restored_producer_id > 0 || r->offset_floor > 0
                ? record
                : NULL;
@@ -133,5 +135,6 @@ int recovery_decode(struct recovery_tables *r, const Flotilla__RecoverySnapshot 
     r->first_producer_id = record->first_producer_id;
     r->restored_producer_id = record->restored_producer_id;
     r->offset_floor = record->offset_floor;
+    r->loss_ms = record->loss_ms;
     return 0;
 }

@@ -12,8 +12,12 @@ static void set_must_skip(struct raft_group *g, bool must_skip)
 
 void leader_note_loss(struct raft_group *g)
 {
-    if (g->callbacks->next_offset != NULL)
-        set_must_skip(g, true);
+    set_must_skip(g, true);
+}
+
+uint64_t leader_term_floor(const struct raft_group *g)
+{
+    return g->callbacks->term_floor != NULL ? g->callbacks->term_floor(g->data) : 0;
 }
 
 static int64_t wanted_end(const struct raft_group *g)
@@ -26,6 +30,11 @@ static int64_t wanted_end(const struct raft_group *g)
 static bool needs_skip(const struct raft_group *g)
 {
     return wanted_end(g) > log_end_offset(g->log);
+}
+
+static bool is_below_a_floor(const struct raft_group *g)
+{
+    return g->leader.term < leader_term_floor(g) || needs_skip(g);
 }
 
 static struct slice make_skip(struct raft_group *g)
@@ -44,7 +53,9 @@ static bool advance_skip(struct raft_group *g)
     if (libraft_applied_index(g->libraft) < g->leader.skip_index || raft_group_is_interrupted(g) ||
         libraft_is_transferring(g->libraft))
         return false;
-    if (needs_skip(g)) {
+    if (g->leader.term < leader_term_floor(g)) {
+        g->reload.from_index = UINT64_MAX; /* Loading raises the term. */
+    } else if (needs_skip(g)) {
         ticks_expedite(&g->consensus->ticks, g);
         libraft_append(g->libraft, 1, make_skip);
         g->leader.skip_index = libraft_last_index(g->libraft);
@@ -57,7 +68,7 @@ static bool advance_skip(struct raft_group *g)
 /* An only voter cannot step down, so the replica reloads, without discarding an entry. */
 void raft_group_check_next_offset(struct raft_group *g)
 {
-    if (!g->leader.is_ready || g->reload.from_index != 0 || !needs_skip(g))
+    if (!g->leader.is_ready || g->reload.from_index != 0 || !is_below_a_floor(g))
         return;
     quiescence_wake(g);
     g->reload.from_index = UINT64_MAX;
@@ -71,7 +82,7 @@ static void on_barrier_applied(struct raft_group *g, uint64_t index)
     if (index != g->leader.barrier_index)
         return;
     g->leader.has_applied_barrier = true;
-    g->leader.is_ready = !needs_skip(g);
+    g->leader.is_ready = !is_below_a_floor(g);
 }
 
 /* libraft rejects the barrier while a transfer from an earlier term is pending; leader_advance retries. */
@@ -146,8 +157,8 @@ bool leader_advance(struct raft_group *g)
         append_barrier(g);
         return g->leader.barrier_index != 0;
     }
-    /* A follower that has caught up has the log of a leader, which has lost nothing or skips by itself. */
-    if (g->leader.must_skip && raft_group_caught_up(g))
+    /* A follower that has caught up has the log of a leader, which skips by its flag or to the floor. */
+    if (g->leader.must_skip && g->callbacks->next_offset != NULL && raft_group_caught_up(g))
         set_must_skip(g, false);
     return g->leader.has_applied_barrier && !g->leader.is_ready && advance_skip(g);
 }

@@ -31,6 +31,8 @@ struct raft_leader {
 bool leader_advance(struct raft_group *g);
 /* Records that this replica continues without entries that may have been committed. */
 void leader_note_loss(struct raft_group *g);
+/* Returns the result of the callback `term_floor`, or 0. */
+uint64_t leader_term_floor(const struct raft_group *g);
 /* Steps down if only this node's disk keeps another replica from taking over. Returns true if it did. */
 bool leader_abdicate(struct raft_group *g);
 /* Ends the term, if there is one, and notifies the other nodes. Pending requests must have been failed. */

@@ -398,10 +398,10 @@ static void take_payload(struct catchup *u, uint64_t first_index, const struct s
 
 static bool response_is_in_range(const struct catchup *u, const Flotilla__CatchupResponse *r)
 {
-    uint64_t term_max = u->install.term + MESSAGE_TERM_JUMP_MAX;
-    return r->error <= 0 && r->first_index <= MESSAGE_INDEX_MAX && r->first_term <= term_max &&
-           r->first_term <= MESSAGE_TERM_MAX && r->first_offset >= 0 &&
-           r->first_offset <= MESSAGE_OFFSET_MAX && r->cleaned_offset >= 0 && r->horizon_offset >= 0;
+    return r->error <= 0 && r->first_index <= MESSAGE_INDEX_MAX &&
+           !message_term_jumps(u->install.term, r->first_term) && r->first_term <= MESSAGE_TERM_MAX &&
+           r->first_offset >= 0 && r->first_offset <= MESSAGE_OFFSET_MAX && r->cleaned_offset >= 0 &&
+           r->horizon_offset >= 0;
 }
 
 /* Waits while the leader's rate is used up (learner_rate.h). Other catch-ups continue meanwhile. */

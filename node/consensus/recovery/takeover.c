@@ -101,7 +101,6 @@ static void on_appended(struct log_append_req *req, int status)
 /* Declares the remaining entries to be the complete log. */
 static void accept_log(struct raft_group *g, bool is_empty)
 {
-    leader_note_loss(g);
     g->repair = (struct repair){.sequence = journal_put_corrupt(g->consensus->options.journal, g->id, false)};
     g->uninitialized.is_wiped = false;
     catchup_adopt_suffix(g);
@@ -159,6 +158,8 @@ int raft_group_take_over(struct raft_group *g, const struct raft_group_takeover 
         return ERR_INVALID_ARGUMENT;
     g->takeover.frozen_until_ms = 0;
     raft_group_stop(g);
+    if (t->batch == NULL) /* The batch records the loss otherwise. */
+        leader_note_loss(g);
     accept_log(g, is_empty);
     LOG(g->consensus->options.logger, LOG_WARN,
         "this replica continues without its lost majority; records from its end on are lost",

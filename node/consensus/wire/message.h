@@ -25,6 +25,9 @@ enum { MESSAGE_SNAPSHOT_MAX_BYTES = 48 << 20 };
 /* The maximum increase of a replica's term from one message. A forged message therefore cannot use up the
  * range of terms. */
 enum { MESSAGE_TERM_JUMP_MAX = 1 << 16 };
+/* Returns true if a peer's term exceeds the known one by more than that. The terms at which logs continue
+ * after a migration or a loss are exempt, because steps would take hours. They leave half of the range. */
+bool message_term_jumps(uint64_t known, uint64_t term);
 
 /* The values are part of the wire format. */
 enum message_type {

@@ -3,6 +3,7 @@
  *
  * Each function returns the reason for a rejection, or NULL. */
 #include "node/consensus/wire/message.h"
+#include "proto/kafka/migration.h"
 
 /* Checks the position of an entry that a sender in `sender_term` claims to have. (0, 0) is the empty log. */
 static const char *check_position(uint64_t index, uint64_t term, uint64_t sender_term)
@@ -74,4 +75,10 @@ const char *message_check(const struct message *message)
     default:
         return NULL;
     }
+}
+
+bool message_term_jumps(uint64_t known, uint64_t term)
+{
+    return term > known + MESSAGE_TERM_JUMP_MAX &&
+           (term < MIGRATION_FIRST_EPOCH || term > MESSAGE_TERM_MAX / 2);
 }

@@ -207,6 +207,16 @@ static void on_log_end_confirmed(struct list_offset_req *req, int status)
     router_finish(&call->partition, status);
 }
 
+/* A loss raises the epochs too, and then only the settings show a migration. */
+static bool is_migrated(const struct partition_call *base)
+{
+    const struct topic_meta *topic =
+        metadata_topic_by_id(cluster_metadata(base->service->cluster), base->id.topic);
+    if (topic == NULL || topic->offset_floor == 0)
+        return base->route.leader_epoch > MIGRATION_FIRST_EPOCH;
+    return topic->config.is_migrating || topic_setting(topic, MIGRATION_SOURCE) != NULL;
+}
+
 static void run_epoch(struct partition_call *base, struct partition *partition)
 {
     struct epoch_end_call *call = container_of(base, struct epoch_end_call, partition);
@@ -218,7 +228,7 @@ static void run_epoch(struct partition_call *base, struct partition *partition)
     }
     /* The consumer has this epoch from the source of a migration. Any end below its position would make it
      * repeat records, and the copy may not have reached that position yet. */
-    if (call->wanted_epoch < MIGRATION_FIRST_EPOCH && base->route.leader_epoch > MIGRATION_FIRST_EPOCH) {
+    if (call->wanted_epoch < MIGRATION_FIRST_EPOCH && is_migrated(base)) {
         call->epoch = call->wanted_epoch;
         call->end_offset = INT64_MAX;
         router_finish_later(base, 0);

@@ -1,12 +1,12 @@
 /* Checks the invariants of each Raft group during a run, and compares the replicas at its end. */
 #include "tests/sim/checkers/checks.h"
+#include "node/base/id_map.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/partition/internal.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
-#include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
 #include "tests/sim/checkers/compacted_logs.h"
 #include "tests/sim/checkers/durability.h"
@@ -24,11 +24,10 @@ struct checked_group {
     bool is_coordinator; /* True for a partition of the consumer offsets topic. */
     /* A node that restarts with older metadata reopens a deleted replica, whose files may be partly gone. */
     bool is_deleted;
-    bool was_reset;    /* Its only replica was wiped, so it has had two histories. */
-    int topic;         /* Index of the topic in the history, or -1 for any other topic. */
-    uint32_t *leaders; /* Leader's node id for each term, or 0 if no leader was seen. */
-    uint64_t terms;
-    uint64_t ready_term; /* Term of the newest ready leader seen so far. */
+    bool was_reset;        /* Its only replica was wiped, so it has had two histories. */
+    int topic;             /* Index of the topic in the history, or -1 for any other topic. */
+    struct id_map leaders; /* The leader's node id for each term in which one was seen. */
+    uint64_t ready_term;   /* Term of the newest ready leader seen so far. */
     /* Highest high watermark seen on a ready leader. For the metadata log, this is the commit index. */
     int64_t high_watermark;
     int64_t start_offset; /* Highest log start offset seen on a ready leader. */
@@ -84,20 +83,14 @@ static struct checked_group *checked_get(struct checks *c, uint64_t id, const st
 
 static void check_leader(struct checks *c, struct checked_group *k, uint64_t term, uint32_t node)
 {
-    const uint64_t slot = term % MIGRATION_FIRST_EPOCH; /* The terms of a migrated topic begin there. */
-    if (slot >= k->terms) {
-        uint64_t terms = 2 * slot + 16;
-        k->leaders = memory_realloc(k->leaders, terms * sizeof(*k->leaders));
-        memset(k->leaders + k->terms, 0, (terms - k->terms) * sizeof(*k->leaders));
-        k->terms = terms;
-    }
-    if (k->leaders[slot] == 0) {
+    const uint32_t known = (uint32_t)(uintptr_t)id_map_find(&k->leaders, term);
+    if (known == 0) {
+        id_map_add(&k->leaders, term, (void *)(uintptr_t)node);
         counters_add(c->history->counters, "elections", 1);
         counters_add(c->history->counters, "coordinator_elections", k->is_coordinator);
-    } else if (k->leaders[slot] != node)
+    } else if (known != node)
         history_fail(c->history, "%s has two leaders in term %" PRIu64 ": nodes %u and %u", k->name, term,
-                     k->leaders[slot], node);
-    k->leaders[slot] = node;
+                     known, node);
 }
 
 static void check_high_watermark(struct checks *c, struct checked_group *k, uint64_t term, uint32_t node,
@@ -279,7 +272,9 @@ static void reset_if_wiped(struct checked_group *k, const struct sim_node *n, co
     k->was_reset = true;
     if (k->applied_size > 0)
         memset(k->applied, 0, k->applied_size * sizeof(*k->applied));
-    k->terms = k->ready_term = 0;
+    id_map_close(&k->leaders);
+    k->leaders = (struct id_map){0};
+    k->ready_term = 0;
     k->high_watermark = k->start_offset = 0;
 }
 

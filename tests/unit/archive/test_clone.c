@@ -1,6 +1,7 @@
 /* Tests the restore of one topic or queue on three simulated nodes. */
 #include "node/app/node_internal.h"
 #include "node/archive/backup/backup.h"
+#include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/partition/internal.h"
 #include "node/partition/producers/chain.h"
@@ -226,6 +227,23 @@ static void test_topic_that_returns_under_its_name_skips_and_its_copy_knows_that
     assert_true(end > UINT32_MAX);
     assert_int_equal(partition_high_watermark(leading_replica("copy", 0)), end);
     assert_int_equal(partition_count_offsets(leading_replica("copy", 0), 0, end), 5);
+}
+
+static void test_copies_begin_above_what_their_names_may_have_had(void **state)
+{
+    (void)state;
+    const int64_t floor = INT64_C(500000000000000); /* A loss with a wrong clock has set it. */
+    RUN("createTopic", "{'name': 't', 'partitions': 1}");
+    RUN("putQueue", "{'queue': 'q'}");
+    int64_t at_ms = await_restore_point();
+    RUN("deleteQueue", "{'queue': 'q'}");
+    for (unsigned i = 0; i < NODES; i++)
+        ((struct metadata *)cluster_metadata(cluster->nodes[i]->cluster))->recovery.offset_floor = floor;
+    restore(NULL, "t", "copy", at_ms);
+    assert_int_equal(partition_high_watermark(leading_replica("copy", 0)), floor);
+    restore(VHOST_DEFAULT, "q", "q", at_ms);
+    const struct queue_meta *queue = metadata_queue(metadata(), VHOST_DEFAULT, "q");
+    assert_true(metadata_topic_by_id(metadata(), queue->topic_id)->offset_floor > floor);
 }
 
 static void test_search_finds_a_brief_recent_name_and_a_lasting_older_one(void **state)
@@ -662,8 +680,8 @@ static void assert_whole_restore_drops_job(void)
 {
     struct bytes snapshot = {0};
     struct metadata *restored = metadata_create();
-    assert_int_equal(restored_snapshot(metadata(), metadata(), "", metadata_archive(metadata()), &snapshot,
-                                       message, sizeof message),
+    assert_int_equal(restored_snapshot(metadata(), NULL, metadata(), "", metadata_archive(metadata()),
+                                       &snapshot, message, sizeof message),
                      0);
     assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), 0);
     assert_null(metadata_clone_job(restored));
@@ -721,6 +739,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_deleted_topic_returns_without_its_retention_and_is_archived),
         TEST(test_topic_that_returns_under_its_name_skips_and_its_copy_knows_that),
+        TEST(test_copies_begin_above_what_their_names_may_have_had),
         TEST(test_search_finds_a_brief_recent_name_and_a_lasting_older_one),
         TEST(test_open_transactions_end_as_their_coordinators_had_decided),
         TEST(test_compacted_topic_keeps_its_offsets_and_is_compacted_further),

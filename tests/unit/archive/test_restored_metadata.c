@@ -87,7 +87,7 @@ static struct metadata *restore(struct metadata *archived, struct metadata *host
     struct bytes packed;
     struct metadata *m = metadata_create();
     bytes_init(&packed);
-    if (restored_snapshot(archived, host, "kept", &paused, &packed, message, sizeof message) != 0)
+    if (restored_snapshot(archived, NULL, host, "kept", &paused, &packed, message, sizeof message) != 0)
         fail_msg("%s", message);
     assert_int_equal(metadata_restore(m, packed.data, packed.size), 0);
     bytes_close(&packed);
@@ -375,7 +375,7 @@ static void test_archive_of_a_higher_feature_level_is_rejected(void **state)
     struct bytes packed;
     bytes_init(&packed);
     m->feature_level = host->feature_level + 1;
-    assert_int_equal(restored_snapshot(m, host, "kept", &paused, &packed, message, sizeof message),
+    assert_int_equal(restored_snapshot(m, NULL, host, "kept", &paused, &packed, message, sizeof message),
                      ERR_UNSUPPORTED_VERSION);
     assert_non_null(strstr(message, "upgrade"));
     bytes_close(&packed);
@@ -440,8 +440,8 @@ static void replace_data(struct local_nodes *c, unsigned index, struct model *mo
     for (uint32_t id = 1; id <= c->count; id++)
         node_set_add(&log.voters, id);
     bytes_init(&snapshot);
-    assert_int_equal(restored_snapshot(archived, host, "kept", &paused, &snapshot, message, sizeof message),
-                     0);
+    assert_int_equal(
+        restored_snapshot(archived, NULL, host, "kept", &paused, &snapshot, message, sizeof message), 0);
     model_node_open(&n, model, c->hosts[index], directory, index + 1, journal_owner);
     filler_fill(n.filler, targets, count, model_node_done, &n);
     assert_int_equal(model_node_await(&n), 0);

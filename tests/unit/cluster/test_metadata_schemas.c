@@ -120,11 +120,11 @@ static void test_id_is_not_reused_after_deletion(void **state)
 static void test_ids_are_skipped_after_recovery(void **state)
 {
     (void)state;
-    Flotilla__Recover body = FLOTILLA__RECOVER__INIT;
+    Flotilla__Loss loss = FLOTILLA__LOSS__INIT;
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    body.skips_ids = true;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER;
-    command.recover = &body;
+    loss.time_ms = INT64_C(1672531200000) + 50000000;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RECORD_LOSS;
+    command.record_loss = &loss;
     assert_int_equal(apply(&command), 0);
     EXPECT(100001, REGISTER, "a", TEXT("x"));
 }

@@ -1,6 +1,7 @@
 /* Applies the ChangeClone command; see clone_job.h. */
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/recovery/loss.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -109,6 +110,7 @@ static int add_topic(struct metadata *m, const Flotilla__TopicRecord *planned)
     } else {
         topic.inherited_producer_ids = tables_inherited_producer_ids(m, topic.name);
     }
+    topic.offset_floor = loss_floor_of_new_log(m, planned->offset_floor);
     return tables_add_topic(m, &topic);
 }
 

@@ -72,7 +72,7 @@ struct archive_meta {
 
 /* The result is valid until the next apply or restore. */
 const struct archive_meta *metadata_archive(const struct metadata *m);
-/* Returns the first producer id that was assigned after the last restore or promotion, or 0 if there was
+/* Returns the first producer id that was assigned after the last loss or promotion, or 0 if there was
  * none. It differs between two restores of one point, so it also identifies the cluster's history. */
 int64_t metadata_restored_producer_id(const struct metadata *m);
 

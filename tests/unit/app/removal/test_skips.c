@@ -1,6 +1,7 @@
 /* Tests the offsets that a log skips after a loss of records: readers pass them, and nothing counts them. */
 #include "node/cluster/internal.h"
-#include "node/cluster/recovery/offset_floor.h"
+#include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/coordinator/offsets/kafka_format.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/storage/log/log_cleaning.h"
@@ -16,15 +17,14 @@ static void on_raised(void *data, int status, const Flotilla__ControllerResponse
 static int64_t raise_floor(void)
 {
     struct cluster *c = cluster.nodes[leader()]->cluster;
-    Flotilla__Recover body = FLOTILLA__RECOVER__INIT;
-    body.offset_floor = offset_after_loss(cluster_time_ms(c), end_offset());
-    body.raises_all_floors = true;
+    Flotilla__Loss loss = loss_describe(c, 0, end_offset());
+    const int64_t floor = offset_after_loss(loss.time_ms, loss.end_offset);
     const Flotilla__ControllerRequest request =
-        request_for_command(METADATA_COMMAND(RECOVER, .recover = &body));
+        request_for_command(METADATA_COMMAND(RECORD_LOSS, .record_loss = &loss));
     request_send(c, &request, WAIT_MS, on_raised, NULL);
-    WAIT_UNTIL(end_offset() == body.offset_floor);
+    WAIT_UNTIL(end_offset() == floor);
     run(3000);
-    return body.offset_floor;
+    return floor;
 }
 
 static void on_fetched(struct fetch_req *req, int status)
@@ -72,7 +72,24 @@ static void test_offset_after_loss_exceeds_a_lost_skip_with_any_clock(void **sta
             int64_t first = offset_after_loss(times_ms[t], ends[e]);
             assert_in_range(first, ends[e] + UINT32_MAX, INBOX_FIRST_OFFSET / 2);
             assert_true(offset_after_loss(times_ms[t] + 1000, ends[e]) >= first + 1000000);
+            assert_true(offset_after_loss(times_ms[t] + 1, first) >= first + 1000000);
         }
+}
+
+/* Each round loses the last loss of the round before. The first loss had a clock in 2040. */
+static void test_later_loss_lands_higher_after_a_clock_was_ahead(void **state)
+{
+    (void)state;
+    int64_t lost_floor = 0;
+    for (int64_t day = 1; day < 30; day++) {
+        const int64_t times_ms[] = {2200000000000, 1800000000000, 1800000000000 + day * 86400000};
+        struct metadata *m = metadata_create();
+        for (size_t i = 0; i < sizeof times_ms / sizeof *times_ms; i++)
+            loss_apply(m, &(Flotilla__Loss){.time_ms = times_ms[i]});
+        assert_true(m->recovery.offset_floor > lost_floor + UINT32_MAX);
+        lost_floor = m->recovery.offset_floor;
+        metadata_destroy(m);
+    }
 }
 
 static void test_fetch_inside_a_skip_continues_with_the_first_new_record(void **state)
@@ -294,6 +311,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_offset_after_loss_exceeds_a_lost_skip_with_any_clock),
+        cmocka_unit_test(test_later_loss_lands_higher_after_a_clock_was_ahead),
         cmocka_unit_test(test_fetch_inside_a_skip_continues_with_the_first_new_record),
         cmocka_unit_test(test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip),
         cmocka_unit_test(test_lag_shift_and_last_records_omit_a_skip),

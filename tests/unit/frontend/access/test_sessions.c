@@ -277,7 +277,7 @@ static struct metadata *copy_metadata(void)
 static struct metadata *restore(const struct metadata *archived, const struct metadata *host)
 {
     struct bytes snapshot = {0};
-    assert_int_equal(restored_snapshot(archived, host, LOCAL_NODES_ADMIN,
+    assert_int_equal(restored_snapshot(archived, NULL, host, LOCAL_NODES_ADMIN,
                                        &(struct archive_meta){.revision = 1, .owner = 1}, &snapshot, body,
                                        sizeof(body)),
                      0);
@@ -333,6 +333,7 @@ static void test_recovery_that_may_lose_a_logout_ends_all_sessions(void **state)
 {
     char cookie[TEXT_SIZE];
     uint8_t packed[64];
+    Flotilla__Loss loss = FLOTILLA__LOSS__INIT;
     Flotilla__Recover recover = FLOTILLA__RECOVER__INIT;
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     (void)state;
@@ -341,7 +342,7 @@ static void test_recovery_that_may_lose_a_logout_ends_all_sessions(void **state)
     log_in(0, "alice", cookie);
     struct metadata *m = copy_metadata();
     for (int is_lossy = 0; is_lossy <= 1; is_lossy++) {
-        recover.skips_ids = is_lossy;
+        recover.loss = is_lossy ? &loss : NULL;
         assert_int_equal(
             metadata_apply(m, packed, flotilla__metadata_entry__pack(METADATA_ENTRY(&command), packed)), 0);
         assert_int_equal(check_with(m, cookie), is_lossy ? ERR_AUTHENTICATION_FAILED : 0);
