@@ -1,11 +1,11 @@
 /* Replays the committed entries of a queue log. */
+#include "tests/sim/queues/replay.h"
 #include "node/queue/dedup/recent_ids.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/marker.h"
 #include "proto/queue/death.h"
 #include "proto/util/memory.h"
 #include "tests/sim/clients/forgery.h"
-#include "tests/sim/queues/replay.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -61,19 +61,26 @@ struct queue_model *replay_queue_at(const struct queue_verifier *v, const struct
 
 size_t replay_slot(const struct log_model *log, int64_t offset)
 {
-    if (offset > log->skip_last)
-        return (size_t)(offset - (log->skip_last - log->skip_first));
-    return (size_t)(offset < log->skip_first ? offset : log->skip_first);
+    int64_t slot = offset;
+    for (size_t i = 0; i < log->skip_count && offset > log->skips[i].first; i++)
+        slot -= (offset < log->skips[i].last ? offset : log->skips[i].last) - log->skips[i].first;
+    return (size_t)slot;
 }
 
 int64_t replay_next(const struct log_model *log, int64_t offset)
 {
-    return (offset >= log->skip_first && offset < log->skip_last ? log->skip_last : offset) + 1;
+    for (size_t i = 0; i < log->skip_count; i++)
+        if (offset >= log->skips[i].first && offset < log->skips[i].last)
+            return log->skips[i].last + 1;
+    return offset + 1;
 }
 
 int64_t replay_end(const struct log_model *log)
 {
-    return (int64_t)(log->records.size / sizeof(struct record_model)) + log->skip_last - log->skip_first;
+    int64_t end = (int64_t)(log->records.size / sizeof(struct record_model));
+    for (size_t i = 0; i < log->skip_count; i++)
+        end += log->skips[i].last - log->skips[i].first;
+    return end;
 }
 
 int64_t replay_stable_end(const struct log_model *log)
@@ -216,8 +223,10 @@ static void add_queue(struct log_model *log, const struct operation *op)
     *q = (struct queue_model){.log = log, .definition = d, .unsettled_from = op->create.offset};
     q->start_offset = op->create.offset;
     sorted_set_insert(&log->queues, &d->id, compare_queue, q);
-    if (log->is_private && op->create.offset != 0 &&
-        (log->skip_first > 0 || log->skip_last == 0 || op->create.offset != log->skip_last + 1))
+    int64_t first_offset = 0;
+    for (size_t i = 0; i < log->skip_count && log->skips[i].first == first_offset; i++)
+        first_offset = log->skips[i].last + 1;
+    if (log->is_private && op->create.offset != 0 && op->create.offset != first_offset)
         replay_fail(q, op->create.offset, "is the start of a new private queue");
     if (d->settings.start_time_ms != QUEUE_NO_LIMIT)
         verifier_count(log->verifier, "queues_started_by_time", 1);
@@ -404,13 +413,13 @@ static void apply_marker(struct log_model *log, const struct marker *marker)
 
 static void apply_skip(struct log_model *log, const struct batch_header *header)
 {
-    if (log->skip_last != 0) {
-        VERIFIER_FAIL(log->verifier, "log %s, index %" PRIu64 ": the log skips a second time", log->name,
+    if (log->skip_count == sizeof log->skips / sizeof *log->skips) {
+        VERIFIER_FAIL(log->verifier, "log %s, index %" PRIu64 ": the log keeps skipping", log->name,
                       log->index);
         return;
     }
-    log->skip_first = header->base_offset;
-    log->skip_last = batch_next_offset(header) - 1;
+    log->skips[log->skip_count].first = header->base_offset;
+    log->skips[log->skip_count++].last = batch_next_offset(header) - 1;
     bytes_append(&log->records, &(struct record_model){.is_hole = true}, sizeof(struct record_model));
 }
 

@@ -92,9 +92,12 @@ struct log_model {
 
     uint64_t index; /* Of the last entry that was replayed. */
     struct bytes tied;
-    int64_t skip_first, skip_last; /* The offsets that a restore has skipped, or 0 and 0. */
-    struct bytes records;          /* An array of struct record_model, indexed by replay_slot. */
-    struct bytes undecided;        /* For replay.c: the batches of open transactions. */
+    struct {
+        int64_t first, last;
+    } skips[16]; /* The offsets that losses have skipped, in order. Each run has one slot. */
+    size_t skip_count;
+    struct bytes records;   /* An array of struct record_model, indexed by replay_slot. */
+    struct bytes undecided; /* For replay.c: the batches of open transactions. */
     struct queue_table table;
     struct sorted_set queues; /* struct queue_model, by queue id. */
     struct holder_models holders;
