@@ -174,8 +174,10 @@ static void print_status(const json_t *r)
     if (has(r, "failure"))
         display_field("Last failure", "%s", cli_member_text(r, "failure"));
     if (has(r, "claimed"))
-        display_field("Claimed", "a copy of this cluster, or its original, may need the archive, so nothing "
-                                 "expires; once it is gone, run `flotilla backup release`");
+        display_field(
+            "Claimed",
+            "a copy of this cluster, its original or a former primary may need the archive, so nothing "
+            "expires; once it is gone, run `flotilla backup release`");
     print_health(r);
     remote_copy_print(r);
 }
