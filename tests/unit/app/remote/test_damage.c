@@ -362,6 +362,9 @@ static void test_page_with_damaged_child_stays_listed_until_that_is_back(void **
     assert_null(sim_bucket_find(bucket, name));
     assert_true(sim_bucket_corrupt(bucket, child, 100)); /* This restores the byte. */
     WAIT_UNTIL(damage().count == 0);
+    assert_non_null(sim_bucket_find(bucket, name));
+    assert_int_equal(assert_newest_is_intact(), 0);
+    run(SETTLE_MS); /* The cache keeps the failure of a read for a second. */
     assert_history(0);
 }
 
