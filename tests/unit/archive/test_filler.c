@@ -55,7 +55,9 @@ static void start(void (*operation)(struct filler *, const struct fill_target *,
                   const struct catalog *catalog, unsigned count)
 {
     for (unsigned id = 0; id < count; id++)
-        targets[id] = (struct fill_target){catalog_group(catalog, id), segment_bytes, {{NODE_ID, 2, 3}, 3}};
+        targets[id] = (struct fill_target){.group = catalog_group(catalog, id),
+                                           .segment_bytes = segment_bytes,
+                                           .voters = {{NODE_ID, 2, 3}, 3}};
     operation(node.filler, targets, count, model_node_done, &node);
 }
 

@@ -423,7 +423,8 @@ static void replace_data(struct local_nodes *c, unsigned index, struct model *mo
     static const char *const names[] = {"journal", "journal.copy", "wal", "groups"};
     const char *directory = c->configs[index].data_dir;
     const struct topic_meta *topic = metadata_topic(archived, "orders");
-    struct fill_target targets[ORDERS], log = {catalog_group(&model->catalog, 0), 1 << 20, {{0}, 0}};
+    struct fill_target targets[ORDERS],
+        log = {.group = catalog_group(&model->catalog, 0), .segment_bytes = 1 << 20, .voters = {{0}, 0}};
     struct model_node n;
     struct bytes snapshot;
     size_t count = 0;
@@ -433,8 +434,10 @@ static void replace_data(struct local_nodes *c, unsigned index, struct model *mo
         assert_int_equal((i < 2 ? env_remove : env_dir_remove)(local_nodes_env(c, index), path), 0);
     }
     for (unsigned i = 0; i < ORDERS; i++) {
-        targets[count] = (struct fill_target){catalog_group(&model->catalog, i + 1), 1 << 20,
-                                              restored_replicas(host, topic, &topic->partitions[i])};
+        targets[count] =
+            (struct fill_target){.group = catalog_group(&model->catalog, i + 1),
+                                 .segment_bytes = 1 << 20,
+                                 .voters = restored_replicas(host, topic, &topic->partitions[i])};
         count += node_set_has(&targets[count].voters, index + 1);
     }
     for (uint32_t id = 1; id <= c->count; id++)
