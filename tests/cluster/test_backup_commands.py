@@ -252,7 +252,7 @@ def test_definitions_file_of_a_standby_applies_only_after_it_has_changed():
             eventually(lambda: "added" in c.tool("topic", "list"))
 
 
-def test_definitions_file_that_changes_during_the_pause_applies():
+def test_definitions_file_that_changes_during_the_pause_applies_after_it():
     with archived_cluster("--nodes", "1") as primary, tempfile.NamedTemporaryFile("w") as file:
         print("topics:\n  deleted: {partitions: 1}", file=file, flush=True)
         await_restore_point(primary)
@@ -261,6 +261,8 @@ def test_definitions_file_that_changes_during_the_pause_applies():
             assert "deleted" not in c.tool("topic", "list")
             print("  added: {partitions: 1}", file=file, flush=True)
             c.local("restart", "1")
+            time.sleep(1)  # The node checks its file meanwhile.
+            c.tool("restore", "finish")
             eventually(lambda: "added" in c.tool("topic", "list"))
 
 

@@ -2,6 +2,7 @@
 #include "node/app/node_internal.h"
 #include "node/app/repair_command.h"
 #include "node/archive/backup/backup.h"
+#include "node/archive/backup/coordinator.h"
 #include "node/archive/catalog/catalog.h"
 #include "node/archive/restore/restore.h"
 #include "node/cluster/metadata/metadata_tables.h"
@@ -1132,6 +1133,14 @@ static void lose_data_object(void *data, const char *name, const void *bytes, si
         assert_true(sim_bucket_lose(store, name));
 }
 
+static const char *object_of_records(char name[BUCKET_NAME_SIZE])
+{
+    const struct node *n = primary.nodes[cluster_controller(primary.nodes[0]->cluster) - 1];
+    uint64_t id = metadata_topic(cluster_metadata(n->cluster), "t")->partitions[0].raft_group_id;
+    const struct catalog_group *g = catalog_group(&n->service.backup->coordinator->catalog, id);
+    return archive_object_name(&g->extents[g->extent_count - 1], name);
+}
+
 static void count_entry(void *count, const char *name)
 {
     (void)name;
@@ -1150,7 +1159,8 @@ static void expect_refused_promotion(const char *arguments, const char *reason)
 {
     succeed(&host, "promoteStandby", arguments);
     run_ms(&host, SETTLE_MS);
-    assert_int_equal(status_of(&host).phase, RESTORE_FOLLOWING);
+    if (status_of(&host).phase != RESTORE_FOLLOWING)
+        fail_msg("phase %d: %s", status_of(&host).phase, status_of(&host).obstacle);
     assert_non_null(strstr(status_of(&host).promotion_failure, reason));
 }
 
@@ -1192,7 +1202,7 @@ static void test_standby_keeps_later_state_if_restore_point_is_unreadable(void *
 {
     char name[BUCKET_NAME_SIZE];
     (void)state;
-    newest_object(ARCHIVE_DATA, name);
+    object_of_records(name);
     archive_later_state();
     open_standby(&host, 1);
     assert_true(sim_bucket_lose(store, name));
@@ -1230,7 +1240,7 @@ static void test_standby_keeps_replicas_that_one_node_cannot_download(void **sta
     char name[BUCKET_NAME_SIZE];
     (void)state;
     struct sim_bucket *replica = sim_bucket_clone(store);
-    assert_true(sim_bucket_lose(replica, newest_object(ARCHIVE_DATA, name)));
+    assert_true(sim_bucket_lose(replica, object_of_records(name)));
     open_cluster(&host, 3);
     sim_bucket_attach(replica, host.hosts[cluster_controller(host.nodes[0]->cluster) % 3]);
     succeed(&host, "startStandby", "{}");
