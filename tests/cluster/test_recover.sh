@@ -74,7 +74,7 @@ prints '^p q r $' consume solo --group readers --exit-at-end
 echo second | flotilla queue send jobs >/dev/null
 prints 'first second' queue receive jobs --count 2
 registers int 1
-registers long 100002
+registers long '[0-9]\{9,\}' # The id follows from the time of the recovery.
 flotilla topic create later --replicas 1 >/dev/null
 
 flotilla local add --dir c --count 2 >/dev/null
