@@ -396,7 +396,7 @@ static void lose_by_promotion(void)
     start_host();
     attach(&host);
     succeed(&host, "startStandby", "{}");
-    succeed(&host, "promoteStandby", "{}");
+    succeed(&host, "promoteStandby", "{'ignore_claim': true}"); /* The rollback has left one. */
     await_switch(&host);
 }
 
