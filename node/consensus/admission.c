@@ -26,15 +26,17 @@ static bool term_jumps(const struct raft_group *g, const struct message *message
     return message->type < MESSAGE_READ_INDEX && message_term_jumps(libraft_term(g->libraft), message->term);
 }
 
-/* Raises this replica's term by MESSAGE_TERM_JUMP_MAX, after a peer has repeatedly sent a much higher term.
+/* Raises this replica's term as far as one message may, after a peer has repeatedly sent a much higher term.
  * It does so by injecting an empty AppendEntries, the only message that raises libraft's term in every role
  * without casting a vote. */
-static void raise_term(struct raft_group *g, uint32_t from)
+static void raise_term(struct raft_group *g, uint32_t from, uint64_t peer_term)
 {
-    struct message heartbeat = {.type = MESSAGE_APPEND_ENTRIES,
-                                .peer = from,
-                                .raft_group_id = g->id,
-                                .term = libraft_term(g->libraft) + MESSAGE_TERM_JUMP_MAX};
+    uint64_t term = libraft_term(g->libraft) + MESSAGE_TERM_JUMP_MAX;
+    /* One message can take a peer to the end of the exempt terms, and the next election takes it beyond. */
+    if (term < MESSAGE_TERM_MAX / 2 && peer_term > MESSAGE_TERM_MAX / 2)
+        term = MESSAGE_TERM_MAX / 2;
+    struct message heartbeat = {
+        .type = MESSAGE_APPEND_ENTRIES, .peer = from, .raft_group_id = g->id, .term = term};
     raft_inbox_receive(g, &heartbeat);
 }
 
@@ -70,6 +72,7 @@ static void disarm_outsider(const struct raft_group *g, struct message *message)
 void admission_receive(struct raft_group *g, struct message *message)
 {
     uint32_t from = message->peer;
+    uint64_t term = message->term;
     const char *reason = message_check(message);
     bool jumps = !reason && g->running && term_jumps(g, message);
     if (!reason && !jumps) {
@@ -80,5 +83,5 @@ void admission_receive(struct raft_group *g, struct message *message)
     message_clear(message);
     consensus_reject(g->consensus, from, g->name, jumps ? "term is too far ahead" : reason);
     if (jumps && streak_is_confirmed(g, &g->inbox.term_jumps))
-        raise_term(g, from);
+        raise_term(g, from, term);
 }

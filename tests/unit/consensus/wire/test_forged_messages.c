@@ -85,8 +85,8 @@ static void assert_elects_and_commits(void)
 
 static void test_any_message_with_excessive_term_is_rejected(void **state)
 {
-    const uint64_t terms[] = {UINT64_MAX, UINT64_C(1) << 32, INT32_MAX, INT32_MAX - 1,
-                              term + MESSAGE_TERM_JUMP_MAX + 1};
+    const uint64_t terms[] = {UINT64_MAX,    UINT64_C(1) << 32,        INT32_MAX,
+                              INT32_MAX - 1, MESSAGE_TERM_MAX / 2 + 1, term + MESSAGE_TERM_JUMP_MAX + 1};
     (void)state;
     for (size_t i = 0; i < sizeof terms / sizeof terms[0]; i++)
         for (unsigned to = 0; to < NODES; to++) {
@@ -117,9 +117,12 @@ static void test_heartbeat_with_excessive_term_is_rejected(void **state)
 static void test_largest_allowed_term_increase_causes_only_one_election(void **state)
 {
     (void)state;
-    assert_false(REJECTS(follower, .type = MESSAGE_APPEND_ENTRIES, .term = term + MESSAGE_TERM_JUMP_MAX));
-    sim_run_for(simulated.sim, 1000ull * MS);
-    assert_elects_and_commits();
+    const uint64_t terms[] = {term + MESSAGE_TERM_JUMP_MAX, MESSAGE_TERM_MAX / 2};
+    for (size_t i = 0; i < sizeof terms / sizeof terms[0]; i++) {
+        assert_false(REJECTS(follower, .type = MESSAGE_APPEND_ENTRIES, .term = terms[i]));
+        sim_run_for(simulated.sim, 1000ull * MS);
+        assert_elects_and_commits();
+    }
 }
 
 static void restart_in_term(unsigned node, uint64_t new_term)
@@ -147,6 +150,19 @@ static void test_replica_many_terms_behind_catches_up(void **state)
     simulated_start(&simulated, follower);
     assert_true(simulated_run_until(&simulated, 20000, terms_agree, &simulated));
     assert_true(raft_group_term(group_of(follower)) > 3 * MESSAGE_TERM_JUMP_MAX);
+}
+
+/* The elections leave the exempt range while one replica is still far below it. */
+static void test_replica_that_missed_the_highest_exempt_term_catches_up(void **state)
+{
+    (void)state;
+    simulated_kill(&simulated, follower);
+    for (unsigned i = 0; i < NODES; i++)
+        if (i != follower)
+            restart_in_term(i, MESSAGE_TERM_MAX / 2);
+    simulated_propose(&simulated, 5, 100);
+    simulated_start(&simulated, follower);
+    assert_true(simulated_run_until(&simulated, 20000, terms_agree, &simulated));
 }
 
 /* An isolated candidate raises its term with every timeout. */
@@ -383,6 +399,7 @@ int main(void)
         TEST(test_heartbeat_with_excessive_term_is_rejected),
         TEST(test_largest_allowed_term_increase_causes_only_one_election),
         TEST(test_replica_many_terms_behind_catches_up),
+        TEST(test_replica_that_missed_the_highest_exempt_term_catches_up),
         TEST(test_replica_many_terms_ahead_rejoins),
         TEST(test_append_with_out_of_range_field_is_rejected),
         TEST(test_entry_with_out_of_range_field_is_rejected),
