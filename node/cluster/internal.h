@@ -95,8 +95,9 @@ struct reconciler {
 
 struct loss_report {
     bool is_due;
-    uint64_t retry_ms; /* Earliest time of the next request; UINT64_MAX while one is pending. */
-    uint64_t version;  /* The metadata version that has the loss, or 0. */
+    unsigned checks_left; /* Remaining attempts to rule the loss out. */
+    uint64_t retry_ms;    /* Earliest time of the next request; UINT64_MAX while one is pending. */
+    uint64_t version;     /* The metadata version that has the loss, or 0. */
 };
 
 struct transfer_all {

@@ -476,6 +476,33 @@ static void test_no_loss_repeats_a_value_that_clients_keep(void **state)
     assert_int_equal(repeated, 0);
 }
 
+static void accept_copy(unsigned node)
+{
+    local_nodes_kill_node(&primary, node);
+    run_ms(&primary, SETTLE_MS);
+    struct env *env = sim_host_restart(primary.hosts[node]);
+    assert_int_equal(
+        repair_command_run(env, &primary.configs[node], REPAIR_ACCEPT_COPY, message, sizeof message), 0);
+    start_again(&primary, node);
+    run_ms(&primary, 5 * SETTLE_MS);
+    assert_false(cluster_is_checking_role(primary.nodes[node]->cluster));
+}
+
+static void test_accepted_copy_is_a_loss_only_if_a_log_depends_on_it(void **state)
+{
+    (void)state;
+    for (unsigned node = 0; node < primary.count; node++)
+        accept_copy(node);
+    succeed(&primary, "createTopic", "{'name': 'lone', 'partitions': 1, 'replicas': 1}");
+    run_ms(&primary, SETTLE_MS);
+    const struct metadata *m = cluster_metadata(primary.nodes[0]->cluster);
+    assert_int_equal(metadata_restored_producer_id(m), 0);
+    assert_int_equal(partition_skips(leader_of(&primary, metadata_topic(m, "t")))->offsets, 0);
+
+    accept_copy(metadata_topic(m, "lone")->partitions[0].replicas[0] - 1);
+    assert_true(cluster_restored_producer_id(primary.nodes[0]->cluster) > 0);
+}
+
 /* ---- restores ---- */
 
 static void disturb(struct local_nodes *c)
@@ -1572,6 +1599,7 @@ int main(void)
         TEST(test_copy_of_standby_does_not_repeat_its_promotion),
         TEST(test_restore_into_any_size_survives_crashes),
         TEST(test_no_loss_repeats_a_value_that_clients_keep),
+        TEST(test_accepted_copy_is_a_loss_only_if_a_log_depends_on_it),
         TEST(test_restore_needs_empty_cluster_with_all_nodes),
         TEST(test_outage_only_delays_and_cancel_deletes_downloads),
         TEST(test_missing_object_stops_restore_and_earlier_restore_point_reuses_downloads),
