@@ -6,6 +6,8 @@
 #include "node/queue/log/batch_walk.h"
 #include "node/storage/log/log_cleaning.h"
 #include "tests/unit/app/removal/fixture.h"
+#include "tests/unit/support/message_text.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 
 static void on_raised(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
 {
@@ -113,6 +115,27 @@ static void test_fetch_inside_a_skip_continues_with_the_first_new_record(void **
     assert_int_equal((int64_t)local_nodes_metric(
                          &cluster, wiped, "flotilla_partition_skipped_offsets{topic=\"t\",partition=\"0\"}"),
                      floor - 10);
+    close_cluster();
+}
+
+static void test_fetch_of_kafka_go_passes_removed_megabytes_and_a_skip(void **state)
+{
+    (void)state;
+    struct kafka_client c;
+    open_topic(11, SMALL_SEGMENTS);
+    value_size = LARGE_VALUE;
+    write_batches(6);
+    const int64_t floor = raise_floor();
+    write_batches(1);
+    remove_range(10, 60);
+    run(100);
+    kafka_client_open(&c, local_nodes_env(&cluster, leader()), node_kafka_port(cluster.nodes[leader()]));
+    const struct kafka_fetch_response *r =
+        kafka_client_call_text(&c, KAFKA_API_FETCH, 10, "topics.topic=t topics.partitions.fetch_offset=10");
+    const struct kafka_bytes records = r->responses.items[0].partitions.items[0].records;
+    assert_true(records.size > BATCH_HEADER_SIZE);
+    assert_int_equal(load_be64(records.data), floor);
+    kafka_client_close(&c);
     close_cluster();
 }
 
@@ -313,6 +336,7 @@ int main(void)
         cmocka_unit_test(test_offset_after_loss_exceeds_a_lost_skip_with_any_clock),
         cmocka_unit_test(test_later_loss_lands_higher_after_a_clock_was_ahead),
         cmocka_unit_test(test_fetch_inside_a_skip_continues_with_the_first_new_record),
+        cmocka_unit_test(test_fetch_of_kafka_go_passes_removed_megabytes_and_a_skip),
         cmocka_unit_test(test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip),
         cmocka_unit_test(test_lag_shift_and_last_records_omit_a_skip),
         cmocka_unit_test(test_offsets_topic_that_ends_with_a_skip_can_be_translated),
