@@ -183,6 +183,7 @@
     X(SETTING_SHORTENS_WINDOW, "a shorter archive-window deletes restore points without a command")          \
     X(FENCE_IGNORED, "a cluster accepts writes after its standby has been promoted")                         \
     X(OFFSETS_REUSED, "a log gives the offsets of lost records to new ones")                                 \
+    X(PRODUCER_IDS_REUSED, "a restored cluster issues the producer ids of its lost history again")           \
     X(STALE_UNNAMED, "a stale cut does not name the partitions that are behind")                             \
     X(SWEPT_TOO_EARLY, "the backup deletes objects that a restore point in the window needs")                \
     X(DAMAGE_FORGOTTEN, "damage in the archive is no longer reported although restore points need it")       \

@@ -7,6 +7,7 @@
 #include "node/cluster/recovery/loss.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/consensus/raft_group.h"
+#include "node/env/sabotage.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -162,6 +163,8 @@ int fill_plan_make(struct fill_plan *plan, const struct restore *r, const struct
         if (id_map_find(&p.left_out, job->left_out[i]) == NULL)
             id_map_add(&p.left_out, job->left_out[i], &p);
     metadata_each_stored_topic(archived, add_topic, &p);
+    if (env_sabotaged(r->options.env, SABOTAGE_PRODUCER_IDS_REUSED))
+        restored_reuse_producer_ids(archived);
     int status = job_phase(job) == RESTORE_FILLING ? prepare_seal(&p, job, message, message_size) : 0;
     id_map_close(&p.left_out);
     while (p.name_count > 0)

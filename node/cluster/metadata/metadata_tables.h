@@ -75,6 +75,7 @@ struct metadata {
     uint32_t feature_level;
     uint32_t max_feature_level;    /* The highest that this node supports. It is not replicated. */
     bool ignores_hosts;            /* See metadata_ignore_hosts. */
+    bool reuses_producer_ids;      /* See restored_reuse_producer_ids. */
     struct logger *removal_logger; /* NULL unless the command that is being applied is new to this host. */
     /* The metadata version of the last topic deletion. Restoring a snapshot counts as a deletion. */
     uint64_t deleted;

@@ -4,6 +4,7 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/env/sabotage.h"
 #include "proto/arena.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -216,6 +217,11 @@ static void skip_ids(struct metadata *m, const struct metadata *host, const Flot
         loss_apply(m, loss);
 }
 
+void restored_reuse_producer_ids(struct metadata *archived)
+{
+    archived->reuses_producer_ids = true;
+}
+
 /* ---- the snapshot ---- */
 
 /* The definitions-files of both clusters count as applied, because either would undo later changes. */
@@ -306,6 +312,9 @@ int restored_snapshot(const struct metadata *archived, const Flotilla__Loss *los
     if (status == 0) {
         adapt(m, host);
         skip_ids(m, host, loss);
+        if (SABOTAGED(archived->reuses_producer_ids))
+            m->next_producer_id = m->recovery.first_producer_id = m->recovery.restored_producer_id =
+                archived->next_producer_id;
         add_access(m, archived, host, kept_user);
         pack_for_host(m, host, archive, out);
         status = load(m, out, from, message, message_size); /* No node could start with an invalid result. */

@@ -17,6 +17,9 @@ struct node_set restored_replicas(const struct metadata *host, const struct topi
  * records would otherwise count as deleted. */
 void restored_limit_start(struct metadata *archived, uint64_t raft_group_id, int64_t end_offset);
 
+/* Enables SABOTAGE_PRODUCER_IDS_REUSED. */
+void restored_reuse_producer_ids(struct metadata *archived);
+
 /* Appends to `out` the snapshot with which the restored cluster starts. It is `archived` with the nodes of
  * `host` and the placement above, with those users of `host` that the archive has never had, with the host's
  * password for `kept_user` (which may be ""), and with `archive` as its struct archive_meta. It applies

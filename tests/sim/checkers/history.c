@@ -20,7 +20,8 @@ struct history_record {
 
 struct history_producer {
     int acks;
-    bool idempotent, has_lost_ack;
+    bool idempotent, has_lost_ack, has_id;
+    int64_t id;
     struct history_record *records;
     uint32_t count, capacity;
 };
@@ -111,6 +112,18 @@ static void fill(unsigned char *out, size_t size, uint64_t check)
     for (; at + sizeof(check) <= size; at += sizeof(check))
         memcpy(out + at, &check, sizeof(check));
     memcpy(out + at, &check, size - at);
+}
+
+void history_identified(struct history *h, unsigned producer, int64_t id)
+{
+    struct history_producer *p = h->producers[producer];
+    if (p->has_id && p->id == id)
+        return;
+    for (unsigned i = 0; i < h->producer_count; i++)
+        if (h->producers[i]->has_id && h->producers[i]->id == id)
+            history_fail(h, "producers %u and %u share the producer id %" PRId64, i, producer, id);
+    p->has_id = true;
+    p->id = id;
 }
 
 size_t history_next_value(struct history *h, unsigned producer, size_t padding,

@@ -8,6 +8,7 @@
  * - A record is stored at one offset at most. That is the acknowledged offset, even with acks=1.
  * - A record whose write definitely failed is never read.
  * - The records of an idempotent producer are stored in the order in which they were sent.
+ * - No two producers have the same producer id, even across a restore.
  * - At the end of the run, a reader that starts at the beginning gets every record acknowledged with
  *   acks=all.
  * - A reader that starts at a timestamp skips no record with that timestamp or a later one.
@@ -60,6 +61,8 @@ void history_fail(struct history *h, const char *format, ...) __attribute__((for
 
 /* Registers a producer and returns its number. */
 unsigned history_add_producer(struct history *h, int acks, bool idempotent);
+/* Checks the producer id that the cluster has issued to a producer. */
+void history_identified(struct history *h, unsigned producer, int64_t id);
 /* Writes the value of the producer's next record to `out` and returns its size. The record does not count as
  * sent until history_sent is called. */
 size_t history_next_value(struct history *h, unsigned producer, size_t padding,

@@ -1,4 +1,5 @@
 /* The simulated producer application, which sends bursts of random records. */
+#include "client/core/producer/producer.h"
 #include "client/core/producer/accumulator.h"
 #include "proto/util/memory.h"
 #include "tests/sim/checkers/pauses.h"
@@ -40,6 +41,8 @@ static void on_iteration_end(void *data)
         p->woken = false;
         core_producer_wake(p->core);
     }
+    if (p->core->id_known)
+        history_identified(p->history, p->number, p->core->producer_id);
     accumulator_poll(p->accumulator, 0);
 }
 

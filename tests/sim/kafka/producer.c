@@ -1,11 +1,11 @@
 /* Implements the batching, retries and epoch bumps of a model idempotent Kafka producer. */
+#include "tests/sim/kafka/producer.h"
 #include "node/base/assert.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/checkers/pauses.h"
 #include "tests/sim/clients/forgery.h"
-#include "tests/sim/kafka/producer.h"
 #include <stdlib.h>
 
 enum {
@@ -56,7 +56,7 @@ struct model_producer {
     uint64_t init_retry_ms;
     bool bump_pending; /* If true, librdkafka sends nothing until all partitions are drained. */
     bool is_broken;
-    bool expires;      /* True if the delivery timeout is shorter than a run. */
+    bool expires; /* True if the delivery timeout is shorter than a run. */
     /* Maximum delay between two batches of a partition. It models the time that a real client needs to write
      * a large batch, so a node's state can change between two pipelined batches. */
     uint64_t send_gap_ms;
@@ -445,6 +445,7 @@ static void on_init_producer_id(void *data, const void *response)
     model_count_error(&p->client, KAFKA_API_INIT_PRODUCER_ID, m->error_code);
     if (m->error_code == KAFKA_ERR_NONE) {
         p->id = m->producer_id;
+        history_identified(p->client.options.history, p->number, p->id);
         p->epoch = m->producer_epoch;
         for (unsigned i = 0; i < PARTITIONS; i++)
             restart_sequence(p, &p->partitions[i]);

@@ -385,6 +385,7 @@ static void choose_for_disaster(struct run_options *o)
                       o->sabotage == SABOTAGE_START_UNCHECKED;
     o->has_clients_ahead |=
         run_allows_clients_ahead(o) && o->sabotage == SABOTAGE_NONE && one_run_in(o, 3, choice + 3);
+    o->has_clients_ahead |= o->sabotage == SABOTAGE_PRODUCER_IDS_REUSED;
     bool has_other_clients = o->has_clients_ahead || o->kafka == RUN_KAFKA_ON || o->queues == RUN_QUEUES_ON ||
                              o->protocols == RUN_PROTOCOLS_ON || o->transactions == RUN_TRANSACTIONS_ON ||
                              o->compaction == RUN_COMPACTION_ON || o->security == RUN_SECURITY_ON ||
