@@ -44,7 +44,7 @@ void backup_submit(struct backup *b, struct cluster_op *op, enum backup_command 
     }
     if (command == BACKUP_TAKE_OVER) {
         wanted.ownership.conflict = 0;
-        wanted.ownership.must_skip = true;
+        wanted.ownership.must_skip |= wanted.ownership.is_with_copy;
     }
     if (command == BACKUP_RESTART_WITH_LOSS && wanted.remote.len > 0) {
         packed = location_write_off(&wanted);

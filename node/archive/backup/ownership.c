@@ -195,7 +195,8 @@ void coordinator_yield(struct backup_coordinator *c, const Flotilla__Archive__He
     } else if (o->conflict != backup_location(c->backup)) {
         o->conflict = backup_location(c->backup);
         o->is_taking_over = o->is_releasing = false;
-        o->must_skip = !c->round.has_other_owner && !has_owned_since_start;
+        o->is_with_copy = !c->round.has_other_owner;
+        o->must_skip = o->is_with_copy && !has_owned_since_start;
         coordinator_store_meta(c);
     } else if (!c->history.is_claimed && (!c->round.has_other_owner || coordinator_has_own_location(c))) {
         coordinator_put_claim(c, on_claim_written);

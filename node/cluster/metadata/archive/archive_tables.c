@@ -107,6 +107,7 @@ Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__
     while (record->n_own_cuts < ARCHIVE_OWN_CUTS && record->own_cuts[record->n_own_cuts] != 0)
         record->n_own_cuts++;
     record->conflict = a->ownership.conflict;
+    record->is_with_copy = a->ownership.is_with_copy;
     record->is_taking_over = a->ownership.is_taking_over;
     record->is_releasing = a->ownership.is_releasing;
     record->must_skip = a->ownership.must_skip;
@@ -136,6 +137,7 @@ static ProtobufCBinaryData copy_bytes(ProtobufCBinaryData from)
 static struct archive_ownership decode_ownership(const Flotilla__ArchiveRecord *record)
 {
     struct archive_ownership o = {.conflict = record->conflict,
+                                  .is_with_copy = record->is_with_copy,
                                   .is_taking_over = record->is_taking_over,
                                   .is_releasing = record->is_releasing,
                                   .must_skip = record->must_skip};

@@ -28,6 +28,7 @@ struct archive_ownership {
      * cluster_announce_cut changes them, and it keeps the revision. */
     uint64_t own_cuts[ARCHIVE_OWN_CUTS];
     uint64_t conflict;   /* Identifies the URL at which the cluster has found another one's cut, or 0. */
+    bool is_with_copy; /* That cut had the same `owner`, so the two clusters may have had the same clients. */
     bool is_taking_over; /* The next cut may follow one of a copy, if that has an earlier `restarted_ms`. */
     bool is_releasing;   /* The operator has asked to delete the claim on the archive. */
     bool must_skip;      /* The cluster has yet to skip the offsets and ids that a copy may have assigned. */
