@@ -92,7 +92,7 @@ static void conclude(struct backup_coordinator *c, bool has_foreign_upload)
 
 /* ---- uploads ---- */
 
-/* A leader has applied the changes of all earlier terms. A crash in place can leave one further upload, and
+/* A leader has applied the changes of all earlier terms. Any stop can leave one further upload, and
  * an only replica can lose the end of its log. */
 static bool is_foreign(struct backup_coordinator *c, const struct catalog_group *g,
                        struct remote_object object)
@@ -101,8 +101,7 @@ static bool is_foreign(struct backup_coordinator *c, const struct catalog_group 
     c->round.has_unjudged_upload |= image == NULL;
     if (image == NULL || object.term < g->leader_term || object.term >= image->term)
         return false;
-    return c->round.has_moved ? object.sequence > image->remote_sequence
-                              : object.sequence > image->remote_sequence + 1 && image->n_voters > 1;
+    return object.sequence > image->remote_sequence + 1 && (image->n_voters > 1 || c->round.has_moved);
 }
 
 /* The listing skips the archived changes, so it costs about one request for each large remote log. */
@@ -142,13 +141,20 @@ static void index_images(struct cut_attempt *r)
         }
 }
 
+/* Returns true if the cut still has the state that a promotion took over, which has no places. The former
+ * primary may have uploaded beyond that state, and leaves a claim of its own. */
+static bool is_inherited(const Flotilla__Archive__Header *h)
+{
+    return h->n_former_owners > 0 && h->n_places == 0;
+}
+
 /* Without remote storage, the original has all its records on its disks. */
 void coordinator_survey(struct backup_coordinator *c)
 {
     bool has_location = coordinator_has_own_location(c);
     if (has_location)
         compare_places(&c->round, c->catalog.header);
-    if (has_location && (!c->has_surveyed || c->round.has_moved)) {
+    if (has_location && !is_inherited(c->catalog.header) && (!c->has_surveyed || c->round.has_moved)) {
         index_images(&c->round);
         bucket_list(options(c)->bucket, &c->request, REMOTE_FOLDER, "", on_listed);
     } else {

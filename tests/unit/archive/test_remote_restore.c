@@ -534,6 +534,19 @@ static void test_superseded_primary_keeps_its_records_until_release(void **state
     assert_false(backup_is_claimed(host.nodes[0]->service.backup));
 }
 
+static void test_promoted_standby_does_not_claim_for_uploads_of_old_primary(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < primary.count; i++)
+        primary.nodes[i]->config.archive.interval_ms = 100 * SETTLE_MS;
+    run_ms(&primary, SETTLE_MS);
+    size_t cuts = count_objects("cuts/");
+    write_records(&primary, RECORDS);
+    assert_int_equal(count_objects("cuts/"), cuts);
+    promote(&host);
+    assert_int_equal(count_objects("cuts/claim"), 0);
+}
+
 static void test_promotion_and_failback_keep_the_objects(void **state)
 {
     (void)state;
@@ -917,6 +930,7 @@ int main(int argc, char **argv)
         TEST(test_lost_object_is_named_and_the_others_are_adopted),
         TEST(test_next_controller_completes_adoption_and_replaces_a_bad_write),
         TEST(test_superseded_primary_keeps_its_records_until_release),
+        TEST(test_promoted_standby_does_not_claim_for_uploads_of_old_primary),
         TEST(test_promotion_and_failback_keep_the_objects),
         TEST(test_sweep_after_promotion_deletes_only_what_the_old_primary_added),
         TEST(test_standby_drops_what_the_primary_evicts),

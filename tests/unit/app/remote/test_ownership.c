@@ -298,6 +298,29 @@ static void test_copy_at_other_place_yields_to_uploads_of_original(void **state)
     assert_history(0);
 }
 
+static void on_put(struct bucket_req *req, int status)
+{
+    *(int *)req->data = status;
+}
+
+static void test_move_after_crash_during_upload_is_no_conflict(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    int status = PENDING;
+    struct bucket_req req = {.data = &status};
+    (void)state;
+    run(NOTICED_MS);
+    struct remote_object abandoned = {raft_group_term(partition_group(leading())),
+                                      partition_remote(leading()).log->sequence + 1, 1};
+    bucket_put(cluster.nodes[0]->service.bucket, &req, remote_object_name(group_id, abandoned, name),
+               slice_copy("x", 1), on_put);
+    WAIT_UNTIL(status == 0);
+    move_ports(1000);
+    restart_all(false);
+    assert_is_owner();
+    assert_true(backup_is_claimed(backup()));
+}
+
 static void test_copy_during_write_of_cut_has_its_records(void **state)
 {
     char name[BUCKET_NAME_SIZE];
@@ -391,6 +414,7 @@ int main(void)
         TEST(test_moved_cluster_needs_one_release),
         TEST(test_copy_at_same_place_keeps_uploads_of_stopped_original),
         TEST(test_copy_at_other_place_yields_to_uploads_of_original),
+        TEST(test_move_after_crash_during_upload_is_no_conflict),
         TEST(test_copy_during_write_of_cut_has_its_records),
         TEST(test_running_loser_renews_claim),
         TEST(test_copy_of_pending_takeover_cannot_repeat_it),
