@@ -891,7 +891,13 @@ def check_stale(c, tab):
         other.shows("lone/0")
         other.click("Promote")
         expect(other.dialog).to_contain_text("lone/0")
-        other.submit("Promote", {"State": "allow_stale", "Type promote to confirm": "promote"})
+        other.page.keyboard.press("Escape")
+        # A refused promotion has ended, so its repetition must choose the state again.
+        refused = Client(standby.addresses[0])("GET", "/restore") | {"promotion_failure": "add --accept-data-loss"}
+        other.page.route("**/v1/restore", lambda route: route.fulfill(json=refused))
+        other.click("Erase them")
+        with other.page.expect_request(lambda request: '"accept_data_loss":true' in (request.post_data or "")):
+            other.submit("Erase and promote", {"State": "allow_stale", "Type lose to confirm": "lose"})
         tab.shows("A standby has been promoted")
         assert not other.faults, other.faults
 

@@ -173,28 +173,34 @@ const stateChoice = ({ restore_point_ms, stale, damaged }) => ({
   hint: `In the later state, these partitions are older, which can split transactions: ${staleNames(stale)}.`,
 });
 
+const CONTESTED = 'Two clusters claim the archive. If this standby has followed a copy, all that production has acknowledged since the copy is lost.';
+
 // If the primary was demoted, the promotion must not go ahead once that has been canceled.
-const askToPromote = ({ final, restore_point_ms, stale, damaged, contested }) => ask({
-  title: 'Promote this standby?', action: 'Promote', danger: true, retype: 'promote',
-  text: contested ? 'Two clusters claim the archive. If this standby has followed a copy, all that production has acknowledged since the copy is lost.'
+// A `refusal` lists the damaged partitions whose records the promotion would erase, which the form then confirms too.
+const askToPromote = ({ final, restore_point_ms, stale, damaged, contested }, refusal) => ask({
+  title: 'Promote this standby?', action: refusal ? 'Erase and promote' : 'Promote', danger: true, retype: refusal ? 'lose' : 'promote',
+  text: refusal ? `${fmt.sentence(refusal)} ${contested ? CONTESTED : ''}`
+    : contested ? CONTESTED
     : final ? 'The primary is demoted, and the archive has everything that it acknowledged.'
     : `The primary is not demoted, so whatever it has acknowledged after ${stale ? 'the state that you choose' : fmt.time(restore_point_ms)} is lost. `
       + 'A primary that cannot reach the bucket keeps accepting writes.',
   fields: stale ? [stateChoice({ restore_point_ms, stale, damaged })] : [],
-  submit: ({ choice }) => change('POST', 'standby/promote', { planned: final, ignore_claim: contested, ...(choice && { [choice]: true }) }).then(() => 'Started the promotion.'),
+  submit: ({ choice }) => change('POST', 'standby/promote', {
+    planned: final, ignore_claim: contested, skip_damaged: !!refusal, accept_data_loss: !!refusal, ...(choice && { [choice]: true }),
+  }).then(() => 'Started the promotion.'),
 });
 
 // Without a preview, the form offers no choice, and the cluster rejects a promotion that needs one.
-async function previewPromotion(job) {
-  const result = job.stale && await change('POST', 'standby/promote', { dry_run: true }).catch(() => null);
-  askToPromote(result?.preview ?? { ...job, stale: null });
+async function previewPromotion(job, refusal) {
+  const result = (job.stale || refusal) && await change('POST', 'standby/promote', { dry_run: true }).catch(() => null);
+  askToPromote(result?.preview ?? { ...job, stale: null }, refusal);
 }
 
-// The cluster refuses to erase records that the standby has until its list of them is confirmed.
-const askToSkipDamage = refusal => ask({
+// The running promotion keeps its other choices.
+const askToSkipDamage = () => ask({
   title: 'Leave out the damaged partitions?', action: 'Leave them out', danger: true, retype: 'lose',
-  text: refusal ?? 'The promotion continues without the archived records of each partition that needs a damaged object.',
-  submit: () => change('POST', 'standby/promote', { skip_damaged: true, accept_data_loss: !!refusal }).then(() => 'The promotion continues.'),
+  text: 'The promotion continues without the archived records of each partition that needs a damaged object.',
+  submit: () => change('POST', 'standby/promote', { skip_damaged: true }).then(() => 'The promotion continues.'),
 });
 
 /** The restore or the standby that this cluster is, or results from. */
@@ -215,14 +221,14 @@ const ClusterRestore = component(() => {
             ${fmt.sentence(job.obstacle)}
             ${job.earlier_restore_point_ms > 0 && `The restore point ${fmt.time(job.earlier_restore_point_ms)} does not need that object.`}
             ${job.standby && job.phase !== 'following' && job.obstacle.includes('--skip-damaged')
-              && html`<button class="danger" onclick=${() => askToSkipDamage()}>Leave out</button>`}
+              && html`<button class="danger" onclick=${askToSkipDamage}>Leave out</button>`}
           </p>`}
         ${job.contested && html`<p class="note warn">Two clusters claim the archive, so this standby may be following a copy of the primary.</p>`}
         ${job.promotion_failure && html`
           <p class="note bad">
             The last promotion did not happen: ${job.promotion_failure}.
             ${job.promotion_failure.includes('--accept-data-loss')
-              && html`<button class="danger" onclick=${() => askToSkipDamage(job.promotion_failure)}>Erase them</button>`}
+              && html`<button class="danger" onclick=${() => previewPromotion(job, job.promotion_failure)}>Erase them</button>`}
           </p>`}
         <div class="card stack">
           <dl class="pairs">
