@@ -12,6 +12,7 @@
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
 #include "node/service/name_gate.h"
+#include "proto/crc32c.h"
 #include "proto/kafka/migration.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/seed.h"
@@ -665,14 +666,19 @@ static void keep_largest(void *data, const char *name, const void *bytes, size_t
     }
 }
 
-/* Only t/0 needs the damaged bytes. */
-static void damage_bulk_records(bool loses)
+static void write_bulk_records(void)
 {
-    struct sized_object largest = {0};
     struct client client;
     connect_to_leader(&primary, 0, &client);
     assert_int_equal(produce(&client, topic_id, 0, "bulk", 20000, -1, NULL), 0);
     client_close(&client);
+}
+
+/* Only t/0 needs the damaged bytes. */
+static void damage_bulk_records(bool loses)
+{
+    struct sized_object largest = {0};
+    write_bulk_records();
     if (!loses) /* After the restart, all partitions of one leader share an object. */
         succeed(&primary, "restartBackup", "{}");
     run_ms(&primary, SETTLE_MS);
@@ -1281,6 +1287,32 @@ static void test_standby_keeps_replicas_that_one_node_cannot_download(void **sta
     sim_bucket_destroy(replica);
 }
 
+/* The first frame keeps a valid header, which ends with its checksum. */
+static void change_key_id(const struct slice *object)
+{
+    enum { KEY_ID_AT = 4 };
+    size_t crc_at = KEY_ID_AT;
+    while (load_be32(object->data + crc_at) != crc32c(0, object->data, crc_at))
+        assert_true(++crc_at + 4 <= object->size);
+    object->data[KEY_ID_AT] ^= 1;
+    store_be32(object->data + crc_at, crc32c(0, object->data, crc_at));
+}
+
+static void test_object_with_unknown_key_is_not_left_out(void **state)
+{
+    struct sized_object largest = {0};
+    (void)state;
+    write_bulk_records();
+    run_ms(&primary, SETTLE_MS);
+    sim_bucket_each(store, keep_largest, &largest);
+    change_key_id(sim_bucket_find(store, largest.name));
+    open_cluster(&host, 1);
+    succeed(&host, "startRestore", "{'skip_damaged': true}");
+    await_phase(&host, RESTORE_FAILED);
+    assert_non_null(strstr(status_of(&host).obstacle, largest.name));
+    assert_non_null(strstr(status_of(&host).obstacle, "key"));
+}
+
 static void test_standby_keeps_partition_whose_newest_object_is_missing(void **state)
 {
     (void)state;
@@ -1592,7 +1624,7 @@ static void test_start_as_claims_no_empty_archive(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
-int main(void)
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_standby_follows_copy_that_takes_over_and_supersedes_loser),
@@ -1641,7 +1673,10 @@ int main(void)
         TEST(test_standby_keeps_later_state_if_restore_point_is_unreadable),
         TEST(test_standby_keeps_data_and_primary_if_copy_has_written_first),
         TEST(test_standby_keeps_replicas_that_one_node_cannot_download),
+        TEST(test_object_with_unknown_key_is_not_left_out),
         TEST(test_standby_keeps_partition_whose_newest_object_is_missing),
     };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
