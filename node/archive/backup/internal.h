@@ -159,7 +159,9 @@ struct sweeper {
     uint64_t kept_from;      /* read-only: no cut before this one is left. */
     uint64_t swept_boundary; /* read-only: that of the last complete sweep, or 0. */
     bool is_running;         /* read-only */
-    struct backup *backup;   /* private from here */
+    uint64_t lost_cut; /* The last of the oldest cuts that have vanished too early. The scrubber resets it. */
+    struct backup *backup; /* private from here */
+    uint64_t oldest_cut;   /* That of the previous listing, or 0. */
     struct history_req history;
     struct bucket_req request;
     uint64_t boundary; /* The full cut that becomes the oldest one. */

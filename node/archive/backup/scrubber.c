@@ -1,5 +1,5 @@
 /* An entry leaves the list if its object can be read again, if the sweep has deleted all cuts that need it,
- * or if it was replaced and a complete pass has not met it. */
+ * or if it was replaced and a complete pass that could have met it has not. */
 #include "node/archive/backup/scrubber.h"
 #include "node/archive/backup/damage.h"
 #include "node/archive/catalog/fetch.h"
@@ -427,6 +427,29 @@ static void run_pass(struct archive_scrubber *s, const archive_integrity *list)
 
 /* ---- reviewing the list ---- */
 
+/* A pass begins at the oldest cut in the bucket, so only the sweeper notices the loss of earlier ones. */
+static void suspect_lost_cut(struct archive_scrubber *s)
+{
+    struct sweeper *sweeper = &s->coordinator->sweeper;
+    char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
+    archive_damage d = FLOTILLA__ARCHIVE__DAMAGE__INIT;
+    if (sweeper->lost_cut == 0)
+        return;
+    snprintf(d.message = message, sizeof message, "the object %s and all earlier cuts are missing",
+             archive_cut_name(sweeper->lost_cut, d.name = name));
+    d.witness_cut = catalog_number(&s->coordinator->catalog);
+    damage_suspect(s->backup, &d);
+    sweeper->lost_cut = 0;
+}
+
+/* Returns true for an unreadable cut that the sweep has not passed. No pass meets it if it was the oldest. */
+static bool is_unswept_cut(const struct backup_coordinator *c, const archive_damage *d)
+{
+    uint64_t cut, id = 0;
+    return !d->is_invalid && archive_parse_name(d->name, &cut, &id) && id == 0 &&
+           cut >= c->sweeper.swept_boundary;
+}
+
 /* An entry whose cut lies ahead belongs to an earlier archive. */
 static bool has_ended(const struct archive_scrubber *s, const archive_damage *d)
 {
@@ -434,7 +457,7 @@ static bool has_ended(const struct archive_scrubber *s, const archive_damage *d)
     bool is_unmet = !s->is_in_pass && index_of(&s->unmet, d) < s->unmet.n_damage;
     if (d->replaced_cut == 0)
         return is_unmet && d->is_invalid;
-    return is_unmet || d->replaced_cut <= c->sweeper.kept_from ||
+    return (is_unmet && !is_unswept_cut(c, d)) || d->replaced_cut <= c->sweeper.kept_from ||
            d->replaced_cut > catalog_number(&c->catalog) || env_sabotaged(c->env, SABOTAGE_DAMAGE_FORGOTTEN);
 }
 
@@ -499,6 +522,7 @@ void archive_scrubber_review(struct archive_scrubber *s)
     if (list == NULL)
         return;
     note_events(s);
+    suspect_lost_cut(s);
     for (size_t i = list->n_damage; i-- > 0;) {
         archive_damage *d = list->damage[i];
         if (d->found_ms != 0 && d->replaced_cut == 0 && !is_needed(catalog, d)) {

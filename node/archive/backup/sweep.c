@@ -7,6 +7,7 @@
 #include "node/archive/backup/internal.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 void sweeper_init(struct sweeper *s, struct backup *b)
@@ -142,9 +143,20 @@ static void load_cut(struct sweeper *s, uint64_t number, struct catalog *catalog
                  (struct history_query){.target = HISTORY_CUT, .number = number}, catalog, cb);
 }
 
+/* No controller's sweep deletes the chain at the window's start. Cuts that were gone at the first listing
+ * prove nothing, because the window may have been shorter. */
+static void note_lost_cuts(struct sweeper *s, const struct history_req *req, bool has_window_start)
+{
+    if (!has_window_start && s->oldest_cut != 0 && req->oldest_cut > max_u64(s->oldest_cut, s->boundary))
+        s->lost_cut = req->oldest_cut - 1;
+    s->oldest_cut = req->oldest_cut;
+}
+
 static void on_window_start(struct history_req *req, int status)
 {
     struct sweeper *s = req->data;
+    if (status == 0 || status == ERR_NOT_FOUND)
+        note_lost_cuts(s, req, status == 0 && req->found->full_cut >= req->oldest_cut);
     if (status == 0 && req->found->full_cut > s->kept_from) {
         s->boundary = req->found->full_cut;
         load_cut(s, s->boundary, &s->catalog, on_boundary);

@@ -542,6 +542,43 @@ static void test_emptied_bucket_stops_backup_until_restart(void **state)
     assert_int_equal(archived_records(INT64_MAX, false), 1);
 }
 
+/* A lifecycle rule deletes in the same order as the sweep. */
+static void check_loss_of_oldest_cuts(bool is_whole_chain)
+{
+    enum { LONG_WINDOW_MS = 8 * WINDOW_MS };
+    char name[BUCKET_NAME_SIZE];
+    for (unsigned i = 0; i < NODES; i++) {
+        cluster->configs[i].archive.window_ms = LONG_WINDOW_MS;
+        cluster->configs[i].archive.verify_interval_ms = SETTLE_MS;
+    }
+    restart_nodes();
+    if (is_whole_chain)
+        assert_int_equal(client_run(&client, NULL, "restartBackup", "{}"), 0);
+    produce_to("t", topic_id, 0);
+    run_ms(SETTLE_MS);
+    assert_int_equal(load_restore_point(INT64_MAX, false), 0);
+    for (uint64_t number = 1; number < catalog.header->full_cut + !is_whole_chain; number++)
+        sim_bucket_lose(store, archive_cut_name(number, name));
+    run_ms(LONG_WINDOW_MS / 2);
+    assert_non_null(damage_summarize(service(0)->backup).replaced);
+    restart_nodes();
+    assert_non_null(damage_summarize(service(0)->backup).replaced);
+    run_ms(2 * LONG_WINDOW_MS);
+    assert_int_equal(damage_summarize(service(0)->backup).count, 0);
+}
+
+static void test_lost_start_of_newest_chain_is_damage_for_a_window(void **state)
+{
+    (void)state;
+    check_loss_of_oldest_cuts(false);
+}
+
+static void test_lost_oldest_chains_are_damage_for_a_window(void **state)
+{
+    (void)state;
+    check_loss_of_oldest_cuts(true);
+}
+
 static void test_new_url_begins_new_archive(void **state)
 {
     (void)state;
@@ -798,6 +835,8 @@ int main(void)
         TEST(test_demotion_is_canceled_although_partition_has_no_leader),
         TEST(test_final_restore_point_waits_for_node_that_missed_demotion),
         TEST(test_emptied_bucket_stops_backup_until_restart),
+        TEST(test_lost_start_of_newest_chain_is_damage_for_a_window),
+        TEST(test_lost_oldest_chains_are_damage_for_a_window),
         TEST(test_new_url_begins_new_archive),
         TEST(test_damaged_promotion_is_not_overridden),
         TEST(test_node_with_another_archive_uploads_nothing),
