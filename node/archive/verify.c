@@ -16,6 +16,7 @@
 #include <stdlib.h>
 
 enum { CHARGED_MIN_BYTES = 256 << 10 }; /* The rate of bytes thereby limits the requests too. */
+enum { CLOCK_ERROR_MAX_MS = 60000, CLOCK_ERRORS_PER_WINDOW = 8 }; /* The lower limit applies. */
 
 struct archive_verify {
     struct env *env;
@@ -32,7 +33,14 @@ struct archive_verify {
     uint64_t checked;     /* The last cut whose objects have been read. */
     /* True after a cut could not be applied. Only headers are read until the next full cut. */
     bool lacks_catalog;
-    bool is_outside; /* The cuts until the next full one are being deleted. */
+    bool is_outside;               /* The cuts until the next full one are being deleted. */
+    uint64_t bad_cut, witness_cut; /* The last cut of a run of unusable ones, and the cut before that run. */
+
+    int64_t window_end_ms;   /* 0 unless the start of the window is to be checked. */
+    uint64_t first_full_cut; /* The oldest one in the bucket; 0 until it is found. */
+    int64_t first_full_cut_ms;
+    uint64_t newest_full_cut;    /* That of the first listing, or 0. */
+    uint64_t shortest_window_ms; /* Among the cuts from that one on. */
 
     Flotilla__Archive__Position *position; /* NULL unless the check is paced. */
     uint64_t bytes_per_s;
@@ -105,7 +113,10 @@ static void suspect_cut(struct archive_verify *v, uint64_t number, int status, b
     archive_cut_name(number, object.name = name);
     object.message = message;
     object.is_invalid = is_invalid;
-    object.witness_cut = number - 1;
+    if (v->bad_cut == 0 || number != v->bad_cut + 1)
+        v->witness_cut = number - 1;
+    v->bad_cut = number;
+    object.witness_cut = v->witness_cut;
     suspect(v, &object, status);
 }
 
@@ -119,6 +130,40 @@ static void suspect_data(struct archive_verify *v, struct fetch *f)
     object.is_invalid = f->is_invalid;
     object.witness_cut = v->number;
     suspect(v, &object, f->status);
+}
+
+/* ---- the start of the window ---- */
+
+static void note_header(struct archive_verify *v, const Flotilla__Archive__Header *h)
+{
+    if (v->first_full_cut == 0 && h->full_cut >= v->report.oldest_cut) {
+        v->first_full_cut = h->full_cut;
+        v->first_full_cut_ms = h->full_cut_ms;
+        v->shortest_window_ms = h->window_ms;
+    }
+    if (v->window_end_ms != 0) /* The archive's cluster may have swept by a clock that was ahead. */
+        v->window_end_ms = max_i64(v->window_end_ms, h->time_ms);
+    v->shortest_window_ms = min_u64(v->shortest_window_ms, h->window_ms);
+}
+
+/* A sweep keeps a full cut from before its window, and that cut or a later one records the window's length.
+ * If the oldest full cut is younger than each such length, no sweep has deleted the cuts before it. */
+static void check_window_start(struct archive_verify *v)
+{
+    Flotilla__Archive__Damage object = FLOTILLA__ARCHIVE__DAMAGE__INIT;
+    char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
+    uint64_t margin_ms = min_u64(CLOCK_ERROR_MAX_MS, v->shortest_window_ms / CLOCK_ERRORS_PER_WINDOW);
+    if (v->window_end_ms == 0 || v->report.oldest_cut == 1 || v->first_full_cut == 0 ||
+        v->first_full_cut_ms <=
+            v->window_end_ms - (int64_t)min_u64(v->shortest_window_ms - margin_ms, INT64_MAX))
+        return;
+    snprintf(object.message = message, sizeof message,
+             "the object %s and all earlier cuts are missing, so the window lacks its oldest restore points",
+             archive_cut_name(v->report.oldest_cut - 1, object.name = name));
+    object.witness_cut = v->first_full_cut;
+    v->suspect_count = 0;
+    suspect(v, &object, ERR_NOT_FOUND);
+    v->report.damage_count++;
 }
 
 /* ---- ending a cut ---- */
@@ -144,6 +189,7 @@ static void leave_swept_cut(struct archive_verify *v, const struct history_req *
         v->last = max_u64(v->last, next);
     }
     v->lacks_catalog = v->is_outside = true;
+    v->bad_cut = 0;
     load_cut(v, next);
 }
 
@@ -369,14 +415,22 @@ static void on_cut(struct history_req *req, int status)
 {
     struct archive_verify *v = req->data;
     v->cut_bytes = req->read_bytes;
+    if (req->found == NULL && v->first_full_cut == 0)
+        v->window_end_ms =
+            0; /* This cut, which is damaged or has just been swept, may be the oldest full one. */
     if (req->found != NULL) {
+        note_header(v, req->found);
         v->full_cut = req->found->full_cut;
         v->is_restore_point = req->found->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
         v->restore_point_ms = req->found->restore_point_ms;
     }
     if (fetch_status_is_damage(status)) {
         v->lacks_catalog = true;
-        suspect_cut(v, req->bad_cut, status, req->is_invalid, req->message);
+        /* A suspect without a witness would hide the one of check_window_start, if it had the same name. */
+        if (v->window_end_ms != 0 && req->bad_cut < min_u64(v->report.oldest_cut, v->newest_full_cut))
+            v->may_be_swept = true;
+        else
+            suspect_cut(v, req->bad_cut, status, req->is_invalid, req->message);
         end_cut(v);
     } else if (status != 0) {
         finish(v, status, req->message);
@@ -395,6 +449,7 @@ static void load_cut(struct archive_verify *v, uint64_t number)
     v->report.cuts = number - v->first;
     v->report.total_cuts = v->last + 1 - v->first;
     if (number > v->last) {
+        check_window_start(v);
         finish(v, 0, "");
         return;
     }
@@ -412,8 +467,9 @@ static void on_window(struct history_req *req, int status)
         finish(v, status, req->message);
         return;
     }
-    v->first = req->oldest_cut;
+    v->first = v->report.oldest_cut = req->oldest_cut;
     v->last = req->newest_cut;
+    v->newest_full_cut = req->newest != NULL ? req->newest->full_cut : 0;
     if (v->position != NULL) {
         if (v->position->last_cut == 0)
             v->position->last_cut = v->last;
@@ -447,6 +503,11 @@ void archive_verify_watch(struct archive_verify *v,
                           void (*suspected)(void *data, const Flotilla__Archive__Damage *damage))
 {
     v->suspected = suspected;
+}
+
+void archive_verify_expect_window(struct archive_verify *v, int64_t now_ms)
+{
+    v->window_end_ms = now_ms;
 }
 
 void archive_verify_pace(struct archive_verify *v, uint64_t bytes_per_s,

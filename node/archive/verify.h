@@ -21,8 +21,9 @@ struct verify_report {
      * history.h. Damage alone leaves it at 0. */
     int status;
     char message[BUCKET_MESSAGE_SIZE];
-    uint64_t cuts, total_cuts;       /* The progress. The total is 0 until the cuts have been listed. */
-    uint64_t objects, bytes;         /* The data objects and remote objects that have been read. */
+    uint64_t oldest_cut;       /* That of the first listing. */
+    uint64_t cuts, total_cuts; /* The progress. The total is 0 until the cuts have been listed. */
+    uint64_t objects, bytes;   /* The data objects and remote objects that have been read. */
     uint64_t restore_points,
         whole_restore_points;            /* Those among the readable cuts, and those that can be restored. */
     uint64_t newest_whole_restore_point; /* The number of its cut, or 0. */
@@ -44,6 +45,9 @@ void archive_verify_follow_inheritance(struct archive_verify *v, const struct bu
  * `data` of the start. That happens immediately, so the sweep may be the cause. */
 void archive_verify_watch(struct archive_verify *v,
                           void (*suspected)(void *data, const Flotilla__Archive__Damage *damage));
+/* Makes an unpaced check that has just been started also report the loss of the oldest cuts, if the window
+ * still includes them at the cluster time `now_ms`. */
+void archive_verify_expect_window(struct archive_verify *v, int64_t now_ms);
 /* Makes a check that has just been started read one object at a time at this rate. It continues from
  * `position`, which must outlive it, and updates that. The report then covers only what this check has read.
  */

@@ -320,6 +320,13 @@ static void read_next(struct env_timer *timer)
 
 /* ---- passes ---- */
 
+/* Returns true if the suspect's witness is gone. Adding and dismissing it would cost each pass a cut. */
+static bool looks_swept(const struct archive_scrubber *s, const archive_damage *d)
+{
+    return d->witness_cut + 1 <
+           max_u64(s->coordinator->sweeper.kept_from, archive_verify_report(s->verify)->oldest_cut);
+}
+
 /* A slow pass meets many objects that the sweep has deleted, which are no suspects. A listed one stays
  * all the same, because the pass does not meet it again at the later cuts that may need it. Many objects of
  * earlier restore points must not crowd out the suspects that the newest one needs. */
@@ -329,7 +336,7 @@ static void on_suspected(void *data, const archive_damage *d)
     const struct backup_coordinator *c = s->coordinator;
     const archive_integrity *list = damage_list(s->backup);
     remove_if_listed(&s->unmet, damage_find_cover(&s->unmet, d));
-    if (d->witness_cut + 1 < c->sweeper.kept_from && !is_needed(&c->catalog, d))
+    if (looks_swept(s, d) && !is_needed(&c->catalog, d))
         return;
     if (d->part == NULL && find_summary(list) != NULL && damage_find_cover(list, d) == NULL &&
         is_only_in_history(c, d)) {

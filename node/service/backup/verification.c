@@ -129,6 +129,7 @@ static int start(struct service *s, const char *url, char message[INSPECTOR_MESS
     *v = (struct verification){s, memory_strdup(effective), cluster_time_ms(s->cluster), .bucket = bucket};
     v->check = archive_verify_start(s->env, bucket, end_check, v);
     archive_verify_watch(v->check, on_suspected);
+    archive_verify_expect_window(v->check, v->started_ms);
     archive_verify_follow_inheritance(
         v->check, &(struct bucket_options){
                       .env = s->env, .logger = s->logger, .url = v->url, .config = &s->config->archive});
