@@ -69,6 +69,22 @@ async def kafka_without_epochs():
             show(message.value)
 
 
+async def kafka_group(group):
+    from confluent_kafka import Consumer
+    consumer = Consumer(kafka_settings(group_id=group, enable_partition_eof=True))
+    consumer.subscribe(["orders"])
+    for _ in range(2):  # Each partition reports its end.
+        while not (message := consumer.poll(60)).error():
+            show(message.value())
+    consumer.close()
+
+
+async def write_orders(partition, value):
+    from confluent_kafka import Producer
+    (producer := Producer(kafka_settings())).produce("orders", value, partition=int(partition))
+    assert producer.flush(60) == 0
+
+
 async def amqp():
     import pika
     offset = 0

@@ -54,7 +54,9 @@ on a topic create accepted >/dev/null
 rm -rf archive && mv unmounted archive
 
 on a standby demote >/dev/null
-has "$(on b standby promote --planned)" "nothing is lost"
+output=$(on b standby promote --planned)
+has "$output" "nothing is lost"
+[[ $output != *"group reset"* ]] || fail "a planned promotion asks for a reset: $output"
 seq 201 300 | on b produce orders >/dev/null
 
 # Fail back.
@@ -65,3 +67,9 @@ on a standby start >/dev/null
 on b standby demote >/dev/null
 has "$(on a standby promote --planned)" "nothing is lost"
 has_orders a 300
+
+# Fail over.
+flotilla local destroy --dir b >/dev/null
+start b --nodes 1 --archive archive --start-as standby
+await '"confirmed"' on b standby status --json
+has "$(on b standby promote --yes)" "flotilla group reset GROUP .* --to 20"

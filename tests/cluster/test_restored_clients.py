@@ -4,6 +4,7 @@
 They have read records that the archive lacks, and reconnect only after the new cluster has stored more than that."""
 import contextlib
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -74,7 +75,7 @@ def open_restored(old, root):
     port_base = old.environment["FLOTILLA_BOOTSTRAP"].rpartition(":")[2]
     with cluster("--nodes", "1", "--archive-key", root + "/archive.key", "--port-base", port_base) as new:
         assert new.addresses == old.addresses
-        new.tool("restore", root + "/survivor")
+        new.restore_output = new.tool("restore", root + "/survivor")
         new.tool("restore", "finish")
         yield new
 
@@ -117,6 +118,25 @@ def test_transactions_share_groups_and_sqs_cross_the_skip():
             run(new, "check_transactions_and_share_group")
             assert new.tool("consume", "ledger", "--from", "beginning", "--exit-at-end").split() == ["old", "new"]
             run(new, "check_sqs", *lost)
+
+
+def test_printed_reset_gives_groups_without_a_commit_the_new_records():
+    with tempfile.TemporaryDirectory() as root:
+        with open_origin(root) as old:
+            old.tool("topic", "create", "orders", "--partitions", "2")
+            run(old, "write_orders", 0, "kept")
+            for group in "helped", "unhelped":
+                old.tool("group", "reset", group, "--topic", "orders", "--partition", "0", "--to", "beginning")
+            keep_archive(old, root)
+        with open_restored(old, root) as new:
+            run(new, "write_orders", 1, "new")
+            remedy = re.search(r"flotilla (group reset .*)", new.restore_output)[1].replace("TOPIC", "orders")
+            new.tool(*remedy.replace("GROUP", "helped").replace("--partition N", "--partition 1").split())
+            new.tool(*remedy.replace("GROUP", "missing").replace("--partition N", "").split())
+            run(new, "write_orders", 0, "later")
+            assert sorted(run(new, "kafka_group", "helped")) == ["kept", "later", "new"]
+            assert sorted(run(new, "kafka_group", "missing")) == ["later", "new"]
+            assert run(new, "kafka_group", "unhelped") == ["kept", "later"]
 
 
 if __name__ == "__main__":

@@ -147,6 +147,18 @@ static void print_status(const json_t *status)
         restore_clone_print_status(cli_member(status, "clone"));
 }
 
+static void print_reader_notice(const json_t *status)
+{
+    char time[DISPLAY_TEXT_SIZE];
+    printf("readers that start at the end, as Kafka's do by default, miss new records where they have no "
+           "position;\n"
+           "before a group returns, run this for each partition without an offset in `flotilla group "
+           "describe`:\n"
+           "  flotilla group reset GROUP --topic TOPIC --partition N --to %s\n"
+           "for other readers, see docs/how-to/back-up.md#readers-without-a-position\n",
+           restore_point_of(time, status));
+}
+
 static void print_outcome(const json_t *status)
 {
     char restore_point[DISPLAY_TEXT_SIZE];
@@ -165,6 +177,8 @@ static void print_outcome(const json_t *status)
                    : "whatever the old primary acknowledged after that restore point is missing here;\n"
                      "stop the old primary, which accepts writes until it reaches the archive");
         printf("send the clients here, and check `flotilla backup status`\n");
+        if (!cli_member_is_true(status, "final"))
+            print_reader_notice(status);
         return;
     }
     printf("restored the point %s\n", restore_point_of(restore_point, status));
@@ -174,6 +188,7 @@ static void print_outcome(const json_t *status)
     if (cli_member_is_true(status, "paused") || is_in(status, "switching"))
         printf("retention, expiry and webhooks are paused; check the data, then run `flotilla restore "
                "finish`\n");
+    print_reader_notice(status);
 }
 
 /* ---- waiting ---- */
