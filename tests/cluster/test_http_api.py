@@ -632,8 +632,9 @@ def check_load_leaves_room_for_health_checks(c, nodes):
             for _ in range(300):
                 connection = stack.enter_context(socket.create_connection((host, port)))
                 connection.sendall(b"GET /v1/topics/quiet/partitions/0/records?wait_ms=10000 HTTP/1.1\r\nHost: localhost\r\n\r\n")
-        eventually(lambda: api.send("GET", wait)[0] == 429)
-        assert "streams" in api("GET", "/topics/quiet/events", status=429)["detail"]
+        # While the node admits that burst, it may instead name the limit on requests in progress.
+        eventually(lambda: b"long polls" in api.send("GET", wait)[2])
+        eventually(lambda: "streams" in api("GET", "/topics/quiet/events", status=429)["detail"])
         api("POST", "/topics", {"name": "busy", "partitions": 1})
         api("POST", "/topics/busy/records", {"value": "x"})
         assert api.send("GET", "/livez")[0] == 200

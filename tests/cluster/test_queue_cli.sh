@@ -74,7 +74,7 @@ prints 'sent 1 message' queue send jobs urgent --priority 2 --id u1
 prints 'dropped the duplicate' queue send jobs urgent --id u1
 prints 'sent' queue send jobs later --delay 1h
 prints 'sent' queue send jobs scheduled --at 2999-01-01T00:00:00
-exits 2 'UTC time' queue send jobs x --at noon
+exits 2 'takes a time' queue send jobs x --at noon
 exits 2 'NAME=VALUE' queue send jobs x --header color
 exits 1 'no queue .absent' queue send absent x
 prints 'jobs 5 0 2 0 ' queue list
