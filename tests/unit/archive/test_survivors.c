@@ -40,6 +40,7 @@ static void open_cluster(int64_t later_ms)
         sim_bucket_attach(store, cluster->hosts[i]);
         sim_bucket_configure(&cluster->configs[i].archive);
         cluster->configs[i].archive.interval_ms = INTERVAL_MS;
+        cluster->configs[i].balancer_moves_per_node = 0; /* It would move a leader during a request. */
         local_nodes_start_node(cluster, i);
     }
     run_ms(ARCHIVED_MS);
