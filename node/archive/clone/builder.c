@@ -9,6 +9,7 @@
 #include "node/archive/restore/reader.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/consensus/libraft/configuration.h"
 #include "node/remote/copier.h"
 #include "node/storage/data_dir.h"
@@ -17,6 +18,7 @@
 #include "node/storage/throttle.h"
 #include "proto/marker.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -401,6 +403,21 @@ static void on_sealed(struct journal_wait *wait, int status)
     end_wait(b, status, "the journal has failed");
 }
 
+static bool is_inbox(const struct part *p)
+{
+    const Flotilla__TopicRecord *inbox = p->builder->job->inbox;
+    return inbox != NULL && p->target == inbox->partitions[0];
+}
+
+/* A first leader below the term floor would step down, and clients would wait for another election. */
+static uint64_t first_term(const struct part *p)
+{
+    const struct clone_builder *b = p->builder;
+    const Flotilla__TopicRecord *planned = is_inbox(p) ? b->job->inbox : b->job->topic;
+    int64_t floor = loss_floor_of_new_log(cluster_metadata(b->options->cluster), planned->offset_floor);
+    return max_u64(p->term, loss_term_floor(floor));
+}
+
 /* The puts of one loop iteration become durable together. */
 static void seal(struct clone_builder *b)
 {
@@ -408,7 +425,7 @@ static void seal(struct clone_builder *b)
     uint64_t sequence = 0;
     for (struct part *p = b->parts; p < b->parts + b->count; p++) {
         uint64_t id = p->target->raft_group_id;
-        journal_put_hard_state(j, id, p->term, 0);
+        journal_put_hard_state(j, id, first_term(p), 0);
         journal_put_members(j, id, (struct journal_members){p->term, p->index, p->target->n_replicas == 1});
         sequence = journal_put_snapshot(j, id, p->snapshot);
     }
@@ -522,8 +539,7 @@ static uint64_t segment_bytes(const struct clone_builder *b, const struct part *
 {
     struct topic_meta topic = {0};
     const Flotilla__TopicRecord *planned = b->job->topic;
-    bool is_inbox = b->job->inbox != NULL && p->target == b->job->inbox->partitions[0];
-    topic.queue_id = is_inbox || planned->name[0] == '\0' ? b->job->queue->id : 0;
+    topic.queue_id = is_inbox(p) || planned->name[0] == '\0' ? b->job->queue->id : 0;
     for (size_t i = 0; topic.queue_id == 0 && i < planned->n_config; i++)
         (void)settings_put(&topic.settings, planned->config[i]->name, planned->config[i]->value);
     const struct defaults *defaults = metadata_defaults(cluster_metadata(b->options->cluster));

@@ -2,6 +2,7 @@
 #include "node/app/node_internal.h"
 #include "node/archive/backup/backup.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/partition/internal.h"
 #include "node/partition/producers/chain.h"
@@ -221,6 +222,10 @@ static void test_topic_that_returns_under_its_name_skips_and_its_copy_knows_that
     int64_t at_ms = await_restore_point();
     assert_int_equal(client_run(&admin, NULL, "deleteTopic", "{'topic': 't', 'discard_messages': true}"), 0);
     restore(NULL, "t", "t", at_ms);
+    const struct topic_meta *topic = metadata_topic(metadata(), "t");
+    int32_t first_epoch;
+    (void)cluster_leader(cluster->nodes[0]->cluster, topic->partitions[0].raft_group_id, &first_epoch);
+    assert_in_range(first_epoch, loss_term_floor(topic->offset_floor), INT32_MAX);
     write_records("t", 1, 2);
     restore(NULL, "t", "copy", await_restore_point());
     const int64_t end = partition_high_watermark(leading_replica("t", 0));
