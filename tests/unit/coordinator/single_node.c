@@ -24,10 +24,9 @@ void cluster_replica_stopped(struct cluster *c, uint64_t group_id)
     ((struct node *)c)->stopped++;
 }
 
-/* Fails the test, because a single replica cannot be repaired. */
 void cluster_replica_erased(struct cluster *c, uint64_t group_id)
 {
-    (void)c, (void)group_id;
+    journal_delete_group(((struct node *)c)->journal, group_id);
 }
 
 void cluster_replica_members_changed(struct cluster *c, uint64_t group_id)
@@ -35,6 +34,7 @@ void cluster_replica_members_changed(struct cluster *c, uint64_t group_id)
     (void)c, (void)group_id;
 }
 
+/* Fails the test, because a single replica cannot be repaired. */
 void cluster_replica_failed(struct cluster *c, uint64_t group_id)
 {
     (void)c;

@@ -185,7 +185,7 @@ static void test_wrong_max_timestamp_is_corrected_from_records(void **state)
 
 static void test_attributes_reserved_for_broker_are_cleared(void **state)
 {
-    static const uint16_t bits[] = {0x08, 0x40, 0xff80};
+    static const uint16_t bits[] = {0x08, 0x40, 0xff80 & ~BATCH_SKIP};
     struct test *t = *state;
     add_record(t, 0, 10);
     for (size_t i = 0; i < sizeof bits / sizeof bits[0]; i++) {
@@ -193,6 +193,15 @@ static void test_attributes_reserved_for_broker_are_cleared(void **state)
         assert_int_equal(send_records(t, BATCH_LZ4), 0);
         assert_stored(t, BATCH_LZ4);
     }
+}
+
+static void test_client_cannot_produce_a_skip(void **state)
+{
+    struct test *t = *state;
+    t->header.attributes = BATCH_SKIP | BATCH_SPARSE;
+    assert_int_not_equal(send_payload(t, BATCH_NONE), 0);
+    add_record(t, 0, 10);
+    assert_int_equal(send_records(t, BATCH_NONE), ERR_CORRUPT);
 }
 
 /* ---- timestamps ---- */
@@ -563,6 +572,7 @@ int main(void)
         TEST(test_valid_batch_is_stored_as_sent),
         TEST(test_wrong_max_timestamp_is_corrected_from_records),
         TEST(test_attributes_reserved_for_broker_are_cleared),
+        TEST(test_client_cannot_produce_a_skip),
         TEST(test_batch_is_rejected_if_any_timestamp_exceeds_limit),
         TEST(test_extreme_timestamps_are_accepted_when_no_limit_is_set),
         TEST(test_malformed_records_are_rejected_in_every_codec),
