@@ -125,7 +125,7 @@ static int check_on_follower(struct fetch_item *item, struct partition *partitio
         p->status = offset <= partition_end_offset(partition) ? ERR_OFFSET_NOT_AVAILABLE : ERR_NOT_LEADER;
     if (offset_set_skip(partition_skips(partition), offset) < partition_committed_start_offset(partition))
         return ERR_OFFSET_OUT_OF_RANGE;
-    return offset >= p->log_start_offset ? 0 : ERR_NOT_LEADER;
+    return partition_has_overtaken(partition, offset) ? ERR_NOT_LEADER : 0;
 }
 
 /* Returns true if the leader redirects the client to a follower. */

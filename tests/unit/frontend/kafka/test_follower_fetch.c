@@ -1,4 +1,6 @@
 /* Tests fetching from a follower in the client's rack (KIP-392) on three simulated nodes, one per rack. */
+#include "node/app/node_internal.h"
+#include "node/partition/internal.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
@@ -44,13 +46,8 @@ static void add_records(unsigned count)
     assert_int_equal(produce(&producer, topic_id, 0, "r", count, -1, NULL), 0);
 }
 
-static int set_up(void **state)
+static void write_and_connect(void)
 {
-    *state = &cluster;
-    local_nodes_open_simulated(&cluster, SEED, NODES, one_rack_each);
-    run_ms(6000); /* The nodes register their racks. */
-    local_nodes_connect(&cluster, 0, &producer);
-    create_topic(&producer, "orders", 1, NODES, topic_id);
     leader = find_leader(&producer, "orders", 0, 0);
     follower = leader % NODES + 1;
     client_close(&producer);
@@ -59,6 +56,16 @@ static int set_up(void **state)
     run_ms(COMMIT_SPREAD_MS);
     connect_to(&to_leader, leader);
     connect_to(&to_follower, follower);
+}
+
+static int set_up(void **state)
+{
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, SEED, NODES, one_rack_each);
+    run_ms(6000); /* The nodes register their racks. */
+    local_nodes_connect(&cluster, 0, &producer);
+    create_topic(&producer, "orders", 1, NODES, topic_id);
+    write_and_connect();
     return 0;
 }
 
@@ -148,15 +155,39 @@ static void test_follower_leaves_offset_beyond_its_log_to_leader(void **state)
     assert_int_equal(fetch(&to_leader, q)->error_code, KAFKA_ERR_OFFSET_OUT_OF_RANGE);
 }
 
-static void test_follower_reports_deleted_offset_as_out_of_range(void **state)
+static void delete_before(int64_t offset)
 {
-    (void)state;
-    struct kafka_delete_records_request_partition p = {0, .offset = 5};
+    struct kafka_delete_records_request_partition p = {0, .offset = offset};
     struct kafka_delete_records_request_topic topic = {kafka_string_of("orders"), {&p, 1}};
     struct kafka_delete_records_request request = {.topics = {&topic, 1}, .timeout_ms = LONG_WAIT_MS};
     struct kafka_delete_records_response deleted;
     kafka_client_call(&to_leader, KAFKA_API_DELETE_RECORDS, 2, &request, &deleted);
     run_ms(2 * HEARTBEAT_MS);
+}
+
+static void test_follower_serves_offset_in_deleted_skip(void **state)
+{
+    (void)state;
+    const int64_t floor = INT64_C(1) << 46;
+    for (unsigned i = 0; i < NODES; i++) {
+        const struct node *n = cluster.nodes[i];
+        const struct topic_meta *topic = metadata_topic(cluster_metadata(n->cluster), "orders");
+        struct partition *p = broker_partition(n->broker, topic->partitions[0].raft_group_id);
+        p->offset_floor = floor;
+        raft_group_check_next_offset(p->group);
+    }
+    run_ms(6000); /* The floor raises the term, so the leader may change. */
+    kafka_client_close(&to_leader);
+    kafka_client_close(&to_follower);
+    write_and_connect();
+    delete_before(floor);
+    assert_records(fetch(&to_follower, (struct query){follower, .offset = RECORDS}), floor + RECORDS);
+}
+
+static void test_follower_reports_deleted_offset_as_out_of_range(void **state)
+{
+    (void)state;
+    delete_before(5);
     assert_int_equal(fetch(&to_follower, (struct query){follower, .offset = 4})->error_code,
                      KAFKA_ERR_OFFSET_OUT_OF_RANGE);
     assert_records(fetch(&to_follower, (struct query){follower, .offset = 5}), RECORDS);
@@ -246,6 +277,7 @@ int main(void)
         TEST(test_leader_redirects_client_in_rack_of_follower_without_records),
         TEST(test_client_outside_rack_of_follower_reads_from_leader),
         TEST(test_follower_leaves_offset_beyond_its_log_to_leader),
+        TEST(test_follower_serves_offset_in_deleted_skip),
         TEST(test_follower_reports_deleted_offset_as_out_of_range),
         TEST(test_follower_checks_leader_epoch),
         TEST(test_follower_learns_commits_promptly_only_while_it_has_readers),
