@@ -5,6 +5,7 @@
  * record. */
 #include "node/transaction/internal.h"
 
+#include "node/cluster/clock/timekeeper.h"
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
 #include "node/partition/extension.h"
@@ -347,7 +348,8 @@ int64_t active_id_remaining_ms(const struct active_id *a)
         return 0; /* It can never commit, and blocks readers. */
     int64_t elapsed_ms = (int64_t)((env_now_ns(env_of(a)) - a->since_ns) / NS_PER_MS);
     if (a->is_inherited && t->start_time_trusted) {
-        int64_t by_wall_ms = partition_time_ms(p) - t->start_time_ms;
+        /* The cluster time differs between nodes, and runs fast while a node corrects it. */
+        int64_t by_wall_ms = partition_time_ms(p) - t->start_time_ms - CLOCK_PRECISION_MS;
         if (by_wall_ms > elapsed_ms && partition_clock_trusted(p))
             elapsed_ms = by_wall_ms;
     }

@@ -360,9 +360,10 @@ static void test_timeout_is_not_extended_by_restarts(void **state)
         (void)sim_host_restart(cluster->hosts[i]);
         local_nodes_start_node(cluster, i);
     }
-    run_ms(19500 - (sim_now_ns(cluster->sim) - began_ns) / NS_PER_MS);
+    /* An excess of 100 ms could be an error of that clock. */
+    run_ms(20100 - (sim_now_ns(cluster->sim) - began_ns) / NS_PER_MS);
     assert_int_equal(current_state(), TRANSACTION_ONGOING);
-    run_ms(1000);
+    run_ms(400);
     assert_int_equal(current_state(), TRANSACTION_COMPLETE_ABORT);
 }
 
