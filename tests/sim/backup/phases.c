@@ -499,7 +499,7 @@ static bool replace_archive(struct run *r)
 static void resume_clients(const struct past *p, struct run *r)
 {
     int64_t producer_id = cluster_restored_producer_id(cluster_controller_node(&r->cluster)->node->cluster);
-    txn_workload_restored(r->transactions, producer_id);
+    txn_workload_restored(r->transactions, producer_id, p->instant->at_ns);
     compaction_workload_restored(r->compaction, producer_id);
     members_restored(&r->members);
     run_note(r, "the clients continue");

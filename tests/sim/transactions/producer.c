@@ -130,6 +130,7 @@ static void on_init(void *data, const void *response)
     if (is_new && !precedes_newest(identity, m->producer_id, m->producer_epoch)) {
         identity->newest_id = m->producer_id;
         identity->newest_epoch = m->producer_epoch;
+        identity->newest_ns = sim_now_ns(p->client->options.sim);
     }
     model_count(p->client, is_new ? "txn_producers" : "txn_epochs_renewed");
     start_epoch(p, m->producer_id, m->producer_epoch);

@@ -21,6 +21,7 @@ struct txn_identity {
     /* The highest id and epoch that a new instance has received. Only a restore changes the id. */
     int64_t newest_id;
     int16_t newest_epoch;
+    uint64_t newest_ns; /* The time at which it received them. */
 };
 
 /* A request that the network delivers after the end of its transaction. */

@@ -218,7 +218,7 @@ void txn_workload_step(struct txn_workload *w)
         keep_running(w, s);
 }
 
-void txn_workload_restored(struct txn_workload *w, int64_t producer_id)
+void txn_workload_restored(struct txn_workload *w, int64_t producer_id, uint64_t instant_ns)
 {
     if (w == NULL)
         return;
@@ -226,6 +226,10 @@ void txn_workload_restored(struct txn_workload *w, int64_t producer_id)
     if (!w->workload->history->is_rolled_back)
         return;
     txn_history_roll_back(&w->history);
+    /* An instance whose start is lost has fenced nobody, so its predecessor can still abort. */
+    for (struct slot *s = w->slots; s < w->slots + SLOTS; s++)
+        if (s->identity.newest_ns > instant_ns)
+            s->identity.newest_id = -1;
     for (unsigned p = 0; p < TXN_PARTITIONS; p++)
         w->replicas.partitions[p].stable_offset = 0;
 }

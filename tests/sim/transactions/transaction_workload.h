@@ -20,8 +20,9 @@ void txn_workload_step(struct txn_workload *w);
 /* Now and then crashes or isolates a coordinator that is sending markers. Random faults rarely hit that
  * moment. Call it between events, during the faults. */
 void txn_workload_interrupt_coordinator(struct txn_workload *w, struct nemesis *nemesis);
-/* Expects that a restore has fenced the producers whose ids are below `producer_id`. */
-void txn_workload_restored(struct txn_workload *w, int64_t producer_id);
+/* Expects that a restore has fenced the producers whose ids are below `producer_id`. `instant_ns` is the
+ * time of the restore point. */
+void txn_workload_restored(struct txn_workload *w, int64_t producer_id, uint64_t instant_ns);
 /* Lets the writers finish, and starts a new reader at the beginning of all partitions. */
 void txn_workload_end(struct txn_workload *w);
 /* Returns true if every transaction has ended, and everything is processed and read. Otherwise `why`
