@@ -95,6 +95,9 @@ void run_fault_phase(struct run *r); /* The next two, or a single long fault. */
 void run_start_faults(struct run *r);
 bool run_inject_faults(struct run *r, uint64_t duration_ms); /* Returns like run_step. */
 void run_settle(struct run *r); /* Heals the faults, awaits the convergence, and audits the topics. */
+/* Raises the throttle of all nodes for the rest of the run, as an operator would. At the lowest limit
+ * (cluster.c), a large backlog or a refill makes progress, but can miss the deadlines of the later phases. */
+void run_lift_throttles(struct run *r);
 /* Checks the events of the faults, and then those of the failure of their writer or of the controller. */
 void run_audit_events(struct run *r);
 

@@ -413,11 +413,16 @@ static struct sim_producer *add_producer(struct run *r, struct history *history)
 static void await_survivors(struct run *r)
 {
     const char *name;
-    for (uint64_t end_ms = run_now_ms(r) + NEW_WORK_MS;
-         (name = survivors_find_waiting(r->survivors)) != NULL && run_step(r);)
+    uint64_t end_ms = run_now_ms(r) + NEW_WORK_MS, lift_ms = run_now_ms(r) + NEW_WORK_MS / 4;
+    while ((name = survivors_find_waiting(r->survivors)) != NULL && run_step(r)) {
+        if (run_now_ms(r) >= lift_ms) {
+            run_lift_throttles(r);
+            lift_ms += NEW_WORK_MS / 4;
+        }
         if (run_now_ms(r) >= end_ms)
             history_fail(&r->history, "no progress: a reader (%s) gets no record from after the restore",
                          name);
+    }
 }
 
 static void await_new_work(struct run *r)

@@ -82,9 +82,7 @@ static void heal(struct run *r)
     remote_workload_end(r->remote);
 }
 
-/* Raises the throttle of all nodes for the rest of the run, as an operator would. At the lowest limit
- * (cluster.c), a large backlog or a refill makes progress, but can miss the deadlines of the later phases. */
-static void lift_throttles(struct run *r)
+void run_lift_throttles(struct run *r)
 {
     const struct throttle_limits limits = {CONFIG_THROTTLE_HIGHEST, CONFIG_THROTTLE_HIGHEST};
     CLUSTER_FOR_EACH_NODE (n, &r->cluster) {
@@ -120,7 +118,7 @@ static void converge(struct run *r)
             processed_ms = run_now_ms(r);
         }
         if (run_now_ms(r) >= lift_ms) {
-            lift_throttles(r);
+            run_lift_throttles(r);
             /* A cache of any size must serve its readers, so groups that have stalled get no help. */
             if (r->remote != NULL && run_now_ms(r) - processed_ms < GROUP_STALL_MS)
                 lift_remote_caches(r);
@@ -207,7 +205,7 @@ static bool await_auditors(struct run *r)
 static void audit(struct run *r)
 {
     run_note(r, "audit");
-    lift_throttles(r);
+    run_lift_throttles(r);
     workload_start_audit(&r->workload);
     if (!await_auditors(r))
         history_fail(&r->history, "no progress: a new reader did not reach the end offsets within %d s",
