@@ -160,8 +160,17 @@ static int64_t wall_after_outage(const struct clock_ballot *ballot, int64_t save
     return clamp(max_i64(estimate_ms, saved_ms), possible(&clocks, ballot->voters));
 }
 
+/* Returns how long the response of a slow round trip took according to the local clock, whose base is
+ * `own_ms`. If the sample contradicts that clock, the result is 0, so that nothing happens early. */
+static int64_t response_delay(const struct clock_sample *s, int64_t own_ms)
+{
+    int64_t shown_ms = own_ms - (s->report.wall_ms - s->received_ms);
+    int64_t delay_ms = clamp(shown_ms, (struct interval){0, s->received_ms - s->sent_ms});
+    return delay_ms > CLOCK_PRECISION_MS && is_close(delay_ms, shown_ms) ? delay_ms : 0;
+}
+
 static struct timekeeper propose(const struct clock_ballot *ballot, const struct clock_sample *source,
-                                 struct clock_reading now)
+                                 struct clock_reading now, int64_t known_error_ms)
 {
     struct timekeeper k = {.is_set = true, .updated_ms = now.uptime_ms};
     k.target_ms = source != NULL ? source->report.time_ms - source->received_ms : -now.uptime_ms;
@@ -172,6 +181,10 @@ static struct timekeeper propose(const struct clock_ballot *ballot, const struct
         int64_t lag_ms = max_i64(k.wall_base_ms - k.target_ms, 0);
         k.wall_base_ms = wall_after_outage(ballot, k.wall_base_ms);
         k.target_ms = max_i64(k.target_ms, k.wall_base_ms - lag_ms);
+    } else {
+        int64_t delay_ms = response_delay(source, now.clock_ms - known_error_ms - now.uptime_ms);
+        k.wall_base_ms += delay_ms;
+        k.target_ms += delay_ms;
     }
     follow_clocks(&k, ballot, now);
     aim(&k, ballot, 0);
@@ -202,7 +215,7 @@ static bool may_omit_outage(const struct timekeeper *k, const struct clock_ballo
 static void try_to_set(struct timekeeper *k, const struct clock_ballot *ballot, struct clock_reading now)
 {
     const struct clock_sample *source = find_source(ballot);
-    const struct timekeeper proposal = propose(ballot, source, now);
+    const struct timekeeper proposal = propose(ballot, source, now, k->saved_error_ms);
     /* The removal of the missing voter resolves no doubt, but its successor can. */
     bool is_tied = k->doubt_until_ms != 0 && may_omit_outage(k, ballot, proposal.wall_base_ms);
     bool is_certain = (ballot->count == ballot->voters && !is_tied) ||

@@ -272,6 +272,28 @@ static void test_drift_is_cancelled_and_slow_samples_move_nothing(void **state)
     assert_true(times_are_off_by(0, TICK_MS / 5));
 }
 
+static void test_start_with_a_late_response_takes_a_clock_that_it_confirms(void **state)
+{
+    enum { DELAY_MS = 1000 };
+    (void)state;
+    for (int64_t error_ms = -HOUR_MS; error_ms <= HOUR_MS; error_ms += HOUR_MS) {
+        struct host *h = &hosts[0];
+        found(3);
+        h->error_ms = error_ms;
+        start(h);
+        h->is_up = false;
+        struct clock_sample late = {report_of(&hosts[1]), h->uptime_ms, h->uptime_ms + DELAY_MS};
+        for (unsigned i = 0; i < 3; i++) {
+            run(DELAY_MS);
+            const struct clock_ballot ballot = {
+                .voters = 3, .count = 2, .samples = {late, {report_of(h), h->uptime_ms, h->uptime_ms}}};
+            timekeeper_update(&h->keeper, &ballot, reading_of(h));
+        }
+        assert_true(h->keeper.is_set);
+        assert_int_equal(true_ms - report_of(h).time_ms, error_ms == 0 ? 0 : DELAY_MS);
+    }
+}
+
 static void test_paused_machine_rejoins_the_others(void **state)
 {
     (void)state;
@@ -308,6 +330,7 @@ int main(void)
         cmocka_unit_test(test_clock_before_the_saved_time_does_not_shorten_a_long_outage),
         cmocka_unit_test(test_step_of_all_clocks_is_slewed_across_restarts),
         cmocka_unit_test(test_drift_is_cancelled_and_slow_samples_move_nothing),
+        cmocka_unit_test(test_start_with_a_late_response_takes_a_clock_that_it_confirms),
         cmocka_unit_test(test_paused_machine_rejoins_the_others),
         cmocka_unit_test(test_report_with_absurd_time_is_invalid),
     };
