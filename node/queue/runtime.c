@@ -240,9 +240,11 @@ static const struct metadata *get_metadata(void *data)
     return runtime_metadata(data);
 }
 
+/* A stopping node has no queues left, and must not tell their clients that the cluster rejects writes. */
 static enum cluster_role get_role(void *data)
 {
-    return cluster_role(((const struct queue_runtime *)data)->cluster);
+    const struct queue_runtime *runtime = data;
+    return runtime->cluster != NULL ? cluster_role(runtime->cluster) : ROLE_PRIMARY;
 }
 
 static bool may_route(void *data)

@@ -390,14 +390,44 @@ static const char *const disaster_counters[] = {"archive_conflicts_after_restore
 /* Seeds that have failed in the past. They are cheap to run but prove little, because a seed's events change
  * with the code. Each bug also has its own regression test (see "Bugs found" in
  * docs/internals/simulation.md). */
-static const uint64_t failed_before[] = {
-    60,           7000209,       7000400,       7400653,       7400971,       7401334,
-    7401445,      7401769,       7402773,       7787639,       7918523,       8400455,
-    8902589,      2600883,       2601294,       2701598,       1798369799252, 300111,
-    400114,       400178,        1004642,       1007674,       1017212,       1005955,
-    1010784,      1312028,       1400401,       1514804,       1607739,       1700987,
-    1800157,      1798556088326, 1798586327168, 1798601462213, 1798668391980, 1798687193852,
-    1798715620243};
+static const uint64_t failed_before[] = {60,
+                                         7000209,
+                                         7000400,
+                                         7400653,
+                                         7400971,
+                                         7401334,
+                                         7401445,
+                                         7401769,
+                                         7402773,
+                                         7787639,
+                                         7918523,
+                                         8400455,
+                                         8902589,
+                                         2600883,
+                                         2601294,
+                                         2701598,
+                                         1798369799252,
+                                         300111,
+                                         400114,
+                                         400178,
+                                         1004642,
+                                         1007674,
+                                         1017212,
+                                         1005955,
+                                         1010784,
+                                         1312028,
+                                         1400401,
+                                         1514804,
+                                         1607739,
+                                         1700987,
+                                         1800157,
+                                         1798556088326,
+                                         1798586327168,
+                                         1798601462213,
+                                         1798668391980,
+                                         1798687193852,
+                                         1798715620243,
+                                         1798808733732};
 
 static bool is_missing(const struct counters *c, const char *name, bool report)
 {
