@@ -98,6 +98,9 @@ void run_settle(struct run *r); /* Heals the faults, awaits the convergence, and
 /* Raises the throttle of all nodes for the rest of the run, as an operator would. At the lowest limit
  * (cluster.c), a large backlog or a refill makes progress, but can miss the deadlines of the later phases. */
 void run_lift_throttles(struct run *r);
+/* Likewise for the caches of remote logs. The smallest ones (create.c) fit one download, so a node's readers
+ * share about 40 KiB/s: each block of 1 KiB needs its listings again, one after another. */
+void run_lift_remote_caches(struct run *r);
 /* Checks the events of the faults, and then those of the failure of their writer or of the controller. */
 void run_audit_events(struct run *r);
 

@@ -414,9 +414,14 @@ static void await_survivors(struct run *r)
 {
     const char *name;
     uint64_t end_ms = run_now_ms(r) + NEW_WORK_MS, lift_ms = run_now_ms(r) + NEW_WORK_MS / 4;
+    int64_t progress = survivors_progress(r->survivors);
     while ((name = survivors_find_waiting(r->survivors)) != NULL && run_step(r)) {
         if (run_now_ms(r) >= lift_ms) {
             run_lift_throttles(r);
+            /* A cache of any size must serve its readers, so readers that have stalled get no help. */
+            if (r->remote != NULL && survivors_progress(r->survivors) > progress)
+                run_lift_remote_caches(r);
+            progress = survivors_progress(r->survivors);
             lift_ms += NEW_WORK_MS / 4;
         }
         if (run_now_ms(r) >= end_ms)

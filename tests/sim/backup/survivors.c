@@ -191,6 +191,14 @@ void survivors_resume(struct survivors *all, const struct survivors *first_run)
         stream_survivors_disconnect(all->of_stream);
 }
 
+int64_t survivors_progress(const struct survivors *all)
+{
+    int64_t sum = 0;
+    for (unsigned i = 0; i < all->count; i++)
+        sum += all->readers[i].is_done ? all->readers[i].first_new_rank : all->readers[i].next_rank;
+    return sum;
+}
+
 const char *survivors_find_waiting(const struct survivors *all)
 {
     for (unsigned i = 0; i < all->count; i++)

@@ -15,5 +15,7 @@ void survivors_step(struct survivors *all); /* Accepts NULL. */
 void survivors_resume(struct survivors *all, const struct survivors *first_run);
 /* Returns the name of a reader that has no record from after the restore yet, or NULL. */
 const char *survivors_find_waiting(const struct survivors *all);
+/* Returns a number that grows while a waiting reader receives records. */
+int64_t survivors_progress(const struct survivors *all);
 
 #endif

@@ -93,9 +93,7 @@ void run_lift_throttles(struct run *r)
     }
 }
 
-/* Likewise for the caches of remote logs. The smallest ones (create.c) fit one download, so a node's readers
- * share about 40 KiB/s: each block of 1 KiB needs its listings again, one after another. */
-static void lift_remote_caches(struct run *r)
+void run_lift_remote_caches(struct run *r)
 {
     CLUSTER_FOR_EACH_NODE (n, &r->cluster) {
         n->config.remote_cache_bytes = max_u64(n->config.remote_cache_bytes, 4 * REMOTE_BLOCK_BYTES);
@@ -121,7 +119,7 @@ static void converge(struct run *r)
             run_lift_throttles(r);
             /* A cache of any size must serve its readers, so groups that have stalled get no help. */
             if (r->remote != NULL && run_now_ms(r) - processed_ms < GROUP_STALL_MS)
-                lift_remote_caches(r);
+                run_lift_remote_caches(r);
             lift_ms += RUN_CONVERGE_MS / 4; /* A node may have been starting with the low limit. */
         }
         run_restart_failed(r);
