@@ -982,7 +982,10 @@ def test_restore_and_standby():
         with cluster(*options) as c:
             api = Client(c.addresses[0])
             api("PUT", "/standby", {})
-            assert api("DELETE", "/restore")["cluster_mode"] == "primary"
+            api("DELETE", "/restore")
+            # The archive belongs to another cluster, so this empty one needs a command to accept writes.
+            eventually(lambda: api("GET", "/restore")["cluster_mode"] == "unassigned")
+            assert api("POST", "/backup/accept-writes")["cluster_mode"] == "primary"
             api("PUT", "/restore", {"url": f"file://{directory}/a"})
             await_switch(api)
             assert not api("POST", "/restore/finish")["paused"] and api("GET", "/topics/t")

@@ -258,7 +258,7 @@ static void test_record_skipped_by_timestamp_seek_is_detected(void **state)
     history_first_from_time(&s.history, "a reader", 0, 0, 1, 150);
     assert_no_violation(&s);
     history_first_from_time(&s.history, "a reader", 0, 0, 2, 150);
-    assert_violation(&s, "offset 1 is not older than that time");
+    assert_violation(&s, "rank 1 is not older than that time");
     history_clear(&s.history);
 }
 
