@@ -1,0 +1,158 @@
+/* Tests how a backup finds and handles lost or corrupt cuts. */
+#include "node/archive/backup/damage.h"
+#include "tests/unit/archive/backup/fixture.h"
+
+static void test_damaged_earlier_cut_makes_next_controller_start_over(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    (void)state;
+    do {
+        produce_to("t", topic_id, 0);
+        run_ms(INTERVAL_MS);
+        assert_int_equal(load_restore_point(INT64_MAX, false), 0);
+    } while (history.newest->full_cut == history.newest->number);
+    uint64_t damaged = history.newest->full_cut;
+    assert_true(sim_bucket_corrupt(store, archive_cut_name(damaged, name), 100));
+    catalog_clear(&catalog);
+    assert_int_equal(load_restore_point(INT64_MAX, false), ERR_CORRUPT);
+    assert_int_equal(history.bad_cut, damaged);
+    assert_non_null(strstr(history.message, name));
+    restart_nodes();
+    assert_true(archived_records(INT64_MAX, false) > 0);
+}
+
+static void test_emptied_bucket_stops_backup_until_restart(void **state)
+{
+    (void)state;
+    produce_to("t", topic_id, 0);
+    run_ms(SETTLE_MS);
+    lose_all_cuts();
+    restart_nodes();
+    assert_awaits_restart("has disappeared");
+    assert_int_equal(archived_records(INT64_MAX, false), 1);
+}
+
+static void expect_verification(const char *state)
+{
+    json_t *report;
+    assert_int_equal(client_run(&client, NULL, "startVerification", "{}"), 0);
+    run_ms(SETTLE_MS);
+    assert_int_equal(client_run(&client, &report, "getVerification", "{}"), 0);
+    assert_string_equal(json_string_value(json_object_get(report, "state")), state);
+    json_decref(report);
+}
+
+enum { LONG_WINDOW_MS = 8 * WINDOW_MS };
+
+static void lengthen_window(void)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        cluster->configs[i].archive.window_ms = LONG_WINDOW_MS;
+        cluster->configs[i].archive.verify_interval_ms = SETTLE_MS;
+        cluster->configs[i].archive.verify_bytes_per_s = 1 << 30; /* A long pass stores its position. */
+    }
+    restart_nodes();
+}
+
+static void expect_passes_without_cuts(void)
+{
+    uint64_t restore_point = status()->restore_point;
+    int64_t began_ms = now_ms();
+    run_ms(4 * SETTLE_MS);
+    assert_true(status()->verified_ms > began_ms);
+    assert_int_equal(status()->restore_point, restore_point);
+}
+
+/* A lifecycle rule deletes in the same order as the sweep. */
+static void check_loss_of_oldest_cuts(bool is_whole_chain)
+{
+    char name[BUCKET_NAME_SIZE];
+    lengthen_window();
+    assert_int_equal(client_run(&client, NULL, "restartBackup", "{}"), 0);
+    /* A restart resets the sweeper, which notices only what vanishes after its first listing. */
+    run_ms(is_whole_chain ? LONG_WINDOW_MS / 4 : SETTLE_MS);
+    produce_to("t", topic_id, 0);
+    run_ms(SETTLE_MS);
+    assert_int_equal(load_restore_point(INT64_MAX, false), 0);
+    for (uint64_t number = 1; number < catalog.header->full_cut + !is_whole_chain; number++)
+        sim_bucket_lose(store, archive_cut_name(number, name));
+    run_ms(LONG_WINDOW_MS / 2);
+    assert_non_null(damage_summarize(service(0)->backup).replaced);
+    restart_nodes();
+    assert_non_null(damage_summarize(service(0)->backup).replaced);
+    expect_verification("damaged");
+    run_ms(2 * LONG_WINDOW_MS);
+    assert_int_equal(damage_summarize(service(0)->backup).count, 0);
+    expect_verification("passed");
+}
+
+/* Deletes the cuts from `first` to `last` after a full cut. With 0, it also deletes all earlier ones. */
+static void check_loss_in_earlier_chain(uint64_t first, uint64_t last)
+{
+    char name[BUCKET_NAME_SIZE];
+    lengthen_window();
+    assert_int_equal(client_run(&client, NULL, "restartBackup", "{}"), 0);
+    for (unsigned i = 0; i < 4; i++) {
+        run_ms(2 * INTERVAL_MS);
+        produce_to("t", topic_id, 0);
+    }
+    assert_int_equal(load_restore_point(INT64_MAX, false), 0);
+    uint64_t full_cut = catalog.header->full_cut;
+    assert_int_equal(client_run(&client, NULL, "restartBackup", "{}"), 0);
+    run_ms(SETTLE_MS);
+    for (uint64_t number = first > 0 ? full_cut + first : 1; number <= full_cut + last; number++)
+        sim_bucket_lose(store, archive_cut_name(number, name));
+    expect_verification("damaged");
+    assert_int_not_equal(damage_summarize(service(0)->backup).count, 0);
+    run_ms(LONG_WINDOW_MS / 4);
+    expect_passes_without_cuts();
+}
+
+static void test_lost_oldest_cuts_fail_verification_and_cause_no_cuts(void **state)
+{
+    (void)state;
+    check_loss_in_earlier_chain(0, 1);
+}
+
+static void test_lost_adjacent_cuts_fail_verification_and_cause_no_cuts(void **state)
+{
+    (void)state;
+    check_loss_in_earlier_chain(1, 2);
+}
+
+static void test_cuts_swept_under_shorter_window_pass_verification(void **state)
+{
+    (void)state;
+    produce_to("t", topic_id, 0);
+    run_ms(2 * WINDOW_MS);
+    lengthen_window();
+    assert_int_equal(load_restore_point(INT64_MAX, false), 0);
+    assert_true(history.oldest_cut > 1);
+    expect_verification("passed");
+}
+
+static void test_lost_start_of_newest_chain_is_damage_for_a_window(void **state)
+{
+    (void)state;
+    check_loss_of_oldest_cuts(false);
+}
+
+static void test_lost_oldest_chains_are_damage_for_a_window(void **state)
+{
+    (void)state;
+    check_loss_of_oldest_cuts(true);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_damaged_earlier_cut_makes_next_controller_start_over),
+        TEST(test_emptied_bucket_stops_backup_until_restart),
+        TEST(test_lost_start_of_newest_chain_is_damage_for_a_window),
+        TEST(test_lost_oldest_chains_are_damage_for_a_window),
+        TEST(test_lost_oldest_cuts_fail_verification_and_cause_no_cuts),
+        TEST(test_lost_adjacent_cuts_fail_verification_and_cause_no_cuts),
+        TEST(test_cuts_swept_under_shorter_window_pass_verification),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

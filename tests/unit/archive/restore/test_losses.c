@@ -1,0 +1,255 @@
+/* Tests clusters that start from copies of disks, and the values that clients keep across a loss. */
+#include "node/app/repair_command.h"
+#include "node/archive/backup/backup.h"
+#include "node/archive/backup/coordinator.h"
+#include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/recovery/recovery.h"
+#include "node/cluster/role.h"
+#include "node/consensus/image.h"
+#include "node/partition/partition.h"
+#include "node/partition/skips.h"
+#include "proto/kafka/migration.h"
+#include "tests/unit/archive/restore/fixture.h"
+
+static void test_standby_follows_copy_that_takes_over_and_supersedes_loser(void **state)
+{
+    (void)state;
+    open_cluster(&host, 1);
+    succeed(&host, "startStandby", "{}");
+    open_copy(&primary);
+    archive_batch("original", RECORDS);
+    run_ms(&host, SETTLE_MS);
+    run_ms(&other, 3 * SETTLE_MS);
+    assert_int_equal(append(&other, "copy", RECORDS), 0);
+    succeed(&other, "takeOverBackup", "{}");
+    run_ms(&other, SETTLE_MS);
+    run_ms(&primary, SETTLE_MS);
+    assert_true(backup_has_conflict(primary.nodes[0]->service.backup));
+    succeed(&host, "promoteStandby", "{'ignore_claim': true}");
+    await_switch(&host);
+    struct client client;
+    const struct offset_set *skips = connect_to_leader(&host, 0, &client);
+    assert_int_equal(read_back(&client, topic_id, 0, skips_move(skips, 0, RECORDS), "copy"), RECORDS);
+    client_close(&client);
+    run_ms(&primary, SETTLE_MS);
+    assert_int_equal(append(&primary, "late", 0), ERR_NOT_PRIMARY);
+}
+
+static void test_copy_of_standby_does_not_repeat_its_promotion(void **state)
+{
+    (void)state;
+    open_cluster(&host, 1);
+    succeed(&host, "startStandby", "{}");
+    succeed(&host, "promoteStandby", "{}");
+    assert_int_equal(status_of(&host).phase, RESTORE_CLAIMING);
+    open_copy(&host);
+    await_switch(&host);
+    run_ms(&other, 3 * SETTLE_MS);
+    assert_int_equal(status_of(&other).phase, RESTORE_FOLLOWING);
+}
+
+enum { COUNTERS = 11, LOST_VALUES = 100, BETWEEN_LOSSES_MS = 600000 };
+struct counters {
+    struct {
+        const char *name;
+        int64_t value;
+    } of[COUNTERS];
+};
+
+static struct partition *leader_of(const struct local_nodes *c, const struct topic_meta *topic)
+{
+    for (unsigned i = 0; i < c->count; i++) {
+        const uint64_t id = topic->partitions[0].raft_group_id;
+        const struct node *n = c->nodes[i];
+        const struct raft_group *g = n != NULL ? consensus_running_group(n->consensus, id) : NULL;
+        if (g != NULL && raft_group_is_ready_leader(g))
+            return broker_partition(n->broker, id);
+    }
+    fail_msg("%s has no leader", topic->name);
+    return NULL;
+}
+
+static struct counters read_counters(struct local_nodes *c)
+{
+    (void)call(c, "createTopic", "{'name': 'new', 'partitions': 1}"); /* A standby may have received them. */
+    (void)call(c, "putQueue", "{'queue': 'new'}");
+    succeed(c, "alterTopic", "{'topic': 'migrated', 'settings': {'" MIGRATION_SETTING "': 'false'}}");
+    run_ms(c, 2 * SETTLE_MS);
+    const struct metadata *m = cluster_metadata(c->nodes[0]->cluster);
+    const struct queue_meta *queue = metadata_queue(m, VHOST_DEFAULT, "new");
+    const struct topic_meta *t = metadata_topic(m, "t");
+    return (struct counters){{
+        {"offset", partition_high_watermark(leader_of(c, t))},
+        {"floor for an unflagged leader", t->offset_floor},
+        {"offset of a new topic", partition_high_watermark(leader_of(c, metadata_topic(m, "new")))},
+        {"offset after a cutover", partition_high_watermark(leader_of(c, metadata_topic(m, "migrated")))},
+        {"sequence number", partition_high_watermark(leader_of(c, metadata_topic_by_id(m, queue->topic_id)))},
+        {"leader epoch", (int64_t)raft_group_term(consensus_running_group(c->nodes[0]->consensus,
+                                                                          t->partitions[0].raft_group_id))},
+        {"producer id", metadata_next_producer_id(m)},
+        {"schema id", m->schemas.last_id},
+        {"queue id", (int64_t)metadata_last_queue_id(m)},
+        {"metadata version", (int64_t)metadata_version(m)},
+        {"history of receipts and group members", metadata_restored_producer_id(m)},
+    }};
+}
+
+/* Each event starts the stopped nodes of `host`, which then continue from the state of `primary`. */
+static void start_host(void)
+{
+    for (unsigned i = 0; i < host.count; i++)
+        start_again(&host, i);
+}
+
+static void copy_disks(unsigned count, bool has_archive, enum repair_command command)
+{
+    for (unsigned i = 0; i < host.count; i++) {
+        const struct node_config own = host.configs[i];
+        host.configs[i] = primary.configs[i];
+        if (!has_archive)
+            host.configs[i].archive = own.archive;
+        sim_bucket_attach(store, host.hosts[i]);
+        if (i < count)
+            sim_disk_copy(host.hosts[i], primary.hosts[i]);
+        else
+            sim_disk_wipe(host.hosts[i]);
+        struct env *env = sim_host_restart(host.hosts[i]);
+        if (i >= count)
+            assert_int_equal(env_dir_create(env, primary.directory), 0);
+        else if (command != REPAIR_NONE)
+            assert_int_equal(repair_command_run(env, &host.configs[i], command, message, sizeof message), 0);
+    }
+}
+
+static void lose_by_restore(void)
+{
+    start_host();
+    attach(&host);
+    assert_int_equal(restore_at(cluster_time_ms(primary.nodes[0]->cluster)), 0);
+    await_switch(&host);
+}
+
+static void lose_by_promotion(void)
+{
+    start_host();
+    attach(&host);
+    succeed(&host, "startStandby", "{}");
+    succeed(&host, "promoteStandby", "{'ignore_claim': true}"); /* The rollback has left one. */
+    await_switch(&host);
+}
+
+static void lose_by_rollback(void)
+{
+    copy_disks(host.count, true, REPAIR_NONE);
+    start_host();
+}
+
+static void lose_by_accepted_copy(void)
+{
+    copy_disks(host.count, false, REPAIR_ACCEPT_COPY);
+    start_host();
+}
+
+static void lose_by_forced_recovery(void)
+{
+    copy_disks(1, false, REPAIR_FORCE_RECOVER);
+    start_host();
+}
+
+static void on_recovered(struct cluster_op *op)
+{
+    assert_int_equal(op->status, 0);
+}
+
+static void lose_by_takeover(void)
+{
+    struct cluster_op op = {.timeout_ms = PATIENCE_MS / 4};
+    struct recovery_report report = {0};
+    copy_disks(1, false, REPAIR_NONE);
+    start_again(&host, 0);
+    run_ms(&host, 3 * SETTLE_MS);
+    cluster_recover(host.nodes[0]->cluster, &op, (uint32_t[]){2, 3}, 2, &report, on_recovered);
+    run_ms(&host, PATIENCE_MS / 3);
+    recovery_report_clear(&report);
+}
+
+/* Each event loses what the one before it has issued, including the record of that loss. */
+static void test_no_loss_repeats_a_value_that_clients_keep(void **state)
+{
+    static const struct {
+        const char *name;
+        void (*lose)(void);
+    } events[] = {{"rollback", lose_by_rollback},
+                  {"restore", lose_by_restore},
+                  {"second restore", lose_by_restore},
+                  {"accepted copy", lose_by_accepted_copy},
+                  {"forced recovery", lose_by_forced_recovery},
+                  {"takeover", lose_by_takeover},
+                  {"promotion", lose_by_promotion}};
+    unsigned repeated = 0;
+    (void)state;
+    succeed(&primary, "createTopic",
+            "{'name': 'migrated', 'partitions': 1, 'settings': {'" MIGRATION_SETTING "': 'true'}}");
+    run_ms(&primary, SETTLE_MS);
+    open_copy(&primary);
+    run_ms(&other, 3 * SETTLE_MS);
+    struct counters lost = read_counters(&other);
+    for (size_t e = 0; e < sizeof events / sizeof *events; e++) {
+        local_nodes_start_simulated(&host, ++seed, primary.count);
+        for (unsigned i = 0; i < host.count; i++)
+            local_nodes_kill_node(&host, i);
+        run_ms(&host, (e + 1) * BETWEEN_LOSSES_MS);
+        events[e].lose();
+        run_ms(&host, 5 * SETTLE_MS);
+        const struct counters next = read_counters(&host);
+        for (size_t i = 0; i < COUNTERS; i++)
+            if (next.of[i].value < lost.of[i].value + LOST_VALUES) {
+                print_error("%s: %s is %lld after %lld\n", events[e].name, next.of[i].name,
+                            (long long)next.of[i].value, (long long)lost.of[i].value);
+                repeated++;
+            }
+        lost = next;
+        close_cluster(&host);
+    }
+    assert_int_equal(repeated, 0);
+}
+
+static void accept_copy(unsigned node)
+{
+    local_nodes_kill_node(&primary, node);
+    run_ms(&primary, SETTLE_MS);
+    struct env *env = sim_host_restart(primary.hosts[node]);
+    assert_int_equal(
+        repair_command_run(env, &primary.configs[node], REPAIR_ACCEPT_COPY, message, sizeof message), 0);
+    start_again(&primary, node);
+    run_ms(&primary, 5 * SETTLE_MS);
+    assert_false(cluster_is_checking_role(primary.nodes[node]->cluster));
+}
+
+static void test_accepted_copy_is_a_loss_only_if_a_log_depends_on_it(void **state)
+{
+    (void)state;
+    for (unsigned node = 0; node < primary.count; node++)
+        accept_copy(node);
+    succeed(&primary, "createTopic", "{'name': 'lone', 'partitions': 1, 'replicas': 1}");
+    run_ms(&primary, SETTLE_MS);
+    const struct metadata *m = cluster_metadata(primary.nodes[0]->cluster);
+    assert_int_equal(metadata_restored_producer_id(m), 0);
+    assert_int_equal(partition_skips(leader_of(&primary, metadata_topic(m, "t")))->offsets, 0);
+
+    accept_copy(metadata_topic(m, "lone")->partitions[0].replicas[0] - 1);
+    assert_true(cluster_restored_producer_id(primary.nodes[0]->cluster) > 0);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_standby_follows_copy_that_takes_over_and_supersedes_loser),
+        TEST(test_copy_of_standby_does_not_repeat_its_promotion),
+        TEST(test_no_loss_repeats_a_value_that_clients_keep),
+        TEST(test_accepted_copy_is_a_loss_only_if_a_log_depends_on_it),
+    };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

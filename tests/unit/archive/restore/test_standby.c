@@ -1,0 +1,262 @@
+/* Tests how a standby follows an archive and is promoted. */
+#include "node/archive/backup/backup.h"
+#include "node/archive/catalog/catalog.h"
+#include "tests/unit/archive/restore/fixture.h"
+
+static void test_standby_lag_is_low_while_idle_and_grows_with_missing_object(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    (void)state;
+    open_standby(&host, 3);
+    run_ms(&host, 20000);
+    assert_in_range(status_of(&host).lag_ms, 0, 2 * INTERVAL_MS);
+    int64_t restore_point_ms = status_of(&host).restore_point_ms;
+
+    archive_batch("second", RECORDS);
+    struct sim_bucket *replica = sim_bucket_clone(store);
+    assert_true(sim_bucket_lose(replica, newest_object(ARCHIVE_DATA, name)));
+    sim_bucket_attach(replica, host.hosts[1]);
+    run_ms(&host, 40000);
+    assert_int_equal(status_of(&host).restore_point_ms, restore_point_ms);
+    assert_true(local_nodes_metric(&host, 0, "flotilla_standby_lag_seconds") >= 40);
+    assert_true(status_of(&host).is_stuck);
+    assert_non_null(strstr(status_of(&host).obstacle, name));
+
+    sim_bucket_attach(store, host.hosts[1]);
+    run_ms(&host, 10000);
+    assert_true(status_of(&host).restore_point_ms > restore_point_ms);
+    assert_string_equal(status_of(&host).obstacle, "");
+
+    assert_int_equal(restore_at(restore_point_ms), 0);
+    await_switch(&host);
+    expect_last_batch(&host, "first", 0);
+    close_cluster(&host);
+    sim_bucket_destroy(replica);
+}
+
+static bool has_newer_cut(void *known)
+{
+    char name[BUCKET_NAME_SIZE];
+    return strcmp(newest_object(ARCHIVE_CUTS, name), known) != 0;
+}
+
+static void test_planned_switchover_loses_nothing_and_continues_archive(void **state)
+{
+    (void)state;
+    open_standby(&host, 3);
+    succeed(&host, "promoteStandby", "{'planned': true}");
+    await_phase(&host, RESTORE_FOLLOWING);
+    assert_non_null(strstr(status_of(&host).promotion_failure, "not demoted"));
+
+    succeed(&primary, "demotePrimary", "{}");
+    run_ms(&primary, SETTLE_MS);
+    succeed(&primary, "cancelDemotion", "{}");
+    run_ms(&primary, SETTLE_MS);
+    assert_int_equal(append(&primary, "second", RECORDS), 0);
+    succeed(&primary, "demotePrimary", "{}");
+    assert_false(status_of(&primary).is_final);
+    run_ms(&primary, SETTLE_MS);
+    assert_true(status_of(&primary).is_final);
+
+    /* The controller dies after it has taken over the archive, and before it can record that. */
+    char name[BUCKET_NAME_SIZE];
+    newest_object(ARCHIVE_CUTS, name);
+    succeed(&host, "promoteStandby", "{'planned': true}");
+    assert_true(sim_run_until(host.sim, PATIENCE_MS * ms, has_newer_cut, name));
+    assert_int_equal(status_of(&host).phase, RESTORE_CLAIMING);
+    unsigned controller = cluster_controller(host.nodes[0]->cluster) - 1;
+    local_nodes_kill_node(&host, controller);
+    run_ms(&host, SETTLE_MS);
+    start_again(&host, controller);
+    disturb_until_switched(&host);
+    assert_true(status_of(&host).is_final);
+    assert_false(status_of(&host).is_paused);
+    expect_last_batch(&host, "second", RECORDS);
+    (void)call(&primary, "cancelDemotion", "{}");
+    run_ms(&primary, SETTLE_MS);
+    assert_int_equal(status_of(&primary).role, ROLE_SUPERSEDED);
+
+    run_ms(&host, SETTLE_MS);
+    open_standby(&other, 1);
+    succeed(&other, "promoteStandby", "{}");
+    await_switch(&other);
+    assert_false(status_of(&other).is_final);
+    expect_last_batch(&other, "next", 2 * RECORDS);
+}
+
+static void test_promotion_wins_against_living_primary(void **state)
+{
+    int64_t offset = RECORDS;
+    (void)state;
+    open_standby(&host, 2);
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){.latency_min_ns = 10 * ms,
+                                                            .latency_max_ns = 100 * ms,
+                                                            .errors = 50000,
+                                                            .lost_responses = 20000});
+    succeed(&host, "promoteStandby", "{'allow_stale': true}");
+    for (unsigned waited_ms = 0; status_of(&primary).role == ROLE_PRIMARY; waited_ms += 250) {
+        assert_true(waited_ms < 3 * PATIENCE_MS);
+        offset += append(&primary, "more", offset) == 0 ? RECORDS : 0;
+        run_ms(&primary, 250);
+        run_ms(&host, 250);
+    }
+    assert_int_equal(status_of(&primary).role, ROLE_SUPERSEDED);
+    await_switch(&host);
+    assert_false(status_of(&host).is_final);
+}
+
+static void test_promotion_stops_for_later_state_that_appears_meanwhile(void **state)
+{
+    (void)state;
+    open_standby(&host, 3);
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){.is_down = true});
+    succeed(&host, "promoteStandby", "{}");
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){0});
+    archive_later_state();
+    await_phase(&host, RESTORE_FOLLOWING);
+    assert_non_null(strstr(status_of(&host).promotion_failure, "scratch/"));
+    succeed(&host, "promoteStandby", "{'allow_stale': true}");
+    await_switch(&host);
+    assert_int_equal(status_of(&host).stale_groups, 1);
+    expect_last_batch(&host, "second", RECORDS);
+    assert_true(backup_is_current(host.nodes[0]->service.backup));
+}
+
+static void test_standby_follows_later_state_and_discards_it_only_on_request(void **state)
+{
+    (void)state;
+    archive_later_state();
+    open_standby(&host, 2);
+    assert_int_equal(status_of(&host).stale_groups, 1);
+    assert_int_equal(call(&host, "promoteStandby", "{}"), ERR_CONFLICT);
+    succeed(&host, "promoteStandby", "{'allow_stale': true, 'dry_run': true}");
+    assert_int_equal(status_of(&host).phase, RESTORE_FOLLOWING);
+    succeed(&host, "promoteStandby", "{'discard_later': true}");
+    await_switch(&host);
+    expect_last_batch(&host, "first", 0);
+}
+
+static void test_restore_needs_choice_if_archive_has_later_state(void **state)
+{
+    (void)state;
+    archive_later_state();
+    open_cluster(&host, 1);
+    assert_int_equal(call(&host, "startRestore", "{}"), ERR_CONFLICT);
+    assert_int_equal(call(&host, "startRestore", "{'allow_stale': true, 'discard_later': true}"),
+                     ERR_INVALID_ARGUMENT);
+    succeed(&host, "startRestore", "{'allow_stale': true}");
+    await_switch(&host);
+    expect_last_batch(&host, "second", RECORDS);
+    open_cluster(&other, 1);
+    succeed(&other, "startRestore", "{'discard_later': true}");
+    await_switch(&other);
+    expect_last_batch(&other, "first", 0);
+}
+
+static void test_standby_that_loses_race_follows_winner(void **state)
+{
+    (void)state;
+    open_standby(&host, 1);
+    open_standby(&other, 1);
+    sim_bucket_attach(NULL, other.hosts[0]);
+    succeed(&other, "promoteStandby", "{}");
+    succeed(&host, "promoteStandby", "{}");
+    await_switch(&host);
+    expect_last_batch(&host, "first", 0);
+    run_ms(&host, SETTLE_MS);
+
+    sim_bucket_attach(store, other.hosts[0]);
+    await_phase(&other, RESTORE_FOLLOWING);
+    assert_non_null(strstr(status_of(&other).promotion_failure, "another standby"));
+    run_ms(&host, SETTLE_MS);
+    assert_int_equal(status_of(&host).role, ROLE_PRIMARY);
+    succeed(&other, "promoteStandby", "{}");
+    await_switch(&other);
+    expect_last_batch(&other, "next", RECORDS);
+}
+
+static void test_promotion_with_dead_node_waits_for_its_removal(void **state)
+{
+    (void)state;
+    open_standby(&host, 3);
+    local_nodes_kill_node(&host, 2);
+    run_ms(&host, 20000);
+    succeed(&host, "promoteStandby", "{}");
+    run_ms(&host, SETTLE_MS);
+    assert_non_null(strstr(status_of(&host).obstacle, "cluster remove 3 --dead"));
+    archive_batch("second", RECORDS);
+    succeed(&host, "removeDeadNode", "{'node': 3}");
+    await_switch(&host);
+    expect_last_batch(&host, "second", RECORDS);
+}
+
+/* The pass that follows a refusal begins before the refusal is stored. */
+static void test_refused_promotion_does_not_supersede_primary_later(void **state)
+{
+    (void)state;
+    open_standby(&host, 1);
+    sim_bucket_set_faults(store,
+                          (struct sim_bucket_faults){.latency_min_ns = 400 * ms, .latency_max_ns = 400 * ms});
+    succeed(&host, "promoteStandby", "{'planned': true}");
+    await_phase(&host, RESTORE_FOLLOWING);
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){0});
+    succeed(&primary, "demotePrimary", "{}");
+    run_ms(&primary, SETTLE_MS);
+    run_ms(&host, SETTLE_MS);
+    run_ms(&primary, SETTLE_MS);
+    assert_int_equal(status_of(&primary).role, ROLE_DEMOTED);
+}
+
+/* Lets a new cluster write to the same URL. Its logs have the ids, indexes and terms of the old ones. */
+static void replace_archive(const char *prefix)
+{
+    struct client client;
+    struct sim_bucket *old = store;
+    close_cluster(&primary);
+    store = sim_bucket_create();
+    sim_bucket_attach(store, host.hosts[0]);
+    sim_bucket_destroy(old);
+    open_cluster(&primary, 3);
+    local_nodes_connect(&primary, 0, &client);
+    create_topic(&client, "t", PARTITIONS, 3, topic_id);
+    client_close(&client);
+    archive_batch(prefix, 0);
+    for (unsigned i = 0; i < 2; i++) { /* These add cuts. */
+        succeed(&primary, i == 0 ? "putQueue" : "deleteQueue", "{'queue': 'q'}");
+        run_ms(&primary, SETTLE_MS);
+    }
+}
+
+static void test_standby_does_not_mix_archives_of_two_clusters(void **state)
+{
+    (void)state;
+    open_standby(&host, 1);
+    replace_archive("other");
+    run_ms(&host, SETTLE_MS);
+    succeed(&host, "promoteStandby", "{}");
+    run_ms(&host, 3 * SETTLE_MS);
+    assert_int_equal(status_of(&host).phase, RESTORE_CLAIMING);
+    assert_non_null(strstr(status_of(&host).obstacle, "another cluster"));
+    assert_int_equal(restore_at(backup_status(primary.nodes[0]->service.backup)->restore_point_ms), 0);
+    await_switch(&host);
+    expect_last_batch(&host, "other", 0);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_standby_lag_is_low_while_idle_and_grows_with_missing_object),
+        TEST(test_planned_switchover_loses_nothing_and_continues_archive),
+        TEST(test_promotion_wins_against_living_primary),
+        TEST(test_promotion_stops_for_later_state_that_appears_meanwhile),
+        TEST(test_standby_follows_later_state_and_discards_it_only_on_request),
+        TEST(test_restore_needs_choice_if_archive_has_later_state),
+        TEST(test_standby_that_loses_race_follows_winner),
+        TEST(test_promotion_with_dead_node_waits_for_its_removal),
+        TEST(test_refused_promotion_does_not_supersede_primary_later),
+        TEST(test_standby_does_not_mix_archives_of_two_clusters),
+    };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
