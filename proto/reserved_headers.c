@@ -15,7 +15,7 @@ const struct reserved_header reserved_headers[] = {
     {UNSTORED("flotilla-origin", SET_FOR_ROUTING)},
 
     /* Instructions. */
-    {STORED("flotilla-key", SET_BY_ANYONE)},
+    {UNSTORED("flotilla-key", SET_BY_ANYONE)}, /* It becomes the record's key. */
     {NUMBER("flotilla-due", SET_BY_ANYONE, INT64_MAX)},
     {NUMBER("flotilla-ttl", SET_BY_ANYONE, INT64_MAX)},
     {NUMBER("flotilla-expires", SET_BY_ANYONE, INT64_MAX)},

@@ -21,6 +21,7 @@ import pulsar
 from writers import PASSWORD, TIMEOUT_S, USER, WAYS, amqp_connection, kafka, nats_connection, pulsar_client, run_tool
 
 FORGED = "forged"
+KEY = "(key)"
 FAR = "9" * 13  # In milliseconds.
 NUMBERS = [row for row in ROWS if row.number_max]
 names = (f"target{i}" for i in itertools.count())
@@ -40,9 +41,9 @@ def create(c, kind, settings=()):
 
 
 def stored(c, kind, name):
-    """Returns the headers of each body, as pairs. The key counts as the header that can set it."""
+    """Returns the headers of each body, as pairs. A key is the last pair, with the name KEY."""
     path, member = ("queues", "messages") if kind == "queue" else ("topics", "records")
-    return {m["value"]: [(h["name"], h.get("value")) for h in m["headers"]] + [("flotilla-key", m.get("key"))] * bool(m.get("key"))
+    return {m["value"]: [(h["name"], h.get("value")) for h in m["headers"]] + [(KEY, m.get("key"))] * bool(m.get("key"))
             for m in c.admin("GET", f"/{path}/{name}/{member}?limit=500")[member]}
 
 
@@ -74,7 +75,7 @@ def check_table(c, way, send):
         is_replaced = name == "flotilla-routing-key" and (way.kind == "queue" or not way.is_verbatim)
         if may_stay and name in accepted and not is_replaced and (way.is_verbatim or not row.is_mapped):
             assert any(n == name and FORGED in value for n, value in headers), f"{name} is silently dropped"
-    assert way.kind != "queue" or "flotilla-import" not in accepted, "an import without the right is silently an ordinary message"
+    assert "flotilla-import" not in accepted, "an import without the right is silently an ordinary message"
 
 
 def assert_rejected(way, reason, send, *arguments):
@@ -86,6 +87,12 @@ def assert_rejected(way, reason, send, *arguments):
         assert expected in f"{error} {getattr(error, 'stderr', '')}", (arguments, error)
     else:
         raise AssertionError(f"{arguments} is accepted")
+
+
+def assert_not_stored(c, way, send, name, reason):
+    target = create(c, way.kind)
+    assert_rejected(way, reason, send, target, "rejected", {name: "1"})
+    assert stored_of(c, way, send, target, {"next": {}}) and "rejected" not in stored(c, way.kind, target)
 
 
 def deliveries(c, way, send, messages, settings=()):
@@ -121,8 +128,17 @@ def produces_batches(way):
 
 
 def check_key(c, way, send, name):
-    """In a produced batch, the record's own key applies even if it is null, because it has selected the partition."""
-    assert deliveries(c, way, send, {"x": {name: "k"}})["x"].get("key") == (None if produces_batches(way) else "k")
+    """The partition of a produced batch has been chosen without this key."""
+    if produces_batches(way):
+        return assert_not_stored(c, way, send, name, name)
+    assert deliveries(c, way, send, {"x": {name: "k"}})["x"].get("key") == "k"
+
+
+def check_own_key_replaces_header(c):
+    """A stored header would fail a copy that drops the key."""
+    for kind, path in ("queue", "/queues/{}/messages"), ("topic", "/topics/{}/records"):
+        c.user("POST", path.format(target := create(c, kind)), {"key": "own", "value": "x", "headers": {"flotilla-key": "k"}})
+        assert stored(c, kind, target) == {"x": [(KEY, "own")]}
 
 
 def check_reply_to(c, way, send, name):
@@ -172,8 +188,8 @@ def check_rollup(c, way, send, name):
 
 
 def check_import(c, way, send, name):
-    """The user lacks the right. A produced batch has no routing that an import could skip."""
-    assert is_accepted(send, create(c, way.kind), "x", {name: "1"}) == produces_batches(way)
+    """Only a queue accepts an import, and the user lacks the right. A topic of SNS is an exchange."""
+    assert_not_stored(c, way, send, name, "may not import" if way.kind == "queue" and "sns" not in way.name else "must be sent to a queue")
 
 
 def check_numbers(c, way, send):
@@ -215,7 +231,7 @@ def check_malformed_values_are_not_delivered(c):
 
     stream, expected = create(c, "stream"), {"a": "1", "flotilla-omitted-headers": "1"}
     cases = [{row.name: value} for row in ROWS if row.setter == "ANYONE" and row.name.startswith("flotilla-") and row not in NUMBERS
-             for value in (None, b"\xff", b"NATS/1.0 409 Consumer Deleted\r\n\r\n")]
+             and row.name != "flotilla-key" for value in (None, b"\xff", b"NATS/1.0 409 Consumer Deleted\r\n\r\n")]
     send = next(kafka(c))  # It puts each message between two others.
     for case in cases:
         send(stream, "x", {"a": "1", "binary": b"\xff", **case})
@@ -410,6 +426,7 @@ def main():
                     check_subjects(c, send)
         check_malformed_values_are_not_delivered(c)
         check_import_loses_malformed_numbers(c)
+        check_own_key_replaces_header(c)
         check_pulsar_keeps_binary_property(c)
         check_pipe_names_missing_right(c)
         with amqp_connection(c) as connection:

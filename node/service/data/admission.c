@@ -7,6 +7,7 @@
 #include "node/service/subject_access.h"
 #include "proto/error.h"
 #include "proto/queue/death.h"
+#include "proto/queue/import.h"
 #include "proto/reserved_headers.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -49,53 +50,48 @@ static bool is_well_formed(const struct reserved_header *row, const struct recor
     return row->number_max == 0 || (message_header_number(h, &number) && number <= row->number_max);
 }
 
-/* Returns the row of the record's first malformed header, or NULL. */
-static const struct reserved_header *find_malformed(const struct record *record)
+int admission_check_numbers(const struct record *record, char *message, size_t message_size)
 {
     for (size_t i = 0; i < record->header_count; i++) {
         const struct record_header *h = &record->headers[i];
         const struct reserved_header *row = header_may_be_restricted(h) ? reserved_header_find(h) : NULL;
-        if (row != NULL && !is_well_formed(row, h))
-            return row;
+        if (row == NULL || is_well_formed(row, h))
+            continue;
+        snprintf(message, message_size,
+                 "the header %s must be a number from 0 to %" PRId64
+                 ", in decimal digits without a unit; correct or remove it",
+                 row->name, row->number_max);
+        return ERR_INVALID_ARGUMENT;
     }
-    return NULL;
+    return 0;
 }
 
-static int reject_malformed(const struct reserved_header *row, char *message, size_t size)
-{
-    snprintf(message, size,
-             "the header %s must be a number from 0 to %" PRId64
-             ", in decimal digits without a unit; correct or remove it",
-             row->name, row->number_max);
-    return ERR_INVALID_ARGUMENT;
-}
-
-int admission_check_numbers(const struct record *record, char *message, size_t message_size)
-{
-    const struct reserved_header *row = find_malformed(record);
-    return row != NULL ? reject_malformed(row, message, message_size) : 0;
-}
-
-/* HEADER_MESSAGE_ID does not count, because applications use that name for their own purposes. */
-static bool requests_deduplication(const struct record *record, int64_t dedup_window_ms)
+/* Returns why an instruction in a producer's record cannot be obeyed, or NULL. HEADER_MESSAGE_ID does not
+ * count, because applications use that name for their own purposes. */
+static const char *find_obstacle(const struct record *record, int64_t dedup_window_ms)
 {
     const struct record_header *id = dedup_window_ms > 0 ? message_header(record, HEADER_DEDUP_ID) : NULL;
-    return id != NULL && id->value_size > 0;
-}
-
-static int reject_dedup_id(char *message, size_t size)
-{
-    snprintf(message, size,
-             "a producer's " HEADER_DEDUP_ID
-             " cannot be checked; remove it or the topic's " TOPIC_CONFIG_DEDUP_WINDOW
-             ", or send the message to a queue");
-    return ERR_INVALID_ARGUMENT;
+    if (id != NULL && id->value_size > 0)
+        return "a producer's " HEADER_DEDUP_ID
+               " cannot be checked; remove it or the topic's " TOPIC_CONFIG_DEDUP_WINDOW
+               ", or send the message to a queue";
+    const struct record_header *key = record->key == NULL ? message_header(record, HEADER_KEY) : NULL;
+    if (key != NULL && key->value != NULL)
+        return "a producer's " HEADER_KEY " cannot select the partition; set the record's own key instead";
+    if (message_header(record, HEADER_IMPORT) != NULL)
+        return "a message with the header " HEADER_IMPORT
+               " must be sent to a queue; remove it to write to a topic";
+    return NULL;
 }
 
 int admission_check_producer(const struct record *record, int64_t dedup_window_ms, char *message,
                              size_t message_size)
 {
-    return requests_deduplication(record, dedup_window_ms) ? reject_dedup_id(message, message_size) : 0;
+    const char *obstacle = find_obstacle(record, dedup_window_ms);
+    if (obstacle == NULL)
+        return 0;
+    snprintf(message, message_size, "%s", obstacle);
+    return ERR_INVALID_ARGUMENT;
 }
 
 /* `origin` is the record's first HEADER_DEAD_QUEUE if it has HEADER_DEAD_REPORT, and otherwise NULL. */
@@ -212,10 +208,10 @@ struct batch_subjects {
 struct batch_admission {
     struct header_check check;
     struct header_rights rights;
-    struct batch_subjects *subjects;         /* NULL if they need no right. */
-    const struct reserved_header *malformed; /* If it is not NULL, the batch fails. */
+    struct batch_subjects *subjects; /* NULL if they need no right. */
     int64_t dedup_window_ms;
-    bool requests_deduplication; /* If it is true, the batch fails. */
+    int status; /* The first rejection of a record, which fails the batch. */
+    char reason[160];
     bool is_copy;
     char user[USER_NAME_MAX + 1];
 };
@@ -240,9 +236,10 @@ static size_t filter_record(void *data, const struct record *record, struct reco
     for (size_t i = 0; i < admitted; i++)
         if (admission_stores(&kept[i]))
             kept[count++] = kept[i];
-    if (admitted < record->header_count && !a->is_copy && a->malformed == NULL)
-        a->malformed = find_malformed(record);
-    a->requests_deduplication |= !a->is_copy && requests_deduplication(record, a->dedup_window_ms);
+    if (a->status == 0 && !a->is_copy && admitted < record->header_count)
+        a->status = admission_check_numbers(record, a->reason, sizeof a->reason);
+    if (a->status == 0 && !a->is_copy)
+        a->status = admission_check_producer(record, a->dedup_window_ms, a->reason, sizeof a->reason);
     if (a->subjects != NULL)
         collect_subject(a->subjects, record);
     return count;
@@ -263,10 +260,10 @@ static int authorize_batch(struct header_check *check, char *message, size_t siz
     const struct batch_admission *a = container_of(check, struct batch_admission, check);
     struct batch_subjects *s = a->subjects;
     int status = 0;
-    if (a->malformed != NULL)
-        return reject_malformed(a->malformed, message, size);
-    if (a->requests_deduplication)
-        return reject_dedup_id(message, size);
+    if (a->status != 0) {
+        snprintf(message, size, "%s", a->reason);
+        return a->status;
+    }
     if (s == NULL)
         return 0;
     if (s->count > BATCH_SUBJECTS_MAX) {
@@ -293,9 +290,8 @@ struct header_check *batch_admission_create(const struct session *session, const
     a->rights.is_import |= is_copy && authorize_permits(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (a->rights.user != NULL)
         a->rights.user = strcpy(a->user, a->rights.user);
-    a->malformed = NULL;
+    a->status = 0;
     a->dedup_window_ms = topic->config.dedup_window_ms;
-    a->requests_deduplication = false;
     a->is_copy = is_copy;
     a->subjects = NULL;
     if (guards_subjects(session, topic)) {

@@ -2,8 +2,8 @@
  * record passes it, either in a produced batch (produce.h) or as a published message (placement.h).
  *
  * A header that the sender may not set is removed, so a client can always send what it has received. Only a
- * malformed number, an id that would not be checked, or a subject or a reported origin without the right to
- * it, fails the request (decision 171). The broker's own moves do not pass admission. */
+ * malformed number, an instruction that would not be obeyed, or a subject or a reported origin without the
+ * right to it, fails the request (decision 171). The broker's own moves do not pass admission. */
 #ifndef SERVICE_DATA_ADMISSION_H
 #define SERVICE_DATA_ADMISSION_H
 
@@ -31,7 +31,7 @@ bool admission_accepts_user(const struct header_rights *rights, const struct rec
 int admission_check_numbers(const struct record *record, char *message, size_t message_size);
 /* Checks a record of a producer, whose batch is stored entirely or not at all, so that no duplicate can be
  * dropped from it. Returns 0, or ERR_INVALID_ARGUMENT and a message if it has a HEADER_DEDUP_ID and its topic
- * has a window. */
+ * has a window, a HEADER_KEY instead of a key, or a HEADER_IMPORT. */
 int admission_check_producer(const struct record *record, int64_t dedup_window_ms, char *message,
                              size_t message_size);
 /* Copies the well-formed headers that the sender may set to `kept`, which has space for all, and returns

@@ -1,9 +1,11 @@
 /* Tests the data path of the service layer by calling it directly on simulated nodes. */
 #include "node/app/node_internal.h"
+#include "node/service/data/admission.h"
 #include "node/service/data/cursor.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/produce.h"
 #include "proto/error.h"
+#include "proto/reserved_headers.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -127,6 +129,43 @@ static void test_produce_to_follower_is_redirected_with_leader_and_epoch(void **
     assert_int_equal(remote.call.partition.route.kind, ROUTE_REMOTE);
     assert_int_equal(remote.call.partition.route.leader_id, leader + 1);
     assert_int_equal(remote.call.partition.route.leader_epoch, local.call.partition.route.leader_epoch);
+}
+
+/* Replaces the batch's records with what a topic would store of them, and returns the status. */
+static int admit(struct bytes *encoded, bool is_copy)
+{
+    const struct topic_meta topic = {0};
+    struct header_check *check = batch_admission_create(&sessions[leader], &topic, is_copy);
+    struct bytes records = {0};
+    char message[160];
+    if (check->filter(check, encoded->data + BATCH_HEADER_SIZE, encoded->size - BATCH_HEADER_SIZE,
+                      &records)) {
+        encoded->size = BATCH_HEADER_SIZE;
+        bytes_append(encoded, records.data, records.size);
+    }
+    int status = check->authorize(check, message, sizeof message);
+    batch_admission_destroy(check);
+    bytes_close(&records);
+    return status;
+}
+
+static void test_migrated_record_with_any_header_can_be_produced_again(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < reserved_header_count; i++) {
+        const struct reserved_header *row = &reserved_headers[i];
+        const struct record_header header = {row->name, row->name_size, (const unsigned char *)"x", 1};
+        struct batch_builder builder;
+        struct bytes encoded = {0};
+        batch_builder_init(&builder);
+        batch_builder_add(&builder, 1000, NULL, 0, "v", 1, &header, 1);
+        assert_int_equal(batch_builder_finish(&builder, &(struct batch_options){.producer_id = -1}, &encoded),
+                         0);
+        if (admit(&encoded, true) != 0 || admit(&encoded, false) != 0)
+            fail_msg("%s is rejected", row->name);
+        batch_builder_close(&builder);
+        bytes_close(&encoded);
+    }
 }
 
 static void test_produce_to_missing_partition_fails(void **state)
@@ -392,6 +431,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_produce_to_follower_is_redirected_with_leader_and_epoch, three_nodes),
+        TEST(test_migrated_record_with_any_header_can_be_produced_again, one_node),
         TEST(test_produce_to_missing_partition_fails, one_node),
         TEST(test_produce_requests_wait_in_order_while_node_is_at_capacity, one_node),
         TEST(test_produce_fails_after_waiting_too_long_for_capacity, one_node),

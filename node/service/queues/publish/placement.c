@@ -95,7 +95,7 @@ static void build_record(struct placement_attempt *a)
 
     bytes_clear(&p->headers);
     for (size_t i = 0; i < record.header_count; i++)
-        if (&record.headers[i] != key && !is_replaced(&record.headers[i], a))
+        if (!is_replaced(&record.headers[i], a))
             bytes_append(&p->headers, &record.headers[i], sizeof record.headers[i]);
     int64_t lead_ms = cluster_time_lead_ms(p->router->service->cluster);
     if (lead_ms != 0 && a->claimed == NULL) {
