@@ -27,6 +27,8 @@ struct groups_role {
     int64_t history; /* cluster_restored_producer_id. */
 };
 
+typedef void (*empty_start_cb)(void *data, int status, int64_t offset);
+
 struct groups_options {
     struct env *env;
     struct logger *logger;
@@ -39,6 +41,10 @@ struct groups_options {
     const struct engine_topics *(*topics)(void *data, uint64_t *version);
     bool (*topic_exists)(void *data, const uint8_t topic_id[TOPIC_ID_SIZE]);
     struct groups_role (*role)(void *data); /* May be NULL. */
+    /* Reports the start of a partition that has no records from before `history` began, and otherwise -1,
+     * with a status of partition_query.h. Returns false if the node is starting or stopping. Otherwise `cb`
+     * runs once, after the call. Needed only with `role`. */
+    bool (*find_empty_start)(void *data, const struct topic_partition *p, empty_start_cb cb, void *cb_data);
     /* Works like cluster_age_for_served. If it is NULL, all time counts. */
     int64_t (*age_for_served)(void *data, uint64_t served_ms);
     /* Returns the topic's name, or NULL if this node does not know the topic. The result is valid until the
@@ -102,7 +108,7 @@ struct coordinator_delete_req {
     struct env_task task;
     int status;
     struct group_coordinator *coordinator; /* NULL after the coordinator has stopped. */
-    struct list node;                /* Link in coordinator->deletions. */
+    struct list node;                      /* Link in coordinator->deletions. */
     char *group;
     struct partition_set offsets;
     bool entire_group;

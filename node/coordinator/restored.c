@@ -4,7 +4,7 @@
  * to its position, and commit that. Without its membership it joins again, and starts at the committed
  * offsets. New members also need not wait for the sessions of those that were lost with their site. */
 #include "node/coordinator/coordinator_internal.h"
-#include "node/coordinator/state.h"
+#include "node/coordinator/missing_offsets.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -13,6 +13,7 @@ enum { RETRY_MS = 200 };
 
 struct history_write {
     struct group_state *state; /* NULL once it is canceled. */
+    struct missing_offsets *missing;
     struct outbox_req outbox;
     struct env_timer retry; /* Runs unless `outbox` is pending. */
 };
@@ -28,7 +29,7 @@ static void write_record(struct env_timer *timer);
 static void on_written(struct outbox_req *outbox, int status, const char *message)
 {
     struct history_write *w = container_of(outbox, struct history_write, outbox);
-    (void)status, (void)message; /* A success starts the coordinator, which cancels the retry. */
+    (void)status, (void)message; /* The last record starts the coordinator, which cancels the retry. */
     if (w->state != NULL)
         env_timer_start(w->state->service->options.env, &w->retry, RETRY_MS * NS_PER_MS, write_record);
     else
@@ -45,8 +46,15 @@ static void write_record(struct env_timer *timer)
     value.history = groups_role_of(w->state).history;
     value.time_ms = partition_time_ms(w->state->partition);
     group_records_init(&records);
-    group_records_add(&records, &key, &value.base);
-    outbox_add(&w->state->outbox, &records, &w->outbox, on_written);
+    if (w->missing == NULL)
+        w->missing = missing_offsets_create(w->state);
+    /* The members go last, because the next leader needs them to find the missing offsets. */
+    if (w->missing != NULL && missing_offsets_add(w->missing, &records))
+        group_records_add(&records, &key, &value.base);
+    if (records.count > 0)
+        outbox_add(&w->state->outbox, &records, &w->outbox, on_written);
+    else
+        env_timer_start(w->state->service->options.env, timer, RETRY_MS * NS_PER_MS, write_record);
     group_records_close(&records);
 }
 
@@ -71,6 +79,7 @@ void restored_stop(struct group_state *state)
         return;
     state->history_write = NULL;
     w->state = NULL;
+    missing_offsets_destroy(w->missing);
     if (env_timer_running(&w->retry)) {
         env_timer_stop(state->service->options.env, &w->retry);
         free(w);

@@ -79,6 +79,15 @@ async def kafka_group(group):
     consumer.close()
 
 
+async def kafka_member(protocol):
+    from confluent_kafka import Consumer
+    consumer = Consumer(kafka_settings(group_id=protocol, group_protocol=protocol, enable_partition_eof=True))
+    consumer.subscribe(["orders"])
+    for _ in range(2):
+        assert consumer.poll(60).error()
+    os._exit(0)  # The member stays in its group.
+
+
 async def write_orders(partition, value):
     from confluent_kafka import Producer
     (producer := Producer(kafka_settings())).produce("orders", value, partition=int(partition))

@@ -23,6 +23,7 @@ APPLICATION = [install.PYTHON, os.path.join(HERE, "restored_clients.py")]
 READERS = {name: [*APPLICATION, name] for name in ("watcher", "kafka", "kafka_without_reset", "kafka_without_epochs", "amqp", "pulsar", "events")}
 READERS["native"] = ["flotilla", "consume", TOPIC, "--from", "beginning"]
 READERS["worker"] = ["flotilla", "queue", "receive", "work", "--follow"]
+GROUP_PROTOCOLS = "classic", "consumer"
 KEPT, LOST, NEW = ([f"{word}{i}" for i in range(count)] for word, count in [("kept", 10), ("lost", 10), ("new", 15)])
 
 
@@ -120,16 +121,20 @@ def test_transactions_share_groups_and_sqs_cross_the_skip():
             run(new, "check_sqs", *lost)
 
 
-def test_printed_reset_gives_groups_without_a_commit_the_new_records():
+def test_membership_or_printed_reset_gives_groups_without_a_commit_the_new_records():
     with tempfile.TemporaryDirectory() as root:
         with open_origin(root) as old:
             old.tool("topic", "create", "orders", "--partitions", "2")
             run(old, "write_orders", 0, "kept")
             for group in "helped", "unhelped":
                 old.tool("group", "reset", group, "--topic", "orders", "--partition", "0", "--to", "beginning")
+            for protocol in GROUP_PROTOCOLS:
+                run(old, "kafka_member", protocol)
             keep_archive(old, root)
         with open_restored(old, root) as new:
             run(new, "write_orders", 1, "new")
+            for protocol in GROUP_PROTOCOLS:
+                assert run(new, "kafka_group", protocol) == ["new"]
             remedy = re.search(r"flotilla (group reset .*)", new.restore_output)[1].replace("TOPIC", "orders")
             new.tool(*remedy.replace("GROUP", "helped").replace("--partition N", "--partition 1").split())
             new.tool(*remedy.replace("GROUP", "missing").replace("--partition N", "").split())

@@ -3,6 +3,7 @@
 #include "node/cluster/clock/served_time.h"
 #include "node/cluster/role.h"
 #include "node/config/memory_budget.h"
+#include "node/service/data/partition_query.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/groups/share_members.h"
 #include "node/session/authorize.h"
@@ -140,6 +141,46 @@ static int64_t age_for_served(void *data, uint64_t served_ms)
     return cluster_age_for_served(s->cluster, max_u64(served_ms, kept_ms));
 }
 
+/* ---- empty partitions ---- */
+
+struct start_lookup {
+    struct partition_query query;
+    struct session session;
+    int64_t first_new_offset;
+    empty_start_cb cb;
+};
+
+static void on_located(struct partition_query *query, int status)
+{
+    struct start_lookup *l = container_of(query, struct start_lookup, query);
+    int64_t start = query->summary.start_offset;
+    int64_t old_end = min_i64(query->summary.end_offset, l->first_new_offset);
+    bool was_empty = status == 0 && (start >= old_end || partition_query_count(query, start, old_end) == 0);
+    l->cb(query->data, status, was_empty ? start : -1);
+    free(l);
+}
+
+static bool find_empty_start(void *data, const struct topic_partition *p, empty_start_cb cb, void *cb_data)
+{
+    struct service *s = ((struct coordinators *)data)->service;
+    if (s->partition_queries == NULL)
+        return false;
+    const struct metadata *m = cluster_metadata(s->cluster);
+    const struct topic_meta *topic = metadata_public_topic_by_id(m, p->topic_id);
+    /* A promotion without a loss raises only the second id. It skips nothing, so any record may be old. */
+    bool has_skipped = metadata_recovered_producer_id(m) >= metadata_restored_producer_id(m);
+    struct start_lookup *l = memory_zalloc(sizeof(*l));
+    l->first_new_offset =
+        has_skipped && topic != NULL && topic->offset_floor > 0 ? topic->offset_floor : INT64_MAX;
+    l->cb = cb;
+    l->query.data = cb_data;
+    l->query.topic_id = p->topic_id;
+    l->query.partition = p->partition;
+    session_init_internal(&l->session, &s->sessions);
+    partition_query_locate(&l->session, &l->query, LOCATE_END, on_located);
+    return true;
+}
+
 /* ---- rights ---- */
 
 /* Returns true if the member's user is unknown. It gets no assignment before it has joined again as one. */
@@ -195,6 +236,7 @@ struct coordinators *coordinators_create(struct service *s)
         .topic_exists = topic_exists,
         .topic_name = topic_name,
         .role = role,
+        .find_empty_start = find_empty_start,
         .age_for_served = age_for_served,
         .push = native_members_push,
         .respond = group_req_responded,

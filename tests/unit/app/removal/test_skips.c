@@ -5,6 +5,8 @@
 #include "node/coordinator/offsets/kafka_format.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/storage/log/log_cleaning.h"
+#include "proto/kafka/consumer_protocol.h"
+#include "proto/kafka/errors.h"
 #include "tests/unit/app/removal/fixture.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/kafka_node.h"
@@ -178,6 +180,107 @@ static void test_lag_shift_and_last_records_omit_a_skip(void **state)
     close_cluster();
 }
 
+/* Connects to the coordinator of the group `g`, and returns its offset in a topic. */
+static int64_t connect_and_fetch_offset(struct kafka_client *c, const char *topic)
+{
+    for (unsigned i = 0;; i++, run(100)) {
+        assert_true(i < 300);
+        if (cluster.nodes[i % NODES] == NULL)
+            continue;
+        kafka_client_open(c, local_nodes_env(&cluster, i % NODES), node_kafka_port(cluster.nodes[i % NODES]));
+        const struct kafka_offset_fetch_response *r = kafka_client_call_text(
+            c, KAFKA_API_OFFSET_FETCH, 5, "group_id=g topics.name=%s topics.partition_indexes=0", topic);
+        if (r->error_code == KAFKA_ERR_NONE)
+            return r->topics.items[0].partitions.items[0].committed_offset;
+        kafka_client_close(c);
+    }
+}
+
+static int64_t committed_offset(const char *topic)
+{
+    struct kafka_client c;
+    int64_t offset = connect_and_fetch_offset(&c, topic);
+    kafka_client_close(&c);
+    return offset;
+}
+
+/* The member owns partition 0 of the topics `t` and `u`. */
+static void join_group(void)
+{
+    struct kafka_client c;
+    struct kafka_sync_group_response synced;
+    struct bytes assignment = {0};
+    consumer_assignment_write(&assignment, (struct consumer_partition[]){{"t", 0}, {"u", 0}}, 2);
+    (void)connect_and_fetch_offset(&c, "t");
+    const struct kafka_join_group_response *joined =
+        kafka_client_call_text(&c, KAFKA_API_JOIN_GROUP, 3,
+                               "group_id=g session_timeout_ms=600000 rebalance_timeout_ms=9000 "
+                               "protocol_type=consumer protocols.name=range");
+    const struct text_variable variables[] = {{"$ID", joined->member_id.data, (size_t)joined->member_id.size},
+                                              {"$ASSIGNMENT", assignment.data, assignment.size},
+                                              {0}};
+    const void *sync = kafka_request_from_text(&c.arena, KAFKA_API_SYNC_GROUP, 1,
+                                               "group_id=g generation_id=1 member_id=$ID "
+                                               "assignments.member_id=$ID assignments.assignment=$ASSIGNMENT",
+                                               variables);
+    kafka_client_call(&c, KAFKA_API_SYNC_GROUP, 1, sync, &synced);
+    assert_int_equal(synced.error_code, 0);
+    bytes_close(&assignment);
+    kafka_client_close(&c);
+}
+
+static void test_group_without_a_commit_gets_the_start_only_of_an_empty_partition(void **state)
+{
+    (void)state;
+    enum { NEVER_WRITTEN, HAS_RECORDS, EXPIRED, EXPIRED_WITH_COMMIT, CASES };
+    for (int kind = 0; kind < CASES; kind++) {
+        open_topic(12, SMALL_SEGMENTS);
+        if (kind != NEVER_WRITTEN)
+            write_batches(1);
+        if (kind == EXPIRED_WITH_COMMIT)
+            CALL("resetGroup", "{'group': 'g', 'topic': 't', 'offset': 7}");
+        if (kind >= EXPIRED)
+            CALL("trimTopic", "{'topic': 't', 'to': 'end'}");
+        join_group();
+        (void)raise_floor();
+        write_batches(2);
+        const int64_t offset = committed_offset("t");
+        if (kind == NEVER_WRITTEN || kind == EXPIRED)
+            assert_true(offset >= 0 && count_from(offset) == 20);
+        else
+            assert_int_equal(offset, kind == HAS_RECORDS ? -1 : 7);
+        close_cluster();
+    }
+}
+
+/* The coordinator that takes over finds new records in `t`. */
+static void test_group_gets_the_start_despite_a_partition_without_a_leader_and_a_restart(void **state)
+{
+    (void)state;
+    struct client c;
+    uint8_t id[TOPIC_ID_SIZE];
+    open_topic(13, SMALL_SEGMENTS);
+    local_nodes_connect(&cluster, 0, &c);
+    create_configured_topic(&c, "u", 1, 1, SMALL_SEGMENTS, id);
+    client_close(&c);
+    join_group();
+    const unsigned lost =
+        metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), "u")->partitions[0].replicas[0] - 1;
+    crash(lost);
+    run(3000);
+    (void)raise_floor();
+    write_batches(2);
+    for (unsigned i = 1; i < NODES; i++) {
+        crash((lost + i) % NODES);
+        restart((lost + i) % NODES, false);
+    }
+    const int64_t offset = committed_offset("t");
+    assert_true(offset >= 0 && count_from(offset) == 20);
+    assert_int_equal(committed_offset("u"), -1);
+    restart(lost, false);
+    close_cluster();
+}
+
 static void test_offsets_topic_that_ends_with_a_skip_can_be_translated(void **state)
 {
     (void)state;
@@ -339,6 +442,8 @@ int main(void)
         cmocka_unit_test(test_fetch_of_kafka_go_passes_removed_megabytes_and_a_skip),
         cmocka_unit_test(test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip),
         cmocka_unit_test(test_lag_shift_and_last_records_omit_a_skip),
+        cmocka_unit_test(test_group_without_a_commit_gets_the_start_only_of_an_empty_partition),
+        cmocka_unit_test(test_group_gets_the_start_despite_a_partition_without_a_leader_and_a_restart),
         cmocka_unit_test(test_offsets_topic_that_ends_with_a_skip_can_be_translated),
         cmocka_unit_test(test_backward_reads_cross_a_skip_in_one_request),
         cmocka_unit_test(test_attached_queues_count_exactly_across_skips),
