@@ -73,9 +73,11 @@ void coordinator_publish_status(struct backup_coordinator *c)
     } else if (h != NULL && archive_is_own_cut(&metadata_archive(metadata(c))->ownership, h->id)) {
         status.restore_point = h->restore_point;
         status.restore_point_ms = h->restore_point != 0 ? h->restore_point_ms : 0;
-        /* Cuts keep the time of a clock that was ahead, which says nothing about the lag. */
+        /* Cuts keep the time of a clock that was ahead, from which no lag can be derived. */
         bool is_past = h->restore_point_ms <= cluster_time_ms(options(c)->cluster);
-        status.confirmed_ms = max_i64(c->confirmed_ms, is_past ? h->restore_point_ms : 0);
+        /* Until the upload of a takeover is complete, the restore point has the other cluster's state. */
+        bool may_be_foreign = h->branch != 0 && (h->has_started_over || h->n_regressed_group_ids > 0);
+        status.confirmed_ms = max_i64(c->confirmed_ms, is_past && !may_be_foreign ? h->restore_point_ms : 0);
         status.oldest_ms =
             h->restore_point != 0 ? max_i64(c->sweeper.oldest_ms, h->first_restore_point_ms) : 0;
         if (c->round.is_archived)

@@ -92,6 +92,68 @@ static void test_standby_keeps_later_state_if_restore_point_is_unreadable(void *
     expect_last_batch(&host, "second", RECORDS);
 }
 
+/* The copy writes first, while production is stopped. The standby applies its records and its deletion. */
+static void let_standby_follow_copy(bool deletes_topic)
+{
+    open_standby(&host, 1);
+    unsigned count = count_downloaded_logs();
+    open_copy(&primary);
+    run_ms(&other, 3 * SETTLE_MS);
+    assert_int_equal(append(&other, "copy", RECORDS), 0);
+    if (deletes_topic)
+        succeed(&other, "deleteTopic", "{'topic': 't'}");
+    run_ms(&other, SETTLE_MS);
+    run_ms(&host, SETTLE_MS);
+    assert_int_equal(count_downloaded_logs(), deletes_topic ? count - PARTITIONS : count);
+    run_ms(&primary, 4 * SETTLE_MS);
+    assert_true(backup_has_conflict(primary.nodes[0]->service.backup));
+    assert_int_equal(append(&primary, "original", RECORDS), 0);
+}
+
+static void expect_promotion_with_original_records(void)
+{
+    run_ms(&host, SETTLE_MS);
+    succeed(&host, "promoteStandby", "{}");
+    await_switch(&host);
+    expect_last_batch(&host, "original", RECORDS);
+}
+
+static void test_standby_regains_topic_that_copy_deleted_after_takeover(void **state)
+{
+    (void)state;
+    let_standby_follow_copy(true);
+    succeed(&primary, "takeOverBackup", "{}");
+    run_ms(&primary, SETTLE_MS);
+    succeed(&primary, "releaseBackup", "{}");
+    run_ms(&primary, SETTLE_MS);
+    expect_promotion_with_original_records();
+}
+
+static bool has_released_claim(void *data)
+{
+    (void)data;
+    return sim_bucket_find(store, ARCHIVE_CLAIM) == NULL;
+}
+
+static void test_state_of_copy_does_not_count_during_upload_of_takeover(void **state)
+{
+    (void)state;
+    let_standby_follow_copy(false);
+    const struct backup *backup = primary.nodes[0]->service.backup;
+    struct sim_host *cut_off = primary.hosts[cluster_controller(primary.nodes[0]->cluster) % 3];
+    sim_bucket_attach(NULL, cut_off);
+    succeed(&primary, "takeOverBackup", "{}");
+    succeed(&primary, "releaseBackup", "{}");
+    assert_true(sim_run_until(primary.sim, PATIENCE_MS * ms, has_released_claim, NULL));
+    run_ms(&primary, INTERVAL_MS);
+    expect_refused_promotion("{}", "--ignore-claim");
+    assert_true(backup_status(backup)->confirmed_ms < backup_status(backup)->restore_point_ms);
+    sim_bucket_attach(store, cut_off);
+    run_ms(&primary, BUCKET_PATIENCE_MS + SETTLE_MS);
+    assert_true(backup_is_current(backup));
+    expect_promotion_with_original_records();
+}
+
 static void test_standby_keeps_data_and_primary_if_copy_has_written_first(void **state)
 {
     (void)state;
@@ -177,6 +239,8 @@ int main(int argc, char **argv)
         TEST(test_standby_keeps_last_copy_while_backup_starts_over),
         TEST(test_standby_keeps_leaderless_partition_that_archive_drops),
         TEST(test_standby_keeps_later_state_if_restore_point_is_unreadable),
+        TEST(test_standby_regains_topic_that_copy_deleted_after_takeover),
+        TEST(test_state_of_copy_does_not_count_during_upload_of_takeover),
         TEST(test_standby_keeps_data_and_primary_if_copy_has_written_first),
         TEST(test_standby_keeps_replicas_that_one_node_cannot_download),
         TEST(test_object_with_unknown_key_is_not_left_out),
