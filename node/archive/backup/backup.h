@@ -56,7 +56,7 @@ struct backup_options {
     void *data;
 };
 
-/* Every node has a backup. One without a bucket tells the controller that it lacks the setting. */
+/* Every node has a backup. One without a bucket reports to the controller that it lacks the setting. */
 struct backup *backup_create(const struct backup_options *options);
 /* Forbids uploads to remote storage, and calls `cb` once no file is being written, possibly immediately. */
 void backup_drain(struct backup *b, void (*cb)(void *data), void *data);

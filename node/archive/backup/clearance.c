@@ -19,7 +19,7 @@ enum {
     /* An outage of the cluster is an interruption once a standby could have been promoted during it. */
     NO_MAJORITY_MS = 1000,
     NO_CONTROLLER_MS = 3000,
-    SKIP_PATIENCE_MS = 60000, /* A backup that is stuck must not stop a rolled-back cluster for good. */
+    SKIP_PATIENCE_MS = 60000, /* A backup that is stuck must not stop a rolled-back cluster forever. */
     CHECKING_REVIEW_MS = 50,
     REVIEW_MS = 250,
     ASK_TIMEOUT_MS = 1000,

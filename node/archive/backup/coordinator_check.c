@@ -29,7 +29,7 @@ static void replace_damaged_cuts(struct backup_coordinator *c, Flotilla__Archive
     coordinator_start_over(c, readable);
 }
 
-/* Receives the newest cut that can be read, which tells whose archive the damaged ones belong to. */
+/* Receives the newest cut that can be read, which identifies the archive's owner. */
 static void on_readable_cut(struct history_req *req, int status)
 {
     struct backup_coordinator *c = req->data;

@@ -416,9 +416,9 @@ struct cut_plan_result cut_plan_finish(struct cut_plan *p)
         result.stale_group_ids[result.stale_groups++] = g->id;
         if (has_regressed(p, g, is_changed)) {
             result.regressed_group_ids[result.regressed_groups++] = g->id;
-            is_incomplete |= g->image != NULL; /* Its leader has what the cut lacks. */
+            is_incomplete |= g->image != NULL; /* Its leader has the missing entries. */
         }
-        /* Without a leader, half an upload would make the cuts of all other groups useless for good. */
+        /* Without a leader, half an upload would make the cuts of all other groups permanently useless. */
         if (g->image == NULL && g->id != METADATA_GROUP_ID && !stays_whole(p, g, false))
             cut->deleted_groups[cut->n_deleted_groups++] = g->id;
         else

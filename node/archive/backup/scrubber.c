@@ -116,7 +116,7 @@ static bool is_needed(const struct catalog *c, const archive_damage *d)
     return needs;
 }
 
-/* Returns true if the newest cut is complete, and does without the object. The catalog may be ahead of
+/* Returns true if the newest cut is complete, and does not need the object. The catalog may be ahead of
  * the bucket or behind it during a round, which gives false. */
 static bool is_only_in_history(const struct backup_coordinator *c, const archive_damage *d)
 {
@@ -187,8 +187,8 @@ static void name_records(const struct archive_scrubber *s, archive_damage *d)
     d->message = memory_dup(message, strlen(message) + 1);
 }
 
-/* Damage seldom comes alone, a long list omits some, and a damaged page hides its children. A change of the
- * list therefore makes a pass due. */
+/* A change of the list makes a pass due, because more objects may be damaged: one cause often affects
+ * several, a long list omits some, and a damaged page hides its children. */
 static void record_finding(struct archive_scrubber *s, archive_integrity *list, enum finding finding)
 {
     char quoted[2 * BUCKET_MESSAGE_SIZE];
@@ -213,8 +213,9 @@ static void record_finding(struct archive_scrubber *s, archive_integrity *list, 
     s->is_due |= !s->is_in_pass || d->is_invalid;
 }
 
-/* Whoever has found a suspect has paid for its size, so only known damage waits for the rate. A suspect that
- * the cut in flight does not need waits for that cut, or it would count against the newest restore point. */
+/* Records the finding, and schedules the next read. Only confirmed damage is rate-limited, because it is read
+ * repeatedly. A suspect that the cut in flight does not need is confirmed only after that cut, or it would
+ * count against the newest restore point. */
 static void conclude(struct archive_scrubber *s, enum finding finding)
 {
     const struct backup_coordinator *c = s->coordinator;
@@ -320,16 +321,17 @@ static void read_next(struct env_timer *timer)
 
 /* ---- passes ---- */
 
-/* Returns true if the suspect's witness is gone. Adding and dismissing it would cost each pass a cut. */
+/* Returns true if the object belongs to a cut before the oldest one in the bucket. Such a suspect would be
+ * added and dismissed in each pass, and each change of the metadata causes a cut. */
 static bool looks_swept(const struct archive_scrubber *s, const archive_damage *d)
 {
     return d->witness_cut + 1 <
            max_u64(s->coordinator->sweeper.kept_from, archive_verify_report(s->verify)->oldest_cut);
 }
 
-/* A slow pass meets many objects that the sweep has deleted, which are no suspects. A listed one stays
- * all the same, because the pass does not meet it again at the later cuts that may need it. Many objects of
- * earlier restore points must not crowd out the suspects that the newest one needs. */
+/* Ignores the objects that the sweep has deleted ahead of a slow pass. If one is listed already, its entry
+ * stays, because later cuts may need it and the pass reads it only once. Objects that only earlier restore
+ * points need go into the summary, if there is one, which leaves space for those of the newest. */
 static void on_suspected(void *data, const archive_damage *d)
 {
     struct archive_scrubber *s = data;
@@ -387,8 +389,8 @@ static void save_pass(struct archive_scrubber *s, archive_integrity *list)
     list->verified_ms = s->verified_ms;
 }
 
-/* A promotion, a restart or another URL voids what earlier passes have shown. The restore of a topic may have
- * failed because of damage. */
+/* A promotion, a restart or another URL invalidates the results of earlier passes. The restore of a topic may
+ * have failed because of damage. */
 static void note_events(struct archive_scrubber *s)
 {
     const struct archive_meta *meta = metadata_archive(metadata(s->coordinator));
@@ -457,7 +459,8 @@ static bool is_unswept_cut(const struct backup_coordinator *c, const archive_dam
            cut >= c->sweeper.swept_boundary;
 }
 
-/* An entry whose cut lies ahead belongs to an earlier archive. */
+/* Returns true if the entry can be removed. One that was replaced after the newest cut belongs to an earlier
+ * archive. */
 static bool has_ended(const struct archive_scrubber *s, const archive_damage *d)
 {
     const struct backup_coordinator *c = s->coordinator;
@@ -545,7 +548,8 @@ void archive_scrubber_review(struct archive_scrubber *s)
     }
     if (!s->is_in_pass)
         clear(&s->unmet);
-    /* With so many, the repairs of one round leave others that the pass has yet to find. */
+    /* If the newest cut needs more damaged objects than the list holds, the pass has probably not found all
+     * of them, so everything is uploaded again. */
     merge_entries(s, list, s->needed_count <= DAMAGE_LISTED_MAX);
     merge_entries(s, list, false);
     drop_remote_entries(list, true);

@@ -36,7 +36,7 @@ int clone_open_bucket(const struct clone_options *o, const char *url, struct buc
 
 static void on_reported(struct cluster_op *op)
 {
-    /* The next check repeats whatever the metadata still lacks. */
+    /* The next check repeats any change that the metadata still lacks. */
     container_of(op, struct clone_runner, report)->is_reporting = false;
 }
 

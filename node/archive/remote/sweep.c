@@ -7,7 +7,7 @@
  * controller.
  *
  * The names of one Raft group are adjacent. Those that could be garbage are collected as candidates, both
- * remote logs are walked to strike out what they reach, and the rest is deleted. */
+ * remote logs are walked to exclude the objects in use, and the rest is deleted. */
 #include "node/archive/remote/sweep.h"
 #include "node/archive/catalog/history.h"
 #include "node/env/limits.h"

@@ -375,7 +375,7 @@ static void store_start(struct restore_change *c, const cluster_job *active)
     store_step(c, next, metadata_version(restore_metadata(c->restore)));
 }
 
-/* Returns true if the request allows a running job to leave out what it could not so far. */
+/* Returns true if the request allows a running job to leave out more partitions than before. */
 static bool adds_skipping(const struct restore_change *c, const cluster_job *job)
 {
     return c->asked.skips_damaged && (!job->skips_damaged || (c->asked.accepts_loss && !job->accepts_loss)) &&

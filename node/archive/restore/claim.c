@@ -1,4 +1,4 @@
-/* Takes over an archive by writing its next cut. Only the newest cut tells whether that has succeeded, so a
+/* Takes over an archive by writing its next cut. Only the newest cut shows whether that has succeeded, so a
  * new controller reaches the same conclusion as the one that wrote it. */
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"

@@ -216,8 +216,7 @@ static void set_staging(struct archive_follower *f, enum staging_step step, uint
     env_work(f->env, &f->work, change_staging, on_staging_changed);
 }
 
-/* ---- what the node keeps. It may have the last copy, so only an operator can choose a state with less. ----
- */
+/* ---- erasing logs. The node may have the last copy, so a loss needs an operator. ---- */
 
 #define OWN_STATE "`flotilla restore URL --at` with the standby's restore point"
 

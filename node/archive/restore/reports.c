@@ -1,5 +1,5 @@
 /* Exchanges the nodes' reports, and derives the status from them. Every node has all reports, so it can
- * answer for the cluster, and a new controller can decide at once. */
+ * report the cluster's status, and a new controller can decide immediately. */
 #include "node/archive/backup/backup.h"
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
