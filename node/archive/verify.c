@@ -39,7 +39,7 @@ struct archive_verify {
     int64_t window_end_ms;   /* 0 unless the start of the window is to be checked. */
     uint64_t first_full_cut; /* The oldest one in the bucket; 0 until it is found. */
     int64_t first_full_cut_ms;
-    uint64_t newest_full_cut;    /* That of the first listing, or 0. */
+    uint64_t newest_full_cut;    /* The newest full cut in the first listing, or 0. */
     uint64_t shortest_window_ms; /* Among the cuts from that one on. */
 
     Flotilla__Archive__Position *position; /* NULL unless the check is paced. */
@@ -113,7 +113,8 @@ static void suspect_cut(struct archive_verify *v, uint64_t number, int status, b
     archive_cut_name(number, object.name = name);
     object.message = message;
     object.is_invalid = is_invalid;
-    if (v->bad_cut == 0 || number != v->bad_cut + 1)
+    /* The oldest cut has no witness, but it was listed, so it can be one. */
+    if (v->bad_cut <= v->report.oldest_cut || number != v->bad_cut + 1)
         v->witness_cut = number - 1;
     v->bad_cut = number;
     object.witness_cut = v->witness_cut;
@@ -208,7 +209,7 @@ static void count_cut(struct archive_verify *v)
     env_timer_start(v->env, &v->pause, pause_ms(v, v->cut_bytes) * NS_PER_MS, load_next_cut);
 }
 
-/* Returns true if the listing has succeeded. The newest cut is checked in its turn. */
+/* Returns true if the listing has succeeded. A corrupt newest cut is reported when the check reaches it. */
 static bool has_window(const struct history_req *req, int status)
 {
     return req->oldest_cut != 0 && (status == 0 || status == ERR_CORRUPT);
@@ -415,9 +416,9 @@ static void on_cut(struct history_req *req, int status)
 {
     struct archive_verify *v = req->data;
     v->cut_bytes = req->read_bytes;
+    /* A cut that is damaged or has just been swept may be the oldest full one. */
     if (req->found == NULL && v->first_full_cut == 0)
-        v->window_end_ms =
-            0; /* This cut, which is damaged or has just been swept, may be the oldest full one. */
+        v->window_end_ms = 0;
     if (req->found != NULL) {
         note_header(v, req->found);
         v->full_cut = req->found->full_cut;
@@ -426,7 +427,8 @@ static void on_cut(struct history_req *req, int status)
     }
     if (fetch_status_is_damage(status)) {
         v->lacks_catalog = true;
-        /* A suspect without a witness would hide the one of check_window_start, if it had the same name. */
+        /* check_window_start reports the cuts before the listing. A suspect from here would have no witness,
+         * and would displace the later one with the same name. */
         if (v->window_end_ms != 0 && req->bad_cut < min_u64(v->report.oldest_cut, v->newest_full_cut))
             v->may_be_swept = true;
         else

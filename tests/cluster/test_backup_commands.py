@@ -99,6 +99,10 @@ def check_damage_and_restart(c):
     eventually(lambda: result(c, "backup", "verify", status=4)["newest_intact_ms"] > damaged_ms)
     eventually(lambda: problems(c) == [("backup_history_damaged", None)])
     assert name in c.tool("backup", "status")
+    listed = result(c, "backup", "list", "-n", "100")
+    marks = {item["time_ms"]: item["damaged"] for item in listed["items"]}
+    assert marks[damaged_ms] and not marks[intact_ms] and not marks[listed["newest_ms"]] and listed["damaged"], listed
+    assert backup(c)["oldest_ms"] == listed["oldest_ms"] > damaged_ms and "may be damaged" in c.tool("backup", "list", "-n", "1")
     c.tool("backup", "restart")
     add_restore_point(c)
 

@@ -202,7 +202,8 @@ static int show_status(const struct cli_command *self, int argc, char **argv)
 static void restore_point_cell(struct cli_table *table, const json_t *restore_point)
 {
     char text[DISPLAY_TEXT_SIZE];
-    cli_table_cell(table, "%s", time_of(text, restore_point, "time_ms"));
+    cli_table_cell(table, "%s%s", time_of(text, restore_point, "time_ms"),
+                   cli_member_is_true(restore_point, "damaged") ? " (may be damaged)" : "");
 }
 
 static void print_restore_points(const json_t *r)
@@ -216,8 +217,12 @@ static void print_restore_points(const json_t *r)
                   cli_member_is_true(r, "final") ? " (demoted: the newest restore point has everything)"
                                                  : "");
     if (!has(r, "oldest_ms"))
-        display_field("Window", "no restore point yet");
+        display_field("Window", "none");
     print_window(r);
+    if (cli_member_is_true(r, "damaged"))
+        display_field(
+            "Warning",
+            "restore points outside the window may be damaged; `flotilla backup verify` checks them");
     if (has(r, "stale_ms"))
         display_field("Stale state", "%s, for restore --allow-stale", time_of(text, r, "stale_ms"));
     if (json_array_size(cli_member(r, "items")) > 0) {

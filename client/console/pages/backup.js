@@ -58,7 +58,7 @@ function restoreWindow({ gaps: closed, state, time_ms, lag_ms, oldest_ms, newest
           ${gaps.map(({ from_ms, to_ms }) => html`<span style=${{ right: share(time_ms - to_ms), width: share(to_ms - from_ms) }}/>`)}
         </div>
         <p class="section-header muted"><span>Oldest ${fmt.time(oldest_ms)}</span><span>Newest ${fmt.time(newest_ms)}</span></p>
-        ${damagedUntilMs > oldest_ms && html`<p class="muted">Those before ${fmt.time(damagedUntilMs)} may be damaged. A verification finds the newest intact one.</p>`}
+        ${damagedUntilMs >= oldest_ms && html`<p class="muted">Those before ${fmt.time(damagedUntilMs)} may be damaged. A verification finds the newest intact one.</p>`}
       </div>
       ${dataTable({
         columns: 'Gap from, Until, #Length', rows: gaps,

@@ -127,7 +127,9 @@ static double read_verification_age(void *data)
 static double read_window(void *data)
 {
     const Flotilla__Archive__Status *s = backup_status(data);
-    return s->oldest_ms > 0 ? (double)(s->confirmed_ms - s->oldest_ms) / 1000 : (double)NAN;
+    int64_t oldest_ms = damage_intact_since_ms(data);
+    return oldest_ms > 0 && s->confirmed_ms >= oldest_ms ? (double)(s->confirmed_ms - oldest_ms) / 1000
+                                                         : (double)NAN;
 }
 
 static double read_history_kept(void *data)

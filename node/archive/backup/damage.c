@@ -7,6 +7,7 @@
 #include "node/remote/store.h"
 #include "proto/util/backoff.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum {
@@ -15,7 +16,7 @@ enum {
     REPAIR_MAX_MS = 60000,
 };
 
-/* It cannot be canceled. */
+/* A change of the list that is in flight. It cannot be canceled, so it may outlive the keeper. */
 struct list_change {
     struct cluster_op op;
     struct damage_keeper *keeper; /* NULL once that is destroyed. */
@@ -27,7 +28,7 @@ struct damage_keeper {
     uint64_t revision; /* That of the struct archive_meta from which `list` comes. */
     archive_integrity *list, *suspects;
     struct list_change *change;
-    unsigned repairs; /* The attempts since the number of confirmed entries was not `repair_count`. */
+    unsigned repairs; /* The attempts since the number of confirmed entries became `repair_count`. */
     unsigned repair_count;
     uint64_t next_repair_ms;
 };
@@ -56,21 +57,39 @@ const archive_integrity *damage_list(const struct backup *b)
     return k->list;
 }
 
-static bool may_affect(const archive_damage *d, uint64_t cut)
+static bool may_affect(const archive_damage *d, uint64_t full_cut, uint64_t first, uint64_t last)
 {
     uint64_t object_cut, id;
-    return cut != 0 && d->found_ms != 0 && d->part == NULL &&
-           (d->replaced_cut == 0 || cut < d->replaced_cut) &&
-           (!archive_parse_name(d->name, &object_cut, &id) || object_cut <= cut);
+    return first != 0 && d->found_ms != 0 && d->part == NULL &&
+           (d->replaced_cut == 0 || first < d->replaced_cut) &&
+           (!archive_parse_name(d->name, &object_cut, &id) ||
+            (object_cut <= last && (id != 0 || object_cut >= full_cut)));
+}
+
+bool damage_may_affect_range(const struct backup *b, uint64_t full_cut, uint64_t first, uint64_t last)
+{
+    const archive_integrity *list = damage_list(b);
+    for (size_t i = 0; i < list->n_damage; i++)
+        if (may_affect(list->damage[i], full_cut, first, last))
+            return true;
+    return false;
 }
 
 bool damage_may_affect(const struct backup *b, uint64_t cut)
 {
+    return damage_may_affect_range(b, 0, cut, cut);
+}
+
+int64_t damage_intact_since_ms(const struct backup *b)
+{
     const archive_integrity *list = damage_list(b);
+    int64_t since_ms = b->status->oldest_ms;
+    if (since_ms == 0 || damage_may_affect(b, b->status->restore_point))
+        return 0;
     for (size_t i = 0; i < list->n_damage; i++)
-        if (may_affect(list->damage[i], cut))
-            return true;
-    return false;
+        if (may_affect(list->damage[i], 0, 1, b->status->restore_point))
+            since_ms = max_i64(since_ms, list->damage[i]->replaced_ms);
+    return since_ms;
 }
 
 /* A stale cut replaces an object only for the later state, and not for the newest restore point. */
@@ -85,8 +104,9 @@ struct damage_summary damage_summarize(const struct backup *b)
             s.has_suspects = true;
         else if (d->replaced_cut == 0 && d->part != NULL)
             s.remote = d;
-        else if (d->replaced_cut == 0 || (s.blocking == NULL && b->status->stale_groups > 0 &&
-                                          may_affect(d, b->status->restore_point)))
+        else if (d->replaced_cut == 0 ||
+                 (s.blocking == NULL && b->status->stale_groups > 0 &&
+                  may_affect(d, 0, b->status->restore_point, b->status->restore_point)))
             s.blocking = d;
         else if (s.replaced == NULL || d->replaced_cut > s.replaced->replaced_cut)
             s.replaced = d;
@@ -158,7 +178,7 @@ static void on_stored(struct cluster_op *op)
     free(change);
 }
 
-/* Every change takes this node's suspects along. */
+/* Every change also stores this node's pending suspects. */
 void damage_commit(const struct backup *b, archive_integrity *list)
 {
     struct damage_keeper *k = b->damage;

@@ -34,6 +34,11 @@ struct damage_summary {
 struct damage_summary damage_summarize(const struct backup *b);
 /* Returns true if a restore of this cut may need a damaged object. Returns false for the cut 0. */
 bool damage_may_affect(const struct backup *b, uint64_t cut);
+/* Returns the same for any cut from `first` to `last`, none of which builds on a cut before `full_cut`. */
+bool damage_may_affect_range(const struct backup *b, uint64_t full_cut, uint64_t first, uint64_t last);
+/* Returns the time from which no restore point needs a damaged cut or data object, or 0 if there is no such
+ * restore point. */
+int64_t damage_intact_since_ms(const struct backup *b);
 
 /* ---- for the rest of the backup ---- */
 
@@ -42,7 +47,7 @@ void damage_keeper_destroy(struct damage_keeper *k);
 /* Stores this node's suspects, and lets its replicas repair the damaged chunks. Call it periodically. */
 void damage_keeper_poll(struct damage_keeper *k);
 
-/* Returns the entry that makes another one for `d` needless, or NULL. */
+/* Returns the entry that already stands for the object of `d`, or NULL. */
 archive_damage *damage_find_cover(const archive_integrity *list, const archive_damage *d);
 /* Returns the Raft group of a remote object, and 0 for any other. */
 uint64_t damage_group(const archive_damage *d);

@@ -2,7 +2,7 @@
  *
  * The boundary is the full cut on which the restore point at the window's start builds. A later cut adds only
  * objects whose names have its own number. An object up to the boundary's number that the boundary does not
- * refer to is therefore garbage for good, whether it was replaced or its upload was abandoned. The sweep
+ * refer to is therefore never needed again, whether it was replaced or its upload was abandoned. The sweep
  * keeps no state, and is safe on a deposed controller. */
 #include "node/archive/backup/internal.h"
 #include "node/env/sabotage.h"
@@ -128,19 +128,25 @@ static void on_boundary(struct history_req *req, int status)
     list_folder(s, ARCHIVE_CUTS, "");
 }
 
-static void on_oldest(struct history_req *req, int status)
-{
-    struct sweeper *s = req->data;
-    if (status == 0)
-        note_oldest(s, req->found);
-    sweeper_stop(s);
-}
-
 static void load_cut(struct sweeper *s, uint64_t number, struct catalog *catalog,
                      void (*cb)(struct history_req *req, int status))
 {
     history_load(&s->history, s->backup->options.bucket,
                  (struct history_query){.target = HISTORY_CUT, .number = number}, catalog, cb);
+}
+
+/* Advances to the first restore point whose full cut is still in the bucket. */
+static void on_oldest(struct history_req *req, int status)
+{
+    struct sweeper *s = req->data;
+    const Flotilla__Archive__Header *h = req->found;
+    if (status == 0)
+        note_oldest(s, h);
+    if (status == 0 &&
+        (h->full_cut < s->oldest_cut || (h->restore_point != 0 && h->restore_point < h->number)))
+        load_cut(s, h->number + 1, NULL, on_oldest);
+    else
+        sweeper_stop(s);
 }
 
 /* No controller's sweep deletes the chain at the window's start. Cuts that were gone at the first listing
@@ -155,8 +161,10 @@ static void note_lost_cuts(struct sweeper *s, const struct history_req *req, boo
 static void on_window_start(struct history_req *req, int status)
 {
     struct sweeper *s = req->data;
+    if (status == 0 && req->found->full_cut < req->oldest_cut)
+        status = ERR_NOT_FOUND;
     if (status == 0 || status == ERR_NOT_FOUND)
-        note_lost_cuts(s, req, status == 0 && req->found->full_cut >= req->oldest_cut);
+        note_lost_cuts(s, req, status == 0);
     if (status == 0 && req->found->full_cut > s->kept_from) {
         s->boundary = req->found->full_cut;
         load_cut(s, s->boundary, &s->catalog, on_boundary);

@@ -51,7 +51,8 @@ static void destroy(struct history_search *s)
     bucket_req_stop(&s->request);
     stop_reads(s);
     flotilla__archive__cut__free_unpacked(s->target, NULL);
-    free(s->numbers);
+    s->req->cuts = s->numbers;
+    s->req->cut_count = s->count;
     free(s);
 }
 
@@ -364,10 +365,19 @@ bool history_is_contested(const struct history_req *req)
     return req->newest != NULL && (req->is_claimed || req->found->branch != req->newest->branch);
 }
 
+bool history_has_cuts(const struct history_req *req, uint64_t first, uint64_t last)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < req->cut_count; i++)
+        count += req->cuts[i] >= first && req->cuts[i] <= last;
+    return first + count > last;
+}
+
 void history_close(struct history_req *req)
 {
     if (req->search != NULL)
         destroy(req->search);
+    free(req->cuts);
     archive_header_free(req->found);
     archive_header_free(req->newest);
     *req = (struct history_req){.data = req->data};

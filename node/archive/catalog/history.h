@@ -33,7 +33,11 @@ struct history_req {
     bool is_invalid;                   /* That cut could be read, but has the wrong content. */
     uint64_t read_bytes;
     char message[BUCKET_MESSAGE_SIZE];
-    struct history_search *search; /* private */
+
+    /* Private. */
+    struct history_search *search;
+    uint64_t *cuts; /* The listed cuts of a search that has ended, in order. */
+    size_t cut_count;
 };
 
 /* Finds the cut and, unless `catalog` is NULL, brings the catalog to it. A catalog that is at an earlier cut
@@ -48,6 +52,8 @@ void history_load(struct history_req *req, struct bucket *b, struct history_quer
 /* Returns true if the cut that a successful search has found may be that of a copy of the primary's disks.
  * The archive shows that two such clusters exist, but not which of them serves the clients. */
 bool history_is_contested(const struct history_req *req);
+/* Returns true if the search has listed all cuts from `first` to `last`. `oldest_cut` must not be 0. */
+bool history_has_cuts(const struct history_req *req, uint64_t first, uint64_t last);
 /* Cancels the request if it is pending, and frees the results. The request may be used again. */
 void history_close(struct history_req *req);
 

@@ -42,6 +42,7 @@ int backup_describe(const struct session *session, struct backup_report *report)
     if (report->state != BACKUP_OFF && report->state != BACKUP_INACTIVE) {
         report->status = backup_status(s->backup);
         report->integrity = damage_list(s->backup);
+        report->oldest_ms = damage_intact_since_ms(s->backup);
         report->lag_ms = backup_lag_ms(s->backup);
         report->healthy_lag_ms = backup_healthy_lag_ms(s->backup);
     }

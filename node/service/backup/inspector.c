@@ -29,6 +29,22 @@ int inspector_authorize(const struct session *session, enum acl_operation operat
                : status;
 }
 
+static size_t path_size(const char *url)
+{
+    size_t size = strcspn(url, "?");
+    while (size > 0 && url[size - 1] == '/')
+        size--;
+    return size;
+}
+
+/* A URL may be another spelling of the cluster's own, so only the paths are compared. */
+bool inspector_is_own_archive(const struct service *s, const char *url)
+{
+    const char *own = s->config->archive.url;
+    size_t size = path_size(own);
+    return s->backup != NULL && (url == NULL || (path_size(url) == size && memcmp(url, own, size) == 0));
+}
+
 int inspector_open_bucket(struct service *s, const char *url, struct bucket **bucket,
                           char message[INSPECTOR_MESSAGE_SIZE])
 {

@@ -25,10 +25,12 @@ struct listing_query {
 };
 struct listing_result {
     const Flotilla__Archive__Header *newest; /* That of the newest cut. */
-    int64_t oldest_ms;                       /* The oldest restore point, or 0 if there is none. */
+    int64_t oldest_ms; /* The oldest restore point after all known damage, or 0 if there is none. */
+    bool has_damage;   /* Damage has excluded restore points from the window. */
     struct {
         uint64_t cut;
         int64_t time_ms;
+        bool may_be_damaged;
     } restore_points[LISTED_RESTORE_POINTS_MAX]; /* Newest first. */
     unsigned count;
 };

@@ -16,6 +16,8 @@ int inspector_authorize(const struct session *session, enum acl_operation operat
                         char message[INSPECTOR_MESSAGE_SIZE]);
 int inspector_open_bucket(struct service *s, const char *url, struct bucket **bucket,
                           char message[INSPECTOR_MESSAGE_SIZE]);
+/* Returns true if the cluster's list of damage applies to the archive at `url`, which may be NULL. */
+bool inspector_is_own_archive(const struct service *s, const char *url);
 /* Accepts NULL. */
 void inspector_close_bucket(struct service *s, struct bucket *bucket);
 

@@ -1,8 +1,11 @@
-/* A listing finds the newest wanted restore point, walks back from it, and bisects for the oldest one. */
+/* A listing finds the newest wanted restore point, walks back from it, and bisects for the start of the
+ * window. */
+#include "node/archive/backup/damage.h"
 #include "node/archive/catalog/history.h"
 #include "node/service/backup/internal.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -12,19 +15,20 @@ struct listing {
     unsigned limit;
     struct listing_req *req;
     int64_t at_ms;
-    struct history_req history;
-    Flotilla__Archive__Header *newest;
+    bool is_own_archive;
+    struct history_req search; /* Keeps the listed cuts and the newest header. */
+    struct history_req read;
     struct listing_result result;
-    uint64_t floor;     /* No earlier cut can be used. */
-    uint64_t low, high; /* The oldest restore point is between these cuts. `high` is a restore point, at
-                           result.oldest_ms. */
+    uint64_t full_cuts[LISTED_RESTORE_POINTS_MAX]; /* For each restore point of the result. */
+    uint64_t bad_cut;   /* The newest cut of the window that could not be read, or 0. */
+    uint64_t low, high; /* The window may still begin at a cut from `low` on and before `high`. */
     uint64_t probe;
 };
 
 static void destroy(struct listing *l)
 {
-    history_close(&l->history);
-    archive_header_free(l->newest);
+    history_close(&l->search);
+    history_close(&l->read);
     inspector_close_bucket(l->service, l->bucket);
     l->service->inspector->listings--;
     free(l);
@@ -33,8 +37,9 @@ static void destroy(struct listing *l)
 static void finish(struct listing *l, int status)
 {
     if (status != 0)
-        snprintf(l->req->text, sizeof l->req->text, "%s", l->history.message);
-    l->result.newest = l->newest;
+        snprintf(l->req->text, sizeof l->req->text, "%s",
+                 l->read.message[0] != '\0' ? l->read.message : l->search.message);
+    l->result.newest = l->search.newest;
     l->req->result = &l->result;
     /* Clients would take these two errors for a failure of the node, and for a lack of their own rights. */
     async_complete(&l->req->async, status == ERR_UNREACHABLE || status == ERR_PERMISSION ? ERR_IO : status);
@@ -43,8 +48,8 @@ static void finish(struct listing *l, int status)
 
 static void read_cut(struct listing *l, uint64_t number, void (*cb)(struct history_req *req, int status))
 {
-    history_load(&l->history, l->bucket, (struct history_query){.target = HISTORY_CUT, .number = number},
-                 NULL, cb);
+    history_load(&l->read, l->bucket, (struct history_query){.target = HISTORY_CUT, .number = number}, NULL,
+                 cb);
 }
 
 static bool is_bad_cut(int status)
@@ -52,7 +57,24 @@ static bool is_bad_cut(int status)
     return status == ERR_CORRUPT || status == ERR_WRONG_KEY;
 }
 
-/* ---- the oldest restore point ---- */
+/* Returns true if a restore point from `h` to the cut `last` may need a missing or damaged object. */
+static bool may_be_damaged(const struct listing *l, const Flotilla__Archive__Header *h, uint64_t last)
+{
+    const struct backup *backup = l->is_own_archive ? l->service->backup : NULL;
+    return h->full_cut <= l->bad_cut || !history_has_cuts(&l->search, h->full_cut, last) ||
+           (backup != NULL && damage_may_affect_range(backup, h->full_cut, h->number, last));
+}
+
+static void note_bad_cut(struct listing *l, uint64_t number)
+{
+    if (number <= l->search.newest->restore_point)
+        l->bad_cut = max_u64(l->bad_cut, number);
+    for (unsigned i = 0; i < l->result.count; i++)
+        l->result.restore_points[i].may_be_damaged |=
+            l->full_cuts[i] <= number && number <= l->result.restore_points[i].cut;
+}
+
+/* ---- the start of the window ---- */
 
 static void on_probed(struct history_req *req, int status);
 
@@ -63,52 +85,72 @@ static void bisect(struct listing *l)
         finish(l, 0);
         return;
     }
-    l->probe = l->low == l->floor ? l->low : l->low + (l->high - l->low) / 2;
+    l->probe = l->low == l->search.oldest_cut ? l->low : l->low + (l->high - l->low) / 2;
     read_cut(l, l->probe, on_probed);
-}
-
-/* A cut whose full cut is gone is what a sweep has yet to delete. */
-static void on_probed(struct history_req *req, int status)
-{
-    struct listing *l = req->data;
-    const Flotilla__Archive__Header *h = req->found;
-    if (status != 0 && !is_bad_cut(status)) {
-        finish(l, status);
-        return;
-    }
-    if (status != 0 || h->full_cut < l->floor || h->restore_point < l->low) {
-        l->low = l->probe + 1;
-    } else {
-        l->high = h->restore_point;
-        l->result.oldest_ms = h->restore_point_ms;
-    }
-    bisect(l);
 }
 
 static void find_oldest(struct listing *l)
 {
-    l->low = l->floor;
-    l->high = l->newest->restore_point >= l->floor ? l->newest->restore_point : 0;
-    l->result.oldest_ms = l->high != 0 ? l->newest->restore_point_ms : 0;
+    l->low = max_u64(l->search.oldest_cut, l->bad_cut + 1);
+    l->high = l->search.newest->restore_point + 1;
+    l->result.oldest_ms = 0;
+    l->result.has_damage |= l->bad_cut != 0;
     bisect(l);
+}
+
+static void on_probed(struct history_req *req, int status)
+{
+    struct listing *l = req->data;
+    const Flotilla__Archive__Header *h = req->found;
+    if (is_bad_cut(status)) {
+        note_bad_cut(l, req->bad_cut);
+        find_oldest(l); /* The best restore point so far may build on that cut. */
+    } else if (status != 0) {
+        finish(l, status);
+    } else if (h->restore_point < l->low || h->full_cut < l->search.oldest_cut) {
+        l->low = l->probe + 1; /* A cut whose full cut is gone may be the remainder of a sweep. */
+        bisect(l);
+    } else if (h->restore_point != h->number) {
+        read_cut(l, h->restore_point, on_probed);
+    } else if (may_be_damaged(l, h, l->search.newest->restore_point)) {
+        l->result.has_damage = true;
+        l->low = l->probe + 1;
+        bisect(l);
+    } else {
+        l->high = h->number;
+        l->result.oldest_ms = h->restore_point_ms;
+        bisect(l);
+    }
 }
 
 /* ---- the recent restore points. Each cut names the newest restore point up to itself. ---- */
 
+static void add_restore_point(struct listing *l, const Flotilla__Archive__Header *h)
+{
+    unsigned i = l->result.count++;
+    l->full_cuts[i] = h->full_cut;
+    l->result.restore_points[i].cut = h->number;
+    l->result.restore_points[i].time_ms = h->restore_point_ms;
+    l->result.restore_points[i].may_be_damaged = may_be_damaged(l, h, h->number);
+}
+
+/* Only the restore point's own header shows on which full cut it builds. */
 static void on_walked(struct history_req *req, int status)
 {
     struct listing *l = req->data;
     const Flotilla__Archive__Header *h = req->found;
     if (is_bad_cut(status)) {
         snprintf(l->req->text, sizeof l->req->text, "%s", req->message);
+        note_bad_cut(l, req->bad_cut);
     } else if (status != 0) {
         finish(l, status);
         return;
-    } else if (h->restore_point >= l->floor && h->full_cut >= l->floor) {
-        l->result.restore_points[l->result.count].cut = h->restore_point;
-        l->result.restore_points[l->result.count++].time_ms = h->restore_point_ms;
-        if (l->result.count < l->limit && h->restore_point > l->floor) {
-            read_cut(l, h->restore_point - 1, on_walked);
+    } else if (h->full_cut >= l->search.oldest_cut) {
+        uint64_t next = min_u64(h->restore_point, h->number - 1);
+        if (h->restore_point == h->number)
+            add_restore_point(l, h);
+        if (l->result.count < l->limit && next >= l->search.oldest_cut) {
+            read_cut(l, next, on_walked);
             return;
         }
     }
@@ -127,9 +169,7 @@ static void on_found(struct history_req *req, int status)
                      NULL, on_found);
         return;
     }
-    l->newest = archive_header_copy(req->newest);
-    l->floor = req->oldest_cut;
-    if (l->newest == NULL)
+    if (req->newest == NULL)
         finish(l, status);
     else if (status == ERR_NOT_FOUND)
         find_oldest(l);
@@ -153,9 +193,16 @@ static int start(const struct session *session, struct listing_req *req, const s
     if ((status = inspector_open_bucket(s, query->url, &bucket, message)) != 0)
         return status;
     struct listing *l = req->listing = memory_alloc(sizeof *l);
-    *l = (struct listing){s, bucket, query->limit, req, query->at_ms, .history.data = l};
+    *l = (struct listing){s,
+                          bucket,
+                          query->limit,
+                          req,
+                          query->at_ms,
+                          inspector_is_own_archive(s, query->url),
+                          .search.data = l,
+                          .read.data = l};
     s->inspector->listings++;
-    history_load(&l->history, bucket,
+    history_load(&l->search, bucket,
                  (struct history_query){.target = HISTORY_RESTORE_POINT, .at_ms = query->at_ms}, NULL,
                  on_found);
     return 0;

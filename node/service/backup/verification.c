@@ -24,21 +24,10 @@ struct verification {
     struct verify_report report;
 };
 
-static size_t path_size(const char *url)
-{
-    size_t size = strcspn(url, "?");
-    while (size > 0 && url[size - 1] == '/')
-        size--;
-    return size;
-}
-
-/* A URL may be another spelling of the cluster's own, so only an archive with another path is ignored. */
 static void on_suspected(void *data, const archive_damage *damage)
 {
     const struct verification *v = data;
-    const char *own = v->service->config->archive.url;
-    size_t size = path_size(own);
-    if (v->service->backup != NULL && path_size(v->url) == size && memcmp(v->url, own, size) == 0)
+    if (inspector_is_own_archive(v->service, v->url))
         damage_suspect(v->service->backup, damage);
 }
 

@@ -10,6 +10,7 @@ struct victim {
     char name[BUCKET_NAME_SIZE];
     char cut[BUCKET_NAME_SIZE], full_cut[BUCKET_NAME_SIZE]; /* The ends of a chain that needs it. */
     char page[BUCKET_NAME_SIZE];                            /* A page that is lost as well, or empty. */
+    int64_t restore_point_ms; /* The time of `cut` if it is a restore point, and otherwise 0. */
     bool was_reported;
     int64_t verified_ms;
     unsigned passes; /* That have ended since the damage, and one more. */
@@ -27,6 +28,7 @@ static void damage_object(struct run *r, const struct catalog *c, struct victim 
     const Flotilla__Archive__Header *h = c->header;
     bool is_cut = h->full_cut < h->number && sim_random(r->sim, 3) == 0;
     uint64_t candidates = 0;
+    v->restore_point_ms = h->restore_point == h->number ? h->restore_point_ms : 0;
     archive_cut_name(h->number, v->cut);
     archive_cut_name(h->full_cut, v->full_cut);
     LIST_FOR_EACH (node, &c->groups) {
@@ -76,6 +78,9 @@ static bool check_report(struct run *r, const struct backup *b, struct victim *v
     }
     if (v->was_reported && !is_reported && sim_bucket_find(bucket, v->full_cut) != NULL)
         history_fail(&r->history, "%s needs %s, whose damage is no longer reported", v->cut, v->name);
+    if (is_reported && damage_intact_since_ms(b) != 0 && damage_intact_since_ms(b) < v->restore_point_ms &&
+        backup_status(b)->restore_point_ms >= v->restore_point_ms)
+        history_fail(&r->history, "the window includes %s, which needs the damaged %s", v->cut, v->name);
     v->was_reported |= is_reported;
     v->passes += v->verified_ms != backup_status(b)->verified_ms;
     v->verified_ms = backup_status(b)->verified_ms;

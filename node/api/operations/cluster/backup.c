@@ -110,7 +110,7 @@ static const struct field status_fields[] = {
     INTEGER("lag_ms", OPTIONAL, "For how long acknowledged writes may be missing from the archive."),
     INTEGER("newest_ms", OPTIONAL,
             "The newest restore point. An idle cluster adds none, so it can be older than the lag."),
-    INTEGER("oldest_ms", OPTIONAL, "The oldest restore point."),
+    INTEGER("oldest_ms", OPTIONAL, "The oldest restore point after all known damage."),
     INTEGER("bytes", OPTIONAL, "What a restore of the newest point downloads."),
     INTEGER("remote_bytes", OPTIONAL,
             "The size of the records in remote storage, which a restore leaves there."),
@@ -169,8 +169,8 @@ static void get_backup(struct api_call *call)
         json_object_set_new(result, "bytes", json_integer((json_int_t)r.status->live_bytes));
         json_object_set_new(result, "remote_bytes", json_integer((json_int_t)r.status->remote_bytes));
         set_known(result, "newest_ms", r.status->restore_point_ms);
-        set_known(result, "oldest_ms", r.status->oldest_ms);
-        set_gaps(result, r.status->gaps, r.status->n_gaps, r.status->oldest_ms);
+        set_known(result, "oldest_ms", r.oldest_ms);
+        set_gaps(result, r.status->gaps, r.status->n_gaps, r.oldest_ms);
     }
     api_respond(call, result);
 }
@@ -212,11 +212,13 @@ static const struct field list_parameters[] = {
 static const struct field restore_point_fields[] = {
     INTEGER("time_ms", REQUIRED, "Its time, in milliseconds since 1970."),
     INTEGER("cut", REQUIRED, "The number of its object under cuts/."),
+    BOOLEAN("damaged", REQUIRED, "True if it may need a cut or data object that is missing or damaged."),
     {0},
 };
 static const struct field list_result[] = {
     STRING("cluster", REQUIRED, "The id of the cluster that has written to the archive last."),
-    INTEGER("oldest_ms", OPTIONAL, "The oldest restore point, if there is one."),
+    INTEGER("oldest_ms", OPTIONAL, "The oldest restore point after all known damage, if there is one."),
+    BOOLEAN("damaged", REQUIRED, "True if damage has excluded restore points from the window."),
     INTEGER("newest_ms", OPTIONAL, "The newest restore point."),
     BOOLEAN("final", REQUIRED,
             "True if the cluster was demoted, and acknowledged nothing after that restore point."),
@@ -237,10 +239,12 @@ static void on_listed(struct listing_req *req, int status)
     const Flotilla__Archive__Header *h = r->newest;
     json_t *items = json_array();
     for (unsigned i = 0; i < r->count; i++)
-        json_array_append_new(items, json_pack("{sI sI}", "time_ms", (json_int_t)r->restore_points[i].time_ms,
-                                               "cut", (json_int_t)r->restore_points[i].cut));
-    json_t *result = json_pack("{so sb so}", "cluster", value_of_text(h->cluster_id), "final", h->is_final,
-                               "items", items);
+        json_array_append_new(items,
+                              json_pack("{sI sI sb}", "time_ms", (json_int_t)r->restore_points[i].time_ms,
+                                        "cut", (json_int_t)r->restore_points[i].cut, "damaged",
+                                        r->restore_points[i].may_be_damaged));
+    json_t *result = json_pack("{so sb sb so}", "cluster", value_of_text(h->cluster_id), "final", h->is_final,
+                               "damaged", r->has_damage, "items", items);
     set_known(result, "oldest_ms", r->oldest_ms);
     set_known(result, "newest_ms", r->oldest_ms != 0 ? h->restore_point_ms : 0);
     set_known(result, "stale_ms", h->stale_restore_point > h->restore_point ? h->time_ms : 0);

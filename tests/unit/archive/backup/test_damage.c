@@ -63,6 +63,26 @@ static void expect_passes_without_cuts(void)
     assert_int_equal(status()->restore_point, restore_point);
 }
 
+static int64_t integer_of(const json_t *object, const char *name)
+{
+    return json_integer_value(json_object_get(object, name));
+}
+
+/* Checks that the result marks exactly the restore points that cannot be loaded, and that its window has none
+ * of them. */
+static void expect_true_window(const char *operation)
+{
+    json_t *result, *item;
+    assert_int_equal(client_run(&client, &result, operation, "{}"), 0);
+    for (size_t i = 0; (item = json_array_get(json_object_get(result, "items"), i)) != NULL; i++)
+        assert_int_equal(load_restore_point(integer_of(item, "time_ms"), false) != 0,
+                         json_is_true(json_object_get(item, "damaged")));
+    for (int64_t at_ms = integer_of(result, "oldest_ms"); at_ms <= integer_of(result, "newest_ms");
+         at_ms += INTERVAL_MS)
+        assert_int_equal(load_restore_point(at_ms, false), 0);
+    json_decref(result);
+}
+
 /* A lifecycle rule deletes in the same order as the sweep. */
 static void check_loss_of_oldest_cuts(bool is_whole_chain)
 {
@@ -78,6 +98,8 @@ static void check_loss_of_oldest_cuts(bool is_whole_chain)
         sim_bucket_lose(store, archive_cut_name(number, name));
     run_ms(LONG_WINDOW_MS / 2);
     assert_non_null(damage_summarize(service(0)->backup).replaced);
+    expect_true_window("getBackup");
+    expect_true_window("listRestorePoints");
     restart_nodes();
     assert_non_null(damage_summarize(service(0)->backup).replaced);
     expect_verification("damaged");
@@ -86,10 +108,9 @@ static void check_loss_of_oldest_cuts(bool is_whole_chain)
     expect_verification("passed");
 }
 
-/* Deletes the cuts from `first` to `last` after a full cut. With 0, it also deletes all earlier ones. */
-static void check_loss_in_earlier_chain(uint64_t first, uint64_t last)
+/* Writes two chains, and returns the full cut of the first. */
+static uint64_t write_two_chains(void)
 {
-    char name[BUCKET_NAME_SIZE];
     lengthen_window();
     assert_int_equal(client_run(&client, NULL, "restartBackup", "{}"), 0);
     for (unsigned i = 0; i < 4; i++) {
@@ -100,24 +121,62 @@ static void check_loss_in_earlier_chain(uint64_t first, uint64_t last)
     uint64_t full_cut = catalog.header->full_cut;
     assert_int_equal(client_run(&client, NULL, "restartBackup", "{}"), 0);
     run_ms(SETTLE_MS);
-    for (uint64_t number = first > 0 ? full_cut + first : 1; number <= full_cut + last; number++)
+    return full_cut;
+}
+
+static void lose_cuts(uint64_t first, uint64_t last)
+{
+    char name[BUCKET_NAME_SIZE];
+    for (uint64_t number = first; number <= last; number++)
         sim_bucket_lose(store, archive_cut_name(number, name));
+}
+
+static void check_loss_in_earlier_chain(void)
+{
+    expect_true_window("listRestorePoints");
     expect_verification("damaged");
     assert_int_not_equal(damage_summarize(service(0)->backup).count, 0);
     run_ms(LONG_WINDOW_MS / 4);
     expect_passes_without_cuts();
+    expect_true_window("getBackup");
+    expect_true_window("listRestorePoints");
 }
 
 static void test_lost_oldest_cuts_fail_verification_and_cause_no_cuts(void **state)
 {
     (void)state;
-    check_loss_in_earlier_chain(0, 1);
+    lose_cuts(1, write_two_chains() + 1);
+    check_loss_in_earlier_chain();
 }
 
 static void test_lost_adjacent_cuts_fail_verification_and_cause_no_cuts(void **state)
 {
     (void)state;
-    check_loss_in_earlier_chain(1, 2);
+    uint64_t full_cut = write_two_chains();
+    lose_cuts(full_cut + 1, full_cut + 2);
+    check_loss_in_earlier_chain();
+}
+
+static void test_lost_cut_after_corrupt_oldest_cut_causes_no_cuts(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    (void)state;
+    write_two_chains();
+    catalog_clear(&catalog);
+    assert_int_equal(load_restore_point(INT64_MAX, false), 0);
+    sim_bucket_corrupt(store, archive_cut_name(history.oldest_cut, name), 100);
+    lose_cuts(history.oldest_cut + 1, history.oldest_cut + 1);
+    run_ms(LONG_WINDOW_MS / 4);
+    assert_int_equal(damage_summarize(service(0)->backup).count, 2);
+    expect_passes_without_cuts();
+}
+
+static void test_cuts_lost_before_first_listing_shorten_window(void **state)
+{
+    (void)state;
+    lose_cuts(1, write_two_chains() + 1);
+    restart_nodes();
+    expect_true_window("getBackup");
 }
 
 static void test_cuts_swept_under_shorter_window_pass_verification(void **state)
@@ -152,6 +211,8 @@ int main(void)
         TEST(test_lost_oldest_chains_are_damage_for_a_window),
         TEST(test_lost_oldest_cuts_fail_verification_and_cause_no_cuts),
         TEST(test_lost_adjacent_cuts_fail_verification_and_cause_no_cuts),
+        TEST(test_lost_cut_after_corrupt_oldest_cut_causes_no_cuts),
+        TEST(test_cuts_lost_before_first_listing_shorten_window),
         TEST(test_cuts_swept_under_shorter_window_pass_verification),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
