@@ -125,7 +125,8 @@ class Traffic:
                 sqs.node = spare_node  # This is the part of a load balancer.
 
     def await_rounds(self, count):
-        before, deadline = dict(self.rounds), time.monotonic() + TIMEOUT_S
+        """A round has three calls. Each gets the entire timeout, because the AWS command starts a process for it."""
+        before, deadline = dict(self.rounds), time.monotonic() + 3 * count * TIMEOUT_S
         while stalled := [sqs.name for sqs in before if self.rounds[sqs] < before[sqs] + count]:
             assert time.monotonic() < deadline, "no progress: %s" % stalled
             time.sleep(0.05)
