@@ -171,6 +171,7 @@ void inbox_partition_reset(struct inbox *inbox, struct inbox_partition *p, int64
     while ((batch = TAILQ_FIRST(&p->handed_out)) != NULL)
         TAILQ_REMOVE(&p->handed_out, batch, link);
     p->start_offset = p->position = position;
+    inbox->has_staged_loss |= p->staged >= 0;
     p->released_to = p->committing = p->staged = -1;
     p->hole_start = p->hole_end = 0;
     inbox->has_loss |= p->has_unstaged;

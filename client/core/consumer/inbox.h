@@ -92,13 +92,15 @@ void inbox_take_finished(struct inbox *inbox, void (*finished)(void *data, void 
 void inbox_untake_finished(struct inbox *inbox);
 bool inbox_has_finished(struct inbox *inbox); /* [app] Returns true if there is an offset to commit. */
 
-/* The next five functions serve transactions. staged.h defines "unsettled". */
+/* The next six functions serve transactions. staged.h defines "unsettled". */
 
 /* [io] Returns true if the application holds a batch of records, even a stale one. */
 bool inbox_has_batches_out(struct inbox *inbox);
 /* [io] Works like inbox_take_finished for a transaction that is about to commit. Returns false, without any
  * call, if records were lost: their partition was reset before their offsets were staged. */
 bool inbox_stage(struct inbox *inbox, void (*finished)(void *data, void *owner, int64_t offset), void *data);
+/* [io] Returns true if a partition that the last inbox_stage visited has been reset since. */
+bool inbox_has_staged_loss(struct inbox *inbox);
 void inbox_settle(struct inbox *inbox);     /* [io] Records the staged offsets as committed. */
 void inbox_clear_loss(struct inbox *inbox); /* [io] Lets inbox_stage succeed again. */
 /* [io] Returns the offset from which an unsettled partition must be read again, or -1 if it is settled. */

@@ -53,6 +53,7 @@ struct inbox {
     unsigned finish_waiters;
     unsigned batches_out; /* Number of batches of records that the application holds. */
     bool has_loss;        /* A partition was reset while `has_unstaged` was set. */
+    bool has_staged_loss; /* A partition was reset after the last inbox_stage had staged its offset. */
     bool wake_on_poll;    /* The next poll must wake the core. */
 };
 

@@ -91,6 +91,7 @@ bool inbox_stage(struct inbox *inbox, void (*finished)(void *data, void *owner, 
 {
     pthread_mutex_lock(&inbox->lock);
     bool is_intact = !inbox->has_loss;
+    inbox->has_staged_loss = false;
     for (struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions); p != NULL && is_intact;
          p = TAILQ_NEXT(p, link)) {
         if (p->owner == NULL || !(p->has_unstaged || partition_has_finished(p)))
@@ -101,6 +102,14 @@ bool inbox_stage(struct inbox *inbox, void (*finished)(void *data, void *owner, 
     }
     pthread_mutex_unlock(&inbox->lock);
     return is_intact;
+}
+
+bool inbox_has_staged_loss(struct inbox *inbox)
+{
+    pthread_mutex_lock(&inbox->lock);
+    bool has_loss = inbox->has_staged_loss;
+    pthread_mutex_unlock(&inbox->lock);
+    return has_loss;
 }
 
 void inbox_settle(struct inbox *inbox)

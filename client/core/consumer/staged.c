@@ -50,6 +50,11 @@ bool core_consumer_stage(struct core_consumer *consumer, const Flotilla__CommitO
     return is_intact;
 }
 
+bool core_consumer_has_staged_loss(struct core_consumer *consumer)
+{
+    return inbox_has_staged_loss(consumer->inbox);
+}
+
 void core_consumer_settle(struct core_consumer *consumer)
 {
     inbox_settle(consumer->inbox);

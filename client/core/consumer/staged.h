@@ -16,6 +16,9 @@ bool core_consumer_has_batches_out(struct core_consumer *consumer);
  * `request` has the fields of the transaction. Returns false if an unsettled partition was lost. */
 bool core_consumer_stage(struct core_consumer *consumer, const Flotilla__CommitOffsetsRequest *request,
                          struct bytes *out);
+/* Returns true if a partition was lost or repositioned after its offset was staged. Until the coordinator has
+ * that offset, the partition would restart at the previous one, so the transaction must not commit. */
+bool core_consumer_has_staged_loss(struct core_consumer *consumer);
 /* Records that the staged offsets are committed. */
 void core_consumer_settle(struct core_consumer *consumer);
 /* Moves each unsettled partition back to its last committed offset, or to where reading started. */

@@ -498,7 +498,8 @@ static void on_commit(struct broker_session *s, const struct frame_head *head, c
 
     m.status = &status;
     if (broker_check_leader(s, &s->broker->offsets, &status))
-        status.error = check_member(s->broker, request);
+        status.error =
+            s->broker->commit_error != 0 ? s->broker->commit_error : check_member(s->broker, request);
     for (size_t i = 0; status.error == 0 && i < request->n_offsets; i++) {
         if (memcmp(request->offsets[i]->topic_id.data, s->broker->topic_id, 16) != 0)
             continue; /* Ignores offsets of a deleted topic. */

@@ -146,6 +146,7 @@ struct broker {
     int next_join_error; /* An error to return for the next JOIN_GROUP request. */
     int next_heartbeat_error;
     unsigned commits_rejected;
+    int commit_error;     /* If it is not 0, every commit of offsets fails with it. */
     char metadata[64];    /* The metadata string of the last commit. */
     size_t metadata_size; /* Total length of the metadata of all commits. */
     uint64_t pushed_bytes;

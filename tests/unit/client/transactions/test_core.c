@@ -447,6 +447,28 @@ static void test_lost_partition_fails_transaction(void **state)
     assert_int_equal(step(f, CORE_COMMIT), 0);
 }
 
+/* After an outage, a member whose session has expired only on its own side joins again with its old epoch. */
+static void test_partition_lost_before_its_offset_is_stored_fails_transaction(void **state)
+{
+    struct fixture *f = *state;
+    struct broker_member *member = process_as_member(f);
+    int64_t epoch = member->joined_epoch;
+
+    f->broker->commit_error = ERR_OVERLOADED;
+    assert_int_equal(step(f, CORE_COMMIT), ERR_TIMED_OUT);
+    broker_member_fence(f->broker, member, ERR_FENCED_MEMBER);
+    network_run(&f->c->n, 300 * MS);
+    member->joined_epoch = epoch;
+    f->broker->commit_error = 0;
+    assert_int_equal(step(f, CORE_COMMIT), ERR_TRANSACTION_FAILED);
+    assert_int_equal(f->broker->commits_rejected, 0);
+    assert_int_equal(step(f, CORE_ABORT), 0);
+    assert_int_equal(f->commits, 0);
+    f->c->next[0] = 0;
+    run(f);
+    assert_int_equal(f->c->count, 10);
+}
+
 static void test_offsets_of_removed_member_fail_transaction(void **state)
 {
     struct fixture *f = *state;
@@ -542,6 +564,7 @@ int main(void)
         TEST(test_revoked_partition_is_kept_until_commit),
         TEST(test_revoked_partition_is_kept_until_abort),
         TEST(test_lost_partition_fails_transaction),
+        TEST(test_partition_lost_before_its_offset_is_stored_fails_transaction),
         TEST(test_offsets_of_removed_member_fail_transaction),
         TEST(test_destroyed_consumer_fails_transaction),
         TEST(test_consumer_skips_committed_records_if_producer_ends_before_it_learns_of_fencing),
