@@ -47,6 +47,7 @@ static const struct fault *const faults[] = {&fault_rolling_restart,
                                              &fault_topics};
 
 enum { FAULTS = COUNT_OF(faults), CONCURRENT_MAX = 3, RATE = 2000, BETWEEN_MS = 500, LASTS_MS = 3000 };
+enum { SPARE_MINUTES = 15 }; /* The producers must outlast the verification of the other workloads. */
 
 static unsigned minutes = 1, cores = 1;
 static const char *java_class_path; /* NULL if the Java client does not take part. */
@@ -217,7 +218,7 @@ static void begin(struct torture *t)
     const char *const config[] = {"segment.bytes", segment_bytes};
     struct scenario_options o = {.topic = "torture",
                                  .partitions = PARTITIONS,
-                                 .count = (uint64_t)minutes * 60 * RATE + SCENARIO_ENDLESS,
+                                 .count = (uint64_t)(minutes + SPARE_MINUTES) * 60 * RATE,
                                  .rate = RATE,
                                  .config = config,
                                  .config_count = 1,

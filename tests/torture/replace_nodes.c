@@ -4,7 +4,7 @@
 #include "tests/cluster/support/membership.h"
 #include "tests/torture/queues/queues.h"
 
-enum { RATE = 2000, MINUTES = 5 };
+enum { RATE = 2000, MINUTES = 20 };
 
 static void add_and_decommission(struct scenario *s, unsigned node)
 {
