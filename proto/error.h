@@ -139,7 +139,8 @@ enum error_class {
     X(NOT_PRIMARY, -114, BAD_ARGUMENT, "this cluster accepts no writes, because it is not the primary")      \
     X(WRONG_KEY, -115, BAD_ARGUMENT, "the archive is encrypted with another key")                            \
     X(MIGRATING, -116, BAD_ARGUMENT, "the topic accepts no records until its migration is cut over")         \
-    X(REMOTE_UNAVAILABLE, -117, RETRIABLE, "the records are in the bucket, which cannot deliver them now")
+    X(REMOTE_UNAVAILABLE, -117, RETRIABLE, "the records are in the bucket, which cannot deliver them now")   \
+    X(LIMIT_REACHED, -118, BAD_ARGUMENT, "a limit of the node is reached")
 
 enum error_code {
     ERROR_OK = 0,

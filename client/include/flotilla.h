@@ -154,7 +154,8 @@ enum flotilla_error {
     FLOTILLA_ERR_NOT_PRIMARY = -114,
     FLOTILLA_ERR_WRONG_KEY = -115,
     FLOTILLA_ERR_MIGRATING = -116,
-    FLOTILLA_ERR_REMOTE_UNAVAILABLE = -117
+    FLOTILLA_ERR_REMOTE_UNAVAILABLE = -117,
+    FLOTILLA_ERR_LIMIT_REACHED = -118
 };
 
 /* Returns a stable name for logs and JSON, such as "not_leader", or "unknown" for an unknown code. */

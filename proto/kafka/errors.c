@@ -113,6 +113,7 @@
     X(CONFLICT, INVALID_REQUEST)                                                                             \
     X(NODE_RETIRED, INVALID_REQUEST)                                                                         \
     X(NO_MOVE, NO_REASSIGNMENT_IN_PROGRESS)                                                                  \
+    X(LIMIT_REACHED, POLICY_VIOLATION)                                                                       \
     X(REMOTE_UNAVAILABLE, KAFKA_STORAGE_ERROR)                                                               \
     X(UNSAFE, INVALID_REPLICA_ASSIGNMENT)
 
