@@ -2,6 +2,7 @@
 #include "node/base/id_map.h"
 #include "node/base/assert.h"
 #include "proto/util/memory.h"
+#include <stdbool.h>
 #include <stdlib.h>
 
 enum { MIN_CAPACITY = 16 };
@@ -73,4 +74,24 @@ void id_map_remove(struct id_map *t, uint64_t id)
 void *id_map_find(const struct id_map *t, uint64_t id)
 {
     return t->count > 0 ? t->slots[position(t, id)].value : NULL;
+}
+
+void id_map_set(struct id_map *t, uint64_t id, void *value)
+{
+    struct id_map_slot *slot = t->count > 0 ? &t->slots[position(t, id)] : NULL;
+    bool exists = slot != NULL && slot->value != NULL;
+    if (exists && value != NULL)
+        slot->value = value;
+    else if (exists)
+        id_map_remove(t, id);
+    else if (value != NULL)
+        id_map_add(t, id, value);
+}
+
+void *id_map_next(const struct id_map *t, size_t *cursor)
+{
+    void *value = NULL;
+    while (value == NULL && t->count > 0 && *cursor < t->capacity)
+        value = t->slots[(*cursor)++].value;
+    return value;
 }

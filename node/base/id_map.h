@@ -29,5 +29,9 @@ void id_map_add(struct id_map *t, uint64_t id, void *value);
 void id_map_remove(struct id_map *t, uint64_t id);
 /* Returns NULL for an unknown id. */
 void *id_map_find(const struct id_map *t, uint64_t id);
+/* Adds or replaces the value of `id`. NULL removes it, if it exists. */
+void id_map_set(struct id_map *t, uint64_t id, void *value);
+/* Returns the next value in no particular order, or NULL at the end. `cursor` starts at 0. */
+void *id_map_next(const struct id_map *t, size_t *cursor);
 
 #endif

@@ -4,6 +4,7 @@
 #include "node/env/activity.h"
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/env/shared_dir.h"
 #include "node/env/work/compute.h"
@@ -26,10 +27,12 @@ void env_init(struct env *env, const struct env_ops *ops)
     env->sabotage = SABOTAGE_NONE;
     env->small_limits = 0;
     memset(env->limits_exceeded, 0, sizeof(env->limits_exceeded));
+    limit_usage_init(env);
 }
 
 void env_close(struct env *env)
 {
+    limit_usage_close(env);
     timer_heap_close(&env->timers);
     turn_queue_close(&env->pacer.waiting);
     turn_queue_close(&env->costly_jobs[0].waiting);

@@ -1,7 +1,10 @@
-/* Limits that the simulator can reduce. Their production values are so large that a run of a few seconds
- * never exceeds them. The simulator reduces some of them in some runs, so the code that handles an exceeded
- * limit runs often and in combination with every fault. env_limit returns `small` if the limit is reduced and
- * `usual` otherwise. */
+/* Thresholds of work that the simulator can reduce, such as the size of a chunk. Exceeding one selects
+ * another code path, and clients never notice it. The capacities of tables and pools are in limit_table.h
+ * instead.
+ *
+ * A run of a few seconds never exceeds the production values. The simulator reduces some of them in some
+ * runs, so that path runs often and in combination with every fault. env_limit returns `small` if the
+ * threshold is reduced and `usual` otherwise. */
 #ifndef ENV_LIMITS_H
 #define ENV_LIMITS_H
 

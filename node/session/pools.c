@@ -1,10 +1,11 @@
 /* The table of a node's shared pools; see pools.h. */
+#include "node/session/pools.h"
 #include "node/base/assert.h"
 #include "node/config/core_budget.h"
 #include "node/config/memory_budget.h"
+#include "node/env/limit_usage.h"
 #include "node/session/authorize.h"
 #include "node/session/host_limits.h"
-#include "node/session/pools.h"
 #include "node/session/sessions.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
@@ -41,8 +42,9 @@ void pools_open(struct sessions *s)
                                   .drops_holds = true},
         [POOL_HTTP_RESPONSE_BYTES] = {"http_response_bytes",
                                       .capacity = core_budget_part(c, 64 * MIB, 32 * MIB)},
-        [POOL_PUBLISH_BYTES] = {"publish_bytes", .capacity = c->queue_publish_bytes},
-        [POOL_CONSUMERS] = {"consumers", .capacity = 65536},
+        [POOL_PUBLISH_BYTES] = {"publish_bytes", .capacity = limit_configure(s->env, LIMIT_PUBLISH_BYTES,
+                                                                             c->queue_publish_bytes)},
+        [POOL_CONSUMERS] = {"consumers", .capacity = limit_value(s->env, LIMIT_CONSUMERS)},
         [POOL_CLIENT_STATE_BYTES] = {"client_state_bytes", .capacity = c->subscriptions_bytes},
         [POOL_RECEIVES] = {"receives", .capacity = 16384},
         [POOL_SUBSCRIPTION_BYTES] = {"subscription_bytes", .capacity = memory_budget_table_bytes(c)},

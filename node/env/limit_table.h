@@ -1,0 +1,69 @@
+/* The table of all limits on tables and pools (decision 188). docs/reference/limits.md, the metrics, the
+ * alert limit_near and the simulator's tiny values follow from it. limit_usage.h has the functions that
+ * enforce a limit. The largest size of one field or request is not a row, because nothing accumulates there.
+ *
+ * To add a limit, add its id here and its row in limit_table.c. Include this file from .c files if you can,
+ * so that a new row recompiles little. */
+#ifndef ENV_LIMIT_TABLE_H
+#define ENV_LIMIT_TABLE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum limit_id {
+    /* Storage and replication. */
+
+    /* Cluster metadata. */
+
+    /* Producers and transactions. */
+
+    /* Duplicate detection. */
+
+    /* Streams. */
+
+    /* Queues. */
+
+    /* Delivery. */
+
+    /* Consumer groups. */
+
+    /* Backup and remote storage. */
+
+    /* Connections and requests. */
+
+    /* Pools that users share. */
+    LIMIT_CONSUMERS,
+    LIMIT_PUBLISH_BYTES,
+
+    /* Protocols. */
+
+    /* Monitoring. */
+
+    LIMIT_IDS
+};
+
+/* What happens at the limit. */
+enum limit_effect {
+    AT_LIMIT_REJECTS,  /* Requests fail until something is removed. Raises the alert. */
+    AT_LIMIT_DEGRADES, /* No request fails, but work stops or is omitted until then. Raises the alert. */
+    AT_LIMIT_WAITS,    /* Requests wait or get a retriable error. This passes by itself. */
+    AT_LIMIT_EVICTS,   /* An entry is dropped, which costs only time or detail. */
+};
+
+struct limit_spec {
+    const char *name;  /* The id in lower case. */
+    const char *unit;  /* A plural that follows the value: "queues", "bytes of pending publishes". */
+    const char *scope; /* What has one such table: "cluster", "node", "core", "partition", "connection". */
+    enum limit_effect effect;
+    uint64_t value; /* 0 if limit_configure supplies it. */
+    /* The range from which the simulator draws. {0, 0} if the simulator must keep the value. */
+    struct {
+        uint64_t min, max;
+    } tiny;
+    const char *remedy; /* An imperative in lower case, without a period. */
+    const char *source; /* The setting or share that gives the value, if that is 0. */
+};
+
+const struct limit_spec *limit_spec(enum limit_id id);
+
+#endif

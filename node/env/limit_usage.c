@@ -1,0 +1,129 @@
+/* Keeps the values and the usage of the limits; see limit_usage.h. */
+#include "node/env/limit_usage.h"
+#include "node/base/id_map.h"
+#include "node/env/env_ops.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { PEAK_PERIOD_MS = 10000, MESSAGE_SIZE = 256 };
+
+struct limit_usage {
+    uint64_t value, override; /* UINT64_MAX if not set. */
+    uint64_t hits;
+    bool has_reports;
+    struct id_map owners;      /* Maps an owner's address to its usage, unless that is 0. */
+    uint64_t period, peaks[2]; /* The peaks of this period and of the one before. */
+    char *message;
+};
+
+static uint64_t or_unlimited(uint64_t value)
+{
+    return value != 0 ? value : UINT64_MAX;
+}
+
+void limit_usage_init(struct env *env)
+{
+    env->limits = memory_alloc(LIMIT_IDS * sizeof(*env->limits));
+    for (unsigned id = 0; id < LIMIT_IDS; id++)
+        env->limits[id] = (struct limit_usage){.value = limit_value(NULL, id), .override = UINT64_MAX};
+}
+
+void limit_usage_close(struct env *env)
+{
+    for (unsigned id = 0; id < LIMIT_IDS; id++) {
+        id_map_close(&env->limits[id].owners);
+        free(env->limits[id].message);
+    }
+    free(env->limits);
+}
+
+uint64_t limit_value(const struct env *env, enum limit_id id)
+{
+    if (env == NULL)
+        return or_unlimited(limit_spec(id)->value);
+    return min_u64(env->limits[id].value, env->limits[id].override);
+}
+
+uint64_t limit_configure(struct env *env, enum limit_id id, uint64_t value)
+{
+    if (env == NULL)
+        return value;
+    env->limits[id].value = value;
+    return limit_value(env, id);
+}
+
+void limit_override(struct env *env, enum limit_id id, uint64_t value)
+{
+    env->limits[id].override = or_unlimited(value);
+}
+
+/* Adds `used` to the current period, and returns the peak of both periods. */
+static uint64_t update_peak(struct env *env, struct limit_usage *u, uint64_t used)
+{
+    uint64_t period = env_now_ms(env) / PEAK_PERIOD_MS;
+    if (period != u->period) {
+        u->peaks[1] = period == u->period + 1 ? u->peaks[0] : 0;
+        u->peaks[0] = 0;
+        u->period = period;
+    }
+    u->peaks[0] = max_u64(u->peaks[0], used);
+    return max_u64(u->peaks[0], u->peaks[1]);
+}
+
+bool limit_admits(struct env *env, enum limit_id id, uint64_t wanted)
+{
+    if (wanted > limit_value(env, id)) {
+        limit_reached(env, id);
+        return false;
+    }
+    if (env != NULL)
+        update_peak(env, &env->limits[id], wanted);
+    return true;
+}
+
+void limit_reached(struct env *env, enum limit_id id)
+{
+    if (env == NULL)
+        return;
+    env->limits[id].hits++;
+    update_peak(env, &env->limits[id], limit_value(env, id));
+}
+
+void limit_report(struct env *env, enum limit_id id, const void *owner, uint64_t used)
+{
+    if (env == NULL)
+        return;
+    env->limits[id].has_reports = true;
+    id_map_set(&env->limits[id].owners, (uintptr_t)owner, (void *)(uintptr_t)used);
+}
+
+const char *limit_message(struct env *env, enum limit_id id)
+{
+    struct limit_usage *u = &env->limits[id];
+    const struct limit_spec *spec = limit_spec(id);
+    if (u->message == NULL)
+        u->message = memory_alloc(MESSAGE_SIZE);
+    snprintf(u->message, MESSAGE_SIZE, "the limit %s is reached (%" PRIu64 " %s per %s); %s", spec->name,
+             limit_value(env, id), spec->unit, spec->scope, spec->remedy);
+    return u->message;
+}
+
+uint64_t limit_used(struct env *env, enum limit_id id)
+{
+    struct limit_usage *u = &env->limits[id];
+    if (!u->has_reports)
+        return update_peak(env, u, 0);
+    uint64_t most = 0;
+    size_t cursor = 0;
+    for (void *used; (used = id_map_next(&u->owners, &cursor)) != NULL;)
+        most = max_u64(most, (uintptr_t)used);
+    return most;
+}
+
+const uint64_t *limit_hits(const struct env *env, enum limit_id id)
+{
+    return &env->limits[id].hits;
+}

@@ -1,0 +1,47 @@
+/* The values of the limits in limit_table.h on one event loop, and how much of each is used.
+ *
+ *     if (!limit_admits(env, LIMIT_X, table->count + 1))
+ *         return reject(ERR_LIMIT_REACHED, limit_message(env, LIMIT_X));
+ *     limit_report(env, LIMIT_X, table, ++table->count);
+ *
+ * A table whose entries stay calls limit_report after every change. For work in flight, limit_admits alone is
+ * enough: the usage of a limit without reports is its peak in the last 10 to 20 seconds.
+ *
+ * Call all functions on the loop, except limit_value. With a NULL `env`, as in an offline tool, limit_value
+ * and limit_admits use the table's value, and nothing is recorded. */
+#ifndef ENV_LIMIT_USAGE_H
+#define ENV_LIMIT_USAGE_H
+
+#include "node/env/limit_table.h"
+
+struct env;
+
+/* Returns the value in force. That of a FIXED row is the same on all nodes, also in the simulator, so
+ * replicated state may depend on it. That of a CONFIGURED row is UINT64_MAX before limit_configure. */
+uint64_t limit_value(const struct env *env, enum limit_id id);
+/* Supplies the value of a CONFIGURED row. Returns the value in force, which a test may have lowered. */
+uint64_t limit_configure(struct env *env, enum limit_id id, uint64_t value);
+/* Lowers a limit for a test or the simulator, best before the node starts. 0 restores it. */
+void limit_override(struct env *env, enum limit_id id, uint64_t value);
+
+/* Returns true if a table may grow to `wanted` in total. Otherwise it counts a hit. */
+bool limit_admits(struct env *env, enum limit_id id, uint64_t wanted);
+/* Counts a hit, for a caller that compares by itself. */
+void limit_reached(struct env *env, enum limit_id id);
+/* Records the usage of one table, in constant time. `owner` only identifies it. Report 0 before the owner is
+ * freed. */
+void limit_report(struct env *env, enum limit_id id, const void *owner, uint64_t used);
+/* Returns a text for clients and logs with the limit's name, value and remedy. It lives as long as `env`. */
+const char *limit_message(struct env *env, enum limit_id id);
+
+/* Returns the usage of the fullest table. It is linear in the number of owners, so requests do not call it.
+ */
+uint64_t limit_used(struct env *env, enum limit_id id);
+/* Returns the counter of hits, which lives as long as `env`. */
+const uint64_t *limit_hits(const struct env *env, enum limit_id id);
+
+/* env_init and env_close call these. */
+void limit_usage_init(struct env *env);
+void limit_usage_close(struct env *env);
+
+#endif
