@@ -459,6 +459,7 @@ endif()
 test(bench/features LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench/features/run --build ${BUILD} --smoke)
 test(bench/backup LONG HEAVY NEEDS ${PROGRAMS}
      COMMAND bench/backup.py ${BUILD} --seconds 1 --rounds 1 --mebibytes 16 --partitions 50 --interval 500ms)
+test(bench/size LONG HEAVY NEEDS flotillad COMMAND bench/size/run ${BUILD} --scale 0.01)
 test(bench/nats LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench/nats/run --build ${BUILD} --seconds 0.3)
 foreach(name jms pulsar)
   test(bench/${name} LONG HEAVY NEEDS ${PROGRAMS} sync_meter COMMAND bench/brokers/run ${name} --build ${BUILD} --seconds 0.3 --warm-up 0)

@@ -9,6 +9,8 @@ START, START_OK, TUNE, TUNE_OK, OPEN, OPEN_OK, CLOSE, BLOCKED, UNBLOCKED = (
     (10, method) for method in (10, 11, 30, 31, 40, 41, 50, 60, 61))
 CHANNEL_OPEN, CHANNEL_OPEN_OK, CHANNEL_CLOSE = (20, 10), (20, 11), (20, 40)
 DECLARE, DECLARE_OK, CONFIRM, CONFIRM_OK = (50, 10), (50, 11), (85, 10), (85, 11)
+EXCHANGE_DECLARE, EXCHANGE_DECLARE_OK = (40, 10), (40, 11)
+BIND, BIND_OK, DELETE, DELETE_OK = (50, 20), (50, 21), (50, 40), (50, 41)
 QOS, QOS_OK, CONSUME, CONSUME_OK, PUBLISH, DELIVER, ACK, REJECT, NACK = (
     (60, method) for method in (10, 11, 20, 21, 40, 60, 80, 90, 120))
 FRAME_MAX = 131072
@@ -44,10 +46,10 @@ def method(name, arguments=b""):
     return frame(METHOD, struct.pack(">HH", *name) + arguments, 0 if name[0] == 10 else 1)
 
 
-def message(queue, body, headers=None):
+def message(queue, body, headers=None, exchange=""):
     """Returns the frames that publish a message."""
     chunk = FRAME_MAX - 8
-    return (method(PUBLISH, b"\0\0" + short("") + short(queue) + b"\0")
+    return (method(PUBLISH, b"\0\0" + short(exchange) + short(queue) + b"\0")
             + frame(HEADER, struct.pack(">HHQH", 60, 0, len(body), 0x2000) + table(headers or {}))
             + b"".join(frame(BODY, body[i:i + chunk]) for i in range(0, len(body), chunk)))
 
@@ -55,6 +57,7 @@ def message(queue, body, headers=None):
 class Client:
     def __init__(self, port, tls=None):
         self.socket = socket.create_connection(("127.0.0.1", port), TIMEOUT_S)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
         self.input = self.socket.makefile("rb")
@@ -125,8 +128,8 @@ class Client:
             body += self.read_frame()
         return Delivery(struct.unpack(">Q", arguments[2:10])[0], header[12:], bytes(body))
 
-    def ack(self, delivery):
-        self.socket.sendall(method(ACK, struct.pack(">Q?", delivery.tag, False)))
+    def ack(self, delivery, multiple=False):
+        self.socket.sendall(method(ACK, struct.pack(">Q?", delivery.tag, multiple)))
 
     def reject(self, delivery):
         self.socket.sendall(method(REJECT, struct.pack(">Q?", delivery.tag, False)))
