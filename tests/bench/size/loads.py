@@ -405,7 +405,7 @@ class Partitions(TopicLoad):
 
     def verify(self):
         def count_complete():
-            partitions = self.nodes.api(f"/topics/events/partitions?limit={self.size}")["items"]
+            partitions = self.nodes.api(f"/topics/events/offsets?limit={self.size}")["items"]
             return sum((partition.get("end_offset") or 0) >= self.BATCHES * self.RECORDS for partition in partitions)
 
         wait_for(lambda: count_complete() == self.size, "all records")
