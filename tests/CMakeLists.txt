@@ -68,7 +68,7 @@ file(GENERATE OUTPUT ${GENERATED}/tests/built_protocols.h CONTENT "${protocol_ma
 
 function(drop_omitted_protocols relative_paths)
   foreach(name ${OMITTED_PROTOCOLS})
-    list(FILTER ${relative_paths} EXCLUDE REGEX "(^|[/_])${name}[/_.]")
+    list(FILTER ${relative_paths} EXCLUDE REGEX "(^|[/_])(${name}|all_protocols)[/_.]")
   endforeach()
   set(${relative_paths} ${${relative_paths}} PARENT_SCOPE)
 endfunction()

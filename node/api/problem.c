@@ -70,6 +70,7 @@ unsigned problem_status(int error)
     case ERR_NOT_PRIMARY:
         return 503;
     case ERR_STORAGE_QUOTA_EXCEEDED:
+    case ERR_LIMIT_REACHED:
         return 507;
     default:
         break;

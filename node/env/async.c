@@ -2,10 +2,18 @@
 #include "node/env/async.h"
 
 #include "node/base/assert.h"
+#include "node/env/env_ops.h"
 
 _Static_assert(sizeof(struct async) <= 72, "every produced batch and every fetch has a header");
 
-void async_begin(struct async *a, const struct async_type *type, struct env *env, char *text)
+void async_watch(struct env *env, const void *request, const char *file)
+{
+    if (env != NULL && env->watcher.notify != NULL)
+        env->watcher.notify(env->watcher.data, request, file);
+}
+
+void async_begin_in(const char *file, struct async *a, const struct async_type *type, struct env *env,
+                    char *text)
 {
     ASSERT(a->state == ASYNC_IDLE);
     ASSERT(type->has_timeout || a->timeout_ms == 0);
@@ -18,6 +26,7 @@ void async_begin(struct async *a, const struct async_type *type, struct env *env
     a->state = ASYNC_PENDING;
     a->type = type;
     a->env = env;
+    async_watch(env, a, file);
 }
 
 void async_submitted(struct async *a)
@@ -41,6 +50,7 @@ void async_cancel(struct async *a)
 static void deliver(struct async *a)
 {
     ASSERT(!a->is_in_call);
+    async_watch_end(a->env, a);
     a->state = ASYNC_IDLE;
     if (a->message == NULL)
         a->message = "";

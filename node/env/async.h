@@ -85,7 +85,9 @@ struct async_type {
 
 /* These two enclose the work of a submitting function. `text` is the buffer in which the module formats
  * `message`, or NULL if it assigns that pointer. */
-void async_begin(struct async *a, const struct async_type *type, struct env *env, char *text);
+#define async_begin(a, type, env, text) async_begin_in(__FILE__, a, type, env, text)
+void async_begin_in(const char *file, struct async *a, const struct async_type *type, struct env *env,
+                    char *text);
 void async_submitted(struct async *a);
 
 /* Calls back immediately, so the results may point to the stack. */
@@ -100,5 +102,11 @@ static inline bool async_is_completing(const struct async *a)
 {
     return a->state == ASYNC_COMPLETING;
 }
+
+/* The simulator checks that every request gets an answer (decision 189). A request without this header calls
+ * these two itself. `request` only identifies it, and a second end has no effect. */
+#define async_watch_begin(env, request) async_watch(env, request, __FILE__)
+#define async_watch_end(env, request)   async_watch(env, request, NULL)
+void async_watch(struct env *env, const void *request, const char *file);
 
 #endif

@@ -26,6 +26,7 @@ void env_init(struct env *env, const struct env_ops *ops)
     env->is_simulated = false;
     env->sabotage = SABOTAGE_NONE;
     env->small_limits = 0;
+    env->watcher.notify = NULL;
     memset(env->limits_exceeded, 0, sizeof(env->limits_exceeded));
     limit_usage_init(env);
 }

@@ -68,6 +68,10 @@ struct env {
     enum sabotage sabotage; /* SABOTAGE_NONE outside the simulator. */
     /* Bit mask of the limits (limits.h) that are reduced; 0 outside the simulator. */
     unsigned small_limits;
+    struct {
+        void (*notify)(void *data, const void *request, const char *file); /* NULL outside the simulator. */
+        void *data;
+    } watcher;                     /* See async_watch. */
     unsigned extra_feature_levels; /* Lets a test imitate a newer binary; otherwise 0. */
     uint64_t limits_exceeded[SCALED_LIMITS];
     struct limit_usage *limits; /* One for each row of limit_table.h. */

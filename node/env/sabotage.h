@@ -233,6 +233,7 @@
     X(PULSAR_ABANDONED_CONSUMER_STAYS,                                                                       \
       "a consumer that Pulsar's client for Go has abandoned keeps its messages")                             \
     X(PULSAR_ACK_TOO_FAR, "a cumulative acknowledgement of Pulsar also settles the next message")            \
+    X(LIMIT_RETRIED, "a router repeats a request that has met a limit, instead of reporting that")           \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

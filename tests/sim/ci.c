@@ -11,6 +11,7 @@ enum {
     FIXED_RUNS = 30,
     FRESH_RUNS = 40,
     DISASTER_RUNS = 100, /* Few of the other runs lose their site. */
+    TINY_LIMIT_RUNS = 40,
     MORE_RUNS = 20,
     MORE_ROUNDS = 10 /* Limit on the extra rounds that run until every required event has occurred. */
 };
@@ -533,6 +534,10 @@ int suite_ci(const struct suite_options *o)
     ok = run_failed_before(&options) && ok;
     ok = run_fresh(&options, seed, FRESH_RUNS, all) && ok;
     seed += FRESH_RUNS;
+    struct suite_options tiny = options;
+    tiny.run.has_tiny_limits = true;
+    ok = run_fresh(&tiny, seed, TINY_LIMIT_RUNS, all) && ok;
+    seed += TINY_LIMIT_RUNS;
     struct suite_options disasters = options;
     disasters.run.backup = RUN_BACKUP_ON;
     ok = run_fresh(&disasters, seed, DISASTER_RUNS, all) && ok;

@@ -6,6 +6,8 @@
 #include "node/config/memory_budget.h"
 #include "node/env/env_ops.h"
 #include "proto/error.h"
+#include "tests/sim/checkers/answers.h"
+#include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/security/accounts.h"
 #include <stdio.h>
 #include <string.h>
@@ -149,6 +151,15 @@ static void end_process(struct sim_node *n, uint64_t down_ns)
     n->restart_ns = cluster_node_is_member(n) ? now_ns(n) + down_ns : UINT64_MAX;
 }
 
+static struct env *prepare_loop(struct sim_node *n, struct env *env)
+{
+    if (n->cluster->options.tiny_limits != NULL) {
+        tiny_limits_apply(n->cluster->options.tiny_limits, env);
+        answers_watch(n, env);
+    }
+    return env;
+}
+
 static void prepare_process(struct sim_node *n)
 {
     struct env *env = sim_host_env(n->host);
@@ -156,6 +167,7 @@ static void prepare_process(struct sim_node *n)
         env = sim_host_restart(n->host);
     env->sabotage = n->cluster->sabotage;
     env->small_limits = n->cluster->small_limits;
+    prepare_loop(n, env);
     n->incarnation++;
     if (n->config.security.access_control == ACCESS_ENFORCE)
         accounts_write_file(env, n->cluster->is_successor); /* A fault may have removed it. */
@@ -165,7 +177,7 @@ static struct env *open_loop(void *data, uint32_t core)
 {
     const struct sim_node *n = data;
     ASSERT(core < n->cluster->options.cores);
-    return sim_host_add_loop(n->host);
+    return prepare_loop(cluster_node(n->cluster, node_id_of(n->id, core)), sim_host_add_loop(n->host));
 }
 
 static void start_in_vain(void *data)
@@ -244,6 +256,8 @@ static void observe_start(struct sim_node *n)
 {
     if (n->cluster->open_segments != 0)
         flusher_limit_files(n->node->flusher, n->cluster->open_segments);
+    if (n->cluster->options.tiny_limits != NULL) /* They may have changed during the start. */
+        tiny_limits_apply(n->cluster->options.tiny_limits, n->node->env);
     wal_coverage_init(&n->wal_coverage, n->node);
     if (n->cluster->observer.started != NULL)
         n->cluster->observer.started(n->cluster->observer.data, n);
@@ -465,6 +479,7 @@ static void count(struct sim_node *n)
             count_metric(n->cluster->counters, f->name, LIST_ITEM(q, struct metric, node));
     for (unsigned i = 0; i < SCALED_LIMITS; i++)
         counters_add(n->cluster->counters, limit_names[i], n->node->env->limits_exceeded[i]);
+    tiny_limits_count(n->node->env, n->cluster->counters);
     wal_coverage_count_totals(n->node, n->cluster->counters);
 }
 

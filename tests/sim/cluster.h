@@ -59,6 +59,7 @@ struct sim_node {
      */
     bool has_run;
     struct wal_coverage wal_coverage;
+    struct open_requests *requests; /* See checkers/answers.h. */
 
     /* The remaining fields describe the host, and only core 0 has them. */
     struct host *process;        /* NULL while the host is down, and once a graceful stop has begun. */
@@ -107,6 +108,7 @@ struct sim_cluster_options {
     enum sabotage sabotage; /* The enabled sabotage. */
     /* A mask of the limits in node/env/limits.h that are lowered, so a short run reaches them. */
     unsigned small_limits;
+    struct tiny_limits *tiny_limits; /* NULL unless the run has them; see faults/tiny_limits.h. */
     bool has_protocols; /* If true, the nodes listen for AMQP, NATS, STOMP and Pulsar, and transient queues
                            have little memory. */
     bool has_default_throttle; /* If false, node 1 has the lowest limit. */

@@ -46,6 +46,7 @@ static const char help[] =
     "  --clients-ahead    with --backup: keep the clients running from the loss of the site, in every run\n"
     "  --remote           give the topics remote storage in every run, and keep the runs short\n"
     "  --no-remote        do that in no run (default: half of the runs with a backup)\n"
+    "  --tiny-limits      draw tiny values for the limits, and check that every request gets an answer\n"
     "  --faults LIST      allowed faults: all, none, or comma-separated names (see --faults help)\n"
     "  --duration-ms N    duration of the fault phase\n"
     "  --profile N        1: fast disks and network, 2: slow disks, 3: slow network\n"
@@ -184,6 +185,7 @@ static bool parse_switch(struct command *c, const char *name)
     bool *field = strcmp(name, "--verbose") == 0         ? &o->run.verbose
                   : strcmp(name, "--pauses") == 0        ? &o->run.judges_pauses
                   : strcmp(name, "--clients-ahead") == 0 ? &o->run.has_clients_ahead
+                  : strcmp(name, "--tiny-limits") == 0   ? &o->run.has_tiny_limits
                   : strcmp(name, "--twice") == 0         ? &o->twice
                   : strcmp(name, "--counters") == 0      ? &o->counters
                   : strcmp(name, "--list") == 0          ? &o->list
@@ -241,6 +243,10 @@ int main(int argc, char **argv)
         fputs("sim: --clients-ahead needs --backup, and excludes --queues, --compaction, --secure, --remote "
               "and --pauses\n",
               stderr);
+        return 2;
+    }
+    if (c.suite.run.has_tiny_limits && (c.suite.run.backup == RUN_BACKUP_ON || c.suite.run.judges_pauses)) {
+        fputs("sim: --tiny-limits excludes --backup and --pauses\n", stderr);
         return 2;
     }
     choose_runs(&c);

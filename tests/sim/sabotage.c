@@ -83,6 +83,7 @@ struct sabotage_test {
 /* Part of the message of the checker that a sabotage tests. A run with a backup has so many phases that any
  * other failure says nothing about that checker. */
 static const char *const expected_violations[SABOTAGES] = {
+    [SABOTAGE_LIMIT_RETRIED] = "has not answered",
     [SABOTAGE_CUT_STAGGERED] = "was never sent",
     [SABOTAGE_OWNED_BY_TERM] = "into the archive of the",
     [SABOTAGE_CLAIM_IGNORED] = "an archive that is claimed",
@@ -333,6 +334,7 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_ONLY_REQUESTS_ARE_USE, F(KILL_CLIENT), CALM, NO_SCENARIO, LONG_MS},
         {SABOTAGE_ABSENT_CONSUMER_IGNORED, F(KILL) | F(FREEZE), CALM, NO_SCENARIO, LONG_MS},
         {SABOTAGE_ABANDONED_REVIVES, F(KILL) | F(DRAIN), CALM, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_LIMIT_RETRIED, F(KILL_CLIENT), CALM, NO_SCENARIO, SHORT_MS},
         {SABOTAGE_CHECK_OVERTAKEN, F(KILL_CLIENT), CALM, NO_SCENARIO, SHORT_MS},
         {SABOTAGE_SCHEMA_REVISION_IGNORED, F(KILL_CLIENT), CALM, NO_SCENARIO, SHORT_MS},
         {SABOTAGE_COPY_MISPLACED, F(KILL_CLIENT), CALM, NO_SCENARIO, SHORT_MS},

@@ -2,6 +2,7 @@
 #include "tests/sim/suite.h"
 #include "node/consensus/consensus.h"
 #include "proto/util/memory.h"
+#include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/sabotages.h"
@@ -224,6 +225,8 @@ void suite_print_replay(const struct run_options *o)
         printf(o->remote == RUN_REMOTE_ON ? " --remote" : " --no-remote");
     if (o->has_clients_ahead)
         printf(" --clients-ahead");
+    if (o->has_tiny_limits)
+        printf(" --tiny-limits");
     if (o->judges_pauses)
         printf(" --pauses");
     if (o->profile != 0)
@@ -418,6 +421,8 @@ int suite_sweep(const struct suite_options *o)
     suite_run(o, r);
     if (o->counters)
         counters_print(&r->counters, stdout);
+    if (o->counters && o->run.has_tiny_limits)
+        tiny_limits_print_unreached(&r->counters);
     printf("%" PRIu64 " of %" PRIu64
            " runs failed; %.0f simulated seconds in %.1f s: %.1f per CPU second, %.2f runs per second\n",
            r->failed, r->done, (double)r->simulated_ms / 1000, r->took_s,

@@ -62,8 +62,9 @@ static void on_writable(void *data)
     set_full(data, false);
 }
 
-static void on_blocked(void *data, bool is_blocked)
+static void on_blocked(void *data, const char *reason)
 {
+    bool is_blocked = reason != NULL;
     struct amqp_channel *ch = data;
     struct amqp_connection *c = ch->connection;
     if (ch->publishing->is_blocked == is_blocked)
@@ -74,7 +75,7 @@ static void on_blocked(void *data, bool is_blocked)
         amqp_send_method(
             c, 0,
             &(struct amqp_method){.kind = is_blocked ? AMQP_CONNECTION_BLOCKED : AMQP_CONNECTION_UNBLOCKED,
-                                  .text = amqp_text_of("low on disk")});
+                                  .text = {reason, is_blocked ? strnlen(reason, UINT8_MAX) : 0}});
 }
 
 static void destroy_publisher(struct amqp_channel *ch)
@@ -83,7 +84,7 @@ static void destroy_publisher(struct amqp_channel *ch)
         publisher_destroy(ch->publishing->publisher);
     ch->publishing->publisher = NULL;
     set_full(ch, false);
-    on_blocked(ch, false);
+    on_blocked(ch, NULL);
 }
 
 /* ---- outcomes ---- */
@@ -127,10 +128,12 @@ static void on_completed(void *data, const struct publish_result *result)
         amqp_publish_send_return(ch, result->returned);
     if (result->status == 0 || result->status == ERR_NO_ROUTE) {
         ch->publishing->completed += ch->mode == AMQP_MODE_CONFIRM;
-    } else if (error_class_of(result->status) != ERROR_BAD_ARGUMENT || result->status == ERR_UNKNOWN_QUEUE) {
+    } else if ((error_class_of(result->status) != ERROR_BAD_ARGUMENT && result->status != ERR_READ_ONLY) ||
+               result->status == ERR_UNKNOWN_QUEUE) {
         report_not_stored(ch);
     } else {
-        if (result->status == ERR_NOT_PRIMARY) /* The connection closes without another flush. */
+        /* The connection closes without another flush. */
+        if (result->status == ERR_NOT_PRIMARY || result->status == ERR_READ_ONLY)
             amqp_publish_send_confirms(ch);
         amqp_channel_fail(ch, amqp_reply_of(result->status), AMQP_BASIC_PUBLISH, "%s", result->message);
         destroy_publisher(ch); /* It has discarded the later messages. */
@@ -194,13 +197,15 @@ static bool is_delayed_exchange(const struct amqp_channel *ch, const char *name)
 static struct publisher *publisher_of(struct amqp_channel *ch)
 {
     if (ch->publishing->publisher == NULL) {
+        /* A client that awaits confirms must learn why none arrive. */
+        bool may_block = ch->connection->accepts_blocked || ch->mode != AMQP_MODE_CONFIRM;
         const struct publisher_options options = {.vhost = ch->connection->vhost,
-                                                  .waits_for_disk = true,
+
                                                   .stops_at_error = true,
                                                   .data = ch,
                                                   .completed = on_completed,
                                                   .writable = on_writable,
-                                                  .blocked = on_blocked};
+                                                  .blocked = may_block ? on_blocked : NULL};
         ch->publishing->publisher = publisher_create(amqp_channel_session(ch), &options);
     }
     return ch->publishing->publisher;

@@ -39,6 +39,7 @@ const char *amqp1_condition_of(int status)
     case ERR_READ_ONLY:
     case ERR_QUEUE_FULL:
     case ERR_STORAGE_QUOTA_EXCEEDED:
+    case ERR_LIMIT_REACHED:
         return "amqp:resource-limit-exceeded";
     case ERR_TOO_LARGE:
         return "amqp:link:message-size-exceeded";

@@ -140,7 +140,7 @@ static void publish(struct amqp1_link *l, pn_delivery_t *d, struct publication *
     if (s->publisher == NULL)
         s->publisher =
             publisher_create(&c->base.session, &(struct publisher_options){.vhost = c->vhost,
-                                                                           .waits_for_disk = true,
+
                                                                            .data = s,
                                                                            .completed = on_completed,
                                                                            .writable = on_writable});

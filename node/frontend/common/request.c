@@ -77,6 +77,7 @@ struct request *request_create(struct connection *c, struct list *queue, struct 
     fair_hold_copy(&r->hold, &c->request_hold);
     request_hold(r, frame_bytes);
     s->live_requests++;
+    async_watch_begin(s->env, r);
     return r;
 }
 
@@ -94,6 +95,7 @@ void request_finish(struct request *r)
 {
     struct connection *c = r->connection;
     request_detach(r);
+    async_watch_end(r->server->env, r);
     r->server->live_requests--;
     r->server->requests_bytes -= r->held_bytes;
     fair_hold_close(&r->hold);

@@ -68,6 +68,7 @@ static const char *type_of(int status)
     case ERR_NOT_PRIMARY:
         return "ServiceUnavailable";
     case ERR_STORAGE_QUOTA_EXCEEDED:
+    case ERR_LIMIT_REACHED:
         return "OverLimit";
     case ERR_LOGIN_REQUIRED:
         return "MissingAuthenticationToken";

@@ -256,7 +256,7 @@ static void publish(struct stomp_connection *c, const struct publication *p)
     if (c->publisher == NULL)
         c->publisher = publisher_create(
             &c->base.session,
-            &(struct publisher_options){c->vhost, .waits_for_disk = true, .stops_at_error = true, .data = c,
+            &(struct publisher_options){c->vhost, .stops_at_error = true, .data = c,
                                         .completed = stomp_on_published, .writable = on_writable});
     c->sent = publisher_send(c->publisher, p);
     if (publisher_is_full(c->publisher))

@@ -29,6 +29,7 @@ struct limits {
     struct length backlog;  /* Its records without a due time. */
     int64_t unpassed;       /* The queue's records below `counted_end` that their cursor has not passed. */
     int64_t recount_offset; /* A log with holes is counted again when the cursors have passed it. */
+    uint64_t wait_end_ms;   /* See await_transactions; 0 if no message has waited for the open ones. */
     bool is_overfilled; /* A move has exceeded the limits to break a cycle, and they are still exceeded. */
     /* The offsets of the counted records that track() has kept, and some that were removed before. */
     struct offset_set counted;
@@ -391,6 +392,22 @@ static bool can_dead_letter(const struct served_queue *q, int64_t count)
            q->state->skipped.count + (uint64_t)count <= SKIPPED_RANGES_MAX;
 }
 
+/* A record cannot depart before it is stable. Its batch waits only for as long as an ordinary commit takes,
+ * because it holds back the router's other publishers. */
+static int await_transactions(struct served_queue *q, unsigned char *verdicts, size_t count)
+{
+    enum { WAIT_MS = 250 };
+    uint64_t now_ms = env_now_ms(q->leader->log->env);
+    if (q->limits->wait_end_ms == 0)
+        q->limits->wait_end_ms = now_ms + WAIT_MS;
+    if (now_ms < q->limits->wait_end_ms)
+        return ERR_QUEUE_LOADING;
+    for (size_t i = 0; i < count; i++)
+        if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_FULL)
+            verdicts[i] = FLOTILLA__APPEND_VERDICT__VERDICT_BEHIND_TRANSACTION;
+    return ERR_QUEUE_FULL;
+}
+
 int limits_admit(struct served_queue *q, const struct batch_header *header, const struct slice *batch,
                  struct screening *screening)
 {
@@ -401,6 +418,9 @@ int limits_admit(struct served_queue *q, const struct batch_header *header, cons
     size_t size = (size_t)header->record_count;
     unsigned char *each =
         memset(bytes_extend(&screening->verdicts, size), FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED, size);
+    bool is_stable = served_queue_end(q) >= leader_log_end(q->leader);
+    if (is_stable)
+        q->limits->wait_end_ms = 0;
     int64_t overflow = find_overflow(q, header, batch, each);
     if (overflow <= 0) {
         screening_clear(screening);
@@ -410,8 +430,7 @@ int limits_admit(struct served_queue *q, const struct batch_header *header, cons
         q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX && q->settings.dead_letter != DEAD_LETTER_DROP;
     if (!is_dead_lettering || batch_is_transactional(header) || !can_dead_letter(q, overflow))
         return ERR_QUEUE_FULL;
-    /* A record cannot depart before it is stable. */
-    return served_queue_end(q) < leader_log_end(q->leader) ? ERR_QUEUE_LOADING : 0;
+    return is_stable ? 0 : await_transactions(q, each, size);
 }
 
 void limits_batch_proposed(struct served_queue *q, const struct batch_header *header,

@@ -46,7 +46,7 @@ struct outgoing_batch {
     int32_t sequence; /* -1 until one is assigned. */
     Flotilla__QueueAppend append;
     bool is_for_all_queues;
-    bool waits_for_disk;
+    bool may_block;
     bool is_closed; /* No message may be added. */
     bool was_sent;  /* Its present records have been sent before. */
 };
@@ -134,7 +134,7 @@ static void confirm_stored_duplicates(struct req_array *array)
 static void complete_batch(struct outgoing_batch *b, struct append_outcome outcome)
 {
     req_array_complete(&b->reqs, outcome);
-    if (outcome.status == ERR_STORAGE_QUOTA_EXCEEDED)
+    if (outcome.status == ERR_STORAGE_QUOTA_EXCEEDED || outcome.status == ERR_LIMIT_REACHED)
         confirm_stored_duplicates(&b->duplicates);
     outcome.is_duplicate = outcome.status == 0;
     req_array_complete(&b->duplicates, outcome);
@@ -155,13 +155,13 @@ static void finish_batch(struct outgoing_batch *b, int status, const char *text)
 }
 
 /* Inserts an empty batch after `previous`. */
-static struct outgoing_batch *add_batch(struct appender *a, struct list *previous, bool waits_for_disk)
+static struct outgoing_batch *add_batch(struct appender *a, struct list *previous, bool may_block)
 {
     struct outgoing_batch *b = memory_zalloc(sizeof *b);
     b->appender = a;
     b->sequence = -1;
     flotilla__queue_append__init(&b->append);
-    b->waits_for_disk = waits_for_disk;
+    b->may_block = may_block;
     list_push_front(previous, &b->node);
     return b;
 }
@@ -304,8 +304,8 @@ static struct append_outcome rejection_of(const Flotilla__QueueResult *result, s
     if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_BEHIND_TRANSACTION)
         return (struct append_outcome){
             .status = ERR_INVALID_TRANSACTION_STATE,
-            .text = "the message was not stored, because its condition or the topic's limits cannot be "
-                    "checked behind an open Kafka transaction; commit or abort that",
+            .text = "the message was not stored, because its condition or a length limit cannot be "
+                    "checked behind an open transaction; commit or abort that",
             .offset = -1};
     if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNDECIDED)
         return id_undecided;
@@ -323,7 +323,7 @@ static struct append_outcome rejection_of(const Flotilla__QueueResult *result, s
 /* Moves the deferred messages to a new batch behind `b`. Their records follow in keep_accepted_records. */
 static void defer(struct outgoing_batch *b, size_t first, size_t end)
 {
-    struct outgoing_batch *later = add_batch(b->appender, &b->node, b->waits_for_disk);
+    struct outgoing_batch *later = add_batch(b->appender, &b->node, b->may_block);
     later->append.dedup_window_ms = b->append.dedup_window_ms;
     later->is_for_all_queues = b->is_for_all_queues;
     for (size_t i = first; i < end; i++)
@@ -426,19 +426,27 @@ static void handle_screened(struct appender *a, struct outgoing_batch *b, const 
         finish_batch(b, 0, "");
 }
 
-static void report_blocked(struct appender *a)
+/* The log accepts nothing for now, so no message may wait silently behind the first batch. */
+static void block_or_fail_all(struct appender *a, const Flotilla__QueueResult *result)
 {
-    LIST_FOR_EACH (node, &a->batches) {
+    for (struct list *node = list_first(&a->batches), *next; node != &a->batches; node = next) {
+        next = node->next;
         struct outgoing_batch *b = batch_of(node);
-        for (; b->waits_for_disk && b->blocked_count < b->reqs.count; b->blocked_count++)
-            b->reqs.items[b->blocked_count].req->blocked(b->reqs.items[b->blocked_count].req);
+        int failure = log_client_failure(&a->client, &b->request, result->error);
+        const char *reason = failure == ERR_READ_ONLY ? "low on disk" : log_result_text(result);
+        for (; b->may_block && b->blocked_count < b->reqs.count; b->blocked_count++)
+            b->reqs.items[b->blocked_count].req->blocked(b->reqs.items[b->blocked_count].req, reason);
+        if (!b->may_block)
+            finish_batch(b, failure, log_result_text(result));
     }
+    if (!list_empty(&a->batches))
+        log_client_retry(&a->client);
 }
 
 static void handle_error(struct appender *a, struct outgoing_batch *b, const Flotilla__QueueResult *result)
 {
     int status = result->error;
-    bool is_disk_full = status == ERR_READ_ONLY || status == ERR_NO_SPACE;
+    int failure = log_client_failure(&a->client, &b->request, status);
     bool needs_epoch = status == ERR_OUT_OF_ORDER_SEQUENCE || status == ERR_FENCED_PRODUCER;
     if (needs_epoch && a->transactional_id != NULL) {
         finish_batch(b, ERR_TRANSACTION_FAILED, log_result_text(result));
@@ -447,15 +455,12 @@ static void handle_error(struct appender *a, struct outgoing_batch *b, const Flo
         log_client_retry(&a->client);
     } else if (status == ERR_QUEUE_FULL) {
         handle_screened(a, b, result);
-    } else if (is_disk_full && !b->waits_for_disk) {
-        finish_batch(b, ERR_READ_ONLY, log_result_text(result));
-    } else if (log_error_is_temporary(status) || status == ERR_UNKNOWN_QUEUE) {
-        /* After a deletion, appenders_check_logs ends the retries. */
-        if (is_disk_full)
-            report_blocked(a);
-        log_client_retry(&a->client);
+    } else if (failure == 0 || status == ERR_UNKNOWN_QUEUE) {
+        log_client_retry(&a->client); /* After a deletion, appenders_check_logs ends the retries. */
+    } else if (log_error_is_temporary(status)) {
+        block_or_fail_all(a, result);
     } else {
-        finish_batch(b, status, log_result_text(result));
+        finish_batch(b, failure, log_result_text(result));
     }
 }
 
@@ -609,9 +614,10 @@ void appender_add_to(struct appender *a, const struct append_target *target, con
     struct queue_router *r = a->client.router;
     a->is_screened = target->is_screened;
     struct outgoing_batch *b = list_empty(&a->batches) ? NULL : batch_of(list_last(&a->batches));
-    /* A batch waits for disk space or fails as a whole, so its messages must agree. */
-    if (b == NULL || b->waits_for_disk != req->waits_for_disk || !has_room(b, target, size)) {
-        b = add_batch(a, list_last(&a->batches), req->waits_for_disk);
+    /* A batch blocks or fails as a whole, so its messages must agree. */
+    bool may_block = req->blocked != NULL;
+    if (b == NULL || b->may_block != may_block || !has_room(b, target, size)) {
+        b = add_batch(a, list_last(&a->batches), may_block);
         send_soon(a);
         if (!env_timer_running(&a->sweep))
             env_timer_start(r->env, &a->sweep, SWEEP_NS, on_sweep);

@@ -23,8 +23,8 @@ struct append_outcome {
  * from inside appender_add. The callbacks must not call an appender. */
 struct append_req {
     void (*done)(struct append_req *req, const struct append_outcome *outcome);
-    void (*blocked)(struct append_req *req); /* Reports that the message waits for disk space. */
-    bool waits_for_disk;
+    /* Reports that the message waits for disk space or for a stalled leader. If NULL, it fails instead. */
+    void (*blocked)(struct append_req *req, const char *reason);
     bool is_abandoned; /* The owner sets this to allow the appender to give up. */
 };
 

@@ -1,8 +1,10 @@
 #include "node/service/queue_router/log_client.h"
 
 #include "node/base/assert.h"
+#include "node/env/sabotage.h"
 #include "node/queue/runtime.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 /* A new leader is announced one commit before it is ready, so the first retries follow each other closely. */
@@ -10,6 +12,8 @@
 #define BACKOFF_MAX_NS UINT64_C(500000000)
 /* A connection that has lasted this long resets the back-off. */
 #define STABLE_NS UINT64_C(1000000000)
+/* Rejections that are further apart do not form a series. */
+#define SERIES_GAP_NS (10 * BACKOFF_MAX_NS)
 
 /* A queue log that has clients. */
 struct known_log {
@@ -23,6 +27,61 @@ static struct known_log *find_log(struct queue_router *r, uint64_t log_id)
     struct known_log *log;
     HASH_FIND(hh, r->logs, &log_id, sizeof log_id, log);
     return log;
+}
+
+/* ---- the rule for retries ---- */
+
+static bool is_full_table(int status)
+{
+    return status == ERR_LIMIT_REACHED || status == ERR_TOO_MANY_PRODUCERS || status == ERR_QUEUE_STATE_FULL;
+}
+
+bool log_error_is_temporary(int status)
+{
+    enum error_class class = error_class_of(status);
+    return (class == ERROR_RETRIABLE || class == ERROR_OUTCOME_UNKNOWN) && !is_full_table(status) &&
+           status != ERR_QUEUE_FULL;
+}
+
+/* Returns true if a leader has declined the attempt for now, as opposed to an error that an election ends. */
+static bool is_temporary_rejection(int status)
+{
+    return log_error_is_temporary(status) && error_class_of(status) == ERROR_RETRIABLE &&
+           status != ERR_NOT_LEADER && status != ERR_LEADER_NOT_AVAILABLE && status != ERR_NOT_REPLICA &&
+           status != ERR_SHUTTING_DOWN && status != ERR_REPLICA_FAILED;
+}
+
+static void note_result(struct log_request *req, int status)
+{
+    struct log_client *c = req->client;
+    uint64_t now_ns = env_now_ns(c->router->env);
+    if (!is_temporary_rejection(status)) {
+        req->may_have_effect = true;
+        c->last_rejection_ns = 0;
+        return;
+    }
+    if (c->last_rejection_ns == 0 || now_ns - c->last_rejection_ns > SERIES_GAP_NS)
+        c->first_rejection_ns = now_ns;
+    c->last_rejection_ns = now_ns;
+}
+
+int log_client_failure(const struct log_client *c, const struct log_request *req, int status)
+{
+    if (is_full_table(status))
+        return env_sabotaged(c->router->env, SABOTAGE_LIMIT_RETRIED) ? 0 : ERR_LIMIT_REACHED;
+    if (status == ERR_READ_ONLY || status == ERR_NO_SPACE)
+        return ERR_READ_ONLY;
+    if (!log_error_is_temporary(status))
+        return status;
+    if (c->last_rejection_ns < c->first_rejection_ns + LOG_STALL_MS * NS_PER_MS)
+        return 0;
+    return req->may_have_effect ? ERR_TIMED_OUT : status;
+}
+
+bool log_creation_is_rejected(int status)
+{
+    return status == ERR_INVALID_PARTITIONS || status == ERR_INVALID_REPLICATION || status == ERR_TOO_LARGE ||
+           status == ERR_STORAGE_QUOTA_EXCEEDED || is_full_table(status);
 }
 
 /* ---- requests ---- */
@@ -41,6 +100,7 @@ void log_client_request(struct log_client *c, struct log_request *req, Flotilla_
 {
     ASSERT(!log_request_is_pending(req));
     req->id = frame->request_id = ++c->router->last_id;
+    req->client = c;
     req->cb = cb;
     list_push(&c->requests, &req->node);
     HASH_ADD(hh, c->router->requests, id, sizeof req->id, req);
@@ -56,8 +116,10 @@ static void remove_request(struct queue_router *r, struct log_request *req)
 
 void log_request_stop(struct log_client *c, struct log_request *req)
 {
-    if (log_request_is_pending(req))
-        remove_request(c->router, req);
+    if (!log_request_is_pending(req))
+        return;
+    req->may_have_effect = true;
+    remove_request(c->router, req);
 }
 
 void log_clients_receive(struct queue_router *r, const Flotilla__QueueFrame *frame,
@@ -68,13 +130,8 @@ void log_clients_receive(struct queue_router *r, const Flotilla__QueueFrame *fra
     if (req == NULL)
         return;
     remove_request(r, req);
+    note_result(req, frame->result->error);
     req->cb(req, frame->result, payload);
-}
-
-bool log_error_is_temporary(int status)
-{
-    enum error_class class = error_class_of(status);
-    return class == ERROR_RETRIABLE || class == ERROR_OUTCOME_UNKNOWN;
 }
 
 const char *log_result_text(const Flotilla__QueueResult *result)
@@ -87,7 +144,7 @@ const char *log_result_text(const Flotilla__QueueResult *result)
 static void drop_requests(struct log_client *c)
 {
     while (!list_empty(&c->requests))
-        remove_request(c->router, LIST_ITEM(list_first(&c->requests), struct log_request, node));
+        log_request_stop(c, LIST_ITEM(list_first(&c->requests), struct log_request, node));
 }
 
 static void disconnect(struct log_client *c)

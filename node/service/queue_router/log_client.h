@@ -10,6 +10,11 @@
 #include "node/queue/engine.h"
 #include "node/service/queue_router/router.h"
 
+/* A leader that has rejected every request for this long is *stalled*. It is longer than a fence and a
+ * consumer's grace period, and shorter than the frontends' timeouts, whose errors could not name the cause.
+ */
+enum { LOG_STALL_MS = 15000 };
+
 struct log_client;
 
 struct log_client_callbacks {
@@ -32,14 +37,19 @@ struct log_client {
     struct env_timer retry;
     uint64_t backoff_ns;
     uint64_t connected_ns;
+    uint64_t first_rejection_ns, last_rejection_ns; /* Of an unbroken series; the last is 0 without one. */
 };
 
 struct log_request;
 typedef void (*log_request_cb)(struct log_request *req, const Flotilla__QueueResult *result,
                                const struct slice *payload);
 
-/* The owner keeps a request in place while it is pending. All fields are private, and start out zeroed. */
+/* The owner keeps a request in place while it is pending. It starts out zeroed. */
 struct log_request {
+    /* Set when an attempt ends with anything but a temporary rejection. Only the owner clears it. */
+    bool may_have_effect;
+
+    struct log_client *client; /* This field and the following ones are private. */
     uint64_t id; /* 0 unless the request is pending. */
     log_request_cb cb;
     struct list node;
@@ -72,8 +82,21 @@ static inline bool log_request_is_pending(const struct log_request *req)
     return req->id != 0;
 }
 
-/* Returns true if a request that failed with this error may succeed in a later connection. */
+/* ---- the rule for retries (decision 189) ---- */
+
+/* Returns true if a request that failed with this error may succeed in a later connection. That is false for
+ * a limit that does not pass by itself. It suffices only for a request that has a deadline. */
 bool log_error_is_temporary(int status);
+/* Judges the error that the client has just received. Returns 0 if `req` is to be repeated. Otherwise it
+ * returns the error to report, which log_result_text explains:
+ *   ERR_LIMIT_REACHED  for a full table
+ *   ERR_READ_ONLY      for a full disk
+ *   ERR_TIMED_OUT      if the leader is stalled, and an earlier attempt may have taken effect
+ *   `status`           if the leader is stalled, or the error is not temporary */
+int log_client_failure(const struct log_client *c, const struct log_request *req, int status);
+/* Returns true if the controller has no room for a log that a message needs. After other errors, the message
+ * waits for a controller as it would for a leader. */
+bool log_creation_is_rejected(int status);
 /* Returns the explanation of a result's error. */
 const char *log_result_text(const Flotilla__QueueResult *result);
 

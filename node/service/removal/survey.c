@@ -179,7 +179,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
     if (status == 0) {
         log_client_close(&p->client);
         ask_next(p);
-    } else if (log_error_is_temporary(status) && status != ERR_QUEUE_STATE_FULL) {
+    } else if (log_error_is_temporary(status)) {
         log_client_retry(&p->client);
     } else {
         end_round(s, status == ERR_UNKNOWN_QUEUE ? ERR_CONFLICT : status, p->target,

@@ -223,9 +223,9 @@ static void on_writable(void *data)
     (void)data; /* PENDING_MAX keeps the publisher below its limit. */
 }
 
-static void on_blocked(void *data, bool is_blocked)
+static void on_blocked(void *data, const char *reason)
 {
-    verifier_count(((struct sim_publisher *)data)->all->verifier, "queue_publishers_blocked", is_blocked);
+    verifier_count(((struct sim_publisher *)data)->all->verifier, "queue_publishers_blocked", reason != NULL);
 }
 
 static void send_locally(struct sim_publisher *p, const struct draft *d)
@@ -295,10 +295,10 @@ struct sim_publisher *publishers_add_local(struct publishing *all, struct sim_no
     p->publisher = publisher_create(
         &p->session, &(struct publisher_options){.vhost = VHOST_DEFAULT,
                                                  .timeout_ms = is_patient ? 0 : LOCAL_TIMEOUT_MS,
-                                                 .waits_for_disk = is_patient,
+
                                                  .data = p,
                                                  .completed = on_completed,
                                                  .writable = on_writable,
-                                                 .blocked = on_blocked});
+                                                 .blocked = is_patient ? on_blocked : NULL});
     return p;
 }

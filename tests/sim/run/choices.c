@@ -32,7 +32,7 @@ bool run_is_disaster(const struct run_options *o)
         return !o->judges_pauses && o->backup == RUN_BACKUP_ON;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return is_between(o->sabotage, SABOTAGE_CUT_STAGGERED, SABOTAGE_SWEPT_TOO_EARLY);
-    return o->seed % 11 == 3 && o->scenario != SCENARIO_LOST_MAJORITY;
+    return o->seed % 11 == 3 && !o->has_tiny_limits && o->scenario != SCENARIO_LOST_MAJORITY;
 }
 
 /* Returns true if the cluster has a backup. By default, two more of those eleven runs have one. */
@@ -248,8 +248,8 @@ bool run_has_events(const struct run *r)
     const struct run_options *o = r->options;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return o->sabotage == SABOTAGE_EVENTS_UNREAD;
-    return !o->judges_pauses && !run_is_short(o) && !run_has_membership(o) && r->cluster.count >= 3 &&
-           r->scenario != SCENARIO_LOST_MAJORITY;
+    return !o->judges_pauses && !o->has_tiny_limits && !run_is_short(o) && !run_has_membership(o) &&
+           r->cluster.count >= 3 && r->scenario != SCENARIO_LOST_MAJORITY;
 }
 
 /* Returns true if access control is enforced. By default, it is in 8 of 21 runs without a deliberate bug. */
@@ -399,8 +399,28 @@ static void choose_for_disaster(struct run_options *o)
         o->clients = one_run_in(o, 4, choice + 2) ? WORKLOAD_MACHINES : 2;
 }
 
+/* Keeps a run with tiny limits short, and favors the clients whose requests the node itself repeats. */
+static void choose_for_tiny_limits(struct run_options *o)
+{
+    unsigned choice = FIRST_OTHER_CHOICE + 12; /* Beyond those of run_choose_cores. */
+    if (o->duration_ms == 0)
+        o->duration_ms = 500 + o->seed * 137 % 1500;
+    if (o->clients == 0)
+        o->clients = 2;
+    if (o->membership == RUN_MEMBERSHIP_OF_SEED && !one_run_in(o, 8, choice))
+        o->membership = RUN_MEMBERSHIP_OFF;
+    if (o->compaction == RUN_COMPACTION_OF_SEED && !one_run_in(o, 4, choice + 1))
+        o->compaction = RUN_COMPACTION_OFF;
+    if (o->protocols == RUN_PROTOCOLS_OF_SEED && !run_has_queues(o) && o->security != RUN_SECURITY_ON &&
+        (one_run_in(o, 2, choice + 2) || o->sabotage == SABOTAGE_LIMIT_RETRIED))
+        o->protocols = RUN_PROTOCOLS_ON;
+}
+
 void run_complete_options(struct run_options *o)
 {
+    o->has_tiny_limits |= o->sabotage == SABOTAGE_LIMIT_RETRIED;
+    if (o->has_tiny_limits)
+        choose_for_tiny_limits(o);
     if (o->judges_pauses)
         choose_for_pauses(o);
     if (run_is_disaster(o))

@@ -6,6 +6,7 @@
 #include "tests/sim/checkers/pauses.h"
 #include "tests/sim/clocks/wrong_clocks.h"
 #include "tests/sim/compaction/compaction_workload.h"
+#include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/remote/remote_workload.h"
@@ -45,9 +46,9 @@ static unsigned draw_cluster(struct run *r)
     if (o->has_clients_ahead) /* The models of the clients never forget a partition. */
         r->faults &= ~FAULT_BIT(FAULT_GROW);
     r->scenario = scenario_choose(r->sim, o->faults, (enum scenario_kind)o->scenario);
-    if (run_is_disaster(o) && r->scenario == SCENARIO_LOST_MAJORITY)
+    if ((run_is_disaster(o) || o->has_tiny_limits) && r->scenario == SCENARIO_LOST_MAJORITY)
         r->scenario = NO_SCENARIO;
-    if (run_is_short(o) && count > 3)
+    if ((run_is_short(o) || o->has_tiny_limits) && count > 3)
         count -= 2;
     if (!run_has_membership(o))
         return o->nodes != 0 ? o->nodes : count;
@@ -120,6 +121,8 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
     if (options.cores > 1 && r->plan.machines == CLUSTER_MAX_HOSTS)
         r->plan.machines--;
     draw_archive(r, &options);
+    if (r->options->has_tiny_limits)
+        options.tiny_limits = tiny_limits_draw(r->sim, r->options->verbose);
     history_init(&r->history, r->counters);
     if (r->options->judges_pauses)
         r->history.pauses = pauses_create(r->sim, &r->history, r->options->verbose);

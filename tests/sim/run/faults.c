@@ -7,6 +7,7 @@
 #include "tests/sim/clients/steady_clients.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/faults/single_fault.h"
+#include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/remote/remote_workload.h"
@@ -64,6 +65,7 @@ static void grow_metadata_log(struct run *r)
 
 static void start_load(struct run *r)
 {
+    tiny_limits_set_lasting(&r->cluster, true);
     workload_start(&r->workload);
     members_start(&r->members);
     queue_workload_start(r->queues);

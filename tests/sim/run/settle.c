@@ -4,8 +4,10 @@
 #include "proto/util/units.h"
 #include "tests/sim/api/api_workload.h"
 #include "tests/sim/backup/relay.h"
+#include "tests/sim/checkers/answers.h"
 #include "tests/sim/clients/search_audit.h"
 #include "tests/sim/compaction/compaction_workload.h"
+#include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
@@ -80,6 +82,25 @@ static void heal(struct run *r)
     txn_workload_end(r->transactions);
     relay_workload_end(r->relay);
     remote_workload_end(r->remote);
+}
+
+/* The limits stay tiny during this wait, so a request that needs them lifted fails the run. */
+static void await_answers(struct run *r)
+{
+    char why[256], ignored[256];
+    uint64_t load_end_ns = sim_now_ns(r->sim), begin_ms = run_now_ms(r);
+    if (!r->options->has_tiny_limits)
+        return;
+    run_lift_throttles(r);
+    while (!answers_are_complete(&r->cluster, load_end_ns, why, sizeof(why)) && run_step(r)) {
+        run_restart_failed(r);
+        cluster_operator_finish(r->cluster_operator, ignored, sizeof(ignored));
+        if (run_now_ms(r) - begin_ms >= RUN_CONVERGE_MS)
+            history_fail(&r->history, "%d s after all faults were healed, %s", RUN_CONVERGE_MS / 1000, why);
+    }
+    counters_add(r->counters, "answers_awaited_ms", run_now_ms(r) - begin_ms);
+    run_note(r, "lift the limits");
+    tiny_limits_set_lasting(&r->cluster, false);
 }
 
 void run_lift_throttles(struct run *r)
@@ -232,5 +253,5 @@ void run_audit_events(struct run *r)
 
 void run_settle(struct run *r)
 {
-    run_phases(r, (void (*const[])(struct run *)){heal, converge, audit, NULL});
+    run_phases(r, (void (*const[])(struct run *)){heal, await_answers, converge, audit, NULL});
 }

@@ -133,6 +133,7 @@ static void on_completed(void *data, const struct publish_result *result)
     assert_true((result->status != 0) == (result->message[0] != '\0'));
     if (result->status == ERR_NO_ROUTE)
         assert_int_equal(message_number(&result->returned->record), p->completed);
+    snprintf(p->error, sizeof p->error, "%s", result->message);
     p->status[p->completed] = result->status;
     p->partition[p->completed] = result->partition;
     p->offset[p->completed] = result->offset;
@@ -146,9 +147,9 @@ static void on_writable(void *data)
     p->writable_calls++;
 }
 
-static void on_blocked(void *data, bool is_blocked)
+void test_publisher_on_blocked(void *data, const char *reason)
 {
-    ((struct test_publisher *)data)->is_blocked = is_blocked;
+    ((struct test_publisher *)data)->is_blocked = reason != NULL;
 }
 
 void test_publisher_open(struct test_publisher *p, struct visitor *v, struct publisher_options options)
@@ -157,7 +158,6 @@ void test_publisher_open(struct test_publisher *p, struct visitor *v, struct pub
     options.data = p;
     options.completed = on_completed;
     options.writable = on_writable;
-    options.blocked = on_blocked;
     *p = (struct test_publisher){.cluster = v->cluster, .publisher = publisher_create(&v->session, &options)};
     /* Tests may isolate the node next, and expect it to route. */
     for (unsigned ms = 0; ms < SETTLE_MS && !cluster_may_route(v->session.service->cluster); ms++)

@@ -50,11 +50,13 @@ struct test_publisher {
     bool is_duplicate[RECORDED_MAX];
     uint32_t partition[RECORDED_MAX];
     int64_t offset[RECORDED_MAX];
+    char error[256]; /* Of the last message. */
     unsigned writable_calls;
     bool is_blocked;
     size_t padding; /* Bytes that follow the number in each body. */
 };
-/* The callbacks and the virtual host of `options` are filled in. */
+void test_publisher_on_blocked(void *data, const char *reason);
+/* The virtual host of `options` and its callbacks, except `blocked`, are filled in. */
 void test_publisher_open(struct test_publisher *p, struct visitor *v, struct publisher_options options);
 /* Sets the body, and an empty exchange if there is none. */
 void test_publish_one(struct test_publisher *p, struct publication publication);

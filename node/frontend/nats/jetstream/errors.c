@@ -32,6 +32,7 @@ static enum js_error_code code_of(int status)
     case ERR_TOO_LARGE:
     case ERR_READ_ONLY:
     case ERR_STORAGE_QUOTA_EXCEEDED:
+    case ERR_LIMIT_REACHED:
         return JS_INSUFFICIENT_RESOURCES;
     case ERR_NOT_PRIMARY:
     case ERR_INVALID_TRANSACTION_STATE:

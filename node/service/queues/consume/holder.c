@@ -641,7 +641,11 @@ static void on_attached(struct log_request *req, const Flotilla__QueueResult *re
     (void)payload;
     struct receiver_holder *h = container_of(req, struct receiver_holder, attach);
     h->owner->has_dropped_settlements |= result->error == ERR_LEASE_LOST && !list_empty(&h->settlements);
-    if (result->error == ERR_OVERLOADED && !h->was_attached) {
+    /* A consumer that is attached already has no request to answer, and outlasts a leader that loads. */
+    bool is_overloaded = result->error == ERR_OVERLOADED;
+    bool has_failed = log_client_failure(&h->client, req, result->error) != 0;
+    if (h->was_attached ? is_overloaded && has_failed : is_overloaded || has_failed) {
+        h->owner->changed(h->owner);
         fail(h, result->error, log_result_text(result));
     } else if (check_result(h, result)) {
         h->is_attached = h->was_attached = h->has_work = true;

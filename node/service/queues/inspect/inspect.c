@@ -385,7 +385,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
     struct part *part = container_of(request, struct part, request);
     struct inspect_op *op = part->op;
     part->awaits_bucket = result->error == ERR_REMOTE_UNAVAILABLE;
-    if (log_error_is_temporary(result->error) && result->error != ERR_QUEUE_STATE_FULL) {
+    if (log_error_is_temporary(result->error)) {
         log_client_retry(&part->client);
         return;
     }

@@ -125,11 +125,6 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
     env_defer(c->service->env, &c->appended, handle_outcome);
 }
 
-static void ignore_blocked(struct append_req *req)
-{
-    (void)req;
-}
-
 static void append(struct fifo_claim *c, const struct queue_meta *q, const struct fifo_message *message)
 {
     const struct record *r = &message->record;
@@ -158,13 +153,10 @@ static void append(struct fifo_claim *c, const struct queue_meta *q, const struc
 
 /* ---- creating the queue ---- */
 
-/* The message waits for a controller as it would for a leader, and fails only if there is no room. */
 static void on_created(struct cluster_op *op)
 {
-    bool is_rejected = op->status == ERR_INVALID_PARTITIONS || op->status == ERR_INVALID_REPLICATION ||
-                       op->status == ERR_TOO_LARGE;
-    fail(container_of(op, struct fifo_claim, creation), is_rejected ? op->status : ERR_NOT_READY,
-         op->message);
+    fail(container_of(op, struct fifo_claim, creation),
+         log_creation_is_rejected(op->status) ? op->status : ERR_NOT_READY, op->message);
 }
 
 /* The queue counts towards the shares of the first publisher, because it needs a Raft group. */
@@ -183,13 +175,11 @@ static void create_queue(struct fifo_claim *c, const struct session *session, co
 /* ---- the interface ---- */
 
 struct fifo_claim *fifo_claim_start(const struct session *session, const char *vhost, const char *topic,
-                                    const struct fifo_message *message, bool waits_for_disk, fifo_claim_cb cb,
-                                    void *data)
+                                    const struct fifo_message *message, fifo_claim_cb cb, void *data)
 {
     char name[QUEUE_NAME_MAX + 1];
     struct fifo_claim *c = memory_alloc(sizeof *c);
-    *c = (struct fifo_claim){session->service, cb, data,
-                             .append = {on_appended, ignore_blocked, .waits_for_disk = waits_for_disk}};
+    *c = (struct fifo_claim){session->service, cb, data, .append = {.done = on_appended}};
     session_init_internal(&c->reader, &c->service->sessions);
     fifo_topic_name_queue(topic, name);
     const struct queue_meta *q = metadata_queue(cluster_metadata(c->service->cluster), vhost, name);

@@ -26,8 +26,7 @@ typedef void (*fifo_claim_cb)(void *data, const struct fifo_outcome *outcome);
 /* Copies its arguments. The record must have HEADER_DEDUP_ID. The callback runs once, and never from inside
  * this call. The claim waits for leaders without a limit, and frees itself. */
 struct fifo_claim *fifo_claim_start(const struct session *session, const char *vhost, const char *topic,
-                                    const struct fifo_message *message, bool waits_for_disk, fifo_claim_cb cb,
-                                    void *data);
+                                    const struct fifo_message *message, fifo_claim_cb cb, void *data);
 /* Prevents the callback. The message may still become the original. */
 void fifo_claim_stop(struct fifo_claim *c);
 

@@ -86,6 +86,7 @@ struct publisher {
     struct fair_hold user; /* Only names the user. The messages count their own memory. */
     size_t blocked_count;
     struct list full_node; /* In the router's `full_publishers` while publisher_is_full is true. */
+    char *blocked_reason;
     bool reported_blocked;
     bool has_failed; /* See stops_at_error. */
     bool is_destroyed;
@@ -261,13 +262,17 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
         free_message(m);
 }
 
-static void on_blocked(struct append_req *req)
+static void on_blocked(struct append_req *req, const char *reason)
 {
     struct publisher_message *m = container_of(req, struct publisher_message, append);
     if (m->is_blocked || m->publisher == NULL)
         return;
     m->is_blocked = true;
-    m->publisher->blocked_count++;
+    async_watch_end(m->router->env, m);
+    if (m->publisher->blocked_count++ == 0) {
+        free(m->publisher->blocked_reason);
+        m->publisher->blocked_reason = memory_strdup(reason);
+    }
     report_soon(m->publisher);
 }
 
@@ -311,6 +316,7 @@ static void report_message(struct publisher *p, struct publisher_message *m)
         stop_claim(p);
     list_remove(&m->node);
     list_remove(&m->held_node);
+    async_watch_end(p->router->env, m);
     p->reported++;
     p->bytes -= m->size;
     p->blocked_count -= m->is_blocked;
@@ -368,6 +374,7 @@ static void free_publisher(struct publisher *p)
     write_rights_close(&p->rights);
     fair_hold_close(&p->user);
     free(p->session_copy);
+    free(p->blocked_reason);
     free(p->vhost);
     free(p);
 }
@@ -382,8 +389,7 @@ static void on_report(struct env_task *task)
     }
     if (!p->is_destroyed && p->reported_blocked != (p->blocked_count > 0)) {
         p->reported_blocked = p->blocked_count > 0;
-        if (p->options.blocked != NULL)
-            p->options.blocked(p->options.data, p->reported_blocked);
+        p->options.blocked(p->options.data, p->reported_blocked ? p->blocked_reason : NULL);
     }
     if (publisher_is_full(p) && !exceeds_limits(p)) {
         list_remove(&p->full_node);
@@ -480,8 +486,7 @@ static void claim(struct publisher *p, const struct publication *pub, const stru
         return;
     struct fifo_message message = {placement->admitted, placement->recipients};
     message.record.timestamp_ms = placement->record.timestamp_ms;
-    p->claim = fifo_claim_start(p->session, p->vhost, pub->exchange, &message, p->options.waits_for_disk,
-                                on_claimed, p);
+    p->claim = fifo_claim_start(p->session, p->vhost, pub->exchange, &message, on_claimed, p);
 }
 
 static void on_turn(struct pace *pace);
@@ -618,16 +623,12 @@ static void on_leased(struct routing_wait *wait)
     place_held(p);
 }
 
-/* The message waits for a controller as it would for a leader, and fails only if there is no room for a log.
- */
 static void on_inbox_created(struct cluster_op *op)
 {
     struct publisher *p = container_of(op, struct publisher, inbox_creation);
     struct publisher_message *m =
         list_empty(&p->held) ? NULL : LIST_ITEM(list_first(&p->held), struct publisher_message, held_node);
-    bool is_rejected = op->status == ERR_INVALID_PARTITIONS || op->status == ERR_INVALID_REPLICATION ||
-                       op->status == ERR_TOO_LARGE;
-    if (is_rejected && m != NULL && m->sequence == p->inbox_sequence) {
+    if (log_creation_is_rejected(op->status) && m != NULL && m->sequence == p->inbox_sequence) {
         set_error(m, op->status, op->message);
         list_remove(&m->held_node);
     }
@@ -704,7 +705,7 @@ uint64_t publisher_send(struct publisher *p, const struct publication *publicati
     struct queue_router *r = p->router;
     struct publisher_message *m = memory_alloc(sizeof *m);
     *m = (struct publisher_message){
-        .append = {.done = on_appended, .blocked = on_blocked, .waits_for_disk = p->options.waits_for_disk},
+        .append = {.done = on_appended, .blocked = p->options.blocked != NULL ? on_blocked : NULL},
         .publisher = p,
         .router = r,
         .offset = -1,
@@ -715,6 +716,7 @@ uint64_t publisher_send(struct publisher *p, const struct publication *publicati
     fair_hold_copy(&m->hold, &p->user);
     charge(m, sizeof *m);
     r->counters.published++;
+    async_watch_begin(r->env, m);
     if (must_hold(p) || !place(p, m, publication))
         hold(p, m, publication);
     if (is_done(m) || check_deadline(p, m))

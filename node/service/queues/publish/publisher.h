@@ -66,7 +66,9 @@ struct publish_result {
      *   ERR_INVALID_ARGUMENT  see has_user_property; or a queue excludes the message
      *   ERR_CONTRACT_VIOLATED a target's contract rejects the message, so no target gets it
      *   ERR_NOT_ENOUGH_REPLICAS   the same, but this node may lack the newest schemas
-     *   ERR_READ_ONLY         a disk is full, and the publisher does not wait
+     *   ERR_READ_ONLY         a disk is full; see `blocked`
+     *   ERR_LIMIT_REACHED     a table is full, which `message` names
+     *   any retriable error   a stalled leader has rejected it; see `blocked`
      *   ERR_NOT_PRIMARY       the cluster accepts no writes; one of several queues may have the message
      *   ERR_STORAGE_QUOTA_EXCEEDED   at least one queue, or the topic, rejected it
      *   ERR_CANCELED          the message was discarded; see stops_at_error
@@ -87,7 +89,6 @@ struct publish_result {
 struct publisher_options {
     const char *vhost;   /* Copied. */
     uint64_t timeout_ms; /* Limit on the wait for a message's outcome; 0 means none. */
-    bool waits_for_disk; /* If true, a full disk blocks the publisher instead of failing its messages. */
     /* If true, the messages after one that is invalid, denied or for an unknown exchange are discarded. */
     bool stops_at_error;
     bool skips_quota; /* Set if another call has already charged each message. */
@@ -97,8 +98,9 @@ struct publisher_options {
     void (*completed)(void *data, const struct publish_result *result);
     /* Reports that publisher_is_full has become false. */
     void (*writable)(void *data);
-    /* Reports that messages have started or stopped waiting for disk space. May be NULL. */
-    void (*blocked)(void *data, bool is_blocked);
+    /* Reports that messages wait for disk space or for a stalled leader (log_client.h) or, with a NULL
+     * `reason`, that they no longer do. Without this callback, such messages fail. */
+    void (*blocked)(void *data, const char *reason);
 };
 
 /* The session must remain valid until publisher_destroy. */

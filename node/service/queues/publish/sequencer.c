@@ -256,16 +256,19 @@ static void on_result(struct log_request *req, const Flotilla__QueueResult *resu
     struct sequencer *s = container_of(req, struct sequencer, request);
     struct chain_end end;
     int status = result->error;
-    bool lacks_space = status == ERR_READ_ONLY || status == ERR_NO_SPACE || status == ERR_QUEUE_FULL;
+    int failure = log_client_failure(&s->client, req, status);
+    /* After a retriable error, the client would reconnect and repeat its messages without end. */
+    if (s->is_open && failure == status && failure != ERR_READ_ONLY && log_error_is_temporary(status))
+        failure = ERR_LIMIT_REACHED;
     if (status == 0)
         confirm_sent(s, result->base_offset);
     else if (status == ERR_CONFLICT &&
              sscanf(result->message, CHAIN_CONFLICT_FORMAT, &end.offset, &end.mark, &end.ticket) == 3)
         handle_conflict(s, end);
-    else if (!lacks_space && (log_error_is_temporary(status) || status == ERR_UNKNOWN_QUEUE))
+    else if (failure == 0 || status == ERR_UNKNOWN_QUEUE)
         log_client_retry(&s->client);
     else
-        stop(s, status,
+        stop(s, failure,
              status == ERR_QUEUE_FULL ? "the topic has reached a limit, and discards new messages"
                                       : log_result_text(result));
     advance_soon(s);
@@ -328,6 +331,7 @@ static void choose_groups(struct sequencer *s)
             break;
     }
     s->sent_groups = count;
+    s->request.may_have_effect = false;
     s->mark = s->is_strict ? (int64_t)g->id : (s->mark + 1) & CHAIN_MARK_MAX;
 }
 

@@ -495,6 +495,7 @@ static void report(struct commit *c)
     return_producer(c, false);
     env_timer_stop(c->router->env, &c->deadline);
     env_timer_stop(c->router->env, &c->retry);
+    async_watch_end(c->router->env, c);
     c->stage = REPORTED;
     c->append.is_abandoned = c->required_append.is_abandoned = true;
     counters->unknown_commits += c->status == ERR_OUTCOME_UNKNOWN;
@@ -556,6 +557,12 @@ static void initialize(struct commit *c)
     if (c->result == 0) {
         c->producer->timeout_ms = timeout_ms(c);
         begin_writing(c);
+        return;
+    }
+    if (c->result == ERR_TOO_MANY_TRANSACTIONS || c->result == ERR_LIMIT_REACHED) {
+        fail(c, ERR_LIMIT_REACHED,
+             "the commit needs a transactional id, but max-transactional-ids is reached; raise it");
+        report(c);
         return;
     }
     /* Another id may have another coordinator, and no marker to wait for. */
@@ -646,6 +653,7 @@ static void destroy(struct commit *c)
         free(a);
     }
     list_remove(&c->waiting_node);
+    async_watch_end(c->router->env, c);
     fair_hold_close(&c->memory);
     admit_waiting(c->router);
     env_task_stop(c->router->env, &c->task);
@@ -692,6 +700,7 @@ struct commit *commit_create(struct queue_router *r)
 {
     struct commit *c = memory_zalloc(sizeof *c);
     c->router = r;
+    async_watch_begin(r->env, c);
     c->append.done = on_appended;
     c->required_append.done = on_required_appended;
     list_init(&c->copies);

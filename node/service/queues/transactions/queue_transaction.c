@@ -394,7 +394,7 @@ static bool is_blameless(int status)
 {
     return error_class_of(status) == ERROR_RETRIABLE || status == ERR_TRANSACTION_FAILED ||
            status == ERR_STORAGE_QUOTA_EXCEEDED || status == ERR_NOT_PRIMARY || status == ERR_MIGRATING ||
-           status == ERR_OUTCOME_UNKNOWN;
+           status == ERR_OUTCOME_UNKNOWN || status == ERR_LIMIT_REACHED;
 }
 
 bool queue_transaction_excuses(const struct receiver *r, struct message_ref ref, int status)

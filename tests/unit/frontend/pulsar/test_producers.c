@@ -1,7 +1,10 @@
 /* Tests Pulsar's names, producers, duplicates and schemas on simulated nodes. */
+#include "node/app/node_internal.h"
 #include "node/cluster/cluster.h"
 #include "node/frontend/pulsar/names.h"
+#include "node/partition/internal.h"
 #include "node/partition/producers/chain.h"
+#include "node/service/queue_router/log_client.h"
 #include "proto/batch.h"
 #include "tests/unit/support/protocols/pulsar_client.h"
 #include "tests/unit/support/router_clients.h"
@@ -430,6 +433,31 @@ static void test_message_fails_if_the_topic_discards_new_ones(void **state)
     expect_stored(1);
 }
 
+static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size, char *message,
+                        size_t message_size)
+{
+    (void)data, (void)log_id, (void)purpose, (void)size;
+    snprintf(message, message_size, "limit and remedy");
+    return ERR_OVERLOADED;
+}
+
+static void test_stalled_leader_fails_all_pending_messages(void **state)
+{
+    (void)state;
+    open_cluster("");
+    open_producer(&first, 0);
+    send_batch(&first, 0, 0, 1);
+    expect_receipt(&first, 0, 0);
+    for (unsigned i = 0; i < cluster.count; i++)
+        cluster.nodes[i]->service.broker->options.admit = reject_batch;
+    send_batch(&first, 1, 1, 1);
+    run_loop_for(cluster.env, LOG_STALL_MS - 1000);
+    send_batch(&first, 2, 2, 1);
+    expect_send_error(&first, "limit and remedy");
+    expect_send_error(&first, "limit and remedy");
+    expect_stored(1);
+}
+
 static void test_go_client_gets_a_rejection_when_it_reopens_the_producer(void **state)
 {
     Pulsar__Connect connect = PULSAR__CONNECT__INIT;
@@ -613,6 +641,7 @@ int main(void)
         cmocka_unit_test_teardown(test_new_dedup_window_applies_to_a_connected_producer, tear_down),
         cmocka_unit_test_teardown(test_end_of_deduplication_fences_no_producer, tear_down),
         cmocka_unit_test_teardown(test_message_fails_if_the_topic_discards_new_ones, tear_down),
+        cmocka_unit_test_teardown(test_stalled_leader_fails_all_pending_messages, tear_down),
         cmocka_unit_test_teardown(test_full_disk_closes_the_producer_and_its_repetition_is_stored_once,
                                   tear_down),
         cmocka_unit_test_teardown(test_go_client_gets_a_rejection_when_it_reopens_the_producer, tear_down),

@@ -307,7 +307,7 @@ static void set_disks_full(bool is_full)
     run_loop_for(cluster.env, 10000); /* The nodes measure their disks. */
 }
 
-static void test_full_disk_delays_a_sender_but_not_a_consumer(void **state)
+static void test_full_disk_fails_a_sender_but_not_a_consumer(void **state)
 {
     (void)state;
     call(&a, "SEND", "destination:full\n\n1");
@@ -317,13 +317,8 @@ static void test_full_disk_delays_a_sender_but_not_a_consumer(void **state)
     call(&b, "SUBSCRIBE", "id:1\ndestination:full\nack:client\n\n");
     expect_body(&b, "1");
     call(&b, "ACK", "id:1\n\n");
-    run_loop_for(cluster.env, 60000);
-    expect_nothing(&a);
-    expect_nothing(&b);
+    expect_error(&a, "disk-reserve");
     set_disks_full(false);
-    expect(&a, "RECEIPT");
-    expect_body(&b, "2");
-    expect_body(&b, "3");
     expect_nothing(&b);
 }
 
@@ -652,7 +647,7 @@ int main(void)
         TEST(test_receipt_waits_for_a_quorum),
         TEST(test_abort_after_unsubscribe_waits_for_earlier_acks),
         TEST(test_stopping_node_sends_pending_receipts),
-        TEST(test_full_disk_delays_a_sender_but_not_a_consumer),
+        TEST(test_full_disk_fails_a_sender_but_not_a_consumer),
         TEST(test_commits_that_fail_on_a_full_disk_do_not_dead_letter),
         TEST(test_transaction_without_memory_for_its_acks_gets_an_error),
         TEST(test_unknown_name_with_a_dot_is_rejected_once_it_could_mean_another_host),

@@ -2,6 +2,8 @@
 #include "node/env/env_ops.h"
 #include "node/env/work/pace.h"
 #include "node/monitor/monitor.h"
+#include "node/partition/internal.h"
+#include "node/service/queue_router/log_client.h"
 #include "node/service/queue_router/reply.h"
 #include "proto/partitioner.h"
 #include "tests/unit/monitoring_of.h"
@@ -416,7 +418,8 @@ static void test_publish_on_full_disk_waits_or_fails(void **state)
     (void)state;
     router_fixture_declare(&f, "replicas=1");
     struct test_publisher *waiting = &f.publishers[1];
-    test_publisher_open(waiting, &f.at[f.follower], (struct publisher_options){.waits_for_disk = true});
+    test_publisher_open(waiting, &f.at[f.follower],
+                        (struct publisher_options){.blocked = test_publisher_on_blocked});
     sim_disk_capacity(cluster->hosts[f.leader], 128 * MIB);
     router_fixture_run(&f, 10000); /* The node measures its disk. */
     p->padding = waiting->padding = MIB / 4;
@@ -426,10 +429,60 @@ static void test_publish_on_full_disk_waits_or_fails(void **state)
     assert_int_equal(p->status[p->sent - 1], ERR_READ_ONLY);
     test_publish(waiting, "q", 2);
     AWAIT(waiting->is_blocked);
+    test_publish(p, "q", 1); /* The blocked messages do not hold it back. */
+    assert_int_equal(test_publisher_await(p), ERR_READ_ONLY);
     sim_disk_capacity(cluster->hosts[f.leader], UINT64_C(1) << 40);
     test_publisher_confirm(waiting);
     assert_false(waiting->is_blocked);
-    assert_int_equal(ready(f.queue_id), p->sent - 1 + 2);
+    assert_int_equal(ready(f.queue_id), p->sent - 2 + 2);
+}
+
+static int rejection;
+
+static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size, char *message,
+                        size_t message_size)
+{
+    (void)data, (void)log_id, (void)purpose, (void)size;
+    snprintf(message, message_size, "%s", rejection != 0 ? "limit and remedy" : "");
+    return rejection;
+}
+
+static void test_publish_that_leader_keeps_rejecting_gets_the_reason(void **state)
+{
+    static const struct {
+        int rejection, reported;
+        bool is_repeated, blocks;
+    } cases[] = {{ERR_LIMIT_REACHED, ERR_LIMIT_REACHED, false, false},
+                 {ERR_TOO_MANY_PRODUCERS, ERR_LIMIT_REACHED, false, false},
+                 {ERR_QUEUE_STATE_FULL, ERR_LIMIT_REACHED, false, false},
+                 {ERR_NO_SPACE, ERR_READ_ONLY, false, true},
+                 {ERR_OVERLOADED, ERR_OVERLOADED, true, true},
+                 {ERR_NOT_ENOUGH_REPLICAS, ERR_NOT_ENOUGH_REPLICAS, true, true}};
+    (void)state;
+    router_fixture_declare(&f, "");
+    struct test_publisher *waiting = &f.publishers[1];
+    test_publisher_open(waiting, &f.at[f.follower],
+                        (struct publisher_options){.blocked = test_publisher_on_blocked});
+    for (unsigned i = 0; i < cluster->count; i++)
+        cluster->nodes[i]->service.broker->options.admit = reject_batch;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        uint64_t stored = ready(f.queue_id);
+        router_fixture_run(&f, 1500); /* A pipelined batch would have an unknown outcome. */
+        rejection = cases[i].rejection;
+        test_publish(waiting, "q", 1);
+        test_publish(p, "q", 1);
+        router_fixture_run(&f, 2000);
+        assert_int_equal(p->completed < p->sent, cases[i].is_repeated);
+        router_fixture_run(&f, cases[i].is_repeated ? LOG_STALL_MS : 0);
+        assert_int_equal(test_publisher_await(p), cases[i].reported);
+        assert_string_equal(p->error, "limit and remedy");
+        assert_int_equal(waiting->is_blocked, cases[i].blocks);
+        rejection = 0;
+        test_publish(p, "q", 1);
+        assert_int_equal(test_publisher_await(p), 0);
+        assert_int_equal(test_publisher_await(waiting), cases[i].blocks ? 0 : cases[i].reported);
+        assert_int_equal(ready(f.queue_id), stored + 1 + cases[i].blocks);
+    }
 }
 
 static void test_publisher_destroyed_still_stores_its_messages(void **state)
@@ -596,6 +649,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_backlog_of_transient_queue_fills_the_disk_and_arrives, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_to_deleted_queue_succeeds, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_that_leader_keeps_rejecting_gets_the_reason, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_after_timeout_continues_without_duplicates, set_up,
                                         router_fixture_tear_down),

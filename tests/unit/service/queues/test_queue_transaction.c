@@ -359,7 +359,7 @@ static void test_prepared_lease_outlasts_its_deadline_and_returns_after_the_abor
     assert_true(commit() == 0 && visitor_describe(client, id).acknowledged == 1);
 }
 
-static void test_open_commit_holds_its_place_and_delays_a_dead_letter(void **state)
+static void test_open_commit_holds_its_place_but_no_publisher(void **state)
 {
     (void)state;
     uint64_t id = visitor_declare(client, "a", "max-length=1 overflow=reject-publish-dlx");
@@ -374,8 +374,10 @@ static void test_open_commit_holds_its_place_and_delays_a_dead_letter(void **sta
     router_fixture_run(&f, 4000);
     test_publish(p, "a", 1);
     router_fixture_run(&f, 1000);
-    assert_true(result == PENDING && p->completed == 0);
-    test_publisher_confirm(p); /* The abort frees the place. */
+    assert_true(result == PENDING && p->status[0] == ERR_INVALID_TRANSACTION_STATE);
+    AWAIT(result != PENDING); /* The abort frees the place. */
+    test_publish(p, "a", 1);
+    assert_int_equal(test_publisher_await(p), 0);
     assert_int_equal(ready(id), 1);
 }
 
@@ -763,7 +765,7 @@ int main(void)
         TEST(test_single_write_that_becomes_a_dead_letter_is_no_rollback),
         TEST(test_attached_queue_takes_part_with_its_topic_and_its_inbox),
         TEST(test_prepared_lease_outlasts_its_deadline_and_returns_after_the_abort),
-        TEST(test_open_commit_holds_its_place_and_delays_a_dead_letter),
+        TEST(test_open_commit_holds_its_place_but_no_publisher),
         TEST(test_client_cannot_fence_the_nodes_ids),
         TEST(test_restore_keeps_a_prepared_lease_until_its_marker),
         TEST(test_lost_majority_releases_a_prepared_lease_no_earlier_than_the_sends),

@@ -1,0 +1,53 @@
+/* Tests how each protocol reports the errors of a limit. */
+#include "node/api/problem.h"
+#include "node/frontend/amqp/call.h"
+#include "node/frontend/amqp1/connection.h"
+#include "node/frontend/nats/jetstream/errors.h"
+#include "node/frontend/pulsar/pulsar_connection.h"
+#include "node/frontend/sqs/call.h"
+#include "proto/kafka/errors.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+static void test_limit_is_no_internal_error_and_keeps_its_text(void **state)
+{
+    static const struct {
+        int status, http, kafka, amqp, jetstream, pulsar;
+        const char *sqs;
+    } cases[] = {
+        {ERR_LIMIT_REACHED, 507, KAFKA_ERR_POLICY_VIOLATION, AMQP_PRECONDITION_FAILED,
+         JS_INSUFFICIENT_RESOURCES, PULSAR__CODE__NOT_ALLOWED, "OverLimit"},
+        {ERR_STORAGE_QUOTA_EXCEEDED, 507, KAFKA_ERR_POLICY_VIOLATION, AMQP_PRECONDITION_FAILED,
+         JS_INSUFFICIENT_RESOURCES, PULSAR__CODE__NOT_ALLOWED, "OverLimit"},
+        {ERR_READ_ONLY, 503, KAFKA_ERR_KAFKA_STORAGE_ERROR, AMQP_RESOURCE_ERROR, JS_INSUFFICIENT_RESOURCES,
+         PULSAR__CODE__NOT_READY, "ServiceUnavailable"},
+        {ERR_OVERLOADED, 429, KAFKA_ERR_REQUEST_TIMED_OUT, AMQP_RESOURCE_ERROR, JS_TOO_MANY_REQUESTS,
+         PULSAR__CODE__NOT_READY, "RequestThrottled"},
+    };
+    const char *text = "limit and remedy";
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        int status = cases[i].status;
+        struct js_error jetstream;
+        struct sqs_error sqs = {0};
+        js_error_from_status(&jetstream, status, text);
+        sqs_error_from_status(&sqs, status, text);
+        assert_int_equal(problem_status(status), cases[i].http);
+        assert_int_equal(kafka_error_from(status), cases[i].kafka);
+        assert_int_equal(amqp_reply_of(status), cases[i].amqp);
+        assert_string_equal(amqp1_condition_of(status), "amqp:resource-limit-exceeded");
+        assert_int_equal(pulsar_code_of(status), cases[i].pulsar);
+        assert_int_equal(jetstream.code, cases[i].jetstream);
+        assert_string_equal(jetstream.description, text);
+        assert_string_equal(sqs.type, cases[i].sqs);
+        assert_string_equal(sqs.message, text);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_limit_is_no_internal_error_and_keeps_its_text)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
