@@ -363,6 +363,9 @@ int partition_read(struct partition *p, struct partition_read *read, int64_t off
         return turn_to_bucket(read);
     if (offset < partition_local_start_offset(p) && !partition_is_deleted(p, offset))
         return ERR_REMOTE_UNAVAILABLE; /* The offset lies in a gap, which is about to be closed. */
+    if (read->fragment != NULL)
+        return log_read_fragment(raft_group_log(p->group), read->result, offset, limit_offset, read->fragment,
+                                 on_log_read);
     return (read->may_use_disk ? log_read : log_read_cached)(raft_group_log(p->group), read->result, offset,
                                                              limit_offset, max_bytes, on_log_read);
 }

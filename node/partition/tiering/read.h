@@ -51,6 +51,7 @@ struct partition_read {
     /* If true, a read that would wait for the bucket returns nothing, and sets `needs_bucket`. */
     bool skips_bucket;
     uint32_t bucket_wait_ms; /* A limit below BUCKET_WAIT_MS, or 0. */
+    const struct log_fragment *fragment; /* Unless it is NULL, a local read works like log_read_fragment. */
 
     /* Results. */
     bool needs_bucket;

@@ -370,9 +370,22 @@ static bool find_at_cursor(struct served_queue *q, unsigned level, enum purpose 
     return true;
 }
 
+/* Delays and retries scatter the ready messages over the log, so the next ones are read concurrently. */
+static void prefetch_ready(struct served_queue *q, const struct range *r)
+{
+    for (unsigned left = record_cache_prefetch_limit(q->records); left > 0; left--) {
+        const int64_t previous = r->end + r->relocated_by;
+        if ((r = range_set_next(&q->state->open, RANGES_READY, r)) == NULL)
+            return;
+        record_cache_prefetch(q->records, previous, range_first_record(r));
+    }
+}
+
 static bool find_in_range(struct served_queue *q, const struct range *r, struct run *run)
 {
     enum read_result result = served_queue_read(q, r->first, &run->record);
+    if (result == READ_LATER)
+        prefetch_ready(q, r);
     if (result == READ_UNPARSABLE || result == READ_HOLE)
         totals_remove(q, r->first, result == READ_HOLE ? min_i64(r->end, run->record.hole_end) : r->first + 1,
                       totals_rule_of_read(q, r->first, result));

@@ -173,6 +173,25 @@ static void move_to(struct served_queue *q, struct due_position at, uint64_t cou
     PLAN(q, OPERATION_TIMER, .timer = {at.due_ms, at.offset, (int64_t)count});
 }
 
+/* Records that are due in the order of the log are cheaper to read sequentially. */
+static void locate(struct served_queue *q, struct due_position previous, const struct due_entry *entry)
+{
+    if (!record_is_nearby(previous.offset, entry->position.offset))
+        record_cache_locate(q->records, &entry->fragment);
+}
+
+/* Starts to read the due records after `at`, whose own record the timer awaits. */
+static void prefetch_due(struct served_queue *q, struct side_index *index, struct due_position at)
+{
+    struct due_entry entry;
+    for (unsigned left = record_cache_prefetch_limit(q->records);
+         left > 0 && side_index_next_due(index, at, &entry) == 0 && is_due(q, entry.position); left--) {
+        locate(q, at, &entry);
+        record_cache_prefetch(q->records, at.offset, entry.position.offset);
+        at = entry.position;
+    }
+}
+
 void timer_advance(struct served_queue *q)
 {
     const struct queue_state *s = q->state;
@@ -205,8 +224,12 @@ void timer_advance(struct served_queue *q)
             leader_wake_at(q->leader, next.due_ms);
             break;
         }
-        if (!is_missing && !take_up(q, &entry, &count))
+        if (!is_missing)
+            locate(q, at, &entry);
+        if (!is_missing && !take_up(q, &entry, &count)) {
+            prefetch_due(q, index, next);
             break;
+        }
         at = next;
     }
     if (due_position_before(s->timer, at))

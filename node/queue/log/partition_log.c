@@ -49,6 +49,7 @@ struct pending_read {
     struct partition *partition;
     int64_t offset;
     size_t max_bytes;
+    struct log_fragment fragment;
     bool is_uncommitted;
     bool is_reading; /* The partition owns `source` and `req` until its callback. */
     int status;
@@ -163,6 +164,7 @@ static void read_start(struct pending_read *r, bool may_use_disk)
     r->source = (struct partition_read){.result = &r->req,
                                         .may_use_disk = may_use_disk,
                                         .permit = &r->permit,
+                                        .fragment = r->fragment.count > 0 ? &r->fragment : NULL,
                                         .bucket_wait_ms = READ_BUCKET_WAIT_MS};
     if (status == 0)
         status = partition_read(p, &r->source, r->offset, end, r->max_bytes, on_read);
@@ -187,6 +189,8 @@ static void op_read(struct queue_log *log, struct queue_read *read, int64_t offs
     r->offset = offset;
     r->max_bytes = max_bytes;
     r->is_uncommitted = read->is_uncommitted;
+    if (read->fragment != NULL)
+        r->fragment = *read->fragment;
     read->private_ = r;
     read_start(r, !is_background);
 }

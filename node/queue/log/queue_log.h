@@ -16,6 +16,7 @@
 #include "node/env/env.h"
 #include "node/partition/produce_req.h"
 #include "node/partition/skips.h"
+#include "node/storage/segment/fragment.h"
 #include "proto/batch.h"
 
 enum { QUEUE_STATE_ENTRY_MAX = 1024 * 1024 };
@@ -74,6 +75,9 @@ struct queue_read {
     void *data;
     /* Reads up to the high watermark, and includes aborted records. Not for a private log. */
     bool is_uncommitted;
+    /* Unless it is NULL, it is copied, contains the offset, and the log may return only these records, as a
+     * batch. They must be visible to this kind of read, which must not be a background one. */
+    const struct log_fragment *fragment;
     /* Receives 0 and complete, consecutive batches, of which the first contains the requested offset. A batch
      * may be thinned, even to no records. A slice may hold several batches. The slices are valid during the
      * callback; use slice_ref to keep one. A log with `has_gaps` leaves out the batches that it has deleted

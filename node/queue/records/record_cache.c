@@ -3,25 +3,35 @@
  *
  * Read-ahead follows the on-demand algorithm of Linux (Wu et al., "Linux readahead: less tricks for more",
  * 2007). A read that continues an earlier one doubles in size, and the first use of its result starts the
- * next read. Random access therefore causes only small reads. */
+ * next read. Random access therefore causes only small reads.
+ *
+ * A batch can be much larger than the record that a delay or a retry needs. The cache therefore keeps
+ * *locations*, with which it reads only a fragment. They come from the side index, and from the batches that
+ * the budget evicts while they are in use (decision 187). */
 #include "node/queue/records/record_cache.h"
 
 #include "node/base/assert.h"
 #include "node/base/buf_take.h"
+#include "node/env/limits.h"
 #include "node/env/work/decode_pool.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/queue/records/batch_view.h"
 #include "proto/codec.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <search.h>
 #include <stdlib.h>
 
 enum {
     STREAMS = 8, /* The number of sequential readers that get read-ahead, and the limit on pending reads. */
-    READ_MIN_BYTES = 16 * 1024,
+    READ_MIN_BYTES = 4 * 1024,
+    READ_AHEAD_MIN_BYTES = 32 * 1024,
     READ_MAX_BYTES = 1024 * 1024,
     READ_BUDGET_PART = 16, /* A read stops growing at the budget divided by this number. */
-    NEARBY_RECORDS = 64,   /* A pending read probably returns this many records. */
+    PREFETCHES_MAX = 64,
+    CONSECUTIVE_FRAGMENTS_MAX = 16, /* A reader that needs more is sequential, and gets complete batches. */
+    FRAGMENT_BYTES = 4 * 1024,      /* Only a fragment of one record is larger. */
+    LOCATIONS_BUDGET_PART = 2,
     DECOMPRESSIONS_MAX = 2,
     RETRY_MS = 100,
     KEPT_HEADERS_MAX = 256,    /* A larger array of decoded headers is freed after its use. */
@@ -32,6 +42,21 @@ struct record_budget {
     size_t limit_bytes;
     size_t used_bytes;
     struct list batches; /* Least recently used first. A batch is absent while it is decompressed. */
+    struct list locations; /* Oldest first. */
+    size_t location_bytes; /* A part of `used_bytes`. */
+};
+
+struct location {
+    struct log_fragment fragment; /* It comes first, so a fragment can be the key of a search. */
+    struct list node;
+    struct record_cache *cache;
+};
+enum { LOCATION_BYTES = sizeof(struct location) + 48 /* The tree node and the heap's headers. */ };
+
+struct prefetch {
+    struct queue_read read;
+    struct list node;
+    int64_t first, end; /* The read returns at least these offsets. */
 };
 
 struct cached_batch {
@@ -43,6 +68,7 @@ struct cached_batch {
     int64_t read_ahead_offset; /* If this is not 0, the first use of the batch starts a read there. */
     enum batch_codec codec;
     bool is_corrupt;
+    bool was_compressed;
 };
 
 struct decompression {
@@ -58,6 +84,7 @@ struct stream {
     struct queue_read read;
     int64_t offset; /* The start of the pending read, or else the end of the last one. */
     size_t size;    /* The size of that read; 0 if there was none. */
+    unsigned continuations; /* The number of reads in a row that began where the one before ended. */
     bool is_sequential;
     bool is_pending;
 };
@@ -73,6 +100,9 @@ struct record_cache {
     void (*loaded)(void *data);
     void *data;
     void *batches; /* A tsearch tree, ordered by offset. */
+    void *locations; /* Likewise. */
+    struct list prefetches;
+    size_t prefetch_bytes; /* A decaying maximum of what one random read has added to the cache. */
     struct stream streams[STREAMS];
     unsigned next_stream;
     unsigned decompressions;
@@ -92,6 +122,7 @@ struct record_budget *record_budget_create(size_t limit_bytes)
     struct record_budget *budget = memory_zalloc(sizeof *budget);
     budget->limit_bytes = limit_bytes;
     list_init(&budget->batches);
+    list_init(&budget->locations);
     return budget;
 }
 
@@ -104,6 +135,90 @@ void record_budget_destroy(struct record_budget *budget)
 size_t record_budget_used_bytes(const struct record_budget *budget)
 {
     return budget->used_bytes;
+}
+
+/* ---- locations ---- */
+
+/* Fragments that overlap are equal. */
+static int compare_fragments(const void *left, const void *right)
+{
+    const struct log_fragment *a = left, *b = right;
+    return a->offset + a->count <= b->offset ? -1 : b->offset + b->count <= a->offset;
+}
+
+static int match_fragment_ending_in(const void *key, const void *item)
+{
+    const struct offset_span *span = key;
+    const struct log_fragment *f = item;
+    return f->offset + f->count > span->end ? -1 : f->offset + f->count <= span->first;
+}
+
+static const struct log_fragment *find_fragment(const struct record_cache *cache, int64_t offset)
+{
+    struct location **found =
+        tfind(&(struct log_fragment){.offset = offset, .count = 1}, &cache->locations, compare_fragments);
+    return found != NULL ? &(*found)->fragment : NULL;
+}
+
+static void remove_location(struct location *l)
+{
+    l->cache->budget->used_bytes -= LOCATION_BYTES;
+    l->cache->budget->location_bytes -= LOCATION_BYTES;
+    tdelete(l, &l->cache->locations, compare_fragments);
+    list_remove(&l->node);
+    free(l);
+}
+
+static void remove_locations_ending_in(struct record_cache *cache, struct offset_span span)
+{
+    for (struct location **l; (l = tfind(&span, &cache->locations, match_fragment_ending_in)) != NULL;)
+        remove_location(*l);
+}
+
+void record_cache_locate(struct record_cache *cache, const struct log_fragment *fragment)
+{
+    struct record_budget *budget = cache->budget;
+    if (tfind(fragment, &cache->locations, compare_fragments) != NULL)
+        return;
+    struct location *l = memory_alloc(sizeof *l);
+    *l = (struct location){.fragment = *fragment, .cache = cache};
+    if (tsearch(l, &cache->locations, compare_fragments) == NULL)
+        abort();
+    list_push(&budget->locations, &l->node);
+    budget->used_bytes += LOCATION_BYTES;
+    budget->location_bytes += LOCATION_BYTES;
+    if (budget->location_bytes > budget->limit_bytes / LOCATIONS_BUDGET_PART)
+        remove_location(LIST_ITEM(list_first(&budget->locations), struct location, node));
+}
+
+/* Divides a batch that has been used into fragments. A fragment itself is too small to qualify. */
+static void locate_records(const struct cached_batch *batch)
+{
+    const struct batch_view *view = &batch->view;
+    const size_t limit = env_limit(batch->cache->log->env, SCALED_LIMIT_SIDE_RUN, FRAGMENT_BYTES, 128);
+    struct record_run run = view->run;
+    if (view->parsed_bytes == 0 || batch->was_compressed || run.count != view->offset_count ||
+        run.count < 2 || view->bytes.size <= limit)
+        return;
+    struct run_reader reader = {0};
+    run_reader_start(&reader, &run, view->bytes.data, view->bytes.size);
+    remove_locations_ending_in(batch->cache,
+                               (struct offset_span){run.first_offset, run.first_offset + run.count});
+    size_t from = 0, to = 0;
+    run.count = 0;
+    for (uint32_t i = 0; i <= view->run.count; i++, run.count++) {
+        if (i < view->run.count && run_reader_skip(&reader, 1) != 0)
+            return;
+        const size_t next = (size_t)(run_reader_position(&reader) - view->bytes.data);
+        if (run.count > 0 && (i == view->run.count || next - from > limit)) {
+            const struct log_fragment fragment = log_fragment_of(&run, view->bytes.data, from, to - from);
+            record_cache_locate(batch->cache, &fragment);
+            run.first_offset += run.count;
+            run.count = 0;
+            from = to;
+        }
+        to = next;
+    }
 }
 
 /* ---- the set of batches ---- */
@@ -181,13 +296,17 @@ static void on_evict(struct env_task *task)
     struct record_budget *budget = cache->budget;
     unsigned decompressions = cache->decompressions;
     evict_ending_in(cache, cache->released);
+    remove_locations_ending_in(cache, cache->released);
     cache->released.first = cache->released.end;
     run_reader_close(&cache->reader);
     /* The most recently used batch stays. If it exceeds the budget, each record would otherwise load it
      * again. */
     while (budget->used_bytes > budget->limit_bytes &&
-           list_first(&budget->batches) != list_last(&budget->batches))
-        evict(LIST_ITEM(list_first(&budget->batches), struct cached_batch, node));
+           list_first(&budget->batches) != list_last(&budget->batches)) {
+        struct cached_batch *oldest = LIST_ITEM(list_first(&budget->batches), struct cached_batch, node);
+        locate_records(oldest);
+        evict(oldest);
+    }
     if (cache->decompressions < decompressions)
         notify(cache);
 }
@@ -219,13 +338,16 @@ static struct slice keep_records(const struct slice *batch)
 
 /* Makes space for a new batch. Reads report a hole from their own offset on, and compaction can turn a cached
  * batch into a part of one. A cached hole is evicted, which invalidates no record, and a new hole is
- * shortened. Only a batch that contains the new one's first offset can still overlap it. */
+ * shortened. A fragment gives way to a read that has more records. Only a batch that contains the new one's
+ * first offset can still overlap it. */
 static void resolve_overlaps(struct record_cache *cache, struct cached_batch *batch)
 {
     struct batch_view *view = &batch->view;
     for (struct cached_batch **slot; (slot = tfind(batch, &cache->batches, compare_batches)) != NULL;) {
         struct cached_batch *other = *slot;
-        if (other->view.run.count == 0)
+        bool has_more =
+            view->run.first_offset < other->view.run.first_offset || end_of(batch) > end_of(other);
+        if (other->view.run.count == 0 || (view->run.count > 0 && has_more))
             evict(other);
         else if (view->run.count == 0 && other->view.run.first_offset > view->run.first_offset)
             view->offset_count = (uint32_t)(other->view.run.first_offset - view->run.first_offset);
@@ -241,8 +363,7 @@ static struct cached_batch *insert(struct record_cache *cache, const struct batc
     struct cached_batch *batch = memory_zalloc(sizeof *batch);
     batch->view.run = record_run_of_batch(header);
     batch->view.offset_count = (uint32_t)header->last_offset_delta + 1;
-    if (cache->log->has_holes)
-        resolve_overlaps(cache, batch);
+    resolve_overlaps(cache, batch);
     struct cached_batch **slot = tsearch(batch, &cache->batches, compare_batches);
     if (slot == NULL)
         abort();
@@ -253,6 +374,7 @@ static struct cached_batch *insert(struct record_cache *cache, const struct batc
     batch->view.bytes = keep_records(bytes);
     batch->cache = cache;
     batch->codec = batch_codec_of(header);
+    batch->was_compressed = batch->codec != BATCH_NONE;
     batch->is_corrupt = batch->view.run.count > batch->view.offset_count;
     list_init(&batch->node);
     touch(batch);
@@ -270,6 +392,11 @@ static void retry_after(struct record_cache *cache, uint64_t delay_ms)
 {
     if (delay_ms == 0 || !env_timer_running(&cache->retry))
         env_timer_start(cache->log->env, &cache->retry, delay_ms * 1000000, on_retry);
+}
+
+static void note_random_read(struct record_cache *cache, const struct cached_batch *batch)
+{
+    cache->prefetch_bytes = max_u64(batch->charged_bytes, cache->prefetch_bytes - cache->prefetch_bytes / 8);
 }
 
 static void on_read(struct queue_read *read, int status, const struct slice *slices, unsigned count)
@@ -296,6 +423,8 @@ static void on_read(struct queue_read *read, int status, const struct slice *sli
         touch(first);
     if (first != NULL && stream->is_sequential)
         first->read_ahead_offset = stream->offset;
+    else if (first != NULL)
+        note_random_read(cache, first);
     notify(cache);
 }
 
@@ -304,7 +433,7 @@ static struct stream *choose_stream(struct record_cache *cache, int64_t offset)
 {
     struct stream *continued = NULL;
     for (struct stream *s = cache->streams; s < cache->streams + STREAMS; s++) {
-        if (s->is_pending && s->offset <= offset && offset - s->offset < NEARBY_RECORDS)
+        if (s->is_pending && record_is_nearby(s->offset, offset))
             return NULL;
         if (!s->is_pending && s->offset == offset)
             continued = s;
@@ -322,15 +451,19 @@ static void start_read(struct record_cache *cache, int64_t offset)
     struct stream *stream = choose_stream(cache, offset);
     if (stream == NULL)
         return;
-    stream->is_sequential = stream->size > 0 && stream->offset == offset;
+    const struct log_fragment *fragment = find_fragment(cache, offset);
+    stream->continuations = stream->size > 0 && stream->offset == offset ? stream->continuations + 1 : 0;
+    stream->is_sequential = stream->continuations > (fragment != NULL ? CONSECUTIVE_FRAGMENTS_MAX : 0);
     if (!stream->is_sequential)
         stream->size = READ_MIN_BYTES;
     else if (stream->size < READ_MAX_BYTES && stream->size < cache->budget->limit_bytes / READ_BUDGET_PART)
-        stream->size *= 2;
+        stream->size = max_u64(2 * stream->size, READ_AHEAD_MIN_BYTES);
     stream->offset = offset;
     stream->is_pending = true;
-    stream->read =
-        (struct queue_read){.data = cache, .is_uncommitted = cache->shows_uncommitted, .cb = on_read};
+    stream->read = (struct queue_read){.data = cache,
+                                       .is_uncommitted = cache->shows_uncommitted,
+                                       .fragment = stream->is_sequential ? NULL : fragment,
+                                       .cb = on_read};
     cache->log->ops->read(cache->log, &stream->read, offset, stream->size, false);
 }
 
@@ -394,15 +527,72 @@ static int64_t readable_end(const struct record_cache *cache)
     return cache->shows_uncommitted ? log->ops->high_watermark(log) : log->ops->stable_offset(log);
 }
 
+/* Only the last of the reads calls `loaded`, so that one pass uses all their records. After a failure, the
+ * caller's next miss starts an ordinary read. */
+static void on_prefetched(struct queue_read *read, int status, const struct slice *slices, unsigned count)
+{
+    struct prefetch *p = container_of(read, struct prefetch, read);
+    struct record_cache *cache = read->data;
+    struct batch_walk walk = {.slices = slices, .count = status == 0 ? count : 0};
+    struct batch_header header;
+    struct slice bytes;
+    if (batch_walk_next(&walk, &header, &bytes) && !batch_is_skip(&header))
+        note_random_read(cache, insert(cache, &header, &bytes));
+    else
+        cache->prefetch_bytes = cache->budget->limit_bytes; /* Prefetching pauses until reads succeed. */
+    list_remove(&p->node);
+    free(p);
+    if (list_empty(&cache->prefetches))
+        notify(cache);
+}
+
+static bool is_prefetched(const struct record_cache *cache, int64_t offset)
+{
+    LIST_FOR_EACH (node, &cache->prefetches) {
+        const struct prefetch *p = LIST_ITEM(node, struct prefetch, node);
+        if (p->first <= offset && offset < p->end)
+            return true;
+    }
+    return false;
+}
+
+/* The results must fit into a small part of the budget, or they would be evicted before their use. */
+unsigned record_cache_prefetch_limit(const struct record_cache *cache)
+{
+    if (!cache->is_awaited || cache->prefetch_bytes == 0 || !list_empty(&cache->prefetches))
+        return 0;
+    return (unsigned)min_u64(PREFETCHES_MAX,
+                             cache->budget->limit_bytes / READ_BUDGET_PART / cache->prefetch_bytes);
+}
+
+void record_cache_prefetch(struct record_cache *cache, int64_t previous, int64_t offset)
+{
+    struct queue_log *log = cache->log;
+    if (record_is_nearby(previous, offset) || find(cache, offset) != NULL || is_prefetched(cache, offset) ||
+        offset < log->ops->start_offset(log) || offset >= readable_end(cache) ||
+        (log->ops->is_remote != NULL && log->ops->is_remote(log, offset)))
+        return;
+    const struct log_fragment *f = find_fragment(cache, offset);
+    struct prefetch *p = memory_alloc(sizeof *p);
+    *p = (struct prefetch){.read = {.data = cache,
+                                    .is_uncommitted = cache->shows_uncommitted,
+                                    .fragment = f,
+                                    .cb = on_prefetched},
+                           .first = f != NULL ? f->offset : offset,
+                           .end = f != NULL ? f->offset + f->count : offset + 1};
+    list_push(&cache->prefetches, &p->node);
+    log->ops->read(log, &p->read, offset, 1, false);
+}
+
 static int load(struct record_cache *cache, int64_t offset)
 {
     const struct queue_log *log = cache->log;
     if (offset < log->ops->start_offset(log))
         return ERR_OFFSET_OUT_OF_RANGE;
-    if (offset < readable_end(cache))
-        start_read(cache, offset);
-    else
+    if (offset >= readable_end(cache))
         cache->awaits_commit = true;
+    else if (!is_prefetched(cache, offset))
+        start_read(cache, offset);
     cache->is_awaited = true;
     return RECORD_LOADING;
 }
@@ -501,6 +691,13 @@ static void clear(struct record_cache *cache)
             cache->log->ops->stop_read(cache->log, &s->read);
         *s = (struct stream){0};
     }
+    while (!list_empty(&cache->prefetches)) {
+        struct prefetch *p = LIST_ITEM(list_first(&cache->prefetches), struct prefetch, node);
+        cache->log->ops->stop_read(cache->log, &p->read);
+        list_remove(&p->node);
+        free(p);
+    }
+    remove_locations_ending_in(cache, (struct offset_span){INT64_MIN, INT64_MAX});
     evict_ending_in(cache, (struct offset_span){INT64_MIN, INT64_MAX});
 }
 
@@ -515,6 +712,7 @@ struct record_cache *record_cache_create(struct queue_log *log, struct record_bu
 {
     struct record_cache *cache = memory_alloc(sizeof *cache);
     *cache = (struct record_cache){.log = log, .budget = budget, .loaded = loaded, .data = data};
+    list_init(&cache->prefetches);
     return cache;
 }
 

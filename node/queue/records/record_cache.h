@@ -48,11 +48,26 @@ struct cached_record {
 
 enum { RECORD_LOADING = 1 };
 
+/* Returns true if a read at the offset `from` probably returns the record at `offset` too. */
+static inline bool record_is_nearby(int64_t from, int64_t offset)
+{
+    enum { NEARBY_RECORDS = 64 };
+    return from <= offset && offset - from < NEARBY_RECORDS;
+}
+
 /* Finds a record that has been proposed. Returns 0; RECORD_LOADING; ERR_OFFSET_OUT_OF_RANGE if it has been
  * deleted; ERR_NOT_FOUND if the offsets from it to before `hole_end` have no record or are removed; or
  * ERR_CORRUPT if its batch cannot be parsed. A batch that was loaded stays cached until `loaded` has
  * returned, whatever the budget, so a caller that retries there always makes progress. */
 int record_cache_get(struct record_cache *cache, int64_t offset, struct cached_record *record);
+/* Remembers where a record is that will be needed out of order, so that a miss reads only the record. It must
+ * not belong to an aborted transaction. */
+void record_cache_locate(struct record_cache *cache, const struct log_fragment *fragment);
+/* Returns the number of calls of record_cache_prefetch that are useful after a miss. It is 0 until the reads
+ * of the earlier calls have ended. */
+unsigned record_cache_prefetch_limit(const struct record_cache *cache);
+/* Starts to read a record that will be needed after the one at `previous`, unless read-ahead covers it. */
+void record_cache_prefetch(struct record_cache *cache, int64_t previous, int64_t offset);
 /* Decodes a cached record. The header array is valid like the record, but at most until the next call
  * for this cache. */
 void record_cache_decode(struct record_cache *cache, const struct cached_record *cached,

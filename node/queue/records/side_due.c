@@ -1,6 +1,6 @@
 /* Searches and counts the delayed records of a side index. The runs in memory are searched directly. For the
  * stored runs, a worker merges the next entries of all files into a window, which serves the calls until they
- * pass its end. No file stays open, and a stored run needs 16 bytes of memory per block. */
+ * pass its end. No file stays open, and a stored run needs 32 bytes of memory per block. */
 #include "node/queue/records/side_internal.h"
 
 #include "proto/util/memory.h"
@@ -39,10 +39,10 @@ static void merge_buffer(struct side_job *job, struct side_list *buffer)
     struct side_window *window = job->window;
     size_t passed = side_list_rank(*buffer, window->after);
     struct side_list fresh = {buffer->entries + passed, buffer->count - passed};
-    if (fresh.count > 0 && !is_beyond_window(window, side_entry_position(fresh.entries[0]))) {
-        side_list_merge(&window->list, fresh);
-        side_list_remove_below(&window->list, job->start_offset);
-    }
+    if (window->list.count == WINDOW_ENTRIES)
+        fresh.count = side_list_rank(fresh, last_position(window->list));
+    side_list_remove_below(&fresh, job->start_offset);
+    side_list_merge(&window->list, fresh);
     if (window->list.count > WINDOW_ENTRIES)
         window->list.count = WINDOW_ENTRIES;
     buffer->count = 0;
@@ -223,7 +223,9 @@ int side_index_next_due(struct side_index *index, struct due_position after, str
             keep_earlier(&first, side_list_next(index->runs[i]->list, after, index->start_offset));
     if (first == NULL)
         return SIDE_INDEX_END;
-    *entry = (struct due_entry){side_entry_position(*first), side_entry_priority(*first)};
+    *entry = (struct due_entry){side_entry_position(*first),
+                                side_entry_priority(*first),
+                                {(int64_t)first->offset, 1, first->position, first->size, first->crc}};
     return 0;
 }
 
@@ -231,17 +233,9 @@ int side_index_next_due(struct side_index *index, struct due_position after, str
 
 static void load_entries(struct side_job *job)
 {
-    struct side_run *run = job->runs[0];
-    struct side_reader reader;
-    job->list.entries = memory_alloc(run->block_ends.count * SIDE_BLOCK_ENTRIES * sizeof *job->list.entries);
-    job->status = side_reader_open(&reader, &job->directory, run);
-    if (job->status == 0) {
-        for (size_t block = 0; block < run->block_ends.count && job->status == 0; block++)
-            job->status = side_reader_append(&reader, block, &job->list);
-        side_reader_close(&reader);
-    }
+    job->status = side_file_read_entries(&job->directory, job->runs[0], &job->list);
     if (job->status != 0)
-        job->unreadable = run;
+        job->unreadable = job->runs[0];
 }
 
 static void on_entries_loaded(struct side_index *index, struct side_job *job)
@@ -265,13 +259,16 @@ static uint64_t count_in_window(const struct side_window *window, struct due_pos
         if (window->remainders[i].first_offset >= boundary)
             count += window->remainders[i].count;
     struct side_list passed = {window->list.entries, side_list_rank(window->list, after)};
+    if (window->remainders[0].first_offset >= boundary)
+        return count - passed.count;
     return count - side_list_count(passed, window->after, boundary);
 }
 
 static uint64_t count_in_list(const struct side_run *run, struct due_position after, int64_t from_offset)
 {
-    return from_offset <= run->first_offset ? run->list.count - side_list_rank(run->list, after)
-                                            : side_list_count(run->list, after, from_offset);
+    return from_offset <= run->first_offset && !run->was_trimmed
+               ? run->list.count - side_list_rank(run->list, after)
+               : side_list_count(run->list, after, from_offset);
 }
 
 /* The window counts the stored runs, except for the one that contains `from_offset`, whose entries are
@@ -286,7 +283,7 @@ int side_index_count_due(struct side_index *index, struct due_position after, in
         return loading(index);
     from_offset = from_offset > index->start_offset ? from_offset : index->start_offset;
     int64_t boundary = from_offset;
-    uint64_t total = side_list_count(index->open->list, after, from_offset) +
+    uint64_t total = count_in_list(index->open, after, from_offset) +
                      side_list_count(index->open->newest, after, from_offset);
     for (size_t i = 0; i < index->active; i++) {
         struct side_run *run = index->runs[i];

@@ -8,8 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define MAGIC            "FLSIDE02"
-#define FORMER_MAGIC     "FLSIDE01"          /* Such a file records all priorities above 31 as 31. */
+#define MAGIC            "FLSIDE03"
 #define HIGH_PRIORITY    (UINT64_C(1) << 63) /* In an entry: the byte of the priority is unsigned. */
 #define SUFFIX           ".side"
 #define TEMPORARY_SUFFIX ".side.tmp"
@@ -17,11 +16,12 @@
 enum {
     MAGIC_SIZE = 8,
     HEADER_SIZE = 40,
-    ITEM_SIZE = 16, /* An entry or a mark. */
+    MARK_SIZE = 16,
+    ENTRY_SIZE = 28,
     CRC_SIZE = 4,
-    BLOCK_SIZE = SIDE_BLOCK_ENTRIES * ITEM_SIZE + CRC_SIZE,
-    SUMMARY_SIZE_MAX =
-        HEADER_SIZE + (SIDE_RUN_MARKS_MAX + SIDE_RUN_ENTRIES_MAX / SIDE_BLOCK_ENTRIES) * ITEM_SIZE + CRC_SIZE,
+    BLOCK_SIZE = SIDE_BLOCK_ENTRIES * ENTRY_SIZE + CRC_SIZE,
+    SUMMARY_SIZE_MAX = HEADER_SIZE + SIDE_RUN_MARKS_MAX * MARK_SIZE +
+                       SIDE_RUN_ENTRIES_MAX / SIDE_BLOCK_ENTRIES * ENTRY_SIZE + CRC_SIZE,
     NAME_DIGITS = 20,
 };
 
@@ -34,7 +34,7 @@ static void format_path(char path[PATH_MAX], const struct side_directory *direct
 /* The summary is the part of the file before the blocks. */
 static size_t summary_size(size_t marks, size_t blocks)
 {
-    return HEADER_SIZE + (marks + blocks) * ITEM_SIZE + CRC_SIZE;
+    return HEADER_SIZE + marks * MARK_SIZE + blocks * ENTRY_SIZE + CRC_SIZE;
 }
 
 static size_t entries_in_block(const struct side_run *run, size_t block)
@@ -49,19 +49,22 @@ static uint32_t block_crc(const struct side_directory *directory, const struct s
 {
     uint64_t identity[] = {htobe64(directory->log_id), htobe64((uint64_t)run->first_offset),
                            htobe64((uint64_t)run->end_offset), htobe64(block)};
-    return crc32c(crc32c(0, identity, sizeof identity), entries, entries_in_block(run, block) * ITEM_SIZE);
+    return crc32c(crc32c(0, identity, sizeof identity), entries, entries_in_block(run, block) * ENTRY_SIZE);
 }
 
 /* ---- writing ---- */
 
 static void put_entries(struct bytes *out, const struct side_entry *entries, size_t count)
 {
-    unsigned char *at = bytes_extend(out, count * ITEM_SIZE);
-    for (size_t i = 0; i < count; i++, at += ITEM_SIZE) {
+    unsigned char *at = bytes_extend(out, count * ENTRY_SIZE);
+    for (size_t i = 0; i < count; i++, at += ENTRY_SIZE) {
         store_be64(at, (uint64_t)entries[i].due_ms);
         int16_t priority = side_entry_priority(entries[i]);
         store_be64(at + 8, (priority > INT8_MAX ? HIGH_PRIORITY : 0) | (uint64_t)entries[i].offset << 8 |
                                (uint8_t)priority);
+        store_be32(at + 16, entries[i].position);
+        store_be32(at + 20, entries[i].size);
+        store_be32(at + 24, entries[i].crc);
     }
 }
 
@@ -123,10 +126,13 @@ void side_file_remove(const struct side_directory *directory, int64_t first_offs
 static bool get_entries(const unsigned char *at, size_t count, const struct side_run *run,
                         struct side_list *list)
 {
-    for (size_t i = 0; i < count; i++, at += ITEM_SIZE) {
+    for (size_t i = 0; i < count; i++, at += ENTRY_SIZE) {
         uint64_t word = load_be64(at + 8);
-        int priority = word & HIGH_PRIORITY ? at[ITEM_SIZE - 1] : (int8_t)at[ITEM_SIZE - 1];
+        int priority = word & HIGH_PRIORITY ? (uint8_t)word : (int8_t)word;
         struct side_entry entry = side_entry_of((int64_t)load_be64(at), word >> 8, priority);
+        entry.position = load_be32(at + 16);
+        entry.size = load_be32(at + 20);
+        entry.crc = load_be32(at + 24);
         int64_t offset = side_entry_position(entry).offset;
         if (offset < run->first_offset || offset >= run->end_offset || priority < MESSAGE_NO_PRIORITY)
             return false;
@@ -147,7 +153,7 @@ int side_reader_open(struct side_reader *r, const struct side_directory *directo
 int side_reader_append(struct side_reader *r, size_t block, struct side_list *list)
 {
     unsigned char bytes[BLOCK_SIZE];
-    size_t count = entries_in_block(r->run, block), size = count * ITEM_SIZE;
+    size_t count = entries_in_block(r->run, block), size = count * ENTRY_SIZE;
     uint64_t position = summary_size(r->run->mark_count, r->run->block_ends.count) + block * BLOCK_SIZE;
     ssize_t n = env_file_read(r->file, bytes, size + CRC_SIZE, position);
     if (n < 0)
@@ -162,6 +168,22 @@ void side_reader_close(struct side_reader *r)
     env_file_close(r->directory->env, r->file);
 }
 
+int side_file_read_entries(const struct side_directory *directory, const struct side_run *run,
+                           struct side_list *list)
+{
+    struct side_reader reader;
+    int status = side_reader_open(&reader, directory, run);
+    if (status != 0)
+        return status;
+    list->entries = memory_alloc((run->entry_count + 1) * sizeof *list->entries);
+    for (size_t block = 0; block < run->block_ends.count && status == 0; block++)
+        status = side_reader_append(&reader, block, list);
+    side_reader_close(&reader);
+    if (status != 0)
+        side_list_clear(list);
+    return status;
+}
+
 /* ---- loading summaries ---- */
 
 /* Fills in a run of which only the first offset is known. Returns false if the summary is invalid. */
@@ -170,8 +192,7 @@ static bool decode_summary(const unsigned char *bytes, size_t size, uint64_t log
     struct reader r;
     reader_init(&r, bytes, size);
     const unsigned char *magic = reader_bytes(&r, MAGIC_SIZE);
-    bool is_former = magic != NULL && memcmp(magic, FORMER_MAGIC, MAGIC_SIZE) == 0;
-    if (magic == NULL || (!is_former && memcmp(magic, MAGIC, MAGIC_SIZE) != 0) || reader_u64(&r) != log_id ||
+    if (magic == NULL || memcmp(magic, MAGIC, MAGIC_SIZE) != 0 || reader_u64(&r) != log_id ||
         reader_u64(&r) != (uint64_t)run->first_offset)
         return false;
     run->end_offset = (int64_t)reader_u64(&r);
@@ -187,8 +208,6 @@ static bool decode_summary(const unsigned char *bytes, size_t size, uint64_t log
     for (; run->mark_count < marks; run->mark_count++) {
         run->marks[run->mark_count].offset = (int64_t)reader_u64(&r);
         run->marks[run->mark_count].priorities = reader_u64(&r);
-        if (is_former && (run->marks[run->mark_count].priorities & priority_bit(PRIORITY_OWN_BITS - 1)) != 0)
-            return false;
     }
     if (blocks > 0)
         run->block_ends.entries = memory_alloc(blocks * sizeof(struct side_entry));

@@ -30,5 +30,8 @@ int side_reader_open(struct side_reader *r, const struct side_directory *directo
 /* Appends the entries of a block to `list`, which must have capacity for SIDE_BLOCK_ENTRIES more. */
 int side_reader_append(struct side_reader *r, size_t block, struct side_list *list);
 void side_reader_close(struct side_reader *r); /* Only after a successful open. */
+/* Reads all entries of a stored run into an empty list, which stays empty after an error. */
+int side_file_read_entries(const struct side_directory *directory, const struct side_run *run,
+                           struct side_list *list);
 
 #endif

@@ -9,6 +9,9 @@
 #include <stdlib.h>
 
 enum { WRITE_RETRY_S = 5 };
+/* A checkpoint follows 256 KiB of backlog after a delay, in which most records are consumed, and 8 MiB
+ * immediately. */
+enum { CHECKPOINT_MARKS = 4, CHECKPOINT_DELAY_MS = 1000, CHECKPOINT_URGENT_MARKS = 128 };
 
 static void on_task(struct env_task *task);
 
@@ -175,9 +178,10 @@ static void add_batch(struct side_index *index, const struct batch_header *heade
     struct record_run run = record_run_of_batch(header);
     struct run_reader reader = {0};
     struct reader deltas;
+    const unsigned char *records = batch->data + BATCH_HEADER_SIZE;
     size_t size = batch_codec_of(header) == BATCH_NONE ? batch->size - BATCH_HEADER_SIZE : 0;
-    run_reader_start(&reader, &run, batch->data + BATCH_HEADER_SIZE, size);
-    reader_init(&deltas, batch->data + BATCH_HEADER_SIZE, size);
+    run_reader_start(&reader, &run, records, size);
+    reader_init(&deltas, records, size);
     int64_t offset = header->base_offset, end = batch_next_offset(header);
     size_t entries_max = env_limit(index->log->env, SCALED_LIMIT_SIDE_RUN, SIDE_RUN_ENTRIES_MAX, 4);
     for (uint32_t i = 0; i < run.count && index->open->end_offset < end; i++, offset++) {
@@ -191,7 +195,12 @@ static void add_batch(struct side_index *index, const struct batch_header *heade
         bool is_valid = run_reader_next_facts(&reader, &facts) == 1;
         if (offset < index->open->end_offset)
             continue;
-        side_run_add(index->open, is_valid ? &facts : NULL, (size_t)(run_reader_position(&reader) - before));
+        struct log_fragment record = {.size = (uint32_t)(run_reader_position(&reader) - before)};
+        if (is_valid && facts.due_ms != 0)
+            record = log_fragment_of(
+                &(struct record_run){offset, 1, run.base_timestamp_ms, run.is_log_append_time}, records,
+                (size_t)(before - records), record.size);
+        side_run_add(index->open, is_valid ? &facts : NULL, &record);
         finish_addition(index, entries_max);
     }
     add_hole(index, end, entries_max);
@@ -223,6 +232,7 @@ struct side_job *side_job_create(struct side_index *index, struct side_run *cons
                              .run_count = count,
                              .obsolete = index->obsolete,
                              .start_offset = index->start_offset,
+                             .stable_offset = log->ops->stable_offset(log),
                              .version = index->version};
     for (size_t i = 0; i < count; i++)
         runs[i]->references++;
@@ -294,7 +304,15 @@ static void on_write_retry(struct env_timer *timer)
     update_files(container_of(timer, struct side_index, write_retry));
 }
 
-static void on_run_written(struct side_index *index, struct side_job *job)
+static void discard_checkpoint(struct side_index *index)
+{
+    if (index->checkpoint.end_offset != 0)
+        discard_file(index, &(struct side_run){.first_offset = index->checkpoint.first_offset});
+    index->checkpoint.end_offset = 0;
+}
+
+/* Returns true if the job has written its file, which supersedes the checkpoint. */
+static bool finish_write(struct side_index *index, const struct side_job *job)
 {
     if (job->status != 0 && !index->write_failed)
         LOG(index->logger, LOG_WARN, "cannot write a side index; keeping it in memory", "log=%s error=%s",
@@ -303,8 +321,58 @@ static void on_run_written(struct side_index *index, struct side_job *job)
     if (index->write_failed) {
         env_timer_start(index->log->env, &index->write_retry, WRITE_RETRY_S * UINT64_C(1000000000),
                         on_write_retry);
-        return;
+        return false;
     }
+    if (index->checkpoint.first_offset == job->runs[0]->first_offset)
+        index->checkpoint.end_offset = 0; /* The files have the same name. */
+    discard_checkpoint(index);
+    return true;
+}
+
+static void on_checkpoint_written(struct side_index *index, struct side_job *job)
+{
+    if (!finish_write(index, job))
+        return;
+    index->checkpoint.first_offset = job->runs[0]->first_offset;
+    index->checkpoint.end_offset = job->runs[0]->end_offset;
+}
+
+static void on_checkpoint_due(struct env_timer *timer)
+{
+    struct side_index *index = container_of(timer, struct side_index, checkpoint.timer);
+    index->checkpoint.is_due = true;
+    update_files(index);
+}
+
+/* Returns true if the open run has at least this many marks that no file has. */
+static bool has_unsaved_marks(const struct side_index *index, size_t count)
+{
+    const struct side_run *run = index->open;
+    return run->mark_count >= count &&
+           run->marks[run->mark_count - count].offset >= index->checkpoint.end_offset;
+}
+
+/* Returns true if a checkpoint should be written now. Otherwise it starts the delay, if one will be needed.
+ */
+static bool plan_checkpoint_file(struct side_index *index)
+{
+    struct env *env = index->log->env;
+    const bool is_due = index->checkpoint.is_due;
+    index->checkpoint.is_due = false;
+    if (!has_unsaved_marks(index, env_limit(env, SCALED_LIMIT_SIDE_RUN, CHECKPOINT_MARKS, 1)))
+        return false;
+    if (is_due || has_unsaved_marks(index, CHECKPOINT_URGENT_MARKS))
+        return true;
+    if (!env_timer_running(&index->checkpoint.timer))
+        env_timer_start(env, &index->checkpoint.timer, CHECKPOINT_DELAY_MS * UINT64_C(1000000),
+                        on_checkpoint_due);
+    return false;
+}
+
+static void on_run_written(struct side_index *index, struct side_job *job)
+{
+    if (!finish_write(index, job))
+        return;
     struct side_run *run = job->runs[0];
     size_t i = find_run(index, index->run_count, run->first_offset);
     if (i == index->run_count || index->runs[i] != run) {
@@ -322,11 +390,19 @@ static void update_files(struct side_index *index)
 {
     if (index->job != NULL || index->log->directory == NULL)
         return;
-    if (index->unstored > 0 && !env_timer_running(&index->write_retry)) {
+    if (index->checkpoint.end_offset <= index->start_offset ||
+        index->checkpoint.end_offset > index->open->end_offset)
+        discard_checkpoint(index);
+    const bool may_write = !env_timer_running(&index->write_retry);
+    if (may_write && index->unstored > 0) {
         struct side_run **run = index->runs;
         while ((*run)->is_stored)
             run++;
         side_job_start(side_job_create(index, run, 1), write_run, on_run_written);
+    } else if (may_write && plan_checkpoint_file(index)) {
+        struct side_run *copy = side_run_copy(index->open, index->open->end_offset);
+        side_job_start(side_job_create(index, &copy, 1), write_run, on_checkpoint_written);
+        side_run_unref(copy);
     } else if (index->obsolete.size > 0) {
         side_job_start(side_job_create(index, NULL, 0), NULL, NULL);
     }
@@ -337,6 +413,26 @@ static void update_files(struct side_index *index)
 static void load_files(struct side_job *job)
 {
     job->unreadable_files = side_file_load_all(&job->directory, &job->runs, &job->run_count);
+    /* shorten_run probably needs one of the first two runs that end above the stable offset. */
+    for (size_t i = 0, loaded = 0; i < job->run_count && loaded < 2; i++)
+        if (job->runs[i]->end_offset > job->stable_offset)
+            loaded += side_file_read_entries(&job->directory, job->runs[i], &job->runs[i]->list) == 0;
+}
+
+/* A replica that starts has not applied its last entries yet. Returns the loaded run, or instead the part of
+ * it that is known to be committed. */
+static struct side_run *shorten_run(struct side_index *index, struct side_run *run, int64_t stable_offset)
+{
+    if (stable_offset <= run->first_offset || stable_offset >= run->end_offset ||
+        run->list.count < run->entry_count ||
+        skips_invalidate(queue_log_skips(index->log), run->end_offset)) {
+        side_list_clear(&run->list);
+        return run;
+    }
+    struct side_run *part = side_run_copy(run, stable_offset);
+    discard_file(index, run);
+    side_run_unref(run);
+    return part;
 }
 
 /* Leaves the job with the runs that are needed and do not overlap. A run above the stable offset is not
@@ -346,7 +442,7 @@ static void keep_usable_runs(struct side_index *index, struct side_job *job)
     int64_t stable_offset = index->log->ops->stable_offset(index->log);
     size_t count = 0;
     for (size_t i = 0; i < job->run_count; i++) {
-        struct side_run *run = job->runs[i];
+        struct side_run *run = shorten_run(index, job->runs[i], stable_offset);
         if (run->end_offset > index->open->end_offset && run->end_offset <= stable_offset &&
             !skips_invalidate(queue_log_skips(index->log), run->end_offset) &&
             (count == 0 || run->first_offset >= job->runs[count - 1]->end_offset)) {
@@ -374,6 +470,8 @@ static void on_files_loaded(struct side_index *index, struct side_job *job)
     free(index->runs);
     index->runs = job->runs;
     index->run_count = job->run_count;
+    for (size_t i = 0; i < index->run_count; i++)
+        index->unstored += !index->runs[i]->is_stored;
     job->runs = NULL;
     job->run_count = 0;
     rewind_to(index, 0, index->start_offset);
@@ -424,6 +522,7 @@ void side_index_destroy(struct side_index *index)
     log_scan_stop(&index->scan);
     env_task_stop(index->log->env, &index->task);
     env_timer_stop(index->log->env, &index->write_retry);
+    env_timer_stop(index->log->env, &index->checkpoint.timer);
     side_due_invalidate(index);
     for (size_t i = 0; i < index->run_count; i++)
         side_run_unref(index->runs[i]);
@@ -436,10 +535,11 @@ void side_index_destroy(struct side_index *index)
 void side_index_apply(struct side_index *index, const struct batch_header *header, const struct slice *batch)
 {
     enum { INLINE_BYTES_MAX = 2 * 1024 * 1024 }; /* The scan divides a larger batch. */
+    const size_t marks = index->open->mark_count;
     if (batch_codec_of(header) == BATCH_NONE && !batch_is_transactional(header) &&
         batch->size <= INLINE_BYTES_MAX)
         add_batch(index, header, batch);
-    if (index->open->end_offset < batch_next_offset(header))
+    if (index->open->end_offset < batch_next_offset(header) || index->open->mark_count > marks)
         schedule(index);
 }
 
@@ -451,7 +551,8 @@ void side_index_set_start(struct side_index *index, int64_t offset)
         raise_start(index, offset);
     else if (offset < index->start_offset)
         lower_start(index, offset);
-    if (index->open->end_offset < index->log->ops->stable_offset(index->log))
+    if (index->open->end_offset < index->log->ops->stable_offset(index->log) ||
+        index->checkpoint.end_offset != 0)
         schedule(index);
 }
 

@@ -43,6 +43,7 @@ static inline bool due_position_before(struct due_position a, struct due_positio
 struct due_entry {
     struct due_position position;
     int16_t priority; /* As in struct message_facts. */
+    struct log_fragment fragment;
 };
 
 enum { SIDE_INDEX_END = 1, SIDE_INDEX_LOADING };

@@ -6,7 +6,10 @@
  *      [ runs[0] ][ runs[1] ] ... [ runs[active-1] ][ open ]   gap   [ runs[active] ] ...
  *
  * The active runs and the open one are contiguous. There are runs beyond them only while a gap is rebuilt
- * from the log, after a file was lost or the start was lowered. */
+ * from the log, after a file was lost or the start was lowered.
+ *
+ * A *checkpoint* is the file of a copy of the open run, which the next start loads like any other run. It
+ * limits what that start must read from the log, without making the runs small and numerous. */
 #ifndef QUEUE_RECORDS_SIDE_INTERNAL_H
 #define QUEUE_RECORDS_SIDE_INTERNAL_H
 
@@ -39,7 +42,7 @@ struct side_job {
     struct side_run **runs; /* The job holds a reference to each. */
     size_t run_count;
     struct bytes obsolete; /* The first offsets of the files to remove before `perform`. */
-    int64_t start_offset;
+    int64_t start_offset, stable_offset;
     uint64_t version;
 
     /* ---- results ---- */
@@ -63,6 +66,11 @@ struct side_index {
     size_t active;
     size_t unstored; /* The number of sealed runs that have no file. */
     struct side_run *open;
+    struct {
+        int64_t first_offset, end_offset; /* The end is 0 if there is no file. */
+        struct env_timer timer;
+        bool is_due;
+    } checkpoint;
 
     struct log_scan scan;
     struct side_job *job;

@@ -98,12 +98,16 @@ static void merge_newest(struct side_run *run)
     run->was_trimmed = false;
 }
 
-static void add_entry(struct side_run *run, const struct message_facts *facts)
+static void add_entry(struct side_run *run, const struct message_facts *facts,
+                      const struct log_fragment *record)
 {
     struct side_list *list = &run->newest;
     if ((list->count & (list->count - 1)) == 0)
         list->entries = memory_realloc(list->entries, (2 * list->count + 1) * sizeof *list->entries);
     struct side_entry entry = side_entry_of(facts->due_ms, (uint64_t)run->end_offset, facts->priority);
+    entry.position = record->position;
+    entry.size = record->size;
+    entry.crc = record->crc;
     size_t at = side_list_rank(*list, side_entry_position(entry));
     memmove(list->entries + at + 1, list->entries + at, (list->count - at) * sizeof entry);
     list->entries[at] = entry;
@@ -111,7 +115,7 @@ static void add_entry(struct side_run *run, const struct message_facts *facts)
         merge_newest(run);
 }
 
-void side_run_add(struct side_run *run, const struct message_facts *facts, size_t size)
+void side_run_add(struct side_run *run, const struct message_facts *facts, const struct log_fragment *record)
 {
     if (run->mark_count == 0 || run->mark_bytes >= SIDE_MARK_BYTES) {
         run->marks = memory_realloc(run->marks, (run->mark_count + 1) * sizeof *run->marks);
@@ -119,15 +123,15 @@ void side_run_add(struct side_run *run, const struct message_facts *facts, size_
         run->mark_bytes = 0;
     }
     run->marks[run->mark_count - 1].priorities |= facts != NULL ? priority_bit(facts->priority) : UINT64_MAX;
-    run->mark_bytes += size;
+    run->mark_bytes += record->size;
     if (facts != NULL && facts->due_ms != 0)
-        add_entry(run, facts);
+        add_entry(run, facts, record);
     run->end_offset++;
 }
 
 void side_run_add_hole(struct side_run *run, int64_t end_offset)
 {
-    side_run_add(run, &(struct message_facts){.priority = 0}, 0);
+    side_run_add(run, &(struct message_facts){.priority = 0}, &(struct log_fragment){0});
     run->end_offset = end_offset;
 }
 
@@ -180,6 +184,28 @@ void side_run_seal(struct side_run *run)
         size_t end = i + 1 < blocks ? (i + 1) * SIDE_BLOCK_ENTRIES : run->entry_count;
         run->block_ends.entries[i] = run->list.entries[end - 1];
     }
+}
+
+static struct side_list copy_below(struct side_list list, int64_t end_offset)
+{
+    struct side_list copy = {memory_alloc((list.count + 1) * sizeof *list.entries), 0};
+    for (size_t i = 0; i < list.count; i++)
+        if ((int64_t)list.entries[i].offset < end_offset)
+            copy.entries[copy.count++] = list.entries[i];
+    return copy;
+}
+
+struct side_run *side_run_copy(const struct side_run *run, int64_t end_offset)
+{
+    struct side_run *copy = side_run_create(run->first_offset);
+    copy->end_offset = end_offset;
+    copy->mark_count = find_mark(run, end_offset - 1) + 1;
+    copy->marks = memory_dup(run->marks, copy->mark_count * sizeof *run->marks);
+    copy->list = copy_below(run->list, end_offset);
+    copy->newest = copy_below(run->newest, end_offset);
+    copy->was_trimmed = run->was_trimmed;
+    side_run_seal(copy);
+    return copy;
 }
 
 int64_t side_run_skip(const struct side_run *run, int64_t offset, uint64_t priorities)

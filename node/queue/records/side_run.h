@@ -18,12 +18,17 @@ struct side_entry {
     int64_t due_ms;
     uint64_t offset : SIDE_OFFSET_BITS;
     uint64_t rank : 64 - SIDE_OFFSET_BITS; /* The priority minus MESSAGE_NO_PRIORITY. */
+    uint32_t position, size, crc;          /* As in struct log_fragment. */
 };
 
 static inline struct side_entry side_entry_of(int64_t due_ms, uint64_t offset, int priority)
 {
-    return (struct side_entry){due_ms, offset & (UINT64_MAX >> (64 - SIDE_OFFSET_BITS)),
-                               (uint64_t)(priority - MESSAGE_NO_PRIORITY) & (UINT64_MAX >> SIDE_OFFSET_BITS)};
+    return (struct side_entry){due_ms,
+                               offset & (UINT64_MAX >> (64 - SIDE_OFFSET_BITS)),
+                               (uint64_t)(priority - MESSAGE_NO_PRIORITY) & (UINT64_MAX >> SIDE_OFFSET_BITS),
+                               0,
+                               0,
+                               0};
 }
 
 static inline int16_t side_entry_priority(struct side_entry entry)
@@ -85,8 +90,9 @@ struct side_run {
 struct side_run *side_run_create(int64_t offset);
 void side_run_unref(struct side_run *run);
 
-/* Adds the record at run->end_offset. `facts` is NULL for a record that cannot be parsed. */
-void side_run_add(struct side_run *run, const struct message_facts *facts, size_t size);
+/* Adds the record at run->end_offset. `facts` is NULL for a record that cannot be parsed. Without a due
+ * time, only the size of the fragment is used. */
+void side_run_add(struct side_run *run, const struct message_facts *facts, const struct log_fragment *record);
 /* Adds the offsets up to `end_offset`, which have no record. They count as priority 0, because the cursor of
  * the lowest level must visit them. */
 void side_run_add_hole(struct side_run *run, int64_t end_offset);
@@ -99,6 +105,9 @@ static inline bool side_run_is_full(const struct side_run *run, size_t entries_m
            (run->mark_count == SIDE_RUN_MARKS_MAX && run->mark_bytes >= SIDE_MARK_BYTES);
 }
 void side_run_seal(struct side_run *run);
+/* Returns a sealed copy of the part below `end_offset`, which must not be empty. The entries must be in
+ * memory. */
+struct side_run *side_run_copy(const struct side_run *run, int64_t end_offset);
 
 /* Works like side_index_skip within the run, which must contain `offset`. */
 int64_t side_run_skip(const struct side_run *run, int64_t offset, uint64_t priorities);

@@ -241,6 +241,11 @@ int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t 
 /* Like log_read, but never reads the disk: on a page cache miss it succeeds with `needs_disk` set. */
 int log_read_cached(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
                     size_t max_bytes, void (*cb)(struct log_read_req *req, int status));
+/* Reads only the fragment, as a batch of its own, if a file still has it. Otherwise it works like log_read
+ * for the one batch that contains `offset`, which must be in the fragment. */
+struct log_fragment;
+int log_read_fragment(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
+                      const struct log_fragment *fragment, void (*cb)(struct log_read_req *req, int status));
 /* Returns true if the tail cache holds the offset. */
 bool log_is_cached(const struct log *log, int64_t offset);
 

@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/env/work/decode_pool.h"
 #include "node/storage/log/log_internal.h"
+#include "node/storage/segment/fragment.h"
 #include "node/storage/segment/walker.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -58,6 +59,7 @@ struct file_read {
     int64_t offset;
     uint64_t skipped_term; /* Term of the last of those records. */
     struct log_wait wait;
+    struct log_fragment fragment; /* Its count becomes 0 if the file does not have it. */
 };
 
 void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s,
@@ -218,6 +220,24 @@ static int file_read_batches(struct file_read *f)
     return 0;
 }
 
+/* Returns true if the result is the requested fragment. [worker] */
+static bool file_read_fragment(struct file_read *f)
+{
+    struct buf *buf =
+        f->fragment.count > 0 ? log_fragment_read(&f->fragment, f->plan.file, f->stopped.position) : NULL;
+
+    if (buf == NULL) {
+        f->fragment.count = 0;
+        return false;
+    }
+    buf_unref(f->buf);
+    f->buf = buf;
+    f->from = 0;
+    f->size = BATCH_HEADER_SIZE + f->fragment.size;
+    f->resume.offset = f->fragment.offset + f->fragment.count;
+    return true;
+}
+
 /* Performs the read, unless it is restricted to the page cache and would miss. [worker] */
 static int file_read_segment(void *data)
 {
@@ -230,7 +250,7 @@ static int file_read_segment(void *data)
     int status = file_read_seek(f, &f->plan.from);
 
     f->stopped = f->resume = f->plan.from;
-    return status != 0 ? status : file_read_batches(f);
+    return status != 0 || file_read_fragment(f) ? status : file_read_batches(f);
 }
 
 static void file_read_work(struct decode_job *job)
@@ -297,7 +317,8 @@ static void file_read_deliver(struct file_read *f)
         req->next_offset = f->resume.offset;
     }
     /* After a cache miss, restore the cursor that this read consumed, because the retry needs it. */
-    if ((f->size > 0 || f->needs_disk) && f->plan.generation == f->plan.log->generation)
+    if ((f->size > 0 || f->needs_disk) && f->fragment.count == 0 &&
+        f->plan.generation == f->plan.log->generation)
         log_store_cursor(f->plan.log, f->plan.segment, &f->resume);
 }
 
@@ -412,7 +433,8 @@ bool log_is_cached(const struct log *log, int64_t offset)
 }
 
 static int read_start(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
-                      size_t max_bytes, void (*cb)(struct log_read_req *req, int status))
+                      size_t max_bytes, const struct log_fragment *fragment,
+                      void (*cb)(struct log_read_req *req, int status))
 {
     if (log->closing)
         return ERR_CANCELED;
@@ -438,6 +460,8 @@ static int read_start(struct log *log, struct log_read_req *req, int64_t offset,
     struct file_read *f = memory_zalloc(sizeof(*f));
     f->req = req;
     f->offset = offset;
+    if (fragment != NULL)
+        f->fragment = *fragment;
     req->private_ = f;
     log_read_begun(log);
     file_read_start(f);
@@ -448,12 +472,19 @@ int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t 
              size_t max_bytes, void (*cb)(struct log_read_req *req, int status))
 {
     req->cached_only = false;
-    return read_start(log, req, offset, limit_offset, max_bytes, cb);
+    return read_start(log, req, offset, limit_offset, max_bytes, NULL, cb);
 }
 
 int log_read_cached(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
                     size_t max_bytes, void (*cb)(struct log_read_req *req, int status))
 {
     req->cached_only = true;
-    return read_start(log, req, offset, limit_offset, max_bytes, cb);
+    return read_start(log, req, offset, limit_offset, max_bytes, NULL, cb);
+}
+
+int log_read_fragment(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
+                      const struct log_fragment *fragment, void (*cb)(struct log_read_req *req, int status))
+{
+    req->cached_only = false;
+    return read_start(log, req, offset, limit_offset, 1, fragment, cb);
 }

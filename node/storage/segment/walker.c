@@ -1,9 +1,10 @@
 /* Implements the buffered scan over a segment's batches. */
 #include "node/storage/segment/walker.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
-enum { WALKER_CHUNK = 128 * 1024, WALKER_CRC_CHUNK = 1024 * 1024 };
+enum { WALKER_FIRST_CHUNK = 2048, WALKER_CHUNK = 128 * 1024, WALKER_CRC_CHUNK = 1024 * 1024 };
 
 void walker_init(struct walker *w, struct env_file *file, const struct log_position *from, uint64_t end,
                  size_t max_batch_bytes, bool check_crc)
@@ -18,9 +19,11 @@ void walker_close(struct walker *w)
     w->chunk = NULL;
 }
 
+/* Most searches for a header end after a few batches, so their reads grow only with the distance. */
 static size_t walker_chunk_size(const struct walker *w, size_t need)
 {
-    size_t size = w->check_crc ? WALKER_CRC_CHUNK : WALKER_CHUNK;
+    size_t size =
+        w->check_crc ? WALKER_CRC_CHUNK : min_size(WALKER_FIRST_CHUNK + w->read_bytes / 4, WALKER_CHUNK);
     uint64_t left = w->end - w->at.position;
 
     if (size < need)
@@ -41,6 +44,7 @@ static int walker_fill(struct walker *w, size_t need)
     ssize_t n = env_file_read(w->file, w->chunk, size, w->at.position);
     w->chunk_position = w->at.position;
     w->size = n > 0 ? (size_t)n : 0;
+    w->read_bytes += w->size;
     return n < 0 ? (int)n : 0;
 }
 

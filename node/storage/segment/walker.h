@@ -16,6 +16,7 @@ struct walker {
     unsigned char *chunk;
     size_t capacity;
     size_t size;
+    size_t read_bytes;
     uint64_t chunk_position;
 };
 

@@ -246,27 +246,27 @@ static void test_queries_under_restarts_and_corruption_match_sorted_array(void *
     }
 }
 
-static void test_restart_with_files_reads_only_newest_run(void **state)
+static void test_restart_with_files_reads_only_what_no_file_has(void **state)
 {
     (void)state;
     struct fixture *f = start(unit_seed(), true);
     append(f, 230000, BATCH_NONE, true);
     assert_int_equal(side_index_end(f->index), 230000);
-    array_log_run(&f->log, 1000);
-    assert_int_equal(list_files(f), 3);
+    array_log_run(&f->log, 2000);
+    assert_int_equal(list_files(f), 4);
     assert_int_equal(f->log.reads, 0);
 
     restart(f);
     catch_up(f);
     check_order(f, beginning, INT64_MAX);
-    assert_in_range(f->log.read_bytes, 1, MIB / 2);
+    assert_int_equal(f->log.read_bytes, 0);
 
     assert_int_equal(sim_disk_flip(f->log.host, f->files[1], MIB / 2), 0);
     check_order(f, beginning, INT64_MAX);
     assert_in_range(f->log.read_bytes, MIB, 3 * MIB);
     assert_int_equal(side_index_end(f->index), 230000);
 
-    side_index_set_start(f->index, 229000);
+    side_index_set_start(f->index, 230000);
     array_log_run(&f->log, 1000);
     assert_int_equal(list_files(f), 0);
     stop(f);
@@ -283,12 +283,12 @@ static void test_write_on_full_disk_is_repeated_later(void **state)
     check_random_queries(f);
     sim_disk_capacity(f->log.host, 100 * MIB);
     array_log_run(&f->log, 10000);
-    assert_int_equal(list_files(f), 2);
+    assert_int_equal(list_files(f), 3);
     check_random_queries(f);
     stop(f);
 }
 
-static void test_plain_records_with_small_backlog_need_no_files_or_reads(void **state)
+static void test_plain_records_with_small_backlog_need_no_reads_and_keep_one_checkpoint(void **state)
 {
     (void)state;
     struct fixture *f = start(unit_seed(), true);
@@ -298,7 +298,7 @@ static void test_plain_records_with_small_backlog_need_no_files_or_reads(void **
         array_log_discard(&f->log);
         side_index_set_start(f->index, i - 100);
         array_log_run(&f->log, 1);
-        assert_int_equal(list_files(f), 0);
+        assert_in_range(list_files(f), 0, i < 900 ? 0 : 1);
     }
     assert_int_equal(side_index_skip(f->index, 1900, priority_bit(5)), 1950);
     assert_int_equal(side_index_skip(f->index, 1951, priority_bit(5)), 2000);
@@ -342,7 +342,7 @@ static void test_memory_with_million_delayed_records_stays_small(void **state)
     f->index = NULL;
     size_t used = before - heap_bytes();
     printf("%lld delayed records: %zu KiB\n", (long long)total, used / 1024);
-    assert_true(used < 5 * MIB + (size_t)total / 8);
+    assert_true(used < 9 * MIB + (size_t)total / 8);
     stop(f);
 }
 
@@ -368,15 +368,37 @@ static void test_large_batch_is_indexed_in_several_steps(void **state)
     }
 }
 
+static void test_restart_below_checkpoint_keeps_only_its_committed_part(void **state)
+{
+    (void)state;
+    struct fixture *f = start(unit_seed(), true);
+    append(f, 50000, BATCH_NONE, true);
+    array_log_run(&f->log, 2000);
+    side_index_set_start(f->index, f->start_offset = 100);
+    append(f, 15000, BATCH_NONE, true);
+    array_log_run(&f->log, 2000);
+    assert_int_equal(list_files(f), 1);
+    f->log.high_watermark = f->log.end_offset = 60001;
+    for (int i = 0; i < 2; i++) {
+        restart(f);
+        catch_up(f);
+        check_order(f, beginning, INT64_MAX);
+        array_log_run(&f->log, 2000);
+    }
+    assert_int_equal(f->log.reads, 0);
+    stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_queries_under_restarts_and_corruption_match_sorted_array),
-        cmocka_unit_test(test_restart_with_files_reads_only_newest_run),
+        cmocka_unit_test(test_restart_with_files_reads_only_what_no_file_has),
         cmocka_unit_test(test_write_on_full_disk_is_repeated_later),
-        cmocka_unit_test(test_plain_records_with_small_backlog_need_no_files_or_reads),
+        cmocka_unit_test(test_plain_records_with_small_backlog_need_no_reads_and_keep_one_checkpoint),
         cmocka_unit_test(test_memory_with_million_delayed_records_stays_small),
         cmocka_unit_test(test_large_batch_is_indexed_in_several_steps),
+        cmocka_unit_test(test_restart_below_checkpoint_keeps_only_its_committed_part),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
