@@ -27,5 +27,7 @@ uint64_t memory_budget_index_bytes(const struct node_config *config);
  * aside before the rest is divided. */
 uint64_t memory_budget_large_job_bytes(const struct node_config *config);
 unsigned memory_budget_large_jobs(const struct node_config *config);
+/* Returns the number of ranges of open messages for all replicas of queues. */
+uint64_t memory_budget_open_ranges(const struct node_config *c);
 
 #endif

@@ -25,6 +25,17 @@ static const struct limit_spec table[LIMIT_IDS] = {
     /* Queues. */
 
     /* Delivery. */
+    CONFIGURED(OPEN_RANGES, "open_ranges", "ranges of open messages", "core", DEGRADES,
+               "a share of `memory-bytes`", 8, 64,
+               "repair the consumers whose messages wait for a retry, or raise memory-bytes"),
+    FIXED(PARTITION_RANGES, "partition_ranges", "ranges of open messages", "partition", DEGRADES, 524288,
+          0, 0, "repair the consumers whose messages wait for a retry, or use more partitions"),
+    FIXED(BLOCKED_MESSAGES, "blocked_messages", "messages that wait for their key", "partition of a queue",
+          DEGRADES, 65536, 32, 128, "consume the key that describe names, or use more keys or partitions"),
+    FIXED(SKIPPED_RANGES, "skipped_ranges", "ranges taken out of order", "partition of a queue", REJECTS,
+          32768, 0, 0, "consume, redrive or purge the oldest messages"),
+    FIXED(PARKED_MESSAGES, "parked_messages", "messages that wait for their key's consumer",
+          "partition of a queue", WAITS, 32768, 1, 32, "speed up or cancel the slowest consumer"),
 
     /* Consumer groups. */
 

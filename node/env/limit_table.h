@@ -24,6 +24,11 @@ enum limit_id {
     /* Queues. */
 
     /* Delivery. */
+    LIMIT_OPEN_RANGES,
+    LIMIT_PARTITION_RANGES,
+    LIMIT_BLOCKED_MESSAGES,
+    LIMIT_SKIPPED_RANGES,
+    LIMIT_PARKED_MESSAGES,
 
     /* Consumer groups. */
 

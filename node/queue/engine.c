@@ -150,6 +150,13 @@ static void update_index(struct env_task *task)
 
 /* ---- the replicated state ---- */
 
+static void count_ranges(struct queue_replica *r)
+{
+    *r->runtime->ranges -= r->counted_ranges;
+    r->counted_ranges = queue_table_ranges(&r->committed);
+    *r->runtime->ranges += r->counted_ranges;
+}
+
 static void on_queue_dropped(void *data, uint64_t queue_id)
 {
     mover_queue_dropped(mover_of(data), queue_id);
@@ -160,6 +167,7 @@ static int execute_entry(struct queue_engine *e, const struct state_entry *entry
     struct queue_replica *r = &e->replica;
     int status =
         queue_table_apply(&r->committed, entry->table_operations, entry->table_size, on_queue_dropped, e);
+    count_ranges(r);
     if (status == 0 && entry->mover_size > 0)
         status = mover_apply(mover_of(e), entry->mover_operations, entry->mover_size);
     if (status != 0)
@@ -240,6 +248,7 @@ static int on_restore(void *data, const void *state, size_t size)
     struct queue_engine *e = data;
     struct queue_replica *r = &e->replica;
     queue_table_clear(&r->committed);
+    count_ranges(r);
     destroy_index(r);
     discard_tied(e);
     recent_ids_clear(&e->ids);
@@ -255,6 +264,7 @@ static int on_restore(void *data, const void *state, size_t size)
         return ERR_CORRUPT;
     bytes_append(&e->tied, s.tied, s.tied_size);
     e->tied_index = s.tied_index;
+    count_ranges(r);
     env_defer(r->log->env, &e->index_task, update_index);
     return mover_restore(mover_of(e), s.mover, s.mover_size);
 }
@@ -639,6 +649,7 @@ void queue_engine_destroy(struct queue_engine *e)
     if (r->mover != NULL)
         mover_destroy(r->mover);
     queue_table_clear(&r->committed);
+    count_ranges(r);
     queue_table_clear(&e->kept_plan);
     recent_ids_clear(&e->ids);
     bytes_close(&e->tied);

@@ -46,6 +46,7 @@ struct queue_engine_runtime {
     void *data;
     struct logger *logger;
     struct record_budget *records;
+    uint64_t *ranges; /* The sum of queue_table_ranges over the committed tables. The engines update it. */
     struct relocation_limits relocation;
     uint64_t transaction_max_timeout_ms;
 

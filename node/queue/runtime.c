@@ -473,6 +473,7 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
         (struct queue_engine_runtime){.data = runtime,
                                       .logger = options->logger,
                                       .records = record_budget_create(options->cache_bytes),
+.ranges = &runtime->ranges,
                                       .relocation = RELOCATION_LIMITS_DEFAULT,
                                       .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
                                       .metadata = get_metadata,

@@ -6,6 +6,7 @@
 #include "node/cluster/moves/move_rates.h"
 #include "node/config/memory_budget.h"
 #include "node/consensus/leader/learner_rate.h"
+#include "node/env/limit_usage.h"
 #include "node/env/limits.h"
 #include "node/queue/runtime.h"
 #include "node/service/groups/coordinators.h"
@@ -189,6 +190,7 @@ static void free_transaction_runtime(struct node *n)
 static int create_queue_runtime(struct module_start *s)
 {
     struct node *n = s->node;
+    limit_configure(n->env, LIMIT_OPEN_RANGES, memory_budget_open_ranges(&n->config));
     const struct queue_runtime_options options = {.env = n->env,
                                                   .logger = n->logger,
                                                   .metrics = &n->metrics,

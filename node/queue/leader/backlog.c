@@ -350,7 +350,7 @@ enum purpose { TO_LEASE, TO_DEAD_LETTER };
 static uint64_t capacity_for(const struct served_queue *q, enum purpose purpose)
 {
     bool drops = purpose == TO_DEAD_LETTER && leases_drops_dead(q, DEATH_EXPIRED);
-    return drops ? OPEN_MESSAGES_MAX : cursor_capacity(q);
+    return drops ? UINT32_MAX : cursor_capacity(q);
 }
 
 static bool find_at_cursor(struct served_queue *q, unsigned level, enum purpose purpose,
@@ -596,7 +596,7 @@ void backlog_start_run(struct served_queue *q, const struct range *open, struct 
 /* The other skipped ranges are for scans and relocations. */
 bool backlog_may_skip(const struct served_queue *q)
 {
-    return q->state->skipped.count < SKIPPED_RANGES_MAX / 4 * 3;
+    return q->state->skipped.count < skipped_ranges_limit(q) / 4 * 3;
 }
 
 bool backlog_may_open(const struct served_queue *q, unsigned level, int64_t offset)
@@ -693,14 +693,11 @@ bool backlog_find_returned(struct served_queue *q, struct run *run)
     return false;
 }
 
-bool backlog_find_oldest(struct served_queue *q, int64_t from, struct run *run)
+bool backlog_find_oldest(struct served_queue *q, struct run *run)
 {
     const struct range_set *open = &q->state->open;
-    if (q->settings.ordered_by_key && open->messages_in[MESSAGE_READY] > 0) {
-        const struct range *r = range_set_from(open, from); /* The oldest one may be blocked by its key. */
-        while (r->state != MESSAGE_READY)
-            r = range_set_from(open, r->end);
-        return find_in_range(q, r, run);
-    }
+    /* The oldest one may be blocked by its key. */
+    if (q->settings.ordered_by_key && open->messages_in[MESSAGE_READY] > 0)
+        return find_in_range(q, range_set_first_in(open, 1u << MESSAGE_READY, false), run);
     return find_by_priority(q, TO_DEAD_LETTER, run);
 }

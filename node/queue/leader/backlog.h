@@ -29,9 +29,8 @@ struct run {
 bool backlog_find(struct served_queue *q, const struct range *after, struct run *run);
 /* Works like backlog_find for the messages that only later visibility timeouts of their key block. */
 bool backlog_find_returned(struct served_queue *q, struct run *run);
-/* Finds the message that `drop-head` removes next. `from` is 0, or the end of the run that the same step
- * removed before. */
-bool backlog_find_oldest(struct served_queue *q, int64_t from, struct run *run);
+/* Finds the message that `drop-head` removes next. */
+bool backlog_find_oldest(struct served_queue *q, struct run *run);
 void run_add(struct served_queue *q, struct run *run);
 bool run_find_more(struct served_queue *q, struct run *run);
 /* Moves the cursor past the run. The caller must then open or settle its range. */

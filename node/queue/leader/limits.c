@@ -272,9 +272,7 @@ static bool exceeds(const struct served_queue *q, struct length length)
 static void drop_head(struct served_queue *q)
 {
     struct run run;
-    for (int64_t from = 0;
-         exceeds(q, ready_length(q)) && leader_may_discard(q->leader) && backlog_find_oldest(q, from, &run);
-         from = run.range.end) {
+    while (exceeds(q, ready_length(q)) && leader_may_discard(q->leader) && backlog_find_oldest(q, &run)) {
         struct length rest = ready_length(q);
         do {
             rest.messages--;
@@ -389,7 +387,7 @@ static bool can_dead_letter(const struct served_queue *q, int64_t count)
     if (q->limits->is_overfilled) /* Rejected messages would otherwise feed the cycle without limit. */
         return false;
     return count <= REJECTED_DEAD_LETTERS_MAX && (uint64_t)count <= served_queue_capacity(q) &&
-           q->state->skipped.count + (uint64_t)count <= SKIPPED_RANGES_MAX;
+           q->state->skipped.count + (uint64_t)count <= skipped_ranges_limit(q);
 }
 
 /* A record cannot depart before it is stable. Its batch waits only for as long as an ordinary commit takes,

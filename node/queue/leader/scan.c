@@ -150,10 +150,10 @@ static int remove_message(struct served_queue *q, const struct leader_scan *scan
     if (is_redrive && q->state->open.messages_in[MESSAGE_MOVING] >= REDRIVE_WINDOW)
         return ERR_OVERLOADED;
     if (scan->edited.size > 0 && (q->state->open.detail_bytes + scan->edited.size > DETAIL_BYTES_MAX ||
-                                  queue_table_size_bytes(&q->leader->plan.ahead) >= 2 * TABLE_BYTES_MAX))
+                                  served_queue_table_is_full(q)))
         return ERR_QUEUE_STATE_FULL;
     if (!is_open) {
-        if (q->state->skipped.count >= SKIPPED_RANGES_MAX || (is_redrive && served_queue_capacity(q) == 0))
+        if (q->state->skipped.count >= skipped_ranges_limit(q) || (is_redrive && served_queue_capacity(q) == 0))
             return ERR_QUEUE_STATE_FULL;
         backlog_skip(q, message->first, facts);
     }

@@ -170,6 +170,7 @@ void served_queue_configure(struct served_queue *q, const struct queue_meta *met
 void served_queue_destroy(struct served_queue *q, int error)
 {
     totals_report_rest(q);
+    served_queue_withdraw_usage(q);
     requests_fail(q, error);
     takes_fail(q, error);
     holders_destroy(q, error);
@@ -262,6 +263,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
              relocation_plan); /* Before the scans, which could take all reads of the record cache. */
     requests_plan(q, is_waiting, records);
     totals_report(q);
+    served_queue_report_usage(q);
     replay_check_end(q);
     inactivity_plan(q);
     unused_check(q);
@@ -409,22 +411,4 @@ struct side_index *served_queue_index(const struct served_queue *q)
     int64_t needed =
         max_i64(queue_state_backlog_offset(q->state), replica->log->ops->start_offset(replica->log));
     return replica->index_start <= needed ? replica->index : NULL;
-}
-
-uint64_t open_messages_limit(const struct env *env)
-{
-    return env_limit(env, SCALED_LIMIT_OPEN_MESSAGES, OPEN_MESSAGES_MAX, 32);
-}
-
-uint64_t served_queue_capacity(const struct served_queue *q)
-{
-    uint64_t open = q->state->open.messages, ranges = q->state->open.count;
-    uint64_t limit = open_messages_limit(q->leader->log->env);
-    if (open >= OPEN_MESSAGES_ASSURED && queue_table_size_bytes(&q->leader->plan.ahead) >= TABLE_BYTES_MAX)
-        limit = OPEN_MESSAGES_ASSURED;
-    if (open >= limit || ranges >= OPEN_RANGES_MAX) {
-        env_limit_exceeded(q->leader->log->env, SCALED_LIMIT_OPEN_MESSAGES);
-        return 0;
-    }
-    return (uint64_t)min_i64((int64_t)(limit - open), (int64_t)(OPEN_RANGES_MAX - ranges));
 }

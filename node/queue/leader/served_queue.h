@@ -9,14 +9,7 @@
 #include "node/queue/leader/leader.h"
 #include "proto/util/minmax.h"
 
-/* The limits on replicated state. They stop a queue from opening messages, and never reject a settlement.
- * Settlements can split the ranges into single messages, so the number of messages has a limit too. */
 enum {
-    OPEN_RANGES_MAX = 65536,
-    OPEN_MESSAGES_MAX = MESSAGES_PER_RANGE * OPEN_RANGES_MAX,
-    OPEN_MESSAGES_ASSURED = 1024, /* A queue may open this many, whatever the size of the table. */
-    SKIPPED_RANGES_MAX = 32768,
-    TABLE_BYTES_MAX = 4 * 1024 * 1024,
     DETAIL_BYTES_MAX = 2 * 1024 * 1024, /* Limit on the error texts and edits of a queue's moving messages. */
 };
 
@@ -95,6 +88,7 @@ struct served_queue {
     uint64_t free_cost;  /* What the step may still spend without `pace`. */
     struct pace pace;
     bool is_waiting;
+    bool reports_usage; /* Private to capacity.c. */
     bool has_moves;         /* The last pass had moving messages, or was still reading those behind them. */
     bool is_dispatching;    /* The last pass may have left messages that a holder has credit for. */
     int64_t last_pass_ms;   /* The log's time in the last pass that did not. */
@@ -232,14 +226,23 @@ struct range served_queue_new_range(const struct served_queue *q, int64_t offset
 /* Returns the side index, or NULL if it does not reach back to the queue's backlog yet. */
 struct side_index *served_queue_index(const struct served_queue *q);
 
-/* Returns OPEN_MESSAGES_MAX, unless the simulator has reduced that limit. */
-uint64_t open_messages_limit(const struct env *env);
-/* Returns the number of further messages that the queue may open. */
-uint64_t served_queue_capacity(const struct served_queue *q);
 void served_queue_set_flag(struct served_queue *q, enum queue_flag flag, bool value);
 /* Adds to TOTAL_LEASED or TOTAL_UNSENT. */
 void served_queue_count_deliveries(struct served_queue *q, enum queue_total total, uint64_t count);
 /* Discards the local state that depends on the cursors. */
 void served_queue_reset_position(struct served_queue *q);
+
+/* ---- capacity.c: the limits on replicated state. They never reject a settlement. ---- */
+
+/* Returns the number of further messages that the queue may open. It is 0 only if some are open. */
+uint64_t served_queue_capacity(const struct served_queue *q);
+/* Returns a number of open messages that no queue exceeds. */
+uint64_t open_messages_limit(const struct env *env);
+uint64_t skipped_ranges_limit(const struct served_queue *q);
+/* Returns true if the log's queues should add no state that they can do without. */
+bool served_queue_table_is_full(const struct served_queue *q);
+/* Reports the usage at the end of a pass, and schedules another while the queue is near a limit. */
+void served_queue_report_usage(struct served_queue *q);
+void served_queue_withdraw_usage(struct served_queue *q);
 
 #endif

@@ -48,18 +48,12 @@ static void set_sequences(const struct served_queue *q, const struct range *pend
 void stats_count_attempts(const struct served_queue *q, struct queue_stats *stats)
 {
     const struct range_set *open = &q->state->open;
-    const struct range *pending = NULL;
-    int64_t unsent_from = INT64_MAX;
-    for (const struct range *r = range_set_from(open, 0); r != NULL; r = range_set_from(open, r->end)) {
-        unsent_from = r->deliveries == 0 ? min_i64(unsent_from, r->first) : INT64_MAX;
-        if (r->deliveries == 0 || r->state == MESSAGE_MOVING)
-            continue;
-        pending = pending != NULL ? pending : r;
-        stats->attempted += range_count(r);
-        stats->returned += r->state == MESSAGE_READY ? range_count(r) : 0;
-        stats->redelivered += r->deliveries > 1 ? range_count(r) : 0;
-    }
-    set_sequences(q, pending, unsent_from, stats);
+    const struct range *last = range_set_last_delivered(open);
+    const struct range *unsent = range_set_from(open, last != NULL ? last->end : 0);
+    stats->attempted = open->attempted;
+    stats->returned = open->returned;
+    stats->redelivered = open->redelivered;
+    set_sequences(q, range_set_first_in(open, ~(1u << MESSAGE_MOVING), true), unsent != NULL ? unsent->first : INT64_MAX, stats);
 }
 
 /* Returns the time since which the oldest message is ready or in flight, or INT64_MAX. */
@@ -70,37 +64,19 @@ static int64_t oldest_since_ms(struct served_queue *q)
     for (unsigned level = 0; level < s->levels; level++)
         if (q->heads[level].cursor.offset == s->next[level])
             since_ms = min_i64(since_ms, q->heads[level].cursor.since_ms);
-    if (s->open.messages_in[MESSAGE_READY] + s->open.messages_in[MESSAGE_LEASED] == 0)
+    const struct range *r = range_set_first_in(&s->open, 1u << MESSAGE_READY | 1u << MESSAGE_LEASED, false);
+    if (r == NULL)
         return since_ms;
-    const struct range *r = range_set_from(&s->open, 0);
-    while (r->state != MESSAGE_READY && r->state != MESSAGE_LEASED)
-        r = range_set_from(&s->open, r->end);
     struct cached_record record;
     if (q->oldest_open.offset != r->first && served_queue_read(q, r->first, &record) == READ_DONE)
         q->oldest_open = head_of(&record);
     return q->oldest_open.offset == r->first ? min_i64(since_ms, q->oldest_open.since_ms) : since_ms;
 }
 
-/* Returns the last range of the key that has the most, or NULL. */
-static const struct range *find_hot_range(const struct range_set *open)
-{
-    const struct range *hottest = NULL, *previous = NULL;
-    uint64_t most = 0, count = 0;
-    for (const struct range *r = range_set_first(open, RANGES_BY_KEY); r != NULL;
-         previous = r, r = range_set_next(open, RANGES_BY_KEY, r)) {
-        count = previous != NULL && previous->key_hash == r->key_hash ? count + 1 : 1;
-        if (count > most) {
-            most = count;
-            hottest = r;
-        }
-    }
-    return hottest;
-}
-
 /* Bytes that are not printable ASCII become dots. */
 static void name_hot_key(struct served_queue *q, char *name, size_t size)
 {
-    const struct range *r = find_hot_range(&q->state->open);
+    const struct range *r = range_set_hottest(&q->state->open);
     struct cached_record cached;
     if (r == NULL || served_queue_read(q, r->first, &cached) != READ_DONE)
         return;

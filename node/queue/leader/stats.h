@@ -8,7 +8,7 @@
 uint64_t stats_ready(struct served_queue *q);
 void stats_collect(struct served_queue *q, struct queue_stats *stats);
 uint64_t stats_delivered(const struct served_queue *q);
-/* Adds the counts that need a visit to every open range. */
+/* Adds the counts of deliveries, which only a description has. */
 void stats_count_attempts(const struct served_queue *q, struct queue_stats *stats);
 
 #endif

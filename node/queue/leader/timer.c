@@ -5,9 +5,7 @@
 #include "node/queue/leader/totals.h"
 
 /* The timer stops while a queue has this many ready messages in open ranges. */
-enum { READY_WINDOW = 1024 };
-/* The timer leaves the other skipped ranges to scans and relocations. */
-enum { SKIPPED_RANGES_SHARE = SKIPPED_RANGES_MAX / 2 };
+enum { READY_WINDOW = 1024, WIDE_READY_WINDOW = 32768 };
 
 static const struct due_position LAST_POSITION = {INT64_MAX, INT64_MAX};
 
@@ -102,7 +100,7 @@ static void open_due(struct served_queue *q, const struct due_entry *entry, cons
  * it. Returns false if the step must wait. */
 static bool take_up_from_backlog(struct served_queue *q, const struct due_entry *entry)
 {
-    if (q->state->skipped.count >= SKIPPED_RANGES_SHARE)
+    if (q->state->skipped.count >= skipped_ranges_limit(q) / 2) /* The rest is for scans and relocations. */
         return true;
     struct cached_record record;
     enum read_result result = served_queue_examine(q, entry->position.offset, NULL, &record);
@@ -145,7 +143,7 @@ static bool needs_more(const struct served_queue *q)
 {
     bool needs_all = limits_are_set(q) || q->state->levels > 1 ||
                      range_set_first(&q->state->open, RANGES_RELOCATED) != NULL;
-    uint64_t window = needs_all ? OPEN_RANGES_MAX / 2 : READY_WINDOW;
+    uint64_t window = needs_all ? WIDE_READY_WINDOW : READY_WINDOW;
     return q->state->open.messages_in[MESSAGE_READY] < window && served_queue_capacity(q) > 0;
 }
 

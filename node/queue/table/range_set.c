@@ -11,6 +11,7 @@ enum { LEFT, RIGHT };
 struct range_node {
     struct range range;
     unsigned weight;
+    struct range_node *copy; /* Only valid during range_set_copy. */
     /* The orders from RANGES_BY_HOLDER on exclude each other, so they share their links. */
     struct range_node *links[RANGES_BY_HOLDER + 1][2];
 };
@@ -29,6 +30,8 @@ static int compare(enum range_order order, const struct range *a, const struct r
     int result = 0;
     if (order == RANGES_BY_KEY || order == RANGES_LEASED_BY_KEY)
         result = COMPARE(a->key_hash, b->key_hash);
+    else if (order == RANGES_BY_STATE)
+        result = COMPARE(2 * a->state + (a->deliveries > 0), 2 * b->state + (b->deliveries > 0));
     else if (order == RANGES_RELOCATED)
         result = COMPARE(range_first_record(a), range_first_record(b));
     else if (order == RANGES_BY_AFFINITY && a->affinity_hash != b->affinity_hash)
@@ -206,6 +209,52 @@ const struct range *range_set_previous(const struct range_set *set, enum range_o
     return range_of(found);
 }
 
+const struct range *range_set_first_in(const struct range_set *set, unsigned states, bool is_delivered)
+{
+    const struct range *first = NULL;
+    for (struct range probe = {.state = MESSAGE_READY}; probe.state <= MESSAGE_MOVING; probe.state++)
+        for (probe.deliveries = is_delivered; probe.deliveries <= 1 && (states >> probe.state & 1); probe.deliveries++) {
+            const struct range *r = range_set_seek(set, RANGES_BY_STATE, &probe);
+            if (r != NULL && r->state == probe.state && (first == NULL || r->first < first->first))
+                first = r;
+        }
+    return first;
+}
+
+const struct range *range_set_last_delivered(const struct range_set *set)
+{
+    const struct range *last = NULL;
+    struct range probe = {.first = INT64_MAX, .deliveries = 1};
+    for (probe.state = MESSAGE_READY; probe.state <= MESSAGE_MOVING; probe.state++) {
+        const struct range *r = range_set_previous(set, RANGES_BY_STATE, &probe);
+        if (r != NULL && r->deliveries > 0 && (last == NULL || r->first > last->first))
+            last = r;
+    }
+    return last;
+}
+
+/* The sample is spread over the offsets, unevenly so that keys in a fixed rotation all appear in it. */
+const struct range *range_set_hottest(const struct range_set *set)
+{
+    enum { SAMPLE = 64 };
+    const struct range *r = range_set_from(set, 0), *hottest = range_set_first(set, RANGES_BY_KEY);
+    if (hottest == NULL)
+        return NULL;
+    const struct range *last = range_set_previous(set, RANGES_BY_OFFSET, &(struct range){.first = INT64_MAX});
+    const int64_t first = r->first, step = (last->first - first) / SAMPLE;
+    uint64_t keys[SAMPLE];
+    for (int64_t i = 0, most = 0; i < SAMPLE && r != NULL; i++) {
+        int64_t equal = 0;
+        keys[i] = r->key_hash;
+        for (int64_t k = 0; k < i && keys[i] != 0; k++)
+            equal += keys[k] == keys[i];
+        hottest = equal > most ? r : hottest;
+        most = max_i64(most, equal);
+        r = range_set_from(set, max_i64(r->end, first + (i + 1) * step + i * (i + 1) / 2 % (step + 1)));
+    }
+    return hottest;
+}
+
 static struct range_node *first_of_key(const struct range_set *set, enum range_order order, uint64_t key_hash)
 {
     struct range_node *node = tree_seek(set, order, &(struct range){.key_hash = key_hash}, 0);
@@ -261,6 +310,7 @@ static bool belongs(const struct range_set *set, enum range_order order, const s
     case RANGES_MOVING:
         return r->state == MESSAGE_MOVING;
     case RANGES_BY_OFFSET:
+    case RANGES_BY_STATE:
     case RANGE_ORDERS: /* Without a default, a new order must state its rule. */
         break;
     }
@@ -303,6 +353,10 @@ static void account(struct range_set *set, const struct range *r, int sign)
         set->ready_bytes += messages * r->body_size;
     if (r->state == MESSAGE_READY && r->deliveries > 0)
         set->returned += messages;
+    if (r->state != MESSAGE_MOVING) {
+        set->attempted += r->deliveries > 0 ? messages : 0;
+        set->redelivered += r->deliveries > 1 ? messages : 0;
+    }
 }
 
 /* Adds the part [first, end) with the fields of `r`. The detail is stored behind the node. */
@@ -348,9 +402,40 @@ void range_set_remove(struct range_set *set, int64_t first, int64_t end)
     }
 }
 
+static void free_tree(struct range_node *node)
+{
+    if (node == NULL)
+        return;
+    free_tree(*child(node, RANGES_BY_OFFSET, LEFT));
+    free_tree(*child(node, RANGES_BY_OFFSET, RIGHT));
+    free(node);
+}
+
 void range_set_clear(struct range_set *set)
 {
-    range_set_remove(set, 0, INT64_MAX);
+    free_tree(set->roots[RANGES_BY_OFFSET]);
+    *set = (struct range_set){0};
+}
+
+/* The first order has all nodes, so it creates the copies, and the others only link them. */
+static struct range_node *copy_tree(struct range_node *node, enum range_order order)
+{
+    if (node == NULL)
+        return NULL;
+    if (order == RANGES_BY_OFFSET) {
+        node->copy = memory_dup(node, sizeof *node + node->range.detail_size + 1);
+        node->copy->range.detail = node->range.detail != NULL ? (const char *)(node->copy + 1) : NULL;
+    }
+    for (int side = LEFT; side <= RIGHT; side++)
+        *child(node->copy, order, side) = copy_tree(*child(node, order, side), order);
+    return node->copy;
+}
+
+void range_set_copy(struct range_set *to, const struct range_set *from)
+{
+    *to = *from;
+    for (enum range_order order = 0; order < RANGE_ORDERS; order++)
+        to->roots[order] = copy_tree(from->roots[order], order);
 }
 
 /* Messages with the same key stay apart, because only the first of them can be ready for a lease. */

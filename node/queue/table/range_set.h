@@ -71,6 +71,7 @@ static inline int64_t range_first_record(const struct range *r)
 /* Each order contains some of the ranges. The offset breaks ties. */
 enum range_order {
     RANGES_BY_OFFSET,     /* All ranges. */
+    RANGES_BY_STATE,      /* All ranges, by their state, and then by whether they have been delivered. */
     RANGES_BY_KEY,        /* Those with a key hash. */
     RANGES_LEASED_BY_KEY, /* Those of them that are leased. */
     RANGES_BY_TIME,       /* Delayed ones, leases with a deadline, and ready ones that will depart. */
@@ -89,11 +90,14 @@ struct range_set {
     uint64_t messages;
     uint64_t messages_in[MESSAGE_MOVING + 1]; /* By state. */
     uint64_t returned;                        /* The ready messages that have been delivered before. */
+    uint64_t attempted, redelivered; /* The messages with at least one and two deliveries, unless moving. */
     uint64_t ready_bytes;                     /* Sum of the recorded body sizes of the ready messages. */
     uint64_t detail_bytes;
 };
 
 void range_set_clear(struct range_set *set);
+/* `to` must be empty. It takes linear time, like range_set_clear. */
+void range_set_copy(struct range_set *to, const struct range_set *from);
 /* Copies the range into the set, where it replaces the parts of other ranges that it overlaps. */
 void range_set_put(struct range_set *set, const struct range *range);
 void range_set_remove(struct range_set *set, int64_t first, int64_t end);
@@ -121,6 +125,13 @@ const struct range *range_set_next(const struct range_set *set, enum range_order
 /* Returns the last range that sorts before `probe`. */
 const struct range *range_set_previous(const struct range_set *set, enum range_order order,
                                        const struct range *probe);
+/* Returns the first range that has one of the states, which are bits such as 1 << MESSAGE_READY. With
+ * `is_delivered`, it must also have a delivery. */
+const struct range *range_set_first_in(const struct range_set *set, unsigned states, bool is_delivered);
+/* Returns the last range that has a delivery. */
+const struct range *range_set_last_delivered(const struct range_set *set);
+/* Returns a range of the key that is most frequent in a sample of constant size. */
+const struct range *range_set_hottest(const struct range_set *set);
 
 /* Returns true if a leased range or one below `offset` has the key hash, and the hash is not 0. */
 bool range_set_blocks_key(const struct range_set *set, uint64_t key_hash, int64_t offset);

@@ -66,9 +66,14 @@ static uint64_t state_size_bytes(const struct queue_state *q)
            q->retained.runs * RETAINED_RUN_BYTES + q->consumers.count * CONSUMER_BYTES;
 }
 
-uint64_t queue_table_size_bytes(const struct queue_table *t)
+uint64_t queue_table_ranges(const struct queue_table *t)
 {
-    return t->size_bytes;
+    return t->size_bytes / RANGE_BYTES;
+}
+
+uint64_t queue_state_ranges(const struct queue_state *q)
+{
+    return state_size_bytes(q) / RANGE_BYTES;
 }
 
 int64_t queue_state_lowest_cursor(const struct queue_state *q)
@@ -476,7 +481,7 @@ static void snapshot_ranges(const struct range_set *set, enum operation_type typ
         operation_encode(&(struct operation){type, id, .range = *r}, out);
 }
 
-static void snapshot_queue(const struct queue_state *q, struct bytes *out)
+static void snapshot_queue(const struct queue_state *q, bool has_open, struct bytes *out)
 {
 #define ENCODE(type, ...) operation_encode(&(struct operation){type, q->id, __VA_ARGS__}, out)
     ENCODE(OPERATION_CREATE, .create = {q->levels, q->floor});
@@ -509,12 +514,13 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
         const struct operation consumer = queue_consumer_operation(q->id, *id, true);
         operation_encode(&consumer, out);
     }
-    snapshot_ranges(&q->open, OPERATION_PUT, q->id, out);
+    if (has_open)
+        snapshot_ranges(&q->open, OPERATION_PUT, q->id, out);
     snapshot_ranges(&q->skipped, OPERATION_SKIP, q->id, out);
     snapshot_ranges(&q->assignments, OPERATION_ASSIGN, q->id, out);
 }
 
-void queue_table_snapshot(const struct queue_table *t, struct bytes *out)
+static void snapshot_table(const struct queue_table *t, bool has_open, struct bytes *out)
 {
     if (t->topic_fence.number != 0)
         operation_encode(&(struct operation){OPERATION_FENCE, .fence = t->topic_fence}, out);
@@ -523,14 +529,25 @@ void queue_table_snapshot(const struct queue_table *t, struct bytes *out)
         operation_encode(&(struct operation){.type = OPERATION_DROP, .queue_id = t->highest_dropped}, out);
     }
     for (size_t i = 0; i < t->queues.count; i++)
-        snapshot_queue(t->queues.items[i], out);
+        snapshot_queue(t->queues.items[i], has_open, out);
 }
 
+void queue_table_snapshot(const struct queue_table *t, struct bytes *out)
+{
+    snapshot_table(t, true, out);
+}
+
+/* Each election waits for a copy, so the open ranges are not inserted one by one. */
 void queue_table_copy(struct queue_table *to, const struct queue_table *from)
 {
     struct bytes state = {0};
-    queue_table_snapshot(from, &state);
+    snapshot_table(from, false, &state);
     int status = queue_table_apply(to, state.data, state.size, NULL, NULL);
     ASSERT(status == 0);
     bytes_close(&state);
+    for (size_t i = 0; i < to->queues.count; i++) {
+        struct queue_state *q = to->queues.items[i];
+        range_set_copy(&q->open, &queue_table_find(from, q->id)->open);
+    }
+    to->size_bytes = from->size_bytes;
 }

@@ -1,5 +1,6 @@
 /* Wraps the listener and the operations of each queue log, and the frames of each queue runtime. */
 #include "tests/sim/queues/taps.h"
+#include "node/env/limits.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/served_queue.h"
@@ -358,7 +359,7 @@ static struct log_model *model_of(struct queue_verifier *v, const struct queue_l
                             .partition = log->partition,
                             .is_private = log->is_private,
                             .has_size_limit = strncmp(log->name, retained, strlen(retained)) == 0,
-                            .open_limit = open_messages_limit(log->env)};
+                            .open_limit = env_limit(log->env, SCALED_LIMIT_OPEN_MESSAGES, UINT32_MAX, open_messages_limit(log->env))};
     snprintf(m->name, sizeof(m->name), "%s", log->name);
     replay_add(v, m);
     return m;

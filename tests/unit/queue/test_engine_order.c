@@ -1,5 +1,6 @@
 /* The choice of the next message: delays, priorities, keys, filters and the rate. */
 #include "node/env/env_ops.h"
+#include "node/env/limit_usage.h"
 #include "node/env/limits.h"
 #include "node/queue/leader/served_queue.h"
 #include "tests/unit/queue/helper_engine.h"
@@ -486,6 +487,68 @@ static void test_queues_that_take_turns_become_idle(void **state)
     rig_stop(r);
 }
 
+/* Each of these messages needs a range until it is due. */
+static void publish_waiting(struct rig *r, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        rig_stage(r, MESSAGE(.due_in_ms = 10000 + i));
+    rig_publish_staged(r);
+    rig_run(r, 50);
+}
+
+static void test_full_pool_of_ranges_is_reported_and_follows_each_leader(void **state)
+{
+    (void)state;
+    enum { OTHER_LOGS = 50000, MESSAGES = 3000 };
+    struct rig *r = rig_start("topic=t;order=key");
+    limit_configure(r->env, LIMIT_OPEN_RANGES, OTHER_LOGS);
+    r->ranges += OTHER_LOGS;
+    publish_waiting(r, MESSAGES);
+    assert_int_equal(rig_committed_state(r)->open.count, 1024);
+    assert_true(rig_describe(r)->is_state_full && limit_used(r->env, LIMIT_OPEN_RANGES) > OTHER_LOGS);
+    r->ranges -= OTHER_LOGS;
+    rig_run(r, 1100);
+    assert_int_equal(rig_committed_state(r)->open.count, MESSAGES);
+    rig_restart_from_snapshot(r, 1);
+    assert_int_equal(r->ranges, RIG_REPLICAS * MESSAGES);
+
+    limit_configure(r->env, LIMIT_OPEN_RANGES, 100);
+    rig_elect(r, 1);
+    rig_run(r, 15000);
+    rig_publish(r, 1, MESSAGE(.key = "a"));
+    rig_consume(r, 1, 2 * MESSAGES);
+    assert_received_after(r, 50, 1, "0-2999");
+    rig_settle(r, 1, OUTCOME_DONE, 0, MESSAGES, 1);
+    assert_received(r, 1, "3000");
+    assert_int_equal(limit_used(r->env, LIMIT_OPEN_RANGES), 0);
+    rig_stop(r);
+}
+
+static void test_one_queue_leaves_a_part_of_the_ranges_to_the_others(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("topic=t;order=key");
+    limit_override(r->env, LIMIT_PARTITION_RANGES, 2000);
+    publish_waiting(r, 2000);
+    assert_int_equal(rig_committed_state(r)->open.count, 1600);
+    assert_int_equal(limit_used(r->env, LIMIT_PARTITION_RANGES), 2000);
+    rig_stop(r);
+}
+
+static void test_backlog_of_one_key_stops_at_half_of_the_ranges(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("order=key");
+    limit_override(r->env, LIMIT_PARTITION_RANGES, 3000);
+    rig_publish(r, 2000, MESSAGE(.key = "a"));
+    rig_consume(r, 1, 10);
+    assert_received_after(r, 50, 1, "0");
+    assert_int_equal(rig_committed_state(r)->open.count, 1200);
+    assert_int_equal(limit_used(r->env, LIMIT_BLOCKED_MESSAGES), limit_value(r->env, LIMIT_BLOCKED_MESSAGES));
+    assert_string_equal(rig_describe(r)->hot_key, "a");
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -515,6 +578,9 @@ int main(void)
         cmocka_unit_test(test_costly_filters_take_turns_and_select_the_same_records),
         cmocka_unit_test(test_record_that_is_too_costly_for_the_loop_is_filtered_by_a_worker),
         cmocka_unit_test(test_queues_that_take_turns_become_idle),
+        cmocka_unit_test(test_full_pool_of_ranges_is_reported_and_follows_each_leader),
+        cmocka_unit_test(test_one_queue_leaves_a_part_of_the_ranges_to_the_others),
+        cmocka_unit_test(test_backlog_of_one_key_stops_at_half_of_the_ranges),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

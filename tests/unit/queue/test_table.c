@@ -10,7 +10,7 @@ static struct range random_range(struct prng *p)
 {
     struct range r = {.first = (int64_t)prng_below(p, OFFSETS - 8),
                       .state = (enum message_state)(1 + prng_below(p, 4)),
-                      .deliveries = (uint32_t)prng_below(p, 2)};
+                      .deliveries = (uint32_t)prng_below(p, 3)};
     r.key_hash = prng_below(p, 3) == 0 ? 1 + prng_below(p, 3) : 0;
     r.end = r.first + 1 + (r.key_hash == 0 ? (int64_t)prng_below(p, 8) : 0);
     return r;
@@ -67,6 +67,24 @@ static void assert_set_equals(const struct range_set *set, const struct range *m
     assert_int_equal(set->messages, messages);
 }
 
+static void assert_summaries_equal(const struct range_set *set, const struct range *model, unsigned states, bool is_delivered)
+{
+    int64_t first = -1, last = -1;
+    uint64_t attempted = 0, redelivered = 0;
+    for (int64_t i = 0; i < OFFSETS; i++) {
+        const struct range *m = &model[i];
+        if (first < 0 && (states >> m->state & 1) && m->deliveries >= is_delivered)
+            first = i;
+        last = m->deliveries > 0 ? i : last;
+        attempted += m->deliveries > 0 && m->state != MESSAGE_MOVING;
+        redelivered += m->deliveries > 1 && m->state != MESSAGE_MOVING;
+    }
+    assert_ptr_equal(range_set_first_in(set, states, is_delivered), range_set_at(set, first));
+    assert_ptr_equal(range_set_last_delivered(set), range_set_at(set, last));
+    assert_int_equal(set->attempted, attempted);
+    assert_int_equal(set->redelivered, redelivered);
+}
+
 static void test_range_set_after_random_changes_equals_an_array(void **state)
 {
     (void)state;
@@ -85,6 +103,13 @@ static void test_range_set_after_random_changes_equals_an_array(void **state)
             model[i] = removes ? (struct range){0} : r;
         assert_orders_are_disjoint(&set);
         assert_set_equals(&set, model);
+        assert_summaries_equal(&set, model, (unsigned)prng_below(&p, 16) << 1, step % 2 == 0);
+        if (step % 50 == 0) {
+            struct range_set copy = {0};
+            range_set_copy(&copy, &set);
+            range_set_clear(&set);
+            set = copy;
+        }
     }
     range_set_clear(&set);
 }
@@ -114,7 +139,12 @@ static void test_snapshot_restores_every_field(void **state)
     (void)state;
     struct queue_table t = {0}, copy = {0};
     fill(&t);
+    struct bytes snapshot = {0};
     queue_table_copy(&copy, &t);
+    queue_table_snapshot(&copy, &snapshot);
+    queue_table_clear(&copy);
+    assert_int_equal(queue_table_apply(&copy, snapshot.data, snapshot.size, NULL, NULL), 0);
+    bytes_close(&snapshot);
     const struct queue_state *q = queue_table_find(&copy, 7);
     assert_int_equal(queue_state_backlog(q, 200), 100 - 20 + 3 - 2);
     assert_int_equal(q->next[1], 150);
@@ -132,19 +162,19 @@ static void test_size_and_moving_queues_follow_the_operations(void **state)
     struct queue_table t = {0};
     execute(&t, (struct operation){OPERATION_CREATE, 3, .create = {1, 0}});
     execute(&t, (struct operation){OPERATION_PUT, 3, .range = {0, 1, MESSAGE_READY}});
-    uint64_t one_range = queue_table_size_bytes(&t);
+    uint64_t one_range = queue_table_ranges(&t);
     assert_true(one_range > 0);
     fill(&t);
-    assert_true(queue_table_size_bytes(&t) > 3 * one_range);
+    assert_true(queue_table_ranges(&t) > 3 * one_range);
     assert_int_equal(queue_table_moving_from(&t, 0)->id, 7);
     execute(&t,
             (struct operation){OPERATION_SETTLE, 7, .settle = {110, 111, TOTAL_REMOVED + QUEUE_RULE_PURGE}});
-    assert_int_equal(queue_table_size_bytes(&t), (2 + 8 / MESSAGES_PER_RANGE) * one_range);
+    assert_int_equal(queue_table_ranges(&t), (2 + 8 / MESSAGES_PER_RANGE) * one_range);
     assert_null(queue_table_moving_from(&t, 0));
     execute(&t, (struct operation){.type = OPERATION_DROP, .queue_id = 7});
-    assert_int_equal(queue_table_size_bytes(&t), one_range);
+    assert_int_equal(queue_table_ranges(&t), one_range);
     queue_table_clear(&t);
-    assert_int_equal(queue_table_size_bytes(&t), 0);
+    assert_int_equal(queue_table_ranges(&t), 0);
 }
 
 static void test_encoding_of_an_entry_is_stable(void **state)
@@ -208,6 +238,17 @@ static void test_mutated_snapshot_is_rejected_or_gives_a_table_that_can_be_copie
     bytes_close(&bytes);
 }
 
+static void test_hottest_key_is_found_in_a_sample(void **state)
+{
+    (void)state;
+    struct range_set set = {0};
+    assert_null(range_set_hottest(&set));
+    for (int64_t i = 1; i < 3000; i++)
+        range_set_put(&set, &(struct range){i, i + 1, MESSAGE_READY, .key_hash = i % 2 ? 77 : (uint64_t)i});
+    assert_int_equal(range_set_hottest(&set)->key_hash, 77);
+    range_set_clear(&set);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -217,6 +258,7 @@ int main(void)
         cmocka_unit_test(test_encoding_of_an_entry_is_stable),
         cmocka_unit_test(test_operation_that_does_not_fit_is_corrupt),
         cmocka_unit_test(test_mutated_snapshot_is_rejected_or_gives_a_table_that_can_be_copied),
+        cmocka_unit_test(test_hottest_key_is_found_in_a_sample),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -57,7 +57,7 @@ static void unassign(struct served_queue *q, const struct range *entry)
 
 static int64_t sticky_limit(const struct served_queue *q)
 {
-    bool is_full = queue_table_size_bytes(&q->leader->plan.ahead) >= TABLE_BYTES_MAX;
+    bool is_full = served_queue_table_is_full(q);
     return is_full ? STICKY_KEYS_ASSURED : STICKY_KEYS_MAX;
 }
 

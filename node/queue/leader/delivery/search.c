@@ -7,6 +7,7 @@
  * The first two are served in offset order, and before the third. A candidate is only a hint, which is
  * checked against the queue's state, and dropped when its message has been taken. */
 #include "node/env/limits.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/correlations.h"
@@ -19,7 +20,7 @@
 #include <stdlib.h>
 
 enum {
-    PARKED_MAX = 32768, /* For all searches of a queue. Each may also park PARKED_ASSURED. */
+    /* Each search may park this many, whatever LIMIT_PARKED_MESSAGES is. */
     PARKED_ASSURED = 16,
     OFFERED_RUNS_MAX = 4096, /* For a level, divided among the searches. */
     OFFERED_RUNS_ASSURED = 16,
@@ -312,8 +313,9 @@ static enum verdict park(struct quest *u, uint64_t key, int64_t offset, const st
     struct searches *all = u->q->searches;
     struct range_set *parked = &lane_of(u->q, u->s, u->level)->parked;
     if (range_set_at(parked, offset) == NULL) {
-        size_t limit = env_limit(u->q->leader->log->env, SCALED_LIMIT_OPEN_MESSAGES, PARKED_MAX, 0);
-        if (all->parked >= limit && u->s->parked >= PARKED_ASSURED) {
+        struct env *env = u->q->leader->log->env;
+        const bool is_reduced = env_limit(env, SCALED_LIMIT_OPEN_MESSAGES, false, true);
+        if (u->s->parked >= PARKED_ASSURED && (is_reduced || !limit_admits(env, LIMIT_PARKED_MESSAGES, all->parked + 1))) {
             all->has_refused_parking = true;
             return STOPPED;
         }
@@ -475,7 +477,8 @@ static bool accepts(const struct quest *u, const struct holder *target)
 /* Order by key can lease only the open messages. */
 static uint64_t unwanted_limit(const struct served_queue *q)
 {
-    return open_messages_limit(q->leader->log->env) / (q->settings.ordered_by_key ? 4 : 32);
+    const struct env *env = q->leader->log->env;
+    return min_u64(open_messages_limit(env) / 4, limit_value(env, LIMIT_BLOCKED_MESSAGES)) / (q->settings.ordered_by_key ? 1 : 8);
 }
 
 static void open_passed(struct served_queue *q, struct lane *lane, unsigned level)

@@ -1,0 +1,114 @@
+/* Limits the replicated state of queues (decision 187).
+ *
+ * The queues of a core share one pool of ranges, and those of a log share another. A queue may grow while it
+ * is smaller than a multiple of what remains free, so it always leaves something for the others (Choudhury
+ * and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches", 1998). Only leaders apply the
+ * limits. A successor with less memory keeps the state, and opens no messages until enough are settled. */
+#include "node/env/limit_usage.h"
+#include "node/env/limits.h"
+#include "node/queue/leader/served_queue.h"
+#include "proto/util/units.h"
+
+enum {
+    FREE_MULTIPLE = 4,
+    ASSURED_MESSAGES = 1024, /* A queue may open this many, however full the pools are. */
+};
+
+/* The ranges in each pool, plus those that the queue must leave free. */
+struct pool_usage {
+    uint64_t core, log;
+};
+
+static struct pool_usage usage_of(const struct served_queue *q)
+{
+    const struct queue_replica *r = q->leader->replica;
+    const uint64_t log = queue_table_ranges(&q->leader->plan.ahead) + queue_state_ranges(q->state) / FREE_MULTIPLE;
+    return (struct pool_usage){*r->runtime->ranges - r->counted_ranges + log, log};
+}
+
+static uint64_t left_of(uint64_t limit, uint64_t used)
+{
+    return limit - min_u64(limit, used);
+}
+
+/* Returns what the queue may add within the pools' limits divided by `divisor`. */
+static uint64_t free_ranges(const struct served_queue *q, unsigned divisor)
+{
+    const struct env *env = q->leader->log->env;
+    const struct pool_usage used = usage_of(q);
+    return min_u64(left_of(limit_value(env, LIMIT_OPEN_RANGES) / divisor, used.core),
+                   left_of(limit_value(env, LIMIT_PARTITION_RANGES) / divisor, used.log));
+}
+
+uint64_t open_messages_limit(const struct env *env)
+{
+    const uint64_t ranges = min_u64(limit_value(env, LIMIT_OPEN_RANGES), limit_value(env, LIMIT_PARTITION_RANGES));
+    return env_limit(env, SCALED_LIMIT_OPEN_MESSAGES, MESSAGES_PER_RANGE * ranges, 32);
+}
+
+static uint64_t assured_messages(const struct env *env)
+{
+    return min_u64(ASSURED_MESSAGES, max_u64(open_messages_limit(env) / 2, 32));
+}
+
+/* The search for a free key opens the blocked messages on its way, so any backlog with few keys would fill
+ * the pools. It has its own limit, and stops when they are half full. */
+static uint64_t blocked_usage(const struct served_queue *q)
+{
+    const struct env *env = q->leader->log->env;
+    const uint64_t ready = q->settings.ordered_by_key ? q->state->open.messages_in[MESSAGE_READY] : 0;
+    return ready >= ASSURED_MESSAGES && free_ranges(q, 2) == 0 ? limit_value(env, LIMIT_BLOCKED_MESSAGES) : ready;
+}
+
+uint64_t served_queue_capacity(const struct served_queue *q)
+{
+    struct env *env = q->leader->log->env;
+    const uint64_t open = q->state->open.messages;
+    const uint64_t capacity = min_u64(max_u64(free_ranges(q, 1), left_of(assured_messages(env), open)),
+                                      left_of(open_messages_limit(env), open));
+    if (capacity > 0 && blocked_usage(q) < limit_value(env, LIMIT_BLOCKED_MESSAGES))
+        return capacity;
+    env_limit_exceeded(env, SCALED_LIMIT_OPEN_MESSAGES);
+    return 0;
+}
+
+uint64_t skipped_ranges_limit(const struct served_queue *q)
+{
+    return limit_value(q->leader->log->env, LIMIT_SKIPPED_RANGES);
+}
+
+bool served_queue_table_is_full(const struct served_queue *q)
+{
+    return queue_table_ranges(&q->leader->plan.ahead) >= limit_value(q->leader->log->env, LIMIT_PARTITION_RANGES);
+}
+
+static void report(struct served_queue *q, enum limit_id id, uint64_t used)
+{
+    limit_report(q->leader->log->env, id, q, used);
+    if (used >= limit_value(q->leader->log->env, id))
+        limit_reached(q->leader->log->env, id);
+}
+
+void served_queue_withdraw_usage(struct served_queue *q)
+{
+    static const enum limit_id ids[] = {LIMIT_OPEN_RANGES, LIMIT_PARTITION_RANGES, LIMIT_BLOCKED_MESSAGES, LIMIT_SKIPPED_RANGES};
+    for (size_t i = 0; q->reports_usage && i < sizeof ids / sizeof ids[0]; i++)
+        report(q, ids[i], 0);
+    q->reports_usage = false;
+}
+
+void served_queue_report_usage(struct served_queue *q)
+{
+    const bool is_full = served_queue_capacity(q) == 0;
+    if (!is_full && q->state->open.messages + q->state->skipped.count < assured_messages(q->leader->log->env) / 2) {
+        served_queue_withdraw_usage(q);
+        return;
+    }
+    q->reports_usage = true;
+    report(q, LIMIT_OPEN_RANGES, usage_of(q).core);
+    report(q, LIMIT_PARTITION_RANGES, usage_of(q).log);
+    report(q, LIMIT_BLOCKED_MESSAGES, blocked_usage(q));
+    report(q, LIMIT_SKIPPED_RANGES, q->state->skipped.count);
+    if (is_full || free_ranges(q, 2) == 0) /* Other logs free their ranges without an event here. */
+        leader_wake_in(q->leader, NS_PER_S);
+}
