@@ -6,6 +6,7 @@
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role.h"
 #include "node/cluster/routing_lease.h"
+#include "node/env/limits.h"
 #include "node/queue/records/record_cache.h"
 #include "node/queue/stream/stream_index.h"
 #include "proto/util/memory.h"
@@ -469,11 +470,13 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
                                                            .admit = options->admit,
                                                            .admit_data = options->admit_data};
     memory_log_budget_init(&runtime->transient_budget);
+    const size_t cache_bytes =
+        env_limit(options->env, SCALED_LIMIT_SIDE_RUN, options->cache_bytes, 64 * 1024);
     runtime->services =
         (struct queue_engine_runtime){.data = runtime,
                                       .logger = options->logger,
-                                      .records = record_budget_create(options->cache_bytes),
-.ranges = &runtime->ranges,
+                                      .records = record_budget_create(cache_bytes),
+                                      .ranges = &runtime->ranges,
                                       .relocation = RELOCATION_LIMITS_DEFAULT,
                                       .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
                                       .metadata = get_metadata,

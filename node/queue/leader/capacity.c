@@ -2,8 +2,9 @@
  *
  * The queues of a core share one pool of ranges, and those of a log share another. A queue may grow while it
  * is smaller than a multiple of what remains free, so it always leaves something for the others (Choudhury
- * and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches", 1998). Only leaders apply the
- * limits. A successor with less memory keeps the state, and opens no messages until enough are settled. */
+ * and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches", 1998). Only leaders apply
+ * the limits. A successor with less memory keeps the state, and opens no messages until enough are settled.
+ */
 #include "node/env/limit_usage.h"
 #include "node/env/limits.h"
 #include "node/queue/leader/served_queue.h"
@@ -22,7 +23,8 @@ struct pool_usage {
 static struct pool_usage usage_of(const struct served_queue *q)
 {
     const struct queue_replica *r = q->leader->replica;
-    const uint64_t log = queue_table_ranges(&q->leader->plan.ahead) + queue_state_ranges(q->state) / FREE_MULTIPLE;
+    const uint64_t log =
+        queue_table_ranges(&q->leader->plan.ahead) + queue_state_ranges(q->state) / FREE_MULTIPLE;
     return (struct pool_usage){*r->runtime->ranges - r->counted_ranges + log, log};
 }
 
@@ -42,7 +44,8 @@ static uint64_t free_ranges(const struct served_queue *q, unsigned divisor)
 
 uint64_t open_messages_limit(const struct env *env)
 {
-    const uint64_t ranges = min_u64(limit_value(env, LIMIT_OPEN_RANGES), limit_value(env, LIMIT_PARTITION_RANGES));
+    const uint64_t ranges =
+        min_u64(limit_value(env, LIMIT_OPEN_RANGES), limit_value(env, LIMIT_PARTITION_RANGES));
     return env_limit(env, SCALED_LIMIT_OPEN_MESSAGES, MESSAGES_PER_RANGE * ranges, 32);
 }
 
@@ -57,7 +60,8 @@ static uint64_t blocked_usage(const struct served_queue *q)
 {
     const struct env *env = q->leader->log->env;
     const uint64_t ready = q->settings.ordered_by_key ? q->state->open.messages_in[MESSAGE_READY] : 0;
-    return ready >= ASSURED_MESSAGES && free_ranges(q, 2) == 0 ? limit_value(env, LIMIT_BLOCKED_MESSAGES) : ready;
+    return ready >= ASSURED_MESSAGES && free_ranges(q, 2) == 0 ? limit_value(env, LIMIT_BLOCKED_MESSAGES)
+                                                               : ready;
 }
 
 uint64_t served_queue_capacity(const struct served_queue *q)
@@ -79,7 +83,8 @@ uint64_t skipped_ranges_limit(const struct served_queue *q)
 
 bool served_queue_table_is_full(const struct served_queue *q)
 {
-    return queue_table_ranges(&q->leader->plan.ahead) >= limit_value(q->leader->log->env, LIMIT_PARTITION_RANGES);
+    return queue_table_ranges(&q->leader->plan.ahead) >=
+           limit_value(q->leader->log->env, LIMIT_PARTITION_RANGES);
 }
 
 static void report(struct served_queue *q, enum limit_id id, uint64_t used)
@@ -91,7 +96,8 @@ static void report(struct served_queue *q, enum limit_id id, uint64_t used)
 
 void served_queue_withdraw_usage(struct served_queue *q)
 {
-    static const enum limit_id ids[] = {LIMIT_OPEN_RANGES, LIMIT_PARTITION_RANGES, LIMIT_BLOCKED_MESSAGES, LIMIT_SKIPPED_RANGES};
+    static const enum limit_id ids[] = {LIMIT_OPEN_RANGES, LIMIT_PARTITION_RANGES, LIMIT_BLOCKED_MESSAGES,
+                                        LIMIT_SKIPPED_RANGES};
     for (size_t i = 0; q->reports_usage && i < sizeof ids / sizeof ids[0]; i++)
         report(q, ids[i], 0);
     q->reports_usage = false;
@@ -100,7 +106,8 @@ void served_queue_withdraw_usage(struct served_queue *q)
 void served_queue_report_usage(struct served_queue *q)
 {
     const bool is_full = served_queue_capacity(q) == 0;
-    if (!is_full && q->state->open.messages + q->state->skipped.count < assured_messages(q->leader->log->env) / 2) {
+    if (!is_full &&
+        q->state->open.messages + q->state->skipped.count < assured_messages(q->leader->log->env) / 2) {
         served_queue_withdraw_usage(q);
         return;
     }

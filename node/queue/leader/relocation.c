@@ -417,7 +417,8 @@ static void copy(struct served_queue *q)
         return;
     struct relocation_step step = {0};
     batch_builder_init(&step.copies);
-    bool can_continue = q->state->skipped.count + STEP_MESSAGES <= skipped_ranges_limit(q) && fill_step(q, &step);
+    bool can_continue =
+        q->state->skipped.count + STEP_MESSAGES <= skipped_ranges_limit(q) && fill_step(q, &step);
     if (c->offset > first) {
         can_continue &= propose_step(q, &step) == 0;
         c->last_entry = plan_position(&q->leader->plan);

@@ -149,11 +149,12 @@ static int remove_message(struct served_queue *q, const struct leader_scan *scan
     bool is_redrive = scan->action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE;
     if (is_redrive && q->state->open.messages_in[MESSAGE_MOVING] >= REDRIVE_WINDOW)
         return ERR_OVERLOADED;
-    if (scan->edited.size > 0 && (q->state->open.detail_bytes + scan->edited.size > DETAIL_BYTES_MAX ||
-                                  served_queue_table_is_full(q)))
+    if (scan->edited.size > 0 &&
+        (q->state->open.detail_bytes + scan->edited.size > DETAIL_BYTES_MAX || served_queue_table_is_full(q)))
         return ERR_QUEUE_STATE_FULL;
     if (!is_open) {
-        if (q->state->skipped.count >= skipped_ranges_limit(q) || (is_redrive && served_queue_capacity(q) == 0))
+        if (q->state->skipped.count >= skipped_ranges_limit(q) ||
+            (is_redrive && served_queue_capacity(q) == 0))
             return ERR_QUEUE_STATE_FULL;
         backlog_skip(q, message->first, facts);
     }

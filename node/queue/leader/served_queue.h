@@ -88,7 +88,7 @@ struct served_queue {
     uint64_t free_cost;  /* What the step may still spend without `pace`. */
     struct pace pace;
     bool is_waiting;
-    bool reports_usage; /* Private to capacity.c. */
+    bool reports_usage;     /* Private to capacity.c. */
     bool has_moves;         /* The last pass had moving messages, or was still reading those behind them. */
     bool is_dispatching;    /* The last pass may have left messages that a holder has credit for. */
     int64_t last_pass_ms;   /* The log's time in the last pass that did not. */

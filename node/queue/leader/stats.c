@@ -53,7 +53,8 @@ void stats_count_attempts(const struct served_queue *q, struct queue_stats *stat
     stats->attempted = open->attempted;
     stats->returned = open->returned;
     stats->redelivered = open->redelivered;
-    set_sequences(q, range_set_first_in(open, ~(1u << MESSAGE_MOVING), true), unsent != NULL ? unsent->first : INT64_MAX, stats);
+    set_sequences(q, range_set_first_in(open, ~(1u << MESSAGE_MOVING), true),
+                  unsent != NULL ? unsent->first : INT64_MAX, stats);
 }
 
 /* Returns the time since which the oldest message is ready or in flight, or INT64_MAX. */

@@ -213,7 +213,8 @@ const struct range *range_set_first_in(const struct range_set *set, unsigned sta
 {
     const struct range *first = NULL;
     for (struct range probe = {.state = MESSAGE_READY}; probe.state <= MESSAGE_MOVING; probe.state++)
-        for (probe.deliveries = is_delivered; probe.deliveries <= 1 && (states >> probe.state & 1); probe.deliveries++) {
+        for (probe.deliveries = is_delivered; probe.deliveries <= 1 && (states >> probe.state & 1);
+             probe.deliveries++) {
             const struct range *r = range_set_seek(set, RANGES_BY_STATE, &probe);
             if (r != NULL && r->state == probe.state && (first == NULL || r->first < first->first))
                 first = r;

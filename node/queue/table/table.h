@@ -113,8 +113,8 @@ int queue_table_apply(struct queue_table *t, const void *operations, size_t size
 void queue_table_snapshot(const struct queue_table *t, struct bytes *out);
 /* `to` must be empty. */
 void queue_table_copy(struct queue_table *to, const struct queue_table *from);
-/* Return the size of the state, in units of one range. Settlements can split the open ranges, so they assume at
- * least one range for every MESSAGES_PER_RANGE open messages. */
+/* Return the size of the state, in units of one range. Settlements can split the open ranges, so they assume
+ * at least one range for every MESSAGES_PER_RANGE open messages. */
 uint64_t queue_table_ranges(const struct queue_table *t);
 uint64_t queue_state_ranges(const struct queue_state *q);
 

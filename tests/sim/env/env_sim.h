@@ -150,6 +150,8 @@ void sim_disk_capacity(struct sim_host *host, uint64_t bytes);
 void sim_disk_thin(struct sim_host *host, bool is_thin);
 /* Returns the total number of bytes that processes have asked to evict from the page cache. */
 uint64_t sim_disk_evicted_bytes(const struct sim_host *host);
+/* Returns the total number of bytes that processes have read from files. */
+uint64_t sim_disk_read_bytes(const struct sim_host *host);
 enum sim_corruption {
     SIM_FLIPPED_BIT,
     SIM_LOST_WRITE,        /* Some sectors revert to zeros. */

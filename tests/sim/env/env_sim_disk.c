@@ -536,6 +536,11 @@ void sim_disk_thin(struct sim_host *host, bool is_thin)
     host->disk->is_thin = is_thin;
 }
 
+uint64_t sim_disk_read_bytes(const struct sim_host *host)
+{
+    return host->disk->read_bytes;
+}
+
 uint64_t sim_disk_evicted_bytes(const struct sim_host *host)
 {
     return host->disk->evicted_bytes;

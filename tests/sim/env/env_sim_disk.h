@@ -53,7 +53,7 @@ struct sim_disk {
     unsigned undone_count;
     uint64_t capacity;
     bool is_thin;
-    uint64_t evicted_bytes;
+    uint64_t evicted_bytes, read_bytes;
     uint64_t used; /* Total live size of all files, in bytes. */
     uint64_t sync_min_ns;
     uint64_t sync_max_ns;

@@ -119,6 +119,7 @@ static ssize_t file_read(struct env_file *file, void *data, size_t size, uint64_
         return ERR_IO;
     f->process->job_cost_ns += disk_of(f)->read_ns + size / 4;
     size_t n = content_read(&f->inode->live, data, size, position);
+    disk_of(f)->read_bytes += n;
     if (n > 0 && !f->is_evicted && sim_disk_fails(disk_of(f), disk_of(f)->corrupt_reads))
         ((unsigned char *)data)[sim_random(disk_of(f)->sim, n)] ^= 1;
     return (ssize_t)n;

@@ -544,7 +544,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
     r->metadata = metadata_create();
     r->runtime = (struct queue_engine_runtime){.data = r,
                                                .records = record_budget_create(CACHE_BYTES),
-.ranges = &r->ranges,
+                                               .ranges = &r->ranges,
                                                .relocation = RELOCATION_LIMITS_DEFAULT,
                                                .metadata = runtime_metadata,
                                                .each_queue = runtime_each_queue,

@@ -1,4 +1,5 @@
 /* Leases, settlements and holders, also across elections. */
+#include "node/env/limit_usage.h"
 #include "tests/unit/queue/helper_engine.h"
 
 static const struct rig_message PLAIN = {0};
@@ -397,6 +398,7 @@ static void test_open_messages_stop_at_the_limit_and_return_in_several_entries(v
 {
     (void)state;
     struct rig *r = rig_start("backoff-min=1h;backoff-max=1h");
+    limit_override(r->env, LIMIT_PARTITION_RANGES, 65536 + 65536 / 4);
     for (int i = 0; i < 263; i++)
         rig_publish(r, 1000, PLAIN);
     rig_consume(r, 1, 300000);
@@ -405,7 +407,7 @@ static void test_open_messages_stop_at_the_limit_and_return_in_several_entries(v
     rig_settle(r, 1, OUTCOME_RETRY, 1, 262143, 1);
     assert_int_equal(rig_describe(r)->delayed, 262143);
     rig_settle(r, 1, OUTCOME_DONE, 0, 1, 1);
-    assert_received(r, 1, "262144");
+    assert_received(r, 1, "262144-262145"); /* The count of ranges is rounded down. */
     rig_stop(r);
 }
 

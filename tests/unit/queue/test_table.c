@@ -67,7 +67,8 @@ static void assert_set_equals(const struct range_set *set, const struct range *m
     assert_int_equal(set->messages, messages);
 }
 
-static void assert_summaries_equal(const struct range_set *set, const struct range *model, unsigned states, bool is_delivered)
+static void assert_summaries_equal(const struct range_set *set, const struct range *model, unsigned states,
+                                   bool is_delivered)
 {
     int64_t first = -1, last = -1;
     uint64_t attempted = 0, redelivered = 0;

@@ -6,12 +6,12 @@
  *
  * The first two are served in offset order, and before the third. A candidate is only a hint, which is
  * checked against the queue's state, and dropped when its message has been taken. */
-#include "node/env/limits.h"
+#include "node/queue/leader/delivery/search.h"
 #include "node/env/limit_usage.h"
+#include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/correlations.h"
-#include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/retention.h"
 #include "node/selector/selector.h"
@@ -315,7 +315,8 @@ static enum verdict park(struct quest *u, uint64_t key, int64_t offset, const st
     if (range_set_at(parked, offset) == NULL) {
         struct env *env = u->q->leader->log->env;
         const bool is_reduced = env_limit(env, SCALED_LIMIT_OPEN_MESSAGES, false, true);
-        if (u->s->parked >= PARKED_ASSURED && (is_reduced || !limit_admits(env, LIMIT_PARKED_MESSAGES, all->parked + 1))) {
+        if (u->s->parked >= PARKED_ASSURED &&
+            (is_reduced || !limit_admits(env, LIMIT_PARKED_MESSAGES, all->parked + 1))) {
             all->has_refused_parking = true;
             return STOPPED;
         }
@@ -478,7 +479,8 @@ static bool accepts(const struct quest *u, const struct holder *target)
 static uint64_t unwanted_limit(const struct served_queue *q)
 {
     const struct env *env = q->leader->log->env;
-    return min_u64(open_messages_limit(env) / 4, limit_value(env, LIMIT_BLOCKED_MESSAGES)) / (q->settings.ordered_by_key ? 1 : 8);
+    return min_u64(open_messages_limit(env) / 4, limit_value(env, LIMIT_BLOCKED_MESSAGES)) /
+           (q->settings.ordered_by_key ? 1 : 8);
 }
 
 static void open_passed(struct served_queue *q, struct lane *lane, unsigned level)
