@@ -118,6 +118,10 @@ static void suspect_cut(struct archive_verify *v, uint64_t number, int status, b
         v->witness_cut = number - 1;
     v->bad_cut = number;
     object.witness_cut = v->witness_cut;
+    if (v->history.bad_section[0] != '\0' && number == v->history.bad_cut) {
+        object.name = v->history.bad_section;
+        object.witness_cut = number;
+    }
     suspect(v, &object, status);
 }
 
@@ -277,14 +281,16 @@ static void on_remote_objects(void *data, int status, const char *message)
 
 /* ---- the data objects of a cut ---- */
 
-static void each_extent(struct archive_verify *v,
+/* With `only_changes`, it may omit the extents that the previous cut had. */
+static void each_extent(struct archive_verify *v, bool only_changes,
                         void (*each)(struct archive_verify *v, const Flotilla__Archive__Extent *e))
 {
     LIST_FOR_EACH (node, &v->catalog.groups) {
         const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
         if (g->snapshot.size > 0)
             each(v, &g->snapshot);
-        for (size_t i = 0; i < g->extent_count; i++)
+        const size_t kept = g->changed_cut == v->number ? g->unchanged_count : g->extent_count;
+        for (size_t i = only_changes ? kept : 0; i < g->extent_count; i++)
             each(v, &g->extents[i]);
     }
 }
@@ -379,7 +385,7 @@ static void read_objects(struct archive_verify *v)
     if (v->fetch_count > 0)
         return;
     if (v->damaged_objects.count > 0)
-        each_extent(v, check_intact);
+        each_extent(v, false, check_intact);
     if (v->is_restore_point && v->position != NULL)
         skip_passed_remote_objects(v);
     if (!v->is_restore_point || !remote_check_restore_point(v->remote, &v->catalog))
@@ -406,7 +412,7 @@ static void check_catalog(struct archive_verify *v)
         suspect_cut(v, v->number, ERR_CORRUPT, true, message);
     }
     v->extent_count = v->next_extent = 0;
-    each_extent(v, collect_if_new);
+    each_extent(v, v->checked + 1 == v->number && v->full_cut != v->number, collect_if_new);
     if (v->extent_count > 0)
         qsort(v->extents, v->extent_count, sizeof *v->extents, compare_objects);
     read_objects(v);

@@ -252,6 +252,7 @@ void coordinator_start_uploads(struct backup_coordinator *c)
 {
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     cut_plan_omit_announcements(c->round.plan, c->announcements_after, c->announcements_end);
+    c->policy.round++;
     cut_plan_choose_ranges(c->round.plan, &c->policy, REWRITE_MIN_BYTES + 2 * c->appended_bytes);
     request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_UPLOAD;
     for (unsigned i = 0; i < c->round.count; i++) {
@@ -479,6 +480,7 @@ void coordinator_destroy(struct backup_coordinator *c)
         c->change->coordinator = NULL;
     history_close(&c->history);
     bucket_req_stop(&c->request);
+    bucket_req_stop(&c->writer.request);
     archive_scrubber_destroy(c->scrubber);
     coordinator_stop_remote_sweep(c);
     sweeper_stop(&c->sweeper);

@@ -4,6 +4,7 @@
 
 #include "node/archive/backup/internal.h"
 #include "node/archive/backup/plan.h"
+#include "node/archive/catalog/sections.h"
 #include "node/cluster/cluster.h"
 
 enum {
@@ -60,6 +61,7 @@ struct backup_coordinator {
     struct catalog catalog;
     struct history_req history;
     struct bucket_req request;
+    struct section_writer writer;
     struct state_change *change;
     struct cut_attempt round;
 

@@ -182,13 +182,18 @@ static void complete_round(struct backup_coordinator *c)
 
 /* ---- writing a cut ---- */
 
+static void abandon_cut(struct backup_coordinator *c, const char *message)
+{
+    catalog_clear(&c->catalog); /* It has a cut that the bucket may lack. */
+    c->round.failure[0] = '\0';
+    coordinator_fail_round(c, message);
+}
+
 static void on_cut_written(struct bucket_req *req, int status)
 {
     struct backup_coordinator *c = req->data;
     if (status != 0) {
-        catalog_clear(&c->catalog); /* It has a cut that the bucket may lack. */
-        c->round.failure[0] = '\0';
-        coordinator_fail_round(c, req->message);
+        abandon_cut(c, req->message);
         return;
     }
     c->backup->cuts++;
@@ -222,6 +227,24 @@ static void on_cut_announced(struct backup_coordinator *c)
 
 /* The announcement follows the uploads, so a copy of the disks that knows the cut also has all its entries.
  */
+static void announce_cut(struct backup_coordinator *c, struct slice content)
+{
+    const Flotilla__Archive__Header *h = c->catalog.header;
+    c->round.content = content;
+    c->round.announced_after = applied_metadata_index(c);
+    cluster_announce_cut(options(c)->cluster, coordinator_begin_change(c, on_cut_announced), h->id,
+                         h->previous_id, coordinator_on_changed);
+}
+
+static void on_sections_written(struct section_writer *w, int status, struct slice content)
+{
+    struct backup_coordinator *c = container_of(w, struct backup_coordinator, writer);
+    if (status != 0)
+        abandon_cut(c, w->request.message);
+    else
+        announce_cut(c, content);
+}
+
 static void write_cut(struct backup_coordinator *c, Flotilla__Archive__Cut *cut, bool is_full)
 {
     struct slice content = is_full ? slice_none() : archive_pack(&cut->base);
@@ -230,16 +253,16 @@ static void write_cut(struct backup_coordinator *c, Flotilla__Archive__Cut *cut,
         coordinator_fail_round(c, "the uploaded entries do not fit the archive");
         return;
     }
-    Flotilla__Archive__Header *h = c->catalog.header;
-    if (is_full) {
-        h->full_cut = h->number;
-        h->full_cut_ms = h->time_ms;
-        content = catalog_pack(&c->catalog, h);
+    if (!is_full) {
+        announce_cut(c, content);
+        return;
     }
-    c->round.content = content;
-    c->round.announced_after = applied_metadata_index(c);
-    cluster_announce_cut(options(c)->cluster, coordinator_begin_change(c, on_cut_announced), h->id,
-                         h->previous_id, coordinator_on_changed);
+    Flotilla__Archive__Header *h = c->catalog.header;
+    h->full_cut = h->number;
+    h->full_cut_ms = h->time_ms;
+    c->writer =
+        (struct section_writer){c->env, options(c)->bucket, &c->catalog, h, .cb = on_sections_written};
+    section_writer_start(&c->writer);
 }
 
 /* The result points into `previous`. */
@@ -279,6 +302,7 @@ void coordinator_start_over(struct backup_coordinator *c, const Flotilla__Archiv
     c->round.time_ms = cluster_time_ms(options(c)->cluster);
     Flotilla__Archive__Header h = next_header(c, previous);
     h.full_cut = h.number;
+    h.sections = 0;
     h.has_started_over = h.number > 1 || h.restarted_ms != 0;
     cut.header = &h;
     archive_scrubber_restart(c->scrubber);

@@ -1,11 +1,15 @@
 /* The reasons to upload entries again: damage, small extents, emptied objects, and compaction. */
 #include "node/archive/backup/rewrite.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum {
     MIXED_MERGE_FACTOR = 4, /* This many times merge_count small extents are merged whatever their levels. */
     REFRESH_FINAL_EXTENTS = 16, /* The size of one run of a compacted log, in units of final_bytes. */
+    /* A round examines this many of the newest extents, and as many older ones. Any run fits into half of
+       them. */
+    WINDOW_EXTENTS = 128,
 };
 
 struct extent_run {
@@ -178,7 +182,7 @@ static struct extent_run choose_small(const struct rewrite_policy *p, const stru
 {
     struct extent_run run = {first, first, 0};
     uint64_t bytes = 0;
-    for (size_t i = first; i < g->extent_count; i++) {
+    for (size_t i = first; i < min_size(g->extent_count, first + WINDOW_EXTENTS); i++) {
         const Flotilla__Archive__Extent *e = &g->extents[i];
         bool is_final = e->size >= p->final_bytes;
         if (is_final || (!mixes_levels && e->level != g->extents[run.from].level)) {
@@ -199,7 +203,8 @@ static struct extent_run choose_emptied(const struct rewrite_policy *p, const st
                                         size_t first)
 {
     struct extent_run run = {first, first, 0};
-    while (run.from < g->extent_count && !rewrite_empties(p, &g->extents[run.from]))
+    while (run.from < min_size(g->extent_count, first + WINDOW_EXTENTS) &&
+           !rewrite_empties(p, &g->extents[run.from]))
         run.from++;
     run.to = run.from;
     for (uint64_t bytes = 0;
@@ -221,13 +226,15 @@ static struct extent_run choose_run(const struct rewrite_policy *p, const struct
 {
     if (rewrite_has_damage(&p->damaged, g))
         return choose_damaged(p, g, leader);
-    struct extent_run run = choose_small(p, g, first, false);
-    if (is_usable(g, run, leader))
-        return run;
-    run = choose_small(p, g, first, true);
-    if (is_usable(g, run, leader))
-        return run;
-    run = choose_emptied(p, g, first);
+    const size_t newest = g->extent_count - min_size(g->extent_count - first, WINDOW_EXTENTS),
+                 step = WINDOW_EXTENTS / 2;
+    const size_t older = min_size(newest, first + p->round % ((newest - first) / step + 2) * step);
+    struct extent_run run;
+    for (int mixes_levels = 0; mixes_levels < 2; mixes_levels++)
+        if (is_usable(g, run = choose_small(p, g, older, mixes_levels), leader) ||
+            (older < newest && is_usable(g, run = choose_small(p, g, newest, mixes_levels), leader)))
+            return run;
+    run = choose_emptied(p, g, older);
     if (is_usable(g, run, leader))
         return run;
     if (run.from == run.to && catalog_group_bytes(g) <= 2 * leader->size_bytes + g->snapshot.size)

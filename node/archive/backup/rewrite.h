@@ -19,6 +19,7 @@ struct rewrite_policy {
     unsigned merge_count;  /* This many extents of one level are merged. */
     struct id_map emptied; /* The ids of the objects whose extents move to new ones. */
     struct damaged_objects damaged;
+    uint64_t round; /* The caller counts the rounds. Each examines another part of a long log. */
 };
 
 /* Replaces `emptied`. It selects the objects from before `settled_ms` that are less than half used, and those

@@ -99,7 +99,7 @@ static bool classify(const struct catalog *c, const archive_damage *d, struct da
         objects->last_cut = cut;
     else if (id != 0 && id_map_find(&objects->ids, id) == NULL)
         id_map_add(&objects->ids, id, objects);
-    return id == 0 && cut >= c->header->full_cut;
+    return id == 0 ? cut >= c->header->full_cut : archive_is_section(c->header, cut, id);
 }
 
 static bool is_needed(const struct catalog *c, const archive_damage *d)

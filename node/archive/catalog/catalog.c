@@ -3,6 +3,7 @@
 #include "node/consensus/recovery/catchup.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -45,10 +46,7 @@ const struct catalog_group *catalog_group(const struct catalog *c, uint64_t raft
 
 uint64_t catalog_group_bytes(const struct catalog_group *g)
 {
-    uint64_t bytes = g->snapshot.size;
-    for (size_t i = 0; i < g->extent_count; i++)
-        bytes += g->extents[i].size;
-    return bytes;
+    return g->snapshot.size + g->extent_bytes;
 }
 
 bool catalog_group_is_whole(const struct catalog_group *g)
@@ -78,6 +76,9 @@ static Flotilla__Archive__Extent copy_extent(const Flotilla__Archive__Extent *e)
 static void splice(struct catalog_group *g, size_t from, size_t to, const Flotilla__Archive__Extent *e)
 {
     size_t added = e != NULL, rest = g->extent_count - to;
+    for (size_t i = from; i < to; i++)
+        g->extent_bytes -= g->extents[i].size;
+    g->extent_bytes += e != NULL ? e->size : 0;
     if (from + added > to)
         g->extents = memory_realloc(g->extents, (g->extent_count + 1) * sizeof *g->extents);
     if (rest > 0 && from + added != to)
@@ -97,13 +98,14 @@ static void insert(struct catalog_group *g, const Flotilla__Archive__Extent *e)
     while (from > 0 && g->extents[from - 1].last_index >= e->first_index)
         from--;
     splice(g, from, to, e);
+    g->unchanged_count = min_size(g->unchanged_count, from);
 }
 
 static bool is_covered(const struct catalog_group *g)
 {
     if (g->extent_count == 0)
         return g->first_index == g->last_index + 1;
-    for (size_t i = 1; i < g->extent_count; i++)
+    for (size_t i = max_u64(g->unchanged_count, 1); i < g->extent_count; i++)
         if (g->extents[i].first_index != g->extents[i - 1].last_index + 1 ||
             g->extents[i].first_offset != g->extents[i - 1].end_offset)
             return false;
@@ -127,12 +129,14 @@ static bool apply_group(struct catalog *c, const Flotilla__Archive__Group *chang
 {
     struct catalog_group *g = find_or_add(c, change->id);
     if (change->is_reset) {
-        g->extent_count = 0;
+        g->extent_count = g->extent_bytes = 0;
         g->snapshot = (Flotilla__Archive__Extent){0};
         remote_log_close(&g->remote);
     }
     if (change->remote.len > 0 && remote_log_decode(&g->remote, change->remote.data, change->remote.len) != 0)
         return false;
+    g->changed_cut = catalog_number(c);
+    g->unchanged_count = g->extent_count;
     g->leader_term = change->leader_term;
     g->first_index = change->first_index;
     g->start_offset = change->start_offset;
@@ -153,18 +157,47 @@ static bool apply_group(struct catalog *c, const Flotilla__Archive__Group *chang
     while (trimmed < g->extent_count && g->extents[trimmed].last_index < g->first_index)
         trimmed++;
     splice(g, 0, trimmed, NULL);
+    g->unchanged_count -= min_size(g->unchanged_count, trimmed);
     return g->first_index > 0 && is_covered(g);
 }
 
+bool catalog_add_section(struct catalog *sections, const Flotilla__Archive__Cut *section)
+{
+    for (size_t i = 0; i < section->n_groups; i++)
+        if (!apply_group(sections, section->groups[i]))
+            return false;
+    return section->n_groups > 0;
+}
+
+static void move_groups(struct catalog *empty, struct catalog *from)
+{
+    while (!list_empty(&from->groups)) {
+        struct list *node = list_first(&from->groups);
+        list_remove(node);
+        list_push(&empty->groups, node);
+    }
+    empty->groups_by_id = from->groups_by_id;
+    catalog_init(from);
+}
+
 int catalog_apply(struct catalog *c, const Flotilla__Archive__Cut *cut)
+{
+    return catalog_apply_with(c, NULL, cut);
+}
+
+int catalog_apply_with(struct catalog *c, struct catalog *sections, const Flotilla__Archive__Cut *cut)
 {
     const Flotilla__Archive__Header *h = cut->header;
     /* The header may point into the one that it replaces. */
     Flotilla__Archive__Header *header = archive_header_copy(h);
     bool fits = h->full_cut == h->number ||
                 (c->header != NULL && h->number == c->header->number + 1 && h->previous_id == c->header->id);
-    if (h->full_cut == h->number)
+    if (h->full_cut == h->number) {
+        fits = h->sections == 0 || sections != NULL;
         catalog_clear(c);
+        if (sections != NULL)
+            move_groups(c, sections);
+    }
     archive_header_free(c->header);
     c->header = header;
     for (size_t i = 0; i < cut->n_deleted_groups; i++) {
@@ -214,35 +247,43 @@ ProtobufCBinaryData catalog_pack_remote(const struct remote_log *log)
     return result;
 }
 
-static void describe_group(struct catalog_group *g, Flotilla__Archive__Group *out)
+/* Describes the group as if it ended before the extent `to`, for a reader that has those before `from`. */
+static void describe_group(struct catalog_group *g, size_t from, size_t to, Flotilla__Archive__Group *out)
 {
     flotilla__archive__group__init(out);
     out->id = g->id;
     out->first_index = g->first_index;
     out->start_offset = g->start_offset;
-    out->last_index = g->last_index;
+    out->last_index = to < g->extent_count ? g->extents[to - 1].last_index : g->last_index;
     out->last_term = g->last_term;
     out->end_offset = g->end_offset;
     out->leader_term = g->leader_term;
-    out->remote = catalog_pack_remote(&g->remote);
+    if (from == 0)
+        out->remote = catalog_pack_remote(&g->remote);
     out->snapshot = g->snapshot.size > 0 ? &g->snapshot : NULL;
-    out->extents = memory_alloc((g->extent_count + 1) * sizeof *out->extents);
-    for (; out->n_extents < g->extent_count; out->n_extents++)
-        out->extents[out->n_extents] = &g->extents[out->n_extents];
+    out->extents = memory_alloc((to - from + 1) * sizeof *out->extents);
+    for (; out->n_extents < to - from; out->n_extents++)
+        out->extents[out->n_extents] = &g->extents[from + out->n_extents];
 }
 
-struct slice catalog_pack(const struct catalog *c, const Flotilla__Archive__Header *header)
+struct slice catalog_pack_part(const struct catalog *c, const Flotilla__Archive__Header *header,
+                               struct catalog_cursor *at, size_t limit)
 {
     Flotilla__Archive__Header full = *header;
     Flotilla__Archive__Cut cut = FLOTILLA__ARCHIVE__CUT__INIT;
     Flotilla__Archive__Group *groups = memory_alloc((c->groups_by_id.count + 1) * sizeof *groups);
-    cut.header = &full;
     cut.groups = memory_alloc((c->groups_by_id.count + 1) * sizeof *cut.groups);
-    LIST_FOR_EACH (node, &c->groups) {
-        describe_group(LIST_ITEM(node, struct catalog_group, node), &groups[cut.n_groups]);
-        cut.groups[cut.n_groups] = &groups[cut.n_groups];
-        cut.n_groups++;
+    at->group = at->group != NULL ? at->group : c->groups.next;
+    for (size_t count = 0; at->group != &c->groups && count < limit; cut.n_groups++) {
+        struct catalog_group *g = LIST_ITEM(at->group, struct catalog_group, node);
+        const size_t to = at->extent + min_size(g->extent_count - at->extent, limit - count);
+        describe_group(g, at->extent, to, cut.groups[cut.n_groups] = &groups[cut.n_groups]);
+        count += 1 + g->remote.count + to - at->extent;
+        at->extent = to < g->extent_count ? to : 0;
+        at->group = to < g->extent_count ? at->group : at->group->next;
     }
+    at->is_done = at->group == &c->groups;
+    cut.header = at->is_done ? &full : NULL;
     struct slice packed = archive_pack(&cut.base);
     for (size_t i = 0; i < cut.n_groups; i++) {
         free(groups[i].extents);
@@ -253,8 +294,15 @@ struct slice catalog_pack(const struct catalog *c, const Flotilla__Archive__Head
     return packed;
 }
 
-struct slice catalog_pack_promotion(const struct catalog *c, const Flotilla__Archive__Header *newest,
-                                    uint64_t owner, uint64_t id, int64_t time_ms)
+struct slice catalog_pack(const struct catalog *c, const Flotilla__Archive__Header *header)
+{
+    Flotilla__Archive__Header whole = *header;
+    whole.sections = 0;
+    return catalog_pack_part(c, &whole, &(struct catalog_cursor){0}, SIZE_MAX);
+}
+
+Flotilla__Archive__Header *catalog_promotion(const struct catalog *c, const Flotilla__Archive__Header *newest,
+                                             uint64_t owner, uint64_t id, int64_t time_ms)
 {
     Flotilla__Archive__Header h = *c->header;
     uint64_t former[FORMER_OWNERS_MAX] = {newest->owner};
@@ -276,7 +324,7 @@ struct slice catalog_pack_promotion(const struct catalog *c, const Flotilla__Arc
     h.restarted_ms = 0;
     h.n_places = 0;
     h.is_promotion = true;
-    return catalog_pack(c, &h);
+    return archive_header_copy(&h);
 }
 
 bool archive_has_superseded(const Flotilla__Archive__Header *h, uint64_t owner)
@@ -305,6 +353,19 @@ const char *archive_object_name(const Flotilla__Archive__Extent *extent, char na
     snprintf(name, BUCKET_NAME_SIZE, ARCHIVE_DATA "%020" PRIu64 "-%016" PRIx64, extent->object_cut,
              extent->object_id);
     return name;
+}
+
+const char *archive_section_name(const Flotilla__Archive__Header *h, uint32_t section,
+                                 char name[BUCKET_NAME_SIZE])
+{
+    return archive_object_name(
+        &(Flotilla__Archive__Extent){.object_cut = h->full_cut, .object_id = h->first_section_id + section},
+        name);
+}
+
+bool archive_is_section(const Flotilla__Archive__Header *h, uint64_t cut, uint64_t id)
+{
+    return cut == h->full_cut && id - h->first_section_id < h->sections;
 }
 
 bool archive_parse_name(const char *name, uint64_t *cut, uint64_t *id)

@@ -37,6 +37,11 @@ struct catalog_group {
     Flotilla__Archive__Extent snapshot; /* Its size and its last_index are 0 if there is none. */
     Flotilla__Archive__Extent *extents;
     size_t extent_count;
+    uint64_t extent_bytes;
+    /* The last cut that has changed the group, and the number of leading extents that it has only kept.
+     * Neither applies to a full cut. */
+    uint64_t changed_cut;
+    size_t unchanged_count;
     /* As the leader of `leader_term` had applied it. The entries up to `last_index` may change it further. */
     struct remote_log remote;
     uint64_t leader_term;
@@ -65,13 +70,27 @@ bool catalog_group_is_whole(const struct catalog_group *g);
 /* Applies a full cut, or the cut that follows the catalog's. Returns 0, or ERR_CORRUPT and leaves the catalog
  * empty if the cut does not fit. */
 int catalog_apply(struct catalog *c, const Flotilla__Archive__Cut *cut);
-/* Returns the packed full cut that has this header and the catalog's groups. */
+/* Adds a section to a catalog that has only the earlier sections. Returns false if it does not fit. */
+bool catalog_add_section(struct catalog *sections, const Flotilla__Archive__Cut *section);
+/* Works like catalog_apply, but also for a full cut with sections, which it moves out of `sections`. */
+int catalog_apply_with(struct catalog *c, struct catalog *sections, const Flotilla__Archive__Cut *cut);
+
+/* The part of a catalog that has been packed. A zeroed struct is its start. */
+struct catalog_cursor {
+    struct list *group;
+    size_t extent;
+    bool is_done;
+};
+/* Packs about `limit` further groups and extents. Returns a section or, with `is_done`, the cut. */
+struct slice catalog_pack_part(const struct catalog *c, const Flotilla__Archive__Header *header,
+                               struct catalog_cursor *at, size_t limit);
+/* Returns the packed full cut that has this header and all of the catalog's groups, without sections. */
 struct slice catalog_pack(const struct catalog *c, const Flotilla__Archive__Header *header);
-/* Returns the packed cut with which `owner` takes over the archive. It follows the cut `newest`, and repeats
- * the catalog, which must not be at an incomplete cut. `id` is a random number. `time_ms` is 0 if the time
- * is unknown. */
-struct slice catalog_pack_promotion(const struct catalog *c, const Flotilla__Archive__Header *newest,
-                                    uint64_t owner, uint64_t id, int64_t time_ms);
+/* Returns the header of the full cut with which `owner` takes over the archive, for archive_header_free. It
+ * follows the cut `newest`, and repeats the catalog, which must not be at an incomplete cut. `id` is a random
+ * number. `time_ms` is 0 if the time is unknown. */
+Flotilla__Archive__Header *catalog_promotion(const struct catalog *c, const Flotilla__Archive__Header *newest,
+                                             uint64_t owner, uint64_t id, int64_t time_ms);
 /* Returns the time at which a query that allows stale cuts finds one that is newer than the restore point of
  * `h`, or 0. */
 int64_t archive_stale_time_ms(const Flotilla__Archive__Header *h);
@@ -86,9 +105,13 @@ struct slice archive_pack(const ProtobufCMessage *message);
 Flotilla__Archive__Header *archive_header_copy(const Flotilla__Archive__Header *header);
 void archive_header_free(Flotilla__Archive__Header *header);
 
-/* These two write an object's name and return `name`. */
+/* These three write an object's name and return `name`. */
 const char *archive_cut_name(uint64_t number, char name[BUCKET_NAME_SIZE]);
 const char *archive_object_name(const Flotilla__Archive__Extent *extent, char name[BUCKET_NAME_SIZE]);
+const char *archive_section_name(const Flotilla__Archive__Header *h, uint32_t section,
+                                 char name[BUCKET_NAME_SIZE]);
+/* Returns true if the data object is a section of the full cut on which `h` builds. */
+bool archive_is_section(const Flotilla__Archive__Header *h, uint64_t cut, uint64_t id);
 /* Parses a name of either kind. `id` is 0 for a cut. Returns false for any other name. */
 bool archive_parse_name(const char *name, uint64_t *cut, uint64_t *id);
 

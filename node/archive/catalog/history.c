@@ -34,6 +34,9 @@ struct history_search {
     struct chain_read reads[PARALLEL_READS]; /* Cut n uses the slot n % PARALLEL_READS. */
     uint64_t next_read, next_applied;
     bool reuses_catalog;
+    struct catalog sections; /* Those of the full cut that have been read. */
+    uint32_t next_section;
+    bool is_reading_section;
 };
 
 static void stop_reads(struct history_search *s)
@@ -51,6 +54,7 @@ static void destroy(struct history_search *s)
     bucket_req_stop(&s->request);
     stop_reads(s);
     flotilla__archive__cut__free_unpacked(s->target, NULL);
+    catalog_clear(&s->sections);
     s->req->cuts = s->numbers;
     s->req->cut_count = s->count;
     free(s);
@@ -146,11 +150,53 @@ static Flotilla__Archive__Cut **next_cut(struct history_search *s)
     return *cut != NULL ? cut : NULL;
 }
 
+static void advance_chain(struct history_search *s);
+
+static void on_section_read(struct bucket_req *req, int status)
+{
+    struct history_search *s = req->data;
+    if (status == 0) {
+        Flotilla__Archive__Cut *section =
+            flotilla__archive__cut__unpack(NULL, req->content.size, req->content.data);
+        s->req->read_bytes += req->content.size;
+        slice_unref(&req->content);
+        s->req->is_invalid = section == NULL || !catalog_add_section(&s->sections, section);
+        flotilla__archive__cut__free_unpacked(section, NULL);
+    }
+    if (status == 0 && !s->req->is_invalid) {
+        s->is_reading_section = false;
+        s->next_section++;
+        advance_chain(s);
+        return;
+    }
+    s->req->bad_cut = s->next_applied;
+    archive_section_name((*next_cut(s))->header, s->next_section, s->req->bad_section);
+    if (status == 0)
+        snprintf(req->message, sizeof req->message, "the object %s is not a valid section",
+                 s->req->bad_section);
+    fail(s, status == 0 || status == ERR_NOT_FOUND ? ERR_CORRUPT : status, req->message);
+}
+
+/* Returns true, and reads the next section, if the cut has to wait for one. */
+static bool awaits_section(struct history_search *s, const Flotilla__Archive__Header *h)
+{
+    char name[BUCKET_NAME_SIZE];
+    if (h->full_cut != h->number || s->next_section == h->sections) {
+        s->next_section = 0;
+        return false;
+    }
+    if (!s->is_reading_section)
+        bucket_get(s->bucket, &s->request, archive_section_name(h, s->next_section, name), 0, BUCKET_WHOLE,
+                   on_section_read);
+    s->is_reading_section = true;
+    return true;
+}
+
 static void advance_chain(struct history_search *s)
 {
     char name[BUCKET_NAME_SIZE];
-    for (Flotilla__Archive__Cut **cut; (cut = next_cut(s)) != NULL;) {
-        if (catalog_apply(s->catalog, *cut) != 0) {
+    for (Flotilla__Archive__Cut **cut; (cut = next_cut(s)) != NULL && !awaits_section(s, (*cut)->header);) {
+        if (catalog_apply_with(s->catalog, &s->sections, *cut) != 0) {
             if (!s->reuses_catalog) {
                 s->req->is_invalid = true;
                 finish(s, note_bad_cut(s, s->next_applied, "does not continue the cuts before it"));
@@ -348,6 +394,7 @@ void history_load(struct history_req *req, struct bucket *b, struct history_quer
     struct history_search *s = req->search = memory_alloc(sizeof *s);
     *s = (struct history_search){
         .req = req, .bucket = b, .query = query, .catalog = catalog, .cb = cb, .request.data = s};
+    catalog_init(&s->sections);
     if (query.target == HISTORY_NEWEST_CUT)
         s->query.at_ms = INT64_MAX;
     if (query.target == HISTORY_CUT) {

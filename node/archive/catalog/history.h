@@ -30,6 +30,7 @@ struct history_req {
     bool is_claimed;                   /* The listing had ARCHIVE_CLAIM. */
     bool has_former_claim;             /* The listing had ARCHIVE_FORMER_CLAIM. */
     uint64_t bad_cut;                  /* After ERR_CORRUPT or ERR_WRONG_KEY, the cut that caused it. */
+    char bad_section[BUCKET_NAME_SIZE]; /* The section of that cut that caused it, or empty. */
     bool is_invalid;                   /* That cut could be read, but has the wrong content. */
     uint64_t read_bytes;
     char message[BUCKET_MESSAGE_SIZE];

@@ -63,20 +63,31 @@ static void on_created(struct bucket_req *req, int status)
     c->cb(c, status == ERR_EXISTS ? 0 : status, req->message);
 }
 
+static void on_sections_written(struct section_writer *w, int status, struct slice content)
+{
+    struct claim *c = container_of(w, struct claim, writer);
+    char name[BUCKET_NAME_SIZE];
+    if (status != 0)
+        c->cb(c, status, w->request.message);
+    else
+        bucket_create(c->bucket, &c->request, archive_cut_name(w->header->number, name), content, on_created);
+}
+
 static void on_probed(struct bucket_req *req, int status)
 {
     struct claim *c = req->data;
     const struct cluster *cluster = c->restore->options.cluster;
-    char name[BUCKET_NAME_SIZE];
     uint64_t id;
     if (status != 0) {
         c->cb(c, status, req->message);
         return;
     }
     env_random_bytes(c->restore->options.env, &id, sizeof id);
-    bucket_create(c->bucket, req, archive_cut_name(c->newest->number + 1, name),
-                  catalog_pack_promotion(c->catalog, c->newest, c->job->owner, id, cluster_time_ms(cluster)),
-                  on_created);
+    c->writer = (struct section_writer){
+        c->restore->options.env, c->bucket, c->catalog,
+        catalog_promotion(c->catalog, c->newest, c->job->owner, id, cluster_time_ms(cluster)),
+        .cb = on_sections_written};
+    section_writer_start(&c->writer);
 }
 
 void claim_start(struct claim *c)
@@ -93,5 +104,8 @@ void claim_start(struct claim *c)
 void claim_stop(struct claim *c)
 {
     bucket_req_stop(&c->request);
+    bucket_req_stop(&c->writer.request);
+    archive_header_free(c->writer.header);
+    c->writer.header = NULL;
     history_close(&c->history);
 }

@@ -4,6 +4,7 @@
 #define ARCHIVE_RESTORE_INTERNAL_H
 
 #include "node/archive/catalog/history.h"
+#include "node/archive/catalog/sections.h"
 #include "node/archive/restore/filler.h"
 #include "node/archive/restore/restore.h"
 #include "proto/schema/restore.pb-c.h"
@@ -117,6 +118,7 @@ struct claim {
     /* Receives 0 if the job is changing, or if the attempt should be repeated immediately. */
     void (*cb)(struct claim *claim, int status, const char *message);
     struct bucket_req request; /* private from here */
+    struct section_writer writer; /* The claim owns its header. */
     struct history_req history;
 };
 

@@ -94,6 +94,31 @@ static uint64_t newest_cut(const struct archive_audit *a)
     return newest;
 }
 
+/* Returns the cut with the groups of its sections, or NULL after a violation. Protobuf merges concatenated
+ * messages. */
+static Flotilla__Archive__Cut *unpack_cut(struct archive_audit *a, const struct slice *content)
+{
+    char name[BUCKET_NAME_SIZE];
+    struct bytes all = {0};
+    Flotilla__Archive__Cut *cut =
+        memory_checked(flotilla__archive__cut__unpack(NULL, content->size, content->data));
+    if (cut->header->full_cut != cut->header->number || cut->header->sections == 0)
+        return cut;
+    for (uint32_t i = 0; i < cut->header->sections; i++) {
+        const struct slice *section = read_object(a, archive_section_name(cut->header, i, name));
+        if (section == NULL)
+            return NULL;
+        bytes_append(&all, section->data, section->size);
+    }
+    counters_add(a->history->counters, "archive_sections", cut->header->sections);
+    flotilla__archive__cut__free_unpacked(cut, NULL);
+    bytes_append(&all, content->data, content->size);
+    cut = memory_checked(flotilla__archive__cut__unpack(NULL, all.size, all.data));
+    bytes_close(&all);
+    cut->header->sections = 0;
+    return cut;
+}
+
 /* Reads backwards, until it has the restore point at the window's start and then a full cut. */
 static bool read_cuts(struct archive_audit *a, int64_t window_start_ms)
 {
@@ -109,11 +134,12 @@ static bool read_cuts(struct archive_audit *a, int64_t window_start_ms)
             return false;
         }
         const struct slice *bytes = read_object(a, name);
-        if (bytes == NULL)
+        Flotilla__Archive__Cut *cut = bytes != NULL ? unpack_cut(a, bytes) : NULL;
+        if (cut == NULL)
             return false;
         a->cuts = memory_realloc(a->cuts, (a->count + 1) * sizeof(*a->cuts));
         memmove(a->cuts + 1, a->cuts, a->count++ * sizeof(*a->cuts));
-        a->cuts[0] = memory_checked(flotilla__archive__cut__unpack(NULL, bytes->size, bytes->data));
+        a->cuts[0] = cut;
         const Flotilla__Archive__Header *h = a->cuts[0]->header;
         has_start |= archive_audit_is_restorable(a, 0) && h->time_ms <= window_start_ms;
         if (has_start && h->full_cut == number)
@@ -325,8 +351,12 @@ json_t *archive_audit_garbage(struct archive_audit *a)
     uint64_t number, id;
     struct catalog catalog;
     archive_audit_catalog(a, a->count - 1, &catalog);
+    Flotilla__Archive__Header newest = *catalog.header;
+    newest.sections =
+        newest.full_cut == newest.number ? UINT32_MAX : 0; /* unpack_cut has reset their number. */
     json_object_foreach (a->objects, name, value)
-        if (archive_parse_name(name, &number, &id) && number < catalog_number(&catalog) + (id != 0))
+        if (archive_parse_name(name, &number, &id) && number < catalog_number(&catalog) + (id != 0) &&
+            !archive_is_section(&newest, number, id))
             json_object_set_new(garbage, name, json_true());
     LIST_FOR_EACH (node, &catalog.groups)
         each_extent(NULL, LIST_ITEM(node, struct catalog_group, node), spare, garbage);

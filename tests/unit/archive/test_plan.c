@@ -314,6 +314,62 @@ static void test_cut_with_hole_is_rejected(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+static void add_final_extents(unsigned count)
+{
+    while (count-- > 0) {
+        set_end(&m.partition, m.partition.last_index + FINAL_BYTES / ENTRY_BYTES);
+        take_cut(ALL);
+    }
+}
+
+static void test_sections_of_any_size_give_the_same_catalog(void **state)
+{
+    (void)state;
+    add_final_extents(10);
+    Flotilla__Archive__Header header = *m.catalog.header;
+    header.full_cut = header.number;
+    header.sections = 1;
+    struct slice expected = catalog_pack(&m.catalog, &header);
+    for (size_t limit = 1; limit < 15; limit++) {
+        struct catalog sections, loaded;
+        catalog_init(&sections);
+        catalog_init(&loaded);
+        for (struct catalog_cursor at = {0}; !at.is_done;) {
+            struct slice part = catalog_pack_part(&m.catalog, &header, &at, limit);
+            Flotilla__Archive__Cut *cut = flotilla__archive__cut__unpack(NULL, part.size, part.data);
+            assert_in_range(part.size, 1, 100 + 50 * limit);
+            assert_true(!at.is_done || catalog_apply(&loaded, cut) == ERR_CORRUPT);
+            assert_true(at.is_done ? catalog_apply_with(&loaded, &sections, cut) == 0
+                                   : catalog_add_section(&sections, cut));
+            flotilla__archive__cut__free_unpacked(cut, NULL);
+            slice_unref(&part);
+        }
+        struct slice actual = catalog_pack(&loaded, &header);
+        assert_int_equal(actual.size, expected.size);
+        assert_memory_equal(actual.data, expected.data, actual.size);
+        slice_unref(&actual);
+        catalog_clear(&loaded);
+    }
+    slice_unref(&expected);
+}
+
+static void test_long_log_is_examined_in_turns_that_reach_every_extent(void **state)
+{
+    (void)state;
+    add_final_extents(500);
+    const struct catalog_group *g = catalog_group(&m.catalog, GROUP);
+    assert_int_equal(g->unchanged_count, g->extent_count - 1);
+    for (size_t i = 0; i < g->extent_count; i++) {
+        Flotilla__Archive__Range range;
+        unsigned found = 0;
+        id_map_add(&m.policy.emptied, g->extents[i].object_id, &m);
+        for (m.policy.round = 0; m.policy.round < 7; m.policy.round++)
+            found += rewrite_choose(&m.policy, g, &m.partition, &range) > 0;
+        assert_in_range(found, 1, 3);
+        id_map_remove(&m.policy.emptied, g->extents[i].object_id);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -329,6 +385,8 @@ int main(void)
         TEST(test_small_extents_are_merged_at_limited_cost),
         TEST(test_extents_leave_object_that_is_mostly_unused_or_old),
         TEST(test_cut_with_hole_is_rejected),
+        TEST(test_sections_of_any_size_give_the_same_catalog),
+        TEST(test_long_log_is_examined_in_turns_that_reach_every_extent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,7 @@
 /* Tests how a backup finds and handles lost or corrupt cuts. */
 #include "node/archive/backup/damage.h"
+#include "node/env/env_ops.h"
+#include "node/env/limits.h"
 #include "tests/unit/archive/backup/fixture.h"
 
 static void test_damaged_earlier_cut_makes_next_controller_start_over(void **state)
@@ -202,6 +204,30 @@ static void test_lost_oldest_chains_are_damage_for_a_window(void **state)
     check_loss_of_oldest_cuts(true);
 }
 
+static void test_lost_section_is_reported_and_replaced_by_a_full_cut(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    (void)state;
+    lengthen_window();
+    for (unsigned i = 0; i < NODES; i++)
+        cluster->nodes[i]->env->small_limits = 1u << SCALED_LIMIT_ARCHIVE;
+    create_topic(&client, "wide", 20, 1, (uint8_t[16]){0});
+    produce_to("t", topic_id, 0);
+    run_ms(2 * LONG_WINDOW_MS); /* The sweep reaches the newest cut. */
+    catalog_clear(&catalog);
+    assert_int_equal(archived_records(INT64_MAX, false), 1);
+    assert_true(catalog.header->sections > 0 && damage_list(service(0)->backup)->n_damage == 0);
+    assert_true(sim_bucket_lose(store, archive_section_name(catalog.header, 0, name)));
+    catalog_clear(&catalog);
+    assert_int_equal(load_restore_point(INT64_MAX, false), ERR_CORRUPT);
+    assert_non_null(strstr(history.message, name));
+    run_ms(3 * SETTLE_MS);
+    const archive_integrity *list = damage_list(service(0)->backup);
+    assert_true(list->n_damage == 1 && list->damage[0]->replaced_cut != 0);
+    assert_string_equal(list->damage[0]->name, name);
+    assert_int_equal(archived_records(INT64_MAX, false), 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -214,6 +240,7 @@ int main(void)
         TEST(test_lost_cut_after_corrupt_oldest_cut_causes_no_cuts),
         TEST(test_cuts_lost_before_first_listing_shorten_window),
         TEST(test_cuts_swept_under_shorter_window_pass_verification),
+        TEST(test_lost_section_is_reported_and_replaced_by_a_full_cut),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

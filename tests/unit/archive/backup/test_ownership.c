@@ -147,8 +147,10 @@ static const char *promote_standby(char name[BUCKET_NAME_SIZE])
     int result = PENDING;
     struct bucket_req req = {.data = &result};
     assert_int_equal(load_restore_point(INT64_MAX, false), 0);
+    Flotilla__Archive__Header *promotion = catalog_promotion(&catalog, history.newest, 1, 1, 0);
     bucket_create(service(0)->bucket, &req, archive_cut_name(history.newest->number + 1, name),
-                  catalog_pack_promotion(&catalog, history.newest, 1, 1, 0), on_created);
+                  catalog_pack(&catalog, promotion), on_created);
+    archive_header_free(promotion);
     run_until(cluster->env, is_done, &result, 60000);
     assert_int_equal(result, 0);
     return name;
