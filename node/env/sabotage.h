@@ -185,6 +185,7 @@
     X(OFFSETS_REUSED, "a log gives the offsets of lost records to new ones")                                 \
     X(PRODUCER_IDS_REUSED, "a restored cluster issues the producer ids of its lost history again")           \
     X(STALE_UNNAMED, "a stale cut does not name the partitions that are behind")                             \
+    X(SECTION_SWEPT, "the backup deletes the sections of a full cut that it keeps")                          \
     X(SWEPT_TOO_EARLY, "the backup deletes objects that a restore point in the window needs")                \
     X(DAMAGE_FORGOTTEN, "damage in the archive is no longer reported although restore points need it")       \
     X(DAMAGE_UNREPAIRED, "the backup does not replace a damaged object")                                     \

@@ -117,7 +117,8 @@ static void on_boundary(struct history_req *req, int status)
         return;
     }
     note_oldest(s, req->found);
-    for (uint32_t i = 0; i < req->found->sections; i++)
+    for (uint32_t i = 0;
+         i < req->found->sections && !env_sabotaged(s->backup->options.env, SABOTAGE_SECTION_SWEPT); i++)
         mark(s, &(Flotilla__Archive__Extent){.object_id = req->found->first_section_id + i, .size = 1});
     LIST_FOR_EACH (node, &s->catalog.groups) {
         const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
