@@ -70,11 +70,11 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "the clock of {{ $labels.instance }} is more than 5 s from the cluster time"}
-      - alert: FlotillaReplicaCapacity
-        expr: flotilla_replica_capacity_used_ratio > 0.9
-        for: 5m
+      - alert: FlotillaLimitNear
+        expr: flotilla_limit_near > 0
+        for: 30s
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} is close to its replica capacity: new topics will be rejected"}
+        annotations: {summary: "{{ $labels.instance }} is close to the limit {{ $labels.limit }}: flotilla cluster alerts shows the remedy"}
       - alert: FlotillaDiskLow
         expr: flotilla_disk_free_bytes / flotilla_disk_size_bytes < 0.15
         for: 5m

@@ -5,6 +5,7 @@
 #include "node/cluster/nodes/join.h"
 #include "node/cluster/recovery/recovery.h"
 #include "node/consensus/image.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -108,8 +109,7 @@ static struct cluster *create(const struct cluster_options *options,
     replica_mover_init(&c->mover);
     ids_init(&c->ids);
     queue_batches_init(c);
-    fair_pool_init(&c->placing_attempts, c->env, options->metrics, "controller_requests",
-                   PLACING_ATTEMPTS_MAX);
+    fair_pool_init(&c->placing_attempts, c->env, options->metrics, LIMIT_CONTROLLER_REQUESTS);
     catch_up_init(&c->catch_up);
     routing_lease_init(&c->lease);
     clock_create(c, options);

@@ -1,7 +1,11 @@
 /* Exports the cluster's metrics to /metrics. Gauges are computed at scrape time. */
+#include "node/base/assert.h"
+#include "node/cluster/controller/controller_request.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/env/limit_usage.h"
 #include <stdlib.h>
 
 struct gauge_entry {
@@ -227,14 +231,6 @@ static double read_replica_capacity(void *data)
     return c->self.replica_capacity;
 }
 
-static double read_replica_capacity_used(void *data)
-{
-    const struct cluster *c = data;
-    return c->self.replica_capacity == 0
-               ? 0
-               : (double)HASH_COUNT(c->reconciler.replicas) / c->self.replica_capacity;
-}
-
 static double read_replicas_contradicted(void *data)
 {
     return readiness_contradicted(data);
@@ -320,8 +316,6 @@ static const struct gauge_entry gauges[] = {
     {"flotilla_replicas_disk_full", "Replicas of this node that cannot write because the disk is full",
      read_replicas_disk_full},
     {"flotilla_replica_capacity", "Replicas that may be placed on this node", read_replica_capacity},
-    {"flotilla_replica_capacity_used_ratio", "Replicas of this node divided by its capacity",
-     read_replica_capacity_used},
     {"flotilla_replicas_contradicted",
      "Replicas of this node that are stopped because a leader contradicts their committed entries",
      read_replicas_contradicted},
@@ -352,12 +346,33 @@ struct cluster_metrics {
     struct metric recoveries;
 };
 
+static uint64_t read_usage(const void *data, enum limit_id id)
+{
+    const struct cluster *c = data;
+    const struct metadata_log *log = &c->metadata_log;
+    if (id == LIMIT_METADATA_BYTES)
+        return log->space.measured_bytes + log->space.applied_bytes;
+    return id == LIMIT_TOPIC_LABEL_BYTES ? plan_label_bytes(log->metadata)
+                                         : metadata_usage(log->metadata, id, cluster_time_ms(c));
+}
+
+static void watch_limits(struct cluster *c, limit_reader *read)
+{
+    /* These constants are also the sizes of arrays and messages. */
+    ASSERT(limit_value(NULL, LIMIT_NODES) == CLUSTER_HOSTS_MAX &&
+           limit_value(NULL, LIMIT_CORES) == CLUSTER_NODES_MAX &&
+           limit_value(NULL, LIMIT_PARTITIONS) == CLUSTER_PARTITIONS_MAX);
+    for (enum limit_id id = LIMIT_METADATA_BYTES; id <= LIMIT_TOPIC_LABEL_BYTES; id++)
+        limit_watch(c->env, id, read, c);
+}
+
 void cluster_metrics_add(struct cluster *c)
 {
     struct metrics *registry = c->options.metrics;
     if (registry == NULL) {
         return;
     }
+    watch_limits(c, read_usage);
     c->metrics = memory_zalloc(sizeof *c->metrics);
     for (size_t i = 0; i < GAUGES; i++) {
         metrics_add_gauge(registry, &c->metrics->gauges[i], gauges[i].name, gauges[i].help, "",
@@ -386,6 +401,7 @@ void cluster_metrics_remove(struct cluster *c)
     metrics_remove(&c->metrics->transfers_failed);
     metrics_remove(&c->metrics->joins);
     metrics_remove(&c->metrics->recoveries);
+    watch_limits(c, NULL);
     free(c->metrics);
     c->metrics = NULL;
 }

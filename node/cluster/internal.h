@@ -164,10 +164,6 @@ struct access_state {
     bool reported_ready;
 };
 
-/* Limit on concurrent placement requests from a node. The controller serves them one at a time, so sending
- * more would only fill its queue with retries. */
-enum { PLACING_ATTEMPTS_MAX = 8 };
-
 struct queue_batches {
     struct list waiting; /* The changes that are not in a batch yet. */
     struct fair_pool waiting_bytes;

@@ -6,10 +6,12 @@
  * (metadata/commands.c), and no other node can route without it (peer_wait.h). A change of a policy
  * then waits by itself until this node has refreshed its virtual host (metadata/queues/policies.h). */
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/peer_wait.h"
 #include "node/cluster/role.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,7 +19,6 @@
 
 enum {
     BATCH_BYTES_MAX = 1 << 20,
-    WAITING_BYTES_MAX = 32 << 20,             /* Limit on the changes that wait for a batch. */
     BATCH_STEPS_MAX = 4 * POLICY_SLICE_STEPS, /* Limit on matching the names of a batch with the policies. */
     CHANGE_OVERHEAD_BYTES = 256, /* The memory that a change needs in addition to its encoded size. */
 };
@@ -50,26 +51,24 @@ static struct change *first_change(const struct list *changes)
 }
 
 /* `b` is NULL if the change was not sent. */
-static void explain(const struct cluster *c, struct cluster_op *op, const struct queue_batch *b)
+static void explain(const struct cluster *c, const struct change *change, const struct queue_batch *b)
 {
-    const struct metadata *m = c->metadata_log.metadata;
-    const struct definition_counts n = metadata_definition_counts(m);
+    struct cluster_op *op = change->op;
     const char *text = op->status != 0 ? controller_failure_text(op->status) : "";
     if ((op->status == ERR_INVALID_PARTITIONS || op->status == ERR_INVALID_REPLICATION) && b != NULL &&
         b->placement_message[0] != '\0')
         text = b->placement_message;
     if (op->status == ERR_NOT_PRIMARY)
         text = cluster_error_text(c, op->status);
+    enum limit_id limit = LIMIT_IDS;
     if (b != NULL && b->is_too_large)
-        snprintf(op->text, sizeof op->text, METADATA_FULL_TEXT);
+        limit = LIMIT_METADATA_BYTES;
     else if (op->status == ERR_TOO_LARGE)
-        snprintf(
-            op->text, sizeof op->text,
-            "a limit is reached: %zu of %d queues (%d per topic), %zu of %d exchanges, %zu of %d bindings, "
-            "%zu of %d virtual hosts, %zu of %d MiB of definitions; delete unused ones",
-            n.queues, QUEUES_MAX, TOPIC_QUEUES_MAX, n.exchanges, EXCHANGES_MAX, n.bindings, BINDINGS_MAX,
-            n.vhosts, VHOSTS_MAX, n.bytes >> 20, DEFINITIONS_BYTES_MAX >> 20);
-    else
+        limit = metadata_exceeded_limit(c->metadata_log.metadata, change->record, cluster_time_ms(c));
+    if (limit != LIMIT_IDS) {
+        limit_reached(c->env, limit);
+        text = limit_message(c->env, limit);
+    }
         snprintf(op->text, sizeof op->text, "%s", text);
 }
 
@@ -77,7 +76,7 @@ static void complete(struct cluster *c, struct change *change, const struct queu
 {
     struct cluster_op *op = change->op;
     if (change->record != NULL)
-        explain(c, op, b);
+        explain(c, change, b);
     list_remove(&change->node);
     flotilla__metadata_command__free_unpacked(change->record, NULL);
     free(change);
@@ -259,7 +258,7 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
         snprintf(op->text, sizeof op->text, "the definition has %zu bytes, allowed: at most %d", size,
                  QUEUE_CHANGE_BYTES_MAX);
     else if (op->status != 0)
-        snprintf(op->text, sizeof op->text, "%s", controller_failure_text(op->status));
+        limit_format(c->env, LIMIT_DEFINITION_BYTES, op->text, sizeof op->text);
 
     if (op->status != 0) {
         list_push(&c->queues.rejected, &change->node);
@@ -275,7 +274,7 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
 void queue_batches_init(struct cluster *c)
 {
     struct queue_batches *q = &c->queues;
-    fair_pool_init(&q->waiting_bytes, c->env, c->options.metrics, "definition_bytes", WAITING_BYTES_MAX);
+    fair_pool_init(&q->waiting_bytes, c->env, c->options.metrics, LIMIT_DEFINITION_BYTES);
     list_init(&q->waiting);
     list_init(&q->rejected);
     list_init(&q->refreshing);

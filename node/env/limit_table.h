@@ -14,6 +14,30 @@ enum limit_id {
     /* Storage and replication. */
 
     /* Cluster metadata. */
+    LIMIT_METADATA_BYTES, /* The first that cluster_metrics.c watches. */
+    LIMIT_NODES,
+    LIMIT_CORES,
+    LIMIT_PARTITIONS,
+    LIMIT_VHOSTS,
+    LIMIT_QUEUES,
+    LIMIT_TOPIC_QUEUES,
+    LIMIT_EXCHANGES,
+    LIMIT_BINDINGS,
+    LIMIT_GROUP_SETTINGS,
+    LIMIT_STORED_DEFINITION_BYTES,
+    LIMIT_VHOST_POLICIES,
+    LIMIT_SAVED_CURSORS,
+    LIMIT_USER_SAVED_CURSORS,
+    LIMIT_USERS,
+    LIMIT_ACCESS_KEYS,
+    LIMIT_ACLS,
+    LIMIT_ACL_BYTES,
+    LIMIT_PERMISSION_BYTES,
+    LIMIT_USER_PERMISSIONS,
+    LIMIT_QUOTAS,
+    LIMIT_REGISTRY_BYTES,
+    LIMIT_SUBJECT_VERSIONS,
+    LIMIT_TOPIC_LABEL_BYTES, /* The last of those. */
 
     /* Producers and transactions. */
 
@@ -37,8 +61,40 @@ enum limit_id {
     /* Connections and requests. */
 
     /* Pools that users share. */
-    LIMIT_CONSUMERS,
+    LIMIT_CONNECTIONS,
+    LIMIT_INPUT_BYTES,
+    LIMIT_OUTPUT_BYTES,
+    LIMIT_REQUEST_BYTES,
     LIMIT_PUBLISH_BYTES,
+    LIMIT_COMMIT_BYTES,
+    LIMIT_HTTP_REQUESTS,
+    LIMIT_HTTP_WAITS,
+    LIMIT_HTTP_BODY_BYTES,
+    LIMIT_HTTP_RESPONSE_BYTES,
+    LIMIT_SQS_REQUESTS,
+    LIMIT_SQS_RECEIVES,
+    LIMIT_SQS_UNVERIFIED_BYTES,
+    LIMIT_CONSUMERS,
+    LIMIT_CLIENT_STATE_BYTES,
+    LIMIT_RECEIVES,
+    LIMIT_SETTLEMENT_BYTES,
+    LIMIT_SUBSCRIPTION_BYTES,
+    LIMIT_JETSTREAM_REQUESTS,
+    LIMIT_JETSTREAM_PULLS,
+    LIMIT_JETSTREAM_ACKS,
+    LIMIT_SHARE_SESSIONS,
+    LIMIT_SHARE_PARTITIONS,
+    LIMIT_SHARE_MEMBER_BYTES,
+    LIMIT_RELAYED_BYTES,
+    LIMIT_PARTITION_QUERIES,
+    LIMIT_STREAM_BYTES,
+    LIMIT_SCHEMA_BYTES,
+    LIMIT_DECODER_BYTES,
+    LIMIT_WEBHOOK_REQUESTS,
+    LIMIT_CONTROLLER_REQUESTS,
+    LIMIT_DEFINITION_BYTES,
+    LIMIT_DEFINITION_JOBS,
+    LIMIT_TRACES,
 
     /* Protocols. */
 
@@ -70,5 +126,7 @@ struct limit_spec {
 };
 
 const struct limit_spec *limit_spec(enum limit_id id);
+/* Returns the effect in lower case, such as "rejects". */
+const char *limit_effect_name(enum limit_effect effect);
 
 #endif

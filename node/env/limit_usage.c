@@ -8,11 +8,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { PEAK_PERIOD_MS = 10000, MESSAGE_SIZE = 256 };
+enum { PEAK_PERIOD_MS = 10000 };
 
 struct limit_usage {
     uint64_t value, override; /* UINT64_MAX if not set. */
     uint64_t hits;
+    limit_reader *read;
+    const void *data;
     bool has_reports;
     struct id_map owners;      /* Maps an owner's address to its usage, unless that is 0. */
     uint64_t period, peaks[2]; /* The peaks of this period and of the one before. */
@@ -100,20 +102,33 @@ void limit_report(struct env *env, enum limit_id id, const void *owner, uint64_t
     id_map_set(&env->limits[id].owners, (uintptr_t)owner, (void *)(uintptr_t)used);
 }
 
+void limit_watch(struct env *env, enum limit_id id, limit_reader *read, const void *data)
+{
+    env->limits[id].read = read;
+    env->limits[id].data = data;
+}
+
+void limit_format(const struct env *env, enum limit_id id, char *text, size_t size)
+{
+    const struct limit_spec *spec = limit_spec(id);
+    snprintf(text, size, "the limit %s is reached (%" PRIu64 " %s per %s); %s", spec->name,
+             limit_value(env, id), spec->unit, spec->scope, spec->remedy);
+}
+
 const char *limit_message(struct env *env, enum limit_id id)
 {
     struct limit_usage *u = &env->limits[id];
-    const struct limit_spec *spec = limit_spec(id);
     if (u->message == NULL)
-        u->message = memory_alloc(MESSAGE_SIZE);
-    snprintf(u->message, MESSAGE_SIZE, "the limit %s is reached (%" PRIu64 " %s per %s); %s", spec->name,
-             limit_value(env, id), spec->unit, spec->scope, spec->remedy);
+        u->message = memory_alloc(LIMIT_MESSAGE_SIZE);
+    limit_format(env, id, u->message, LIMIT_MESSAGE_SIZE);
     return u->message;
 }
 
 uint64_t limit_used(struct env *env, enum limit_id id)
 {
     struct limit_usage *u = &env->limits[id];
+    if (u->read != NULL)
+        return u->read(u->data, id);
     if (!u->has_reports)
         return update_peak(env, u, 0);
     uint64_t most = 0;

@@ -4,8 +4,9 @@
  *         return reject(ERR_LIMIT_REACHED, limit_message(env, LIMIT_X));
  *     limit_report(env, LIMIT_X, table, ++table->count);
  *
- * A table whose entries stay calls limit_report after every change. For work in flight, limit_admits alone is
- * enough: the usage of a limit without reports is its peak in the last 10 to 20 seconds.
+ * A table whose entries stay calls limit_report after every change, or has a limit_watch. For work in flight,
+ * limit_admits alone is enough: the usage of a limit without reports is its peak in the last 10 to 20
+ * seconds.
  *
  * Call all functions on the loop, except limit_value. With a NULL `env`, as in an offline tool, limit_value
  * and limit_admits use the table's value, and nothing is recorded. */
@@ -13,8 +14,11 @@
 #define ENV_LIMIT_USAGE_H
 
 #include "node/env/limit_table.h"
+#include <stddef.h>
 
 struct env;
+
+enum { LIMIT_MESSAGE_SIZE = 256 };
 
 /* Returns the value in force. That of a FIXED row is the same on all nodes, also in the simulator, so
  * replicated state may depend on it. That of a CONFIGURED row is UINT64_MAX before limit_configure. */
@@ -31,8 +35,14 @@ void limit_reached(struct env *env, enum limit_id id);
 /* Records the usage of one table, in constant time. `owner` only identifies it. Report 0 before the owner is
  * freed. */
 void limit_report(struct env *env, enum limit_id id, const void *owner, uint64_t used);
+/* Makes `read` the source of the usage instead, or none if it is NULL. It returns that of the fullest table,
+ * and runs for each scrape and every few seconds. */
+typedef uint64_t limit_reader(const void *data, enum limit_id id);
+void limit_watch(struct env *env, enum limit_id id, limit_reader *read, const void *data);
 /* Returns a text for clients and logs with the limit's name, value and remedy. It lives as long as `env`. */
 const char *limit_message(struct env *env, enum limit_id id);
+/* Writes the same text. `env` may be NULL. */
+void limit_format(const struct env *env, enum limit_id id, char *text, size_t size);
 
 /* Returns the usage of the fullest table. It is linear in the number of owners, so requests do not call it.
  */

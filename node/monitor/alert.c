@@ -24,6 +24,8 @@ static const struct alert_rule rules[] = {
      "Run flotilla cluster recover."},
     {"disk_filling", ALERT_ON_NODE, WARNING, 0, 600000, DISK_RUNBOOK,
      "Enlarge the disk or shorten retention before it is full."},
+    {"limit_near", ALERT_ON_LIMIT, WARNING, 0, 10000, "reference/limits.md",
+     "Apply the remedy that the alert names. flotilla cluster limits shows the usage."},
     {"dead_letters", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#dead-letters-arrive",
      "Read the errors with flotilla queue dead list, fix the cause, and redrive the messages."},
     {"move_blocked", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#a-move-is-blocked",

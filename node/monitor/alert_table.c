@@ -12,6 +12,8 @@ static void write_subject(const struct alert_condition *c, char subject[ALERT_SU
         snprintf(subject, ALERT_SUBJECT_SIZE, "cluster");
     else if (scope == ALERT_ON_NODE)
         snprintf(subject, ALERT_SUBJECT_SIZE, "node %" PRIu32, host_of_node(c->node_id));
+    else if (scope == ALERT_ON_LIMIT)
+        snprintf(subject, ALERT_SUBJECT_SIZE, "limit %s", c->name);
     else if (scope == ALERT_ON_GROUP)
         snprintf(subject, ALERT_SUBJECT_SIZE, "group %s", c->name);
     else if (strcmp(c->vhost, "/") == 0)

@@ -1,7 +1,8 @@
 /* Builds this node's report; see observer.h. */
+#include "node/monitor/observer.h"
 #include "node/base/metrics_read.h"
 #include "node/cluster/metadata/queues/policies.h"
-#include "node/monitor/observer.h"
+#include "node/monitor/limit_gauges.h"
 #include "node/partition/extension.h"
 #include "node/partition/metrics.h"
 #include "node/partition/partition.h"
@@ -265,6 +266,12 @@ add_condition(struct condition_list *list, const char *code, const struct watche
     va_end(arguments);
 }
 
+static void add_limit(void *list, const char *name, const char *message)
+{
+    const struct watched names = {.vhost = "", .name = (char *)(uintptr_t)name};
+    add_condition(list, "limit_near", &names, "%s", message);
+}
+
 static void add_drop(void *list, const char *vhost, const char *name, const char *cause)
 {
     const struct watched names = {.vhost = (char *)(uintptr_t)vhost, .name = (char *)(uintptr_t)name};
@@ -337,6 +344,7 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
         queue_runtime_describe_space(o->service->queue_runtime, list->messages[list->count - 1],
                                      ALERT_MESSAGE_SIZE);
     }
+    limit_gauges_each_near(o->limits, add_limit, list);
     const char *unroutable = queue_router_last_unroutable(o->service->queue_router, DEAD_LETTER_WINDOW_MS);
     if (unroutable != NULL)
         add_condition(list, "messages_unroutable", NULL, "published messages are dropped: %s", unroutable);
@@ -407,6 +415,7 @@ void observer_start(struct observer *o, const struct monitoring *monitoring, con
     struct service *s = o->service = monitoring->service;
     o->monitoring = monitoring;
     o->alerts = alerts;
+    o->limits = limit_gauges_create(s);
     o->sampled_ms = env_now_ms(s->env);
     o->sample.time_ms = sample_time_at(cluster_time_ms(s->cluster));
     consumer_lag_start(&o->lag, s, s->rpc);
@@ -415,6 +424,7 @@ void observer_start(struct observer *o, const struct monitoring *monitoring, con
 void observer_stop(struct observer *o)
 {
     consumer_lag_stop(&o->lag);
+    limit_gauges_destroy(o->limits);
     free(o->nodes);
     free(o->objects);
     while (o->watched != NULL)

@@ -38,6 +38,7 @@ struct observer {
     uint64_t totals[SAMPLE_COUNTS], latency_totals[HISTOGRAM_BUCKETS]; /* At the last sample. */
     struct watched *watched; /* Hash table of the queues and groups with a backlog or new dead letters. */
     struct disk_trend disk;
+    struct limit_gauge *limits;
 };
 
 /* `o` must be zeroed, and stay in place until the RPC layer has closed. */

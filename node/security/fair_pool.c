@@ -1,8 +1,9 @@
 /* The accounts of a pool, and the rule for their shares; see fair_pool.h. */
+#include "node/security/fair_pool.h"
 #include "node/base/assert.h"
 #include "node/env/env.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
-#include "node/security/fair_pool.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdio.h>
@@ -68,7 +69,8 @@ bool fair_pool_take(struct fair_pool *pool, const char *user, bool is_admin, uin
                     struct fair_hold *hold)
 {
     if (amount > fair_pool_room(pool, user, is_admin)) {
-        pool->denials++;
+        if (pool->limit != LIMIT_IDS)
+            limit_reached(pool->env, pool->limit);
         return false;
     }
     fair_hold_open(hold, pool, user);
@@ -152,7 +154,7 @@ uint64_t fair_hold_room(const struct fair_hold *hold)
 void fair_hold_enqueue(const struct fair_hold *hold, struct list *node)
 {
     struct fair_account *account = hold->account;
-    account->pool->denials++;
+    limit_reached(account->pool->env, account->pool->limit);
     list_push(&account->waiters, node);
     if (list_empty(&account->waiting_node))
         list_push(&account->pool->waiting, &account->waiting_node);
@@ -187,9 +189,10 @@ bool fair_pool_serve(struct fair_pool *pool, bool (*serve)(struct list *node, vo
 
 /* ---- the pool ---- */
 
-static double read_number(void *data)
+static uint64_t read_used(const void *data, enum limit_id id)
 {
-    return (double)*(const uint64_t *)data;
+    (void)id;
+    return ((const struct fair_pool *)data)->used;
 }
 
 static double read_largest(void *data)
@@ -201,26 +204,26 @@ static double read_largest(void *data)
     return (double)largest;
 }
 
-void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *metrics, const char *name,
-                    uint64_t capacity)
+void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *metrics, unsigned limit)
 {
-    char labels[64];
-    snprintf(labels, sizeof(labels), "pool=\"%s\"", name);
-    *pool = (struct fair_pool){.capacity = capacity, .name = name, .env = env};
+    *pool = (struct fair_pool){.limit = limit, .env = env};
     list_init(&pool->waiting);
+    if (limit == LIMIT_IDS)
+        return;
+    pool->capacity = limit_value(env, limit);
+    limit_watch(env, limit, read_used, pool);
     if (metrics == NULL)
         return;
+    char labels[64];
+    snprintf(labels, sizeof(labels), "limit=\"%s\"", limit_spec(limit)->name);
     pool->has_metrics = true;
-    metrics_add_gauge(metrics, &pool->metrics[0], "flotilla_pool_capacity",
-                      "Size of a pool that users share, in its own unit.", labels, read_number,
-                      &pool->capacity);
-    metrics_add_gauge(metrics, &pool->metrics[1], "flotilla_pool_used", "Part of a pool that is in use.",
-                      labels, read_number, &pool->used);
-    metrics_add_gauge(metrics, &pool->metrics[2], "flotilla_pool_largest_use",
+    metrics_add_gauge(metrics, &pool->largest_metric, "flotilla_pool_largest_use",
                       "The most that one user holds of a pool.", labels, read_largest, pool);
-    metrics_add_counter(metrics, &pool->metrics[3], "flotilla_pool_denials_total",
-                        "Requests that were rejected or had to wait because of their user's share of a pool.",
-                        labels, &pool->denials);
+}
+
+void fair_pool_resize(struct fair_pool *pool, uint64_t capacity)
+{
+    pool->capacity = limit_configure(pool->env, pool->limit, capacity);
 }
 
 void fair_pool_drop_holds(struct fair_pool *pool)
@@ -235,6 +238,8 @@ void fair_pool_drop_holds(struct fair_pool *pool)
 void fair_pool_close(struct fair_pool *pool)
 {
     ASSERT(pool->accounts == NULL);
-    for (size_t i = 0; pool->has_metrics && i < sizeof(pool->metrics) / sizeof(pool->metrics[0]); i++)
-        metrics_remove(&pool->metrics[i]);
+    if (pool->limit != LIMIT_IDS)
+        limit_watch(pool->env, pool->limit, NULL, NULL);
+    if (pool->has_metrics)
+        metrics_remove(&pool->largest_metric);
 }

@@ -21,19 +21,18 @@ struct env;
 struct fair_account;
 
 struct fair_pool {
-    uint64_t capacity; /* In the pool's own unit. The owner may change it. */
+    uint64_t capacity; /* In the pool's own unit. See fair_pool_resize. */
 
     /* Read-only. */
-    const char *name;
+    unsigned limit; /* Its row in env/limit_table.h, or LIMIT_IDS. */
     uint64_t used;
-    uint64_t denials; /* Requests that were rejected or had to wait. */
 
     /* Private. */
     struct env *env;
     struct fair_account *accounts;
     struct list waiting; /* The accounts that may have waiters. */
     bool has_metrics;
-    struct metric metrics[4];
+    struct metric largest_metric;
 };
 
 /* A part of one user's holdings. A zeroed hold is closed. Both fields are read-only. */
@@ -46,9 +45,11 @@ struct fair_hold {
  * stay usable. The last sixteenth of the capacity is reserved for administrators. */
 uint64_t fair_share(uint64_t capacity, uint64_t others, bool is_admin);
 
-/* `name` must be static. It labels the metrics. `metrics` may be NULL. */
-void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *metrics, const char *name,
-                    uint64_t capacity);
+/* The pool reports its usage and denials as those of `limit`, and has its value. A pool that several loops
+ * use passes LIMIT_IDS, and sets `capacity` itself. `metrics` may be NULL. */
+void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *metrics, unsigned limit);
+/* Sets the capacity of a pool whose row is CONFIGURED. */
+void fair_pool_resize(struct fair_pool *pool, uint64_t capacity);
 /* All holds must be closed. */
 void fair_pool_close(struct fair_pool *pool);
 /* Prepares fair_pool_close for a pool whose open holds will never be used again. */

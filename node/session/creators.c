@@ -1,10 +1,9 @@
 /* Remembers which user has created which entries; see creators.h. */
-#include "node/cluster/cluster.h"
-#include "node/cluster/metadata/queues/metadata_queues.h"
-#include "node/cluster/metadata/schemas/schemas.h"
-#include "node/config/config.h"
-#include "node/env/sabotage.h"
 #include "node/session/creators.h"
+#include "node/cluster/cluster.h"
+#include "node/config/config.h"
+#include "node/env/limit_usage.h"
+#include "node/env/sabotage.h"
 #include "node/session/pools.h"
 #include "node/session/sessions.h"
 #include "proto/util/memory.h"
@@ -104,8 +103,8 @@ static bool leaves_metadata_space(const struct sessions *s, const struct creator
 {
     if (creation->kind != CREATES_DEFINITION && creation->kind != CREATES_SCHEMA)
         return true;
-    double table_bytes =
-        creation->kind == CREATES_SCHEMA ? (double)SCHEMA_REGISTRY_MAX_BYTES : (double)DEFINITIONS_BYTES_MAX;
+    double table_bytes = (double)limit_value(
+        s->env, creation->kind == CREATES_SCHEMA ? LIMIT_REGISTRY_BYTES : LIMIT_STORED_DEFINITION_BYTES);
     double needed = creation->cost + ((double)(c->held + c->inherited) / SCALE + creation->cost) / 3;
     return cluster_metadata_has_room(s->cluster, (size_t)(needed * table_bytes));
 }

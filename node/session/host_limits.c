@@ -1,5 +1,6 @@
 /* The locks around the tables that the cores of a host share; see host_limits.h. */
 #include "node/session/host_limits.h"
+#include "node/env/limit_usage.h"
 #include "proto/util/memory.h"
 #include <pthread.h>
 #include <stdatomic.h>
@@ -28,7 +29,7 @@ struct host_limits *host_limits_create(struct env *env)
     }
     pthread_mutex_init(&l->hashing, NULL);
     pthread_mutex_init(&l->lock, NULL);
-    fair_pool_init(&l->shares, env, NULL, "connections", 0);
+    fair_pool_init(&l->shares, env, NULL, LIMIT_IDS);
     return l;
 }
 

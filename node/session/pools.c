@@ -34,33 +34,32 @@ void pools_open(struct sessions *s)
 {
     const struct node_config *c = s->config;
     const struct pool_spec table[POOL_KINDS] = {
-        [POOL_CONNECTIONS] = {"connections", .capacity = core_budget_part(c, c->max_connections, 1)},
-        [POOL_HTTP_REQUESTS] = {"http_requests", .capacity = POOL_UNLISTED_REQUESTS, .drops_holds = true},
-        [POOL_HTTP_WAITS] = {"http_waits", .capacity = POOL_UNLISTED_REQUESTS, .drops_holds = true},
+        [POOL_CONNECTIONS] = {LIMIT_CONNECTIONS, .capacity = c->max_connections},
+        [POOL_HTTP_REQUESTS] = {LIMIT_HTTP_REQUESTS, .capacity = POOL_UNLISTED_REQUESTS, .drops_holds = true},
+        [POOL_HTTP_WAITS] = {LIMIT_HTTP_WAITS, .capacity = POOL_UNLISTED_REQUESTS, .drops_holds = true},
         /* The reserve holds the largest body of the HTTP API. */
-        [POOL_HTTP_BODY_BYTES] = {"http_body_bytes", .capacity = max_u64(c->requests_bytes / 2, 32 * MIB),
+        [POOL_HTTP_BODY_BYTES] = {LIMIT_HTTP_BODY_BYTES, .capacity = max_u64(c->requests_bytes / 2, 32 * MIB),
                                   .drops_holds = true},
-        [POOL_HTTP_RESPONSE_BYTES] = {"http_response_bytes",
+        [POOL_HTTP_RESPONSE_BYTES] = {LIMIT_HTTP_RESPONSE_BYTES,
                                       .capacity = core_budget_part(c, 64 * MIB, 32 * MIB)},
-        [POOL_PUBLISH_BYTES] = {"publish_bytes", .capacity = limit_configure(s->env, LIMIT_PUBLISH_BYTES,
-                                                                             c->queue_publish_bytes)},
-        [POOL_CONSUMERS] = {"consumers", .capacity = limit_value(s->env, LIMIT_CONSUMERS)},
-        [POOL_CLIENT_STATE_BYTES] = {"client_state_bytes", .capacity = c->subscriptions_bytes},
-        [POOL_RECEIVES] = {"receives", .capacity = 16384},
-        [POOL_SUBSCRIPTION_BYTES] = {"subscription_bytes", .capacity = memory_budget_table_bytes(c)},
-        [POOL_SHARE_SESSIONS] = {"share_sessions", .capacity = 16384},
-        [POOL_SHARE_PARTITIONS] = {"share_partitions", .capacity = 131072},
-        /* This is below the limit of rpc/rpc.h for one peer, which the node's own requests need too. */
-        [POOL_RELAYED_BYTES] = {"relayed_bytes", .capacity = 28 * MIB},
-        [POOL_PARTITION_QUERIES] = {"partition_queries", .capacity = 4096},
-        [POOL_SCHEMA_BYTES] = {"schema_bytes", .capacity = 32 * MIB},
-        [POOL_TRACES] = {"traces", .capacity = 4},
-        [POOL_SHARE_MEMBER_BYTES] = {"share_member_bytes", .capacity = memory_budget_table_bytes(c)},
-        [POOL_SETTLEMENT_BYTES] = {"settlement_bytes", .capacity = 16 * MIB},
-        [POOL_DECODER_BYTES] = {"decoder_bytes", .capacity = core_budget_part(c, 64 * MIB, 16 * MIB)},
-        [POOL_WEBHOOK_REQUESTS] = {"webhook_requests", .capacity = 128}, /* Until webhooks_create sets it. */
-        [POOL_DEFINITION_JOBS] = {"definition_jobs", .capacity = 4},
-        [POOL_STREAM_BYTES] = {"stream_bytes", .capacity = memory_budget_table_bytes(c)},
+        [POOL_PUBLISH_BYTES] = {LIMIT_PUBLISH_BYTES, .capacity = c->queue_publish_bytes},
+        [POOL_CONSUMERS] = {.limit = LIMIT_CONSUMERS},
+        [POOL_CLIENT_STATE_BYTES] = {LIMIT_CLIENT_STATE_BYTES, .capacity = c->subscriptions_bytes},
+        [POOL_RECEIVES] = {.limit = LIMIT_RECEIVES},
+        [POOL_SUBSCRIPTION_BYTES] = {LIMIT_SUBSCRIPTION_BYTES, .capacity = memory_budget_table_bytes(c)},
+        [POOL_SHARE_SESSIONS] = {.limit = LIMIT_SHARE_SESSIONS},
+        [POOL_SHARE_PARTITIONS] = {.limit = LIMIT_SHARE_PARTITIONS},
+        [POOL_RELAYED_BYTES] = {.limit = LIMIT_RELAYED_BYTES},
+        [POOL_PARTITION_QUERIES] = {.limit = LIMIT_PARTITION_QUERIES},
+        [POOL_SCHEMA_BYTES] = {.limit = LIMIT_SCHEMA_BYTES},
+        [POOL_TRACES] = {.limit = LIMIT_TRACES},
+        [POOL_SHARE_MEMBER_BYTES] = {LIMIT_SHARE_MEMBER_BYTES, .capacity = memory_budget_table_bytes(c)},
+        [POOL_SETTLEMENT_BYTES] = {.limit = LIMIT_SETTLEMENT_BYTES},
+        [POOL_DECODER_BYTES] = {LIMIT_DECODER_BYTES, .capacity = core_budget_part(c, 64 * MIB, 16 * MIB)},
+        [POOL_WEBHOOK_REQUESTS] = {LIMIT_WEBHOOK_REQUESTS,
+                                   .capacity = 128}, /* Until webhooks_create sets it. */
+        [POOL_DEFINITION_JOBS] = {.limit = LIMIT_DEFINITION_JOBS},
+        [POOL_STREAM_BYTES] = {LIMIT_STREAM_BYTES, .capacity = memory_budget_table_bytes(c)},
     };
     s->pools = memory_zalloc(sizeof(*s->pools));
     for (unsigned kind = 0; kind < POOL_KINDS; kind++)
@@ -71,7 +70,9 @@ enum pool_kind pools_add(struct sessions *s, struct pool_spec spec)
 {
     struct pools *p = s->pools;
     ASSERT(p->count < POOLS_MAX);
-    fair_pool_init(&p->items[p->count], s->env, s->metrics, spec.name, spec.capacity);
+    fair_pool_init(&p->items[p->count], s->env, s->metrics, spec.limit);
+    if (spec.capacity != 0)
+        fair_pool_resize(&p->items[p->count], spec.capacity);
     p->drops_holds[p->count] = spec.drops_holds;
     return p->count++;
 }
@@ -119,7 +120,7 @@ static void log_denial(const struct session *session, const char *user, const st
     char quoted[USER_NAME_MAX + 3];
     LOG_LIMITED(&s->pools->log, env_now_ms(s->env), session->peer, s->logger, LOG_WARN,
                 "a user has reached its share of a pool",
-                "pool=%s user=%s peer=%s used=%" PRIu64 " capacity=%" PRIu64, pool->name,
+                "pool=%s user=%s peer=%s used=%" PRIu64 " capacity=%" PRIu64, limit_spec(pool->limit)->name,
                 logger_quote(quoted, sizeof(quoted), user), session->peer, pool->used, pool->capacity);
 }
 
@@ -141,6 +142,11 @@ bool session_take(const struct session *session, enum pool_kind kind, uint64_t a
     return session_take_as(session, user, needs_reserve && session_is_admin(session), kind, amount, hold);
 }
 
+const char *session_pool_message(const struct session *session, enum pool_kind kind)
+{
+    return limit_message(session->sessions->env, sessions_pool(session->sessions, kind)->limit);
+}
+
 bool session_take_connection(const struct session *session, struct fair_hold *hold, struct host_slot *slot)
 {
     const struct node_config *c = session->sessions->config;
@@ -151,9 +157,9 @@ bool session_take_connection(const struct session *session, struct fair_hold *ho
     struct fair_pool *pool = sessions_pool(session->sessions, POOL_CONNECTIONS);
     const char *user = session_pool_user(session);
     if (!host_limits_take_share(host, c->max_connections, user, session_is_admin(session), slot)) {
-        pool->denials++;
+        limit_reached(session->sessions->env, LIMIT_CONNECTIONS);
         log_denial(session, user,
-                   &(struct fair_pool){.name = pool->name,
+                   &(struct fair_pool){.limit = pool->limit,
                                        .used = host_limits_connections(host),
                                        .capacity = c->max_connections});
         return false;
@@ -205,7 +211,7 @@ bool session_may_output(const struct session *session, size_t bytes)
         (!holds_much(s->pools->output, session) &&
          !holds_much(sessions_pool(s, POOL_HTTP_RESPONSE_BYTES), session)))
         return true;
-    s->pools->output->denials++;
+    limit_reached(s->env, LIMIT_OUTPUT_BYTES);
     s->pools->output_awaited_until_ms = env_now_ms(s->env) + OUTPUT_AWAITED_MS;
     return false;
 }

@@ -6,10 +6,7 @@
 #include "node/security/fair_pool.h"
 #include "node/session/session.h"
 
-/* Ends the message of an ERR_OVERLOADED that a pool has caused. */
-#define POOL_ADVICE "; retry later, or use another node"
-
-/* pools.c has the capacities. */
+/* Each has the row of the same name in env/limit_table.h. */
 enum pool_kind {
     POOL_CONNECTIONS,
     POOL_HTTP_REQUESTS,
@@ -41,8 +38,8 @@ enum pool_kind {
 enum { POOL_UNLISTED_REQUESTS = 4096 };
 
 struct pool_spec {
-    const char *name; /* Static. */
-    uint64_t capacity;
+    unsigned limit;    /* An enum limit_id. */
+    uint64_t capacity; /* Only for a CONFIGURED row. */
     /* Holds may be open when the pool closes. A listener waits for its HTTP requests, but the simulator calls
      * the handlers itself and abandons them. */
     bool drops_holds;
@@ -66,6 +63,9 @@ bool session_take(const struct session *session, enum pool_kind kind, uint64_t a
 /* Works like session_take, but for the given name and rank. */
 bool session_take_as(const struct session *session, const char *user, bool is_admin, enum pool_kind kind,
                      uint64_t amount, struct fair_hold *hold);
+
+/* Returns the error text for a denial, which names the limit and the remedy. */
+const char *session_pool_message(const struct session *session, enum pool_kind kind);
 
 struct host_slot;
 /* Works like session_take for one connection. With several cores, the host's table decides, and also fills

@@ -222,7 +222,7 @@ def test_compaction_and_registry_share_the_turn_of_large_jobs(node):
 
 def test_pending_requests_count_as_their_parsed_arguments(node):
     def used_bytes():
-        return node.metric('flotilla_pool_used{pool="http_body_bytes"}')
+        return node.metric('flotilla_limit_used{limit="http_body_bytes"}')
     node.call("PUT", "/v1/queues/q", {})
     names = dict.fromkeys(["AttributeNames", "MessageSystemAttributeNames", "MessageAttributeNames"], ["All"] * 128)
     body = json.dumps({"QueueUrl": "q", "WaitTimeSeconds": 20, **names})

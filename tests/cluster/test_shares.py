@@ -41,7 +41,7 @@ def secure_node(*options):
 
 
 def used(admin, pool):
-    return float(re.search(rf'^flotilla_pool_used{{pool="{pool}"}} (.*)', admin.send("GET", "/metrics")[2].decode(), re.M)[1])
+    return float(re.search(rf'^flotilla_limit_used{{limit="{pool}"}} (.*)', admin.send("GET", "/metrics")[2].decode(), re.M)[1])
 
 
 def publish(api, size=100_000):

@@ -85,12 +85,12 @@ def test_largest_message_may_be_fully_escaped(queue):
 
 def test_unfinished_bodies_do_not_block_other_requests(queue):
     stalled = [send("ListQueues", " " * 4 * MIB, {"Content-Length": 5 * MIB}) for _ in range(6)]
-    wait_for(lambda: metric('flotilla_pool_used{pool="http_body_bytes"}') >= 20 * MIB)
+    wait_for(lambda: metric('flotilla_limit_used{limit="http_body_bytes"}') >= 20 * MIB)
     assert call("SendMessage", QueueUrl=queue, MessageBody="small")[0] is None
     wait_for(lambda: call("ListQueues", "{}" + " " * 5 * MIB)[0] is None)
-    assert metric('flotilla_pool_used{pool="http_body_bytes"}') >= 15 * MIB  # Only the necessary ones were closed.
+    assert metric('flotilla_limit_used{limit="http_body_bytes"}') >= 15 * MIB  # Only the necessary ones were closed.
     stalled.clear()
-    wait_for(lambda: metric('flotilla_pool_used{pool="http_body_bytes"}') == 0)
+    wait_for(lambda: metric('flotilla_limit_used{limit="http_body_bytes"}') == 0)
 
 
 def test_connection_is_listed_and_can_be_closed(queue):

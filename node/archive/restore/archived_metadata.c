@@ -1,6 +1,7 @@
 /* Replays the archived metadata log (reader.h). */
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/restore/reader.h"
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/env/limits.h"
 #include "proto/batch.h"
@@ -138,6 +139,7 @@ void archived_metadata_load(struct archived_metadata_req *req, struct env *env, 
     struct archived_metadata *load = memory_alloc(sizeof *load);
     *load =
         (struct archived_metadata){.req = req, .catalog = catalog, .metadata = metadata_create(), .cb = cb};
+    metadata_set_env(load->metadata, env);
     *req = (struct archived_metadata_req){.data = req->data, .load = load};
     metadata_set_max_feature_level(load->metadata, env_max_feature_level(env));
     const struct reader_source source = {g, true, g != NULL ? g->snapshot.last_index + 1 : 0, load};

@@ -7,6 +7,7 @@
 #include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/nodes/join.h"
 #include "node/cluster/role.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -47,6 +48,12 @@ int controller_reject(struct controller_request *r, int error, const char *forma
     r->reply.error = error;
     r->reply.message = r->message;
     return error;
+}
+
+int controller_reject_at_limit(struct controller_request *r, int error, unsigned limit)
+{
+    limit_reached(r->cluster->env, limit);
+    return controller_reject(r, error, "%s", limit_message(r->cluster->env, limit));
 }
 
 /* ---- proposing ---- */
@@ -118,7 +125,7 @@ static bool propose_entry(struct controller_request *r, const Flotilla__Metadata
         rc = metadata_log_propose(&r->cluster->metadata_log, &r->proposal, entry, on_applied);
     }
     if (rc == ERR_TOO_LARGE) {
-        (void)controller_reject(r, rc, METADATA_FULL_TEXT);
+        (void)controller_reject_at_limit(r, rc, LIMIT_METADATA_BYTES);
         finish(r, 0);
     } else if (rc != 0) {
         finish(r, rc);

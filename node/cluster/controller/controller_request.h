@@ -24,6 +24,10 @@ struct controller_request {
 /* Stores the error and a formatted message in r->reply, and returns the error. */
 __attribute__((format(printf, 3, 4))) int controller_reject(struct controller_request *r, int error,
                                                             const char *format, ...);
+/* Does the same with the text of an enum limit_id, and counts a hit. */
+int controller_reject_at_limit(struct controller_request *r, int error, unsigned limit);
+/* Returns the usage of LIMIT_TOPIC_LABEL_BYTES, which takes a pass over the topics. */
+size_t plan_label_bytes(const struct metadata *m);
 
 /* Proposes the command and returns true; the response follows once it is applied. If that fails, responds to
  * the request, frees it and returns false. */

@@ -3,14 +3,11 @@
 #include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/topic_subjects.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/label.h"
 #include <inttypes.h>
 #include <string.h>
-
-/* Limit on the labels, attributes and subjects of all topics, which every snapshot of the metadata contains.
- */
-enum { TOPIC_LABELS_BYTES_MAX = 4 << 20 };
 
 static int measure_labels(const struct settings *s, struct label_usage *usage, char *reason,
                           size_t reason_size)
@@ -50,6 +47,13 @@ static void add_label_bytes(void *data, const struct topic_meta *topic)
         stored_label_bytes(&topic->settings, &topic->management);
 }
 
+size_t plan_label_bytes(const struct metadata *m)
+{
+    struct label_sum sum = {.owner = ""};
+    metadata_each_topic(m, add_label_bytes, &sum);
+    return sum.own + sum.others;
+}
+
 static int check_label_space(struct controller_request *r, const struct topic_meta *before,
                              const struct settings *after, const struct management *management)
 {
@@ -66,15 +70,13 @@ static int check_label_space(struct controller_request *r, const struct topic_me
     }
     struct label_sum sum = {before->owner, bytes - replaced, 0};
     metadata_each_topic(m, add_label_bytes, &sum);
-    if (r->request->requester[0] != '\0' && sum.own > plan_owner_share(TOPIC_LABELS_BYTES_MAX, sum.others)) {
+    if (r->request->requester[0] != '\0' &&
+        sum.own > plan_owner_share(limit_value(r->cluster->env, LIMIT_TOPIC_LABEL_BYTES), sum.others)) {
         return controller_reject(r, ERR_INVALID_CONFIG,
                                  "the user has its share of the space for labels; remove some first");
     }
-    if (sum.own + sum.others > TOPIC_LABELS_BYTES_MAX) {
-        return controller_reject(
-            r, ERR_INVALID_CONFIG,
-            "the labels, attributes and subjects of all topics would exceed %d bytes; remove some first",
-            TOPIC_LABELS_BYTES_MAX);
+    if (sum.own + sum.others > limit_value(r->cluster->env, LIMIT_TOPIC_LABEL_BYTES)) {
+        return controller_reject_at_limit(r, ERR_INVALID_CONFIG, LIMIT_TOPIC_LABEL_BYTES);
     }
     return 0;
 }
@@ -153,10 +155,8 @@ int plan_check_partition_count(struct controller_request *r, uint32_t partitions
         return controller_reject(r, ERR_INVALID_PARTITIONS, "%" PRIu32 " partitions: a topic has 1 to %d",
                                  partitions, TOPIC_PARTITIONS_MAX);
     }
-    if (total + added > CLUSTER_PARTITIONS_MAX) {
-        return controller_reject(r, ERR_INVALID_PARTITIONS,
-                                 "the cluster has %zu partitions and holds at most %d", total,
-                                 CLUSTER_PARTITIONS_MAX);
+    if (total + added > limit_value(r->cluster->env, LIMIT_PARTITIONS)) {
+        return controller_reject_at_limit(r, ERR_INVALID_PARTITIONS, LIMIT_PARTITIONS);
     }
     return 0;
 }

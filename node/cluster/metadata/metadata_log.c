@@ -1,7 +1,8 @@
 /* Runs this node's replica of the metadata log: applies entries, proposes commands and reopens the replica
  * after a failure. */
-#include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_log.h"
+#include "node/base/assert.h"
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/consensus/wire/message.h"
 #include "node/env/limits.h"
@@ -63,9 +64,10 @@ static struct metadata_log_proposal *proposal_at(struct metadata_log *g, uint64_
     return NULL;
 }
 
-static struct metadata *create_metadata(const struct env *env)
+static struct metadata *create_metadata(struct env *env)
 {
     struct metadata *m = metadata_create();
+    metadata_set_env(m, env);
     metadata_set_max_feature_level(m, env_max_feature_level(env));
     if (env_sabotaged(env, SABOTAGE_HOST_IGNORED)) {
         metadata_ignore_hosts(m);

@@ -280,6 +280,7 @@ int metadata_restore(struct metadata *m, const void *data, size_t size)
 {
     struct metadata *restored = metadata_create();
     restored->max_feature_level = m->max_feature_level;
+    restored->env = m->env;
     restored->ignores_hosts = m->ignores_hosts;
     int rc = 0;
     if (size > 0) {

@@ -11,8 +11,6 @@
 
 #include "node/cluster/metadata/metadata.h"
 
-#define METADATA_FULL_TEXT "the cluster's metadata is full: delete unused topics, queues, schemas or ACLs"
-
 /* The owner sets the capacity, and adds to `applied_bytes`. */
 struct metadata_space {
     size_t capacity_bytes;

@@ -74,6 +74,7 @@ struct metadata {
     uint64_t version_without_queues;
     uint32_t feature_level;
     uint32_t max_feature_level;    /* The highest that this node supports. It is not replicated. */
+    struct env *env;               /* Supplies the values of the limits. May be NULL. */
     bool ignores_hosts;            /* See metadata_ignore_hosts. */
     bool reuses_producer_ids;      /* See restored_reuse_producer_ids. */
     struct logger *removal_logger; /* NULL unless the command that is being applied is new to this host. */

@@ -1,6 +1,7 @@
 /* The controller's decisions about nodes that join. */
 #include "node/cluster/nodes/encrypted_disks.h"
 #include "node/cluster/nodes/join.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -116,13 +117,9 @@ static int check_new_id(struct controller_request *r, uint32_t id, uint32_t repl
     if (metadata_host(m, replaces) != NULL)
         return 0;
     if (metadata_host_count(m) >= CLUSTER_HOSTS_MAX)
-        return controller_reject(r, ERR_TOO_LARGE, "the cluster has %d nodes, which is the limit",
-                                 CLUSTER_HOSTS_MAX);
+        return controller_reject_at_limit(r, ERR_TOO_LARGE, LIMIT_NODES);
     if (metadata_node_count(m) >= CLUSTER_NODES_MAX)
-        return controller_reject(
-            r, ERR_TOO_LARGE,
-            "the cluster's nodes have %d cores, which is the limit: lower the setting cores on one of them",
-            CLUSTER_NODES_MAX);
+        return controller_reject_at_limit(r, ERR_TOO_LARGE, LIMIT_CORES);
     return 0;
 }
 

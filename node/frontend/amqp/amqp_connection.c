@@ -292,8 +292,8 @@ static void handle_frame(struct amqp_connection *c, const struct amqp_frame *fra
                              "channel %u is above the negotiated channel_max of %u", frame->channel,
                              c->channel_max);
     else if (channel_of(c, frame->channel) == NULL)
-        amqp_connection_fail(c, AMQP_RESOURCE_ERROR, AMQP_NO_METHOD,
-                             "the memory for channels is used up" POOL_ADVICE);
+        amqp_connection_fail(c, AMQP_RESOURCE_ERROR, AMQP_NO_METHOD, "%s",
+                             session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
     else
         amqp_channel_receive(c->channels[frame->channel], frame);
 }

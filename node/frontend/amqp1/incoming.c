@@ -1,5 +1,6 @@
 /* Links on which the client sends. A transfer is accepted when its message has committed. The links of a
  * session share a publisher, which keeps the order of their messages. */
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/frontend/amqp1/connection.h"
 #include "proto/error.h"
@@ -277,8 +278,8 @@ static void buffer_part(struct amqp1_link *l, struct amqp_text part)
         amqp1_link_fail(l, amqp1_condition_of(ERR_TOO_LARGE), "a message exceeds %d bytes",
                         AMQP1_MESSAGE_MAX);
     else if (total > AMQP1_BUFFERED_MAX_BYTES || !connection_may_wait(&c->base, total))
-        amqp1_link_fail(l, amqp1_condition_of(ERR_OVERLOADED),
-                        "the memory for incomplete messages is used up" POOL_ADVICE);
+        amqp1_link_fail(l, amqp1_condition_of(ERR_OVERLOADED), "%s",
+                        limit_message(c->base.server->env, LIMIT_REQUEST_BYTES));
     else
         amqp1_buffer(l, part.data, part.size);
 }

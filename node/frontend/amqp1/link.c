@@ -26,7 +26,8 @@ void amqp1_link_attach(struct amqp1_session *s, const struct amqp1_frame *frame)
         return;
     }
     if (!amqp1_charge(c, bytes)) {
-        amqp1_fail(c, "amqp:resource-limit-exceeded", "the memory for links is used up" POOL_ADVICE);
+        amqp1_fail(c, "amqp:resource-limit-exceeded", "%s",
+                   session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
         return;
     }
     if (!amqp1_feed(c, frame->bytes.data, frame->bytes.size))

@@ -97,7 +97,8 @@ static void handle_open(struct amqp1_connection *c, const struct amqp1_frame *fr
         return;
     }
     if (!amqp1_charge(c, CONNECTION_BYTES + amqp1_frame_cost(frame))) {
-        amqp1_fail(c, "amqp:resource-limit-exceeded", "the memory for connections is used up" POOL_ADVICE);
+        amqp1_fail(c, "amqp:resource-limit-exceeded", "%s",
+                   session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
         return;
     }
     if (!amqp1_feed(c, frame->bytes.data, frame->bytes.size))
@@ -136,7 +137,8 @@ static void handle_begin(struct amqp1_connection *c, const struct amqp1_frame *f
         amqp1_fail(c, "amqp:resource-limit-exceeded", "this connection has reached the limit of %u sessions",
                    c->session_count);
     } else if (!amqp1_charge(c, SESSION_BYTES)) {
-        amqp1_fail(c, "amqp:resource-limit-exceeded", "the memory for sessions is used up" POOL_ADVICE);
+        amqp1_fail(c, "amqp:resource-limit-exceeded", "%s",
+                   session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
     } else if (amqp1_feed(c, frame->bytes.data, frame->bytes.size)) {
         pn_event_t *event = amqp1_next_event(c, PN_SESSION_REMOTE_OPEN);
         if (event == NULL) {

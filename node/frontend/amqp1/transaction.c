@@ -163,7 +163,7 @@ static void declare(struct amqp1_link *l, pn_delivery_t *d, const struct amqp1_f
     }
     if (c->transaction_count == TRANSACTIONS_MAX || !amqp1_charge(c, TRANSACTION_BYTES)) {
         amqp1_incoming_reject(l, d, "amqp:resource-limit-exceeded",
-                              "too many transactions are open" POOL_ADVICE);
+                              session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
         return;
     }
     struct amqp1_transaction *t = memory_zalloc(sizeof(*t));

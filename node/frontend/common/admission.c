@@ -1,5 +1,6 @@
 /* Accepts, reclassifies and rejects client connections; see admission.h. */
 #include "node/frontend/common/admission.h"
+#include "node/env/limit_usage.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -41,6 +42,7 @@ static void set_admission(struct connection *c, enum admission admission)
 static void count_rejection(struct server *s, struct env_stream *stream)
 {
     s->counters.rejected++;
+    limit_reached(s->env, LIMIT_CONNECTIONS);
     LOG_LIMITED(&s->rejection_log, env_now_ms(s->env), env_stream_peer(stream), s->logger, LOG_WARN,
                 "rejected a client connection: max-connections reached", "peer=%s max_connections=%" PRIu32,
                 env_stream_peer(stream), s->config->max_connections);
@@ -106,7 +108,7 @@ void admission_accept(struct listener *listener, struct env_stream *stream)
 static void reject_for_share(struct connection *c)
 {
     c->server->counters.rejected++;
-    connection_fail(c, ERR_OVERLOADED, "the user has its share of this node's max-connections" POOL_ADVICE);
+    connection_fail(c, ERR_OVERLOADED, session_pool_message(&c->session, POOL_CONNECTIONS));
 }
 
 static bool has_share(struct connection *c)

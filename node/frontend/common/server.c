@@ -1,8 +1,9 @@
 /* Opens listeners, computes each connection's share of memory, and drains connections when the node stops. */
+#include "node/frontend/common/server.h"
 #include "node/base/assert.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/common/admission.h"
 #include "node/frontend/common/request.h"
-#include "node/frontend/common/server.h"
 #include "node/frontend/common/spread.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -211,9 +212,12 @@ size_t server_fair_share(const struct server *s)
 
 void server_open_pools(struct server *s)
 {
-    fair_pool_init(&s->input_pool, s->env, s->metrics, "input_bytes", s->config->clients_bytes);
-    fair_pool_init(&s->output_pool, s->env, s->metrics, "output_bytes", s->config->clients_bytes);
-    fair_pool_init(&s->request_pool, s->env, s->metrics, "request_bytes", s->config->requests_bytes);
+    fair_pool_init(&s->input_pool, s->env, s->metrics, LIMIT_INPUT_BYTES);
+    fair_pool_resize(&s->input_pool, s->config->clients_bytes);
+    fair_pool_init(&s->output_pool, s->env, s->metrics, LIMIT_OUTPUT_BYTES);
+    fair_pool_resize(&s->output_pool, s->config->clients_bytes);
+    fair_pool_init(&s->request_pool, s->env, s->metrics, LIMIT_REQUEST_BYTES);
+    fair_pool_resize(&s->request_pool, s->config->requests_bytes);
     fair_hold_open(&s->prelogin_input, &s->input_pool, FAIR_EVERYONE);
 }
 

@@ -124,8 +124,7 @@ static void advance(struct batch *b)
     if (is_complete)
         b->finish(b);
     else if (is_too_large)
-        api_fail(b->call, ERR_OVERLOADED,
-                 "the list exceeds the user's share of the node's memory" POOL_ADVICE);
+        api_fail(b->call, ERR_OVERLOADED, session_pool_message(b->call->session, POOL_HTTP_RESPONSE_BYTES));
     else
         api_fail(b->call, ERR_CANCELED, NULL);
 }

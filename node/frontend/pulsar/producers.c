@@ -392,7 +392,7 @@ void pulsar_producer_open(const struct pulsar_call *call, const struct topic_met
     struct fair_hold memory = {0};
     if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, PRODUCER_BYTES, &memory)) {
         pulsar_send_error(c, request->request_id, PULSAR__CODE__NOT_READY,
-                          "the memory for producers is used up" POOL_ADVICE);
+                          session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
         return;
     }
     struct pulsar_producer *p = create(call), *namesake;

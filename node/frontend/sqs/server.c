@@ -1,11 +1,12 @@
 /* Takes an HTTP request through its checks to an action, and writes the response; see server.h. */
+#include "node/frontend/sqs/server.h"
+#include "node/env/limit_usage.h"
 #include "node/env/work/costly_job.h"
 #include "node/frontend/sqs/connections.h"
 #include "node/frontend/sqs/errors.h"
 #include "node/frontend/sqs/input.h"
 #include "node/frontend/sqs/names.h"
 #include "node/frontend/sqs/query/codec.h"
-#include "node/frontend/sqs/server.h"
 #include "node/frontend/sqs/signature.h"
 #include "node/frontend/sqs/web_pages.h"
 #include "node/service/name_gate.h"
@@ -577,12 +578,12 @@ void sqs_server_start(struct sqs_server *server, struct service *service)
     server->service = service;
     struct sessions *all = &service->sessions;
     server->requests =
-        pools_add(all, (struct pool_spec){"sqs_requests", POOL_UNLISTED_REQUESTS, .drops_holds = true});
+        pools_add(all, (struct pool_spec){LIMIT_SQS_REQUESTS, POOL_UNLISTED_REQUESTS, .drops_holds = true});
     server->receives =
-        pools_add(all, (struct pool_spec){"sqs_receives", POOL_UNLISTED_REQUESTS, .drops_holds = true});
+        pools_add(all, (struct pool_spec){LIMIT_SQS_RECEIVES, POOL_UNLISTED_REQUESTS, .drops_holds = true});
     uint64_t unverified_bytes = max_u64(service->config->requests_bytes / 4, 16 * 1024 * 1024);
     server->unverified_bytes =
-        pools_add(all, (struct pool_spec){"sqs_unverified_bytes", .capacity = unverified_bytes});
+        pools_add(all, (struct pool_spec){LIMIT_SQS_UNVERIFIED_BYTES, .capacity = unverified_bytes});
     if (server->connections_max == 0)
         return;
     http_size_pools(server->connections_max, sessions_pool(all, server->requests),

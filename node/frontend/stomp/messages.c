@@ -50,7 +50,7 @@ static bool resolve_alias(struct stomp_connection *c, struct destination *d)
                             ALIASES_MAX);
     struct fair_hold memory = {0};
     if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, sizeof(struct alias), &memory))
-        return stomp_reject(c, "the memory for temporary destinations is used up" POOL_ADVICE);
+        return stomp_reject(c, "%s", session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
     struct alias *a = memory_zalloc(sizeof *a);
     a->memory = memory;
     strcpy(a->name, d->name);

@@ -384,7 +384,7 @@ bool stomp_handle_subscribe(struct stomp_connection *c, const struct stomp_frame
     }
     if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES,
                       sizeof(struct stomp_subscription) + sizeof(struct destination_subscription), &memory))
-        return stomp_reject(c, "the memory for subscriptions is used up" POOL_ADVICE);
+        return stomp_reject(c, "%s", session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
     struct stomp_subscription *s = memory_alloc(sizeof *s);
     *s = (struct stomp_subscription){
         .connection = c, memory, c->req.subscription, .mode = wanted.mode, .is_open = wanted.is_browser};

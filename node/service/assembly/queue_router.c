@@ -1,7 +1,8 @@
 /* Creates the queue router, and passes the frames of the link and the events of the node to its parts. */
-#include "node/base/assert.h"
-#include "node/queue/runtime.h"
 #include "node/service/assembly/queue_router.h"
+#include "node/base/assert.h"
+#include "node/env/limit_usage.h"
+#include "node/queue/runtime.h"
 #include "node/service/queue_router/appender.h"
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/holder.h"
@@ -166,7 +167,8 @@ struct queue_router *queue_router_create(struct service *s)
     list_init(&r->publishers);
     list_init(&r->full_publishers);
     list_init(&r->receivers);
-    fair_pool_init(&r->transactions.pool, r->env, NULL, "commit_bytes", 0);
+    fair_pool_init(&r->transactions.pool, r->env, NULL, LIMIT_COMMIT_BYTES);
+    fair_pool_resize(&r->transactions.pool, r->service->config->queue_publish_bytes);
     list_init(&r->transactions.commits);
     list_init(&r->transactions.waiting);
     list_init(&r->transactions.idle_producers);

@@ -4,7 +4,7 @@
 #include "node/session/authorize.h"
 
 /* Any number of versions can share a schema, so a list can be much larger than the registry. */
-enum { LISTED_BYTES_MAX = SCHEMA_REGISTRY_MAX_BYTES, BYTES_PER_REFERENCE = 32 };
+enum { LISTED_BYTES_MAX = 16 << 20, BYTES_PER_REFERENCE = 32 };
 
 /* ---- one schema ---- */
 

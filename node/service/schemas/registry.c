@@ -3,6 +3,7 @@
  * One operation at a time uses a worker thread, so schemas cannot occupy the threads that storage needs, and
  * only one submitted schema is in memory in compiled form. */
 #include "node/base/assert.h"
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/queue_changes.h"
 #include "node/service/metadata_view.h"
@@ -218,7 +219,7 @@ static double owned_schemas(const void *metadata, const char *user)
                          (schema_meta_subject_at(schema, 0) == s ? schema_cost(schema) : 0);
         }
     }
-    return (double)bytes / SCHEMA_REGISTRY_MAX_BYTES;
+    return (double)bytes / (double)metadata_limit(metadata, LIMIT_REGISTRY_BYTES);
 }
 
 static bool is_within_share(const struct schema_op *op)
@@ -239,15 +240,15 @@ static bool is_within_share(const struct schema_op *op)
         /* Subjects share the text of equal schemas. */
         bytes += schema_tables_find(&m->schemas, &change->schema) == NULL ? schema_cost(&change->schema) : 0;
     }
-    const struct charged_creation creation = {.kind = CREATES_SCHEMA,
-                                              .key = &key,
-                                              .key_size = sizeof(key.version) + strlen(key.subject),
-                                              .cost = (double)bytes / SCHEMA_REGISTRY_MAX_BYTES,
-                                              .used = (double)metadata_schema_bytes(m) /
-                                                      SCHEMA_REGISTRY_MAX_BYTES,
-                                              .exists = version_exists,
-                                              .owned = owned_schemas,
-                                              .context = m};
+    const struct charged_creation creation = {
+        .kind = CREATES_SCHEMA,
+        .key = &key,
+        .key_size = sizeof(key.version) + strlen(key.subject),
+        .cost = (double)bytes / (double)metadata_limit(m, LIMIT_REGISTRY_BYTES),
+        .used = (double)metadata_schema_bytes(m) / (double)metadata_limit(m, LIMIT_REGISTRY_BYTES),
+        .exists = version_exists,
+        .owned = owned_schemas,
+        .context = m};
     return creators_admit(&op->session, &creation);
 }
 

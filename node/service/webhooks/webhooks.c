@@ -457,7 +457,7 @@ struct webhooks *webhooks_create(struct service *s, uint32_t requests_max,
     /* A few endpoints that never respond must not stop all other webhooks. With users, each has this
      * spare part within its share. */
     prefetch_pool_set_spare(w->pool, requests_max / (has_users(s) ? 8 : 4));
-    sessions_pool(&s->sessions, POOL_WEBHOOK_REQUESTS)->capacity = requests_max;
+    fair_pool_resize(sessions_pool(&s->sessions, POOL_WEBHOOK_REQUESTS), requests_max);
     for (size_t i = 0; i < RESULTS; i++)
         metrics_add_counter(
             s->metrics, &w->result_metrics[i], "flotilla_webhook_attempts_total",

@@ -5,6 +5,7 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/env/limit_usage.h"
 #include "proto/util/units.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/proto/helper_cmocka.h"
@@ -407,7 +408,7 @@ static void test_matching_time_counts_the_real_names_of_queues(void **state)
             run(&admin, "putPolicy",
                 json_pack("{so ss}", "policy", json_sprintf("%d", i), "pattern", "^orders\\..*")),
             0);
-    assert_in_range(QUEUES_MAX * metadata_matching_steps(metadata(), "/", NULL),
+    assert_in_range(limit_value(NULL, LIMIT_QUEUES) * metadata_matching_steps(metadata(), "/", NULL),
                     VHOST_MATCHING_STEPS_MAX / 10, VHOST_MATCHING_STEPS_MAX / 3);
 }
 

@@ -1,6 +1,7 @@
 /* Tests the users, ACLs and quotas of the metadata state machine: commands, limits and snapshots. */
 #include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -317,24 +318,28 @@ static const char *numbered(char name[ACL_NAME_MAX + 1], int width, unsigned num
 static void test_full_tables_reject_additions_and_fit_in_snapshot(void **state)
 {
     struct metadata *m = *state;
-    enum { ACL_WIDTH = ACLS_BYTES_MAX / ACLS_MAX - sizeof("User:a*") };
+    const int acl_width =
+        (int)(limit_value(NULL, LIMIT_ACL_BYTES) / limit_value(NULL, LIMIT_ACLS) - sizeof("User:a*"));
     char name[ACL_NAME_MAX + 1];
     const struct quota_entity entity = {QUOTA_NAMED, QUOTA_NAMED, name, name};
-    for (unsigned i = 0; i <= USERS_MAX; i++)
+    for (unsigned i = 0; i <= limit_value(NULL, LIMIT_USERS); i++)
         for (unsigned mechanism = 1; mechanism <= SCRAM_MECHANISMS; mechanism++)
             assert_int_equal(set_password(m, 0, numbered(name, USER_NAME_MAX, i), mechanism, 1, false),
-                             i < USERS_MAX ? 0 : ERR_TOO_LARGE);
-    for (unsigned i = 0; i <= QUOTAS_MAX; i++) {
+                             i < limit_value(NULL, LIMIT_USERS) ? 0 : ERR_TOO_LARGE);
+    for (unsigned i = 0; i <= limit_value(NULL, LIMIT_QUOTAS); i++) {
         numbered(name, USER_NAME_MAX, i);
-        assert_int_equal(set_quota(m, entity, QUOTA_FETCH, UINT64_MAX), i < QUOTAS_MAX ? 0 : ERR_TOO_LARGE);
+        assert_int_equal(set_quota(m, entity, QUOTA_FETCH, UINT64_MAX),
+                         i < limit_value(NULL, LIMIT_QUOTAS) ? 0 : ERR_TOO_LARGE);
     }
-    for (unsigned i = 0; i <= ACLS_MAX; i++)
-        assert_int_equal(create_acl(m, 0, numbered(name, ACL_WIDTH, i), NULL),
-                         i < ACLS_MAX ? 0 : ERR_TOO_LARGE);
-    assert_int_equal(create_acl(m, 0, numbered(name, ACL_WIDTH, 0), NULL), 0);
-    for (unsigned i = 0; i <= ACCESS_KEYS_MAX; i++)
-        assert_int_equal(alter_key(m, numbered(name, USER_NAME_MAX, i % USERS_MAX), i, SECRET),
-                         i < ACCESS_KEYS_MAX ? 0 : ERR_TOO_LARGE);
+    for (unsigned i = 0; i <= limit_value(NULL, LIMIT_ACLS); i++)
+        assert_int_equal(create_acl(m, 0, numbered(name, acl_width, i), NULL),
+                         i < limit_value(NULL, LIMIT_ACLS) ? 0 : ERR_TOO_LARGE);
+    assert_int_equal(create_acl(m, 0, numbered(name, acl_width, 0), NULL), 0);
+    for (unsigned i = 0; i <= limit_value(NULL, LIMIT_ACCESS_KEYS); i++)
+        assert_int_equal(
+            alter_key(m, numbered(name, USER_NAME_MAX, i % (unsigned)limit_value(NULL, LIMIT_USERS)), i,
+                      SECRET),
+            i < limit_value(NULL, LIMIT_ACCESS_KEYS) ? 0 : ERR_TOO_LARGE);
     seed(m, "rescue", 1);
 
     struct bytes snapshot;
@@ -343,9 +348,9 @@ static void test_full_tables_reject_additions_and_fit_in_snapshot(void **state)
     assert_in_range(snapshot.size, 0, 25 << 20);
     assert_int_equal(metadata_restore(m, snapshot.data, snapshot.size), 0);
     bytes_close(&snapshot);
-    assert_int_equal(metadata_user_count(m), USERS_MAX + 1);
-    assert_int_equal(metadata_quota_count(m), QUOTAS_MAX);
-    const struct access_request request = {"a", "::1", ACL_READ, ACL_TOPIC, numbered(name, ACL_WIDTH, 54321)};
+    assert_int_equal(metadata_user_count(m), limit_value(NULL, LIMIT_USERS) + 1);
+    assert_int_equal(metadata_quota_count(m), limit_value(NULL, LIMIT_QUOTAS));
+    const struct access_request request = {"a", "::1", ACL_READ, ACL_TOPIC, numbered(name, acl_width, 54321)};
     assert_true(acl_table_allows(metadata_acls(m), &request, NULL));
 }
 
@@ -356,7 +361,7 @@ static void test_acls_with_long_names_are_limited_by_size(void **state)
     unsigned count = 0;
     while (create_acl(m, 0, numbered(name, ACL_NAME_MAX, count), NULL) == 0)
         count++;
-    assert_int_equal(count, ACLS_BYTES_MAX / (ACL_NAME_MAX + strlen("User:a*")));
+    assert_int_equal(count, limit_value(NULL, LIMIT_ACL_BYTES) / (ACL_NAME_MAX + strlen("User:a*")));
 }
 
 static void test_tls_listener_survives_a_snapshot(void **state)

@@ -3,6 +3,7 @@
 #include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/schema_changes.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -233,14 +234,14 @@ static void test_invalid_changes_are_rejected(void **state)
 static void test_full_registry_accepts_schemas_after_deletion(void **state)
 {
     (void)state;
-    enum { FITTING = SCHEMA_REGISTRY_MAX_BYTES / SCHEMA_STORED_TEXT_MAX - 1 };
+    const int fitting = (int)(limit_value(NULL, LIMIT_REGISTRY_BYTES) / SCHEMA_STORED_TEXT_MAX - 1);
     static char text[SCHEMA_STORED_TEXT_MAX + 1];
-    for (int id = 1; id <= FITTING + 1; id++) {
+    for (int id = 1; id <= fitting + 1; id++) {
         memset(text, 'a' + id, SCHEMA_STORED_TEXT_MAX);
-        EXPECT(id <= FITTING ? id : ERR_TOO_LARGE, REGISTER, "a", TEXT(text));
+        EXPECT(id <= fitting ? id : ERR_TOO_LARGE, REGISTER, "a", TEXT(text));
     }
     purge("a");
-    EXPECT(FITTING + 1, REGISTER, "a", TEXT(text));
+    EXPECT(fitting + 1, REGISTER, "a", TEXT(text));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

@@ -1,5 +1,6 @@
 /* Tests changes of definitions: batching, retries, private topics, transient queues, limits and snapshots. */
 #include "node/cluster/internal.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "tests/unit/cluster/fixture.h"
@@ -304,7 +305,7 @@ static void test_bindings_beyond_the_limit_are_rejected(void **state)
     const struct binding_meta binding = {"amq.direct", "q", .routing_key = key};
     (void)state;
     create_transient(1, "q", 0);
-    for (unsigned i = 0; i < BINDINGS_MAX; i++) {
+    for (unsigned i = 0; i < limit_value(NULL, LIMIT_BINDINGS); i++) {
         snprintf(key, sizeof key, "%06u", i);
         ops[i % ROUND].is_done = false;
         cluster_add_binding(cluster_of(f, 1), &ops[i % ROUND].op, "/", &binding, on_done);
@@ -334,7 +335,7 @@ static void test_definitions_beyond_the_size_limits_are_rejected(void **state)
         cluster_create_exchange(cluster_of(f, 1), &o.op, &exchange, on_done);
     } while (await_operation(f, &o) == 0);
     assert_int_equal(o.op.status, ERR_TOO_LARGE);
-    assert_int_equal(count - 1, DEFINITIONS_BYTES_MAX / sizeof large);
+    assert_int_equal(count - 1, limit_value(NULL, LIMIT_STORED_DEFINITION_BYTES) / sizeof large);
 }
 
 int main(void)

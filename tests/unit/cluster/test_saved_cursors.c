@@ -1,6 +1,7 @@
 /* Tests the versions, limits and snapshots of the saved cursors in the metadata. */
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/saved_cursors.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -35,7 +36,7 @@ static int put(uint64_t user, uint64_t consumer)
     b.version = VERSION;
     b.expires_ms = change.time_ms + LIFETIME_MS;
     change.saved_cursor = &b;
-    return saved_cursors_apply(&m.queues.saved_cursors, &change);
+    return saved_cursors_apply(&m, &change);
 }
 
 static bool has(const struct metadata *in, uint64_t user, uint64_t consumer)
@@ -61,28 +62,28 @@ static void test_user_at_its_limit_evicts_only_its_own_expired_saved_cursor(void
 {
     (void)state;
     assert_int_equal(put(0, 0), 0);
-    for (uint64_t i = 0; i < USER_SAVED_CURSORS_MAX; i++) {
+    for (uint64_t i = 0; i < limit_value(NULL, LIMIT_USER_SAVED_CURSORS); i++) {
         change.time_ms = i == 5 ? 1 : 2;
         assert_int_equal(put(1, i), 0);
     }
     change.time_ms = LIFETIME_MS;
-    assert_int_equal(put(1, USER_SAVED_CURSORS_MAX), ERR_TOO_LARGE);
+    assert_int_equal(put(1, limit_value(NULL, LIMIT_USER_SAVED_CURSORS)), ERR_TOO_LARGE);
     assert_int_equal(put(1, 0), 0);
     assert_int_equal(put(2, 0), 0);
     change.time_ms++;
-    assert_int_equal(put(1, USER_SAVED_CURSORS_MAX), 0);
+    assert_int_equal(put(1, limit_value(NULL, LIMIT_USER_SAVED_CURSORS)), 0);
     assert_true(has(&m, 0, 0) && !has(&m, 1, 5));
 }
 
 static void test_full_table_accepts_a_saved_cursor_once_another_has_expired(void **state)
 {
     (void)state;
-    for (uint64_t user = 0; user < SAVED_CURSORS_MAX; user++)
+    for (uint64_t user = 0; user < limit_value(NULL, LIMIT_SAVED_CURSORS); user++)
         assert_int_equal(put(user, 0), 0);
     assert_int_equal(put(0, 1), ERR_TOO_LARGE);
     change.time_ms = LIFETIME_MS;
     assert_int_equal(put(0, 1), 0);
-    assert_int_equal(m.queues.saved_cursors.count, SAVED_CURSORS_MAX);
+    assert_int_equal(m.queues.saved_cursors.count, limit_value(NULL, LIMIT_SAVED_CURSORS));
 }
 
 static void test_snapshot_keeps_saved_cursors(void **state)

@@ -1,5 +1,6 @@
 /* Checks and applies the commands for users, ACLs and quotas. After its check, a command cannot fail. */
 #include "node/cluster/metadata/access/permissions.h"
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/security/names.h"
 #include "proto/error.h"
@@ -122,9 +123,8 @@ int command_check_alter_user(const struct command_check *c, const Flotilla__Meta
         return command_reject(c, ERR_EXISTS, "user \"%s\" already exists", change->name);
     if (former == NULL && (change->must_exist || change->remove_all || change->n_remove > 0))
         return command_reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", change->name);
-    if (former == NULL && metadata_user_count(c->m) >= USERS_MAX)
-        return command_reject(c, ERR_TOO_LARGE,
-                              "the cluster has reached its limit of %d users; delete unused ones", USERS_MAX);
+    if (former == NULL && metadata_user_count(c->m) >= metadata_limit(c->m, LIMIT_USERS))
+        return command_reject_at_limit(c, LIMIT_USERS);
     for (size_t i = 0; i < change->n_remove; i++)
         if (user_verifier(former, change->remove[i]).mechanism == 0)
             return command_reject(c, ERR_NOT_FOUND, "the user has no %s credential",
@@ -148,7 +148,7 @@ int command_alter_user(struct metadata *m, const Flotilla__MetadataCommand *comm
     return 0;
 }
 
-/* USERS_MAX does not apply, because seeding is also the way to regain access to a cluster. */
+/* The limit on users does not apply, because seeding is also the way to regain access to a cluster. */
 int command_check_seed_users(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__UserList *list = command->seed_users;
@@ -202,10 +202,8 @@ int command_check_alter_key(const struct command_check *c, const Flotilla__Metad
         return 0; /* A client repeats its request after a lost response. */
     if (former != NULL)
         return command_reject(c, ERR_EXISTS, "another access key has this id");
-    if (c->m->access.keys.count >= ACCESS_KEYS_MAX)
-        return command_reject(c, ERR_TOO_LARGE,
-                              "the cluster has reached its limit of %d access keys; delete unused ones",
-                              ACCESS_KEYS_MAX);
+    if (c->m->access.keys.count >= metadata_limit(c->m, LIMIT_ACCESS_KEYS))
+        return command_reject_at_limit(c, LIMIT_ACCESS_KEYS);
     if (user->n_keys == USER_KEYS_MAX)
         return command_reject(
             c, ERR_TOO_LARGE,
@@ -252,13 +250,10 @@ int command_check_create_acls(const struct command_check *c, const Flotilla__Met
             added_bytes += acl_text_bytes(&rule);
         }
     }
-    if (added > 0 && (acl_table_count(acls) + added > ACLS_MAX ||
-                      acl_table_text_bytes(acls) + added_bytes > ACLS_BYTES_MAX))
-        return command_reject(
-            c, ERR_TOO_LARGE,
-            "the cluster holds at most %d ACLs with %d MiB of names, and has %zu with %zu KiB; "
-            "delete unused rules, or replace literal rules with prefixed ones",
-            ACLS_MAX, ACLS_BYTES_MAX >> 20, acl_table_count(acls), acl_table_text_bytes(acls) >> 10);
+    if (added > 0 && acl_table_count(acls) + added > metadata_limit(c->m, LIMIT_ACLS))
+        return command_reject_at_limit(c, LIMIT_ACLS);
+    if (added > 0 && acl_table_text_bytes(acls) + added_bytes > metadata_limit(c->m, LIMIT_ACL_BYTES))
+        return command_reject_at_limit(c, LIMIT_ACL_BYTES);
     return 0;
 }
 
@@ -296,9 +291,9 @@ int command_check_set_permission(const struct command_check *c, const Flotilla__
     const Flotilla__PermissionRecord *p = command->set_permission;
     if (metadata_user(c->m, p->user) == NULL)
         return command_reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", p->user);
-    const char *fault = permissions_check(&c->m->access, p);
-    if (fault != NULL)
-        return command_reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
+    int status = permissions_check(c, p);
+    if (status != 0)
+        return status;
     Flotilla__AclList list = {.rules = memory_alloc((p->n_rules + 1) * sizeof *list.rules)};
     for (size_t i = 0; i < p->n_rules; i++)
         list.rules[list.n_rules++] = p->rules[i]->acl;
@@ -361,12 +356,9 @@ int command_check_alter_quota(const struct command_check *c, const Flotilla__Met
                               "a storage quota applies to a user, and not to a client id");
     bool has_limit = quota.storage_bytes != 0 || quota.bytes_per_s[QUOTA_PRODUCE] != 0 ||
                      quota.bytes_per_s[QUOTA_FETCH] != 0;
-    if (has_limit && metadata_quota_count(c->m) >= QUOTAS_MAX &&
+    if (has_limit && metadata_quota_count(c->m) >= metadata_limit(c->m, LIMIT_QUOTAS) &&
         access_tables_quota(&c->m->access, &quota.entity) == NULL)
-        return command_reject(
-            c, ERR_TOO_LARGE,
-            "the cluster has reached its limit of %d quotas; delete some, or use a default quota",
-            QUOTAS_MAX);
+        return command_reject_at_limit(c, LIMIT_QUOTAS);
     return 0;
 }
 

@@ -12,13 +12,8 @@
 /* Limits on the tables. Together they keep this part of a snapshot below 25 MiB. Applying a command checks
  * them, so a different value changes the format. */
 enum {
-    USERS_MAX = 10000,
     SEEDED_NAMES_MAX = 10000, /* Beyond this, the names of deleted users are not recorded. */
     USER_KEYS_MAX = 4,
-    ACCESS_KEYS_MAX = 10000,
-    ACLS_MAX = 100000,
-    ACLS_BYTES_MAX = 8 << 20, /* See acl_table_text_bytes. */
-    QUOTAS_MAX = 10000,
 };
 
 /* Returns a number that increases when a user, an ACL or a quota changes, at a logout, and when a snapshot is

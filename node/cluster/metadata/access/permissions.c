@@ -1,6 +1,8 @@
 /* Stores the permissions of users; see permissions.h. */
 #include "node/cluster/metadata/access/permissions.h"
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "proto/error.h"
 #include <string.h>
 
 /* ---- lookups ---- */
@@ -94,16 +96,20 @@ static const char *check_record(const Flotilla__PermissionRecord *p)
     return NULL;
 }
 
-const char *permissions_check(const struct access_tables *t, const Flotilla__PermissionRecord *permission)
+int permissions_check(const struct command_check *c, const Flotilla__PermissionRecord *permission)
 {
+    const struct access_tables *t = &c->m->access;
     const Flotilla__PermissionRecord *former =
         sorted_set_find(&t->permissions, permission, compare_permission);
     size_t freed_bytes = former != NULL ? definition_size(&former->base) : 0;
-    if (former == NULL && of_user(t, permission->user, USER_PERMISSIONS_MAX - 1) != NULL)
-        return "the user has reached its limit of 1024 permissions";
-    if (t->permission_bytes - freed_bytes + definition_size(&permission->base) > PERMISSIONS_BYTES_MAX)
-        return "the cluster has reached its limit of 16 MiB of permissions; delete unused ones";
-    return check_record(permission);
+    if (former == NULL &&
+        of_user(t, permission->user, metadata_limit(c->m, LIMIT_USER_PERMISSIONS) - 1) != NULL)
+        return command_reject_at_limit(c, LIMIT_USER_PERMISSIONS);
+    if (t->permission_bytes - freed_bytes + definition_size(&permission->base) >
+        metadata_limit(c->m, LIMIT_PERMISSION_BYTES))
+        return command_reject_at_limit(c, LIMIT_PERMISSION_BYTES);
+    const char *fault = check_record(permission);
+    return fault != NULL ? command_reject(c, ERR_INVALID_ARGUMENT, "%s", fault) : 0;
 }
 
 /* Frees a permission that has left the set, and deletes its ACLs except those in `kept`, which may be NULL.

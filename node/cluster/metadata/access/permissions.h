@@ -8,11 +8,10 @@
 
 #include "node/cluster/metadata/access/access_tables.h"
 
-/* Applying a command checks these limits, so a different value changes the format. */
-enum { PERMISSIONS_BYTES_MAX = 16 << 20, USER_PERMISSIONS_MAX = 1024 };
+struct command_check;
 
-/* Returns NULL if the permission can be stored, and otherwise a constant text that states the fault. */
-const char *permissions_check(const struct access_tables *t, const Flotilla__PermissionRecord *permission);
+/* Returns 0 if the permission can be stored, and otherwise the result of command_reject. */
+int permissions_check(const struct command_check *c, const Flotilla__PermissionRecord *permission);
 /* Stores a copy in place of the permission with the same key, and returns it. The caller then adds its rules
  * to the ACLs. The permission may be one of another cluster. */
 const Flotilla__PermissionRecord *permissions_put(struct access_tables *t,

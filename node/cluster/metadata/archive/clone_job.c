@@ -1,5 +1,6 @@
 /* Applies the ChangeClone command; see clone_job.h. */
 #include "node/cluster/metadata/archive/clone_job.h"
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/loss.h"
 #include "proto/error.h"
@@ -58,11 +59,12 @@ bool clone_reserves_queue(const struct metadata *m, uint64_t queue_id)
     return job != NULL && job->queue != NULL && job->queue->id == queue_id;
 }
 
-static int check_queue(const struct queue_tables *t, const Flotilla__QueueRecord *queue)
+static int check_queue(const struct metadata *m, const Flotilla__QueueRecord *queue)
 {
+    const struct queue_tables *t = &m->queues;
     struct queue_settings settings;
-    bool fits =
-        t->queues.count < QUEUES_MAX && t->bytes + definition_size(&queue->base) <= DEFINITIONS_BYTES_MAX;
+    bool fits = t->queues.count < metadata_limit(m, LIMIT_QUEUES) &&
+                t->bytes + definition_size(&queue->base) <= metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES);
     return fits ? tables_check_queue(t, queue, &settings) : ERR_TOO_LARGE;
 }
 
@@ -73,7 +75,7 @@ int clone_job_check(const struct metadata *m, const Flotilla__CloneJob *job, cha
         snprintf(message, message_size, "topic %s already exists; choose another name", job->topic->name);
         return ERR_TOPIC_EXISTS;
     }
-    int rc = job->queue != NULL ? check_queue(&m->queues, job->queue) : 0;
+    int rc = job->queue != NULL ? check_queue(m, job->queue) : 0;
     if (rc != 0)
         snprintf(message, message_size, "cannot create queue '%s' in vhost '%s': %s", job->queue->name,
                  job->queue->vhost,

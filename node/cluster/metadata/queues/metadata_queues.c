@@ -1,4 +1,5 @@
 /* Implements the lookups of metadata_queues.h. */
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/security/user_tag.h"
 #include <string.h>
@@ -15,19 +16,21 @@ struct definition_counts metadata_definition_counts(const struct metadata *m)
                                       t->bytes};
 }
 
-static double fraction_of(const ProtobufCMessage *record, size_t count_max)
+static double fraction_of(const struct metadata *m, const ProtobufCMessage *record, enum limit_id limit)
 {
-    double count = 1.0 / (double)count_max, bytes = (double)definition_size(record) / DEFINITIONS_BYTES_MAX;
+    double count = 1.0 / (double)metadata_limit(m, limit),
+           bytes = (double)definition_size(record) / (double)metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES);
     return count > bytes ? count : bytes;
 }
 
-static double created_at_exchange(const struct exchange_entry *e, uint64_t creator)
+static double created_at_exchange(const struct metadata *m, const struct exchange_entry *e, uint64_t creator)
 {
-    double sum =
-        e->record != NULL && e->record->creator == creator ? fraction_of(&e->record->base, EXCHANGES_MAX) : 0;
+    double sum = e->record != NULL && e->record->creator == creator
+                     ? fraction_of(m, &e->record->base, LIMIT_EXCHANGES)
+                     : 0;
     for (size_t i = 0; i < e->bindings.count; i++) {
         const struct binding_entry *b = e->bindings.items[i];
-        sum += b->record->creator == creator ? fraction_of(&b->record->base, BINDINGS_MAX) : 0;
+        sum += b->record->creator == creator ? fraction_of(m, &b->record->base, LIMIT_BINDINGS) : 0;
     }
     return sum;
 }
@@ -40,12 +43,12 @@ double metadata_created_definitions(const struct metadata *m, const char *user)
     for (size_t i = 0; i < t->queues.count; i++) {
         const struct queue_entry *q = t->queues.items[i];
         if (q->meta.user != NULL && strcmp(q->meta.user, user) == 0)
-            sum += fraction_of(&q->record->base, QUEUES_MAX);
+            sum += fraction_of(m, &q->record->base, LIMIT_QUEUES);
     }
     for (size_t i = 0; i < t->vhosts.count; i++) {
         const struct vhost_entry *vhost = t->vhosts.items[i];
         for (size_t j = 0; j < vhost->exchanges.count; j++)
-            sum += created_at_exchange(vhost->exchanges.items[j], creator);
+            sum += created_at_exchange(m, vhost->exchanges.items[j], creator);
     }
     return sum;
 }

@@ -11,14 +11,9 @@
 /* Limits on the tables. Together they keep the definitions and the private topics in a snapshot below 22 MiB.
  * Applying a command checks them, so a different value changes the format. */
 enum {
-    VHOSTS_MAX = 1000,
-    QUEUES_MAX = 50000,
     TOPIC_QUEUES_MAX = 1024, /* Attached to one topic. Each pass visits them all (decision 146). */
-    EXCHANGES_MAX = 50000,   /* The predefined exchanges do not count. */
-    BINDINGS_MAX = 200000,
     BINDING_ARGUMENTS_MAX = 256,
-    DEFINITIONS_BYTES_MAX = 16 << 20, /* Limit on the encoded size of all queues, exchanges and bindings. */
-    QUEUE_BATCH_CHANGES_MAX = 512,    /* Limit on the changes in one command. */
+    QUEUE_BATCH_CHANGES_MAX = 512, /* Limit on the changes in one command. */
 };
 
 struct definition_counts {

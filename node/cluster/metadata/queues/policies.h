@@ -13,9 +13,9 @@
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "proto/queue/policy.h"
 
-/* Limits for one virtual host, on its policies and on the sum of their pattern_steps. Applying a command
- * checks them, so a different value changes the format. */
-enum { VHOST_POLICIES_MAX = 1000, VHOST_PATTERNS_COST_MAX = 8 * PATTERN_COST_MAX };
+/* Limit for one virtual host on the sum of its policies' pattern_steps. Applying a command
+ * checks it, so a different value changes the format. */
+enum { VHOST_PATTERNS_COST_MAX = 8 * PATTERN_COST_MAX };
 
 enum {
     POLICY_STEP_NS = 15, /* The approximate duration of a step, which is the unit of pattern_steps. */

@@ -1,5 +1,6 @@
 /* Stores policies, and keeps every queue and exchange linked to those that select it; see policies.h. The
  * links and the effective settings are derived, and are not part of a snapshot. */
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/sabotage.h"
@@ -385,13 +386,13 @@ bool metadata_queue_is_stale(const struct metadata *m, uint64_t queue_id)
 
 /* ---- changes ---- */
 
-static bool fits(const struct vhost_entry *vhost, const struct policy_entry *replaced,
-                 const struct pattern *pattern)
+static bool fits(const struct metadata *m, const struct vhost_entry *vhost,
+                 const struct policy_entry *replaced, const struct pattern *pattern)
 {
     if (vhost == NULL)
         return true;
     uint64_t others = vhost->patterns_cost - (replaced != NULL ? pattern_steps(replaced->pattern) : 0);
-    return vhost->policies.count - (replaced != NULL) < VHOST_POLICIES_MAX &&
+    return vhost->policies.count - (replaced != NULL) < metadata_limit(m, LIMIT_VHOST_POLICIES) &&
            others + pattern_steps(pattern) <= VHOST_PATTERNS_COST_MAX;
 }
 
@@ -399,7 +400,7 @@ bool metadata_policy_fits(const struct metadata *m, const struct policy *p)
 {
     const struct vhost_entry *vhost = tables_vhost(&m->queues, p->vhost);
     struct pattern *pattern = pattern_create(p->pattern, NULL, 0);
-    bool is_fitting = pattern != NULL && fits(vhost, find(vhost, p->name, p->is_operator), pattern);
+    bool is_fitting = pattern != NULL && fits(m, vhost, find(vhost, p->name, p->is_operator), pattern);
     pattern_destroy(pattern);
     return is_fitting;
 }
@@ -508,7 +509,7 @@ int tables_put_policy(struct metadata *m, const Flotilla__PolicyRecord *record)
     if (vhost == NULL || (record->is_deleted && removed == NULL))
         return vhost == NULL ? ERR_UNKNOWN_VHOST : ERR_NOT_FOUND;
     struct policy_entry *added = record->is_deleted ? NULL : entry_create(record);
-    if (added != NULL && (added->pattern == NULL || !fits(vhost, removed, added->pattern))) {
+    if (added != NULL && (added->pattern == NULL || !fits(m, vhost, removed, added->pattern))) {
         int rc = added->pattern == NULL ? ERR_INVALID_CONFIG : ERR_TOO_LARGE;
         policy_entry_destroy(added);
         return rc;

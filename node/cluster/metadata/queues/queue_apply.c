@@ -1,5 +1,6 @@
 /* Applies the commands for virtual hosts, queues, exchanges, bindings, policies and share groups. */
 #include "node/cluster/metadata/access/permissions.h"
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/consumer_rules.h"
 #include "node/cluster/metadata/queues/move_tasks.h"
@@ -15,9 +16,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool has_space(const struct queue_tables *t, const ProtobufCMessage *record)
+static bool has_space(const struct metadata *m, const ProtobufCMessage *record)
 {
-    return t->bytes + definition_size(record) <= DEFINITIONS_BYTES_MAX;
+    return m->queues.bytes + definition_size(record) <= metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES);
 }
 
 /* ---- settings ---- */
@@ -114,14 +115,15 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
     int rc = tables_check_queue(t, &record, &settings);
     if (rc != 0)
         return rc;
-    if (t->queues.count >= QUEUES_MAX || !has_space(t, &record.base))
+    if (t->queues.count >= metadata_limit(m, LIMIT_QUEUES) || !has_space(m, &record.base))
         return ERR_TOO_LARGE;
 
     if (settings.topic != NULL) {
         const struct topic_meta *topic = metadata_topic(m, settings.topic);
         if (topic == NULL || (topic->internal && !topic_holds_events(topic)))
             return topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_INVALID_TOPIC;
-        if (tables_topic_by_id(m, topic->id, TOPIC_ID_SIZE)->queues.count >= TOPIC_QUEUES_MAX)
+        if (tables_topic_by_id(m, topic->id, TOPIC_ID_SIZE)->queues.count >=
+            metadata_limit(m, LIMIT_TOPIC_QUEUES))
             return ERR_TOO_LARGE;
         if ((rc = consumer_rules_check(m, topic, NULL, &settings, rules_of(&record))) != 0)
             return rc;
@@ -189,9 +191,10 @@ int command_alter_queue(struct metadata *m, const Flotilla__MetadataCommand *com
     record.changed_ms = change->time_ms;
     record.lifted_fence++; /* A pending deletion has checked its condition under the former settings. */
     /* The extra space lets the breaker and the operator pause a queue while the tables are full. */
-    size_t extra = adds_text ? 0 : DEFINITIONS_BYTES_MAX / 16;
-    if (rc == 0 && t->bytes + definition_size(&record.base) >
-                       DEFINITIONS_BYTES_MAX + extra + definition_size(&q->record->base))
+    size_t extra = adds_text ? 0 : metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES) / 16;
+    if (rc == 0 &&
+        t->bytes + definition_size(&record.base) >
+            metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES) + extra + definition_size(&q->record->base))
         rc = ERR_TOO_LARGE;
     rc = rc != 0 ? rc : tables_update_queue(m, q, &record);
     free(record.management);
@@ -229,7 +232,7 @@ int command_put_move_task(struct metadata *m, const Flotilla__MetadataCommand *c
     for (size_t i = is_new ? 0 : 1; i < q->record->n_move_tasks && record.n_move_tasks < MOVE_TASKS_KEPT; i++)
         tasks[record.n_move_tasks++] = q->record->move_tasks[i];
     /* A task can end while the tables are full. */
-    if (is_new && !has_space(t, &record.base))
+    if (is_new && !has_space(m, &record.base))
         return ERR_TOO_LARGE;
     return tables_update_queue(m, q, &record);
 }
@@ -247,7 +250,7 @@ int command_lift_fences(struct metadata *m, const Flotilla__MetadataCommand *com
 
 int command_put_saved_cursor(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    return saved_cursors_apply(&m->queues.saved_cursors, command->put_saved_cursor);
+    return saved_cursors_apply(m, command->put_saved_cursor);
 }
 
 int command_end_owner(struct metadata *m, const Flotilla__MetadataCommand *command)
@@ -274,7 +277,7 @@ int command_create_exchange(struct metadata *m, const Flotilla__MetadataCommand 
     const Flotilla__ExchangeRecord *record = command->create_exchange;
     struct queue_tables *t = &m->queues;
     bool is_new = tables_exchange(tables_vhost(t, record->vhost), record->name) == NULL;
-    if (is_new && (t->exchange_count >= EXCHANGES_MAX || !has_space(t, &record->base)))
+    if (is_new && (t->exchange_count >= metadata_limit(m, LIMIT_EXCHANGES) || !has_space(m, &record->base)))
         return ERR_TOO_LARGE;
     struct setting_list settings = {.count = 0};
     if (!merge_settings(&settings, record->settings, record->n_settings))
@@ -304,8 +307,8 @@ int command_alter_exchange(struct metadata *m, const Flotilla__MetadataCommand *
     record.n_settings = settings.count;
     int rc =
         merge_management(&e->meta.management, change->management, RULES_OF_EXCHANGES, &record.management);
-    if (rc == 0 &&
-        t->bytes + definition_size(&record.base) > DEFINITIONS_BYTES_MAX + definition_size(&e->record->base))
+    if (rc == 0 && t->bytes + definition_size(&record.base) >
+                       metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES) + definition_size(&e->record->base))
         rc = ERR_TOO_LARGE;
     rc = rc != 0 ? rc : tables_update_exchange(t, e, &record);
     free(record.management);
@@ -362,7 +365,7 @@ int command_add_binding(struct metadata *m, const Flotilla__MetadataCommand *com
         return 0;
     if (q != NULL && !meets_conditions(&q->meta, record))
         return ERR_DEFINITION_DIFFERS;
-    if (t->binding_count >= BINDINGS_MAX || !has_space(t, &record->base))
+    if (t->binding_count >= metadata_limit(m, LIMIT_BINDINGS) || !has_space(m, &record->base))
         return ERR_TOO_LARGE;
     struct exchange_entry *source = tables_exchange(tables_vhost(t, record->vhost), record->source);
     int rc = tables_add_binding(t, record); /* It frees a subscription into which `record` may point. */
@@ -418,8 +421,9 @@ int command_create_vhost(struct metadata *m, const Flotilla__MetadataCommand *co
 {
     const char *name = command->create_vhost;
     struct queue_tables *t = &m->queues;
-    return t->vhosts.count >= VHOSTS_MAX && tables_vhost(t, name) == NULL ? ERR_TOO_LARGE
-                                                                          : tables_add_vhost(t, name);
+    return t->vhosts.count >= metadata_limit(m, LIMIT_VHOSTS) && tables_vhost(t, name) == NULL
+               ? ERR_TOO_LARGE
+               : tables_add_vhost(t, name);
 }
 
 int command_alter_vhost(struct metadata *m, const Flotilla__MetadataCommand *command)
@@ -447,8 +451,7 @@ int command_delete_vhost(struct metadata *m, const Flotilla__MetadataCommand *co
 int command_put_policy(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__PolicyRecord *record = command->put_policy;
-    return record->is_deleted || has_space(&m->queues, &record->base) ? tables_put_policy(m, record)
-                                                                      : ERR_TOO_LARGE;
+    return record->is_deleted || has_space(m, &record->base) ? tables_put_policy(m, record) : ERR_TOO_LARGE;
 }
 
 /* Visits the queues of a virtual host once, however many of its policies the batch changes. */
@@ -484,7 +487,8 @@ int command_alter_group(struct metadata *m, const Flotilla__MetadataCommand *com
     Flotilla__GroupSettingsRecord record = *change;
     record.settings = set.items;
     record.n_settings = set.count;
-    if (set.count > 0 && (!has_space(t, &record.base) || (old == NULL && t->groups.count >= QUEUES_MAX)))
+    if (set.count > 0 && (!has_space(m, &record.base) ||
+                          (old == NULL && t->groups.count >= metadata_limit(m, LIMIT_GROUP_SETTINGS))))
         return ERR_TOO_LARGE;
     return tables_put_group(t, &record);
 }

@@ -102,7 +102,7 @@ struct queue_tables {
     bool may_have_stale;                   /* False if no virtual host has stale objects. */
     size_t next_vhost;                     /* The index at which the next refresh begins. */
     bool skips_existing_queues;            /* Only for SABOTAGE_POLICY_ONLY_FOR_NEW. */
-    size_t bytes;                          /* The total size of the records; see DEFINITIONS_BYTES_MAX. */
+    size_t bytes;                          /* The total size of the records. */
     Flotilla__QueueReceipt *receipts[RECEIPTS_MAX]; /* From oldest to newest. */
     size_t receipt_count;
 };

@@ -1,5 +1,6 @@
 #include "node/cluster/metadata/queues/saved_cursors.h"
 
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 
@@ -49,16 +50,19 @@ static bool evict(struct sorted_set *table, size_t first, size_t end, int64_t no
     return true;
 }
 
-static bool make_space(struct sorted_set *table, const Flotilla__SavedCursor *b, int64_t now_ms)
+static bool make_space(struct metadata *m, const Flotilla__SavedCursor *b, int64_t now_ms)
 {
-    size_t first = sorted_set_position(table, b, compare_user), end = first + USER_SAVED_CURSORS_MAX;
+    struct sorted_set *table = &m->queues.saved_cursors;
+    size_t first = sorted_set_position(table, b, compare_user),
+           end = first + metadata_limit(m, LIMIT_USER_SAVED_CURSORS);
     if (end <= table->count && compare_user(b, table->items[end - 1]) == 0)
         return evict(table, first, end, now_ms);
-    return table->count < SAVED_CURSORS_MAX || evict(table, 0, table->count, now_ms);
+    return table->count < metadata_limit(m, LIMIT_SAVED_CURSORS) || evict(table, 0, table->count, now_ms);
 }
 
-int saved_cursors_apply(struct sorted_set *table, const Flotilla__PutSavedCursor *change)
+int saved_cursors_apply(struct metadata *m, const Flotilla__PutSavedCursor *change)
 {
+    struct sorted_set *table = &m->queues.saved_cursors;
     const Flotilla__SavedCursor *b = change->saved_cursor;
     if (b == NULL)
         return ERR_INVALID_ARGUMENT;
@@ -68,5 +72,5 @@ int saved_cursors_apply(struct sorted_set *table, const Flotilla__PutSavedCursor
     delete_saved_cursor(table, b);
     if (change->deletes)
         return 0;
-    return make_space(table, b, change->time_ms) && saved_cursors_add(table, b) ? 0 : ERR_TOO_LARGE;
+    return make_space(m, b, change->time_ms) && saved_cursors_add(table, b) ? 0 : ERR_TOO_LARGE;
 }

@@ -10,9 +10,6 @@
 struct metadata;
 struct sorted_set;
 
-/* Applying a command checks these limits, so a different value changes the format. */
-enum { SAVED_CURSORS_MAX = 32768, USER_SAVED_CURSORS_MAX = 2048 };
-
 /* Returns the saved cursor with the user and the consumer of `key`, or NULL. It is valid until the next
  * command.
  */
@@ -20,7 +17,7 @@ const Flotilla__SavedCursor *metadata_saved_cursor(const struct metadata *m,
                                                    const Flotilla__SavedCursor *key);
 
 /* Returns 0, ERR_CONFLICT if the saved cursor lacks the expected version, or ERR_TOO_LARGE at a limit. */
-int saved_cursors_apply(struct sorted_set *table, const Flotilla__PutSavedCursor *change);
+int saved_cursors_apply(struct metadata *m, const Flotilla__PutSavedCursor *change);
 /* Adds a copy, regardless of the limits. Returns false if the table has that key. */
 bool saved_cursors_add(struct sorted_set *table, const Flotilla__SavedCursor *saved_cursor);
 

@@ -1,6 +1,7 @@
 /* Validates and applies the ChangeSchemas command. The check changes nothing, and what follows it cannot
  * fail. The controller runs the check to explain a rejection, and every node runs it on the committed
  * command. */
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 #include <stdarg.h>
@@ -37,15 +38,19 @@ static bool is_global(const Flotilla__ChangeSchemas *change)
            (change->action == SCHEMA_SET_COMPATIBILITY || change->action == SCHEMA_SET_MODE);
 }
 
+static int reject_at_limit(const struct check *c, enum limit_id id)
+{
+    return command_reject_at_limit(
+        &(struct command_check){.m = c->m, .message = c->message, .message_size = c->message_size}, id);
+}
+
 static int check_space(const struct check *c, size_t added_bytes)
 {
     if (c->subject == NULL && !is_global(c->change))
         added_bytes += schema_subject_cost(c->change->subject);
-    if (c->m->schemas.bytes + added_bytes <= SCHEMA_REGISTRY_MAX_BYTES)
+    if (c->m->schemas.bytes + added_bytes <= metadata_limit(c->m, LIMIT_REGISTRY_BYTES))
         return 0;
-    return reject(c, ERR_TOO_LARGE,
-                  "the schema registry is limited to %d MiB: delete unused versions permanently",
-                  SCHEMA_REGISTRY_MAX_BYTES >> 20);
+    return reject_at_limit(c, LIMIT_REGISTRY_BYTES);
 }
 
 /* ---- registration ---- */
@@ -100,9 +105,8 @@ static int check_registration(struct check *c)
     rc = rc != 0 ? rc : assign_numbers(c);
     if (rc != 0 || schema_subject_version(c->subject, c->version, true) != NULL)
         return rc;
-    if (c->subject != NULL && c->subject->version_count >= SCHEMA_VERSIONS_MAX)
-        return reject(c, ERR_TOO_LARGE, "a subject is limited to %d versions: delete unused ones permanently",
-                      SCHEMA_VERSIONS_MAX);
+    if (c->subject != NULL && c->subject->version_count >= metadata_limit(c->m, LIMIT_SUBJECT_VERSIONS))
+        return reject_at_limit(c, LIMIT_SUBJECT_VERSIONS);
     bool is_new = metadata_schema(c->m, c->schema.id) == NULL;
     return check_space(c, schema_version_cost(&c->schema) + (is_new ? schema_cost(&c->schema) : 0));
 }

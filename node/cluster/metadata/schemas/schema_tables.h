@@ -32,7 +32,7 @@ bool schema_equals(const struct schema_meta *a, const struct schema_meta *b);
 /* Returns false if the version that `reference` names is missing or has another schema. */
 bool schema_reference_holds(const struct metadata *m, const struct schema_reference *reference);
 
-/* Return the bytes that an object counts against SCHEMA_REGISTRY_MAX_BYTES. */
+/* Return the bytes that an object counts against LIMIT_REGISTRY_BYTES. */
 size_t schema_cost(const struct schema_meta *schema);
 size_t schema_version_cost(const struct schema_meta *schema);
 size_t schema_subject_cost(const char *name);

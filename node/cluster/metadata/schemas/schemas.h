@@ -22,10 +22,8 @@ enum {
     SCHEMA_SUBJECT_MAX = 255,             /* Bytes in the name of a subject. */
     SCHEMA_REFERENCE_NAME_MAX = 1024,     /* Bytes in the name of a reference. */
     SCHEMA_REFERENCES_MAX = 100,          /* Direct references of one schema. */
-    SCHEMA_VERSIONS_MAX = 10000,          /* Versions of one subject, including soft-deleted ones. */
     SCHEMA_IMPORTED_NUMBER_MAX = 1 << 30, /* An import cannot use up the ids or the version numbers. */
     SCHEMA_STORED_TEXT_MAX = 1 << 20,
-    SCHEMA_REGISTRY_MAX_BYTES = 16 << 20, /* See metadata_schema_bytes. */
 };
 
 /* The values of these enums are stored in the metadata log. */

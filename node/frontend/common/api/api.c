@@ -1,9 +1,10 @@
 /* Takes an HTTP request through its checks to an operation, and writes the response; see api.h. */
+#include "node/frontend/common/api/api.h"
 #include "node/api/conversion.h"
 #include "node/api/operations.h"
 #include "node/api/problem.h"
 #include "node/config/config.h"
-#include "node/frontend/common/api/api.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/common/api/origin.h"
 #include "node/frontend/common/api/router.h"
 #include "node/service/metadata_view.h"
@@ -12,8 +13,6 @@
 #include <stdlib.h>
 
 #define EVENT_STREAM_TYPE "text/event-stream"
-#define TOO_MANY_REQUESTS "the user has its share of this node's requests in progress" POOL_ADVICE
-#define UNREAD_RESPONSES  "unread responses have used up the user's share of the node's memory" POOL_ADVICE
 
 /* A request in progress. */
 struct api_request {
@@ -102,7 +101,8 @@ static bool limit_memory(struct http_response *response)
     if (response->body.size <= response->max_body_bytes)
         return true;
     bytes_close(&response->body);
-    write_error(response, ERR_OVERLOADED, UNREAD_RESPONSES);
+    write_error(response, ERR_OVERLOADED,
+                session_pool_message(http_login_session(r->login), POOL_HTTP_RESPONSE_BYTES));
     return false;
 }
 
@@ -255,7 +255,7 @@ static const struct api_operation *admit(struct api *api, const struct api_diale
                     "a body may have 2 MiB, or 16 MiB for /api/definitions; send larger messages with "
                     "another protocol");
     } else if (request->body_status == ERR_OVERLOADED) {
-        write_error(response, ERR_OVERLOADED, "too many uploads of this client are in progress" POOL_ADVICE);
+        write_error(response, ERR_OVERLOADED, limit_message(api->service->env, LIMIT_HTTP_BODY_BYTES));
     } else if (request->body_status != 0) {
         reject_login(api, request, response, request->body_status);
     } else {
@@ -292,7 +292,8 @@ static void on_result_written(void *data)
     if (operation_is_read(r->operation) && r->status < 400 &&
         !session_may_output(http_login_session(r->login), r->response->body.size)) {
         bytes_close(&r->response->body);
-        write_error(r->response, ERR_OVERLOADED, UNREAD_RESPONSES);
+        write_error(r->response, ERR_OVERLOADED,
+                    session_pool_message(http_login_session(r->login), POOL_HTTP_RESPONSE_BYTES));
     }
     const char *location = r->status == 202 ? json_string_value(json_object_get(r->result, "url")) : NULL;
     if (location != NULL)
@@ -318,7 +319,9 @@ static void on_done(void *data, unsigned status, json_t *body)
         !session_may_output(session, cost / CONVERSION_BYTE_COST)) {
         json_decref(r->result);
         r->status = problem_status(ERR_OVERLOADED);
-        r->result = problem_create(r->status, ERR_OVERLOADED, UNREAD_RESPONSES);
+        r->result =
+            problem_create(r->status, ERR_OVERLOADED,
+                           session_pool_message(http_login_session(r->login), POOL_HTTP_RESPONSE_BYTES));
         cost = 0;
     }
     if (cost >
@@ -386,15 +389,16 @@ static const char *take_shares(struct api_request *r, const struct http_request 
     if (r->continues_stream)
         return NULL;
     if (waits && !session_take_as(session, user, is_admin, POOL_HTTP_WAITS, 1, &r->wait))
-        return "the user has its share of this node's long polls and streams" POOL_ADVICE
-               "; for more, raise the node's hard limit of open files (ulimit -Hn) and max-connections";
+        return session_pool_message(session, POOL_HTTP_WAITS);
     if (!session_take_as(session, user, is_admin, POOL_HTTP_REQUESTS, 1, &r->slot))
-        return TOO_MANY_REQUESTS;
+        return session_pool_message(http_login_session(r->login), POOL_HTTP_REQUESTS);
     if (json_object_get(arguments, ARGUMENT_TEXT) == NULL &&
         !session_take_parsed(session, request->body.data, request->body.size, &r->arguments))
-        return "the user's requests in progress have too many JSON values" POOL_ADVICE;
+        return session_pool_message(session, POOL_HTTP_BODY_BYTES);
     /* A response with leased messages cannot be dropped later. */
-    return r->operation->messages != NULL && r->response->max_body_bytes == 0 ? UNREAD_RESPONSES : NULL;
+    return r->operation->messages != NULL && r->response->max_body_bytes == 0
+               ? session_pool_message(http_login_session(r->login), POOL_HTTP_RESPONSE_BYTES)
+               : NULL;
 }
 
 /* Returns false after writing the response if the operation cannot start. The body is parsed only after the
@@ -408,7 +412,8 @@ static bool start_operation(struct api_request *r, const struct http_request *re
         return false;
     }
     if (!r->continues_stream && r->slot.amount == 0) {
-        write_error(r->response, ERR_OVERLOADED, TOO_MANY_REQUESTS);
+        write_error(r->response, ERR_OVERLOADED,
+                    session_pool_message(http_login_session(r->login), POOL_HTTP_REQUESTS));
         return false;
     }
     const char *last_event_id = r->continues_stream ? r->response->continuation : request->last_event_id;

@@ -377,8 +377,8 @@ bool http_is_any_path(const char *path)
  * logins and health checks, and those that wait for messages leave another eighth to the others. */
 void http_size_pools(unsigned connections, struct fair_pool *requests, struct fair_pool *waits)
 {
-    requests->capacity = 13 * connections / 16;
-    waits->capacity = 11 * connections / 16;
+    fair_pool_resize(requests, 13 * connections / 16);
+    fair_pool_resize(waits, 11 * connections / 16);
 }
 
 bool http_is_read(const struct http_request *request)

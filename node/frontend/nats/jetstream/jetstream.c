@@ -1,5 +1,6 @@
 #include "node/frontend/nats/jetstream/jetstream.h"
 
+#include "node/env/limit_usage.h"
 #include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/push/push.h"
@@ -32,9 +33,9 @@ struct jetstream *jetstream_create(struct service *s)
 {
     struct jetstream *js = memory_zalloc(sizeof *js);
     js->service = s;
-    js->request_pool = pools_add(&s->sessions, (struct pool_spec){"jetstream_requests", .capacity = 1024});
-    js->pull_pool = pools_add(&s->sessions, (struct pool_spec){"jetstream_pulls", .capacity = 16384});
-    js->ack_pool = pools_add(&s->sessions, (struct pool_spec){"jetstream_acks", .capacity = 32768});
+    js->request_pool = pools_add(&s->sessions, (struct pool_spec){.limit = LIMIT_JETSTREAM_REQUESTS});
+    js->pull_pool = pools_add(&s->sessions, (struct pool_spec){.limit = LIMIT_JETSTREAM_PULLS});
+    js->ack_pool = pools_add(&s->sessions, (struct pool_spec){.limit = LIMIT_JETSTREAM_ACKS});
     js->captures = captures_create(s);
     js->pulls = js_pulls_create(s);
     js->pushers = js_pushers_create(s);

@@ -216,7 +216,8 @@ void js_request_start(struct jetstream_client *client, const struct js_operation
 
     struct js_error error;
     if (!session_take(&r->session, js->request_pool, 1, &r->slot))
-        js_request_fail(r, JS_TOO_MANY_REQUESTS, "too many requests: the user has its share of this node's");
+        js_request_fail(r, JS_TOO_MANY_REQUESTS, "too many requests: %s",
+                        session_pool_message(&r->session, js->request_pool));
     else if (split_arguments(r, &error) && parse_body(r, message, &error))
         run(r);
     else

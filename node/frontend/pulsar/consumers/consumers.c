@@ -175,8 +175,9 @@ static bool start_call(struct consumer *k, struct topic_call call)
     int status = topic_consumer_call(k->source, &call);
     if (status != 0) {
         fail_call(k, &call, status,
-                  status == ERR_OVERLOADED ? "too many requests are pending" POOL_ADVICE
-                                           : "the consumer is not ready; retry later");
+                  status == ERR_OVERLOADED
+                      ? session_pool_message(&k->connection->base.session, POOL_CLIENT_STATE_BYTES)
+                      : "the consumer is not ready; retry later");
         return false;
     }
     k->calls++;
@@ -580,7 +581,7 @@ void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *s,
     }
     if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, CONSUMER_BYTES, &memory)) {
         pulsar_send_error(c, s->request_id, PULSAR__CODE__NOT_READY,
-                          "the memory for consumers is used up" POOL_ADVICE);
+                          session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
         return;
     }
     if (c->consumers == NULL) {

@@ -48,10 +48,7 @@ static void on_stored(struct cluster_op *op)
     struct saved_cursor *b = container_of(op, struct saved_cursor, op);
     b->is_storing = false;
     if (op->status == ERR_TOO_LARGE)
-        snprintf(op->text, sizeof op->text,
-                 "the metadata is full, or too many consumers have read nothing since their start or seek "
-                 "(limits: %d per user, %d in all); close some, or start readers at a message id",
-                 USER_SAVED_CURSORS_MAX, SAVED_CURSORS_MAX);
+        snprintf(op->text, sizeof op->text, "%s", op->text);
     /* A conflict is with the client's previous connection, so a retry succeeds. */
     b->cb(b, op->status == ERR_CONFLICT ? ERR_QUEUE_LOADING : op->status);
 }

@@ -596,7 +596,7 @@ static void start(struct receiver *r)
         return;
     }
     if (!session_take(r->session, POOL_CONSUMERS, 1, &r->slot)) {
-        end(r, ERR_OVERLOADED, "the user has its share of this node's consumers" POOL_ADVICE);
+        end(r, ERR_OVERLOADED, session_pool_message(r->session, POOL_CONSUMERS));
         return;
     }
     const struct queue_meta *q = find_queue(r);
@@ -606,8 +606,7 @@ static void start(struct receiver *r)
     if (r->goal == HOLDER_STAY &&
         !session_take(r->session, POOL_CLIENT_STATE_BYTES,
                       memory_for(queue_partition_count(router_metadata(router), q)), &r->memory))
-        end(r, ERR_OVERLOADED,
-            "the memory for consumers is used up; each needs some for every partition" POOL_ADVICE);
+        end(r, ERR_OVERLOADED, session_pool_message(r->session, POOL_CLIENT_STATE_BYTES));
     if (r->goal == HOLDER_STAY)
         follow_queue(r, q);
 }

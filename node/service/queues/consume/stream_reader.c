@@ -231,7 +231,9 @@ static int check(struct stream_reader *r, char *message, size_t size)
     else if (status == ERR_TOPIC_DENIED && topic != NULL)
         snprintf(message, size, "user '%s' may not read topic '%s'", r->session->user, topic);
     else if (status == ERR_OVERLOADED)
-        snprintf(message, size, "the user has its share of this node's consumers" POOL_ADVICE);
+        snprintf(message, size, "%s",
+                 session_pool_message(r->session,
+                                      r->slot.account == NULL ? POOL_CONSUMERS : POOL_CLIENT_STATE_BYTES));
     else if (name != NULL && (status == ERR_OFFSET_OUT_OF_RANGE || status == ERR_UNSUPPORTED))
         snprintf(message, size, "%s '%s' %s offset %" PRId64 "; start at another one",
                  stream != NULL ? "stream" : "topic", name,

@@ -4,6 +4,7 @@
  * A key is a letter for the kind, and then strings with their terminating zeros. A binding's arguments
  * follow, each as a struct argument_sizes and its bytes. */
 #include "node/base/hash.h"
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/session/creators.h"
 #include <sys/param.h>
@@ -95,21 +96,21 @@ static int require_share(struct definition_op *op, enum definition_kind kind, si
         return 0;
     const struct definition_counts n = metadata_definition_counts(op_metadata(op));
     struct bytes key = key_of(op, kind);
-    size_t count = n.bindings, count_max = BINDINGS_MAX;
+    size_t count = n.bindings, count_max = metadata_limit(op_metadata(op), LIMIT_BINDINGS);
     if (kind == DEFINITION_QUEUE) {
         count = n.queues;
-        count_max = QUEUES_MAX;
+        count_max = metadata_limit(op_metadata(op), LIMIT_QUEUES);
     } else if (kind == DEFINITION_EXCHANGE) {
         count = n.exchanges;
-        count_max = EXCHANGES_MAX;
+        count_max = metadata_limit(op_metadata(op), LIMIT_EXCHANGES);
     }
+    double bytes_max = (double)metadata_limit(op_metadata(op), LIMIT_STORED_DEFINITION_BYTES);
     const struct charged_creation creation = {
         .kind = CREATES_DEFINITION,
         .key = key.data,
         .key_size = key.size,
-        .cost =
-            MAX(1.0 / (double)count_max, (double)(RECORD_BYTES + bytes + key.size) / DEFINITIONS_BYTES_MAX),
-        .used = MAX((double)count / (double)count_max, (double)n.bytes / DEFINITIONS_BYTES_MAX),
+        .cost = MAX(1.0 / (double)count_max, (double)(RECORD_BYTES + bytes + key.size) / bytes_max),
+        .used = MAX((double)count / (double)count_max, (double)n.bytes / bytes_max),
         .exists = exists,
         .owned = owned,
         .context = op_metadata(op)};

@@ -1,4 +1,5 @@
 /* Sets, deletes and shows policies; see policies.h. */
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/security/access_policy.h"
 #include "node/service/metadata_view.h"
@@ -189,9 +190,10 @@ static int evaluate_put(struct definition_op *op)
     if (!metadata_policy_fits(op_metadata(op), p) || makes_matching_too_long(op))
         return op_confirm(op,
                           op_fail(op, ERR_TOO_LARGE,
-                                  "vhost '%s' would have more than %d policies, or patterns that take too "
+                                  "vhost '%s' would have more than %d policies (the limit vhost_policies), "
+                                  "or patterns that take too "
                                   "long to match its queues, streams and exchanges; delete or simplify some",
-                                  op->vhost, VHOST_POLICIES_MAX));
+                                  op->vhost, (int)metadata_limit(op_metadata(op), LIMIT_VHOST_POLICIES)));
     if ((rc = require_readable_queues(op)) != 0)
         return rc;
     describe(p, detail);

@@ -5,6 +5,7 @@
  * A commit with a single write needs no coordinator, and goes from WRITING to FOLLOWING. FOLLOWING stores the
  * messages that cannot be part of a transaction. */
 #include "node/service/queues/transactions/commit.h"
+#include "node/env/limit_usage.h"
 #include "node/service/queues/transactions/events.h"
 
 #include "node/base/assert.h"
@@ -151,7 +152,7 @@ static bool admit(struct list *node, void *data)
 
 static void admit_waiting(struct queue_router *r)
 {
-    r->transactions.pool.capacity = r->service->config->queue_publish_bytes;
+    fair_pool_resize(&r->transactions.pool, r->service->config->queue_publish_bytes);
     (void)fair_pool_serve(&r->transactions.pool, admit, r);
 }
 
@@ -214,9 +215,10 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
         "the copies of the transaction's messages for all their queues exceed 128 MiB; commit more often";
     if (c->bytes + bytes + placement->envelope_bytes > COPIES_BYTES_MAX)
         return ERR_TOO_LARGE;
-    *error = "this node's pending commits have used up queue-publish-bytes; retry later";
-    if (!may_grow(c, bytes))
+    if (!may_grow(c, bytes)) {
+        *error = limit_message(c->router->env, LIMIT_COMMIT_BYTES);
         return ERR_OVERLOADED;
+    }
     if (placement->is_reply)
         add_copy(c, &(struct append_target){0}, routing_key, &placement->record, placement->size, false);
     for (size_t i = 0; !placement->is_reply && i < placement->target_count; i++) {

@@ -2,6 +2,7 @@
  * limits, and shutdown with open connections. */
 #include "node/env/activity.h"
 #include "node/env/env_ops.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/http/endpoints.h"
 #include <errno.h>
 #include <netinet/in.h>
@@ -76,7 +77,8 @@ static void start_with_limits(struct fixture *f, unsigned connections_max, unsig
     memset(f, 0, sizeof(*f));
     f->env = env_uv_create(1);
     metrics_init(&f->metrics);
-    fair_pool_init(&f->responses, f->env, &f->metrics, "responses", TOTAL_BODY_BYTES);
+    fair_pool_init(&f->responses, f->env, &f->metrics, LIMIT_HTTP_RESPONSE_BYTES);
+    fair_pool_resize(&f->responses, TOTAL_BODY_BYTES);
     const struct http_options options = {.env = f->env,
                                          .responses = &f->responses,
                                          .host = "127.0.0.1",
