@@ -6,6 +6,7 @@
 #include "node/config/identify.h"
 #include "node/config/memory_budget.h"
 #include "node/env/cores/core_count.h"
+#include "node/env/limit_usage.h"
 #include "node/env/watchdog.h"
 #include "node/env/work/decode_pool.h"
 #include "proto/error.h"
@@ -140,6 +141,22 @@ static int64_t wall_ms(void *data)
     return env_wall_ms(data);
 }
 
+/* Many modules read these shares from the configuration, so it must have the values in force. */
+static void configure_limits(struct env *env, struct node_config *c)
+{
+    c->requests_bytes = limit_configure(env, LIMIT_REQUEST_BYTES, c->requests_bytes);
+    c->queue_publish_bytes = limit_configure(env, LIMIT_PUBLISH_BYTES, c->queue_publish_bytes);
+    c->produce_bytes = limit_configure(env, LIMIT_PRODUCE_BYTES, c->produce_bytes);
+    c->inflight_bytes = limit_configure(env, LIMIT_PROPOSAL_BYTES, c->inflight_bytes);
+    c->peer_queue_bytes = limit_configure(env, LIMIT_PEER_QUEUE_BYTES, c->peer_queue_bytes);
+    /* The gauges need these before their first use. */
+    (void)limit_configure(env, LIMIT_TRANSACTIONAL_IDS, c->max_transactional_ids);
+    (void)limit_configure(env, LIMIT_OPEN_TRANSACTIONS, c->max_open_transactions);
+    (void)limit_configure(env, LIMIT_TRANSACTION_PARTITIONS, c->transaction_max_partitions);
+    (void)limit_configure(env, LIMIT_SHARE_GROUPS, c->max_groups);
+    (void)limit_configure(env, LIMIT_SHARE_GROUP_MEMBERS, c->group_max_members);
+}
+
 static struct node *create(struct env *env, const struct node_config *config)
 {
     struct node *n = memory_zalloc(sizeof(*n));
@@ -149,6 +166,7 @@ static struct node *create(struct env *env, const struct node_config *config)
     n->config.core_count = MAX(config->core_count, n->config.cores);
     core_budget_divide(&n->config, env_memory_bytes(env));
     env_set_core_count(env, core_budget_parts(config));
+    configure_limits(env, &n->config);
     decode_pool_set_share(env, n->config.decoding_bytes);
     decode_pool_set_large(env, memory_budget_large_jobs(&n->config),
                           memory_budget_large_job_bytes(&n->config));

@@ -356,14 +356,14 @@ static uint64_t read_usage(const void *data, enum limit_id id)
                                          : metadata_usage(log->metadata, id, cluster_time_ms(c));
 }
 
-static void watch_limits(struct cluster *c, limit_reader *read)
+static void watch_limits(struct cluster *c)
 {
     /* These constants are also the sizes of arrays and messages. */
     ASSERT(limit_value(NULL, LIMIT_NODES) == CLUSTER_HOSTS_MAX &&
            limit_value(NULL, LIMIT_CORES) == CLUSTER_NODES_MAX &&
            limit_value(NULL, LIMIT_PARTITIONS) == CLUSTER_PARTITIONS_MAX);
     for (enum limit_id id = LIMIT_METADATA_BYTES; id <= LIMIT_TOPIC_LABEL_BYTES; id++)
-        limit_watch(c->env, id, read, c);
+        limit_watch(c->env, id, read_usage, c);
 }
 
 void cluster_metrics_add(struct cluster *c)
@@ -372,7 +372,7 @@ void cluster_metrics_add(struct cluster *c)
     if (registry == NULL) {
         return;
     }
-    watch_limits(c, read_usage);
+    watch_limits(c);
     c->metrics = memory_zalloc(sizeof *c->metrics);
     for (size_t i = 0; i < GAUGES; i++) {
         metrics_add_gauge(registry, &c->metrics->gauges[i], gauges[i].name, gauges[i].help, "",
@@ -401,7 +401,7 @@ void cluster_metrics_remove(struct cluster *c)
     metrics_remove(&c->metrics->transfers_failed);
     metrics_remove(&c->metrics->joins);
     metrics_remove(&c->metrics->recoveries);
-    watch_limits(c, NULL);
+    limit_unwatch(c->env, c);
     free(c->metrics);
     c->metrics = NULL;
 }

@@ -35,6 +35,8 @@ struct group_coordinator {
     int64_t repeated_offset;       /* The log has all of the state from this offset on. */
 };
 
+/* Reports the usage of the coordinators' limits until limit_unwatch. It is defined in space.c. */
+void groups_watch_limits(struct groups *g);
 /* Runs the engine at the end of this loop iteration, so it handles all of the iteration's events together. */
 void coordinator_run_soon(struct group_coordinator *c);
 void coordinator_stop_repetition(struct group_coordinator *c);

@@ -1,6 +1,7 @@
 /* Implements the parts that all coordinators of a node share: metrics, membership logging and group
  * queries. */
 #include "node/coordinator/coordinator_internal.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"
@@ -114,12 +115,15 @@ struct groups *groups_create(const struct groups_options *options)
     g->machine = offsets_state_machine;
     g->machine.data = g;
     list_init(&g->coordinators);
+    g->options.engine.env = g->options.classic.settings.env = options->env;
+    groups_watch_limits(g);
     add_metrics(g);
     return g;
 }
 
 void groups_destroy(struct groups *g)
 {
+    limit_unwatch(g->options.env, g);
     remove_metrics(g);
     free(g);
 }

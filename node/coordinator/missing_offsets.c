@@ -2,6 +2,7 @@
 #include "node/coordinator/missing_offsets.h"
 #include "node/coordinator/coordinator_internal.h"
 #include "node/coordinator/native/engine_internal.h"
+#include "node/env/limit_usage.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -175,7 +176,8 @@ bool missing_offsets_add(struct missing_offsets *m, struct group_records *record
     start_queries(m);
     if (m->is_interrupted || m->pending > 0 || m->next < m->partitions.count)
         return false;
-    bool fits = offsets_table_bytes(m->state->offsets) + m->state->pending.bytes < OFFSETS_KEPT_BYTES_MAX;
+    bool fits = offsets_table_bytes(m->state->offsets) + m->state->pending.bytes <
+                limit_value(partition_env(m->state->partition), LIMIT_OFFSET_BYTES);
     for (size_t i = 0; i < m->gap_count && fits; i++)
         fill_gap(m, &m->gaps[i], records);
     if (records->count > 0)

@@ -1,14 +1,17 @@
 /* Measures a coordinator's limited spaces; see space.h. */
+#include "node/coordinator/space.h"
 #include "node/coordinator/classic/classic_internal.h"
 #include "node/coordinator/coordinator_internal.h"
-#include "node/coordinator/space.h"
+#include "node/env/limit_usage.h"
+#include "proto/util/minmax.h"
 
 struct space_usage coordinator_space(const struct group_coordinator *c, enum group_space space)
 {
     const struct classic *classic = classic_coordinator_groups(c->classic);
     switch (space) {
     case SPACE_OFFSETS:
-        return (struct space_usage){offsets_table_bytes(c->state->offsets), OFFSETS_KEPT_BYTES_MAX};
+        return (struct space_usage){offsets_table_bytes(c->state->offsets),
+                                    limit_value(c->service->options.env, LIMIT_OFFSET_BYTES)};
     case SPACE_NATIVE_MEMBERS:
         return (struct space_usage){c->state->groups.bytes, c->service->options.engine.table_bytes_max};
     case SPACE_CLASSIC_MEMBERS:
@@ -17,6 +20,57 @@ struct space_usage coordinator_space(const struct group_coordinator *c, enum gro
     default:
         return (struct space_usage){c->service->classic_bytes, classic->settings.node_bytes_max};
     }
+}
+
+static uint64_t largest_group(const struct group_coordinator *c, enum limit_id id)
+{
+    uint64_t most = 0;
+    for (const struct classic_group *g = classic_coordinator_groups(c->classic)->groups; g != NULL;
+         g = g->hh.next)
+        most = max_u64(most, id == LIMIT_GROUP_MEMBERS ? g->member_count : classic_group_size(g));
+    for (const struct consumer_group *g = c->state->groups.groups; id == LIMIT_GROUP_MEMBERS && g != NULL;
+         g = g->hh.next)
+        most = max_u64(most, HASH_COUNT(g->members));
+    return most;
+}
+
+static uint64_t usage_of(const struct group_coordinator *c, enum limit_id id)
+{
+    switch (id) {
+    case LIMIT_GROUPS:
+        return (uint64_t)(coordinator_fullness(c) * c->service->options.engine.groups_max + 0.5);
+    case LIMIT_OFFSET_BYTES:
+        return offsets_table_bytes(c->state->offsets);
+    case LIMIT_MEMBER_BYTES:
+        return c->state->groups.bytes;
+    case LIMIT_CLASSIC_TABLE_BYTES:
+        return c->state->classic.bytes;
+    case LIMIT_CLASSIC_MEMBER_BYTES:
+        return c->service->classic_bytes;
+    case LIMIT_PENDING_OFFSET_BYTES:
+        return c->state->pending.bytes;
+    default:
+        return largest_group(c, id);
+    }
+}
+
+static uint64_t read_usage(const void *data, enum limit_id id)
+{
+    const struct groups *g = data;
+    uint64_t most = 0;
+    LIST_FOR_EACH (node, &g->coordinators)
+        most = max_u64(most, usage_of(LIST_ITEM(node, struct group_coordinator, node), id));
+    return most;
+}
+
+void groups_watch_limits(struct groups *g)
+{
+    const struct groups_options *o = &g->options;
+    (void)limit_configure(o->env, LIMIT_GROUPS, o->engine.groups_max);
+    (void)limit_configure(o->env, LIMIT_GROUP_MEMBERS, o->engine.members_max);
+    (void)limit_configure(o->env, LIMIT_CLASSIC_MEMBER_BYTES, o->classic.settings.node_bytes_max);
+    for (enum limit_id id = LIMIT_GROUPS; id <= LIMIT_PENDING_OFFSET_BYTES; id++)
+        limit_watch(o->env, id, read_usage, g);
 }
 
 size_t coordinator_group_bytes(const struct group_coordinator *c, enum group_space space, const char *group)

@@ -75,6 +75,7 @@ struct env {
     unsigned extra_feature_levels; /* Lets a test imitate a newer binary; otherwise 0. */
     uint64_t limits_exceeded[SCALED_LIMITS];
     struct limit_usage *limits; /* One for each row of limit_table.h. */
+    unsigned last_limit_hit;
     struct decode_pool decode_pool;
     unsigned core_count; /* See cores/core_count.h. */
 };

@@ -28,6 +28,7 @@ static uint64_t or_unlimited(uint64_t value)
 
 void limit_usage_init(struct env *env)
 {
+    env->last_limit_hit = 0;
     env->limits = memory_alloc(LIMIT_IDS * sizeof(*env->limits));
     for (unsigned id = 0; id < LIMIT_IDS; id++)
         env->limits[id] = (struct limit_usage){.value = limit_value(NULL, id), .override = UINT64_MAX};
@@ -86,11 +87,18 @@ bool limit_admits(struct env *env, enum limit_id id, uint64_t wanted)
     return true;
 }
 
+bool limit_admits_up_to(struct env *env, enum limit_id id, uint64_t value, uint64_t wanted)
+{
+    value = limit_configure(env, id, or_unlimited(value));
+    return env != NULL ? limit_admits(env, id, wanted) : wanted <= value;
+}
+
 void limit_reached(struct env *env, enum limit_id id)
 {
     if (env == NULL)
         return;
     env->limits[id].hits++;
+    env->last_limit_hit = id;
     update_peak(env, &env->limits[id], limit_value(env, id));
 }
 
@@ -108,6 +116,13 @@ void limit_watch(struct env *env, enum limit_id id, limit_reader *read, const vo
     env->limits[id].data = data;
 }
 
+void limit_unwatch(struct env *env, const void *data)
+{
+    for (unsigned id = 0; id < LIMIT_IDS; id++)
+        if (env->limits[id].data == data)
+            env->limits[id].read = NULL;
+}
+
 void limit_format(const struct env *env, enum limit_id id, char *text, size_t size)
 {
     const struct limit_spec *spec = limit_spec(id);
@@ -117,11 +132,18 @@ void limit_format(const struct env *env, enum limit_id id, char *text, size_t si
 
 const char *limit_message(struct env *env, enum limit_id id)
 {
+    if (env == NULL)
+        return limit_spec(id)->remedy;
     struct limit_usage *u = &env->limits[id];
     if (u->message == NULL)
         u->message = memory_alloc(LIMIT_MESSAGE_SIZE);
     limit_format(env, id, u->message, LIMIT_MESSAGE_SIZE);
     return u->message;
+}
+
+const char *limit_last_message(struct env *env)
+{
+    return limit_message(env, env->last_limit_hit);
 }
 
 uint64_t limit_used(struct env *env, enum limit_id id)

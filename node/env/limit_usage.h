@@ -30,17 +30,26 @@ void limit_override(struct env *env, enum limit_id id, uint64_t value);
 
 /* Returns true if a table may grow to `wanted` in total. Otherwise it counts a hit. */
 bool limit_admits(struct env *env, enum limit_id id, uint64_t wanted);
+/* Combines limit_configure and limit_admits, for a module that gets its value as an option. 0 means
+ * unlimited. */
+bool limit_admits_up_to(struct env *env, enum limit_id id, uint64_t value, uint64_t wanted);
 /* Counts a hit, for a caller that compares by itself. */
 void limit_reached(struct env *env, enum limit_id id);
 /* Records the usage of one table, in constant time. `owner` only identifies it. Report 0 before the owner is
  * freed. */
 void limit_report(struct env *env, enum limit_id id, const void *owner, uint64_t used);
-/* Makes `read` the source of the usage instead, or none if it is NULL. It returns that of the fullest table,
+/* Makes `read` the source of the usage instead. It returns that of the fullest table,
  * and runs for each scrape and every few seconds. */
 typedef uint64_t limit_reader(const void *data, enum limit_id id);
 void limit_watch(struct env *env, enum limit_id id, limit_reader *read, const void *data);
-/* Returns a text for clients and logs with the limit's name, value and remedy. It lives as long as `env`. */
+/* Ends all watches that have this `data`. */
+void limit_unwatch(struct env *env, const void *data);
+/* Returns a text for clients and logs with the limit's name, value and remedy. It lives as long as `env`.
+ * Without `env`, it is only the remedy. */
 const char *limit_message(struct env *env, enum limit_id id);
+/* Returns the text of the limit that was hit last, for the caller of a function that has just failed at one
+ * of several. */
+const char *limit_last_message(struct env *env);
 /* Writes the same text. `env` may be NULL. */
 void limit_format(const struct env *env, enum limit_id id, char *text, size_t size);
 

@@ -1,5 +1,6 @@
 /* Implements the states of the alerts; see alert_table.h. */
 #include "node/monitor/alert_table.h"
+#include "node/env/limit_usage.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -36,12 +37,20 @@ const struct alert_entry *alert_table_find(const struct alert_table *t, const ch
     return e;
 }
 
+static bool is_on_object(const struct alert_rule *rule)
+{
+    return rule->scope == ALERT_ON_QUEUE || rule->scope == ALERT_ON_GROUP;
+}
+
 static struct alert_entry *add(struct alert_table *t, const struct alert_rule *rule,
                                const struct alert_condition *c)
 {
-    bool has_name = rule->scope == ALERT_ON_QUEUE || rule->scope == ALERT_ON_GROUP;
-    if (HASH_COUNT(t->entries) >= (has_name ? ALERTS_MAX / 2u : ALERTS_MAX))
+    bool has_name = is_on_object(rule);
+    if (HASH_COUNT(t->entries) >= ALERTS_MAX ||
+        (has_name && !limit_admits(t->env, LIMIT_OBJECT_ALERTS, t->object_alerts + 1)))
         return NULL;
+    t->object_alerts += has_name;
+    limit_report(t->env, LIMIT_OBJECT_ALERTS, t, t->object_alerts);
     struct alert_entry *e = memory_zalloc(sizeof(*e));
     e->alert.rule = rule;
     e->alert.node_id = host_of_node(c->node_id);
@@ -125,6 +134,8 @@ void alert_table_evaluate(struct alert_table *t, uint64_t now_ms, int64_t time_m
         evaluate(t, e, now_ms, time_ms);
         if (e->state == ALERT_INACTIVE && now_ms - e->state_ms >= ALERT_FLAP_MS) {
             HASH_DEL(t->entries, e);
+            t->object_alerts -= is_on_object(e->alert.rule);
+            limit_report(t->env, LIMIT_OBJECT_ALERTS, t, t->object_alerts);
             free(e);
         }
     }
@@ -136,6 +147,8 @@ void alert_table_close(struct alert_table *t)
     struct alert_entry *e, *next;
     HASH_ITER (hh, t->entries, e, next) {
         HASH_DEL(t->entries, e);
+        t->object_alerts -= is_on_object(e->alert.rule);
+        limit_report(t->env, LIMIT_OBJECT_ALERTS, t, t->object_alerts);
         free(e);
     }
 }

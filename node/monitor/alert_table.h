@@ -42,6 +42,8 @@ struct alert_entry {
 struct alert_table {
     void (*changed)(void *data, const struct alert *alert, bool fires);
     void *data;
+    struct env *env;             /* For the limit. May be NULL. */
+    unsigned object_alerts;      /* Read-only: the entries of queues and groups. */
     struct alert_entry *entries; /* Hash table; NULL at first. */
 };
 
@@ -51,8 +53,8 @@ static inline bool alert_is_shown(const struct alert_entry *entry)
     return entry != NULL && entry->state >= ALERT_FIRING;
 }
 
-/* Ignores an unknown code, and a new alert beyond the limit. Queues and groups can fill only half of the
- * table. The cores of a host share one alert, which has the message of the first. */
+/* Ignores an unknown code, and a new alert on a queue or a group beyond LIMIT_OBJECT_ALERTS.
+ * The cores of a host share one alert, which has the message of the first. */
 void alert_table_observe(struct alert_table *t, const struct alert_condition *condition);
 /* `now_ms` is monotonic, and `time_ms` is the cluster's clock. */
 void alert_table_evaluate(struct alert_table *t, uint64_t now_ms, int64_t time_ms);

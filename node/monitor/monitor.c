@@ -476,7 +476,7 @@ struct monitor *monitor_create(const struct monitoring *monitoring)
     struct service *s = monitoring->service;
     struct monitor *m = memory_zalloc(sizeof(*m));
     m->service = s;
-    m->alerts = (struct alert_table){.changed = on_alert_changed, .data = m};
+    m->alerts = (struct alert_table){.changed = on_alert_changed, .data = m, .env = s->env};
     m->events = event_writer_create(s, &m->alerts);
     observer_start(&m->observer, monitoring, &m->alerts);
     (void)update_own_report(m);

@@ -1,7 +1,9 @@
 /* Builds this node's report; see observer.h. */
 #include "node/monitor/observer.h"
+#include "node/base/assert.h"
 #include "node/base/metrics_read.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/env/limit_usage.h"
 #include "node/monitor/limit_gauges.h"
 #include "node/partition/extension.h"
 #include "node/partition/metrics.h"
@@ -393,6 +395,10 @@ void *observer_pack_report(struct observer *o, size_t *size)
     struct condition_list conditions;
     measure_node(o->service, &report);
     list_conditions(o, &conditions);
+    ASSERT(limit_value(NULL, LIMIT_REPORTED_CONDITIONS) == REPORT_CONDITIONS_MAX);
+    limit_report(o->service->env, LIMIT_REPORTED_CONDITIONS, o, conditions.count);
+    if (conditions.count == REPORT_CONDITIONS_MAX)
+        limit_reached(o->service->env, LIMIT_REPORTED_CONDITIONS);
     report.conditions = conditions.pointers;
     report.n_conditions = conditions.count;
     report.under_replicated = o->status.under_replicated;
@@ -425,6 +431,7 @@ void observer_stop(struct observer *o)
 {
     consumer_lag_stop(&o->lag);
     limit_gauges_destroy(o->limits);
+    limit_report(o->service->env, LIMIT_REPORTED_CONDITIONS, o, 0);
     free(o->nodes);
     free(o->objects);
     while (o->watched != NULL)

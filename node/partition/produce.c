@@ -1,6 +1,7 @@
 /* Handles a produce request after validation (produce_queue.c): checks the producer's sequence, proposes the
  * batch and queues the response. */
 #include "node/base/node_set.h"
+#include "node/env/limit_usage.h"
 #include "node/partition/internal.h"
 #include "node/partition/producers/own_id.h"
 
@@ -145,7 +146,8 @@ static bool exceeds_in_flight_limit(const struct broker *b, size_t size)
 {
     /* If nothing is in flight, accept a batch of any size. Otherwise a small limit would block large batches
      * forever. */
-    return b->in_flight_bytes > 0 && b->in_flight_bytes + size > b->options.produce_bytes;
+    return b->in_flight_bytes > 0 && !limit_admits_up_to(b->options.env, LIMIT_PRODUCE_BYTES,
+                                                         b->options.produce_bytes, b->in_flight_bytes + size);
 }
 
 static int check_in_sync(const struct partition *p, struct produce_req *req)
@@ -208,8 +210,7 @@ static int check_admission(const struct partition *p, struct produce_req *req, s
 {
     const struct broker *b = p->broker;
     if (exceeds_in_flight_limit(b, size))
-        return produce_fail(req, ERR_OVERLOADED, "%zu bytes are in flight on this node, the limit is %llu",
-                            b->in_flight_bytes, (unsigned long long)b->options.produce_bytes);
+        return produce_fail(req, ERR_OVERLOADED, "%s", limit_message(b->options.env, LIMIT_PRODUCE_BYTES));
     int status = check_space(p, req);
     return status == 0 && req->acks == ACKS_ALL ? check_in_sync(p, req) : status;
 }

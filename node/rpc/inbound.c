@@ -7,6 +7,7 @@
  *
  * Until then, the number of such connections, their lifetime and their frame size are limited, and they have
  * no effect on the state of any peer. */
+#include "node/env/limit_usage.h"
 #include "node/rpc/internal.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -627,6 +628,7 @@ void inbound_accept(struct rpc *rpc, struct env_stream *stream, bool is_tunnel)
     env_timer_start(rpc->options.env, &in->handshake_timer, HANDSHAKE_TIMEOUT_MS * NS_PER_MS,
                     on_handshake_timeout);
     env_stream_read_start(stream, &prefix_callbacks, in);
-    if (rpc->handshakes > rpc->options.handshakes_max)
+    if (!limit_admits_up_to(rpc->options.env, LIMIT_PEER_HANDSHAKES, rpc->options.handshakes_max,
+                            rpc->handshakes))
         reject(choose_eviction(in), REJECTION_EVICTED, NULL);
 }

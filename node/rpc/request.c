@@ -6,6 +6,7 @@
  * carries messages that must not wait. The sender limits the number of requests that await a response. The
  * receiver separately limits the requests that its handlers have not finished, including those that have
  * already timed out at the sender. */
+#include "node/env/limit_usage.h"
 #include "node/rpc/idle_links.h"
 #include "node/rpc/internal.h"
 #include "proto/util/units.h"
@@ -27,7 +28,9 @@ struct rpc_call {
 
 static bool window_is_full(const struct request_window *w, const struct rpc_options *limits)
 {
-    return w->count >= limits->requests_max || w->bytes >= limits->request_bytes_max;
+    return !limit_admits_up_to(limits->env, LIMIT_PEER_REQUESTS, limits->requests_max, w->count + 1) ||
+           !limit_admits_up_to(limits->env, LIMIT_PEER_REQUEST_BYTES, limits->request_bytes_max,
+                               w->bytes + 1);
 }
 
 static void window_add(struct request_window *w, struct list *node, size_t size)

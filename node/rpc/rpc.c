@@ -1,16 +1,13 @@
 /* Creation and shutdown of the RPC layer, its observers, dispatch by frame type, and feature level checks. */
 #include "node/config/address.h"
+#include "node/env/limit_usage.h"
 #include "node/rpc/internal.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum {
-    DEFAULT_HANDSHAKES_MAX = 64,
     DEFAULT_QUEUE_BYTES_MAX = 64 << 20,
-    DEFAULT_REQUESTS_MAX = 4096,
-    /* This is half of the send queue, so that requests leave space for messages. */
-    DEFAULT_REQUEST_BYTES_MAX = DEFAULT_QUEUE_BYTES_MAX / 2,
     ARENA_LIMIT_BYTES = 64 << 20,
 };
 
@@ -19,13 +16,13 @@ enum {
 static void set_defaults(struct rpc_options *o)
 {
     if (o->handshakes_max == 0)
-        o->handshakes_max = DEFAULT_HANDSHAKES_MAX;
+        o->handshakes_max = (unsigned)limit_value(NULL, LIMIT_PEER_HANDSHAKES);
     if (o->queue_bytes_max == 0)
         o->queue_bytes_max = DEFAULT_QUEUE_BYTES_MAX;
     if (o->requests_max == 0)
-        o->requests_max = DEFAULT_REQUESTS_MAX;
+        o->requests_max = (unsigned)limit_value(NULL, LIMIT_PEER_REQUESTS);
     if (o->request_bytes_max == 0)
-        o->request_bytes_max = DEFAULT_REQUEST_BYTES_MAX;
+        o->request_bytes_max = limit_value(NULL, LIMIT_PEER_REQUEST_BYTES);
 }
 
 static double read_relayed_links(void *data)

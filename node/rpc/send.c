@@ -1,5 +1,6 @@
 /* The send queue of a link. Frame heads and headers are packed into a shared buffer, payloads are referenced,
  * and a deferred task passes everything to the socket in one write at the end of the loop iteration. */
+#include "node/env/limit_usage.h"
 #include "node/env/work/flush_task.h"
 #include "node/rpc/internal.h"
 #include <stdlib.h>
@@ -190,7 +191,8 @@ static void queue_frame(struct send_queue *q, const struct rpc_message *message)
 
 static bool is_full(const struct rpc_peer *p)
 {
-    return p->output.queued_bytes >= p->rpc->options.queue_bytes_max;
+    return !limit_admits_up_to(p->rpc->options.env, LIMIT_PEER_QUEUE_BYTES, p->rpc->options.queue_bytes_max,
+                               p->output.queued_bytes + 1);
 }
 
 static int check_link(const struct rpc_peer *p, const struct rpc_message *message)

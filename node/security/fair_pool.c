@@ -48,6 +48,12 @@ uint64_t fair_share(uint64_t capacity, uint64_t others, bool is_admin)
     return left - left / 4;
 }
 
+uint64_t fair_pool_capacity(const struct fair_pool *pool)
+{
+    return pool->limit == LIMIT_IDS ? pool->capacity
+                                    : min_u64(pool->capacity, limit_value(pool->env, pool->limit));
+}
+
 static bool is_everyone(const struct fair_pool *pool, const char *user)
 {
     return strcmp(user, FAIR_EVERYONE) == 0 || env_sabotaged(pool->env, SABOTAGE_SHARE_IGNORED);
@@ -58,11 +64,11 @@ uint64_t fair_pool_room(const struct fair_pool *pool, const char *user, bool is_
     if (pool->used == 0)
         return UINT64_MAX;
     if (is_everyone(pool, user))
-        return minus(pool->capacity, pool->used);
+        return minus(fair_pool_capacity(pool), pool->used);
     const struct fair_account *account = find(pool, user);
     if (account == NULL || account->held == 0)
-        return left_by(pool->capacity, pool->used, is_admin);
-    return minus(fair_share(pool->capacity, pool->used - account->held, is_admin), account->held);
+        return left_by(fair_pool_capacity(pool), pool->used, is_admin);
+    return minus(fair_share(fair_pool_capacity(pool), pool->used - account->held, is_admin), account->held);
 }
 
 bool fair_pool_take(struct fair_pool *pool, const char *user, bool is_admin, uint64_t amount,
@@ -85,8 +91,8 @@ bool fair_hold_must_wait(const struct fair_hold *hold, uint64_t more, bool is_po
         return is_pool_full;
     const struct fair_pool *pool = account->pool;
     uint64_t wanted = account->held + more;
-    return wanted > pool->capacity / GUARANTEE_DIVISOR / HASH_COUNT(pool->accounts) &&
-           (is_pool_full || wanted > fair_share(pool->capacity, pool->used - account->held, true));
+    return wanted > fair_pool_capacity(pool) / GUARANTEE_DIVISOR / HASH_COUNT(pool->accounts) &&
+           (is_pool_full || wanted > fair_share(fair_pool_capacity(pool), pool->used - account->held, true));
 }
 
 /* ---- holds ---- */
@@ -144,8 +150,8 @@ uint64_t fair_hold_room(const struct fair_hold *hold)
     const struct fair_account *account = hold->account;
     const struct fair_pool *pool = account->pool;
     uint64_t others = pool->used - account->held;
-    return minus(account->is_everyone ? minus(pool->capacity, others)
-                                      : fair_share(pool->capacity, others, true),
+    return minus(account->is_everyone ? minus(fair_pool_capacity(pool), others)
+                                      : fair_share(fair_pool_capacity(pool), others, true),
                  account->held);
 }
 
@@ -210,7 +216,7 @@ void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *met
     list_init(&pool->waiting);
     if (limit == LIMIT_IDS)
         return;
-    pool->capacity = limit_value(env, limit);
+    pool->capacity = limit_value(NULL, limit);
     limit_watch(env, limit, read_used, pool);
     if (metrics == NULL)
         return;
@@ -223,7 +229,8 @@ void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *met
 
 void fair_pool_resize(struct fair_pool *pool, uint64_t capacity)
 {
-    pool->capacity = limit_configure(pool->env, pool->limit, capacity);
+    pool->capacity = capacity;
+    (void)limit_configure(pool->env, pool->limit, capacity);
 }
 
 void fair_pool_drop_holds(struct fair_pool *pool)
@@ -239,7 +246,7 @@ void fair_pool_close(struct fair_pool *pool)
 {
     ASSERT(pool->accounts == NULL);
     if (pool->limit != LIMIT_IDS)
-        limit_watch(pool->env, pool->limit, NULL, NULL);
+        limit_unwatch(pool->env, pool);
     if (pool->has_metrics)
         metrics_remove(&pool->largest_metric);
 }

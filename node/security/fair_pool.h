@@ -50,6 +50,8 @@ uint64_t fair_share(uint64_t capacity, uint64_t others, bool is_admin);
 void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *metrics, unsigned limit);
 /* Sets the capacity of a pool whose row is CONFIGURED. */
 void fair_pool_resize(struct fair_pool *pool, uint64_t capacity);
+/* Returns the capacity in force, which the simulator may have lowered. */
+uint64_t fair_pool_capacity(const struct fair_pool *pool);
 /* All holds must be closed. */
 void fair_pool_close(struct fair_pool *pool);
 /* Prepares fair_pool_close for a pool whose open holds will never be used again. */

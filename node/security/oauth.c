@@ -2,12 +2,13 @@
  *
  * A token with an unknown key id may be signed with a key that the issuer has just published. Clients treat a
  * rejection as fatal, so such a token waits for a download that starts after its arrival. */
+#include "node/security/oauth.h"
 #include "node/base/assert.h"
 #include "node/base/hash.h"
 #include "node/config/security_rules.h"
+#include "node/env/limit_usage.h"
 #include "node/security/download.h"
 #include "node/security/jwt.h"
-#include "node/security/oauth.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <openssl/err.h>
@@ -368,7 +369,7 @@ int oauth_check_grant(struct oauth *o, struct oauth_check *check, const struct o
     unsigned host_hash = hash_bytes(host, strlen(host)), waiting = 0;
     LIST_FOR_EACH (node, &o->to_redeem)
         waiting += LIST_ITEM(node, struct pending_token, node)->host_hash == host_hash;
-    if (waiting >= OAUTH_GRANTS_PER_HOST)
+    if (!limit_admits(o->env, LIMIT_OAUTH_GRANTS, waiting + 1))
         return ERR_OVERLOADED;
     struct pending_token *p = add_check(&o->to_redeem, check, cb);
     p->host_hash = host_hash;

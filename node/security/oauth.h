@@ -39,12 +39,11 @@ struct oauth_check {
  * issuer cannot be reached. */
 void oauth_check_token(struct oauth *oauth, struct oauth_check *check, const char *token, size_t token_size,
                        void (*cb)(struct oauth_check *check, int status));
-enum { OAUTH_GRANTS_PER_HOST = 8 };
 /* Returns the console's client of OpenID Connect, or NULL if `oauth` is NULL or has none. */
 const struct oidc_client *oauth_client(const struct oauth *oauth);
 /* Works like oauth_check_token for the ID token that the provider returns for a grant, which is copied.
  * Requires a client with `has_provider`. Grants are redeemed one at a time, so this returns
- * ERR_OVERLOADED if OAUTH_GRANTS_PER_HOST of the client's address `host` are waiting, and otherwise 0. */
+ * ERR_OVERLOADED if LIMIT_OAUTH_GRANTS of the client's address `host` are waiting, and otherwise 0. */
 int oauth_check_grant(struct oauth *oauth, struct oauth_check *check, const struct oidc_grant *grant,
                       const char *host, void (*cb)(struct oauth_check *check, int status));
 /* Prevents the callback, after which `check` may be freed. Has no effect on a zeroed or completed check. */

@@ -7,6 +7,7 @@
 
 #include "node/cluster/clock/timekeeper.h"
 #include "node/cluster/role.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/extension.h"
 #include "node/partition/producers/own_id.h"
@@ -25,10 +26,6 @@ enum {
     CLOCK_CHECK_MS = 1000, /* Interval at which an inherited transaction is compared with the wall clock. */
     /* A node counts as silent much earlier, but a short stall should not fail its clients' commits. */
     SILENCE_MS = 2000,
-    /* These keep a snapshot below 48 MiB, the most that can be sent to a lagging replica. The difference
-     * lets existing ids run transactions when no new id fits. */
-    TABLE_BYTES_MAX = 40 * 1024 * 1024,
-    TABLE_BYTES_FOR_IDS = 32 * 1024 * 1024,
 };
 
 static void run(struct active_id *a);
@@ -383,9 +380,16 @@ static uint64_t quarter_bytes(const struct transaction_coordinator *c)
     return o->tables_bytes / (topic != NULL ? topic->partition_count : o->topic_partitions) / 4;
 }
 
+/* The rest of the table lets existing ids run transactions when no new id fits. */
+static uint64_t table_bytes_for_ids(const struct transaction_coordinator *c)
+{
+    return limit_value(c->runtime->options.env, LIMIT_TRANSACTION_TABLE_BYTES) / 5 * 4;
+}
+
 static uint64_t id_bytes_max(const struct transaction_coordinator *c)
 {
-    return min_u64(3 * quarter_bytes(c), TABLE_BYTES_FOR_IDS);
+    return limit_configure(c->runtime->options.env, LIMIT_TRANSACTIONAL_ID_BYTES,
+                           min_u64(3 * quarter_bytes(c), table_bytes_for_ids(c)));
 }
 
 static double fraction_of(const struct transaction_coordinator *c, struct id_usage usage)
@@ -432,6 +436,7 @@ static struct transaction_context context_of(const struct active_id *a)
     id_usage_add(&others, c->reserved);
     id_usage_subtract(&others, committed_usage(a));
     int64_t now_ms = partition_time_ms(c->replica->partition);
+    bool has_all_ids = others.ids >= limit_configure(o->env, LIMIT_TRANSACTIONAL_IDS, o->ids_max);
     return (struct transaction_context){
         .now_ms = now_ms,
         .clock_trusted = partition_clock_trusted(c->replica->partition),
@@ -439,11 +444,14 @@ static struct transaction_context context_of(const struct active_id *a)
         .recovered_producer_id = metadata_recovered_producer_id(cluster_metadata(c->runtime->cluster)),
         .restored_producer_id = cluster_restored_producer_id(c->runtime->cluster),
         .partitions_max = o->partitions_max,
-        .may_create = others.ids < o->ids_max && others.bytes < TABLE_BYTES_FOR_IDS &&
+        .env = o->env,
+        .has_all_ids = has_all_ids,
+        .may_create = !has_all_ids && others.bytes < table_bytes_for_ids(c) &&
                       others.bytes - others.partition_bytes < id_bytes_max(c),
-        .may_begin = others.unfinished < o->open_max,
-        .may_grow = others.bytes < TABLE_BYTES_MAX,
-        .is_short_of_memory = others.partition_bytes >= quarter_bytes(c),
+        .may_begin = others.unfinished < limit_configure(o->env, LIMIT_OPEN_TRANSACTIONS, o->open_max),
+        .may_grow = others.bytes < limit_value(o->env, LIMIT_TRANSACTION_TABLE_BYTES),
+        .is_short_of_memory = others.partition_bytes >=
+                              limit_configure(o->env, LIMIT_TRANSACTION_PARTITION_BYTES, quarter_bytes(c)),
         .accepts_zombies = env_sabotaged(o->env, SABOTAGE_ZOMBIE_ACCEPTED),
         .keeps_epoch = env_sabotaged(o->env, SABOTAGE_EPOCH_KEPT),
     };

@@ -2,6 +2,7 @@
 #include "node/transaction/machine.h"
 
 #include "node/base/assert.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/producers/own_id.h"
 #include "proto/error.h"
@@ -258,6 +259,12 @@ static void complete(struct machine_step *s)
 
 /* ---- init ---- */
 
+static void reject_at_limit(struct machine_step *s, enum limit_id id)
+{
+    limit_reached(s->context->env, id);
+    reject(s, ERR_TOO_MANY_TRANSACTIONS, limit_message(s->context->env, id));
+}
+
 static void init(struct machine_step *s)
 {
     struct transaction *t = s->t;
@@ -268,9 +275,7 @@ static void init(struct machine_step *s)
         return;
     }
     if (!transaction_exists(t) && !s->context->may_create) {
-        reject(s, ERR_TOO_MANY_TRANSACTIONS,
-               "reuse transactional ids, raise max-transactional-ids and memory-bytes, or lower "
-               "transactional-id-expiry");
+        reject_at_limit(s, s->context->has_all_ids ? LIMIT_TRANSACTIONAL_IDS : LIMIT_TRANSACTIONAL_ID_BYTES);
         return;
     }
     if (t->state == TRANSACTION_ONGOING && !decide_and_fence(s, OUTCOME_ABORTED_BY_INIT, names_producer))
@@ -339,20 +344,20 @@ static void add(struct machine_step *s)
         return;
     }
     if (!s->context->may_grow || (begins && !s->context->may_begin)) {
-        reject(s, ERR_TOO_MANY_TRANSACTIONS, "too many transactions are open; see max-open-transactions");
+        reject_at_limit(s, s->context->may_grow ? LIMIT_OPEN_TRANSACTIONS : LIMIT_TRANSACTION_TABLE_BYTES);
         return;
     }
     size_t count;
     uint64_t *merged = merge_partitions(t, s->event, &count);
-    if (count > s->context->partitions_max) {
+    if (!limit_admits_up_to(s->context->env, LIMIT_TRANSACTION_PARTITIONS, s->context->partitions_max,
+                            count)) {
         free(merged);
-        reject(s, ERR_TOO_LARGE, "the transaction has more partitions than transaction-max-partitions");
+        reject(s, ERR_TOO_LARGE, limit_message(s->context->env, LIMIT_TRANSACTION_PARTITIONS));
         return;
     }
     if (count > SMALL_TRANSACTION_PARTITIONS && s->context->is_short_of_memory) {
         free(merged);
-        reject(s, ERR_TOO_MANY_TRANSACTIONS,
-               "the open transactions have too many partitions; retry, or raise memory-bytes");
+        reject_at_limit(s, LIMIT_TRANSACTION_PARTITION_BYTES);
         return;
     }
     free(t->partitions);

@@ -102,6 +102,8 @@ struct transaction_context {
     size_t partitions_max;
     /* Whether the coordinator has capacity for a new id, a new transaction, and more partitions. */
     bool may_create, may_begin, may_grow;
+    bool has_all_ids;                  /* The number of ids is at its limit. */
+    struct env *env;                   /* Only for the limits. May be NULL. */
     bool is_short_of_memory;           /* Only small transactions may grow. */
     bool accepts_zombies, keeps_epoch; /* Sabotages (node/env/sabotage.h). */
 };

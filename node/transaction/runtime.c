@@ -1,8 +1,10 @@
 /* The life cycle of the transaction layer, and the topic __transaction_state with its state machine. */
 #include "node/transaction/internal.h"
 
+#include "node/env/limit_usage.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum {
@@ -106,6 +108,22 @@ int transaction_runtime_require_topic(struct transaction_runtime *runtime)
 
 /* ---- the life cycle ---- */
 
+static uint64_t read_usage(const void *data, enum limit_id id)
+{
+    const struct transaction_runtime *runtime = data;
+    uint64_t most = 0;
+    LIST_FOR_EACH (node, &runtime->coordinators) {
+        struct id_usage u = LIST_ITEM(node, struct transaction_coordinator, node)->replica->table.usage;
+        const uint64_t used[] = {[LIMIT_TRANSACTIONAL_IDS] = u.ids,
+                                 [LIMIT_TRANSACTIONAL_ID_BYTES] = u.bytes - u.partition_bytes,
+                                 [LIMIT_OPEN_TRANSACTIONS] = u.unfinished,
+                                 [LIMIT_TRANSACTION_PARTITION_BYTES] = u.partition_bytes,
+                                 [LIMIT_TRANSACTION_TABLE_BYTES] = u.bytes};
+        most = max_u64(most, used[id]);
+    }
+    return most;
+}
+
 struct transaction_runtime *transaction_runtime_create(const struct transaction_runtime_options *options)
 {
     struct transaction_runtime *runtime = memory_zalloc(sizeof(*runtime));
@@ -120,6 +138,8 @@ struct transaction_runtime *transaction_runtime_create(const struct transaction_
     list_init(&runtime->coordinators);
     list_init(&runtime->verifications);
     broker_register_state_machine(options->broker, TRANSACTIONS_TOPIC, &runtime->machine);
+    for (enum limit_id id = LIMIT_TRANSACTIONAL_IDS; id <= LIMIT_TRANSACTION_TABLE_BYTES; id++)
+        limit_watch(options->env, id, read_usage, runtime);
     transaction_metrics_add(runtime);
     return runtime;
 }
@@ -165,6 +185,7 @@ void transaction_runtime_stop(struct transaction_runtime *runtime)
 
 void transaction_runtime_destroy(struct transaction_runtime *runtime)
 {
+    limit_unwatch(runtime->options.env, runtime);
     transaction_metrics_remove(runtime);
     free(runtime);
 }

@@ -187,7 +187,7 @@ static void check_host_limit(struct large_cluster *c)
     config.peer_port = 2 * PEER_PORT;
     snprintf(config.data_dir, sizeof config.data_dir, "/further");
     join(c, sim_host_env(c->machines[0].host), &config);
-    expect(c->op.status == ERR_TOO_LARGE && strstr(c->op.text, "has 128 nodes") != NULL,
+    expect(c->op.status == ERR_TOO_LARGE && strstr(c->op.text, "128 nodes") != NULL,
            "a node beyond the limit got the wrong result", c->op.text);
     printf("a further node: %s\n", c->op.text);
 }

@@ -6,6 +6,7 @@
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/consensus/leader/replica_progress.h"
+#include "node/env/limit_usage.h"
 #include "proto/arena.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
@@ -17,7 +18,6 @@
 
 enum {
     LISTED_MOVES_MAX = 1000,
-    PLANNINGS_MAX = 4,
     SURVEY_TIMEOUT_MS = ATTEMPT_TIMEOUT_MS / 2, /* The other half is for the planner. */
     ESTIMATE_AFTER_MS = 2000,
     TEXT_SIZE = 128,
@@ -364,8 +364,8 @@ void balancer_serve_report(struct controller_request *request)
     uint32_t view = request->request->describe_balance;
     if (view == FLOTILLA__BALANCE__VIEW__VIEW_MOVES || view == FLOTILLA__BALANCE__VIEW__VIEW_QUORUM) {
         respond(request, NULL);
-    } else if (b->report_count == PLANNINGS_MAX) {
-        reject(request, ERR_OVERLOADED, "the controller is computing other reports; try again");
+    } else if (!limit_admits(request->cluster->env, LIMIT_BALANCE_REPORTS, b->report_count + 1)) {
+        reject(request, ERR_OVERLOADED, limit_message(request->cluster->env, LIMIT_BALANCE_REPORTS));
     } else {
         struct pending_report *pending = memory_zalloc(sizeof *pending);
         enum planning_kind kind =

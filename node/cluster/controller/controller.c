@@ -16,7 +16,6 @@
 #include <string.h>
 
 enum {
-    PLACING_MAX = 256,
     /* A request may spend half of the attempt timeout in the queue. The other half is reserved for the
      * commit, because the sender ignores a response that arrives after the timeout. */
     PLACING_WAIT_MAX_MS = ATTEMPT_TIMEOUT_MS / 2,
@@ -239,7 +238,7 @@ static void enqueue_placement(struct controller_request *r)
 {
     struct cluster *c = r->cluster;
     reject_overdue(c);
-    if (c->controller.placing_count == PLACING_MAX) {
+    if (!limit_admits(c->env, LIMIT_PLACEMENTS, c->controller.placing_count + 1)) {
         finish(r, ERR_OVERLOADED);
         return;
     }

@@ -1,5 +1,6 @@
 /* Serves a joining node on the member that it has connected to. */
 #include "node/cluster/nodes/join.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -7,7 +8,6 @@
 #include <string.h>
 
 enum {
-    JOINS_MAX = 32, /* Limit on the joins that wait for the controller. */
     JOIN_TIMEOUT_MS = 3000,
 };
 
@@ -151,8 +151,8 @@ static int check_cluster(struct join *j)
         return reject(j, ERR_INTERRUPTED,
                       "node %" PRIu32 " is starting or stopping, or waits for the other nodes",
                       host_of_node(c->self.id));
-    if (c->joins.pending == JOINS_MAX)
-        return reject(j, ERR_OVERLOADED, "%d other nodes are waiting to join", JOINS_MAX);
+    if (!limit_admits(c->env, LIMIT_JOINS, c->joins.pending + 1))
+        return reject(j, ERR_OVERLOADED, "%s", limit_message(c->env, LIMIT_JOINS));
     return 0;
 }
 

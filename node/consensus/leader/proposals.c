@@ -1,8 +1,9 @@
 /* Admission, batching and completion of a leader's proposals. */
-#include "node/consensus/image.h"
 #include "node/consensus/leader/proposals.h"
+#include "node/consensus/image.h"
 #include "node/consensus/libraft/prefetch.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 
 enum { MAX_PER_APPEND = 4096 };
@@ -106,7 +107,8 @@ int raft_group_check_proposal(const struct raft_group *g, size_t size)
     if (rv != 0)
         return rv;
     if (g->proposals.inflight_bytes > 0 &&
-        g->proposals.inflight_bytes + size > g->consensus->options.inflight_bytes &&
+        !limit_admits_up_to(raft_group_env(g), LIMIT_PROPOSAL_BYTES, g->consensus->options.inflight_bytes,
+                            g->proposals.inflight_bytes + size) &&
         !env_sabotaged(raft_group_env(g), SABOTAGE_NO_BACK_PRESSURE))
         return ERR_OVERLOADED;
     return 0;

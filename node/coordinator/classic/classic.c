@@ -2,6 +2,7 @@
  * JoinGroup. */
 #include "node/coordinator/classic/classic.h"
 #include "node/coordinator/classic/classic_internal.h"
+#include "node/env/limit_usage.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
@@ -60,13 +61,14 @@ struct classic *classic_create(const struct classic_table *table, const struct c
 
 bool classic_node_has_capacity(const struct classic *c, size_t bytes)
 {
-    return *c->settings.node_bytes + bytes <= c->settings.node_bytes_max;
+    return limit_admits_up_to(c->settings.env, LIMIT_CLASSIC_MEMBER_BYTES, c->settings.node_bytes_max,
+                              *c->settings.node_bytes + bytes);
 }
 
 bool classic_table_has_capacity(const struct classic *c, size_t bytes)
 {
-    size_t max = c->settings.table_bytes_max;
-    return max == 0 || c->table->bytes + c->in_flight_bytes + bytes <= max;
+    return limit_admits_up_to(c->settings.env, LIMIT_CLASSIC_TABLE_BYTES, c->settings.table_bytes_max,
+                              c->table->bytes + c->in_flight_bytes + bytes);
 }
 
 static void fail_waiting_requests(struct classic_group *g, int16_t error)
@@ -162,7 +164,8 @@ static int16_t check_assignments(const struct classic_group *g, const struct cla
     size_t size = 0;
     for (size_t i = 0; i < sync->assignment_count; i++)
         size += sync->assignments[i].assignment.size;
-    if (classic_group_size(g) + size > g->classic->settings.bytes_max)
+    if (!limit_admits_up_to(g->classic->settings.env, LIMIT_CLASSIC_GROUP_BYTES,
+                            g->classic->settings.bytes_max, classic_group_size(g) + size))
         return KAFKA_ERR_UNKNOWN_SERVER_ERROR;
     return classic_node_has_capacity(g->classic, size) ? KAFKA_ERR_NONE : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
 }

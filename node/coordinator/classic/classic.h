@@ -36,6 +36,7 @@ struct classic_settings {
     size_t table_bytes_max; /* Maximum size of one coordinator's table; 0 means unlimited. */
     size_t node_bytes_max;  /* Maximum memory for the members of all groups on this node. */
     size_t *node_bytes;     /* Node-wide counter to which node_bytes_max applies. */
+    struct env *env;        /* Only for the limits. May be NULL. */
 };
 
 enum classic_state { CLASSIC_EMPTY, CLASSIC_PREPARING, CLASSIC_COMPLETING, CLASSIC_STABLE };

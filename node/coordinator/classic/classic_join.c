@@ -1,6 +1,7 @@
 /* Handles JoinGroup: validates the request, then adds, updates or replaces a member. */
 #include "node/coordinator/classic/classic_internal.h"
 #include "node/coordinator/native/group_table.h"
+#include "node/env/limit_usage.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
@@ -232,7 +233,8 @@ static int16_t check_capacity(const struct joining *j)
                 : classic_group_member(g, join->member_id);
     size_t now = classic_join_size(join), before = m != NULL ? m->metadata_bytes : 0;
     size_t others = g != NULL ? classic_group_size(g) - before : 0;
-    if (now > before && others + now > settings->bytes_max)
+    if (now > before &&
+        !limit_admits_up_to(settings->env, LIMIT_CLASSIC_GROUP_BYTES, settings->bytes_max, others + now))
         return KAFKA_ERR_GROUP_MAX_SIZE_REACHED;
     bool node_has_capacity = now <= before || classic_node_has_capacity(j->classic, now - before);
     return node_has_capacity && table_has_capacity(j, m) ? KAFKA_ERR_NONE
@@ -253,16 +255,16 @@ static int16_t check(const struct joining *j)
         return KAFKA_ERR_INVALID_SESSION_TIMEOUT;
     if (j->group == NULL && join->member_id[0] != '\0')
         return KAFKA_ERR_UNKNOWN_MEMBER_ID;
-    if (j->group == NULL && settings->groups_max != 0 &&
-        HASH_COUNT(j->classic->groups) >= settings->groups_max)
+    if (j->group == NULL && !limit_admits_up_to(settings->env, LIMIT_GROUPS, settings->groups_max,
+                                                HASH_COUNT(j->classic->groups) + 1))
         return KAFKA_ERR_POLICY_VIOLATION;
     if (join->protocol_count > CLASSIC_PROTOCOLS_MAX || strlen(join->protocol_type) > PROTOCOL_TYPE_MAX)
         return KAFKA_ERR_INVALID_REQUEST;
     if (!classic_group_accepts(j->group, join))
         return KAFKA_ERR_INCONSISTENT_GROUP_PROTOCOL;
-    if (j->group != NULL &&
-        j->group->member_count + HASH_COUNT(j->group->pending) >= (size_t)settings->members_max &&
-        !is_known_member(j))
+    if (j->group != NULL && !is_known_member(j) &&
+        !limit_admits_up_to(settings->env, LIMIT_GROUP_MEMBERS, settings->members_max,
+                            j->group->member_count + HASH_COUNT(j->group->pending) + 1))
         return KAFKA_ERR_GROUP_MAX_SIZE_REACHED;
     return check_capacity(j);
 }

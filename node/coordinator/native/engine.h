@@ -49,6 +49,7 @@ struct engine_settings {
     bool skips_revocations; /* SABOTAGE_REVOCATION_UNCONFIRMED. */
     bool assigns_early;     /* SABOTAGE_ASSIGNED_WHILE_REVOKING. */
     bool drops_owners;      /* SABOTAGE_CONVERSION_DROPS_OWNERS. */
+    struct env *env;        /* Only for the limits. May be NULL. */
 };
 
 struct engine_time {

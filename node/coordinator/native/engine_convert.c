@@ -1,5 +1,6 @@
 /* Converts a classic group into a group of the engine, and back; see engine_classic.h. */
 #include "node/coordinator/native/engine_internal.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"
@@ -100,11 +101,9 @@ static const char *decode_members(const struct draft *d, struct conversion *c, s
         *bytes += member_value_bytes(to->value);
     }
     const struct engine *e = d->group->engine;
-    bool fits = e->settings.table_bytes_max == 0 ||
-                e->table->bytes + e->in_flight_bytes + *bytes <= e->settings.table_bytes_max;
-    return fits
-               ? NULL
-               : "the classic group cannot convert, because its coordinator is at its size limit for members";
+    bool fits = limit_admits_up_to(e->settings.env, LIMIT_MEMBER_BYTES, e->settings.table_bytes_max,
+                                   e->table->bytes + e->in_flight_bytes + *bytes);
+    return fits ? NULL : limit_message(e->settings.env, LIMIT_MEMBER_BYTES);
 }
 
 /* Gives the member those of `claimed` that have no owner yet. */

@@ -1,5 +1,6 @@
 /* The draft of a transition: a working copy of a group, and the effect of each event on its membership. */
 #include "node/coordinator/native/engine_internal.h"
+#include "node/env/limit_usage.h"
 #include "node/security/user_tag.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -171,7 +172,8 @@ bool draft_has_other_protocol(const struct draft *d)
 
 static bool engine_is_full(const struct engine *e)
 {
-    return e->settings.groups_max != 0 && HASH_COUNT(e->table->groups) >= e->settings.groups_max;
+    return !limit_admits_up_to(e->settings.env, LIMIT_GROUPS, e->settings.groups_max,
+                               HASH_COUNT(e->table->groups) + 1);
 }
 
 /* Returns true if the join fits within the table's size limit. A join that is no larger than the member entry
@@ -182,8 +184,8 @@ static bool has_capacity(const struct draft *d, const struct draft_member *exist
     const struct engine *e = d->group->engine;
     size_t more = growth(member_value_bytes(existing != NULL ? existing->value : NULL),
                          member_value_bytes(event->value));
-    return more == 0 || e->settings.table_bytes_max == 0 ||
-           e->table->bytes + e->in_flight_bytes + d->added_bytes + more <= e->settings.table_bytes_max;
+    return more == 0 || limit_admits_up_to(e->settings.env, LIMIT_MEMBER_BYTES, e->settings.table_bytes_max,
+                                           e->table->bytes + e->in_flight_bytes + d->added_bytes + more);
 }
 
 /* A native member takes over an instance id at any time. KIP-848 requires a release first, which a classic
@@ -192,13 +194,6 @@ static bool may_take_instance(const struct draft_member *holder, const struct ev
 {
     return event->poll == NULL || holder->value->is_away || holder->value->classic != NULL ||
            strcmp(holder->id, event->member_id) == 0;
-}
-
-static void reject_for_size(struct event *event)
-{
-    reject(event, ERR_GROUP_FULL,
-           "the group's coordinator is at its size limit for members: stop consumers and delete unused "
-           "groups, or subscribe by pattern");
 }
 
 /* Returns true if the join would put native and classic members into one group, or classic members that have
@@ -245,15 +240,16 @@ static void on_join(struct draft *d, struct event *event)
     } else if (same_instance != NULL && !may_take_instance(same_instance, event)) {
         reject(event, ERR_INSTANCE_IN_USE, NULL);
     } else if (!has_capacity(d, m != NULL ? m : same_instance, event)) {
-        reject_for_size(event);
+        reject(event, ERR_GROUP_FULL, limit_message(d->group->engine->settings.env, LIMIT_MEMBER_BYTES));
     } else if (m != NULL) {
         join_again(d, m, same_instance, event);
     } else if (same_instance != NULL) {
         replace_static_member(d, same_instance, event);
     } else if (d->previous == NULL && engine_is_full(d->group->engine)) {
-        reject(event, ERR_INVALID_GROUP, GROUPS_FULL_MESSAGE);
-    } else if (d->count >= d->group->engine->settings.members_max) {
-        reject(event, ERR_GROUP_FULL, NULL);
+        reject(event, ERR_INVALID_GROUP, limit_message(d->group->engine->settings.env, LIMIT_GROUPS));
+    } else if (!limit_admits_up_to(d->group->engine->settings.env, LIMIT_GROUP_MEMBERS,
+                                   d->group->engine->settings.members_max, d->count + 1)) {
+        reject(event, ERR_GROUP_FULL, limit_message(d->group->engine->settings.env, LIMIT_GROUP_MEMBERS));
     } else {
         uint64_t sequence = next_sequence(d);
         event->change = MEMBER_JOINED;
@@ -294,7 +290,7 @@ static void on_update(struct draft *d, struct draft_member *m, struct event *eve
     if (event->value->joined_epoch != m->value->joined_epoch)
         reject(event, ERR_FENCED_EPOCH, NULL);
     else if (!has_capacity(d, m, event))
-        reject_for_size(event);
+        reject(event, ERR_GROUP_FULL, limit_message(d->group->engine->settings.env, LIMIT_MEMBER_BYTES));
     else if (!member_value_equal(event->value, m->value))
         describe(d, m, event, m->value->sequence, -1);
 }

@@ -16,8 +16,6 @@
 #include "proto/schema/group.pb-c.h"
 
 /* Error message for a request that would exceed the limit on groups. */
-#define GROUPS_FULL_MESSAGE "the coordinator has reached its limit on groups (max-groups)"
-
 enum {
     /* Length in bytes. The id of a member of Kafka's classic protocol includes its client id. */
     GROUP_CLASSIC_ID_MAX = 319,

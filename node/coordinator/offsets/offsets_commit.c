@@ -2,6 +2,7 @@
 #include "node/coordinator/offsets/offsets.h"
 
 #include "node/coordinator/coordinator_internal.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -11,8 +12,6 @@
 enum {
     /* Maximum size of one commit. The produce path also enforces the topic's max.message.bytes. */
     COMMIT_BYTES_MAX = 1024 * 1024,
-    /* Maximum size of the offsets that open transactions hold in one partition. */
-    PENDING_BYTES_MAX = 4 * 1024 * 1024,
     /* This much is allowed even if the table is full, so transactions can still update existing offsets. */
     PENDING_BYTES_RESERVED = 256 * 1024,
 };
@@ -88,15 +87,14 @@ static int check_bytes(const struct group_state *state, const char *group,
                        const struct offset_commit *commits, size_t count, char *message, size_t message_size)
 {
     size_t kept = offsets_table_bytes(state->offsets);
-    if (kept + unsettled_bytes(state) < OFFSETS_KEPT_BYTES_MAX ||
+    if (kept + unsettled_bytes(state) < limit_value(partition_env(state->partition), LIMIT_OFFSET_BYTES) ||
         !grows_table(state->offsets, group, commits, count))
         return 0;
-    if (kept < OFFSETS_KEPT_BYTES_MAX) {
+    if (limit_admits(partition_env(state->partition), LIMIT_OFFSET_BYTES, kept + 1)) {
         snprintf(message, message_size, "too many offsets are being committed at the group's coordinator");
         return ERR_OVERLOADED;
     }
-    snprintf(message, message_size,
-             "the group's coordinator is at its size limit for offsets: delete unused groups");
+    snprintf(message, message_size, "%s", limit_message(partition_env(state->partition), LIMIT_OFFSET_BYTES));
     return ERR_TOO_LARGE;
 }
 
@@ -105,10 +103,11 @@ static int check_group_count(const struct group_state *state, const char *group,
                              size_t message_size)
 {
     uint32_t max = state->service != NULL ? state->service->options.engine.groups_max : 0;
-    if (max == 0 || offsets_table_group_count(state->offsets) < max ||
-        offsets_table_has_group(state->offsets, group))
+    if (offsets_table_has_group(state->offsets, group) ||
+        limit_admits_up_to(partition_env(state->partition), LIMIT_GROUPS, max,
+                           offsets_table_group_count(state->offsets) + 1))
         return 0;
-    snprintf(message, message_size, "%s", GROUPS_FULL_MESSAGE);
+    snprintf(message, message_size, "%s", limit_message(partition_env(state->partition), LIMIT_GROUPS));
     return ERR_INVALID_GROUP;
 }
 
@@ -124,9 +123,12 @@ static int check_pending_bytes(const struct group_state *state, char *message, s
 {
     size_t bytes = unsettled_bytes(state);
     if (bytes < PENDING_BYTES_RESERVED ||
-        (bytes < PENDING_BYTES_MAX && offsets_table_bytes(state->offsets) + bytes < OFFSETS_KEPT_BYTES_MAX))
+        (limit_admits(partition_env(state->partition), LIMIT_PENDING_OFFSET_BYTES, bytes + 1) &&
+         offsets_table_bytes(state->offsets) + bytes <
+             limit_value(partition_env(state->partition), LIMIT_OFFSET_BYTES)))
         return 0;
-    snprintf(message, message_size, "open transactions hold too many offsets at the group's coordinator");
+    snprintf(message, message_size, "%s",
+             limit_message(partition_env(state->partition), LIMIT_PENDING_OFFSET_BYTES));
     return ERR_OVERLOADED;
 }
 

@@ -11,10 +11,6 @@
 
 struct offsets_table;
 
-/* Maximum size of all offsets in one partition, including pending ones. A snapshot is limited to 48 MiB and
- * also holds the group tables. */
-enum { OFFSETS_KEPT_BYTES_MAX = 32 * 1024 * 1024 };
-
 struct offsets_table *offsets_table_create(void);
 void offsets_table_destroy(struct offsets_table *t);
 void offsets_table_clear(struct offsets_table *t);

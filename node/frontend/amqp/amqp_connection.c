@@ -1,5 +1,6 @@
 /* The connection_protocol callbacks of AMQP: frames, heartbeats, flow control and the end of a connection. */
 #include "node/frontend/amqp/amqp_connection.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/amqp/channel.h"
 #include "node/frontend/amqp/source.h"
 #include "node/service/queues/definitions/definitions.h"
@@ -37,7 +38,8 @@ static void pause_deliveries(struct amqp_connection *c, bool paused)
 void amqp_connection_update_flow(struct amqp_connection *c)
 {
     pause_deliveries(c, !connection_admits_deliveries(&c->base, 0) || c->phase != AMQP_RUNNING ||
-                            c->unacked_count - c->planned_count >= AMQP_UNACKED_MAX);
+                            !limit_admits(c->base.server->env, LIMIT_AMQP_UNACKED,
+                                          c->unacked_count - c->planned_count + 1));
 }
 
 static void output_ready(struct connection *base)
@@ -57,11 +59,9 @@ bool amqp_connection_buffer(struct amqp_connection *c, size_t bytes)
 {
     struct server *s = c->base.server;
     size_t total = c->buffered_bytes + bytes;
-    if (total > AMQP_BUFFERED_MAX_BYTES) {
-        amqp_connection_fail(
-            c, AMQP_RESOURCE_ERROR, AMQP_BASIC_PUBLISH,
-            "the incomplete messages and open transactions of this connection exceed %d bytes",
-            AMQP_BUFFERED_MAX_BYTES);
+    if (!limit_admits(s->env, LIMIT_AMQP_BUFFERED_BYTES, total)) {
+        amqp_connection_fail(c, AMQP_RESOURCE_ERROR, AMQP_BASIC_PUBLISH, "%s",
+                             limit_message(s->env, LIMIT_AMQP_BUFFERED_BYTES));
         return false;
     }
     if (!connection_may_wait(&c->base, total)) {

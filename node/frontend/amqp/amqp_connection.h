@@ -15,10 +15,6 @@ enum {
     AMQP_CHANNEL_MAX = 2047,
     AMQP_FRAME_MAX = 131072,
     AMQP_HEARTBEAT_S = 60,
-    /* Limits per connection. */
-    AMQP_SOURCES_MAX = 4096,                    /* Consumers, and queues that basic.get reads (source.h). */
-    AMQP_UNACKED_MAX = 256 * 1024,              /* Deliveries pause while this many are unacknowledged. */
-    AMQP_BUFFERED_MAX_BYTES = 64 * 1024 * 1024, /* Incomplete messages and open transactions. */
 };
 
 enum amqp_phase {
@@ -95,7 +91,7 @@ void amqp_connection_remove_channel(struct amqp_connection *c, uint16_t number);
 void amqp_connection_start_heartbeats(struct amqp_connection *c);
 /* Pauses or resumes the consumers, after the unsent output or the unacknowledged messages have changed. */
 void amqp_connection_update_flow(struct amqp_connection *c);
-/* Counts memory against AMQP_BUFFERED_MAX_BYTES and requests_bytes. If it does not fit, the function fails
+/* Counts memory against amqp_buffered_bytes and requests_bytes. If it does not fit, the function fails
  * the connection and returns false. Waiting could deadlock, because only more input frees this memory. */
 bool amqp_connection_buffer(struct amqp_connection *c, size_t bytes);
 void amqp_connection_unbuffer(struct amqp_connection *c, size_t bytes);

@@ -1,4 +1,5 @@
 /* Handles basic.get. A channel keeps a source for each queue that it has read recently. */
+#include "node/env/limit_usage.h"
 #include "node/frontend/amqp/dispatch.h"
 #include "node/frontend/amqp/source.h"
 #include "proto/error.h"
@@ -181,10 +182,10 @@ static void on_queue_found(struct definition_req *req, int status)
 void amqp_handle_get(struct amqp_call *call)
 {
     const struct amqp_connection *c = call->channel->connection;
-    if (!call->method.no_ack && c->unacked_count - c->planned_count >= AMQP_UNACKED_MAX)
-        amqp_call_fail(call, AMQP_PRECONDITION_FAILED,
-                       "this connection has reached the limit of %d unacknowledged messages",
-                       AMQP_UNACKED_MAX);
+    if (!call->method.no_ack &&
+        !limit_admits(c->base.server->env, LIMIT_AMQP_UNACKED, c->unacked_count - c->planned_count + 1))
+        amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "%s",
+                       limit_message(c->base.server->env, LIMIT_AMQP_UNACKED));
     else if (amqp_call_name_queue(call))
         queue_find(amqp_call_session(call), amqp_call_definition(call), call->vhost, call->queue, ACL_READ,
                    on_queue_found);

@@ -1,4 +1,5 @@
 /* Handles basic.ack, basic.nack, basic.reject and basic.recover. */
+#include "node/env/limit_usage.h"
 #include "node/frontend/amqp/dispatch.h"
 #include "node/frontend/amqp/source.h"
 #include <inttypes.h>
@@ -52,7 +53,7 @@ void amqp_settle_planned(struct amqp_channel *ch, bool applies)
             amqp_source_settle(d, outcome);
     }
     t->first_tag = t->last_tag = 0;
-    if (ch->connection->unacked_count >= AMQP_UNACKED_MAX)
+    if (ch->connection->unacked_count >= limit_value(ch->connection->base.server->env, LIMIT_AMQP_UNACKED))
         amqp_connection_update_flow(ch->connection);
 }
 

@@ -1,5 +1,6 @@
 /* The life cycle of a channel's sources, and the accounting of their deliveries; see source.h. */
 #include "node/frontend/amqp/source.h"
+#include "node/env/limit_usage.h"
 #include "proto/amqp/arguments.h"
 #include "proto/amqp/policy.h"
 #include "proto/error.h"
@@ -39,9 +40,9 @@ static struct amqp_source *create(struct amqp_call *call, uint64_t queue_id, boo
 {
     struct amqp_channel *ch = call->channel;
     struct amqp_connection *c = ch->connection;
-    if (c->source_count == AMQP_SOURCES_MAX) {
-        amqp_call_fail(call, AMQP_NOT_ALLOWED, "this connection has reached the limit of %d consumers",
-                       AMQP_SOURCES_MAX);
+    if (!limit_admits(c->base.server->env, LIMIT_AMQP_CONSUMERS, c->source_count + 1)) {
+        amqp_call_fail(call, AMQP_NOT_ALLOWED, "%s",
+                       limit_message(c->base.server->env, LIMIT_AMQP_CONSUMERS));
         return NULL;
     }
     struct amqp_source *source = memory_zalloc(sizeof(*source));
@@ -50,7 +51,7 @@ static struct amqp_source *create(struct amqp_call *call, uint64_t queue_id, boo
     source->is_consumer = is_consumer;
     strcpy(source->queue, call->queue);
     list_push(&ch->sources, &source->node);
-    c->source_count++;
+    limit_report(c->base.server->env, LIMIT_AMQP_CONSUMERS, c, ++c->source_count);
     c->frontend->consumers += source->is_consumer;
     return source;
 }
@@ -107,7 +108,8 @@ static void destroy(struct amqp_source *source)
     struct amqp_channel *ch = source->channel;
     mark_retired(source);
     close_messages(source);
-    ch->connection->source_count--;
+    limit_report(ch->connection->base.server->env, LIMIT_AMQP_CONSUMERS, ch->connection,
+                 --ch->connection->source_count);
     list_remove(&source->node);
     free(source);
 }
@@ -144,7 +146,7 @@ uint64_t amqp_source_record(struct amqp_source *source, struct message_ref ref, 
 
 static void count_settled(struct amqp_connection *c, size_t count)
 {
-    bool was_at_limit = c->unacked_count >= AMQP_UNACKED_MAX;
+    bool was_at_limit = c->unacked_count >= limit_value(c->base.server->env, LIMIT_AMQP_UNACKED);
     c->unacked_count -= count;
     c->frontend->unacked -= count;
     if (was_at_limit)

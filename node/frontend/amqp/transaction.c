@@ -1,5 +1,6 @@
 /* Handles the class `tx` with a queue transaction. Until the commit, an acknowledgement is only a planned
  * outcome in the table of unsettled deliveries. */
+#include "node/env/limit_usage.h"
 #include "node/frontend/amqp/dispatch.h"
 #include "node/frontend/amqp/publish.h"
 #include "node/frontend/amqp/source.h"
@@ -48,7 +49,7 @@ bool amqp_transaction_settle(struct amqp_delivery *d, enum message_outcome outco
     if (d->tag > t->last_tag)
         t->last_tag = d->tag;
     ch->connection->planned_count += receiver != NULL;
-    if (ch->connection->unacked_count >= AMQP_UNACKED_MAX)
+    if (ch->connection->unacked_count >= limit_value(ch->connection->base.server->env, LIMIT_AMQP_UNACKED))
         amqp_connection_update_flow(ch->connection);
     return true;
 }

@@ -1,6 +1,7 @@
 /* The connection_protocol callbacks of AMQP 1.0: Proton's input and output, memory, and heartbeats. */
-#include "node/base/assert.h"
 #include "node/frontend/amqp1/connection.h"
+#include "node/base/assert.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -167,7 +168,7 @@ bool amqp1_has_free_slot(struct amqp1_connection *c)
 {
     if (c->deliveries < c->slots)
         return true;
-    if (c->slots >= AMQP1_DELIVERIES_MAX ||
+    if (!limit_admits(c->base.server->env, LIMIT_AMQP1_DELIVERIES, c->slots + 1) ||
         (c->slots >= SLOTS_PER_CHARGE && fair_hold_room(&c->memory) < c->memory.amount))
         return false;
     set_slots(c, c->slots + SLOTS_PER_CHARGE, c->slot_bytes);

@@ -25,11 +25,7 @@ enum {
     AMQP1_FRAME_MAX = 131072,
     AMQP1_IDLE_TIMEOUT_MS = 60000, /* Proton announces half of it. */
     AMQP1_CREDIT = 1024,           /* For each link on which the client sends. */
-    /* Limits per connection. */
     AMQP1_SESSIONS_MAX = 2048,
-    AMQP1_LINKS_MAX = 4096,
-    AMQP1_DELIVERIES_MAX = 64 * 1024,            /* Unsettled ones, in both directions. */
-    AMQP1_BUFFERED_MAX_BYTES = 64 * 1024 * 1024, /* Incomplete messages. */
     /* Proton keeps a delivery's buffer at its largest size, so it gets a message in chunks. */
     AMQP1_CHUNK_BYTES = 8192,
     /* Estimates of the memory in Proton. */

@@ -277,7 +277,10 @@ static void buffer_part(struct amqp1_link *l, struct amqp_text part)
     if (l->buffer.size + part.size > AMQP1_MESSAGE_MAX)
         amqp1_link_fail(l, amqp1_condition_of(ERR_TOO_LARGE), "a message exceeds %d bytes",
                         AMQP1_MESSAGE_MAX);
-    else if (total > AMQP1_BUFFERED_MAX_BYTES || !connection_may_wait(&c->base, total))
+    else if (!limit_admits(c->base.server->env, LIMIT_AMQP_BUFFERED_BYTES, total))
+        amqp1_link_fail(l, amqp1_condition_of(ERR_OVERLOADED), "%s",
+                        limit_message(c->base.server->env, LIMIT_AMQP_BUFFERED_BYTES));
+    else if (!connection_may_wait(&c->base, total))
         amqp1_link_fail(l, amqp1_condition_of(ERR_OVERLOADED), "%s",
                         limit_message(c->base.server->env, LIMIT_REQUEST_BYTES));
     else

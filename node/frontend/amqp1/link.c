@@ -1,6 +1,7 @@
 /* The life cycle of a link:
  *
  *    attach -> its destination -> accepted -> stopped -> its work is committed -> detach -> freed */
+#include "node/env/limit_usage.h"
 #include "node/frontend/amqp1/connection.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -20,9 +21,9 @@ void amqp1_link_attach(struct amqp1_session *s, const struct amqp1_frame *frame)
     struct amqp1_connection *c = s->connection;
     size_t bytes = sizeof(struct amqp1_link) + 2 * AMQP1_ENDPOINT_BYTES + amqp1_frame_cost(frame);
     /* A rejected link takes memory too, until the client detaches it, so these errors end the connection. */
-    if (c->link_count == AMQP1_LINKS_MAX) {
-        amqp1_fail(c, "amqp:resource-limit-exceeded", "this connection has reached the limit of %d links",
-                   AMQP1_LINKS_MAX);
+    if (!limit_admits(c->base.server->env, LIMIT_AMQP1_LINKS, c->link_count + 1)) {
+        amqp1_fail(c, "amqp:resource-limit-exceeded", "%s",
+                   limit_message(c->base.server->env, LIMIT_AMQP1_LINKS));
         return;
     }
     if (!amqp1_charge(c, bytes)) {
@@ -53,7 +54,7 @@ void amqp1_link_attach(struct amqp1_session *s, const struct amqp1_frame *frame)
     list_init(&l->busy_node);
     list_push(&c->links, &l->node);
     list_push(&s->links, &l->session_node);
-    c->link_count++;
+    limit_report(c->base.server->env, LIMIT_AMQP1_LINKS, c, ++c->link_count);
     c->frontend->links++;
     pn_link_set_context(l->pn, l);
     pn_terminus_copy(pn_link_source(l->pn), pn_link_remote_source(l->pn));
@@ -246,7 +247,7 @@ static void destroy(struct amqp1_link *l)
         amqp1_outgoing_destroy(l);
     amqp1_unbuffer(l);
     amqp1_refund(c, l->charged_bytes);
-    c->link_count--;
+    limit_report(c->base.server->env, LIMIT_AMQP1_LINKS, c, --c->link_count);
     c->frontend->links--;
     list_remove(&l->node);
     list_remove(&l->session_node);

@@ -1,4 +1,5 @@
 /* The coordinator of local transactions, on service/queues/transactions/queue_transaction.h. */
+#include "node/env/limit_usage.h"
 #include "node/frontend/amqp1/connection.h"
 #include "node/service/queues/transactions/queue_transaction.h"
 #include "proto/error.h"
@@ -6,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { TRANSACTIONS_MAX = AMQP1_SESSIONS_MAX, TRANSACTION_BYTES = 2048, ID_SIZE = 8 };
+enum { TRANSACTION_BYTES = 2048, ID_SIZE = 8 };
 
 struct amqp1_transaction {
     struct list node;
@@ -104,7 +105,7 @@ static void destroy(struct amqp1_transaction *t)
     struct amqp1_connection *c = t->controller->connection;
     queue_transaction_destroy(t->work);
     amqp1_refund(c, TRANSACTION_BYTES);
-    c->transaction_count--;
+    limit_report(c->base.server->env, LIMIT_AMQP1_TRANSACTIONS, c, --c->transaction_count);
     list_remove(&t->node);
     free(t);
 }
@@ -161,9 +162,9 @@ static void declare(struct amqp1_link *l, pn_delivery_t *d, const struct amqp1_f
         amqp1_incoming_reject(l, d, "amqp:not-implemented", AMQP1_NO_XA);
         return;
     }
-    if (c->transaction_count == TRANSACTIONS_MAX || !amqp1_charge(c, TRANSACTION_BYTES)) {
-        amqp1_incoming_reject(l, d, "amqp:resource-limit-exceeded",
-                              session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
+    if (!limit_admits(c->base.server->env, LIMIT_AMQP1_TRANSACTIONS, c->transaction_count + 1) ||
+        !amqp1_charge(c, TRANSACTION_BYTES)) {
+        amqp1_incoming_reject(l, d, "amqp:resource-limit-exceeded", limit_last_message(c->base.server->env));
         return;
     }
     struct amqp1_transaction *t = memory_zalloc(sizeof(*t));
@@ -174,7 +175,7 @@ static void declare(struct amqp1_link *l, pn_delivery_t *d, const struct amqp1_f
         &(struct queue_transaction_options){.vhost = c->vhost, .data = t, .committed = on_committed});
     list_init(&t->deliveries);
     list_push(&c->transactions, &t->node);
-    c->transaction_count++;
+    limit_report(c->base.server->env, LIMIT_AMQP1_TRANSACTIONS, c, ++c->transaction_count);
     set_state(d, AMQP1_DECLARED, t->id);
     amqp1_incoming_settle(l, d);
 }

@@ -50,12 +50,8 @@ static void count_rejection(struct server *s, struct env_stream *stream)
 
 static void reject(struct connection *c)
 {
-    char message[120];
     count_rejection(c->server, c->stream);
-    snprintf(message, sizeof(message),
-             "this node has %" PRIu32 " client connections and has reached max-connections",
-             c->server->config->max_connections);
-    connection_fail(c, ERR_OVERLOADED, message);
+    connection_fail(c, ERR_OVERLOADED, limit_message(c->server->env, LIMIT_CONNECTIONS));
 }
 
 static void on_overflow_timeout(struct env_timer *timer)

@@ -2,6 +2,7 @@
 #include "node/frontend/common/prelogin.h"
 #include "node/base/assert.h"
 #include "node/config/core_budget.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/common/admission.h"
 #include "node/frontend/common/connection.h"
 #include "proto/util/memory.h"
@@ -162,7 +163,8 @@ void prelogin_add(struct connection *c)
     if (host->set.count > host_limit(s->config))
         close_early(LIST_ITEM(list_first(&host->set.evictable), struct connection, prelogin.host_node),
                     PRELOGIN_EVICTED, "too many connections from this address have not logged in");
-    else if (s->prelogin.all.count > total_limit(s->config))
+    else if (!limit_admits_up_to(s->env, LIMIT_PRELOGIN_CONNECTIONS, total_limit(s->config),
+                                 s->prelogin.all.count))
         evict_oldest(s);
 }
 

@@ -13,6 +13,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Unlike the core's pool, this counts the connections of all cores, and those without a login. */
+static uint64_t read_connections(const void *server, enum limit_id id)
+{
+    (void)id;
+    return admission_client_count(server);
+}
+
 void server_init(struct server *s, const struct frontend *const *frontends)
 {
     ASSERT(s->env != NULL && s->config != NULL);
@@ -24,6 +31,7 @@ void server_init(struct server *s, const struct frontend *const *frontends)
     server_open_pools(s);
     pools_set_output(&s->service->sessions, &s->output_pool);
     list_init(&s->free_requests);
+    limit_watch(s->env, LIMIT_CONNECTIONS, read_connections, s);
     prelogin_table_init(s);
     server_metrics_add(s);
     s->api.logins = &s->http_logins;
@@ -327,5 +335,6 @@ void server_close(struct server *s)
     }
     request_pool_close(s);
     read_pool_close(&s->pool);
+    limit_unwatch(s->env, s);
     server_close_pools(s);
 }

@@ -1,6 +1,7 @@
 /* The flow control and life cycle of subscriptions; see subscription.h. */
-#include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/subscription.h"
+#include "node/env/limit_usage.h"
+#include "node/frontend/native/dispatch.h"
 #include "node/service/data/cursor.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
@@ -122,7 +123,8 @@ static void close_subscription(struct native_subscription *s)
         list_remove(&s->node);
         list_remove(&s->waiting_node);
         release_window(s);
-        s->connection->subscription_count--;
+        limit_report(s->connection->base.server->env, LIMIT_NATIVE_SUBSCRIPTIONS, s->connection,
+                     --s->connection->subscription_count);
     }
     if (s->request == NULL) {
         cursor_close(s->cursor);
@@ -254,9 +256,12 @@ void native_subscribe(struct request *r, const ProtobufCMessage *message)
         return;
     }
     struct fair_hold memory = {0};
-    if (c->subscription_count == SUBSCRIPTIONS_MAX ||
-        !session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, SUBSCRIPTION_BYTES, &memory)) {
-        request_fail(r, ERR_OVERLOADED, NULL);
+    if (!limit_admits(c->base.server->env, LIMIT_NATIVE_SUBSCRIPTIONS, c->subscription_count + 1)) {
+        request_fail(r, ERR_OVERLOADED, limit_message(c->base.server->env, LIMIT_NATIVE_SUBSCRIPTIONS));
+        return;
+    }
+    if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, SUBSCRIPTION_BYTES, &memory)) {
+        request_fail(r, ERR_OVERLOADED, limit_message(c->base.server->env, LIMIT_CLIENT_STATE_BYTES));
         return;
     }
     struct native_subscription *s = memory_zalloc(sizeof(*s));
@@ -267,7 +272,7 @@ void native_subscribe(struct request *r, const ProtobufCMessage *message)
     s->pushed_offset = m->offset;
     list_init(&s->waiting_node);
     list_push(&c->subscriptions, &s->node);
-    c->subscription_count++;
+    limit_report(c->base.server->env, LIMIT_NATIVE_SUBSCRIPTIONS, c, ++c->subscription_count);
     *(struct native_subscription **)request_state(r, sizeof(s)) = s;
     r->cancel = cancel_subscribe;
     s->cursor = cursor_open(&c->base.session, partition_id_of(m->topic_id.data, m->partition), m->offset,

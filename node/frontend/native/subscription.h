@@ -10,7 +10,6 @@
 #include "node/frontend/native/native_connection.h"
 
 enum {
-    SUBSCRIPTIONS_MAX = 10000, /* Limit per connection. */
     PUSH_MAX_BYTES = 1024 * 1024,
     /* The push window: the most bytes that one connection's subscriptions may have in pending reads and
      * unsent output. */

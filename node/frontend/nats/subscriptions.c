@@ -1,10 +1,11 @@
 /* SUB and UNSUB: maps the client's subscription ids (sids) to subscriptions of subjects/. */
 #include "node/base/hash.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 
-enum { SID_MAX = 64, SUBSCRIPTIONS_MAX = 65536 };
+enum { SID_MAX = 64 };
 
 enum { SERVICE_BYTES = 192 }; /* What the service keeps for a subscription, without its interest. */
 
@@ -34,6 +35,7 @@ static void destroy(struct nats_connection *c, struct nats_subscription *s)
     subject_wait_stop(&s->withdrawal);
     list_remove(&s->withdrawn_node);
     HASH_DEL(c->subscriptions, s);
+    limit_report(c->base.server->env, LIMIT_NATS_SUBSCRIPTIONS, c, HASH_COUNT(c->subscriptions));
     fair_hold_close(&s->memory);
     free(s);
 }
@@ -99,7 +101,7 @@ static void on_consumer_deleted(void *data)
 /* Returns the same results as subject_subscribe. */
 static int create(struct nats_connection *c, const struct nats_operation *op)
 {
-    if (HASH_COUNT(c->subscriptions) == SUBSCRIPTIONS_MAX)
+    if (!limit_admits(c->base.server->env, LIMIT_NATS_SUBSCRIPTIONS, HASH_COUNT(c->subscriptions) + 1))
         return ERR_OVERLOADED;
     size_t sid_size = strlen(op->sid) + 1;
     size_t size = sizeof(struct nats_subscription) + sid_size + strlen(op->subject) + 1;
@@ -128,6 +130,7 @@ static int create(struct nats_connection *c, const struct nats_operation *op)
         return rv;
     }
     HASH_ADD_STR(c->subscriptions, sid, s);
+    limit_report(c->base.server->env, LIMIT_NATS_SUBSCRIPTIONS, c, HASH_COUNT(c->subscriptions));
     c->has_new_subscriptions = true;
     return 0;
 }
@@ -149,13 +152,8 @@ void nats_subscribe(struct nats_connection *c, const struct nats_operation *op)
     }
     if (rv == 0)
         nats_acknowledge(c);
-    else if (rv == ERR_OVERLOADED)
-        nats_reject(c, "maximum subscriptions exceeded");
-    else if (rv == ERR_TOO_LARGE)
-        nats_reject(
-            c,
-            "maximum subscriptions exceeded: a user may have %d that repeat a subject or have many wildcards",
-            SUBJECT_OVERLAPS_MAX);
+    else if (rv == ERR_OVERLOADED || rv == ERR_TOO_LARGE)
+        nats_reject(c, "maximum subscriptions exceeded: %s", limit_last_message(c->base.server->env));
     else if (rv != ERR_SUBJECT_DENIED)
         nats_reject(c, "Invalid Subject");
     else if (op->group == NULL)

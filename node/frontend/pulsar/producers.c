@@ -1,6 +1,7 @@
 /* A producer is a sequencer, and each SEND is one of its groups. A SEND is also a `struct request` until its
  * response, which limits the memory in flight. */
 #include "node/base/hash.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/env/work/decode_pool.h"
 #include "node/frontend/common/request.h"
@@ -15,7 +16,6 @@
 #include <stdlib.h>
 
 enum {
-    PRODUCERS_MAX = 10000, /* For each connection. */
     PRODUCER_BYTES = 4096, /* The memory of an idle producer and its sequencer. */
     PRODUCER_NAME_MAX = 255,
     INLINE_EXPANSION_BYTES = 16 * 1024,
@@ -79,6 +79,7 @@ static void destroy(struct pulsar_producer *p)
     if (p->is_closing)
         pulsar_send_success(c, p->request_id);
     HASH_DELETE(hh, c->producers->by_id, p);
+    limit_report(c->base.server->env, LIMIT_PULSAR_PRODUCERS, c, HASH_CNT(hh, c->producers->by_id));
     if (p->is_named)
         HASH_DELETE(by_name, c->frontend->named_producers, p);
     sequencer_destroy(p->sequencer);
@@ -340,8 +341,8 @@ static const char *check_producer(const struct pulsar_connection *c, const Pulsa
         return "encrypted messages are not supported; encrypt the value in the application";
     if (request->name != NULL && strlen(request->name) > PRODUCER_NAME_MAX)
         return "a producer's name has at most 255 bytes";
-    if (HASH_CNT(hh, c->producers->by_id) >= PRODUCERS_MAX)
-        return "a connection has at most 10000 producers";
+    if (!limit_admits(c->base.server->env, LIMIT_PULSAR_PRODUCERS, HASH_CNT(hh, c->producers->by_id) + 1))
+        return limit_message(c->base.server->env, LIMIT_PULSAR_PRODUCERS);
     return NULL;
 }
 
@@ -418,6 +419,7 @@ void pulsar_producer_open(const struct pulsar_call *call, const struct topic_met
     p->is_new = !options.is_resending && options.ticket == 0;
     p->is_named = namesake == NULL;
     HASH_ADD(hh, c->producers->by_id, id, sizeof p->id, p);
+    limit_report(c->base.server->env, LIMIT_PULSAR_PRODUCERS, c, HASH_CNT(hh, c->producers->by_id));
     if (p->is_named)
         HASH_ADD_KEYPTR(by_name, c->frontend->named_producers, p->name, strlen(p->name), p);
 }

@@ -181,9 +181,8 @@ static const char *admit(struct sqs_request *r)
     if (strcmp(r->action->name, "ReceiveMessage") != 0)
         return NULL;
     if (!take_slot(r, r->server->receives, &r->receive))
-        return "The user has its share of this node's long polls. Use another node, or raise max-connections "
-               "and the limit of open files.";
-    return r->response->max_body_bytes == 0 ? "Unread responses have used up the user's share of memory."
+        return session_pool_message(&r->session, r->server->receives);
+    return r->response->max_body_bytes == 0 ? session_pool_message(&r->session, POOL_HTTP_RESPONSE_BYTES)
                                             : NULL;
 }
 
@@ -275,7 +274,7 @@ static void on_parsed(struct costly_job *work)
     if (call->input == NULL || !check_login_covers_action(r))
         sqs_fail(call, &r->error);
     else if (!take_input(r))
-        fail_with_status(r, ERR_OVERLOADED, "The user's requests in progress have too many JSON values.");
+        fail_with_status(r, ERR_OVERLOADED, session_pool_message(&r->session, POOL_HTTP_BODY_BYTES));
     else
         r->awaits_turn = true;
     if (r->awaits_turn && r->response->waits)
@@ -313,7 +312,7 @@ static void on_logged_in(struct sqs_request *r, int status)
     else if (r->call.request->body_status != 0) /* Only a certificate can have logged in without the body. */
         fail_with_status(r, ERR_NOT_READY, NULL);
     else if (!take_shares(r))
-        fail_with_status(r, ERR_OVERLOADED, "The user has its share of this node's requests in progress.");
+        fail_with_status(r, ERR_OVERLOADED, session_pool_message(&r->session, r->server->requests));
     else
         run_conversion(r, r->call.request->body.size, parse_input, on_parsed);
 }

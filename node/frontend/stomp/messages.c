@@ -1,4 +1,5 @@
 /* Handles SEND, and converts between frames and records (docs/reference/stomp.md). */
+#include "node/env/limit_usage.h"
 #include "node/frontend/common/destinations/address.h"
 #include "node/frontend/stomp/stomp_connection.h"
 #include "proto/amqp/header_types.h"
@@ -17,7 +18,7 @@
 #define HEADER_OMITTED   "flotilla-omitted-headers"
 #define DEAD_PREFIX      "flotilla-dead-"
 
-enum { ALIASES_MAX = 1024, DEFAULT_PRIORITY = 4, NUMBER_SIZE = 32 };
+enum { DEFAULT_PRIORITY = 4, NUMBER_SIZE = 32 };
 
 /* ---- addresses ---- */
 
@@ -45,9 +46,8 @@ static bool resolve_alias(struct stomp_connection *c, struct destination *d)
             return true;
         }
     }
-    if (c->alias_count == ALIASES_MAX)
-        return stomp_reject(c, "a connection can have at most %d temporary destinations; reuse one",
-                            ALIASES_MAX);
+    if (!limit_admits(c->base.server->env, LIMIT_STOMP_TEMPORARIES, c->alias_count + 1))
+        return stomp_reject(c, "%s", limit_message(c->base.server->env, LIMIT_STOMP_TEMPORARIES));
     struct fair_hold memory = {0};
     if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, sizeof(struct alias), &memory))
         return stomp_reject(c, "%s", session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
@@ -55,7 +55,7 @@ static bool resolve_alias(struct stomp_connection *c, struct destination *d)
     a->memory = memory;
     strcpy(a->name, d->name);
     list_push(&c->aliases, &a->node);
-    c->alias_count++;
+    limit_report(c->base.server->env, LIMIT_STOMP_TEMPORARIES, c, ++c->alias_count);
     destination_create_temporary(c->destinations, stomp_destination_req(c), d->kind, on_temporary_created);
     return stomp_suspend(c, c->stage);
 }
@@ -79,6 +79,7 @@ bool stomp_resolve(struct stomp_connection *c, const char *address, const char *
 
 void stomp_aliases_close(struct stomp_connection *c)
 {
+    limit_report(c->base.server->env, LIMIT_STOMP_TEMPORARIES, c, 0);
     while (!list_empty(&c->aliases)) {
         struct alias *a = LIST_ITEM(list_first(&c->aliases), struct alias, node);
         list_remove(&a->node);

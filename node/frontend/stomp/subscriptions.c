@@ -1,6 +1,7 @@
 /* Handles SUBSCRIBE, UNSUBSCRIBE, ACK and NACK, and keeps the deliveries that await one of the last two. */
 #include "node/api/values.h"
 #include "node/base/hash.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/common/describe.h"
 #include "node/frontend/common/destinations/address.h"
 #include "node/frontend/common/destinations/browser.h"
@@ -13,9 +14,7 @@
 #include <stdlib.h>
 
 enum {
-    SUBSCRIPTIONS_MAX = 4096,
-    UNACKED_MAX = 4 * PREFETCH_MAX, /* Of a connection. */
-    DEFAULT_PREFETCH = 1000,        /* As in ActiveMQ. */
+    DEFAULT_PREFETCH = 1000, /* As in ActiveMQ. */
 };
 /* Makes a selector compare a header, which is always text in STOMP, with a number or a boolean. */
 #define CONVERTING_SELECTOR "convert_string_expressions:"
@@ -95,7 +94,8 @@ void stomp_update_flow(struct connection *base)
 {
     struct stomp_connection *c = stomp_connection_of(base);
     bool paused = !connection_admits_deliveries(base, 0) ||
-                  HASH_COUNT(c->unacked) - c->planned_count >= UNACKED_MAX ||
+                  !limit_admits(c->base.server->env, LIMIT_STOMP_UNACKED,
+                                HASH_COUNT(c->unacked) - c->planned_count + 1) ||
                   (c->waits & STOMP_WAIT_CLOSE) != 0;
     if (paused == c->deliveries_paused)
         return;
@@ -190,7 +190,8 @@ static void destroy(struct stomp_subscription *s, struct request *receipt)
     subscription_release(s->subscribed);
     while (!list_empty(&s->unacked))
         remove_delivery(LIST_ITEM(list_first(&s->unacked), struct stomp_delivery, node));
-    s->connection->subscription_count--;
+    limit_report(s->connection->base.server->env, LIMIT_STOMP_SUBSCRIPTIONS, s->connection,
+                 --s->connection->subscription_count);
     list_remove(&s->node);
     list_remove(&s->unflushed_node);
     fair_hold_close(&s->memory);
@@ -304,8 +305,8 @@ static bool read_subscribe(struct stomp_connection *c, const struct stomp_frame 
         find_subscription(c, s->id) != NULL)
         return stomp_reject(c, "SUBSCRIBE needs the header id, with an unused text of at most %d bytes",
                             STOMP_ID_MAX);
-    if (c->subscription_count == SUBSCRIPTIONS_MAX)
-        return stomp_reject(c, "a connection can have at most %d subscriptions", SUBSCRIPTIONS_MAX);
+    if (!limit_admits(c->base.server->env, LIMIT_STOMP_SUBSCRIPTIONS, c->subscription_count + 1))
+        return stomp_reject(c, "%s", limit_message(c->base.server->env, LIMIT_STOMP_SUBSCRIPTIONS));
     for (const struct stomp_header *h = f->headers; h < f->headers + f->header_count; h++)
         if (is_unsupported(h))
             return stomp_reject(
@@ -393,7 +394,7 @@ bool stomp_handle_subscribe(struct stomp_connection *c, const struct stomp_frame
     list_init(&s->unacked);
     list_init(&s->unflushed_node);
     list_push(&c->subscriptions, &s->node);
-    c->subscription_count++;
+    limit_report(c->base.server->env, LIMIT_STOMP_SUBSCRIPTIONS, c, ++c->subscription_count);
     if (wanted.is_browser)
         s->source = browser_open(&c->base.session,
                                  &(struct browser_options){s->subscribed->queue_id, s->subscribed->selector,
@@ -539,6 +540,7 @@ void stomp_end_planned(struct stomp_transaction *t, bool is_committed)
         if (s->is_retired && s->planned_count == 0 && s->last_transaction < oldest)
             destroy(s, NULL);
     }
-    if (is_committed || HASH_COUNT(t->connection->unacked) >= UNACKED_MAX)
+    if (is_committed || HASH_COUNT(t->connection->unacked) >=
+                            limit_value(t->connection->base.server->env, LIMIT_STOMP_UNACKED))
         stomp_update_flow(&t->connection->base);
 }

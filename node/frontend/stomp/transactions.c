@@ -1,11 +1,11 @@
 /* Handles BEGIN, COMMIT and ABORT. */
+#include "node/env/limit_usage.h"
 #include "node/frontend/stomp/stomp_connection.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { TRANSACTIONS_MAX = 64 };
 enum { AWAITS_EARLIER, COMMITS, IS_COMMITTED };
 
 static struct stomp_transaction *find(const struct stomp_connection *c, const char *id)
@@ -21,7 +21,8 @@ static struct stomp_transaction *find(const struct stomp_connection *c, const ch
 static void destroy(struct stomp_transaction *t, bool is_committed)
 {
     queue_transaction_destroy(t->queued);
-    t->connection->transaction_count--;
+    limit_report(t->connection->base.server->env, LIMIT_STOMP_TRANSACTIONS, t->connection,
+                 --t->connection->transaction_count);
     list_remove(&t->node);
     stomp_end_planned(t, is_committed);
     free(t);
@@ -55,8 +56,8 @@ bool stomp_handle_begin(struct stomp_connection *c, const struct stomp_frame *f)
     if (id == NULL || strlen(id) > STOMP_ID_MAX || find(c, id) != NULL)
         return stomp_reject(c, "BEGIN needs the header transaction, with an unused id of at most %d bytes",
                             STOMP_ID_MAX);
-    if (c->transaction_count == TRANSACTIONS_MAX)
-        return stomp_reject(c, "a connection can have at most %d open transactions", TRANSACTIONS_MAX);
+    if (!limit_admits(c->base.server->env, LIMIT_STOMP_TRANSACTIONS, c->transaction_count + 1))
+        return stomp_reject(c, "%s", limit_message(c->base.server->env, LIMIT_STOMP_TRANSACTIONS));
     struct stomp_transaction *t = memory_zalloc(sizeof *t);
     t->connection = c;
     t->number = ++c->transactions_begun;
@@ -66,7 +67,7 @@ bool stomp_handle_begin(struct stomp_connection *c, const struct stomp_frame *f)
         &c->base.session,
         &(struct queue_transaction_options){c->vhost, .data = t, .committed = on_committed});
     list_push(&c->transactions, &t->node);
-    c->transaction_count++;
+    limit_report(c->base.server->env, LIMIT_STOMP_TRANSACTIONS, c, ++c->transaction_count);
     return true;
 }
 

@@ -1,8 +1,9 @@
 /* Searches the logs that this node leads; see node_search.h. */
+#include "node/monitor/trace/node_search.h"
 #include "node/config/config.h"
 #include "node/coordinator/coordinator.h"
+#include "node/env/limit_usage.h"
 #include "node/monitor/trace/log_search.h"
-#include "node/monitor/trace/node_search.h"
 #include "node/monitor/trace/traced_log.h"
 #include "node/monitor/trace/tracer.h"
 #include "node/service/groups/positions.h"
@@ -15,7 +16,6 @@
 #include <stdlib.h>
 
 enum {
-    SEARCHES_MAX = 4,
     LANES = 2, /* The logs that one search reads concurrently. All lanes together leave half of the workers
                   free. */
     LOGS_PER_STEP = 256,
@@ -210,7 +210,7 @@ int node_search_start(struct tracer *tracer, const struct session *session, stru
 {
     struct service *s = session->service;
     struct trace_id id;
-    if (tracer->search_count == SEARCHES_MAX)
+    if (!limit_admits(s->env, LIMIT_TRACE_SEARCHES, tracer->search_count + 1))
         return ERR_OVERLOADED;
     Flotilla__Trace__PeerRequest *m =
         request.size <= REQUEST_BYTES_MAX

@@ -9,6 +9,7 @@
  * again and again. They count against the cache's budget. */
 #include "node/partition/tiering/read.h"
 
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
 #include "node/partition/tiering/remote_call.h"
@@ -72,7 +73,8 @@ static bool is_ready(const struct remote_load *load)
 
 static bool is_surplus(const struct remote_load *load)
 {
-    return load->partition->broker->loads.count > REMOTE_LOADS_MAX;
+    return !limit_admits(load->partition->broker->options.env, LIMIT_REMOTE_LOADS,
+                         load->partition->broker->loads.count);
 }
 
 static void load_destroy(struct remote_load *load)

@@ -84,8 +84,6 @@ void partition_read_close(struct partition_read *read); /* The result's slices s
 
 /* ---- for the partition module ---- */
 
-enum { REMOTE_LOADS_MAX = 1024 }; /* Beyond this number on a node, a load ends with its last waiter. */
-
 /* The loads of a node. */
 struct remote_loads {
     unsigned count;

@@ -1,5 +1,6 @@
 /* Verifies a producer's claim before its transaction opens in the partition (see verification.h). */
 #include "node/cluster/role.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
 #include "node/partition/producers/own_id.h"
@@ -9,8 +10,6 @@
 #include <string.h>
 
 enum {
-    QUESTIONS_MAX = 16384, /* Per node. */
-    WAITERS_MAX = 256,     /* Per question. */
     /* One producer's held batches may use at most 1/PRODUCER_SHARE of the node's limit. */
     PRODUCER_SHARE = 4,
 };
@@ -296,8 +295,9 @@ static struct verification *add_waiter(struct partition *p, const struct transac
     struct verification *v = find(p, claim->producer_id);
     if (exceeds(verifier->held_bytes, size, limit))
         return NULL;
-    if (v == NULL ? verifier->questions == QUESTIONS_MAX
-                  : v->waiters == WAITERS_MAX || exceeds(v->held_bytes, size, limit / PRODUCER_SHARE))
+    if (v == NULL ? !limit_admits(partition_env(p), LIMIT_VERIFICATIONS, verifier->questions + 1)
+                  : !limit_admits(partition_env(p), LIMIT_VERIFICATION_WAITERS, v->waiters + 1) ||
+                        exceeds(v->held_bytes, size, limit / PRODUCER_SHARE))
         return NULL;
     if (v == NULL)
         v = ask(p, claim);

@@ -1,5 +1,6 @@
 #include "node/queue/leader/requests.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
@@ -15,7 +16,6 @@
 #include <stdlib.h>
 
 enum {
-    REQUESTS_MAX = 4096, /* Per queue. */
     /* A busy queue may always have a read pending, so a request waits only this long for exact counts. */
     COUNT_WAIT_MS = 1000,
 };
@@ -59,7 +59,8 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
     struct leader *l = q->leader;
     struct leader_scan *scan = NULL;
     char message[160] = "";
-    int status = q->request_count < REQUESTS_MAX ? 0 : ERR_OVERLOADED;
+    int status =
+        limit_admits(q->leader->log->env, LIMIT_QUEUE_REQUESTS, q->request_count + 1) ? 0 : ERR_OVERLOADED;
     if (status == 0 && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SCAN)
         status = scan_create(frame->scan, &scan, message, sizeof(message));
     if (status == 0 && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE)

@@ -210,6 +210,7 @@ void queue_router_destroy(struct queue_router *r)
     replies_destroy(r);
     placer_destroy(r->placer);
     takers_destroy(r->takers);
+    fair_pool_close(&r->transactions.pool);
     ASSERT(r->logs == NULL && list_empty(&r->inspections) && list_empty(&r->removals) &&
            list_empty(&r->stream_readers));
     for (size_t i = 0; i < ROUTER_METRICS; i++)

@@ -1,6 +1,6 @@
 /* Lists and verifies an archive for a client: the cluster's own, or the one at a URL, which lets an empty
  * cluster examine the archive of a lost one. A URL makes the node use its credentials and files, so it needs
- * `alter` on the cluster. A node runs at most LISTINGS_MAX listings and one verification.
+ * `alter` on the cluster. A node runs at most LIMIT_ARCHIVE_LISTINGS listings and one verification.
  *
  * A function that fails writes a message for the client. Times are in ms since the epoch. */
 #ifndef SERVICE_BACKUP_INSPECTOR_H
@@ -10,7 +10,7 @@
 #include "node/service/service.h"
 #include "proto/schema/archive.pb-c.h"
 
-enum { INSPECTOR_MESSAGE_SIZE = 512, LISTINGS_MAX = 2, LISTED_RESTORE_POINTS_MAX = 100 };
+enum { INSPECTOR_MESSAGE_SIZE = 512, LISTED_RESTORE_POINTS_MAX = 100 };
 
 void inspector_start(struct service *s);
 /* Ends the verification. Every listing must have ended. */

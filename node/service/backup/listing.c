@@ -2,6 +2,7 @@
  * window. */
 #include "node/archive/backup/damage.h"
 #include "node/archive/catalog/history.h"
+#include "node/env/limit_usage.h"
 #include "node/service/backup/internal.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -185,9 +186,8 @@ static int start(const struct session *session, struct listing_req *req, const s
     int status = inspector_authorize(session, query->url != NULL ? ACL_ALTER : ACL_DESCRIBE, message);
     if (status != 0)
         return status;
-    if (s->inspector->listings == LISTINGS_MAX) {
-        snprintf(message, INSPECTOR_MESSAGE_SIZE,
-                 "the node is listing archives for other clients; try again");
+    if (!limit_admits(s->env, LIMIT_ARCHIVE_LISTINGS, s->inspector->listings + 1)) {
+        snprintf(message, INSPECTOR_MESSAGE_SIZE, "%s", limit_message(s->env, LIMIT_ARCHIVE_LISTINGS));
         return ERR_OVERLOADED;
     }
     if ((status = inspector_open_bucket(s, query->url, &bucket, message)) != 0)

@@ -3,6 +3,7 @@
 #include "node/service/data/partition_query.h"
 #include "node/base/assert.h"
 
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/skips.h"
 #include "node/service/data/query_execution.h"
@@ -23,7 +24,6 @@ enum {
     RETRY_MAX_MS = 50,
     SCAN_TIMEOUT_MS = 60000, /* Replaces both timeouts if the work grows with the topic. */
     RELAY_TIMEOUT_MS = 3000, /* Leaves time to ask the successor of a leader that does not respond. */
-    EXECUTIONS_MAX = 64,     /* Each may hold a batch in memory. Further queries are repeated later. */
 };
 
 struct partition_queries {
@@ -285,7 +285,8 @@ static int attempt(struct pending_query *p)
         p->is_relayed = status == 0;
         return status;
     }
-    if (all->execution_count == EXECUTIONS_MAX && !p->request.waits)
+    if (!p->request.waits &&
+        !limit_admits(p->session->service->env, LIMIT_QUERY_EXECUTIONS, all->execution_count + 1))
         return ERR_OVERLOADED;
     all->execution_count += !p->request.waits;
     p->execution = query_execute(p->session, &p->request, on_executed, p);
@@ -459,7 +460,8 @@ static void serve(void *data, struct relayed_request *r, const struct session *s
         (request->action == FLOTILLA__QUERY__ACTION__STREAM &&
          (request->stream == NULL || request->stream->action > STREAM_PURGE))) {
         relay_respond(r, ERR_PROTOCOL, slice_none());
-    } else if (all->execution_count == EXECUTIONS_MAX && !request->waits) {
+    } else if (!request->waits &&
+               !limit_admits(session->service->env, LIMIT_QUERY_EXECUTIONS, all->execution_count + 1)) {
         relay_respond(r, ERR_OVERLOADED, slice_none());
     } else {
         struct served_query *q = memory_alloc(sizeof *q);

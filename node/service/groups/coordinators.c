@@ -3,6 +3,7 @@
 #include "node/cluster/clock/served_time.h"
 #include "node/cluster/role.h"
 #include "node/config/memory_budget.h"
+#include "node/env/limit_usage.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/groups/share_members.h"
@@ -13,17 +14,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Size limits for the group tables of one __consumer_offsets partition. With up to 32 MiB of offsets, the
- * snapshot then stays below 48 MiB, the most that can be sent to a lagging replica. */
-enum { NATIVE_TABLE_BYTES_MAX = 8 * 1024 * 1024, CLASSIC_TABLE_BYTES_MAX = 6 * 1024 * 1024 };
-
 /* Limits of classic groups. */
 enum {
     CLASSIC_SESSION_MIN_MS = 6000,
     CLASSIC_SESSION_MAX_MS = 30 * 60 * 1000,
-    /* Higher than Kafka's limit of 1 MiB per group, because Kafka does not count the metadata of protocols
-     * that were not chosen. */
-    CLASSIC_BYTES_MAX = 4 * 1024 * 1024,
 };
 
 /* A copy of a topic's name and id. The metadata cannot be referenced, because it is freed and rebuilt when
@@ -229,7 +223,7 @@ struct coordinators *coordinators_create(struct service *s)
                    .poll_interval_ms = (uint32_t)config->group_consumer_heartbeat_ms,
                    .members_max = config->group_max_members,
                    .groups_max = config->max_groups,
-                   .table_bytes_max = NATIVE_TABLE_BYTES_MAX},
+                   .table_bytes_max = limit_value(NULL, LIMIT_MEMBER_BYTES)},
         .offsets_retention_ms = config->offsets_retention_ms,
         .expiry_check_ms = config->retention_check_ms,
         .topics = topics,
@@ -246,8 +240,8 @@ struct coordinators *coordinators_create(struct service *s)
                                  .session_max_ms = CLASSIC_SESSION_MAX_MS,
                                  .members_max = config->group_max_members,
                                  .groups_max = config->max_groups,
-                                 .bytes_max = CLASSIC_BYTES_MAX,
-                                 .table_bytes_max = CLASSIC_TABLE_BYTES_MAX,
+                                 .bytes_max = limit_value(NULL, LIMIT_CLASSIC_GROUP_BYTES),
+                                 .table_bytes_max = limit_value(NULL, LIMIT_CLASSIC_TABLE_BYTES),
                                  .node_bytes_max = memory_budget_table_bytes(config)},
                     .joined = classic_members_joined,
                     .synced = classic_members_synced},

@@ -1,8 +1,9 @@
 /* Keeps the members of share groups, assigns partitions to them, and ends their sessions. */
+#include "node/service/groups/share_members.h"
 #include "node/config/config.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/service/groups/group_op.h"
-#include "node/service/groups/share_members.h"
 #include "node/service/groups/share_queues.h"
 #include "node/service/groups/share_settings.h"
 #include "node/service/metadata_view.h"
@@ -10,6 +11,7 @@
 #include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
@@ -227,7 +229,8 @@ static bool may_add_group(const struct share_members *t, const struct group_req 
                                               .used = (double)t->groups.count / groups_max,
                                               .exists = has_members,
                                               .context = t->service};
-    return t->groups.count < groups_max && creators_admit(req->session, &creation);
+    return limit_admits_up_to(t->service->env, LIMIT_SHARE_GROUPS, groups_max, t->groups.count + 1) &&
+           creators_admit(req->session, &creation);
 }
 
 int share_members_renew(struct share_members *t, const struct share_heartbeat_req *req,
@@ -242,8 +245,9 @@ int share_members_renew(struct share_members *t, const struct share_heartbeat_re
         return ERR_UNKNOWN_MEMBER;
     if (!is_new && fair_hold_room(&m->memory) == 0 && adds_topic(m, req))
         return ERR_GROUP_FULL;
-    if (is_new &&
-        (g != NULL ? g->members.count >= s->config->group_max_members : !may_add_group(t, &req->base)))
+    if (is_new && (g != NULL ? !limit_admits_up_to(s->env, LIMIT_SHARE_GROUP_MEMBERS,
+                                                   s->config->group_max_members, g->members.count + 1)
+                             : !may_add_group(t, &req->base)))
         return ERR_GROUP_FULL;
     if (is_new) {
         struct fair_hold memory = {0};
@@ -314,6 +318,15 @@ static double read_count(void *data)
     return (double)((const struct share_members *)data)->count;
 }
 
+static uint64_t read_usage(const void *data, enum limit_id id)
+{
+    const struct share_members *t = data;
+    uint64_t most = id == LIMIT_SHARE_GROUPS ? t->groups.count : 0;
+    for (size_t i = 0; id == LIMIT_SHARE_GROUP_MEMBERS && i < t->groups.count; i++)
+        most = max_u64(most, ((const struct share_group *)t->groups.items[i])->members.count);
+    return most;
+}
+
 struct share_members *share_members_create(struct service *s)
 {
     struct share_members *t = memory_zalloc(sizeof(*t));
@@ -323,6 +336,8 @@ struct share_members *share_members_create(struct service *s)
     metrics_add_counter(s->metrics, &t->timeouts_metric, "flotilla_share_group_timeouts_total",
                         "Members of share groups that were removed for missing heartbeats.", "",
                         &t->timeouts);
+    limit_watch(s->env, LIMIT_SHARE_GROUPS, read_usage, t);
+    limit_watch(s->env, LIMIT_SHARE_GROUP_MEMBERS, read_usage, t);
     return t;
 }
 
@@ -331,6 +346,7 @@ void share_members_destroy(struct share_members *t)
     env_timer_stop(t->service->env, &t->sweep);
     metrics_remove(&t->count_metric);
     metrics_remove(&t->timeouts_metric);
+    limit_unwatch(t->service->env, t);
     sorted_set_clear(&t->groups, group_destroy);
     free(t);
 }

@@ -2,6 +2,7 @@
 #include "node/service/queue_router/reply.h"
 
 #include "node/base/assert.h"
+#include "node/env/limit_usage.h"
 #include "node/service/queue_router/router.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -10,7 +11,6 @@
 
 enum {
     TOKEN_LENGTH = 32,
-    REPLY_WINDOW_BYTES = 32 * 1024 * 1024, /* Limit on the replies in flight to one node. */
 };
 
 struct reply_address {
@@ -109,7 +109,7 @@ void replies_send(struct queue_router *r, const char *address, const struct reco
     char *token = parse_address(address, &node_id);
     struct reply_window *window =
         token != NULL && queue_link_is_up(r->link, node_id) ? open_window(r, node_id) : NULL;
-    if (window == NULL || window->bytes >= REPLY_WINDOW_BYTES) {
+    if (window == NULL || !limit_admits(r->env, LIMIT_REPLY_BYTES, window->bytes + 1)) {
         r->counters.dropped_replies++;
         return;
     }

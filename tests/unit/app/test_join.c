@@ -484,7 +484,7 @@ static void test_full_cluster_rejects_a_node(void **state)
         crash(h);
         sim_disk_wipe(h->host);
     }
-    assert_rejected(w, with_id(h, CLUSTER_HOSTS_MAX + 1), ERR_TOO_LARGE, "which is the limit");
+    assert_rejected(w, with_id(h, CLUSTER_HOSTS_MAX + 1), ERR_TOO_LARGE, "limit nodes is reached");
 }
 
 static void test_plain_text_join_cannot_bypass_access_control(void **state)

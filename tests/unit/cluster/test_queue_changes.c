@@ -317,7 +317,7 @@ static void test_bindings_beyond_the_limit_are_rejected(void **state)
     strcpy(key, "another");
     cluster_add_binding(cluster_of(f, 1), &o.op, "/", &binding, on_done);
     assert_int_equal(await_operation(f, &o), ERR_TOO_LARGE);
-    assert_non_null(strstr(o.op.message, "200000 of 200000 bindings"));
+    assert_non_null(strstr(o.op.message, "limit bindings is reached (200000"));
 }
 
 static void test_definitions_beyond_the_size_limits_are_rejected(void **state)

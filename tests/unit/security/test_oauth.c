@@ -193,6 +193,7 @@ static int redeem(struct fixture *f, struct login *login, const char *host)
 static void test_waiting_grants_are_limited_for_each_address(void **state)
 {
     struct fixture *f = *state;
+    enum { OAUTH_GRANTS_PER_HOST = 8 };
     struct login flood[1 + OAUTH_GRANTS_PER_HOST], further, other; /* The first one does not wait. */
     strcpy(f->config.security.oauth_issuer, "http://127.0.0.1:1");
     strcpy(f->config.security.oauth_client_id, "console");

@@ -31,7 +31,7 @@ static int await(void)
     run_until(node.cluster.env, is_done, &op, 60000);
     int status = op.status;
     if (status != 0)
-        assert_string_equal(op.message, METADATA_FULL_TEXT);
+        assert_non_null(strstr(op.message, "limit metadata_bytes"));
     op = (struct cluster_op){0};
     return status;
 }

@@ -96,13 +96,12 @@ static void write_error(struct http_response *response, int error, const char *d
 }
 
 /* Replaces a body that is too large with an error, and then returns false. */
-static bool limit_memory(struct http_response *response)
+static bool limit_memory(const struct api *api, struct http_response *response)
 {
     if (response->body.size <= response->max_body_bytes)
         return true;
     bytes_close(&response->body);
-    write_error(response, ERR_OVERLOADED,
-                session_pool_message(http_login_session(r->login), POOL_HTTP_RESPONSE_BYTES));
+    write_error(response, ERR_OVERLOADED, limit_message(api->service->env, LIMIT_HTTP_RESPONSE_BYTES));
     return false;
 }
 
@@ -139,7 +138,7 @@ static void write_events(struct bytes *out, json_t *result)
 /* Completes a response whose body has the events of `result`. */
 static void continue_stream(struct api *api, struct http_response *response, json_t *result)
 {
-    if (!limit_memory(response))
+    if (!limit_memory(api, response))
         return;
     http_continue(response, id_of(result));
     response->content_type = EVENT_STREAM_TYPE;
@@ -493,7 +492,7 @@ bool api_handle(struct api *api, const struct api_dialect *dialect, const struct
     }
     /* Only the result of a read can be dropped, because a client must learn the outcome of a change. */
     if (http_is_read(request) && response->continuation == NULL)
-        (void)limit_memory(response);
+        (void)limit_memory(api, response);
     if (!continues_stream) {
         api->responses[(response->status >= 400) + (response->status >= 500)]++;
         dialect->finish(request, response);

@@ -3,6 +3,7 @@
  * A named subscription's queue has the definition in its attributes, and every consumer repeats the binding.
  * A crash between the two steps thus leaves a subscription that was never confirmed, and that its next
  * consumer completes. */
+#include "node/env/limit_usage.h"
 #include "node/frontend/common/destinations/address.h"
 #include "node/selector/selector.h"
 #include "node/service/queue_access.h"
@@ -22,9 +23,7 @@
 #define ATTRIBUTE_NO_LOCAL    MANAGER ".no-local"
 
 enum {
-    OPS_MAX = 4096,         /* Limit on the pending calls of one connection, including canceled ones. */
-    TEMPORARIES_MAX = 4096, /* Limit on its temporary topics. The queues count against the user's share. */
-    LOOKUPS_MAX = 4,        /* Limits a call whose queue other clients replace again and again. */
+    LOOKUPS_MAX = 4, /* Limits a call whose queue other clients replace again and again. */
     ORIGIN_PART_SIZE = 16,
 };
 
@@ -174,10 +173,9 @@ static struct destination_op *op_start(struct destinations *all, struct destinat
                                        destination_cb cb)
 {
     struct destination_op *op = op_create(all, req, cb);
-    if (all->op_count <= OPS_MAX)
+    if (limit_admits(op->env, LIMIT_DESTINATION_REQUESTS, all->op_count))
         return op;
-    fail(op, ERR_OVERLOADED, "this connection has %d pending requests for destinations; wait for them",
-         OPS_MAX);
+    fail(op, ERR_OVERLOADED, "%s", limit_message(op->env, LIMIT_DESTINATION_REQUESTS));
     return NULL;
 }
 
@@ -333,6 +331,7 @@ void destinations_close(struct destinations *all)
         list_remove(&t->node);
         free(t);
     }
+    limit_report(all->session->service->env, LIMIT_TEMPORARY_TOPICS, all, 0);
     queues_end_session(all->session);
     free(all->client_id);
     free(all);
@@ -485,13 +484,13 @@ void destination_create_temporary(struct destinations *all, struct destination_r
     if (destination_is_queue(&op->destination)) {
         op->destination = (struct destination){.kind = DESTINATION_TEMPORARY_QUEUE, .must_exist = true};
         declare_queue(op, on_temporary_declared);
-    } else if (all->topic_count == TEMPORARIES_MAX) {
-        fail(op, ERR_OVERLOADED, "this connection has %d temporary topics; delete some", TEMPORARIES_MAX);
+    } else if (!limit_admits(op->env, LIMIT_TEMPORARY_TOPICS, all->topic_count + 1)) {
+        fail(op, ERR_OVERLOADED, "%s", limit_message(op->env, LIMIT_TEMPORARY_TOPICS));
     } else {
         struct temporary_topic *t = memory_zalloc(sizeof *t);
         write_random(all, 32, stpcpy(t->name, TEMPORARY_TOPIC_PREFIX));
         list_push(&all->topics, &t->node);
-        all->topic_count++;
+        limit_report(all->session->service->env, LIMIT_TEMPORARY_TOPICS, all, ++all->topic_count);
         op->destination.kind = DESTINATION_TEMPORARY_TOPIC;
         strcpy(op->destination.name, t->name);
         finish(op, 0);
@@ -508,7 +507,7 @@ void destination_delete_temporary(struct destinations *all, const struct destina
             delete_own_queue(all, d->name);
     } else if (d->kind == DESTINATION_TEMPORARY_TOPIC && (t = find_temporary_topic(all, d->name)) != NULL) {
         list_remove(&t->node);
-        all->topic_count--;
+        limit_report(all->session->service->env, LIMIT_TEMPORARY_TOPICS, all, --all->topic_count);
         free(t);
     }
 }

@@ -1,6 +1,7 @@
 /* The table of fetch sessions, and the partitions of each. */
 #include "node/frontend/kafka/data/fetch_session.h"
 #include "node/env/env.h"
+#include "node/env/limit_usage.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -85,7 +86,8 @@ static void remove_session(struct fetch_sessions *all, struct fetch_session *s)
 /* Evicts idle sessions until `sessions` and `bytes` more fit. Returns false if they still do not. */
 static bool make_space(struct fetch_sessions *all, unsigned sessions, size_t bytes)
 {
-    while (HASH_COUNT(all->by_id) + sessions > all->max_count || all->size_bytes + bytes > all->max_bytes) {
+    while (!limit_admits(all->env, LIMIT_FETCH_SESSIONS, HASH_COUNT(all->by_id) + sessions) ||
+           !limit_admits(all->env, LIMIT_FETCH_SESSION_BYTES, all->size_bytes + bytes)) {
         if (list_empty(&all->by_use))
             return false;
         struct fetch_session *oldest = LIST_ITEM(list_first(&all->by_use), struct fetch_session, node);
@@ -302,8 +304,18 @@ static double read_bytes(void *data)
     return (double)all->size_bytes;
 }
 
+static uint64_t read_usage(const void *data, enum limit_id id)
+{
+    const struct fetch_sessions *all = data;
+    return id == LIMIT_FETCH_SESSIONS ? HASH_COUNT(all->by_id) : all->size_bytes;
+}
+
 void fetch_sessions_init(struct fetch_sessions *all, struct metrics *metrics)
 {
+    (void)limit_configure(all->env, LIMIT_FETCH_SESSIONS, all->max_count);
+    (void)limit_configure(all->env, LIMIT_FETCH_SESSION_BYTES, all->max_bytes);
+    limit_watch(all->env, LIMIT_FETCH_SESSIONS, read_usage, all);
+    limit_watch(all->env, LIMIT_FETCH_SESSION_BYTES, read_usage, all);
     list_init(&all->by_use);
     metrics_add_gauge(metrics, &all->count_metric, "flotilla_kafka_fetch_sessions", "Open fetch sessions.",
                       "", read_count, all);
@@ -318,6 +330,7 @@ void fetch_sessions_init(struct fetch_sessions *all, struct metrics *metrics)
 
 void fetch_sessions_close(struct fetch_sessions *all)
 {
+    limit_unwatch(all->env, all);
     while (all->by_id != NULL)
         remove_session(all, all->by_id);
     metrics_remove(&all->count_metric);

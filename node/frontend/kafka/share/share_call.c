@@ -1,6 +1,7 @@
 /* Runs the calls of share sessions. A fetch polls in rounds. Each round divides the remaining records and
  * bytes among partitions that have reported work, so a member never leases more than it has asked for. */
 #include "node/frontend/kafka/share/share_call.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/kafka/share/share_session.h"
 #include "node/service/data/fetch.h"
 #include "node/service/groups/member_rules.h"
@@ -364,10 +365,11 @@ static int enter_session(struct share_sessions *all, struct share_call *call)
     if (s == NULL && !opens)
         return reject(call, ERR_NOT_FOUND, "this node has no such share session; open a new one");
     if (opens && (s = share_session_open(all, call)) == NULL)
-        return reject(call, ERR_OVERLOADED, "the node or the connection has too many share sessions");
+        return reject(call, ERR_OVERLOADED, limit_last_message(call->client->service->env));
     if (!share_session_update(s, call)) {
+        const char *message = limit_last_message(call->client->service->env);
         share_session_destroy(s);
-        return reject(call, ERR_OVERLOADED, "the share sessions have too many partitions");
+        return reject(call, ERR_OVERLOADED, message);
     }
     s->next_epoch = call->epoch == INT32_MAX ? 1 : call->epoch + 1;
     s->call = call;

@@ -15,8 +15,6 @@
 enum {
     SHARE_EPOCH_OPEN = 0,
     SHARE_EPOCH_CLOSE = -1,
-    SHARE_SESSIONS_PER_CONNECTION = 16,
-    SHARE_PARTITIONS_PER_SESSION = 4096,
 };
 
 struct share_sessions *share_sessions_create(struct service *s);

@@ -1,5 +1,6 @@
-#include "node/base/assert.h"
 #include "node/frontend/kafka/share/share_session.h"
+#include "node/base/assert.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/group_limits.h"
 #include "proto/util/memory.h"
@@ -24,13 +25,15 @@ static struct share_partition *ensure_partition(struct share_session *s, const s
 {
     struct share_partition *p = find_partition(s, id);
     struct fair_hold slot = {0};
-    if (p != NULL || HASH_COUNT(s->by_id) == SHARE_PARTITIONS_PER_SESSION ||
+    if (p != NULL ||
+        !limit_admits(s->client.service->env, LIMIT_SESSION_SHARE_PARTITIONS, HASH_COUNT(s->by_id) + 1) ||
         !session_take(&s->client, POOL_SHARE_PARTITIONS, 1, &slot))
         return p;
     p = memory_alloc(sizeof *p);
     *p = (struct share_partition){.id = *id, .slot = slot, .access.operation = ACL_READ};
     HASH_ADD(hh, s->by_id, id, PARTITION_KEY_SIZE, p);
     list_push(&s->partitions, &p->node);
+    limit_report(s->client.service->env, LIMIT_SESSION_SHARE_PARTITIONS, s, HASH_COUNT(s->by_id));
     return p;
 }
 
@@ -39,6 +42,7 @@ static void remove_partition(struct share_session *s, struct share_partition *p)
     if (p->reader != NULL)
         share_reader_close(p->reader, true);
     HASH_DEL(s->by_id, p);
+    limit_report(s->client.service->env, LIMIT_SESSION_SHARE_PARTITIONS, s, HASH_COUNT(s->by_id));
     list_remove(&p->node);
     fair_hold_close(&p->slot);
     free(p);
@@ -134,7 +138,7 @@ struct share_session *share_session_open(struct share_sessions *all, const struc
     unsigned others = 0;
     LIST_FOR_EACH (node, call->owner)
         others += LIST_ITEM(node, struct share_session, owner_node) != s;
-    if (others == SHARE_SESSIONS_PER_CONNECTION ||
+    if (!limit_admits(call->client->service->env, LIMIT_CONNECTION_SHARE_SESSIONS, others + 1) ||
         (s == NULL && !session_take(call->client, POOL_SHARE_SESSIONS, 1, &slot)))
         return NULL;
     if (s == NULL) {

@@ -1,7 +1,8 @@
 /* Translates between the frames of receivers and the service's receivers; see receivers.h. */
+#include "node/frontend/native/queues/receivers.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/message_list.h"
-#include "node/frontend/native/queues/receivers.h"
 #include "node/service/queues/consume/receiver.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
@@ -143,7 +144,8 @@ static void destroy(struct native_receiver *n, struct source_req *req, source_cb
     message_list_close(&n->messages);
     ref_list_close(&n->lost);
     list_remove(&n->node);
-    n->connection->receiver_count--;
+    limit_report(n->connection->base.server->env, LIMIT_NATIVE_RECEIVERS, n->connection,
+                 --n->connection->receiver_count);
     free(n);
 }
 
@@ -279,7 +281,7 @@ static void start_opening(struct request *r, const Flotilla__Queues__ReceiveRequ
     n->lease_ms = m->lease_ms;
     n->allowance = m->max_messages > 0 ? m->max_messages : INT64_MAX / 2;
     list_push(&c->receivers, &n->node);
-    c->receiver_count++;
+    limit_report(c->base.server->env, LIMIT_NATIVE_RECEIVERS, c, ++c->receiver_count);
     opening->receiver = n;
     opening->find.data = r;
     r->cancel = cancel_find;
@@ -297,8 +299,8 @@ void native_queue_receive(struct request *r, const ProtobufCMessage *message)
                      "the key affinity must be 0 (none), 1 (sticky) or 2 (balanced)");
     else if (find(c, m->receiver) != NULL)
         request_fail(r, ERR_EXISTS, "this receiver id is already in use");
-    else if (c->receiver_count == RECEIVERS_MAX)
-        request_fail(r, ERR_OVERLOADED, "this connection has too many receivers; threads can share one");
+    else if (!limit_admits(c->base.server->env, LIMIT_NATIVE_RECEIVERS, c->receiver_count + 1))
+        request_fail(r, ERR_OVERLOADED, limit_message(c->base.server->env, LIMIT_NATIVE_RECEIVERS));
     else
         start_opening(r, m);
 }

@@ -5,8 +5,6 @@
 
 #include "node/frontend/native/native_connection.h"
 
-enum { RECEIVERS_MAX = 1024 }; /* Per connection. */
-
 /* Resumes the receivers that paused because of unsent output. */
 void receivers_resume(struct native_connection *c);
 /* Closes all receivers, and reports `error` to the client if the connection is still open. */

@@ -1,8 +1,9 @@
 /* Translates QUEUE_SEND into calls of a publisher; see senders.h. */
+#include "node/frontend/native/queues/senders.h"
 #include "node/base/assert.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/message_list.h"
-#include "node/frontend/native/queues/senders.h"
 #include "node/service/queue_router/reply.h"
 #include "node/service/queues/publish/publisher.h"
 #include "proto/error.h"
@@ -222,7 +223,7 @@ static struct sender *open_sender(struct native_connection *c, const Flotilla__Q
     list_init(&s->waiting);
     list_init(&s->started);
     list_push(&c->senders, &s->node);
-    c->sender_count++;
+    limit_report(c->base.server->env, LIMIT_NATIVE_SENDERS, c, ++c->sender_count);
     return s;
 }
 
@@ -236,7 +237,8 @@ static void close_sender(struct sender *s)
     while (!list_empty(&s->waiting))
         respond(s, first_send(&s->waiting), ERR_CANCELED);
     list_remove(&s->node);
-    s->connection->sender_count--;
+    limit_report(s->connection->base.server->env, LIMIT_NATIVE_SENDERS, s->connection,
+                 --s->connection->sender_count);
     free(s);
 }
 
@@ -313,8 +315,8 @@ void native_queue_send(struct request *r, const ProtobufCMessage *message)
         request_fail(r, ERR_TOO_LARGE, "the messages of one request have too many headers");
     else if (strlen(m->vhost) > QUEUE_NAME_MAX)
         request_fail(r, ERR_UNKNOWN_VHOST, NULL);
-    else if (s == NULL && c->sender_count == SENDERS_MAX)
-        request_fail(r, ERR_OVERLOADED, "this connection has too many senders; threads can share one");
+    else if (s == NULL && !limit_admits(c->base.server->env, LIMIT_NATIVE_SENDERS, c->sender_count + 1))
+        request_fail(r, ERR_OVERLOADED, limit_message(c->base.server->env, LIMIT_NATIVE_SENDERS));
     else
         add_send(s != NULL ? s : open_sender(c, m), r, (uint32_t)count);
 }

@@ -7,8 +7,6 @@
 
 #include "node/frontend/native/native_connection.h"
 
-enum { SENDERS_MAX = 256 /* Per connection. */ };
-
 /* Ends the senders of a connection that closes, and their pending requests. */
 void senders_close_all(struct native_connection *c);
 

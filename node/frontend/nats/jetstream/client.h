@@ -8,9 +8,6 @@
 #include "node/frontend/nats/jetstream/jetstream.h"
 #include "node/session/pools.h"
 
-/* Limits on pending API requests. A connection stops reading at the first, and gets errors at the second. */
-enum { JS_CLIENT_REQUESTS_MAX = 32 };
-
 enum js_counter {
     JS_REQUESTS,
     JS_REQUEST_ERRORS,

@@ -86,7 +86,9 @@ void jetstream_client_destroy(struct jetstream_client *client)
 
 bool jetstream_client_is_full(const struct jetstream_client *client)
 {
-    return client->request_count >= JS_CLIENT_REQUESTS_MAX || js_publisher_is_full(client->publisher);
+    return !limit_admits(client->js->service->env, LIMIT_CONNECTION_JETSTREAM_REQUESTS,
+                         client->request_count + 1) ||
+           js_publisher_is_full(client->publisher);
 }
 
 static void on_wake(struct env_task *task)

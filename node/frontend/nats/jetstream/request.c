@@ -1,5 +1,6 @@
 #include "node/frontend/nats/jetstream/request.h"
 
+#include "node/env/limit_usage.h"
 #include "node/frontend/common/json_count.h"
 #include "node/frontend/nats/jetstream/captures.h"
 #include "node/service/admin/admin.h"
@@ -21,7 +22,8 @@ static void release_state(struct js_request *r)
 static void free_request(struct js_request *r)
 {
     release_state(r);
-    if (r->client != NULL && r->client->request_count-- == JS_CLIENT_REQUESTS_MAX)
+    if (r->client != NULL && r->client->request_count-- == limit_value(r->client->js->service->env,
+                                                                       LIMIT_CONNECTION_JETSTREAM_REQUESTS))
         js_client_wake(r->client);
     fair_hold_close(&r->slot);
     list_remove(&r->node);

@@ -1,6 +1,7 @@
+#include "node/frontend/nats/subjects/inbox_reservations.h"
 #include "node/base/hash.h"
 #include "node/env/env.h"
-#include "node/frontend/nats/subjects/inbox_reservations.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/nats/subjects/subject_trie.h"
 #include "node/session/authorize.h"
 #include "proto/subject.h"
@@ -10,8 +11,6 @@
 
 enum {
     RESERVATION_MS = 120000, /* By default, clients try to reconnect to a node for this long. */
-    OWNER_BYTES_MAX = 1 << 20,
-    TOTAL_BYTES_MAX = 32 << 20,
 };
 
 struct owner {
@@ -55,7 +54,7 @@ static void release_old(struct inbox_reservations *all, uint64_t now_ms)
 {
     while (!list_empty(&all->reservations)) {
         struct reservation *oldest = LIST_ITEM(list_first(&all->reservations), struct reservation, node);
-        if (oldest->end_ms > now_ms && all->bytes <= TOTAL_BYTES_MAX)
+        if (oldest->end_ms > now_ms && limit_admits(all->env, LIMIT_INBOX_BYTES, all->bytes))
             return;
         release(all, oldest);
     }
@@ -139,6 +138,7 @@ void inbox_reserve(struct inbox_reservations *all, const char *pattern, const ch
     list_push(&owner->reservations, &r->owner_node);
     all->bytes += r->bytes;
     owner->bytes += r->bytes;
-    while (owner->bytes > OWNER_BYTES_MAX) /* The new reservation fits, so the owner remains. */
+    /* The new reservation fits, so the owner remains. */
+    while (!limit_admits(all->env, LIMIT_USER_INBOX_BYTES, owner->bytes))
         release(all, LIST_ITEM(list_first(&owner->reservations), struct reservation, owner_node));
 }

@@ -1,6 +1,7 @@
 /* Counts overlapping subscriptions. The ids are keyed hashes, of which a collision only counts too much. */
-#include "node/base/hash.h"
 #include "node/frontend/nats/subjects/overlaps.h"
+#include "node/base/hash.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/nats/subjects/subjects.h"
 #include "proto/subject.h"
 #include "proto/util/memory.h"
@@ -30,10 +31,19 @@ bool overlaps_add(struct overlaps *o, struct overlap_claim *claim, const struct 
     unsigned *count = id_map_find(&o->users, claim->id);
     if (count == NULL)
         id_map_add(&o->users, claim->id, count = memory_zalloc(sizeof *count));
-    if (*count == SUBJECT_OVERLAPS_MAX)
+    if (!limit_admits(session->service->env, LIMIT_SUBJECT_OVERLAPS, *count + 1))
         return false;
     ++*count;
     return true;
+}
+
+unsigned overlaps_most(const struct overlaps *o)
+{
+    unsigned most = 0;
+    size_t cursor = 0;
+    for (const unsigned *count; (count = id_map_next(&o->users, &cursor)) != NULL;)
+        most = *count > most ? *count : most;
+    return most;
 }
 
 void overlaps_remove(struct overlaps *o, const struct overlap_claim *claim)

@@ -22,6 +22,8 @@ struct overlap_claim {
     bool overlaps;
 };
 
+/* Returns the highest number of overlapping subscriptions that one user has. */
+unsigned overlaps_most(const struct overlaps *o);
 /* Returns false if the subscription would exceed the limit. */
 bool overlaps_add(struct overlaps *o, struct overlap_claim *claim, const struct session *session,
                   const char *pattern);

@@ -1,18 +1,18 @@
 /* Subscriptions, and the routing of a message. Routing selects all receivers before it calls the first,
  * because a receiver may end subscriptions. */
+#include "node/frontend/nats/subjects/subjects.h"
 #include "node/base/assert.h"
 #include "node/env/env.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/frontend/nats/subjects/push_interests.h"
-#include "node/frontend/nats/subjects/subjects.h"
 #include "node/frontend/nats/subjects/subjects_internal.h"
 #include "node/frontend/nats/subjects/subscriber_access.h"
 #include "node/session/authorize.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
-
-enum { SUBSCRIPTIONS_MAX = 1000000 };
 
 static bool is_in_group(const struct interest *interest)
 {
@@ -93,9 +93,11 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
     struct overlap_claim claim;
     if (!overlaps_add(&subjects->overlaps, &claim, session, key.pattern))
         return ERR_TOO_LARGE;
-    struct interest *interest =
-        subjects->subscriptions < SUBSCRIPTIONS_MAX ? interest_obtain(&subjects->local, &key) : NULL;
+    bool fits = limit_admits(session->service->env, LIMIT_SUBJECT_SUBSCRIPTIONS, subjects->subscriptions + 1);
+    struct interest *interest = fits ? interest_obtain(&subjects->local, &key) : NULL;
     if (interest == NULL) {
+        if (fits)
+            limit_reached(session->service->env, LIMIT_SUBSCRIPTION_BYTES);
         overlaps_remove(&subjects->overlaps, &claim);
         return ERR_OVERLOADED;
     }
@@ -111,9 +113,8 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
                                            .consumer_deleted = options->consumer_deleted};
     /* With users, each subscription pays for its whole interest, which any one of them keeps alive. */
     size_t cost = key.user[0] != '\0' ? interest_cost(interest) : 0;
-    bool is_over =
-        interest->count == 0 &&
-        subjects->local.bytes > sessions_pool(session->sessions, POOL_SUBSCRIPTION_BYTES)->capacity;
+    bool is_over = interest->count == 0 &&
+                   !limit_admits(session->service->env, LIMIT_SUBSCRIPTION_BYTES, subjects->local.bytes);
     if (is_over || !session_take(session, POOL_SUBSCRIPTION_BYTES, cost, &added->hold)) {
         if (interest->count == 0)
             interest_remove(interest);
@@ -523,6 +524,18 @@ void subject_wait_stop(struct subject_wait *wait)
 
 /* ---- life cycle ---- */
 
+static uint64_t read_usage(const void *data, enum limit_id id)
+{
+    const struct subjects *subjects = data;
+    if (id == LIMIT_SUBJECT_OVERLAPS)
+        return overlaps_most(&subjects->overlaps);
+    if (id == LIMIT_SUBJECT_SUBSCRIPTIONS)
+        return subjects->subscriptions;
+    /* The pool counts only the subscriptions of users. */
+    return max_u64(subjects->local.bytes,
+                   sessions_pool(&subjects->service->sessions, POOL_SUBSCRIPTION_BYTES)->used);
+}
+
 static double read_subscriptions(void *data)
 {
     const struct subjects *subjects = data;
@@ -546,6 +559,9 @@ void subjects_open(struct service *s)
     subjects->withdrawn.trie = &subjects->withdrawn_trie;
     subjects->local.reservations = inbox_reservations_create(s->env);
     subjects->links = subject_links_create(s, &subjects->local, on_received, subjects);
+    limit_watch(s->env, LIMIT_SUBJECT_OVERLAPS, read_usage, subjects);
+    limit_watch(s->env, LIMIT_SUBJECT_SUBSCRIPTIONS, read_usage, subjects);
+    limit_watch(s->env, LIMIT_SUBSCRIPTION_BYTES, read_usage, subjects);
     metrics_add_gauge(s->metrics, &m[0], "flotilla_subject_subscriptions",
                       "Subscriptions to subjects on this node.", "", read_subscriptions, subjects);
     metrics_add_counter(s->metrics, &m[1], "flotilla_subject_published_total",
@@ -578,6 +594,7 @@ void subjects_close(struct service *s)
     inbox_reservations_destroy(subjects->local.reservations);
     for (size_t i = 0; i < sizeof subjects->metrics / sizeof subjects->metrics[0]; i++)
         metrics_remove(&subjects->metrics[i]);
+    limit_unwatch(s->env, subjects);
     overlaps_close(&subjects->overlaps);
     free(subjects->candidates);
     free(subjects);

@@ -14,7 +14,7 @@
 #include "node/service/subject_access.h"
 #include "proto/subject.h"
 
-enum { SUBJECT_MESSAGE_MAX_BYTES = 1024 * 1024, SUBJECT_OVERLAPS_MAX = 32768 };
+enum { SUBJECT_MESSAGE_MAX_BYTES = 1024 * 1024 };
 
 /* No function keeps these pointers. */
 struct subject_message {

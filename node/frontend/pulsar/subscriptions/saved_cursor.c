@@ -47,8 +47,6 @@ static void on_stored(struct cluster_op *op)
 {
     struct saved_cursor *b = container_of(op, struct saved_cursor, op);
     b->is_storing = false;
-    if (op->status == ERR_TOO_LARGE)
-        snprintf(op->text, sizeof op->text, "%s", op->text);
     /* A conflict is with the client's previous connection, so a retry succeeds. */
     b->cb(b, op->status == ERR_CONFLICT ? ERR_QUEUE_LOADING : op->status);
 }

@@ -1,13 +1,12 @@
-#include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/holders.h"
+#include "node/env/limit_usage.h"
+#include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/inactivity.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
-
-enum { HOLDERS_MAX = 65536 /* Per queue. */ };
 
 static const int64_t CREDIT_MAX = INT64_MAX / 4;
 
@@ -34,7 +33,7 @@ struct holder *holders_find(const struct served_queue *q, const struct holder_id
     return sorted_set_find(&q->holders->all, id, compare_id);
 }
 
-static struct holder *add_holder(struct holders *hs, const struct holder_id *id)
+static struct holder *add_holder(const struct served_queue *q, struct holders *hs, const struct holder_id *id)
 {
     struct holder *h = memory_zalloc(sizeof(*h));
     h->id = *id;
@@ -46,6 +45,7 @@ static struct holder *add_holder(struct holders *hs, const struct holder_id *id)
     list_init(&h->delivering);
     list_init(&h->paused);
     sorted_set_insert(&hs->all, id, compare_id, h);
+    limit_report(q->leader->log->env, LIMIT_QUEUE_CONSUMERS, q, hs->all.count);
     return h;
 }
 
@@ -271,6 +271,7 @@ static void remove_holder(struct served_queue *q, struct holder *h)
     if (was_failover || q->holders->active == h || holder_id_compare(&h->id, &q->state->owner) == 0)
         choose_active(q);
     free(sorted_set_remove(&q->holders->all, &h->id, compare_id));
+    limit_report(q->leader->log->env, LIMIT_QUEUE_CONSUMERS, q, q->holders->all.count);
 }
 
 /* Removes a holder that its router will not attach again. */
@@ -297,15 +298,15 @@ struct holders *holders_create(struct served_queue *q)
     const struct range first_held = {.holder.node_id = 1};
     for (const struct range *r = range_set_seek(open, RANGES_BY_HOLDER, &first_held); r != NULL;
          r = lease_after_holder(open, r->holder))
-        begin_grace(q, hs, add_holder(hs, &r->holder));
+        begin_grace(q, hs, add_holder(q, hs, &r->holder));
     if (q->state->owner.node_id != 0 && hs->absent_owner == NULL)
-        begin_grace(q, hs, add_holder(hs, &q->state->owner));
+        begin_grace(q, hs, add_holder(q, hs, &q->state->owner));
     const struct range_set *assignments = &q->state->assignments;
     for (const struct range *r = range_set_first(assignments, RANGES_BY_HOLDER); r != NULL;
          r = lease_after_holder(assignments, r->holder)) {
         struct holder *h = sorted_set_find(&hs->all, &r->holder, compare_id);
         if (h == NULL)
-            begin_grace(q, hs, h = add_holder(hs, &r->holder));
+            begin_grace(q, hs, h = add_holder(q, hs, &r->holder));
         affinity_inherit(hs, h, r);
     }
     return hs;
@@ -331,6 +332,7 @@ void holders_destroy(struct served_queue *q, int error)
     }
     sorted_set_clear(&hs->eligible, free); /* It is empty, because no holder is attached. */
     sorted_set_clear(&hs->all, free);
+    limit_report(q->leader->log->env, LIMIT_QUEUE_CONSUMERS, q, 0);
     breaker_reset(&hs->breaker);
     free(hs);
 }
@@ -561,7 +563,7 @@ static int check_attach(const struct served_queue *q, const struct holder *h,
         *reason = "the consumer has lost its messages while it was unreachable; subscribe again";
         return ERR_LEASE_LOST;
     }
-    if (h == NULL && hs->all.count >= HOLDERS_MAX)
+    if (h == NULL && !limit_admits(q->leader->log->env, LIMIT_QUEUE_CONSUMERS, hs->all.count + 1))
         return ERR_OVERLOADED;
     /* The router repeats the request, so the result depends on whether the owner returns. */
     if (attach->is_consumer && hs->absent_owner != NULL && hs->absent_owner != h &&
@@ -593,7 +595,7 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
         return;
     }
     if (h == NULL)
-        h = add_holder(hs, id);
+        h = add_holder(q, hs, id);
     disconnect(q, h, ERR_NOT_LEADER);
     h->is_attached = true;
     h->attachment = from->attachment;

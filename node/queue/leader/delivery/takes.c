@@ -1,9 +1,10 @@
+#include "node/queue/leader/delivery/takes.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/suspects.h"
-#include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/marks.h"
@@ -13,7 +14,6 @@
 #include <stdlib.h>
 
 enum {
-    TAKES_MAX = 65536, /* Per queue. */
     /* A message can be readable while takes are stalled. A watch and a take must then not alternate rapidly.
      */
     STALL_QUIET_MS = 100,
@@ -95,7 +95,7 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
     if (q->settings.key_affinity !=
         KEY_AFFINITY_NONE) /* A key cannot stay with a client that has no holder. */
         return ERR_UNSUPPORTED;
-    if (q->take_count >= TAKES_MAX)
+    if (!limit_admits(q->leader->log->env, LIMIT_QUEUE_RECEIVES, q->take_count + 1))
         return ERR_OVERLOADED;
     struct take *t = add_take(q, &q->takes, from);
     t->terms = (struct lease_terms){{0, from->peer.boot, from->request_id},

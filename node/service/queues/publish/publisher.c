@@ -4,8 +4,9 @@
  * unknown, the creation of an inbox, a check against a contract (publish_check.h), a turn (pace.h), or
  * the claim of its id at a FIFO topic (fifo_claim.h). A publisher has at most one such wait. All but the last
  * serve many messages. */
-#include "node/service/queues/publish/events.h"
 #include "node/service/queues/publish/publisher.h"
+#include "node/env/limit_usage.h"
+#include "node/service/queues/publish/events.h"
 
 #include "node/base/assert.h"
 #include "node/cluster/queue_changes.h"
@@ -22,7 +23,6 @@
 #include <stdlib.h>
 
 enum {
-    PUBLISHER_BYTES_MAX = 8 * 1024 * 1024,
     /* The messages of a destroyed publisher wait this long for a leader, unless they have a timeout. */
     ORPHAN_TIMEOUT_MS = 60000,
     /* One check takes held messages until their number plus that of their targets reaches this limit. */
@@ -188,7 +188,8 @@ struct publication *publication_copy(const struct publication *pub)
  * could stop the publishers to all other queues. */
 static bool exceeds_limits(const struct publisher *p)
 {
-    return p->bytes >= PUBLISHER_BYTES_MAX || env_timer_running(&p->quota_delay) ||
+    return !limit_admits(p->router->env, LIMIT_PUBLISHER_BYTES, p->bytes + 1) ||
+           env_timer_running(&p->quota_delay) ||
            (p->bytes > 0 && fair_hold_must_wait(&p->user, 0, node_is_full(p->router)));
 }
 

@@ -142,7 +142,7 @@ static bool admit(struct list *node, void *data)
     struct commit *c = LIST_ITEM(node, struct commit, waiting_node);
     struct queue_router *r = data;
     const struct fair_pool *pool = &r->transactions.pool;
-    if (!r->is_stopped && fair_hold_must_wait(&c->memory, 0, pool->used >= pool->capacity))
+    if (!r->is_stopped && fair_hold_must_wait(&c->memory, 0, pool->used >= fair_pool_capacity(pool)))
         return false;
     list_remove(node);
     fair_hold_set(&c->memory, c->reservation.bytes);
@@ -177,7 +177,8 @@ bool commit_awaits_memory(const struct commit *c)
 static bool may_grow(const struct commit *c, size_t bytes)
 {
     const struct fair_pool *pool = &c->router->transactions.pool;
-    return c->bytes + bytes <= c->memory.amount || pool->used - c->memory.amount <= 2 * pool->capacity ||
+    return c->bytes + bytes <= c->memory.amount ||
+           pool->used - c->memory.amount <= 2 * fair_pool_capacity(pool) ||
            !fair_hold_must_wait(&c->memory, bytes, true);
 }
 

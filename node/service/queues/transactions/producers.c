@@ -1,5 +1,6 @@
 #include "node/service/queues/transactions/producers.h"
 
+#include "node/env/limit_usage.h"
 #include "node/transaction/transaction_view.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -7,7 +8,6 @@
 #include <stdlib.h>
 
 enum {
-    PRODUCERS_MAX = 256,
     /* An id may wait for a log that has no leader, which must not delay the commits to other logs. */
     AVOID_MS = 30000,
 };
@@ -21,7 +21,7 @@ static struct own_producer *first_idle(const struct queue_router *r)
 struct own_producer *own_producer_take(struct queue_router *r)
 {
     struct own_producer *p = first_idle(r);
-    bool may_add = r->transactions.producer_count < PRODUCERS_MAX;
+    bool may_add = limit_admits(r->env, LIMIT_QUEUE_COMMITS, r->transactions.producer_count + 1);
     if (p != NULL && (!may_add || p->avoided_until_ns <= env_now_ns(r->env))) {
         list_remove(&p->node);
         return p;

@@ -4,6 +4,7 @@
 
 #include "node/base/assert.h"
 #include "node/cluster/role.h"
+#include "node/env/limit_usage.h"
 #include "node/service/queues/consume/pauses.h"
 #include "node/service/queues/consume/receiver_internal.h"
 #include "node/service/queues/publish/diversion.h"
@@ -13,7 +14,6 @@
 #include <stdlib.h>
 
 enum {
-    TRANSACTION_BYTES_MAX = 64 * 1024 * 1024,
     ROUTING_TIMEOUT_MS = 30000,
     STEP_MESSAGES = 1024,
     OUTCOMES_MAX = 4 * (PREFETCH_MAX + 1),
@@ -346,10 +346,10 @@ int queue_transaction_send(struct queue_transaction *t, const struct publication
 {
     ASSERT(t->commit == NULL);
     size_t size = sizeof(struct planned_message) + publication_size(publication);
-    if (t->bytes + size > TRANSACTION_BYTES_MAX)
-        return fail(t, ERR_TOO_LARGE, "the messages of the transaction exceed 64 MiB; commit more often");
+    if (!limit_admits(t->session->service->env, LIMIT_QUEUE_TRANSACTION_BYTES, t->bytes + size))
+        return fail(t, ERR_TOO_LARGE, limit_message(t->session->service->env, LIMIT_QUEUE_TRANSACTION_BYTES));
     if (!charge(t, size))
-        return fail(t, ERR_OVERLOADED, queue_transaction_limit_text(ERR_OVERLOADED));
+        return fail(t, ERR_OVERLOADED, limit_message(t->session->service->env, LIMIT_CLIENT_STATE_BYTES));
     t->bytes += size;
     const struct planned_message planned = {.publication = publication_copy(publication)};
     bytes_append(&t->messages, &planned, sizeof planned);

@@ -297,6 +297,7 @@ static void test_loads_without_readers_count_against_the_cache(void **state)
 
 static void test_failed_loads_during_outage_are_limited(void **state)
 {
+    enum { REMOTE_LOADS_MAX = 1024 };
     enum { READS = REMOTE_LOADS_MAX + 200 };
     (void)state;
     static struct fetch_req reads[READS];

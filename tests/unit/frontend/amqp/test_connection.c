@@ -1,4 +1,5 @@
 /* Tests the handshake, the errors and the limits of AMQP connections and channels. */
+#include "node/env/limit_usage.h"
 #include "node/frontend/amqp/amqp_connection.h"
 #include "tests/unit/support/protocols/amqp_node.h"
 #include <setjmp.h>
@@ -310,7 +311,7 @@ static void test_transaction_above_limit_closes_connection(void **state)
     enum { SIZE = 1024 * 1024 };
     char *body = calloc(1, SIZE);
     amqp_client_call(c, METHOD(TX_SELECT));
-    for (size_t sent = 0; sent < AMQP_BUFFERED_MAX_BYTES; sent += SIZE)
+    for (size_t sent = 0; sent < limit_value(NULL, LIMIT_AMQP_BUFFERED_BYTES); sent += SIZE)
         amqp_client_send_message(c, METHOD(BASIC_PUBLISH, .routing_key = TEXT("q")), NULL,
                                  (struct amqp_text){body, SIZE});
     free(body);
@@ -323,13 +324,13 @@ static void test_consumers_above_limit_close_connection(void **state)
     (void)state;
     enum { QUEUES = 16 };
     char name[16];
-    for (unsigned i = 0; i <= AMQP_SOURCES_MAX; i++) {
+    for (unsigned i = 0; i <= limit_value(NULL, LIMIT_AMQP_CONSUMERS); i++) {
         snprintf(name, sizeof(name), "q%u", i % QUEUES);
         if (i < QUEUES)
             amqp_client_call(c, METHOD(QUEUE_DECLARE, .queue = amqp_text_of(name), .exclusive = true));
         amqp_client_send(c, METHOD(BASIC_CONSUME, .queue = amqp_text_of(name), .no_wait = true));
     }
-    expect_error(530, AMQP_BASIC_CONSUME, "limit of 4096 consumers");
+    expect_error(530, AMQP_BASIC_CONSUME, "amqp_consumers is reached (4096");
 }
 
 static void test_client_that_does_not_read_holds_few_messages(void **state)

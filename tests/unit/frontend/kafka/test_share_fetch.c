@@ -3,6 +3,7 @@
 #include "node/app/node_internal.h"
 #include "node/base/prng.h"
 #include "node/env/env_ops.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/kafka/share/share_call.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
@@ -322,10 +323,11 @@ static void test_sessions_check_epochs_and_limits(void **state)
     assert_int_equal(fetch_error(a, 1), 0);
     assert_int_equal(fetch_error(a, -1), 0);
     assert_int_equal(fetch_error(a, 2), KAFKA_ERR_SHARE_SESSION_NOT_FOUND);
-    for (int i = 0; i <= SHARE_SESSIONS_PER_CONNECTION; i++) {
+    for (int i = 0; i <= (int)limit_value(NULL, LIMIT_CONNECTION_SHARE_SESSIONS); i++) {
         a->request.member_id = kafka_string_of((char[]){(char)('a' + i), '\0'});
-        assert_int_equal(fetch_error(a, 0),
-                         i < SHARE_SESSIONS_PER_CONNECTION ? 0 : KAFKA_ERR_SHARE_SESSION_LIMIT_REACHED);
+        assert_int_equal(fetch_error(a, 0), i < (int)limit_value(NULL, LIMIT_CONNECTION_SHARE_SESSIONS)
+                                                ? 0
+                                                : KAFKA_ERR_SHARE_SESSION_LIMIT_REACHED);
     }
     disconnect(a);
     AWAIT(local_nodes_metric(cluster, a->node, "flotilla_share_sessions") == 0);

@@ -221,7 +221,7 @@ static void test_join_over_member_memory_limit_is_rejected(void **state)
         admitted++;
     assert_in_range(admitted * MEMBER_BYTES, MEMBERS_BYTES_MAX / 10 * 9, MEMBERS_BYTES_MAX);
     assert_int_equal(join_with_long_names(admitted), ERR_GROUP_FULL);
-    assert_non_null(strstr(client.message, "size limit"));
+    assert_non_null(strstr(client.message, "limit member_bytes"));
     assert_int_equal(join_with_long_names(0), 0);
 }
 

@@ -1,6 +1,7 @@
 /* Tests the native requests for queues frame by frame, including those that libflotilla never sends. The
  * clock is simulated. tests/cluster/test_queues.c covers ordinary use. */
 #include "node/app/node_internal.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/receivers.h"
 #include "node/frontend/native/queues/senders.h"
@@ -187,15 +188,17 @@ static void test_connection_limits_its_senders_and_receivers(void **state)
 {
     char fields[128];
     (void)state;
-    for (int id = 0; id <= SENDERS_MAX; id++) {
+    for (int id = 0; id <= (int)limit_value(NULL, LIMIT_NATIVE_SENDERS); id++) {
         snprintf(fields, sizeof(fields), "vhost=/ routes.count=1 routes.routing_key=none sender=%d", id);
-        assert_int_equal(status_of(post_messages(&client, fields, 1)), id < SENDERS_MAX ? 0 : ERR_OVERLOADED);
+        assert_int_equal(status_of(post_messages(&client, fields, 1)),
+                         id < (int)limit_value(NULL, LIMIT_NATIVE_SENDERS) ? 0 : ERR_OVERLOADED);
     }
     assert_int_equal(call(FRAME_QUEUE_SEND, "sender=0 close=1"), 0);
     assert_int_equal(status_of(post_messages(&client, fields, 1)), 0);
-    for (int id = 0; id <= RECEIVERS_MAX; id++) {
+    for (int id = 0; id <= (int)limit_value(NULL, LIMIT_NATIVE_RECEIVERS); id++) {
         snprintf(fields, sizeof(fields), FROM_JOBS "prefetch=1 receiver=%d", id);
-        assert_int_equal(call(FRAME_QUEUE_RECEIVE, fields), id < RECEIVERS_MAX ? 0 : ERR_OVERLOADED);
+        assert_int_equal(call(FRAME_QUEUE_RECEIVE, fields),
+                         id < (int)limit_value(NULL, LIMIT_NATIVE_RECEIVERS) ? 0 : ERR_OVERLOADED);
     }
 }
 

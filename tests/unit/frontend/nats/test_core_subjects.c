@@ -465,6 +465,7 @@ static void test_inbox_needs_no_rule_and_is_private(void **state)
 
 static void test_user_has_a_limited_number_of_overlapping_subscriptions(void **state)
 {
+    enum { SUBJECT_OVERLAPS_MAX = 32768 };
     static struct subject_subscription *repeated[SUBJECT_OVERLAPS_MAX + 1];
     const struct subject_subscription_options options = {.pattern = "a.*"};
     (void)state;

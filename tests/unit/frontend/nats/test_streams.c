@@ -548,6 +548,7 @@ static void test_pipelined_publishes_keep_their_order_when_the_leader_stops(void
 
 static void test_connection_stops_reading_while_too_much_is_pending(void **state)
 {
+    enum { JS_CLIENT_REQUESTS_MAX = 32 };
     enum { REQUESTS = 2 * JS_CLIENT_REQUESTS_MAX, MESSAGES = 2500, INBOX_BYTES = 1000 };
     (void)state;
     start(3);

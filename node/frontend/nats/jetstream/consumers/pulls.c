@@ -1,6 +1,7 @@
 /* A pull finds its consumer, and then repeats lease_receive until it is complete or expires. Only `advance`
  * starts a receive. It runs after each result, and from the pull's timer. */
 #include "node/base/id_map.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/delivery.h"
@@ -15,7 +16,6 @@
 #include <stdlib.h>
 
 enum {
-    CLIENT_PULLS_MAX = 4096,
     RECEIVE_BYTES = 1024 * 1024,
     RECEIVE_WAIT_MS = 5000, /* After this time, a waiting pull checks its inbox and its consumer again. */
     RETRY_MS = 100,
@@ -473,7 +473,8 @@ void js_pull_start(struct jetstream_client *client, const char *target, const ch
         end_with(p, status);
     } else if (!set_names(p, target)) {
         end_with(p, "503");
-    } else if (client->pull_count > CLIENT_PULLS_MAX ||
+    } else if (!limit_admits(client->js->service->env, LIMIT_CONNECTION_JETSTREAM_PULLS,
+                             client->pull_count) ||
                !session_take(client->session, client->js->pull_pool, 1, &p->slot)) {
         end_with(p, "409 Exceeded MaxWaiting");
     } else {
