@@ -435,7 +435,6 @@ static bool batch_control_payload_ok(struct batch_control *control)
         return batch_compact_decode(control);
     case BATCH_CONTROL_START:
     case BATCH_CONTROL_EXPIRE_PRODUCERS:
-    case BATCH_CONTROL_EXPIRE_KEYS:
     case BATCH_CONTROL_RECLAIM:
     case BATCH_CONTROL_EVICT:
         if (control->payload_size != sizeof control->offset)

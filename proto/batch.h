@@ -32,7 +32,6 @@
  *        89      payload               BARRIER, CHANGE: opaque libraft bytes. START: the offset (8) of the
  *                                      first record kept. EXPIRE_PRODUCERS: an offset (8); producers whose
  *                                      last batch begins below it expire. Both are at most nextOffset.
- *                                      EXPIRE_KEYS: like EXPIRE_PRODUCERS, for idempotency keys.
  *                                      RECLAIM: an offset (8), below which replicas free removed records.
  *                                      EVICT: an offset (8), below which only the bucket keeps records.
  *                                      STATE: a state entry of the queue engine, a removal, or a change
@@ -88,10 +87,12 @@ enum batch_control_type {
     BATCH_CONTROL_STATE = 5,
     BATCH_CONTROL_GAP = 6,
     BATCH_CONTROL_COMPACT = 7,
-    BATCH_CONTROL_EXPIRE_KEYS = 8,
     BATCH_CONTROL_RECLAIM = 9,
     BATCH_CONTROL_EVICT = 10,
 };
+
+/* The first byte of a state entry that a snapshot can refer to, instead of including its effect. */
+enum { BATCH_STATE_KEPT = 0x4b };
 
 struct batch_header {
     int64_t base_offset;
@@ -242,8 +243,8 @@ struct batch_control {
 static inline bool batch_control_is_command(enum batch_control_type type)
 {
     return type == BATCH_CONTROL_START || type == BATCH_CONTROL_EXPIRE_PRODUCERS ||
-           type == BATCH_CONTROL_EXPIRE_KEYS || type == BATCH_CONTROL_STATE ||
-           type == BATCH_CONTROL_COMPACT || type == BATCH_CONTROL_RECLAIM || type == BATCH_CONTROL_EVICT;
+           type == BATCH_CONTROL_STATE || type == BATCH_CONTROL_COMPACT || type == BATCH_CONTROL_RECLAIM ||
+           type == BATCH_CONTROL_EVICT;
 }
 /* Appends a complete control batch to `out`. */
 void batch_control_encode(struct bytes *out, const struct batch_control *control);

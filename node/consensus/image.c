@@ -78,6 +78,7 @@ bool raft_group_take_image(struct raft_group *g, struct raft_group_image *image)
                                        .end_offset = log_end_offset(g->log),
                                        .snapshot_index = raft_group_snapshot_index(g),
                                        .snapshot = slice_ref(state.snapshot),
+                                       .kept_index = raft_group_kept_index(g),
                                        .cleaning = log_cleaning(g->log),
                                        .size_bytes = log_size_bytes(g->log)};
     raft_group_pin(g, image, image->first_index);
@@ -93,7 +94,8 @@ bool raft_group_has_committed(const struct raft_group *g, const struct raft_grou
 
 void raft_group_pin(struct raft_group *g, const struct raft_group_image *image, uint64_t from_index)
 {
-    g->pin = (struct pin){.from_index = from_index, .snapshot_index = image->snapshot_index};
+    g->pin = (struct pin){
+        .from_index = from_index, .snapshot_index = image->snapshot_index, .kept_index = image->kept_index};
 }
 
 void raft_group_unpin(struct raft_group *g)

@@ -34,6 +34,7 @@ struct raft_group_image {
     int64_t end_offset;
     uint64_t snapshot_index; /* 0 if there is no snapshot. */
     struct slice snapshot;   /* A packed SnapshotRecord. The caller releases it. */
+    uint64_t kept_index;     /* See raft_group_kept_index. */
     struct log_cleaning cleaning;
     uint64_t size_bytes;
 };

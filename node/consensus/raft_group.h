@@ -46,6 +46,9 @@ struct raft_group_callbacks {
      * `next_offset` is the first offset after the snapshot; all earlier ones are committed. Returns 0, or
      * nonzero if the state is invalid. */
     int (*restore)(void *data, const void *state, size_t size, int64_t next_offset);
+    /* Returns the first entry that the applied state refers to (BATCH_STATE_KEPT), or UINT64_MAX. May be
+     * NULL. */
+    uint64_t (*kept_index)(void *data);
     /* Returns the offset below which a snapshot's state has the records outside the log, or 0. An only
      * replica that has lost its log up to that offset continues there. May be NULL. */
     int64_t (*remote_end)(const void *state, size_t size);
@@ -340,6 +343,8 @@ void raft_group_each_unapplied(const struct raft_group *g,
 int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void *data, int status),
                         void *data);
 
+/* Returns the callback's `kept_index`, or that of a pinned image if it is lower. */
+uint64_t raft_group_kept_index(const struct raft_group *g);
 /* Advances the log start offset to `offset`, but not beyond the newest durable snapshot or a pin. Returns the
  * resulting log start offset. */
 int64_t raft_group_trim(struct raft_group *g, int64_t offset);

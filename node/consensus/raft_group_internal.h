@@ -40,7 +40,7 @@ enum { FIRST_INDEX = 1, BOOTSTRAP_TERM = 1 };
 /* The part of the log that a backup is copying (image.h). */
 struct pin {
     uint64_t from_index; /* 0 if nothing is pinned. */
-    uint64_t snapshot_index;
+    uint64_t snapshot_index, kept_index;
 };
 
 struct raft_group {

@@ -199,6 +199,17 @@ bool raft_group_secure_snapshot(struct raft_group *g, uint64_t index)
     return false;
 }
 
+static uint64_t applied_kept_index(const struct raft_group *g)
+{
+    return g->callbacks->kept_index != NULL ? g->callbacks->kept_index(g->data) : UINT64_MAX;
+}
+
+uint64_t raft_group_kept_index(const struct raft_group *g)
+{
+    uint64_t index = applied_kept_index(g);
+    return g->pin.from_index != 0 && g->pin.kept_index < index ? g->pin.kept_index : index;
+}
+
 /* Keeps the entries after the newest durable snapshot, because libraft needs them after a restart. */
 int64_t raft_group_trim(struct raft_group *g, int64_t offset)
 {
@@ -207,7 +218,7 @@ int64_t raft_group_trim(struct raft_group *g, int64_t offset)
         consensus_disk_space(g->consensus, g->consensus->options.node_id) < DISK_SPACE_LOW)
         limit_index = g->pin.from_index - 1;
     if (limit_index > 0 && g->life.failed_status == 0)
-        log_truncate_prefix(g->log, offset, limit_index);
+        log_truncate_prefix_keeping(g->log, offset, limit_index, applied_kept_index(g));
     return log_start_offset(g->log);
 }
 

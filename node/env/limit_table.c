@@ -91,6 +91,9 @@ static const struct limit_spec table[LIMIT_IDS] = {
           REJECTS, 64 * MIB, 1 * KIB, 16 * KIB, "commit more often"),
 
     /* Duplicate detection. */
+    CONFIGURED(IDS_IN_MEMORY, "ids_in_memory", "recent ids in memory", "partition", REJECTS,
+               "a share of `memory-bytes`, from 1,048,576 to 16,777,216", 32, 256,
+               "use a durable queue, shorten the duplicate window, or end the open transaction"),
 
     /* Streams. */
 

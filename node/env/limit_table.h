@@ -52,6 +52,7 @@ enum limit_id {
     LIMIT_QUEUE_TRANSACTION_BYTES,
 
     /* Duplicate detection. */
+    LIMIT_IDS_IN_MEMORY,
 
     /* Streams. */
 

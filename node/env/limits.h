@@ -29,7 +29,8 @@
     X(ARCHIVE, "archive_objects_filled")                                                                     \
     X(REMOTE, "remote_chunks_filled")                                                                        \
     X(APPEND_WINDOW, "appends_delayed")                                                                      \
-    X(DECODE_JOB, "large_decode_jobs")
+    X(DECODE_JOB, "large_decode_jobs")                                                                       \
+    X(ID_CHUNK, "id_chunks_sealed")
 
 enum scaled_limit {
 #define X(name, text) SCALED_LIMIT_##name,

@@ -88,6 +88,7 @@
     X(ABORTED_SUPERSEDES, "the cleaner lets an aborted record supersede a committed one")                    \
     X(TOMBSTONE_REMOVED_EARLY, "a tombstone is removed before delete.retention.ms has passed")               \
     X(REMOVALS_FORGOTTEN, "a snapshot omits the removed offsets")                                            \
+    X(ID_RUN_NOT_MERGED, "a merge in the index of recent ids omits one of its runs")                         \
     X(ID_REMOVED_WITH_RECORD, "duplicate detection forgets an id once its record is gone")                   \
     X(REMOVED_SERVED, "a fetch returns removed records")                                                     \
     X(BATCH_UNVERIFIED, "a transactional batch is accepted without asking the coordinator")                  \

@@ -7,6 +7,7 @@
 #ifndef PARTITION_EXTENSION_H
 #define PARTITION_EXTENSION_H
 
+#include "node/partition/kept_entries.h"
 #include "node/partition/partition.h"
 
 struct marker;
@@ -29,8 +30,13 @@ struct partition_extension {
     void (*role_changed)(void *state);
     /* Returns the lowest offset that the extension still needs, or INT64_MAX (see retention.c). */
     int64_t (*held_offset)(void *state);
+    void (*add_kept)(void *state, struct kept_entries *kept); /* Adds its own to `kept`. */
     void (*compacted)(void *state); /* Reports that a pass of the cleaner has rewritten the log. */
 
+    /* Checks a batch whose producer id is an idempotency key. Returns 0 if the key is new, after which
+     * `admit` may follow, an error, KEY_IS_STORED with req->base_offset set, or KEY_IS_HELD. */
+    int (*admit_key)(void *state, struct produce_req *req, const struct batch_header *header,
+                     const struct slice *batch);
     /* Returns 0, or the error of a produce request that has passed all other checks and is not a retry. */
     int (*admit)(void *state, struct produce_req *req, const struct batch_header *header,
                  const struct slice *batch);
@@ -64,5 +70,10 @@ int partition_propose_state(struct partition *p, const void *entry, size_t size)
  * or an error of raft_group_propose. `proposed` runs inside this call. The batch may use half of the disk's
  * reserve. */
 int partition_propose_tied(struct partition *p, const void *entry, size_t size, const struct slice *batch);
+/* Continues a request after KEY_IS_HELD. It passes all checks again. */
+void partition_resume_key(struct partition *p, struct produce_req *req, const struct slice *batch);
+/* Deletes the segments that no kept entry holds any longer, and returns the index below which the leader
+ * should append its kept entries again. */
+uint64_t partition_carry_below(struct partition *p);
 
 #endif

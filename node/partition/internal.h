@@ -37,7 +37,6 @@ struct broker {
     size_t in_flight_bytes;
     size_t critical_bytes; /* Tied batches that were proposed during the current DISK_SPACE_CRITICAL. */
     size_t producer_count; /* Total number of entries in the producer tables of all replicas. */
-    size_t key_count;      /* The same for their tables of idempotency keys. */
     size_t reading_bytes;  /* Memory held by fetches that have not called back yet. */
     struct list completed; /* Produce requests that are finished and await their callback. */
     struct env_task complete;
@@ -106,11 +105,9 @@ struct partition {
     struct produce_queue produce_queue;
     bool has_had_markers;
     struct producer_table *producers;
-    struct producer_table
-        *keys; /* Idempotency keys. They are apart, so that they cannot displace producers. */
     struct verifications verifications;
     struct proposal expiry_proposal;
-    bool expiry_is_proposed, keys_expired_last;
+    bool expiry_is_proposed;
     const struct partition_state_machine *machine; /* NULL unless the topic is internal. */
     void *state;
     const struct partition_extension *extension; /* NULL if the topic is internal. */
@@ -220,12 +217,6 @@ void produce_report_proposed(struct partition *p, const struct slice *batch);
 /* Returns 0 if the leader may add a producer to this partition's table, else ERR_TOO_MANY_PRODUCERS with the
  * reason in `message`. */
 int producers_admit(struct partition *p, char *message, size_t message_size);
-/* Works like producers_admit, for a new idempotency key. */
-int producers_admit_key(const struct partition *p, char *message, size_t message_size);
-static inline struct producer_table *producers_table_of(const struct partition *p, int64_t producer_id)
-{
-    return producer_id >= PRODUCER_ID_FIRST_KEY ? p->keys : p->producers;
-}
 /* Returns true if the leader may add a producer for a marker. */
 bool producers_admit_marker(const struct partition *p);
 /* On a leader, proposes the expiry of idle producers. Does nothing on other replicas. */
@@ -240,6 +231,7 @@ void orphans_abort(struct partition *p);
 
 /* Returns the offset below which the partition's queues need no record; at most the high watermark. */
 int64_t retention_held_offset(const struct partition *p);
+uint64_t retention_kept_index(void *partition); /* Implements `kept_index` of the Raft group. */
 /* Returns the oldest timestamp that a limit keeps, or -1 if nothing may be deleted by age. */
 int64_t retention_oldest_ms(const struct partition *p, int64_t limit_ms);
 /* Applies the topic's limits, if this replica may do so now. */

@@ -64,7 +64,7 @@ static double in_flight_bytes(void *data)
 static double producer_state_bytes(void *data)
 {
     const struct broker *b = data;
-    return (double)((b->producer_count + b->key_count) * PRODUCER_ENTRY_BYTES);
+    return (double)(b->producer_count * PRODUCER_ENTRY_BYTES);
 }
 
 static double queued_bytes(void *data)

@@ -87,13 +87,11 @@ static void apply_to_producers(struct partition *p, const struct batch_header *h
 {
     uint64_t now_ns = env_now_ns(p->broker->env);
     struct marker marker;
-    if (header->producer_id >= PRODUCER_ID_FIRST_KEY &&
-        env_sabotaged(p->broker->env, SABOTAGE_KEY_NOT_REPLICATED) &&
-        producer_table_position(p->keys, header->producer_id).epoch < 0)
+    if (header->producer_id >= PRODUCER_ID_FIRST_KEY && !batch_is_transactional(header))
         return;
     p->has_had_markers |= batch_is_marker(header);
     if (!batch_is_marker(header))
-        producer_table_apply(producers_table_of(p, header->producer_id), header, now_ns);
+        producer_table_apply(p->producers, header, now_ns);
     else if (marker_decode(bytes->data, bytes->size, &marker) == 0)
         producer_table_apply_marker(p->producers, &marker, header->base_offset, now_ns);
 }
@@ -159,8 +157,6 @@ static void on_command(void *data, enum batch_control_type type, int64_t offset)
     struct partition *p = data;
     if (type == BATCH_CONTROL_EXPIRE_PRODUCERS)
         p->broker->metrics.producers_expired += producer_table_expire(p->producers, offset);
-    else if (type == BATCH_CONTROL_EXPIRE_KEYS)
-        (void)producer_table_expire(p->keys, offset);
     else if (type == BATCH_CONTROL_RECLAIM)
         removals_apply_reclaim(p, offset);
     else if (type == BATCH_CONTROL_EVICT)
@@ -273,6 +269,7 @@ static const struct raft_group_callbacks partition_group_callbacks = {
     .role_changed = on_role_changed,
     .snapshot = on_snapshot,
     .restore = on_restore,
+    .kept_index = retention_kept_index,
     .remote_end = partition_state_remote_end,
     .next_offset = on_next_offset,
     .term_floor = on_term_floor,
@@ -297,7 +294,6 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     p->deleted_below = meta->start_offset;
     p->offset_floor = topic->offset_floor;
     p->producers = producer_table_create(topic->inherited_producer_ids, &b->producer_count);
-    p->keys = producer_table_create(0, &b->key_count);
     produce_queue_init(&p->produce_queue);
     list_init(&p->throttled);
     list_init(&p->remote_calls);
@@ -344,7 +340,6 @@ void partition_destroy(struct partition *p)
     bytes_close(&p->skip_epochs);
     tiering_close(p);
     producer_table_destroy(p->producers);
-    producer_table_destroy(p->keys);
     free(p->topic);
     free(p->name);
     free(p);

@@ -278,7 +278,7 @@ static int start_in_flight(struct partition *p, const struct slice *batch, const
     f->size = batch->size;
     f->record_count = header->record_count;
     f->log_append_time_ms = -1;
-    f->table = header->producer_id >= 0 ? producers_table_of(p, header->producer_id) : NULL;
+    f->table = header->producer_id >= 0 && header->producer_id < PRODUCER_ID_FIRST_KEY ? p->producers : NULL;
     f->proposal.stored = on_stored;
     list_init(&f->waiting);
     if (sets_append_time) {
@@ -535,7 +535,7 @@ static int report_gap_if_leader(struct partition *p, struct produce_req *req, in
 static int check_sequence(struct partition *p, const struct produce_req *req,
                           const struct batch_header *header, struct producer_check *found)
 {
-    int verdict = producer_table_check(producers_table_of(p, header->producer_id), header, found);
+    int verdict = producer_table_check(p->producers, header, found);
     /* In version 2 of the protocol, each transaction has its own epoch, and cannot expire while open. */
     if (found->assumes_expiry && req->adds_partition && batch_is_transactional(header))
         verdict = ERR_OUT_OF_ORDER_SEQUENCE;
@@ -587,11 +587,36 @@ static int append_to_chain(struct partition *p, struct produce_req *req, const s
     return status != 0 ? status : propose(p, req, batch, header);
 }
 
+static int append_with_key(struct partition *p, struct produce_req *req, const struct slice *batch,
+                           const struct batch_header *header)
+{
+    if (p->extension == NULL || batch_is_transactional(header) || header->base_sequence != 0 ||
+        header->producer_epoch != 0)
+        return produce_fail(req, ERR_INVALID_ARGUMENT,
+                            "the producer id is reserved; ask the cluster for one");
+    int status = req->is_copy ? 0 : p->extension->admit_key(p->extension_state, req, header, batch);
+    if (status == KEY_IS_STORED)
+        complete_duplicate(p, req,
+                           &(struct producer_batch){.base_offset = req->base_offset, .timestamp_ms = -1});
+    if (status != 0)
+        return status < 0 ? status : 0;
+    return req->check_status != 0 ? req->check_status : propose(p, req, batch, header);
+}
+
+void partition_resume_key(struct partition *p, struct produce_req *req, const struct slice *batch)
+{
+    req->check_status = 0;
+    req->message[0] = '\0';
+    produce_queue_add(p, req, batch);
+}
+
 static int submit(struct partition *p, struct produce_req *req, const struct slice *batch,
                   const struct batch_header *header)
 {
     if (header->producer_id < 0)
         return req->check_status != 0 ? req->check_status : propose(p, req, batch, header);
+    if (header->producer_id >= PRODUCER_ID_FIRST_KEY)
+        return append_with_key(p, req, batch, header);
     if (producer_is_chained(header->producer_id) && !req->is_from_client)
         return append_to_chain(p, req, batch, header);
     /* The batch would replace another user's mark, and so turn that user's messages into duplicates. With a
@@ -620,9 +645,7 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
         return hold(p, req, batch, header);
     switch (verdict) {
     case PRODUCER_FIRST: {
-        int status = header->producer_id >= PRODUCER_ID_FIRST_KEY
-                         ? producers_admit_key(p, req->message, sizeof req->message)
-                         : producers_admit(p, req->message, sizeof req->message);
+        int status = producers_admit(p, req->message, sizeof req->message);
         return status != 0 ? status : append(p, req, batch, header);
     }
     case PRODUCER_APPEND:
@@ -700,6 +723,7 @@ void partition_produce(struct partition *p, struct produce_req *req, const struc
     req->log_append_time_ms = -1;
     req->durability = acks;
     req->duplicate = false;
+    req->key = (struct key_search){0};
     req->check_status = 0;
     req->message[0] = '\0';
     req->record_errors = NULL;

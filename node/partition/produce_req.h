@@ -30,6 +30,14 @@ typedef int batch_admit_fn(void *data, uint64_t log_id, enum batch_purpose purpo
  * the ids of real producers from 0. */
 #define PRODUCER_ID_FIRST_KEY (INT64_C(1) << 62)
 
+enum { KEY_IS_STORED = 1, KEY_IS_HELD };
+/* The result of the search for an idempotency key among those below `end_offset`. */
+struct key_search {
+    int64_t offset, time_ms; /* Of the earlier batch. The time is 0 if there is none. */
+    int64_t end_offset;
+    bool has_failed;
+};
+
 /* Describes a producer's earlier batches that are not acknowledged yet, because they are in flight or were
  * rejected with a retriable error. Only batches with the same epoch, partition and connection count. `first`
  * and `last` are the base sequences of the oldest and the newest one. */
@@ -79,6 +87,7 @@ struct produce_req {
     struct slice batch; /* Holds a reference while the request is in the produce queue. */
     uint64_t term;      /* The Raft term at the time the request arrived. */
     bool has_timestamps, only_deletes;
+    struct key_search key;
     int check_status;
     int acks;
     int status;

@@ -35,6 +35,41 @@ int64_t retention_held_offset(const struct partition *p)
     return held < p->high_watermark ? held : p->high_watermark;
 }
 
+static struct kept_entries kept_entries_of(const struct partition *p)
+{
+    struct kept_entries kept = {0, UINT64_MAX, UINT64_MAX};
+    if (p->extension != NULL)
+        p->extension->add_kept(p->extension_state, &kept);
+    return kept;
+}
+
+/* Returns true if at least half of the segments below the log start offset is garbage. Appending the kept
+ * entries again then at most doubles the bytes that the log writes. */
+static bool is_worth_carrying(const struct log *log, const struct kept_entries *kept)
+{
+    return log_bytes_below(log, log_start_offset(log), false) >= 2 * kept->bytes;
+}
+
+uint64_t retention_kept_index(void *partition)
+{
+    const struct partition *p = partition;
+    const struct kept_entries kept = kept_entries_of(p);
+    bool gives_up = raft_group_disk_is_full(p->group) && is_worth_carrying(raft_group_log(p->group), &kept);
+    return gives_up ? kept.first_uncopied_index : kept.first_index;
+}
+
+/* One segment at a time, so that the copies need little of the disk's reserve. An erasure does not wait. */
+uint64_t partition_carry_below(struct partition *p)
+{
+    if (!partition_is_running(p))
+        return 0;
+    const struct log *log = raft_group_log(p->group);
+    const struct kept_entries kept = kept_entries_of(p);
+    (void)raft_group_trim(p->group, log_start_offset(log));
+    return log_trimmed_segment_end(log,
+                                   is_worth_carrying(log, &kept) ? INT64_MAX : p->removals.state.erased_end);
+}
+
 uint64_t partition_retained_bytes(const struct partition *p)
 {
     if (!remote_log_is_empty(&p->tiering.log))
@@ -68,6 +103,8 @@ static int64_t wanted_start(struct partition *p, int64_t oldest_ms)
     const struct log *log = raft_group_log(p->group);
     /* The limit of an indexed topic is on its messages, and the segments also have removed ones. */
     int64_t max_bytes = topic_config_is_indexed(&p->config) ? -1 : p->config.retention_bytes;
+    if (max_bytes > 0) /* Kept entries must not displace records. */
+        max_bytes += min_i64((int64_t)kept_entries_of(p).bytes, INT64_MAX - max_bytes);
     int64_t held = retention_held_offset(p);
     if (!remote_log_is_empty(&p->tiering.log))
         return max_i64(wanted, tiering_retention_offset(p, max_bytes, oldest_ms, held));
@@ -164,10 +201,12 @@ void retention_check(struct partition *p)
 static bool is_worth_trimming(const struct partition *p, int64_t offset, bool is_idle)
 {
     const struct log *log = raft_group_log(p->group);
+    /* Another command would not free the segments that kept entries hold. */
+    uint64_t held = kept_entries_of(p).bytes > 0 ? log_bytes_below(log, log_start_offset(log), false) : 0;
     if (raft_group_lacks_space(p->group, DISK_SPACE_LOW))
-        return log_bytes_below(log, offset, true) >= LOG_ROLL_MIN_BYTES;
+        return log_bytes_below(log, offset, true) >= held + LOG_ROLL_MIN_BYTES;
     return log_bytes_below(log, offset, is_idle) >=
-           env_limit(p->broker->env, SCALED_LIMIT_PRIVATE_LOG, PRIVATE_TRIM_MIN_BYTES, 4096);
+           held + env_limit(p->broker->env, SCALED_LIMIT_PRIVATE_LOG, PRIVATE_TRIM_MIN_BYTES, 4096);
 }
 
 static void check_private(struct partition *p)

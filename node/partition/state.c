@@ -99,10 +99,9 @@ void producer_snapshot_pack(const struct producer_table *t, Flotilla__PartitionS
 void partition_state_encode(const struct partition *p, struct bytes *out)
 {
     struct encoder e;
-    encoder_init(&e, producer_table_count(p->producers) + producer_table_count(p->keys));
+    encoder_init(&e, producer_table_count(p->producers));
     e.forgets_open_transactions = env_sabotaged(p->broker->env, SABOTAGE_OPEN_TRANSACTIONS_FORGOTTEN);
     producer_table_each(p->producers, encode_producer, &e);
-    producer_table_each(p->keys, encode_producer, &e);
     struct bytes application;
     bytes_init(&application);
     if (p->machine != NULL)
@@ -182,11 +181,9 @@ int producer_snapshot_load(struct producer_table *t, const Flotilla__ProducerRec
 static int decode_producers(struct partition *p, const Flotilla__PartitionState *state)
 {
     producer_table_reset(p->producers, state->max_expired_producer_id);
-    producer_table_reset(p->keys, -1);
     int status = 0;
     for (size_t i = 0; i < state->n_producers && status == 0; i++)
-        status = producer_snapshot_load(producers_table_of(p, state->producers[i]->producer_id),
-                                        state->producers[i], env_now_ns(p->broker->env));
+        status = producer_snapshot_load(p->producers, state->producers[i], env_now_ns(p->broker->env));
     return status;
 }
 

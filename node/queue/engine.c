@@ -27,8 +27,11 @@ struct append {
     struct screening screening;
     int64_t producer_id;       /* That of the screened batch. */
     int64_t dedup_window_ms;   /* 0 unless the ids of the batch are checked. */
-    struct topic_append topic; /* Zeroed in a private log. */
+    struct topic_append topic; /* A private log uses only its batch. */
     struct stream_call confirmation;
+    struct dedup_check check;
+    bool is_checked;
+    struct list held_node;
     char transactional_id[];
 };
 
@@ -48,14 +51,15 @@ struct queue_engine {
     uint64_t tied_index; /* The index of that entry. */
     bool is_corrupt;     /* A tied entry was invalid. The next state entry reports it. */
     struct env_task index_task;
-    struct recent_ids ids;
+    struct dedup *dedup[ID_KINDS]; /* Each is NULL until the log needs it. */
 
     bool leads;
     uint64_t term;
     struct leader *leader; /* NULL unless it leads and the log has had a queue or a move in this term. */
     struct list appends, preparations;
     struct append *screened;      /* An append that has passed screening, whose batch is proposed next. */
-    struct dedup *dedup;          /* NULL unless it leads. */
+    bool has_admitted_key;        /* The batch that is proposed next has a new idempotency key. */
+    struct list held; /* The appends that wait for their own check of ids, or for an earlier one. */
     struct queue_table kept_plan; /* Only for SABOTAGE_PLAN_KEPT. */
 };
 
@@ -148,6 +152,41 @@ static void update_index(struct env_task *task)
     r->index_start = start;
 }
 
+/* ---- duplicate detection ---- */
+
+#define FOR_EACH_DEDUP(d, e)                                                                                 \
+    for (struct dedup *const *d = (e)->dedup; d < (e)->dedup + ID_KINDS; d++)                                \
+        if (*d != NULL)
+
+static dedup_window_fn current_dedup_window_ms;
+
+static struct dedup *dedup_of(struct queue_engine *e, enum id_kind kind)
+{
+    if (e->dedup[kind] == NULL) {
+        e->dedup[kind] =
+            dedup_create(e->replica.log, kind, e->replica.runtime->logger, current_dedup_window_ms, e);
+        dedup_set_leading(e->dedup[kind], e->leads);
+    }
+    return e->dedup[kind];
+}
+
+static int restore_ids(struct queue_engine *e, enum id_kind kind, const void *state, size_t size)
+{
+    return size > 0 || e->dedup[kind] != NULL ? dedup_restore(dedup_of(e, kind), state, size) : 0;
+}
+
+static void on_add_kept(void *data, struct kept_entries *kept)
+{
+    FOR_EACH_DEDUP (d, (struct queue_engine *)data)
+        dedup_add_kept(*d, kept);
+}
+
+static int on_admit_key(void *data, struct produce_req *req, const struct batch_header *header,
+                        const struct slice *batch)
+{
+    return dedup_admit_key(dedup_of(data, ID_OF_REQUEST), req, header, batch);
+}
+
 /* ---- the replicated state ---- */
 
 static void count_ranges(struct queue_replica *r)
@@ -189,13 +228,14 @@ static int on_state_applied(void *data, uint64_t index, const void *bytes, size_
 {
     struct queue_engine *e = data;
     struct state_entry entry;
-    bool has_ids = recent_ids_is_entry(bytes, size);
+    enum id_kind kind = recent_ids_kind_of(bytes, size);
+    bool has_ids = kind != ID_KINDS;
     if (e->is_corrupt || (!has_ids && state_entry_decode(bytes, size, &entry) != 0))
         return ERR_CORRUPT;
     e->applied_index = index;
     discard_tied(e);
     if (has_ids)
-        return recent_ids_apply_entry(&e->ids, index, bytes, size);
+        return dedup_apply_entry(dedup_of(e, kind), index, bytes, size);
     if (!entry.is_tied || env_sabotaged(e->replica.log->env, SABOTAGE_TIED_ENTRY_ALONE))
         return execute_entry(e, &entry);
     bytes_append(&e->tied, bytes, size);
@@ -209,9 +249,8 @@ static void on_batch_applied(void *data, uint64_t index, const struct batch_head
 {
     struct queue_engine *e = data;
     e->applied_index = index;
-    recent_ids_apply_batch(&e->ids, index, header, batch->data);
-    if (e->dedup != NULL)
-        dedup_applied(e->dedup, batch_next_offset(header));
+    FOR_EACH_DEDUP (d, e)
+        dedup_apply_batch(*d, index, header, batch->data);
     if (e->replica.index != NULL)
         side_index_apply(e->replica.index, header, batch);
     if (e->tied.size > 0) {
@@ -228,19 +267,21 @@ static void on_batch_applied(void *data, uint64_t index, const struct batch_head
 static void on_snapshot(void *data, struct bytes *out)
 {
     struct queue_engine *e = data;
-    struct bytes table = {0}, mover = {0}, ids = {0};
+    struct bytes table = {0}, mover = {0}, ids = {0}, keys = {0};
     queue_table_snapshot(&e->replica.committed, &table);
     if (e->replica.mover != NULL)
         mover_snapshot(e->replica.mover, &mover);
-    recent_ids_snapshot(&e->ids, &ids);
-    if (table.size + mover.size + e->tied.size + ids.size > 0)
+    FOR_EACH_DEDUP (d, e)
+        dedup_snapshot(*d, *d == e->dedup[ID_OF_MESSAGE] ? &ids : &keys);
+    if (table.size + mover.size + e->tied.size + ids.size + keys.size > 0)
         engine_snapshot_encode(&(struct engine_snapshot){table.data, mover.data, e->tied.data, table.size,
                                                          mover.size, e->tied.size, e->tied_index, ids.data,
-                                                         ids.size},
+                                                         ids.size, keys.data, keys.size},
                                out);
     bytes_close(&table);
     bytes_close(&mover);
     bytes_close(&ids);
+    bytes_close(&keys);
 }
 
 static int on_restore(void *data, const void *state, size_t size)
@@ -251,16 +292,16 @@ static int on_restore(void *data, const void *state, size_t size)
     count_ranges(r);
     destroy_index(r);
     discard_tied(e);
-    recent_ids_clear(&e->ids);
     e->applied_index = 0;
     e->is_corrupt = false;
+    struct engine_snapshot s = {0};
+    if ((size > 0 && engine_snapshot_decode(state, size, &s) != 0) ||
+        restore_ids(e, ID_OF_MESSAGE, s.ids, s.ids_size) != 0 ||
+        restore_ids(e, ID_OF_REQUEST, s.keys, s.keys_size) != 0)
+        return ERR_CORRUPT;
     if (size == 0)
         return r->mover != NULL ? mover_restore(r->mover, NULL, 0) : 0;
-
-    struct engine_snapshot s;
-    if (engine_snapshot_decode(state, size, &s) != 0 ||
-        queue_table_apply(&r->committed, s.table, s.table_size, NULL, NULL) != 0 ||
-        recent_ids_restore(&e->ids, s.ids, s.ids_size) != 0)
+    if (queue_table_apply(&r->committed, s.table, s.table_size, NULL, NULL) != 0)
         return ERR_CORRUPT;
     bytes_append(&e->tied, s.tied, s.tied_size);
     e->tied_index = s.tied_index;
@@ -340,11 +381,14 @@ static void start_leader(struct queue_engine *e)
     mover_start(mover_of(e), e->term, e->leader->records);
 }
 
+static void finish_append(struct append *a, int status);
+
 static void stop_leader(struct queue_engine *e)
 {
-    if (e->dedup != NULL)
-        dedup_destroy(e->dedup);
-    e->dedup = NULL;
+    while (!list_empty(&e->held))
+        finish_append(LIST_ITEM(list_first(&e->held), struct append, held_node), ERR_NOT_LEADER);
+    FOR_EACH_DEDUP (d, e)
+        dedup_set_leading(*d, false);
     if (e->leader == NULL)
         return;
     if (env_sabotaged(e->replica.log->env, SABOTAGE_PLAN_KEPT))
@@ -373,7 +417,7 @@ void queue_engine_queue_changed(struct queue_engine *e, const struct queue_meta 
 }
 
 /* Implements dedup_window_fn. A leader whose metadata is behind may not know that the window has grown. */
-static int64_t current_dedup_window_ms(void *data)
+static int64_t current_dedup_window_ms(void *data, enum id_kind kind)
 {
     const struct queue_engine *e = data;
     const struct queue_engine_runtime *runtime = e->replica.runtime;
@@ -381,6 +425,8 @@ static int64_t current_dedup_window_ms(void *data)
     if (!runtime->may_route(runtime->data) || metadata_needs_refresh(m) ||
         runtime->role(runtime->data) != ROLE_PRIMARY)
         return INT64_MAX;
+    if (kind == ID_OF_REQUEST)
+        return DEDUP_KEY_WINDOW_MS;
     if (e->replica.log->is_private)
         return e->leader != NULL && leader_has_queues(e->leader) ? leader_dedup_window_ms(e->leader)
                                                                  : INT64_MAX;
@@ -396,7 +442,8 @@ static void on_leading(void *data, bool leads, uint64_t term)
     e->term = term;
     e->screened = NULL;
     if (leads) {
-        e->dedup = dedup_create(e->replica.log, &e->ids, current_dedup_window_ms, e);
+        FOR_EACH_DEDUP (d, e)
+            dedup_set_leading(*d, true);
         e->replica.proposed_end = e->replica.undecided_end =
             e->replica.log->ops->stable_offset(e->replica.log);
         /* A follower's start offset is too high until it has applied the entries of the remote log. */
@@ -449,6 +496,8 @@ static void finish_append(struct append *a, int status)
 {
     if (a->engine != NULL)
         complete_append(a->engine, a, status);
+    list_remove(&a->held_node);
+    dedup_check_close(&a->check);
     screening_close(&a->screening);
     append_screen_close(&a->topic.screen);
     slice_unref(&a->topic.batch);
@@ -478,6 +527,25 @@ static void on_appended(struct produce_req *req, int status)
     finish_append(a, status);
 }
 
+/* Passes the appends to the log in the order of their arrival, on which their sequence numbers rely. */
+static void release_appends(struct queue_engine *e)
+{
+    while (!list_empty(&e->held)) {
+        struct append *a = LIST_ITEM(list_first(&e->held), struct append, held_node);
+        if (!a->is_checked)
+            return;
+        list_remove(&a->held_node);
+        e->replica.log->ops->append(e->replica.log, &a->req, &a->topic.batch, on_appended);
+    }
+}
+
+static void on_checked(struct id_search *search)
+{
+    struct append *a = container_of(search, struct append, check.search);
+    a->is_checked = true;
+    release_appends(a->engine);
+}
+
 static void append(struct queue_engine *e, const struct recipient *from, const Flotilla__QueueAppend *request,
                    const struct slice *batch)
 {
@@ -487,8 +555,8 @@ static void append(struct queue_engine *e, const struct recipient *from, const F
         a->req.transactional_id = memcpy(a->transactional_id, request->transactional_id, id_size);
         a->req.adds_partition = true;
     }
+    a->topic.batch = slice_ref(*batch);
     if (!e->replica.log->is_private) {
-        a->topic.batch = slice_ref(*batch);
         bytes_append(&a->topic.screen.conditions, request->conditions.data, request->conditions.len);
         a->req.screen = &a->topic.screen;
         a->req.chain_owner = (struct chain_owner){request->name_check, request->ticket};
@@ -501,7 +569,10 @@ static void append(struct queue_engine *e, const struct recipient *from, const F
     a->from = *from;
     a->number = ++e->replica.appends_received;
     list_push(&e->appends, &a->node);
-    e->replica.log->ops->append(e->replica.log, &a->req, batch, on_appended);
+    list_push(&e->held, &a->held_node);
+    a->is_checked = a->dedup_window_ms <= 0 ||
+                    dedup_check_start(dedup_of(e, ID_OF_MESSAGE), &a->check, batch, on_checked);
+    release_appends(e);
 }
 
 /* The other rules apply when the router has removed the duplicates. The original of a duplicate could
@@ -512,8 +583,8 @@ static int screen_append(struct queue_engine *e, struct append *a, const struct 
     const struct queue_log *log = e->replica.log;
     bool has_conditions = a->topic.screen.conditions.size > 0 || a->topic.screen.is_done;
     if (a->dedup_window_ms > 0) {
-        int status = dedup_admit(e->dedup, a->dedup_window_ms, log->is_private ? batch : &a->topic.batch,
-                                 &a->screening);
+        int status =
+            dedup_admit(e->dedup[ID_OF_MESSAGE], a->dedup_window_ms, header, &a->check, &a->screening);
         if (status == ERR_QUEUE_FULL && has_conditions)
             screening_defer_repeated_ids(&a->screening);
         if (status != 0)
@@ -531,6 +602,8 @@ static int on_admit(void *data, struct produce_req *req, const struct batch_head
 {
     struct queue_engine *e = data;
     e->screened = NULL;
+    e->has_admitted_key =
+        e->dedup[ID_OF_REQUEST] != NULL && header->producer_id >= PRODUCER_ID_FIRST_KEY && !req->is_copy;
     if (e->leader != NULL && fence_stops_appends(e->leader)) {
         snprintf(req->message, sizeof req->message,
                  "a conditional deletion is checking the partition; try again");
@@ -550,7 +623,10 @@ static int on_admit(void *data, struct produce_req *req, const struct batch_head
 static const struct bytes *on_tied_entry(void *data)
 {
     const struct queue_engine *e = data;
-    return e->screened != NULL && e->screened->dedup_window_ms > 0 ? dedup_entry(e->dedup) : NULL;
+    if (e->has_admitted_key)
+        return dedup_entry(e->dedup[ID_OF_REQUEST]);
+    return e->screened != NULL && e->screened->dedup_window_ms > 0 ? dedup_entry(e->dedup[ID_OF_MESSAGE])
+                                                                   : NULL;
 }
 
 static void on_batch_proposed(void *data, const struct batch_header *header, const struct slice *batch)
@@ -565,8 +641,10 @@ static void on_batch_proposed(void *data, const struct batch_header *header, con
     /* If the screened append was rejected afterwards, this can be a tied batch or a marker. */
     const struct append *a = e->screened;
     bool is_screened = a != NULL && header->producer_id == a->producer_id && !batch_is_marker(header);
-    if (is_screened && a->dedup_window_ms > 0)
-        dedup_proposed(e->dedup, header->base_offset);
+    if (e->has_admitted_key && header->producer_id >= PRODUCER_ID_FIRST_KEY && !batch_is_marker(header))
+        dedup_proposed(e->dedup[ID_OF_REQUEST], header->base_offset);
+    else if (is_screened && a->dedup_window_ms > 0)
+        dedup_proposed(e->dedup[ID_OF_MESSAGE], header->base_offset);
     bool has_verdicts = is_screened && a->screening.verdicts.size == (size_t)header->record_count;
     if (e->leader != NULL)
         leader_batch_proposed(e->leader, header, batch, has_verdicts ? &a->screening.verdicts : NULL);
@@ -609,6 +687,8 @@ static const struct queue_log_listener listener = {
     .is_held = on_is_held,
     .leading = on_leading,
     .admit = on_admit,
+    .admit_key = on_admit_key,
+    .add_kept = on_add_kept,
     .tied_entry = on_tied_entry,
     .before_marker = on_before_marker,
     .batch_proposed = on_batch_proposed,
@@ -622,7 +702,7 @@ struct queue_engine *queue_engine_create(struct queue_log *log, const struct que
     struct queue_engine *e = memory_zalloc(sizeof(*e));
     e->replica.log = log;
     e->replica.runtime = runtime;
-    e->ids.stored.env = log->env;
+    list_init(&e->held);
     list_init(&e->appends);
     list_init(&e->preparations);
     log->listener = &listener;
@@ -651,7 +731,8 @@ void queue_engine_destroy(struct queue_engine *e)
     queue_table_clear(&r->committed);
     count_ranges(r);
     queue_table_clear(&e->kept_plan);
-    recent_ids_clear(&e->ids);
+    FOR_EACH_DEDUP (d, e)
+        dedup_destroy(*d);
     bytes_close(&e->tied);
     free(e);
 }

@@ -73,8 +73,6 @@ static const char *control_name(const struct inspect_batch *b)
         return "start";
     case BATCH_CONTROL_EXPIRE_PRODUCERS:
         return "expire-producers";
-    case BATCH_CONTROL_EXPIRE_KEYS:
-        return "expire-keys";
     case BATCH_CONTROL_RECLAIM:
         return "reclaim";
     case BATCH_CONTROL_EVICT:

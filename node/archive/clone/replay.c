@@ -228,8 +228,13 @@ static int apply_command(struct replay *r, const struct slice *batch)
     if (control.type == BATCH_CONTROL_STATE && removal_is_entry(control.payload, control.payload_size))
         return removal_state_apply(&r->removals, control.payload, control.payload_size, r->start_offset, NULL,
                                    NULL);
-    if (control.type == BATCH_CONTROL_STATE && recent_ids_is_entry(control.payload, control.payload_size))
+    enum id_kind kind = control.type == BATCH_CONTROL_STATE
+                            ? recent_ids_kind_of(control.payload, control.payload_size)
+                            : ID_KINDS;
+    if (kind == ID_OF_MESSAGE)
         return recent_ids_apply_entry(&r->recent_ids, control.index, control.payload, control.payload_size);
+    if (kind == ID_OF_REQUEST) /* A clone has no producers, and so no idempotency keys. */
+        return 0;
     if (control.type == BATCH_CONTROL_EXPIRE_PRODUCERS)
         (void)producer_table_expire(chains_of(r), control.offset);
     if (control.type == BATCH_CONTROL_STATE && chain_is_entry(control.payload, control.payload_size)) {

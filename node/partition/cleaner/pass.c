@@ -112,6 +112,7 @@ struct log_rewrite_req pass_rewrite_request(struct pass *pass, int64_t below_off
     return (struct log_rewrite_req){.data = pass,
                                     .below_offset = below_offset,
                                     .limit_index = raft_group_durable_snapshot_index(p->group),
+                                    .kept_index = raft_group_kept_index(p->group),
                                     .throttle = partition_throttle(p),
                                     .merge_span_ms = merge_span_ms(&p->config)};
 }

@@ -54,18 +54,6 @@ int producers_admit(struct partition *p, char *message, size_t message_size)
     return ERR_TOO_MANY_PRODUCERS;
 }
 
-int producers_admit_key(const struct partition *p, char *message, size_t message_size)
-{
-    bool is_partition_full = producer_table_count(p->keys) >= PARTITION_PRODUCERS_MAX;
-    if (!is_partition_full && p->broker->key_count < node_limit(p->broker) / 2)
-        return 0;
-    snprintf(message, message_size,
-             "the %s has too many idempotency keys of the last %d minutes; retry later, or use an idempotent "
-             "producer",
-             is_partition_full ? "partition" : "node", RETRY_WINDOW_MS / 60000);
-    return ERR_TOO_MANY_PRODUCERS;
-}
-
 /* Markers may exceed the limits by a quarter, so a producer whose batch was rejected can still abort. */
 bool producers_admit_marker(const struct partition *p)
 {
@@ -93,30 +81,19 @@ static void on_expiry_proposed(struct proposal *proposal, int status)
     container_of(proposal, struct partition, expiry_proposal)->expiry_is_proposed = false;
 }
 
-static void propose_expiry(struct partition *p, enum batch_control_type type,
-                           const struct producer_table *table, uint64_t idle_ms)
+void producers_expire_idle(struct partition *p)
 {
     if (p->expiry_is_proposed || !raft_group_is_ready_leader(p->group))
         return;
-    int64_t below = producer_table_idle_below(table, env_now_ns(p->broker->env), idle_ms * NS_PER_MS,
-                                              (uint64_t)p->config.dedup_window_ms);
+    int64_t below =
+        producer_table_idle_below(p->producers, env_now_ns(p->broker->env), max_idle_ms(p) * NS_PER_MS,
+                                  (uint64_t)p->config.dedup_window_ms);
     /* In a partition with only one replica, the log may have lost batches that the snapshot still lists. */
     if (below > p->high_watermark)
         below = p->high_watermark;
     if (below > 0) {
-        p->keys_expired_last = type == BATCH_CONTROL_EXPIRE_KEYS;
         p->expiry_is_proposed =
-            raft_group_propose_command(p->group, &p->expiry_proposal, type, below, on_expiry_proposed) == 0;
+            raft_group_propose_command(p->group, &p->expiry_proposal, BATCH_CONTROL_EXPIRE_PRODUCERS, below,
+                                       on_expiry_proposed) == 0;
     }
-}
-
-/* Only one command is pending at a time, so the two tables take turns. */
-void producers_expire_idle(struct partition *p)
-{
-    bool has_keys = producer_table_count(p->keys) > 0;
-    if (has_keys && !p->keys_expired_last)
-        propose_expiry(p, BATCH_CONTROL_EXPIRE_KEYS, p->keys, RETRY_WINDOW_MS);
-    propose_expiry(p, BATCH_CONTROL_EXPIRE_PRODUCERS, p->producers, max_idle_ms(p));
-    if (has_keys)
-        propose_expiry(p, BATCH_CONTROL_EXPIRE_KEYS, p->keys, RETRY_WINDOW_MS);
 }

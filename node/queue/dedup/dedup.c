@@ -1,5 +1,7 @@
 #include "node/queue/dedup/dedup.h"
 
+#include "node/env/limit_usage.h"
+#include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/queue/records/original.h"
 #include "proto/error.h"
@@ -9,13 +11,22 @@
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <sodium/crypto_generichash_blake2b.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { TIME_SKEW_MS = 1000 /* An earlier leader's time may be ahead by this much. */ };
+enum { SMALL_CHUNK_IDS = 4 };
 
 struct dedup {
     struct queue_log *log;
-    const struct recent_ids *ids;
+    struct logger *logger;
+    struct recent_ids ids;
+    struct id_index *index; /* NULL until the first chunk. */
+
+    bool leads;
+    bool is_sealing; /* A new chunk is proposed, and not applied yet. */
+    struct list held_keys;
+    struct env_task task;
     struct id_ring proposed; /* The ids of this term's batches that are not applied yet. */
     struct id_ring admitted; /* The new ids of the last screened batch, with their positions in it. */
     struct bytes entry;      /* Their id entry, or empty. */
@@ -36,12 +47,16 @@ struct window {
 static struct window read_window(const struct dedup *d, int64_t length_ms)
 {
     const struct queue_log *log = d->log;
-    bool is_crowded = id_ring_count(&d->ids->stored) >= DEDUP_IDS_MAX / 2;
+    bool is_crowded = id_ring_count(&d->ids.stored) >= limit_value(log->env, LIMIT_IDS_IN_MEMORY) / 2;
     struct window w = {.length_ms = length_ms, .now_ms = max_i64(log->ops->time_ms(log), 1)};
     w.paused_ms =
         is_crowded || log->ops->paused_ms == NULL ? w.now_ms : min_i64(w.now_ms, log->ops->paused_ms(log));
-    if (log->ops->clock_trusted(log))
+    if (log->ops->clock_trusted(log)) {
         w.expired_ms = max_i64(w.paused_ms - length_ms, 0);
+    } else {
+        w.length_ms = INT64_MAX;
+        w.now_ms = max_i64(w.now_ms, d->ids.latest_ms);
+    }
     return w;
 }
 
@@ -62,40 +77,125 @@ static void on_sweep(struct env_timer *timer);
 
 static void sweep_later(struct dedup *d)
 {
-    if (id_ring_count(&d->ids->stored) > 0 && !env_timer_running(&d->sweep))
+    if (id_ring_count(&d->ids.stored) + d->ids.chunks.size > 0 && !env_timer_running(&d->sweep))
         env_timer_start(d->log->env, &d->sweep, DEDUP_SWEEP_MS * NS_PER_MS, on_sweep);
 }
 
-/* An entry wakes an idle Raft group, so it must free at least half of the ids, or correct their times. */
+/* An entry wakes an idle Raft group, so it must free a chunk or half of the ids, or correct their times. */
 static void on_sweep(struct env_timer *timer)
 {
     struct dedup *d = container_of(timer, struct dedup, sweep);
-    struct window w = read_window(d, d->window_ms(d->data));
+    struct window w = read_window(d, d->window_ms(d->data, d->ids.kind));
     int64_t latest_ms = latest_ms_of(d, &w);
-    uint32_t half = (id_ring_count(&d->ids->stored) + 1) / 2;
-    bool frees_half = half > 0 && id_ring_count_until(&d->ids->stored, w.expired_ms, half) == half;
-    if (w.expired_ms > 0 && (frees_half || d->ids->latest_ms > latest_ms)) {
+    uint32_t half = (id_ring_count(&d->ids.stored) + 1) / 2;
+    bool frees_half = half > 0 && id_ring_count_until(&d->ids.stored, w.expired_ms, half) == half;
+    const struct id_chunk *oldest = recent_ids_chunk(&d->ids, d->ids.first_chunk);
+    bool frees_chunk = oldest != NULL && oldest->latest_ms <= w.expired_ms;
+    if (w.expired_ms > 0 && (frees_half || frees_chunk || d->ids.latest_ms > latest_ms)) {
         struct bytes entry = {0};
-        recent_ids_encode_entry(w.expired_ms, latest_ms, &(struct id_ring){0}, &entry);
+        recent_ids_encode_entry(d->ids.kind, w.expired_ms, latest_ms, &(struct id_ring){0}, &entry);
         (void)d->log->ops->propose(d->log, entry.data, entry.size); /* The next sweep tries again. */
         bytes_close(&entry);
     }
     sweep_later(d);
 }
 
+/* ---- sealing ---- */
+
+/* Half a chunk stays in memory, so that the checks in flight stay valid. */
+static void seal_if_due(struct dedup *d)
+{
+    struct env *env = d->log->env;
+    uint32_t count = (uint32_t)env_limit(env, SCALED_LIMIT_ID_CHUNK, ID_CHUNK_IDS, SMALL_CHUNK_IDS);
+    if (d->is_sealing || d->log->ops->read_entry == NULL ||
+        recent_ids_count_decided(&d->ids) < count + count / 2)
+        return;
+    struct chunk_entry head = {d->ids.kind, false, recent_ids_next_chunk(&d->ids), d->ids.secret,
+                               env_random(env)};
+    struct bytes entry = {0};
+    if (d->ids.chunks.size == 0)
+        env_random_bytes(env, &head.secret, sizeof head.secret);
+    chunk_entry_begin(&head, &entry);
+    id_ring_encode(&d->ids.stored, count, &entry);
+    d->is_sealing = d->log->ops->propose(d->log, entry.data, entry.size) == 0;
+    env_limit_exceeded(env, SCALED_LIMIT_ID_CHUNK);
+    bytes_close(&entry);
+}
+
+/* ---- checks ---- */
+
+static struct recent_id id_of(const void *text, size_t size)
+{
+    struct recent_id id = {.offset = -1};
+    unsigned char hash[crypto_generichash_blake2b_BYTES_MIN];
+    crypto_generichash_blake2b(hash, sizeof hash, text, size, NULL, 0);
+    memcpy(id.digest, hash, ID_DIGEST_SIZE);
+    return id;
+}
+
+/* Searches the memory too, because its ids may be sealed before the batch is screened. Returns like
+ * dedup_check_start. */
+static bool start_search(struct dedup *d, struct dedup_check *check, void (*cb)(struct id_search *search))
+{
+    const struct id_ring *stored = &d->ids.stored;
+    struct recent_id *ids = (struct recent_id *)check->search.ids.data;
+    size_t count = check->search.ids.size / sizeof *ids;
+    uint32_t decided = recent_ids_count_decided(&d->ids);
+    check->end_offset =
+        decided > 0 ? id_ring_at(stored, decided - 1)->offset + 1 : recent_ids_sealed_end(&d->ids);
+    for (size_t i = 0; i < count; i++) {
+        const struct recent_id *found = id_ring_find(stored, ids[i].digest);
+        if (found != NULL)
+            ids[i] = *found;
+    }
+    if (count == 0 || d->index == NULL || d->ids.chunks.size == 0)
+        return true;
+    id_index_search(d->index, &check->search, cb);
+    return false;
+}
+
+bool dedup_check_start(struct dedup *d, struct dedup_check *check, const struct slice *batch,
+                       void (*cb)(struct id_search *search))
+{
+    struct batch_reader reader;
+    if (batch_reader_init(&reader, batch->data, batch->size, 0) != 0)
+        return true;
+    for (struct record record; batch_reader_next(&reader, &record) == 1;) {
+        const struct record_header *header = message_dedup_id(&record);
+        bytes_put_u8(&check->has_id, header != NULL);
+        if (header != NULL) {
+            struct recent_id id = id_of(header->value, header->value_size);
+            bytes_append(&check->search.ids, &id, sizeof id);
+        }
+    }
+    batch_reader_close(&reader);
+    return start_search(d, check, cb);
+}
+
+void dedup_check_close(struct dedup_check *check)
+{
+    if (check->search.cb != NULL)
+        list_remove(&check->search.node);
+    bytes_close(&check->search.ids);
+    bytes_close(&check->has_id);
+}
+
 /* ---- screening ---- */
 
 /* The facts by which the records of one batch are judged. */
-struct check {
+struct facts {
     const struct batch_header *header;
     struct window window;
     int64_t capacity; /* For new ids. */
+    int64_t searched_end; /* See struct dedup_check. */
+    bool has_search_failed;
 };
 
 static int64_t capacity_for(const struct dedup *d, const struct window *w, int32_t record_count)
 {
-    const struct id_ring *stored = &d->ids->stored;
-    int64_t capacity = (int64_t)DEDUP_IDS_MAX - id_ring_count(stored) - id_ring_count(&d->proposed);
+    const struct id_ring *stored = &d->ids.stored;
+    int64_t limit = (int64_t)min_u64(limit_value(d->log->env, LIMIT_IDS_IN_MEMORY), INT32_MAX);
+    int64_t capacity = limit - id_ring_count(stored) - id_ring_count(&d->proposed);
     if (capacity < record_count) /* The batch's own entry drops the expired ids. */
         capacity += id_ring_count_until(stored, w->expired_ms, (uint32_t)(record_count - capacity));
     return capacity;
@@ -107,24 +207,29 @@ static bool is_record_gone(const struct queue_log *log, int64_t offset)
            (log->has_removals && log->ops->skip_removed(log, offset) != offset);
 }
 
-static const struct recent_id *find_stored(const struct dedup *d, const struct check *c,
-                                           const unsigned char *digest)
+/* Brings the result of a search up to date. Returns true if it is an original within the window. */
+static bool find_original(const struct dedup *d, const struct facts *c, struct recent_id *id)
 {
     const struct queue_log *log = d->log;
-    const struct recent_id *id = id_ring_find(&d->ids->stored, digest);
-    if (id == NULL || !is_in_window(&c->window, id))
-        return NULL;
+    const struct recent_id *stored = id_ring_find(&d->ids.stored, id->digest);
+    const struct id_chunk *chunk = recent_ids_chunk_at(&d->ids, id->offset);
+    if (stored != NULL)
+        *id = *stored;
+    else
+        id->time_ms = chunk != NULL ? min_i64(id->time_ms, chunk->latest_ms) : 0;
+    if (!is_in_window(&c->window, id))
+        return false;
     if (env_sabotaged(log->env, SABOTAGE_ID_REMOVED_WITH_RECORD) && is_record_gone(log, id->offset))
-        return NULL;
+        return false;
     /* An only replica may have lost the end of its log, and must then accept those messages again. */
-    return log->ops->high_watermark == NULL || id->offset < log->ops->high_watermark(log) ? id : NULL;
+    return log->ops->high_watermark == NULL || id->offset < log->ops->high_watermark(log);
 }
 
 /* A repetition shares the outcome of an open transaction only if it belongs to it. Another transaction may
  * wait for that outcome, because it has batches of its own. */
-static int judge_repetition(const struct dedup *d, const struct check *c, const struct recent_id *original)
+static int judge_repetition(const struct dedup *d, const struct facts *c, const struct recent_id *original)
 {
-    const struct undecided_ids *open = recent_ids_find_undecided(d->ids, original->offset);
+    const struct undecided_ids *open = recent_ids_find_undecided(&d->ids, original->offset);
     if (open == NULL ||
         (open->producer_id == c->header->producer_id && open->producer_epoch == c->header->producer_epoch))
         return FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE;
@@ -133,45 +238,44 @@ static int judge_repetition(const struct dedup *d, const struct check *c, const 
                                                           : FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNDECIDED;
 }
 
-/* Returns an AppendVerdict or ERR_QUEUE_LOADING. Sets `original` for a duplicate. */
-static int judge(struct dedup *d, const struct check *c, struct recent_id id, int64_t *original)
+/* Judges the record at `position`, whose search had the result `id`. Returns an AppendVerdict or
+ * ERR_QUEUE_LOADING. Sets `original` for a duplicate. */
+static int judge(struct dedup *d, const struct facts *c, struct recent_id id, size_t position,
+                 int64_t *original)
 {
-    if (id_ring_find(&d->proposed, id.digest) != NULL)
+    if (id_ring_find(&d->proposed, id.digest) != NULL || c->searched_end < recent_ids_sealed_end(&d->ids))
         return ERR_QUEUE_LOADING;
-    const struct recent_id *found = find_stored(d, c, id.digest);
-    if (found != NULL) {
-        *original = found->offset;
-        return judge_repetition(d, c, found);
+    if (find_original(d, c, &id)) {
+        *original = id.offset;
+        return judge_repetition(d, c, &id);
     }
-    if ((found = id_ring_find(&d->admitted, id.digest)) != NULL) {
-        *original = original_in_batch((uint64_t)found->offset);
+    if (c->has_search_failed)
+        return FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNCHECKED;
+    const struct recent_id *earlier = id_ring_find(&d->admitted, id.digest);
+    if (earlier != NULL) {
+        *original = original_in_batch((uint64_t)earlier->offset);
         return FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE;
     }
-    if (id_ring_count(&d->admitted) >= c->capacity)
+    if (id_ring_count(&d->admitted) >= c->capacity) {
+        limit_reached(d->log->env, LIMIT_IDS_IN_MEMORY);
         return FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT;
+    }
+    id.time_ms = c->window.now_ms;
+    id.offset = (int64_t)position;
     id_ring_push(&d->admitted, id);
     return FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED;
 }
 
-static struct recent_id id_of(const struct record_header *header, int64_t time_ms, size_t position)
-{
-    struct recent_id id = {.time_ms = time_ms, .offset = (int64_t)position};
-    unsigned char hash[crypto_generichash_blake2b_BYTES_MIN];
-    crypto_generichash_blake2b(hash, sizeof hash, header->value, header->value_size, NULL, 0);
-    memcpy(id.digest, hash, ID_DIGEST_SIZE);
-    return id;
-}
-
 /* Returns like dedup_admit, but leaves verdicts behind in every case. */
-static int judge_records(struct dedup *d, const struct check *c, struct batch_reader *reader,
+static int judge_records(struct dedup *d, const struct facts *c, const struct dedup_check *check,
                          struct screening *s)
 {
+    const struct recent_id *ids = (const struct recent_id *)check->search.ids.data;
     bool has_duplicates = false, has_rejections = false;
-    for (struct record record; batch_reader_next(reader, &record) == 1;) {
-        const struct record_header *id = message_dedup_id(&record);
+    for (size_t i = 0; i < check->has_id.size; i++) {
         int64_t original = ORIGINAL_NONE;
-        int verdict = id != NULL ? judge(d, c, id_of(id, c->window.now_ms, s->verdicts.size), &original)
-                                 : FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED;
+        int verdict = check->has_id.data[i] ? judge(d, c, *ids++, i, &original)
+                                            : FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED;
         if (verdict < 0)
             return verdict;
         has_duplicates |= verdict == FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE;
@@ -191,22 +295,33 @@ static void discard_admitted(struct dedup *d)
     bytes_init(&d->entry);
 }
 
-int dedup_admit(struct dedup *d, int64_t window_ms, const struct slice *batch, struct screening *s)
+static struct facts begin_batch(struct dedup *d, int64_t window_ms, const struct batch_header *header,
+                                int64_t searched_end, bool has_search_failed)
 {
-    struct batch_reader reader;
+    struct window w = read_window(d, window_ms);
     discard_admitted(d);
-    if (batch_reader_init(&reader, batch->data, batch->size, 0) != 0)
+    return (struct facts){header, w, capacity_for(d, &w, header->record_count), searched_end,
+                          has_search_failed};
+}
+
+static void encode_admitted(struct dedup *d, const struct window *w)
+{
+    recent_ids_encode_entry(d->ids.kind, w->expired_ms, latest_ms_of(d, w), &d->admitted, &d->entry);
+}
+
+int dedup_admit(struct dedup *d, int64_t window_ms, const struct batch_header *header,
+                const struct dedup_check *check, struct screening *s)
+{
+    const struct facts c = begin_batch(d, window_ms, header, check->end_offset, check->search.has_failed);
+    if (check->has_id.size != (size_t)header->record_count)
         return ERR_INVALID_ARGUMENT;
-    struct check c = {.header = &reader.header, .window = read_window(d, window_ms)};
-    c.capacity = capacity_for(d, &c.window, reader.header.record_count);
-    int status = judge_records(d, &c, &reader, s);
-    batch_reader_close(&reader);
+    int status = judge_records(d, &c, check, s);
     if (status != ERR_QUEUE_FULL)
         screening_clear(s);
     if (status != 0)
         discard_admitted(d);
     else if (id_ring_count(&d->admitted) > 0)
-        recent_ids_encode_entry(c.window.expired_ms, latest_ms_of(d, &c.window), &d->admitted, &d->entry);
+        encode_admitted(d, &c.window);
     return d->entry.size <= QUEUE_STATE_ENTRY_MAX ? status : ERR_INVALID_ARGUMENT;
 }
 
@@ -221,28 +336,178 @@ void dedup_proposed(struct dedup *d, int64_t base_offset)
     discard_admitted(d);
 }
 
-void dedup_applied(struct dedup *d, int64_t end_offset)
+/* ---- idempotency keys ---- */
+
+/* A request that waits for its search, and then for the commit of an earlier request with its key. Keys have
+ * no order, so it waits outside the partition's queue. */
+struct held_key {
+    struct list node;
+    struct dedup *dedup;
+    struct produce_req *req;
+    struct slice batch;
+    struct dedup_check check;
+    bool is_searched;
+};
+
+static void release_key(struct held_key *k)
 {
-    id_ring_drop_oldest(&d->proposed, id_ring_count_below(&d->proposed, end_offset));
-    sweep_later(d);
+    const struct recent_id *id = (const struct recent_id *)k->check.search.ids.data;
+    if (k->is_searched)
+        k->req->key =
+            (struct key_search){id->offset, id->time_ms, k->check.end_offset, k->check.search.has_failed};
+    list_remove(&k->node);
+    dedup_check_close(&k->check);
+    k->dedup->log->ops->resume_append(k->dedup->log, k->req, &k->batch);
+    slice_unref(&k->batch);
+    free(k);
 }
 
-/* ---- life cycle ---- */
+static bool may_release(const struct held_key *k)
+{
+    const struct recent_id *id = (const struct recent_id *)k->check.search.ids.data;
+    return k->is_searched && id_ring_find(&k->dedup->proposed, id->digest) == NULL;
+}
 
-struct dedup *dedup_create(struct queue_log *log, const struct recent_ids *ids, dedup_window_fn *window_ms,
-                           void *data)
+static void on_key_searched(struct id_search *search)
+{
+    struct held_key *k = container_of(search, struct held_key, check.search);
+    k->is_searched = true;
+    if (may_release(k))
+        release_key(k);
+}
+
+static void hold_key(struct dedup *d, struct produce_req *req, const struct slice *batch, struct recent_id id)
+{
+    struct held_key *k = memory_alloc(sizeof *k);
+    *k = (struct held_key){.dedup = d, .req = req, .batch = slice_ref(*batch)};
+    list_push(&d->held_keys, &k->node);
+    bytes_append(&k->check.search.ids, &id, sizeof id);
+    k->is_searched = start_search(d, &k->check, on_key_searched);
+}
+
+int dedup_admit_key(struct dedup *d, struct produce_req *req, const struct batch_header *header,
+                    const struct slice *batch)
+{
+    const struct facts c =
+        begin_batch(d, DEDUP_KEY_WINDOW_MS, header, req->key.end_offset, req->key.has_failed);
+    uint64_t key = htobe64((uint64_t)header->producer_id);
+    struct recent_id id = id_of(&key, sizeof key), found = id;
+    found.offset = req->key.offset;
+    found.time_ms = req->key.time_ms;
+    switch (judge(d, &c, found, 0, &req->base_offset)) {
+    case FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED:
+        encode_admitted(d, &c.window);
+        return 0;
+    case FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE:
+        return KEY_IS_STORED;
+    case ERR_QUEUE_LOADING:
+        hold_key(d, req, batch, id);
+        return KEY_IS_HELD;
+    case FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT:
+        snprintf(req->message, sizeof req->message, "%s", limit_message(d->log->env, LIMIT_IDS_IN_MEMORY));
+        return ERR_LIMIT_REACHED;
+    default:
+        snprintf(req->message, sizeof req->message,
+                 "the partition is rebuilding its index of idempotency keys; retry later");
+        return ERR_QUEUE_LOADING;
+    }
+}
+
+/* ---- the replica ---- */
+
+/* Runs as a task, because a listener may not propose while it applies an entry. */
+static void on_task(struct env_task *task)
+{
+    struct dedup *d = container_of(task, struct dedup, task);
+    seal_if_due(d);
+    for (struct list *node = list_first(&d->held_keys); node != &d->held_keys;) {
+        struct held_key *k = LIST_ITEM(node, struct held_key, node);
+        node = node->next;
+        if (may_release(k))
+            release_key(k);
+    }
+}
+
+static void note_change(struct dedup *d, bool concerns_index)
+{
+    limit_report(d->log->env, LIMIT_IDS_IN_MEMORY, d, id_ring_count(&d->ids.stored));
+    if (d->index == NULL && d->ids.chunks.size > 0 && d->log->ops->read_entry != NULL)
+        d->index = id_index_create(d->log, &d->ids, d->logger);
+    if (d->index != NULL && concerns_index)
+        id_index_update(d->index, d->leads);
+    if (d->leads) {
+        env_defer(d->log->env, &d->task, on_task);
+        sweep_later(d);
+    }
+}
+
+int dedup_apply_entry(struct dedup *d, uint64_t index, const void *entry, size_t size)
+{
+    struct chunk_entry head;
+    bool is_chunk = chunk_entry_decode(entry, size, &head, NULL) == 0;
+    if (d->ids.kind == ID_OF_REQUEST && !d->leads && env_sabotaged(d->log->env, SABOTAGE_KEY_NOT_REPLICATED))
+        return 0;
+    size_t chunks_size = d->ids.chunks.size;
+    int status = recent_ids_apply_entry(&d->ids, index, entry, size);
+    if (is_chunk && !head.is_copy)
+        d->is_sealing = false;
+    note_change(d, is_chunk || d->ids.chunks.size != chunks_size);
+    return status;
+}
+
+void dedup_apply_batch(struct dedup *d, uint64_t index, const struct batch_header *header, const void *batch)
+{
+    recent_ids_apply_batch(&d->ids, index, header, batch);
+    id_ring_drop_oldest(&d->proposed, id_ring_count_below(&d->proposed, batch_next_offset(header)));
+    note_change(d, false);
+}
+
+void dedup_snapshot(const struct dedup *d, struct bytes *out)
+{
+    recent_ids_snapshot(&d->ids, out);
+}
+
+int dedup_restore(struct dedup *d, const void *state, size_t size)
+{
+    int status = recent_ids_restore(&d->ids, state, size);
+    note_change(d, true);
+    return status;
+}
+
+void dedup_add_kept(const struct dedup *d, struct kept_entries *kept)
+{
+    if (d->index != NULL)
+        id_index_add_kept(d->index, kept);
+}
+
+void dedup_set_leading(struct dedup *d, bool leads)
+{
+    d->leads = leads;
+    d->is_sealing = false;
+    env_timer_stop(d->log->env, &d->sweep);
+    env_task_stop(d->log->env, &d->task);
+    discard_admitted(d);
+    id_ring_clear(&d->proposed);
+    while (!list_empty(&d->held_keys)) /* The partition rejects the requests of a past term. */
+        release_key(LIST_ITEM(list_first(&d->held_keys), struct held_key, node));
+    note_change(d, true);
+}
+
+struct dedup *dedup_create(struct queue_log *log, enum id_kind kind, struct logger *logger,
+                           dedup_window_fn *window_ms, void *data)
 {
     struct dedup *d = memory_alloc(sizeof *d);
-    *d = (struct dedup){.log = log, .ids = ids, .window_ms = window_ms, .data = data};
-    d->proposed.env = d->admitted.env = log->env;
-    sweep_later(d);
+    *d = (struct dedup){.log = log, .logger = logger, .ids.kind = kind, .window_ms = window_ms, .data = data};
+    d->ids.stored.env = d->proposed.env = d->admitted.env = log->env;
+    list_init(&d->held_keys);
     return d;
 }
 
 void dedup_destroy(struct dedup *d)
 {
-    env_timer_stop(d->log->env, &d->sweep);
-    discard_admitted(d);
-    id_ring_clear(&d->proposed);
+    if (d->index != NULL)
+        id_index_destroy(d->index);
+    limit_report(d->log->env, LIMIT_IDS_IN_MEMORY, d, 0);
+    recent_ids_clear(&d->ids);
     free(d);
 }

@@ -131,11 +131,11 @@ void id_ring_truncate(struct id_ring *r, int64_t offset)
 
 /* ---- encoding (docs/reference/disk-format.md) ---- */
 
-void id_ring_encode(const struct id_ring *r, struct bytes *out)
+void id_ring_encode(const struct id_ring *r, uint32_t count, struct bytes *out)
 {
     struct recent_id previous = {.offset = -1};
-    bytes_put_u32(out, id_ring_count(r));
-    for (uint32_t i = 0; i < id_ring_count(r); i++) {
+    bytes_put_u32(out, count);
+    for (uint32_t i = 0; i < count; i++) {
         const struct recent_id *id = id_ring_at(r, i);
         unsigned char *at = bytes_extend(out, ID_DIGEST_SIZE + 2 * VARINT_MAX_SIZE);
         memcpy(at, id->digest, ID_DIGEST_SIZE);

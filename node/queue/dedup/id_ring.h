@@ -5,7 +5,7 @@
 
 #include "proto/bytes.h"
 
-/* Equal digests count as equal ids. Among 2^20 ids, a new one is mistaken with a probability of 2^-76. */
+/* Equal digests count as equal ids. Among 2^30 ids, a new one is mistaken with a probability of 2^-66. */
 enum { ID_DIGEST_SIZE = 12 };
 
 struct recent_id {
@@ -47,7 +47,8 @@ void id_ring_drop_oldest(struct id_ring *r, uint32_t count);
 /* Drops the ids from `offset` on. */
 void id_ring_truncate(struct id_ring *r, int64_t offset);
 
-void id_ring_encode(const struct id_ring *r, struct bytes *out);
+/* Encodes the `count` oldest ids. */
+void id_ring_encode(const struct id_ring *r, uint32_t count, struct bytes *out);
 /* Replaces the ids. Malformed input fails the reader. */
 void id_ring_decode(struct id_ring *r, struct reader *in);
 

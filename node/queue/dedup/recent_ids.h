@@ -2,6 +2,9 @@
  * (decision 168). The leader (dedup.h) announces the ids of a batch in an *id entry*, a state entry at the
  * index before the batch. Every replica applies it, and keeps the result in its snapshot.
  *
+ * Only the newest ids stay in memory. A *chunk entry* seals the oldest of them as an immutable *chunk*. The
+ * log keeps that entry until the chunk expires, and the snapshot has only its position (decision 183).
+ *
  * This module reads no message, clock or setting, and receives no report of a removal. An id therefore ends
  * only when an id entry expires it, or when its transaction aborts. */
 #ifndef QUEUE_DEDUP_RECENT_IDS_H
@@ -10,6 +13,19 @@
 #include "node/queue/dedup/id_ring.h"
 #include "proto/batch.h"
 
+/* Each kind has its own state and window. */
+enum id_kind { ID_OF_MESSAGE, ID_OF_REQUEST /* An idempotency key. */, ID_KINDS };
+
+enum { ID_CHUNK_IDS = 16384 };
+
+struct id_chunk {
+    uint64_t index; /* That of its newest entry. */
+    uint64_t tag;   /* Random, so it differs between two histories of a log. */
+    int64_t first_offset, end_offset;
+    int64_t latest_ms; /* A later time of one of its ids counts as this one. */
+    uint32_t size;     /* Of its entry, in bytes. */
+};
+
 /* A committed batch with ids whose transaction is open. */
 struct undecided_ids {
     int64_t producer_id;
@@ -17,11 +33,15 @@ struct undecided_ids {
     int64_t first, end; /* Its offsets. */
 };
 
-/* It starts out zeroed. An owner that searches it sets `stored.env`. */
+/* It starts out zeroed. An owner that searches it sets `kind` and `stored.env`. */
 struct recent_ids {
     /* Read-only. */
-    struct id_ring stored;
-    int64_t latest_ms; /* No stored id has a later time. */
+    enum id_kind kind;
+    struct id_ring stored; /* The ids after the last chunk. */
+    int64_t latest_ms;     /* No id has a later time. */
+    struct bytes chunks;   /* Of struct id_chunk, with consecutive numbers and rising offsets. */
+    uint64_t first_chunk;  /* A number. The numbers restart whenever no chunk is left. */
+    uint64_t secret;       /* Random, and drawn again at such a restart. */
 
     /* Private. */
     struct id_ring announced; /* Those of the last id entry, until the next batch. */
@@ -31,17 +51,34 @@ struct recent_ids {
 
 void recent_ids_clear(struct recent_ids *ids); /* Frees the memory. */
 
-enum { ID_ENTRY_FORMAT = 0x49 };
-static inline bool recent_ids_is_entry(const void *entry, size_t size)
-{
-    return size > 0 && *(const unsigned char *)entry == ID_ENTRY_FORMAT;
-}
+/* These return the chunk with that number or offset, or NULL. It is valid until the state changes. */
+const struct id_chunk *recent_ids_chunk(const struct recent_ids *ids, uint64_t number);
+const struct id_chunk *recent_ids_chunk_at(const struct recent_ids *ids, int64_t offset);
+uint64_t recent_ids_next_chunk(const struct recent_ids *ids); /* Returns the number after the last one. */
+int64_t recent_ids_sealed_end(const struct recent_ids *ids);  /* Returns the last chunk's end offset, or 0. */
+/* Counts the stored ids before the first one of an open transaction. */
+uint32_t recent_ids_count_decided(const struct recent_ids *ids);
+
+enum { ID_ENTRY_FORMAT = 0x49, CHUNK_ENTRY_IS_COPY_AT = 2 };
+/* Returns the kind of an id entry or a chunk entry, and ID_KINDS for any other state entry. */
+enum id_kind recent_ids_kind_of(const void *entry, size_t size);
+
+/* The fields of a chunk entry before its ids. */
+struct chunk_entry {
+    enum id_kind kind;
+    bool is_copy; /* The entry only changes the `index` of a chunk, if that still exists. */
+    uint64_t number, secret, tag;
+};
+void chunk_entry_begin(const struct chunk_entry *head, struct bytes *out); /* id_ring_encode completes it. */
+/* `ids` may be NULL. Returns 0 or ERR_CORRUPT. */
+int chunk_entry_decode(const void *entry, size_t size, struct chunk_entry *head, struct id_ring *ids);
+
 /* Appends an id entry. It expires the oldest ids with a time up to `expired_ms`, and lowers all times to at
  * most `latest_ms`, which is positive. It adds `announced`, whose offsets are positions in a batch, only if a
  * batch is applied at the next index. */
-void recent_ids_encode_entry(int64_t expired_ms, int64_t latest_ms, const struct id_ring *announced,
-                             struct bytes *out);
-/* Returns 0 or ERR_CORRUPT. */
+void recent_ids_encode_entry(enum id_kind kind, int64_t expired_ms, int64_t latest_ms,
+                             const struct id_ring *announced, struct bytes *out);
+/* Applies an id entry or a chunk entry. Returns 0 or ERR_CORRUPT. */
 int recent_ids_apply_entry(struct recent_ids *ids, uint64_t index, const void *entry, size_t size);
 /* Applies any data batch or marker. `batch` has `header->size` bytes. */
 void recent_ids_apply_batch(struct recent_ids *ids, uint64_t index, const struct batch_header *header,

@@ -4,6 +4,7 @@
 #include "node/queue/log/memory_log.h"
 
 #include "node/base/assert.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/producers/producer_state.h"
 #include "node/partition/validation.h"
@@ -11,6 +12,7 @@
 #include "node/queue/log/spill_file.h"
 #include "node/storage/disk_reserve.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <search.h>
@@ -662,6 +664,10 @@ uint64_t memory_log_spilled_bytes(const struct queue_log *log)
 
 void memory_log_budget_init(struct memory_log_budget *budget)
 {
+    /* A log without files has all its recent ids in one table, which grows on the event loop. */
+    enum { ID_BYTES = 72, FEWEST_IDS = 1 << 20, MOST_IDS = 1 << 24 };
+    limit_configure(budget->env, LIMIT_IDS_IN_MEMORY,
+                    min_u64(max_u64(budget->limit_bytes / ID_BYTES, FEWEST_IDS), MOST_IDS));
     list_init(&budget->logs);
     env_dir_remove(budget->env, budget->directory);
 }

@@ -8,6 +8,7 @@
 #include "node/env/sabotage.h"
 #include "node/partition/cleaner/cleaner.h"
 #include "node/partition/extension.h"
+#include "node/partition/gate.h"
 #include "node/partition/removal/removal.h"
 #include "node/partition/tiering/tiering.h"
 #include "node/partition/transactions/abort_set.h"
@@ -208,6 +209,65 @@ static void op_stop_read(struct queue_log *log, struct queue_read *read)
     read_finish(r, ERR_CANCELED);
 }
 
+/* ---- kept entries ---- */
+
+static bool op_ref(struct queue_log *log)
+{
+    if (partition_storage(partition_of(log)) == NULL)
+        return false;
+    partition_ref(partition_of(log));
+    return true;
+}
+
+static void op_unref(struct queue_log *log)
+{
+    partition_unref(partition_of(log));
+}
+
+struct entry_read {
+    struct log_range_req req;
+    queue_entry_cb *cb;
+};
+
+static void on_entry_read(struct log_range_req *req, int status)
+{
+    struct entry_read *r = container_of(req, struct entry_read, req);
+    const struct slice *bytes = &req->bytes;
+    struct batch_header header;
+    struct batch_control control = {0};
+    if (status == 0 &&
+        (batch_header_decode(bytes->data, bytes->size, bytes->size, &header) != 0 ||
+         !batch_is_control(&header) || batch_control_decode(bytes->data, header.size, &control) != 0 ||
+         control.type != BATCH_CONTROL_STATE))
+        status = ERR_NOT_FOUND;
+    r->cb(req->data, status, control.payload, control.payload_size);
+    slice_unref(&req->bytes);
+    free(r);
+}
+
+static void op_read_entry(struct queue_log *log, uint64_t index, queue_entry_cb *cb, void *data)
+{
+    struct log *storage = partition_storage(partition_of(log));
+    struct entry_read *r = memory_alloc(sizeof *r);
+    *r = (struct entry_read){.req.data = data, .cb = cb};
+    int status =
+        storage != NULL ? log_read_range(storage, &r->req, index, index, 1, on_entry_read) : ERR_CANCELED;
+    if (status != 0)
+        on_entry_read(&r->req, status);
+}
+
+static uint64_t op_carry_below(struct queue_log *log)
+{
+    return partition_carry_below(partition_of(log));
+}
+
+static void on_add_kept(void *state, struct kept_entries *kept)
+{
+    struct partition_log *l = state;
+    if (l->log.listener->add_kept != NULL)
+        l->log.listener->add_kept(l->log.listener_data, kept);
+}
+
 /* ---- searches ---- */
 
 /* The partition cannot cancel a lookup, so it has its own memory. Its `data` is NULL after a cancellation. */
@@ -282,6 +342,11 @@ static void op_append(struct queue_log *log, struct produce_req *req, const stru
                       void (*cb)(struct produce_req *req, int status))
 {
     partition_produce(partition_of(log), req, batch, ACKS_ALL, cb);
+}
+
+static void op_resume_append(struct queue_log *log, struct produce_req *req, const struct slice *batch)
+{
+    partition_resume_key(partition_of(log), req, batch);
 }
 
 static void op_join(struct queue_log *log, struct transaction_join_req *req,
@@ -386,6 +451,11 @@ static const struct queue_log_ops ops = {
     .propose = op_propose,
     .propose_tied = op_propose_tied,
     .append = op_append,
+    .resume_append = op_resume_append,
+    .ref = op_ref,
+    .unref = op_unref,
+    .read_entry = op_read_entry,
+    .carry_below = op_carry_below,
     .join = op_join,
     .read = op_read,
     .stop_read = op_stop_read,
@@ -507,6 +577,15 @@ static int on_admit(void *state, struct produce_req *req, const struct batch_hea
     return l->log.listener->admit(l->log.listener_data, req, header, batch);
 }
 
+static int on_admit_key(void *state, struct produce_req *req, const struct batch_header *header,
+                        const struct slice *batch)
+{
+    struct partition_log *l = state;
+    if (l->leader_term == 0 || l->leader_term != partition_leader_term(l->partition))
+        return ERR_LEADER_NOT_AVAILABLE;
+    return l->log.listener->admit_key(l->log.listener_data, req, header, batch);
+}
+
 static const struct bytes *on_tied_entry(void *state)
 {
     struct partition_log *l = state;
@@ -611,6 +690,8 @@ static const struct partition_extension extension = {
     .held_offset = on_held_offset,
     .compacted = on_compacted,
     .admit = on_admit,
+    .admit_key = on_admit_key,
+    .add_kept = on_add_kept,
     .tied_entry = on_tied_entry,
     .before_marker = on_before_marker,
     .proposed = on_proposed,

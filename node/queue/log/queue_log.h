@@ -14,6 +14,7 @@
 
 #include "node/cluster/metadata/topic_config.h"
 #include "node/env/env.h"
+#include "node/partition/kept_entries.h"
 #include "node/partition/produce_req.h"
 #include "node/partition/skips.h"
 #include "node/storage/segment/fragment.h"
@@ -39,6 +40,7 @@ struct queue_log_listener {
     /* Returns the lowest offset that committed state still needs, or INT64_MAX. Retention by age stops there,
      * and a private log is trimmed up to it. */
     int64_t (*held_offset)(void *data);
+    void (*add_kept)(void *data, struct kept_entries *kept); /* Adds its own to `kept`. May be NULL. */
     /* Returns true if committed state needs one of the offsets from `first` to before `end`. Only a log with
      * `has_gaps` asks. */
     bool (*is_held)(void *data, int64_t first, int64_t end);
@@ -54,6 +56,9 @@ struct queue_log_listener {
      * here. Returns 0, or an error with which the request fails without consuming its sequence numbers. */
     int (*admit)(void *data, struct produce_req *req, const struct batch_header *header,
                  const struct slice *batch);
+    /* Works like `admit_key` of struct partition_extension. */
+    int (*admit_key)(void *data, struct produce_req *req, const struct batch_header *header,
+                     const struct slice *batch);
     /* Returns NULL, or a state entry for the index before the batch that was just admitted. The log proposes
      * both or neither. */
     const struct bytes *(*tied_entry)(void *data);
@@ -103,6 +108,10 @@ struct queue_listing {
     void *private_;
 };
 
+/* Receives 0 and a state entry that is valid during the call, ERR_NOT_FOUND if the log has none at that
+ * index, or another error. */
+typedef void queue_entry_cb(void *data, int status, const void *entry, size_t size);
+
 struct queue_log_ops {
     /* Proposes a state entry of at most QUEUE_STATE_ENTRY_MAX bytes, which is copied. The limits on bytes in
      * flight and the disk's reserve do not apply. Returns 0, after which the entry is applied in the order of
@@ -134,6 +143,16 @@ struct queue_log_ops {
     bool (*clock_trusted)(const struct queue_log *log);
     int64_t (*paused_ms)(const struct queue_log *log);     /* Returns cluster_paused_ms. May be NULL. */
     int64_t (*age_margin_ms)(const struct queue_log *log); /* See partition_age_margin_ms. May be NULL. */
+
+    /* Only a log with files has these five. */
+    /* Keeps the replica from being destroyed and erased until `unref`. Returns false unless it is running. */
+    bool (*ref)(struct queue_log *log);
+    void (*unref)(struct queue_log *log);
+    /* Reads a kept entry. `cb` runs exactly once, possibly inside this call. */
+    void (*read_entry)(struct queue_log *log, uint64_t index, queue_entry_cb *cb, void *data);
+    uint64_t (*carry_below)(struct queue_log *log); /* Works like partition_carry_below. */
+    /* Works like partition_resume_key. */
+    void (*resume_append)(struct queue_log *log, struct produce_req *req, const struct slice *batch);
 
     /* A private log need not have the remaining operations. */
     /* Works like partition_join_transaction. */
@@ -193,6 +212,10 @@ struct queue_log {
     const struct queue_log_listener *listener;
     void *listener_data;
 };
+
+/* Creates a log's `directory`, which is missing while a new log is only in the write-ahead log. The caller
+ * holds a reference to the replica. Returns 0 or the error of a file operation. [worker] */
+int queue_log_create_directory(struct env *env, const char *directory);
 
 static inline const struct offset_set *queue_log_skips(const struct queue_log *log)
 {

@@ -1,5 +1,6 @@
 #include "node/queue/stream/pager_file.h"
 
+#include "node/queue/log/queue_log.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
 #include <limits.h>
@@ -56,23 +57,12 @@ static int read_page(struct pager_job *job)
     return job_page_read(file, (const struct job_page *)job->pages.data, job->page_size);
 }
 
-/* A new log is only in the write-ahead log at first. Its recovery takes an existing directory to be durable.
- */
-static int create_directory(const struct pager_job *job)
-{
-    char parent[PATH_MAX];
-    int status = env_dir_create(job->env, job->directory);
-    snprintf(parent, sizeof parent, "%s", job->directory);
-    *strrchr(parent, '/') = '\0';
-    return status == 0 ? env_dir_sync(job->env, parent) : status;
-}
-
 static int write_pages(const struct pager_job *job)
 {
     const struct job_page *pages = (const struct job_page *)job->pages.data;
     struct env_file *file;
     int status = open_file(job, PAGES_NAME, ENV_WRITE | ENV_CREATE, &file);
-    if (status == ERR_NOT_FOUND && (status = create_directory(job)) == 0)
+    if (status == ERR_NOT_FOUND && (status = queue_log_create_directory(job->env, job->directory)) == 0)
         status = open_file(job, PAGES_NAME, ENV_WRITE | ENV_CREATE, &file);
     if (status != 0)
         return status;

@@ -38,7 +38,9 @@ void engine_snapshot_encode(const struct engine_snapshot *s, struct bytes *out)
     put_section(out, s->mover, s->mover_size);
     put_section(out, s->tied, s->tied_size);
     bytes_put_u64(out, s->tied_index);
-    bytes_append(out, s->ids, s->ids_size);
+    if (s->ids_size + s->keys_size > 0)
+        put_section(out, s->ids, s->ids_size);
+    bytes_append(out, s->keys, s->keys_size);
 }
 
 static const void *get_section(struct reader *r, size_t *size)
@@ -56,7 +58,9 @@ int engine_snapshot_decode(const void *data, size_t size, struct engine_snapshot
     s->mover = get_section(&r, &s->mover_size);
     s->tied = get_section(&r, &s->tied_size);
     s->tied_index = reader_u64(&r);
-    s->ids = r.at;
-    s->ids_size = reader_left(&r);
+    s->ids_size = 0;
+    s->ids = reader_left(&r) > 0 ? get_section(&r, &s->ids_size) : NULL;
+    s->keys = r.at;
+    s->keys_size = reader_left(&r);
     return r.failed || format != SNAPSHOT_FORMAT ? ERR_CORRUPT : 0;
 }

@@ -22,6 +22,8 @@ struct engine_snapshot {
     uint64_t tied_index;
     const void *ids; /* See recent_ids_snapshot. */
     size_t ids_size;
+    const void *keys; /* The same for idempotency keys. */
+    size_t keys_size;
 };
 
 void engine_snapshot_encode(const struct engine_snapshot *s, struct bytes *out);

@@ -7,6 +7,7 @@
  * new epoch. */
 #include "node/service/queue_router/appender.h"
 
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/producers/producer_state.h"
 #include "node/partition/transactions/claim.h"
@@ -279,10 +280,11 @@ static const struct append_outcome id_undecided = {
     .text = "the message was not stored, because an unfinished transaction has one with the same id; send it "
             "again later",
     .offset = -1};
-static const struct append_outcome id_limit = {
-    .status = ERR_QUEUE_FULL,
-    .text = "the partition remembers 1048576 ids for duplicate detection, which is the limit; retry later, "
-            "or shorten the window",
+static const struct append_outcome id_unchecked = {
+    .status = ERR_OVERLOADED,
+    .text =
+        "the message was not stored, because the partition is rebuilding its index for duplicate detection; "
+        "send it again later",
     .offset = -1};
 
 /* Returns the original of the duplicate at `index`. */
@@ -292,7 +294,7 @@ static int64_t original_of(const Flotilla__QueueResult *result, size_t index)
     return original_is_in_batch(original) && original_index(original) >= index ? ORIGINAL_NONE : original;
 }
 
-static struct append_outcome rejection_of(const Flotilla__QueueResult *result, size_t index)
+static struct append_outcome rejection_of(struct env *env, const Flotilla__QueueResult *result, size_t index)
 {
     static const char *const texts[] = {
         [REJECTED_END] = "the partition does not end at the expected offset",
@@ -310,7 +312,10 @@ static struct append_outcome rejection_of(const Flotilla__QueueResult *result, s
     if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNDECIDED)
         return id_undecided;
     if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT)
-        return id_limit;
+        return (struct append_outcome){
+            .status = ERR_LIMIT_REACHED, .text = limit_message(env, LIMIT_IDS_IN_MEMORY), .offset = -1};
+    if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNCHECKED)
+        return id_unchecked;
     enum stream_rejection rejection = result->verdicts.data[index];
     if (rejection < REJECTED_END || rejection > REJECTED_SUBJECT_LIMIT)
         return queue_full;
@@ -354,7 +359,7 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
             defer(b, i, count);
             break;
         }
-        struct append_outcome rejection = rejection_of(result, i);
+        struct append_outcome rejection = rejection_of(b->appender->client.router->env, result, i);
         rejection.is_dead_letter = result->error == 0;
         if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
             req_array_push(&b->reqs, req, original_in_batch(i));

@@ -178,6 +178,11 @@ bool log_is_removing(const struct log *log);
 /* Advances the log start offset to `offset`, but not past the entry `limit_index`, and deletes the segments
  * that lie entirely below it. */
 void log_truncate_prefix(struct log *log, int64_t offset, uint64_t limit_index);
+/* Works like log_truncate_prefix, but does not delete the entries from `kept_index` on. */
+void log_truncate_prefix_keeping(struct log *log, int64_t offset, uint64_t limit_index, uint64_t kept_index);
+/* Returns the index after the oldest segment if that is sealed, lies below the log start offset, and begins
+ * below `offset`. Otherwise returns the first index. */
+uint64_t log_trimmed_segment_end(const struct log *log, int64_t offset);
 /* Returns the size of the segments that have no record at or above `offset`. The active segment can be
  * deleted only after a START command at the end offset has rolled it, and counts only if `with_active` is
  * true. */

@@ -3,8 +3,8 @@
  *
  * Raft indexes and offsets do not change. A run of removed entries is replaced by a gap, a control batch that
  * stands for several indexes and offsets (proto/batch.h). Barriers and configuration changes always stay.
- * Commands and state entries are removed, because the snapshot includes their effect. Reads skip gaps, and a
- * read that is in flight while its segment is replaced is repeated. */
+ * Commands and state entries are removed, because the snapshot includes their effect, except for
+ * `kept_index`. Reads skip gaps, and a read that is in flight while its segment is replaced is repeated. */
 #ifndef STORAGE_LOG_LOG_REWRITE_H
 #define STORAGE_LOG_LOG_REWRITE_H
 
@@ -22,6 +22,7 @@ struct log_rewrite_req {
     /* Only sealed segments that end at or below this index are rewritten. It must not exceed the index of
      * the durable snapshot. */
     uint64_t limit_index;
+    uint64_t kept_index;       /* The state entries from here on stay if they begin with BATCH_STATE_KEPT. */
     struct throttle *throttle; /* Limits the rate of reading. May be NULL. */
     /* Segments are not merged if their greatest timestamps are further apart than this; 0 for no limit.
      * Retention by time deletes entire segments, so unlimited merging could postpone it forever. */

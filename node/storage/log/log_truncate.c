@@ -185,6 +185,18 @@ static int64_t log_offset_after(const struct log *log, uint64_t index)
 
 void log_truncate_prefix(struct log *log, int64_t offset, uint64_t limit_index)
 {
+    log_truncate_prefix_keeping(log, offset, limit_index, UINT64_MAX);
+}
+
+uint64_t log_trimmed_segment_end(const struct log *log, int64_t offset)
+{
+    const struct segment *s = log_oldest(log);
+    bool is_trimmed = s != NULL && s != log_active(log) && s->end.offset <= log->start_offset;
+    return is_trimmed && s->header.base_offset < offset ? s->end.index : log_first_index(log);
+}
+
+void log_truncate_prefix_keeping(struct log *log, int64_t offset, uint64_t limit_index, uint64_t kept_index)
+{
     if (log->status != 0)
         return;
     int64_t limit_offset = log_offset_after(log, limit_index);
@@ -195,7 +207,7 @@ void log_truncate_prefix(struct log *log, int64_t offset, uint64_t limit_index)
     for (;;) {
         struct segment *s = log_oldest(log);
         if (s == NULL || s == log_active(log) || s->end.offset > log->start_offset ||
-            s->end.index > limit_index)
+            s->end.index > limit_index || s->end.index > kept_index)
             break;
         tail_drop_through(&log->tail, s->end.index - 1);
         log_remove_segment(log, s, 0);

@@ -111,9 +111,11 @@ static void filter_control(struct rewriter *c, const struct log_position *before
 
     int status = batch_control_decode(batch, size, &control);
     ASSERT(status == 0); /* The walker has decoded it. */
+    bool is_kept = control.type == BATCH_CONTROL_STATE && control.index >= c->req->kept_index &&
+                   control.payload_size > 0 && *(const unsigned char *)control.payload == BATCH_STATE_KEPT;
     if (control.type == BATCH_CONTROL_GAP)
         skip(c, before);
-    else if (batch_control_is_command(control.type))
+    else if (batch_control_is_command(control.type) && !is_kept)
         drop(c, before);
     else
         keep(c, batch, size);

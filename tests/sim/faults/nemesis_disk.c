@@ -61,7 +61,8 @@ void nemesis_break_reads(struct nemesis *n, struct sim_node *v)
 static void add_side_file(void *names, const char *name)
 {
     const char *suffix = strrchr(name, '.');
-    if (suffix != NULL && strcmp(suffix, ".side") == 0)
+    if (suffix != NULL &&
+        (strcmp(suffix, ".side") == 0 || strcmp(suffix, ".ids") == 0 || strcmp(suffix, ".keys") == 0))
         bytes_append(names, name, strlen(name) + 1);
 }
 
@@ -70,7 +71,7 @@ static void lose_side_files(void *data, struct sim_node *node, struct raft_group
     struct nemesis *n = data;
     struct env *env = sim_host_env(node->host);
     struct bytes names = {0};
-    char directory[CLUSTER_PATH_SIZE], path[128];
+    char directory[CLUSTER_PATH_SIZE], path[256];
     (void)p;
     cluster_group_directory(node, raft_group_id(g), directory);
     env_dir_list(env, directory, add_side_file, &names);

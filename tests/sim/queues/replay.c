@@ -323,7 +323,7 @@ void replay_apply_state(struct log_model *log, uint64_t index, const void *bytes
         return;
     log->index = index;
     discard_tied(log);
-    if (recent_ids_is_entry(bytes, size))
+    if (recent_ids_kind_of(bytes, size) != ID_KINDS)
         return;
     if (state_entry_decode(bytes, size, &entry) != 0)
         VERIFIER_FAIL(log->verifier, "log %s, index %" PRIu64 ": malformed state entry", log->name, index);

@@ -205,6 +205,19 @@ static int on_admit(void *data, struct produce_req *req, const struct batch_head
     return t->listener->admit(t->engine, req, header, batch);
 }
 
+static int on_admit_key(void *data, struct produce_req *req, const struct batch_header *header,
+                        const struct slice *batch)
+{
+    const struct log_tap *t = data;
+    return t->listener->admit_key(t->engine, req, header, batch);
+}
+
+static void on_add_kept(void *data, struct kept_entries *kept)
+{
+    const struct log_tap *t = data;
+    t->listener->add_kept(t->engine, kept);
+}
+
 static const struct bytes *on_tied_entry(void *data)
 {
     const struct log_tap *t = data;
@@ -253,6 +266,8 @@ static const struct queue_log_listener listener = {
     .is_held = on_is_held,
     .leading = on_leading,
     .admit = on_admit,
+    .admit_key = on_admit_key,
+    .add_kept = on_add_kept,
     .tied_entry = on_tied_entry,
     .before_marker = on_before_marker,
     .batch_proposed = on_batch_proposed,

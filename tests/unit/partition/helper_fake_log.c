@@ -42,6 +42,12 @@ int64_t log_retention_offset(const struct log *log, int64_t retention_bytes, int
 }
 
 /* These two are for remote storage, which is tested on real logs. */
+uint64_t log_trimmed_segment_end(const struct log *log, int64_t offset)
+{
+    (void)offset;
+    return log_first_index(log);
+}
+
 uint64_t log_bytes_from(const struct log *log, int64_t offset)
 {
     (void)log, (void)offset;

@@ -1,4 +1,5 @@
 /* Tests duplicate detection by message id, on engines whose commits and elections the test controls. */
+#include "node/env/limit_usage.h"
 #include "node/queue/dedup/dedup.h"
 #include "node/queue/table/state_entry.h"
 #include "tests/unit/queue/helper_engine.h"
@@ -175,29 +176,11 @@ static void test_truncated_snapshot_is_corrupt(void **state)
 static void test_full_table_rejects_only_new_ids_until_some_expire(void **state)
 {
     (void)state;
-    static const uint8_t expected[] = {0, FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT, 0};
-    struct recent_ids ids = {0};
-    struct screening s = {0};
-    for (struct recent_id id = {.time_ms = rig_now_ms(r)}; id.offset < DEDUP_IDS_MAX - 1; id.offset++) {
-        store_be64(id.digest, (uint64_t)id.offset << 44);
-        id_ring_push(&ids.stored, id);
-    }
-    struct dedup *d = dedup_create(&r->leader->log, &ids, NULL, NULL);
-    rig_stage(r, MESSAGE(.id = "a"));
-    rig_stage(r, MESSAGE(.id = "b"));
-    rig_stage(r, MESSAGE(0));
-    struct slice batch = rig_take_staged(r);
-    assert_int_equal(dedup_admit(d, 100, &batch, &s), ERR_QUEUE_FULL);
-    assert_memory_equal(s.verdicts.data, expected, sizeof expected);
-    screening_clear(&s);
-    rig_run(r, 100);
-    assert_int_equal(dedup_admit(d, 100, &batch, &s), 0);
-    assert_int_equal(recent_ids_apply_entry(&ids, 1, dedup_entry(d)->data, dedup_entry(d)->size), 0);
-    assert_int_equal(id_ring_count(&ids.stored), 0);
-    slice_unref(&batch);
-    dedup_destroy(d);
-    screening_close(&s);
-    recent_ids_clear(&ids);
+    limit_override(r->leader->log.env, LIMIT_IDS_IN_MEMORY, 3);
+    assert_publish("ab", "stored");
+    assert_publish("cd a", ".l.d");
+    rig_run(r, WINDOW_MS);
+    assert_publish("cd a", "stored");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

@@ -1,0 +1,257 @@
+/* Tests the recent ids that have left the memory, on three simulated nodes whose chunks have four ids. */
+#include "node/app/node_internal.h"
+#include "node/env/env_ops.h"
+#include "node/env/limit_usage.h"
+#include "node/env/limits.h"
+#include "node/partition/internal.h"
+#include "node/queue/dedup/dedup.h"
+#include "proto/queue/message.h"
+#include "tests/unit/seed.h"
+#include "tests/unit/support/router_fixture.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+enum { NODES = 3, IDS = 160, BURST = 8, IDS_IN_MEMORY = 32, BODY_BYTES = 8192, PATH_SIZE = 512 };
+
+static struct router_fixture fixture, *const f = &fixture;
+static struct local_nodes *const cluster = &fixture.cluster;
+static struct test_publisher *const publisher = &fixture.publishers[0];
+
+static void scale_down(unsigned node)
+{
+    local_nodes_env(cluster, node)->small_limits |= 1u << SCALED_LIMIT_ID_CHUNK;
+    limit_override(local_nodes_env(cluster, node), LIMIT_IDS_IN_MEMORY, IDS_IN_MEMORY);
+}
+
+static int set_up(void **state)
+{
+    router_fixture_open(*state = f, unit_seed(), false);
+    for (unsigned i = 0; i < NODES; i++)
+        scale_down(i);
+    router_fixture_declare(f, "dedup-window=5m dead-letter=drop");
+    return 0;
+}
+
+static void note_private(void *found, struct partition *p)
+{
+    if (p->is_private && partition_is_running(p))
+        *(struct partition **)found = p;
+}
+
+static struct partition *replica(unsigned node)
+{
+    struct partition *p = NULL;
+    broker_each_partition(cluster->nodes[node]->broker, note_private, &p);
+    return p;
+}
+
+static uint64_t log_bytes(unsigned node)
+{
+    return log_size_bytes(partition_storage(replica(node)));
+}
+
+static void on_transferred(void *data, int status)
+{
+    *(struct call_outcome *)data = (struct call_outcome){true, status};
+}
+
+static void elect(unsigned node)
+{
+    struct call_outcome outcome = {0};
+    unsigned leader = visitor_find_leader(&f->at[f->follower], f->queue_id);
+    if (leader == node)
+        return;
+    assert_int_equal(raft_group_transfer(replica(leader)->group, node + 1, on_transferred, &outcome), 0);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    AWAIT(partition_leader_term(replica(node)) != 0);
+}
+
+static void publish_id(unsigned number)
+{
+    char id[16];
+    const struct record_header header = {HEADER_DEDUP_ID, strlen(HEADER_DEDUP_ID), (void *)id,
+                                         (size_t)sprintf(id, "%u", number)};
+    test_publish_one(publisher, (struct publication){.routing_key = "q",
+                                                     .record = {.headers = &header, .header_count = 1}});
+}
+
+/* Publishes all ids. The offset of a duplicate must be its number. */
+static void publish_all(bool are_duplicates)
+{
+    unsigned first = publisher->sent;
+    for (unsigned i = 0; i < IDS; i++) {
+        publish_id(i);
+        if ((i + 1) % BURST == 0) {
+            test_publisher_await(publisher);
+            router_fixture_run(f, 30);
+        }
+    }
+    for (unsigned i = 0; i < IDS; i++) {
+        assert_int_equal(publisher->status[first + i], 0);
+        assert_int_equal(publisher->is_duplicate[first + i], are_duplicates);
+        assert_true(!are_duplicates || publisher->offset[first + i] == i);
+    }
+}
+
+static void store_and_consume(void)
+{
+    publisher->padding = BODY_BYTES;
+    publish_all(false);
+    publisher->padding = 0;
+    f->receivers[0].acknowledges = true;
+    test_consume(&f->receivers[0], &f->at[f->follower], f->queue_id, IDS);
+    AWAIT(f->receivers[0].count == IDS);
+    test_settle(&f->receivers[0], IDS - f->receivers[0].settled, OUTCOME_DONE);
+    test_receiver_close(&f->receivers[0]);
+}
+
+struct listing {
+    char directory[PATH_SIZE];
+    struct sim_host *corrupted;
+    unsigned runs;
+};
+
+static void on_file(void *data, const char *name)
+{
+    struct listing *l = data;
+    char path[2 * PATH_SIZE];
+    if (strstr(name, ".ids") == NULL)
+        return;
+    l->runs++;
+    snprintf(path, sizeof path, "%s/%s", l->directory, name);
+    for (uint64_t at = 0; l->corrupted != NULL && sim_disk_flip(l->corrupted, path, at) == 0;)
+        at += 40;
+}
+
+static unsigned count_runs(unsigned node, bool corrupts)
+{
+    struct listing l = {.corrupted = corrupts ? cluster->hosts[node] : NULL};
+    partition_directory(replica(node), l.directory, sizeof l.directory);
+    assert_int_equal(env_dir_list(local_nodes_env(cluster, node), l.directory, on_file, &l), 0);
+    return l.runs;
+}
+
+static void start_and_elect(unsigned node)
+{
+    local_nodes_start_node(cluster, node);
+    router_fixture_run(f, 5000);
+    elect(node);
+}
+
+static void test_ids_outlast_their_segments_and_reach_a_replica_by_snapshot(void **state)
+{
+    (void)state;
+    local_nodes_stop_node(cluster, f->other_follower, false);
+    store_and_consume();
+    AWAIT(log_bytes(f->leader) + log_bytes(f->follower) < IDS * BODY_BYTES / 16);
+    AWAIT(raft_group_memory_start_offset(replica(f->leader)->group) > 0);
+    start_and_elect(f->other_follower);
+    assert_true(local_nodes_has_logged(cluster, f->other_follower, "catch-up done"));
+    publish_all(true);
+}
+
+static void test_runs_are_merged_and_expire_on_every_replica(void **state)
+{
+    (void)state;
+    publish_all(false);
+    for (unsigned i = 0; i < NODES; i++)
+        AWAIT(count_runs(i, false) == 6); /* 39 chunks are 16 + 16 + 4 + 1 + 1 + 1. */
+    router_fixture_run(f, 300000 + 2 * DEDUP_SWEEP_MS);
+    for (unsigned i = 0; i < NODES; i++)
+        assert_int_equal(count_runs(i, false), 0);
+    publish_all(false);
+}
+
+static void test_corrupt_index_fails_only_messages_with_ids_until_it_is_rebuilt(void **state)
+{
+    (void)state;
+    publish_all(false);
+    router_fixture_run(f, 1000);
+    unsigned runs = count_runs(f->leader, true);
+    for (unsigned i = 0; i < runs; i++) {
+        publish_id(IDS);
+        test_publish(publisher, "q", 1);
+        assert_int_equal(test_publisher_await(publisher), 0);
+        assert_int_equal(publisher->status[publisher->sent - 2], ERR_OVERLOADED);
+        router_fixture_run(f, 1000);
+    }
+    publish_all(true);
+}
+
+/* A replica with a full disk trims like this. */
+static void test_leader_restores_deleted_entries_from_its_index(void **state)
+{
+    (void)state;
+    local_nodes_stop_node(cluster, f->other_follower, false);
+    store_and_consume();
+    struct log *log = partition_storage(replica(f->leader));
+    AWAIT(log_start_offset(log) == IDS);
+    log_truncate_prefix(log, IDS, raft_group_durable_snapshot_index(replica(f->leader)->group));
+    assert_true(log_first_index(log) > retention_kept_index(replica(f->leader)));
+    AWAIT(raft_group_memory_start_offset(replica(f->leader)->group) > 0);
+    start_and_elect(f->other_follower);
+    publish_all(true);
+}
+
+static void on_produced(struct produce_req *req, int status)
+{
+    on_transferred(req->data, status);
+}
+
+/* Sends two concurrent requests with the key, and returns their common offset. */
+static int64_t produce_twice(unsigned node, int64_t key)
+{
+    struct call_outcome outcomes[2] = {0};
+    struct produce_req reqs[2] = {{.data = &outcomes[0]}, {.data = &outcomes[1]}};
+    struct batch_builder builder = {0};
+    struct bytes bytes = {0};
+    batch_builder_add(&builder, -1, NULL, 0, "0", 1, NULL, 0);
+    batch_builder_finish_into(&builder, &(struct batch_options){.producer_id = PRODUCER_ID_FIRST_KEY + key},
+                              &bytes);
+    for (int i = 0; i < 2; i++) {
+        struct slice batch = slice_copy(bytes.data, bytes.size);
+        partition_produce(replica(node), &reqs[i], &batch, ACKS_ALL, on_produced);
+        slice_unref(&batch);
+    }
+    batch_builder_close(&builder);
+    bytes_close(&bytes);
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(await_call(cluster, &outcomes[i]), 0);
+    assert_true(reqs[1].duplicate && reqs[0].base_offset == reqs[1].base_offset);
+    return reqs[0].base_offset;
+}
+
+static void test_idempotency_keys_exceed_the_memory_and_have_their_own_window(void **state)
+{
+    (void)state;
+    unsigned node = f->other_follower;
+    for (int64_t key = 0; key < 2 * IDS_IN_MEMORY; key++)
+        assert_int_equal(produce_twice(f->leader, key), key);
+    assert_int_equal(producer_table_count(replica(f->leader)->producers), 0);
+    router_fixture_run(f, DEDUP_KEY_WINDOW_MS - 60000);
+    AWAIT(raft_group_secure_snapshot(replica(node)->group, raft_group_applied_index(replica(node)->group)));
+    local_nodes_stop_node(cluster, node, false);
+    start_and_elect(node);
+    for (int64_t key = 0; key < 2 * IDS_IN_MEMORY; key++)
+        assert_int_equal(produce_twice(node, key), key);
+    router_fixture_run(f, 60000);
+    assert_int_equal(produce_twice(visitor_find_leader(&f->at[f->follower], f->queue_id), 0),
+                     2 * IDS_IN_MEMORY);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_ids_outlast_their_segments_and_reach_a_replica_by_snapshot),
+        TEST(test_runs_are_merged_and_expire_on_every_replica),
+        TEST(test_corrupt_index_fails_only_messages_with_ids_until_it_is_rebuilt),
+        TEST(test_leader_restores_deleted_entries_from_its_index),
+        TEST(test_idempotency_keys_exceed_the_memory_and_have_their_own_window),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
