@@ -10,6 +10,7 @@
 #include "tests/sim/clocks/wrong_clocks.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/faults/lost_majority.h"
+#include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
@@ -150,6 +151,8 @@ void run_seed(const struct run_options *options, struct run_result *result)
         run_phases(r, phases);
     run_close(r);
     snprintf(result->violation, sizeof(result->violation), "%s", r->history.violation);
+    if (chosen.has_tiny_limits && result->violation[0] != '\0')
+        tiny_limits_append_reached(r->counters, result->violation, sizeof(result->violation));
     result->hash = sim_hash(r->sim) ^ r->repeated_hash;
     result->simulated_ms = counters_get(r->counters, "simulated_ms");
     result->complete = true;

@@ -2,11 +2,13 @@
 #include "tests/sim/faults/tiny_limits.h"
 #include "node/env/limit_usage.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
+#include <string.h>
 
 struct tiny_limits {
     uint64_t values[LIMIT_IDS]; /* 0 keeps the usual value. */
-    bool includes_lasting;
+    enum { SETTING_UP, LOWERED, LIFTED } phase;
 };
 
 struct tiny_limits *tiny_limits_draw(struct sim *sim, bool verbose)
@@ -27,20 +29,38 @@ struct tiny_limits *tiny_limits_draw(struct sim *sim, bool verbose)
     return t;
 }
 
+/* Each replica checks these when it applies a command, and again when it replays its log. They can therefore
+ * only be lowered, and not below their usage. */
+static bool is_replicated(enum limit_id id)
+{
+    return id >= LIMIT_METADATA_BYTES && id <= LIMIT_TOPIC_LABEL_BYTES;
+}
+
 void tiny_limits_apply(const struct tiny_limits *t, struct env *env)
 {
     for (unsigned id = 0; id < LIMIT_IDS; id++) {
         enum limit_effect effect = limit_spec(id)->effect;
-        bool is_lasting = effect == AT_LIMIT_REJECTS || effect == AT_LIMIT_DEGRADES;
-        limit_override(env, id, is_lasting && !t->includes_lasting ? 0 : t->values[id]);
+        bool passes = effect == AT_LIMIT_WAITS || effect == AT_LIMIT_EVICTS;
+        bool is_tiny = passes || t->phase == LOWERED || (t->phase == LIFTED && is_replicated(id));
+        limit_override(env, id, is_tiny ? t->values[id] : 0);
     }
+}
+
+static void keep_above_usage(struct tiny_limits *t, struct env *env)
+{
+    for (unsigned id = 0; id < LIMIT_IDS; id++)
+        if (is_replicated(id) && t->values[id] != 0)
+            t->values[id] = max_u64(t->values[id], limit_used(env, id) + limit_spec(id)->tiny.min / 2);
 }
 
 void tiny_limits_set_lasting(struct sim_cluster *c, bool is_tiny)
 {
     if (c->options.tiny_limits == NULL)
         return;
-    c->options.tiny_limits->includes_lasting = is_tiny;
+    c->options.tiny_limits->phase = is_tiny ? LOWERED : LIFTED;
+    CLUSTER_FOR_EACH_NODE (n, c)
+        if (is_tiny && cluster_node_is_up(n))
+            keep_above_usage(c->options.tiny_limits, n->node->env);
     CLUSTER_FOR_EACH_NODE (n, c)
         if (n->node != NULL && !n->stopping)
             tiny_limits_apply(c->options.tiny_limits, n->node->env);
@@ -54,6 +74,23 @@ void tiny_limits_count(const struct env *env, struct counters *counters)
             continue;
         snprintf(name, sizeof name, "limit %s", limit_spec(id)->name);
         counters_add(counters, name, *limit_hits(env, id));
+    }
+}
+
+bool tiny_limits_has(const struct sim_cluster *c, enum limit_id id)
+{
+    return c != NULL && c->options.tiny_limits != NULL && c->options.tiny_limits->values[id] != 0;
+}
+
+void tiny_limits_append_reached(const struct counters *counters, char *text, size_t size)
+{
+    const char *separator = "; limits reached:";
+    for (const struct counter *c = counters->all; c < counters->all + counters->count; c++) {
+        if (strncmp(c->name, "limit ", strlen("limit ")) != 0)
+            continue;
+        size_t used = strlen(text);
+        snprintf(text + used, size - used, "%s%s", separator, strchr(c->name, ' '));
+        separator = "";
     }
 }
 

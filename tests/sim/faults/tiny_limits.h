@@ -5,6 +5,7 @@
 #ifndef SIM_FAULTS_TINY_LIMITS_H
 #define SIM_FAULTS_TINY_LIMITS_H
 
+#include "node/env/limit_table.h"
 #include "tests/sim/cluster.h"
 
 struct tiny_limits *tiny_limits_draw(struct sim *sim, bool verbose);
@@ -12,8 +13,12 @@ struct tiny_limits *tiny_limits_draw(struct sim *sim, bool verbose);
 void tiny_limits_apply(const struct tiny_limits *t, struct env *env);
 /* Lowers or restores the lasting limits on all nodes. Has no effect on a cluster without tiny limits. */
 void tiny_limits_set_lasting(struct sim_cluster *c, bool is_tiny);
+/* Returns true if the run has drawn this row, so that its error is no violation. `c` may be NULL. */
+bool tiny_limits_has(const struct sim_cluster *c, enum limit_id id);
 /* Adds the hits of each row to the counter "limit NAME". */
 void tiny_limits_count(const struct env *env, struct counters *counters);
+/* Appends the names of the rows that have hits to the text of a violation. */
+void tiny_limits_append_reached(const struct counters *counters, char *text, size_t size);
 /* Prints the rows that have a tiny range but no hit. */
 void tiny_limits_print_unreached(const struct counters *counters);
 

@@ -3,6 +3,7 @@
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/checkers/pauses.h"
+#include "tests/sim/faults/tiny_limits.h"
 #include <inttypes.h>
 #include <stdarg.h>
 
@@ -84,6 +85,24 @@ void model_fail(struct model_client *c, const char *format, ...)
 
 void model_fail_on_error(struct model_client *c, int16_t api_key, int16_t error)
 {
+    /* After the error of a limit, the application tries again. */
+    static const struct {
+        enum limit_id limit;
+        int16_t error;
+    } of_limits[] = {
+        {LIMIT_GROUPS, KAFKA_ERR_INVALID_GROUP_ID},
+        {LIMIT_GROUPS, KAFKA_ERR_POLICY_VIOLATION},
+        {LIMIT_GROUP_MEMBERS, KAFKA_ERR_GROUP_MAX_SIZE_REACHED},
+        {LIMIT_MEMBER_BYTES, KAFKA_ERR_GROUP_MAX_SIZE_REACHED},
+        {LIMIT_CLASSIC_GROUP_BYTES, KAFKA_ERR_GROUP_MAX_SIZE_REACHED},
+        {LIMIT_CLASSIC_GROUP_BYTES, KAFKA_ERR_UNKNOWN_SERVER_ERROR},
+        {LIMIT_OFFSET_BYTES, KAFKA_ERR_INVALID_COMMIT_OFFSET_SIZE},
+        {LIMIT_TRANSACTION_PARTITIONS, KAFKA_ERR_TRANSACTION_ABORTABLE},
+    };
+    for (size_t i = 0; i < sizeof(of_limits) / sizeof(of_limits[0]); i++)
+        if (of_limits[i].error == error &&
+            tiny_limits_has(c->options.history->ranks.cluster, of_limits[i].limit))
+            return;
     model_fail(c, "%s failed with %s, from which the client does not recover", kafka_api_find(api_key)->name,
                kafka_error_text(error));
 }

@@ -164,9 +164,17 @@ static void check_topic_record(struct queue_verifier *v, struct tracked_message 
         VERIFIER_FAIL(v, "topic " DEDUP_TOPIC " stores the id of message %" PRIx64 " twice", m->original->id);
 }
 
+static void check_rejection(struct queue_verifier *v, const struct tracked_message *m)
+{
+    if (m->is_stored && m->is_rejected)
+        VERIFIER_FAIL(v, "message %" PRIx64 " was reported as rejected, but is stored", m->id);
+}
+
 static void on_published(struct queue_verifier *v, struct tracked_message *m, const struct arrival *a)
 {
     const char *name = a->owner != NULL ? a->owner->name : "the shared topic";
+    m->is_stored = true;
+    check_rejection(v, m);
     if (++*tally(m, PUBLISHED, 0, store_of(a->owner)) > 1) {
         verifier_count(v, "queue_client_repetitions_stored", 1);
         if (!may_be_repeated(m))
@@ -234,6 +242,10 @@ void messages_stored_at(struct tracked_message *m, uint32_t partition, int64_t o
 void messages_located(struct queue_verifier *v, struct tracked_message *m,
                       const struct publish_result *result)
 {
+    m->is_rejected = m->to.exchange == BY_NAME &&
+                     (result->status == ERR_LIMIT_REACHED || result->status == ERR_READ_ONLY ||
+                      result->status == ERR_OVERLOADED || result->status == ERR_QUEUE_LOADING);
+    check_rejection(v, m);
     if (result->status == ERR_CONFLICT) {
         verifier_count(v, "queue_topic_conflicts", 1);
         if (!m->has_expected_offset || result->offset == m->expected_offset ||

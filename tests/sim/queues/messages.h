@@ -42,6 +42,7 @@ struct tracked_message {
     uint64_t sent_ns;
     uint64_t repetitions;             /* The source's counter when the message was sent. */
     struct tracked_message *original; /* The first message with the same message-id header. */
+    bool is_stored, is_rejected;      /* The latter is set only for an error that rules out the former. */
     bool has_timed_out; /* The publisher has given up, so the message may be stored after later ones. */
     bool has_bcc;       /* Every copy in a queue must keep HEADER_BCC. */
     bool has_expected_offset;

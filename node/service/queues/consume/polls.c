@@ -125,6 +125,7 @@ static void destroy_poll(struct lease_poll *poll)
     if (list_empty(&poll->client->polls))
         lease_client_wake(poll->client);
     poll->req->poll = NULL;
+    async_watch_end(env_of(poll), poll);
     free(poll);
 }
 
@@ -586,6 +587,7 @@ int lease_receive(const struct session *session, struct lease_receive *req)
     r->poll_count++;
     c->visibility_polls += req->is_visibility;
     req->poll = poll;
+    async_watch_begin(r->env, poll);
     req->count = 0;
     req->remaining = req->undelivered = 0;
     wake(poll);
