@@ -17,6 +17,7 @@ import { Docs } from './pages/docs.js';
 import { Exchange, Exchanges } from './pages/exchanges.js';
 import { Flows } from './pages/flows.js';
 import { Group, Groups } from './pages/groups.js';
+import { Limits } from './pages/limits.js';
 import { Login } from './pages/login.js';
 import { Overview } from './pages/overview.js';
 import { Policies, Policy } from './pages/policies.js';
@@ -37,6 +38,7 @@ const SECTIONS = Object.freeze([
   { id: 'flows', title: 'Flows', index: Flows },
   { id: 'trace', title: 'Trace', index: Trace, item: Trace },
   { id: 'connections', title: 'Connections', index: Connections },
+  { id: 'limits', title: 'Limits', index: Limits },
   { id: 'definitions', title: 'Definitions', index: Definitions },
   { id: 'backup', title: 'Backup', index: Backup },
   { id: 'access', title: 'Access', index: Access },

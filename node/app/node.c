@@ -146,6 +146,8 @@ static void configure_limits(struct env *env, struct node_config *c)
 {
     c->requests_bytes = limit_configure(env, LIMIT_REQUEST_BYTES, c->requests_bytes);
     c->queue_publish_bytes = limit_configure(env, LIMIT_PUBLISH_BYTES, c->queue_publish_bytes);
+    c->queue_delivery_bytes = limit_configure(env, LIMIT_DELIVERY_BYTES, c->queue_delivery_bytes);
+    c->queue_transient_bytes = limit_configure(env, LIMIT_TRANSIENT_BYTES, c->queue_transient_bytes);
     c->produce_bytes = limit_configure(env, LIMIT_PRODUCE_BYTES, c->produce_bytes);
     c->inflight_bytes = limit_configure(env, LIMIT_PROPOSAL_BYTES, c->inflight_bytes);
     c->peer_queue_bytes = limit_configure(env, LIMIT_PEER_QUEUE_BYTES, c->peer_queue_bytes);

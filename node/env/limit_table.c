@@ -41,6 +41,8 @@ static const struct limit_spec table[LIMIT_IDS] = {
           8 * KIB, 64 * KIB, "delete unused ones"),
     FIXED(VHOST_POLICIES, "vhost_policies", "policies", "virtual host", REJECTS, 1000, 1, 4,
           "delete or combine policies"),
+    FIXED(ROUTING_COST, "routing_cost", "nanoseconds that costly bindings add to a message", "virtual host",
+          REJECTS, 20000000, 0, 0, "delete or simplify bindings with wildcards, headers or selectors"),
     FIXED(SAVED_CURSORS, "saved_cursors", "saved positions of Pulsar consumers", "cluster", REJECTS, 32768,
           2, 8, "close consumers that have read nothing, or start readers at a message id"),
     FIXED(USER_SAVED_CURSORS, "user_saved_cursors", "saved positions of Pulsar consumers", "user", REJECTS,
@@ -177,6 +179,15 @@ static const struct limit_spec table[LIMIT_IDS] = {
           "retry later"),
     FIXED(QUEUE_REQUESTS, "queue_requests", "pending inspections and purges", "partition of a queue", WAITS,
           4096, 1, 4, "retry later"),
+    /* This is enough to settle the largest prefetch twice. Only extensions without a leader can exceed it. */
+    FIXED(CONSUMER_SETTLEMENTS, "consumer_settlements", "pending requests with settlements",
+          "consumer and partition", WAITS, 4095, 0, 0, "retry later"),
+    CONFIGURED(DELIVERY_BYTES, "delivery_bytes", "bytes of leased messages that wait for consumers", "core",
+               WAITS, MEMORY, 8 * KIB, 256 * KIB, "read faster, or raise memory-bytes"),
+    CONFIGURED(TRANSIENT_BYTES, "transient_bytes", "bytes of transient queues in memory", "core", WAITS,
+               MEMORY, 0, 0, "consume faster, or raise memory-bytes"),
+    FIXED(REPUBLISH_BYTES, "republish_bytes", "bytes of messages that wait to be republished", "core",
+          DEGRADES, 32 * MIB, 0, 0, "publish more slowly, because further copies are dropped"),
 
     /* Pools that users share. */
     CONFIGURED(CONNECTIONS, "connections", "client connections", "node, shared among users", REJECTS,
@@ -243,6 +254,7 @@ static const struct limit_spec table[LIMIT_IDS] = {
                WAITS, "64 MiB, divided among the cores down to 16 MiB", 4 * KIB, 64 * KIB, RETRY),
     CONFIGURED(WEBHOOK_REQUESTS, "webhook_requests", "requests of webhooks", SHARED_CORE, WAITS,
                "the limit of open files", 0, 0, "make the endpoints faster, or add a node"),
+    /* The controller serves them one at a time, so more would only fill its queue with retries. */
     FIXED(CONTROLLER_REQUESTS, "controller_requests", "changes of topics and schemas in flight", SHARED_CORE,
           WAITS, 8, 1, 2, RETRY),
     FIXED(DEFINITION_BYTES, "definition_bytes", "bytes of waiting changes of queues, exchanges and bindings",

@@ -149,6 +149,8 @@ def is_firing(expression, before, now):
             value = min(((v - time.time()) / int(found[2]) for _, v in now.values(node, found[1])), default=None)
         elif found := re.fullmatch(r"(\w+) / (\w+)", term):
             value = None if now.samples[node] is None else now.value(node, found[1]) / now.value(node, found[2])
+        elif term == "flotilla_limit_near":
+            value = max((v for _, v in now.values(node, term)), default=None)
         elif found := re.fullmatch(r"sum\((\w+)\)", term):
             value = sum(v for n in NODES for _, v in now.values(n, found[1]))
         else:
@@ -606,7 +608,7 @@ try:
     send_invalid_bytes(1, b"GET / HTTP/1.1\r\n\r\n", 15)
     expect(healthy, "FlotillaProtocolErrors")
     crowd = [socket.create_connection(("127.0.0.1", ports[1]["client"])) for _ in range(40)]
-    expect(healthy, "FlotillaConnectionsRefused")
+    expect(healthy, "FlotillaConnectionsRefused", "FlotillaLimitNear")
     for s in crowd:
         s.close()
 
@@ -624,14 +626,9 @@ try:
                                        "FLOTILLA_INSECURE": "true", "FLOTILLA_ACCESS_CONTROL": "permissive"})
     fail_logins(3, 11)
     expect(healthy, "FlotillaClockSkewed", "FlotillaInsecure", "FlotillaLoginsFailing")
-    flotilla("topic", "create", "large", "--partitions", "24", "--replicas", "3", "--bootstrap", bootstrap)
-    local("kill", "3")
-    local("restart", "3", environment={"FLOTILLA_MAX_REPLICAS": "24"})
-    expect(healthy, "FlotillaReplicaCapacity")
-    flotilla("topic", "delete", "large", "--bootstrap", bootstrap)
     local("kill", "3")
     local("restart", "3", environment=preload)
-    slow = expect_none("FlotillaRestarted", "FlotillaSlowDisk")
+    slow = expect_none("FlotillaRestarted", "FlotillaLimitNear", "FlotillaSlowDisk")
 
     set_disk("slow /wal/")
     load(count=5)

@@ -26,7 +26,7 @@ from test_http_decoding import AVRO_ORDER, AVRO_PAYLOAD, prefixed, register
 
 ORDER = '{"order":9007199254740993,"item":"lamp"}'  # JavaScript's numbers would round this id.
 HOSTILE = '<img id=injected src=x>{{7*7}}"/?#%41+&'
-PAGES = ["", "topics", "groups", "queues", "exchanges", "policies", "schemas", "flows", "trace", "connections", "definitions", "backup", "access", "docs"]
+PAGES = ["", "topics", "groups", "queues", "exchanges", "policies", "schemas", "flows", "trace", "connections", "limits", "definitions", "backup", "access", "docs"]
 
 
 def quote(name):

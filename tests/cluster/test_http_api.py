@@ -199,6 +199,7 @@ def check_monitoring(c, nodes):
     eventually(lambda: [node.get("memory_bytes", 0) > 0 for node in api("GET", "/nodes")["items"]] == [True] * 3)
     assert api("GET", "/history")["interval_ms"] == 5000
     eventually(lambda: "node_down" not in [alert["code"] for alert in api("GET", "/alerts")["items"]])
+    assert {limit["name"]: limit["used"] for limit in api("GET", "/limits")["items"]}["nodes"] >= 3
     with socket.create_connection(c.environment["FLOTILLA_BOOTSTRAP"].split(",")[1].split(":")) as connection:
         path = "/connections?search=%s:%d" % connection.getsockname()[:2]
         eventually(lambda: api("GET", path)["total"] == 1)

@@ -17,8 +17,9 @@ EXEMPT = (
     # Every node must evaluate the languages in the metadata alike, whichever protocols it serves.
     "node/selector/",
     "node/security/access_policy.c",
-    # The simulator's list of deliberate defects covers all layers.
+    # The simulator's list of deliberate defects and the table of limits (decision 188) cover all layers.
     "node/env/sabotage.h",
+    "node/env/limit_table.",
     # These cover all protocols: the detection of a client on the wrong port, and the stored headers.
     "proto/frame.c",
     "proto/reserved_headers.c",

@@ -29,6 +29,28 @@ static void print_advice(const json_t *result)
 static const struct cli_operation list_alerts = {"listAlerts", .columns = alert_columns,
                                                  .text = "no alert is firing", .print = print_advice};
 
+/* ---- limits ---- */
+
+static const struct cli_column limit_columns[] = {
+    {"LIMIT", .path = "name"},
+    {"USED", .path = "used", .format = COLUMN_COUNT},
+    {"CAPACITY", .path = "capacity", .format = COLUMN_COUNT},
+    {"NODE", .path = "node", .format = COLUMN_NUMBER},
+    {"REACHED", .path = "reached", .format = COLUMN_COUNT},
+    {"EFFECT", .path = "effect"},
+    {"PER", .path = "scope"},
+    {0},
+};
+
+static void warn_if_incomplete(const json_t *result)
+{
+    if (json_is_true(json_object_get(result, "incomplete")))
+        cli_line(stderr, "the figures lack a node that is down or did not respond");
+}
+
+static const struct cli_operation list_limits = {"listLimits", .columns = limit_columns,
+                                                 .print = warn_if_incomplete};
+
 /* ---- connections ---- */
 
 static void protocol_cell(struct cli_table *table, const json_t *connection)
@@ -92,6 +114,14 @@ const struct cli_command monitor_commands[] = {
         .examples = "  flotilla cluster alerts\n  flotilla cluster alerts --json",
         .run = cli_run_operation,
         .operation = &list_alerts,
+    },
+    {
+        .name = "cluster limits",
+        .arguments = "",
+        .summary = "Show the limits on tables and pools, the fullest first",
+        .examples = "  flotilla cluster limits\n  flotilla cluster limits --json",
+        .run = cli_run_operation,
+        .operation = &list_limits,
     },
     {
         .name = "connection list",

@@ -1,6 +1,7 @@
 /* Measures the metadata's tables; see metadata_limits.h. */
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/util/minmax.h"
 #include <string.h>
@@ -72,6 +73,10 @@ uint64_t metadata_usage(const struct metadata *m, enum limit_id id, int64_t now_
     case LIMIT_VHOST_POLICIES:
         for (size_t i = 0; i < t->vhosts.count; i++)
             most = max_u64(most, ((const struct vhost_entry *)t->vhosts.items[i])->policies.count);
+        return most;
+    case LIMIT_ROUTING_COST:
+        for (size_t i = 0; i < t->vhosts.count; i++)
+            most = max_u64(most, ((const struct vhost_entry *)t->vhosts.items[i])->bindings_cost);
         return most;
     case LIMIT_SUBJECT_VERSIONS:
         for (size_t i = 0; i < m->schemas.subjects.count; i++)

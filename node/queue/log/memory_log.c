@@ -108,7 +108,9 @@ static struct memory_entry *entry_of(struct list *node)
 static void entry_set_bytes(struct memory_entry *e, struct slice bytes)
 {
     e->log->resident_bytes += bytes.size - e->bytes.size;
-    e->log->options.budget->used_bytes += bytes.size - e->bytes.size;
+    struct memory_log_budget *budget = e->log->options.budget;
+    budget->used_bytes += bytes.size - e->bytes.size;
+    limit_report(budget->env, LIMIT_TRANSIENT_BYTES, budget, budget->used_bytes);
     slice_unref(&e->bytes);
     e->bytes = bytes;
 }
@@ -306,6 +308,7 @@ static int check_space(struct memory_log *m)
     if (budget->used_bytes < budget->limit_bytes - (has_backlog ? budget->limit_bytes / 4 : 0))
         return 0;
     spill(budget);
+    limit_reached(budget->env, LIMIT_TRANSIENT_BYTES);
     return reserve_is_reached(budget) || budget->write_status != 0 ? ERR_READ_ONLY : ERR_OVERLOADED;
 }
 

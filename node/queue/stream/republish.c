@@ -3,10 +3,11 @@
  * twice. */
 #include "node/queue/stream/index_internal.h"
 
+#include "node/env/limit_usage.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
-enum { COPIES_BYTES_MAX = 32 << 20, COPIES_PER_TURN = 512, SEND_COST = 2000 }; /* The cost is as in pace.h. */
+enum { COPIES_PER_TURN = 512, SEND_COST = 2000 }; /* The cost is as in pace.h. */
 
 struct copy {
     struct list node;
@@ -37,7 +38,7 @@ void republish_take(struct stream_index *x, const struct record *record)
     r->next_offset = record->offset + 1;
     if (!x->config->republishes || !enforcement_is_active(x))
         return;
-    if (x->shared->copies_bytes >= COPIES_BYTES_MAX) {
+    if (!limit_admits(x->log->env, LIMIT_REPUBLISH_BYTES, x->shared->copies_bytes + 1)) {
         x->shared->unrepublished++;
         LOG_LIMITED(&x->shared->log_limit, env_now_ms(x->log->env), "", x->shared->logger, LOG_WARN,
                     "a message is not republished because too many wait", "group=%s", x->log->name);

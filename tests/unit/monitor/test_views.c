@@ -1,6 +1,7 @@
 /* Tests that every core of a simulated host shows the cluster by host. */
 #include "node/api/operations.h"
 #include "node/app/node_internal.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/http/endpoints.h"
 #include "node/service/admin/admin.h"
 #include "node/service/admin/background_io.h"
@@ -358,6 +359,56 @@ static void test_counters_do_not_decrease_when_surplus_cores_stop(void **state)
     assert_int_equal(value_in(get(cluster.cores[0][0], "/metrics"), "cores"), 1);
 }
 
+static const char *text_of(const json_t *object, const char *name)
+{
+    return json_string_value(json_object_get(object, name));
+}
+
+static void test_fullest_table_of_any_core_is_listed_and_alerted_until_it_shrinks(void **state)
+{
+    (void)state;
+    struct env *env = cluster.cores[1][2]->env;
+    struct node *other = cluster.cores[0][0];
+    char first, second;
+    json_t *found;
+    limit_report(env, LIMIT_STOMP_TRANSACTIONS, &first, 60);
+    limit_report(env, LIMIT_STOMP_TRANSACTIONS, &second, 7);
+    found = item(call(other, "listLimits", "{}"), "items", 0);
+    assert_true(json_is_false(json_object_get(call_result, "incomplete")));
+    assert_string_equal(text_of(found, "name"), "stomp_transactions");
+    assert_int_equal(integer(found, "used"), 60);
+    assert_int_equal(integer(found, "node"), 2);
+
+    /* A limit that passes by itself raises no alert, and its peak expires. */
+    assert_false(limit_admits(env, LIMIT_JOINS, 1000));
+    assert_int_equal(limit_used(env, LIMIT_JOINS), limit_value(env, LIMIT_JOINS));
+    AWAIT((found = item(call(other, "listAlerts", "{}"), "items", 0)) != NULL);
+    assert_null(item(call_result, "items", 1));
+    assert_string_equal(text_of(found, "subject"), "limit stomp_transactions");
+    assert_string_equal(text_of(found, "message"),
+                        "node 2 counts 60 of 64 open transactions per connection; end some transactions");
+
+    limit_report(env, LIMIT_STOMP_TRANSACTIONS, &first, 0);
+    AWAIT(is_settled() && limit_used(env, LIMIT_JOINS) == 0);
+    const char *page = get(cluster.cores[1][0], "/metrics");
+    assert_int_equal(value_in(page, "limit_used{limit=\"stomp_transactions\"}"), 7);
+    assert_int_equal(value_in(page, "limit_capacity{limit=\"stomp_transactions\"}"), 64);
+    assert_int_equal(value_in(page, "limit_reached_total{limit=\"joins\"}"), 1);
+    limit_report(env, LIMIT_STOMP_TRANSACTIONS, &second, 0);
+}
+
+static void test_lowered_limit_of_the_metadata_is_named_with_its_remedy(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < HOSTS * CORES; i++)
+        limit_override(cluster.cores[i / CORES][i % CORES]->env, LIMIT_QUEUES, 1);
+    call(cluster.cores[2][1], "putQueue", "{\"queue\": \"a\"}");
+    assert_true(json_is_true(json_object_get(call_result, "created")));
+    const char *detail = text_of(call(cluster.cores[2][1], "putQueue", "{\"queue\": \"b\"}"), "detail");
+    assert_non_null(
+        strstr(detail, "the limit queues is reached (1 queues per cluster); delete unused queues"));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -366,6 +417,8 @@ int main(void)
         TEST(test_every_core_lists_each_host_once),
         TEST(test_partitions_name_hosts_and_have_their_cores_as_a_detail),
         TEST(test_metrics_of_any_core_describe_the_host),
+        TEST(test_fullest_table_of_any_core_is_listed_and_alerted_until_it_shrinks),
+        TEST(test_lowered_limit_of_the_metadata_is_named_with_its_remedy),
         TEST(test_commands_reach_all_cores_of_a_host),
         TEST(test_core_that_starts_late_obeys_earlier_commands),
         TEST(test_host_that_is_down_is_one_problem_and_one_alert),

@@ -198,7 +198,7 @@ void metadata_each_binding(const struct metadata *m, const struct exchange_meta 
 /* Limits in estimated nanoseconds: on routing one message, and on the sum of binding_cost in a virtual host,
  * so that one user's bindings leave room for the messages of the others. Applying a command checks neither.
  */
-enum { ROUTING_COST_MAX = 40 * 1000 * 1000, VHOST_BINDINGS_COST_MAX = ROUTING_COST_MAX / 2 };
+enum { ROUTING_COST_MAX = 40 * 1000 * 1000 };
 /* Returns what a binding may add to the routing of an ordinary message whose key does not select it.
  * `selector` is NULL except in an x-jms-topic exchange. */
 uint64_t binding_cost(enum exchange_type source, const struct binding_meta *binding,

@@ -8,6 +8,7 @@
  * A client's own credit (source_set_credit) is one more limit. A drain withdraws the standing credit, and
  * then polls each partition until a poll finds nothing, because a poll may also end at its limit on bytes. */
 #include "node/base/assert.h"
+#include "node/env/limit_usage.h"
 #include "node/service/queues/consume/pauses.h"
 #include "node/service/queues/consume/receiver_internal.h"
 #include "proto/util/memory.h"
@@ -156,7 +157,8 @@ size_t credit_window_bytes(const struct receiver *r)
 {
     const struct queue_router *router = r->owner.router;
     size_t window = min_size(node_limit_bytes(router) / router->receiver_count, WINDOW_MAX_BYTES);
-    if (router->buffered_bytes >= node_limit_bytes(router))
+    if (!limit_admits_up_to(router->env, LIMIT_DELIVERY_BYTES, node_limit_bytes(router),
+                            router->buffered_bytes + 1))
         window = WINDOW_OVERLOADED_BYTES;
     else if (window < WINDOW_MIN_BYTES)
         window = WINDOW_MIN_BYTES;

@@ -1,6 +1,7 @@
 #include "node/service/queues/consume/holder.h"
 
 #include "node/base/assert.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/queue/attempts.h"
 #include "proto/util/memory.h"
@@ -10,8 +11,6 @@
 enum {
     SETTLEMENTS_PER_REQUEST = 32,
     RANGES_PER_SETTLEMENT = 1024, /* Adding one moves the others, and a client chooses their order. */
-    /* Each lease is settled once, but a client can extend it any number of times while there is no leader. */
-    SETTLE_REQUESTS_MAX = 2 * PREFETCH_MAX / SETTLEMENTS_PER_REQUEST,
 };
 
 struct buffered_run {
@@ -284,6 +283,11 @@ int holder_settle(struct receiver_holder *h, struct message_ref ref, enum messag
     return holder_settle_range(h, checked_range(ref.offset, 1, ref.delivery), outcome, delay_ms, error);
 }
 
+static bool may_settle(const struct receiver_holder *h)
+{
+    return limit_admits(h->owner->router->env, LIMIT_CONSUMER_SETTLEMENTS, h->settle_count + 1);
+}
+
 int holder_settle_range(struct receiver_holder *h, struct lease_range range, enum message_outcome outcome,
                         int64_t delay_ms, const char *error)
 {
@@ -294,7 +298,7 @@ int holder_settle_range(struct receiver_holder *h, struct lease_range range, enu
         lease_set_take(is_held ? &h->held : &h->lost, range, NULL);
         lease_set_remove(&h->overdue, range);
         lease_set_remove(&h->excusable, range);
-    } else if (h->settle_count >= SETTLE_REQUESTS_MAX) {
+    } else if (!may_settle(h)) {
         return ERR_OVERLOADED;
     }
     /* A late acknowledgement still counts unless another holder has the message. */
@@ -307,7 +311,7 @@ int holder_acknowledge_any(struct receiver_holder *h, int64_t offset, bool is_cu
 {
     if (h->has_ended)
         return 0;
-    if (h->foreign_acks >= PREFETCH_MAX || h->settle_count >= SETTLE_REQUESTS_MAX)
+    if (h->foreign_acks >= PREFETCH_MAX || !may_settle(h))
         return ERR_OVERLOADED;
     const int64_t first = is_cumulative ? h->first_offset : offset;
     for (struct lease_range range; lease_set_find(&h->buffered, first, offset + 1, &range);) {
@@ -443,7 +447,7 @@ bool holder_has_last_attempt(const struct receiver_holder *h)
 
 void holder_extend_buffered(struct receiver_holder *h)
 {
-    for (size_t i = 0; i < h->buffered.range_count && h->settle_count < SETTLE_REQUESTS_MAX; i++)
+    for (size_t i = 0; i < h->buffered.range_count && may_settle(h); i++)
         add_settlement(h, h->buffered.ranges[i], OUTCOME_EXTEND, -1, "");
 }
 

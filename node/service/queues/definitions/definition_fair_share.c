@@ -185,7 +185,8 @@ static bool exists_for_op(const void *op, const void *key, size_t key_size)
 static double owned_routing(const void *context, const char *user)
 {
     const struct definition_op *op = context;
-    return (double)metadata_created_bindings_cost(op_metadata(op), op->vhost, user) / VHOST_BINDINGS_COST_MAX;
+    return (double)metadata_created_bindings_cost(op_metadata(op), op->vhost, user) /
+           (double)metadata_limit(op_metadata(op), LIMIT_ROUTING_COST);
 }
 
 int op_require_share_of_routing(struct definition_op *op, uint64_t cost)
@@ -194,17 +195,18 @@ int op_require_share_of_routing(struct definition_op *op, uint64_t cost)
         return 0;
     struct bytes key = key_of(op, DEFINITION_BINDING);
     /* A binding that fills the budget exactly must not look like one that the budget rejects. */
-    uint64_t used =
-        MIN(metadata_bindings_cost(op_metadata(op), op->vhost) + cost, VHOST_BINDINGS_COST_MAX - 1);
-    const struct charged_creation creation = {.kind = CREATES_ROUTING_COST,
-                                              .table = hash_bytes(op->vhost, strlen(op->vhost)),
-                                              .key = key.data,
-                                              .key_size = key.size,
-                                              .cost = (double)cost / VHOST_BINDINGS_COST_MAX,
-                                              .used = (double)used / VHOST_BINDINGS_COST_MAX,
-                                              .exists = exists_for_op,
-                                              .owned = owned_routing,
-                                              .context = op};
+    uint64_t used = MIN(metadata_bindings_cost(op_metadata(op), op->vhost) + cost,
+                        metadata_limit(op_metadata(op), LIMIT_ROUTING_COST) - 1);
+    const struct charged_creation creation = {
+        .kind = CREATES_ROUTING_COST,
+        .table = hash_bytes(op->vhost, strlen(op->vhost)),
+        .key = key.data,
+        .key_size = key.size,
+        .cost = (double)cost / (double)metadata_limit(op_metadata(op), LIMIT_ROUTING_COST),
+        .used = (double)used / (double)metadata_limit(op_metadata(op), LIMIT_ROUTING_COST),
+        .exists = exists_for_op,
+        .owned = owned_routing,
+        .context = op};
     bool is_admitted = creators_admit(op->session, &creation);
     bytes_close(&key);
     return is_admitted

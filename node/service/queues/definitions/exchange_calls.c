@@ -1,5 +1,6 @@
 /* Declares, finds and deletes exchanges, and adds and removes bindings; see definitions.h. */
 #include "node/cluster/metadata/queues/binding_filter.h"
+#include "node/env/limit_usage.h"
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/queues/definitions/delivery_policy.h"
@@ -297,9 +298,12 @@ static int check_arguments(struct definition_op *op)
     selector_destroy(selector);
     if (cost == 0 || metadata_has_binding(op_metadata(op), op->vhost, b))
         return 0;
-    if (metadata_bindings_cost(op_metadata(op), op->vhost) + cost > VHOST_BINDINGS_COST_MAX)
-        return op_fail(op, ERR_TOO_LARGE,
-                       "routing in vhost '%s' would take too long; " COSTLY_BINDINGS_ADVICE, op->vhost);
+    if (!limit_admits(op->session->service->env, LIMIT_ROUTING_COST,
+                      metadata_bindings_cost(op_metadata(op), op->vhost) + cost))
+        return op_fail(
+            op, ERR_TOO_LARGE,
+            "routing in vhost '%s' would take too long (the limit routing_cost); " COSTLY_BINDINGS_ADVICE,
+            op->vhost);
     return op_require_share_of_routing(op, cost);
 }
 

@@ -102,6 +102,7 @@ static const struct rule_row native_rows[] = {
     {CALL("getTopicHistory", "{'topic': '$TOPIC'}"), {TOPIC(DESCRIBE)}},
     {CALL("getGroupHistory", "{'group': '$GROUP'}"), {GROUP(DESCRIBE)}},
     {CALL("listAlerts", "{}"), {CLUSTER(DESCRIBE)}},
+    {CALL("listLimits", "{}"), {CLUSTER(DESCRIBE)}},
     {CALL("listConnections", "{}"), {CLUSTER(DESCRIBE)}},
     {CALL("closeConnection", "{'id': '1-0-0'}"), {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
     /* $TOPIC is also a subject here. All subjects have the same schema, which the first row creates. */
