@@ -19,6 +19,7 @@ enum { NODES = 3, IDS = 160, BURST = 8, IDS_IN_MEMORY = 32, BODY_BYTES = 8192, P
 static struct router_fixture fixture, *const f = &fixture;
 static struct local_nodes *const cluster = &fixture.cluster;
 static struct test_publisher *const publisher = &fixture.publishers[0];
+static const char *topic; /* The target instead of the queue, or NULL. */
 
 static void scale_down(unsigned node)
 {
@@ -28,6 +29,7 @@ static void scale_down(unsigned node)
 
 static int set_up(void **state)
 {
+    topic = NULL;
     router_fixture_open(*state = f, unit_seed(), false);
     for (unsigned i = 0; i < NODES; i++)
         scale_down(i);
@@ -35,16 +37,16 @@ static int set_up(void **state)
     return 0;
 }
 
-static void note_private(void *found, struct partition *p)
+static void note_target(void *found, struct partition *p)
 {
-    if (p->is_private && partition_is_running(p))
+    if ((topic != NULL ? strcmp(p->topic, topic) == 0 : p->is_private) && partition_is_running(p))
         *(struct partition **)found = p;
 }
 
 static struct partition *replica(unsigned node)
 {
     struct partition *p = NULL;
-    broker_each_partition(cluster->nodes[node]->broker, note_private, &p);
+    broker_each_partition(cluster->nodes[node]->broker, note_target, &p);
     return p;
 }
 
@@ -74,8 +76,12 @@ static void publish_id(unsigned number)
     char id[16];
     const struct record_header header = {HEADER_DEDUP_ID, strlen(HEADER_DEDUP_ID), (void *)id,
                                          (size_t)sprintf(id, "%u", number)};
-    test_publish_one(publisher, (struct publication){.routing_key = "q",
-                                                     .record = {.headers = &header, .header_count = 1}});
+    test_publish_one(
+        publisher,
+        (struct publication){
+            .routing_key = "q",
+            .topic.name = topic,
+            .record = {.key = (const void *)"k", .key_size = 1, .headers = &header, .header_count = 1}});
 }
 
 /* Publishes all ids. The offset of a duplicate must be its number. */
@@ -181,6 +187,46 @@ static void test_corrupt_index_fails_only_messages_with_ids_until_it_is_rebuilt(
     publish_all(true);
 }
 
+static void test_compaction_keeps_the_chunks(void **state)
+{
+    (void)state;
+    struct client c;
+    uint8_t id[16];
+    local_nodes_connect(cluster, 0, &c);
+    create_configured_topic(
+        &c, topic = "t", 1, NODES,
+        "'cleanup.policy': 'compact', 'max.compaction.lag.ms': '1000', 'dedup.window.ms': '3600000'", id);
+    unsigned leader = find_leader(&c, topic, 0, 0) - 1;
+    client_close(&c);
+    publisher->padding = BODY_BYTES;
+    publish_all(false);
+    AWAIT(log_bytes(leader) < IDS * BODY_BYTES / 16);
+    for (unsigned runs = count_runs(leader, true); runs > 0; runs--) {
+        publish_id(0);
+        router_fixture_run(f, 1000);
+    }
+    publish_all(true);
+}
+
+static void fill_disk(unsigned node)
+{
+    uint64_t free_bytes;
+    assert_int_equal(env_free_space(local_nodes_env(cluster, node), "/", &free_bytes), 0);
+    sim_disk_capacity(cluster->hosts[node], (UINT64_C(1) << 40) - free_bytes);
+}
+
+static void test_full_disks_free_the_segments_behind_chunks(void **state)
+{
+    (void)state;
+    store_and_consume();
+    for (unsigned i = 0; i < NODES; i++) {
+        assert_true(log_bytes(i) > IDS * BODY_BYTES);
+        fill_disk(i);
+    }
+    for (unsigned i = 0; i < NODES; i++)
+        AWAIT(log_bytes(i) < IDS * BODY_BYTES / 16);
+}
+
 /* A replica with a full disk trims like this. */
 static void test_leader_restores_deleted_entries_from_its_index(void **state)
 {
@@ -250,6 +296,8 @@ int main(void)
         TEST(test_ids_outlast_their_segments_and_reach_a_replica_by_snapshot),
         TEST(test_runs_are_merged_and_expire_on_every_replica),
         TEST(test_corrupt_index_fails_only_messages_with_ids_until_it_is_rebuilt),
+        TEST(test_compaction_keeps_the_chunks),
+        TEST(test_full_disks_free_the_segments_behind_chunks),
         TEST(test_leader_restores_deleted_entries_from_its_index),
         TEST(test_idempotency_keys_exceed_the_memory_and_have_their_own_window),
     };
