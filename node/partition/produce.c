@@ -723,7 +723,7 @@ void partition_produce(struct partition *p, struct produce_req *req, const struc
     req->log_append_time_ms = -1;
     req->durability = acks;
     req->duplicate = false;
-    req->key = (struct key_search){0};
+    req->key = (struct idempotency_search){0};
     req->check_status = 0;
     req->message[0] = '\0';
     req->record_errors = NULL;

@@ -32,7 +32,7 @@ typedef int batch_admit_fn(void *data, uint64_t log_id, enum batch_purpose purpo
 
 enum { KEY_IS_STORED = 1, KEY_IS_HELD };
 /* The result of the search for an idempotency key among those below `end_offset`. */
-struct key_search {
+struct idempotency_search {
     int64_t offset, time_ms; /* Of the earlier batch. The time is 0 if there is none. */
     int64_t end_offset;
     bool has_failed;
@@ -87,7 +87,7 @@ struct produce_req {
     struct slice batch; /* Holds a reference while the request is in the produce queue. */
     uint64_t term;      /* The Raft term at the time the request arrived. */
     bool has_timestamps, only_deletes;
-    struct key_search key;
+    struct idempotency_search key;
     int check_status;
     int acks;
     int status;

@@ -158,7 +158,7 @@ static void update_index(struct env_task *task)
     for (struct dedup *const *d = (e)->dedup; d < (e)->dedup + ID_KINDS; d++)                                \
         if (*d != NULL)
 
-static dedup_window_fn current_dedup_window_ms;
+static int64_t current_dedup_window_ms(void *data, enum id_kind kind);
 
 static struct dedup *dedup_of(struct queue_engine *e, enum id_kind kind)
 {

@@ -353,8 +353,8 @@ static void release_key(struct held_key *k)
 {
     const struct recent_id *id = (const struct recent_id *)k->check.search.ids.data;
     if (k->is_searched)
-        k->req->key =
-            (struct key_search){id->offset, id->time_ms, k->check.end_offset, k->check.search.has_failed};
+        k->req->key = (struct idempotency_search){id->offset, id->time_ms, k->check.end_offset,
+                                                  k->check.search.has_failed};
     list_remove(&k->node);
     dedup_check_close(&k->check);
     k->dedup->log->ops->resume_append(k->dedup->log, k->req, &k->batch);
