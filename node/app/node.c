@@ -167,6 +167,7 @@ static struct node *create(struct env *env, const struct node_config *config)
     n->config.cores = MAX(config->cores, 1);
     n->config.core_count = MAX(config->core_count, n->config.cores);
     core_budget_divide(&n->config, env_memory_bytes(env));
+    limit_configure(env, LIMIT_REPLICAS, n->config.max_replicas);
     env_set_core_count(env, core_budget_parts(config));
     configure_limits(env, &n->config);
     decode_pool_set_share(env, n->config.decoding_bytes);

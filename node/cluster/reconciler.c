@@ -4,6 +4,7 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/moves/removal.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -632,6 +633,7 @@ static void close_step(struct cluster *c)
 void reconciler_run(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
+    limit_report(c->env, LIMIT_REPLICAS, r, c->phase == CLUSTER_RUNNING ? HASH_COUNT(r->replicas) : 0);
     if (c->phase == CLUSTER_CLOSING) {
         close_step(c);
         return;

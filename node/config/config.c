@@ -20,6 +20,7 @@ void config_defaults(struct node_config *config, const struct protocol_list *pro
     settings_table_init(&table, protocols);
     memset(config, 0, sizeof(*config));
     config->protocols = protocols;
+    config->max_fetch_sessions = UINT32_MAX;
     for (size_t i = 0; i < table.count; i++) {
         char message[320];
         if (table.items[i].default_value[0] != '\0')

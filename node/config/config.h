@@ -162,9 +162,11 @@ struct node_config {
     uint64_t memory_bytes; /* 0 until memory_budget_divide has chosen the default. */
     /* Limit on one connection's pending requests or unsent responses. Reading stops above it. */
     uint64_t connection_bytes;
+    /* Until core_budget_set_defaults, the next three are 0, UINT32_MAX and 0 unless they were set. */
     uint32_t max_connections;
     uint32_t max_fetch_sessions;
     uint32_t max_replicas;
+    uint32_t expected_connections;      /* A limit of open files that allows fewer causes a warning. */
     uint64_t quota_produce_bytes_per_s; /* Limit per client id on this node. 0 disables the quota. */
     uint64_t quota_fetch_bytes_per_s;
     uint64_t throttle_min_bytes_per_s;

@@ -49,8 +49,25 @@ int core_budget_check(const struct node_config *c, uint64_t machine_bytes, char 
     return ERR_INVALID_CONFIG;
 }
 
+void core_budget_set_defaults(struct node_config *c, uint64_t machine_bytes)
+{
+    enum { CONNECTION_BYTES = 64 << 10, CONNECTIONS_LEAST = 10000, CONNECTIONS_MOST = 1000000 };
+    enum { REPLICA_BYTES = 32 << 10, REPLICAS_LEAST = 20000, REPLICAS_MOST = 100000 };
+    uint64_t bytes = host_memory_bytes(c, machine_bytes);
+    uint32_t connections =
+        (uint32_t)min_u64(max_u64(bytes / CONNECTION_BYTES, CONNECTIONS_LEAST), CONNECTIONS_MOST);
+    c->expected_connections = c->max_connections != 0 ? c->max_connections : CONNECTIONS_LEAST;
+    if (c->max_connections == 0)
+        c->max_connections = connections;
+    if (c->max_fetch_sessions == UINT32_MAX)
+        c->max_fetch_sessions = connections;
+    if (c->max_replicas == 0)
+        c->max_replicas = (uint32_t)min_u64(max_u64(bytes / REPLICA_BYTES, REPLICAS_LEAST), REPLICAS_MOST);
+}
+
 void core_budget_divide(struct node_config *c, uint64_t machine_bytes)
 {
+    core_budget_set_defaults(c, machine_bytes);
     c->memory_bytes = core_budget_part(c, host_memory_bytes(c, machine_bytes), MEMORY_BUDGET_MIN_BYTES);
     c->max_replicas = (uint32_t)core_budget_part(c, c->max_replicas, 1);
     c->max_fetch_sessions = (uint32_t)core_budget_part(c, c->max_fetch_sessions, 0);

@@ -15,7 +15,10 @@ uint64_t core_budget_part(const struct node_config *config, uint64_t total, uint
 /* Returns 0, or ERR_INVALID_CONFIG and a message if the memory is too small for the cores. */
 int core_budget_check(const struct node_config *config, uint64_t machine_bytes, char *message,
                       size_t message_size);
-/* Replaces the divided settings with this core's part, and calls memory_budget_divide. */
+/* Chooses the host's limits that follow from its memory, unless they were set. */
+void core_budget_set_defaults(struct node_config *config, uint64_t machine_bytes);
+/* Sets those defaults, replaces the divided settings with this core's part, and calls memory_budget_divide.
+ */
 void core_budget_divide(struct node_config *config, uint64_t machine_bytes);
 
 #endif

@@ -18,7 +18,7 @@ static void derive(uint64_t *field, uint64_t bytes)
 
 uint64_t memory_budget_default(uint64_t host_bytes)
 {
-    uint64_t bytes = at_most(host_bytes / 4, MEMORY_BUDGET_DEFAULT_MAX_BYTES);
+    uint64_t bytes = at_most(host_bytes / 4, MEMORY_BUDGET_MAX_BYTES);
     return bytes > 128 * MIB ? bytes : 128 * MIB;
 }
 

@@ -8,10 +8,10 @@
 #include "node/config/config.h"
 
 #define MEMORY_BUDGET_MIN_BYTES         (UINT64_C(64) << 20)
-#define MEMORY_BUDGET_DEFAULT_MAX_BYTES (UINT64_C(4) << 30)
+#define MEMORY_BUDGET_MAX_BYTES         (UINT64_C(1) << 40)
 
 /* Returns the default of memory-bytes for a node that has `host_bytes` to itself: a quarter, which leaves the
- * rest to the page cache, within 128 MiB and MEMORY_BUDGET_DEFAULT_MAX_BYTES. */
+ * rest to the page cache, within 128 MiB and MEMORY_BUDGET_MAX_BYTES. */
 uint64_t memory_budget_default(uint64_t host_bytes);
 /* Fills `memory_bytes` and the limits that follow from it. A field that is not 0 keeps its value, so a test
  * can make one limit small. `host_bytes` is the memory of the machine or container. */

@@ -214,21 +214,24 @@ static const struct setting table[] = {
      "Number of event loops. Core N adds N to the peer, native and Kafka ports. auto is the number of CPUs "
      "that the process may use less one, at most 16 and at most one for each 256MiB of memory-bytes; it is 1 "
      "if the node listens only on loopback. After a change, the cluster moves replicas between the cores."},
-    {"memory-bytes", SETTING_SIZE, FIELD(memory_bytes), MEMORY_BUDGET_MIN_BYTES, 1024 * GIB, "",
-     "a quarter of the machine or container, 128MiB to 4GiB",
+    {"memory-bytes", SETTING_SIZE, FIELD(memory_bytes), MEMORY_BUDGET_MIN_BYTES, MEMORY_BUDGET_MAX_BYTES, "",
+     "a quarter of the machine or container, at least 128MiB",
      "Memory that the node may use, without the page cache. Caches, buffers and requests in flight share it. "
      "When it is used up, the node evicts cached records and reads more slowly from its clients."},
     {"connection-bytes", SETTING_SIZE, FIELD(connection_bytes), 64 * KIB, GIB, "8MiB", NULL,
      "Limit on the pending requests of one client connection, and on its unsent responses. Above it, the "
      "node stops reading from the connection until responses have been sent."},
-    {"max-connections", SETTING_NUMBER, FIELD(max_connections), 1, 1000000, "10000", NULL,
+    {"max-connections", SETTING_NUMBER, FIELD(max_connections), 1, 1000000, "",
+     "one for each 64KiB of memory-bytes, at least 10000",
      "Maximum number of client connections. Further ones are rejected, except a few for administration. A "
      "low "
      "limit of open files lowers it."},
-    {"max-fetch-sessions", SETTING_NUMBER, FIELD(max_fetch_sessions), 0, 1000000, "1000", NULL,
+    {"max-fetch-sessions", SETTING_NUMBER, FIELD(max_fetch_sessions), 0, 1000000, "",
+     "one for each 64KiB of memory-bytes, at least 10000",
      "Maximum number of fetch sessions of Kafka clients. Further clients send full fetch requests. 0 "
      "disables sessions."},
-    {"max-replicas", SETTING_NUMBER, FIELD(max_replicas), 1, 100000, "20000", NULL,
+    {"max-replicas", SETTING_NUMBER, FIELD(max_replicas), 1, 100000, "",
+     "one for each 32KiB of memory-bytes, at least 20000",
      "Maximum number of partition replicas on this node. Topics and partitions that do not fit are "
      "rejected."},
     {"quota-produce-bytes-per-second", SETTING_SIZE, FIELD(quota_produce_bytes_per_s), 0, 64 * GIB, "0", NULL,

@@ -19,6 +19,8 @@
 
 static const struct limit_spec table[LIMIT_IDS] = {
     /* Storage and replication. */
+    CONFIGURED(REPLICAS, "replicas", "replicas", "core", REJECTS, "a share of `max-replicas`", 0, 0,
+               "delete topics or queues, add a node, or raise max-replicas"),
 
     /* Cluster metadata. */
     /* Applying a command checks most of these, so a different value changes the format. */
@@ -91,6 +93,11 @@ static const struct limit_spec table[LIMIT_IDS] = {
           RETRY),
     FIXED(QUEUE_TRANSACTION_BYTES, "queue_transaction_bytes", "bytes of messages", "queue transaction",
           REJECTS, 64 * MIB, 1 * KIB, 16 * KIB, "commit more often"),
+    CONFIGURED(PRODUCERS, "producers", "idempotent producers of clients, counted in each replica", "core", REJECTS,
+               "a share of `memory-bytes`", 0, 0, "reuse producers, or raise memory-bytes"),
+    /* This limits the size of a snapshot. The nodes' own producers have a second limit of this size. */
+    FIXED(PARTITION_PRODUCERS, "partition_producers", "idempotent producers", "partition", REJECTS, 65536, 0, 0,
+          "reuse producers, or retry after idle ones have expired"),
 
     /* Duplicate detection. */
     CONFIGURED(IDS_IN_MEMORY, "ids_in_memory", "recent ids in memory", "partition", REJECTS,

@@ -12,6 +12,7 @@
 
 enum limit_id {
     /* Storage and replication. */
+    LIMIT_REPLICAS,
 
     /* Cluster metadata. */
     LIMIT_METADATA_BYTES, /* The first that cluster_metrics.c watches. */
@@ -51,6 +52,8 @@ enum limit_id {
     LIMIT_VERIFICATION_WAITERS,
     LIMIT_QUEUE_COMMITS,
     LIMIT_QUEUE_TRANSACTION_BYTES,
+    LIMIT_PRODUCERS,
+    LIMIT_PARTITION_PRODUCERS,
 
     /* Duplicate detection. */
     LIMIT_IDS_IN_MEMORY,

@@ -36,7 +36,7 @@ struct broker {
     /* Bytes that produce requests have proposed and that are not committed yet. */
     size_t in_flight_bytes;
     size_t critical_bytes; /* Tied batches that were proposed during the current DISK_SPACE_CRITICAL. */
-    size_t producer_count; /* Total number of entries in the producer tables of all replicas. */
+    size_t producer_count; /* Number of clients' entries in the producer tables of all replicas. */
     size_t reading_bytes;  /* Memory held by fetches that have not called back yet. */
     struct list completed; /* Produce requests that are finished and await their callback. */
     struct env_task complete;
@@ -216,9 +216,11 @@ void produce_report_proposed(struct partition *p, const struct slice *batch);
 
 /* Returns 0 if the leader may add a producer to this partition's table, else ERR_TOO_MANY_PRODUCERS with the
  * reason in `message`. */
-int producers_admit(struct partition *p, char *message, size_t message_size);
+int producers_admit(struct partition *p, int64_t id, char *message, size_t message_size);
 /* Returns true if the leader may add a producer for a marker. */
-bool producers_admit_marker(const struct partition *p);
+bool producers_admit_marker(const struct partition *p, int64_t id);
+/* Passes the numbers of producers to the table of limits. */
+void producers_report(const struct partition *p);
 /* On a leader, proposes the expiry of idle producers. Does nothing on other replicas. */
 void producers_expire_idle(struct partition *p);
 

@@ -89,9 +89,10 @@ void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metr
                             verification_labels[i], &m->verifications[i]);
     metrics_add_counter(registry, next++, "flotilla_produce_duplicates_total",
                         "Retried batches that were already in the log", "", &m->duplicates);
-    metrics_add_gauge(registry, next++, "flotilla_producer_state_bytes",
-                      "Memory for the sequences of idempotent producers, in all replicas of this node", "",
-                      producer_state_bytes, b);
+    metrics_add_gauge(
+        registry, next++, "flotilla_producer_state_bytes",
+        "Memory for the sequences of clients' idempotent producers, in all replicas of this node", "",
+        producer_state_bytes, b);
     metrics_add_counter(registry, next++, "flotilla_producers_expired_total",
                         "Idle idempotent producers that were removed from a replica of this node", "",
                         &m->producers_expired);

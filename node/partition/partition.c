@@ -339,6 +339,8 @@ void partition_destroy(struct partition *p)
     offset_set_clear(&p->skips);
     bytes_close(&p->skip_epochs);
     tiering_close(p);
+    producer_table_reset(p->producers, -1);
+    producers_report(p);
     producer_table_destroy(p->producers);
     free(p->topic);
     free(p->name);

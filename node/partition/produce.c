@@ -583,7 +583,7 @@ static int append_to_chain(struct partition *p, struct produce_req *req, const s
         return report_gap_if_leader(
             p, req, produce_fail(req, ERR_CONFLICT, CHAIN_CONFLICT_FORMAT, end.offset, end.mark, end.ticket));
     if (end.offset < 0)
-        status = producers_admit(p, req->message, sizeof req->message);
+        status = producers_admit(p, header->producer_id, req->message, sizeof req->message);
     return status != 0 ? status : propose(p, req, batch, header);
 }
 
@@ -645,7 +645,7 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
         return hold(p, req, batch, header);
     switch (verdict) {
     case PRODUCER_FIRST: {
-        int status = producers_admit(p, req->message, sizeof req->message);
+        int status = producers_admit(p, header->producer_id, req->message, sizeof req->message);
         return status != 0 ? status : append(p, req, batch, header);
     }
     case PRODUCER_APPEND:

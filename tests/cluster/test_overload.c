@@ -139,7 +139,7 @@ static size_t cap_connections(size_t wanted)
     getrlimit(RLIMIT_NOFILE, &files);
     /* This mirrors the calculation in file_budget.c. */
     size_t at_least = files.rlim_cur < 8192 ? files.rlim_cur * 2 / 5 : files.rlim_cur / 2;
-    /* 10000 is the default of max-connections. */
+    /* 10000 is the lowest default of max-connections. */
     size_t node_takes = at_least < 10000 ? at_least : 10000;
     return wanted < node_takes - 100 ? wanted : node_takes - 100;
 }

@@ -2,6 +2,7 @@
 #include "client/cli/doctor/doctor.h"
 
 #include "client/cli/local/local.h"
+#include "node/config/core_budget.h"
 #include "node/config/memory_budget.h"
 #include "node/frontend/common/file_budget.h"
 #include <inttypes.h>
@@ -24,6 +25,7 @@ void doctor_files(struct doctor_report *r, const struct node_config *config)
         "partition whose segment cannot stay open needs more syncs";
     struct node_config limited = *config;
     limited.file_limit = limit.rlim_max;
+    core_budget_set_defaults(&limited, local_host_memory_bytes());
     if (limited.file_limit < file_budget_minimum(config)) {
         doctor_advise(doctor_add(r, DOCTOR_CHANGE, "files",
                                  "%" PRIu64 " open files are allowed here, a node needs %" PRIu64,
@@ -40,9 +42,9 @@ void doctor_files(struct doctor_report *r, const struct node_config *config)
     if (is_low) {
         doctor_advise(f, "%s", advice);
     }
-    if (budget.client_connections < config->max_connections) {
+    if (budget.client_connections < limited.expected_connections) {
         doctor_advise(
-            doctor_add(r, DOCTOR_CHANGE, "files", "max-connections is %" PRIu32, config->max_connections),
+            doctor_add(r, DOCTOR_CHANGE, "files", "max-connections is %" PRIu32, limited.max_connections),
             "allow more files, or the node accepts only %" PRIu32 " clients: the other files are reserved",
             budget.client_connections);
     }

@@ -209,13 +209,13 @@ static void join_arguments(const struct local_cluster *c, const struct local_nod
  * otherwise take a quarter. */
 static void memory_argument(const struct local_cluster *c, struct arguments *a)
 {
-    enum { MIN_MIB = 128, MIN_MIB_PER_CORE = 64, MAX_MIB = 4096 };
+    enum { MIN_MIB = 128, MIN_MIB_PER_CORE = 64 };
     if (strstr(c->extra, "--memory-bytes") != NULL || getenv("FLOTILLA_MEMORY_BYTES") != NULL) {
         return;
     }
     uint64_t mib = (local_host_memory_bytes() >> 20) / 4 / c->count;
     uint64_t min_mib = c->cores > 2 ? c->cores * MIN_MIB_PER_CORE : MIN_MIB;
-    argument(a, "--memory-bytes=%" PRIu64 "MiB", mib < min_mib ? min_mib : (mib > MAX_MIB ? MAX_MIB : mib));
+    argument(a, "--memory-bytes=%" PRIu64 "MiB", mib < min_mib ? min_mib : mib);
 }
 
 /* Only the programs of this machine reach an open loopback cluster, so its webhooks may call them. */

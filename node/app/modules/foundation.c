@@ -147,7 +147,7 @@ static int divide_files(struct module_start *s)
 {
     struct node *n = s->node;
     n->files = file_budget_divide(&n->config);
-    if (n->files.client_connections < n->config.max_connections && core_of_node(n->config.node_id) == 0)
+    if (n->files.client_connections < n->config.expected_connections && core_of_node(n->config.node_id) == 0)
         LOG(n->logger, LOG_WARN, "the limit of open files lowers max-connections; raise it (ulimit -n)",
             "file_limit=%" PRIu64 " max_connections=%" PRIu32, n->config.file_limit,
             n->files.client_connections);

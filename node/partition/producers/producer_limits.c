@@ -2,21 +2,30 @@
  *
  * Only a partition's leader enforces the limits. It rejects new producers while a limit is reached, and it
  * proposes the expiry of idle producers to the partition's log. Followers apply the committed commands, so
- * all replicas have identical tables regardless of their clocks and settings. */
+ * all replicas have identical tables regardless of their clocks and settings.
+ *
+ * The nodes' own producers are part of a replica's memory, and have only a limit for each partition. */
 #include "node/cluster/cluster.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
+#include "node/partition/producers/own_id.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 
 enum {
-    /* Limits the size of a partition's snapshot. */
-    PARTITION_PRODUCERS_MAX = 65536,
+    SPARE_OWN_PRODUCERS = 8, /* A partition keeps these, and two for each core of the cluster. */
     /* A producer that has been idle for less than this may still retry its last batch. The value is twice
      * librdkafka's default delivery timeout, which is the longest among the common clients. */
     RETRY_WINDOW_MS = 10 * 60 * 1000,
 };
+
+static size_t partition_limit(const struct partition *p)
+{
+    return limit_value(p->broker->env, LIMIT_PARTITION_PRODUCERS);
+}
 
 static size_t node_limit(const struct broker *b)
 {
@@ -35,18 +44,32 @@ static bool fits_node_limit(const struct partition *p, size_t count)
     return b->producer_count < limit && count * b->by_group.count < reserved;
 }
 
-int producers_admit(struct partition *p, char *message, size_t message_size)
+/* Counts the partition's producers of the nodes, or those of the clients. */
+static size_t count_of(const struct partition *p, bool is_own)
+{
+    size_t own = producer_table_own_count(p->producers);
+    return is_own ? own : producer_table_count(p->producers) - own;
+}
+
+void producers_report(const struct partition *p)
+{
+    const struct broker *b = p->broker;
+    limit_configure(b->env, LIMIT_PRODUCERS, node_limit(b) - node_limit(b) / 4);
+    limit_report(b->env, LIMIT_PRODUCERS, b, b->producer_count);
+    limit_report(b->env, LIMIT_PARTITION_PRODUCERS, p, max_u64(count_of(p, false), count_of(p, true)));
+}
+
+int producers_admit(struct partition *p, int64_t id, char *message, size_t message_size)
 {
     struct broker *b = p->broker;
-    size_t count = producer_table_count(p->producers);
-    if (count < PARTITION_PRODUCERS_MAX && fits_node_limit(p, count))
+    size_t count = count_of(p, producer_is_own(id));
+    bool fits_partition = count < partition_limit(p);
+    producers_report(p);
+    if (fits_partition && (producer_is_own(id) || fits_node_limit(p, count)))
         return 0;
-    const char *limit =
-        count < PARTITION_PRODUCERS_MAX ? "the producers' share of memory-bytes" : "a partition's limit";
-    snprintf(message, message_size,
-             "%s is reached, with %zu producers in this partition; reuse producers, or retry after idle ones "
-             "have expired",
-             limit, count);
+    enum limit_id limit = fits_partition ? LIMIT_PRODUCERS : LIMIT_PARTITION_PRODUCERS;
+    limit_reached(b->env, limit);
+    snprintf(message, message_size, "%s", limit_message(b->env, limit));
     LOG_LIMITED(&b->producer_log_limit, env_now_ns(b->env) / NS_PER_MS, p->topic, b->options.logger, LOG_WARN,
                 "rejected a new idempotent producer: too many producers",
                 "group=%s partition_producers=%zu node_producers=%zu node_limit=%zu", p->name, count,
@@ -55,11 +78,11 @@ int producers_admit(struct partition *p, char *message, size_t message_size)
 }
 
 /* Markers may exceed the limits by a quarter, so a producer whose batch was rejected can still abort. */
-bool producers_admit_marker(const struct partition *p)
+bool producers_admit_marker(const struct partition *p, int64_t id)
 {
     size_t limit = node_limit(p->broker);
-    return producer_table_count(p->producers) < PARTITION_PRODUCERS_MAX + PARTITION_PRODUCERS_MAX / 4 &&
-           p->broker->producer_count < limit + limit / 4;
+    return count_of(p, producer_is_own(id)) < partition_limit(p) + partition_limit(p) / 4 &&
+           (producer_is_own(id) || p->broker->producer_count < limit + limit / 4);
 }
 
 /* Returns the idle time after which producers expire. Once half of a limit is used, they expire as early as
@@ -70,7 +93,7 @@ static uint64_t max_idle_ms(const struct partition *p)
     if (env_sabotaged(b->env, SABOTAGE_PRODUCERS_EXPIRE_EARLY))
         return 0;
     bool pressure = b->producer_count >= node_limit(b) / 2 ||
-                    producer_table_count(p->producers) >= PARTITION_PRODUCERS_MAX / 2;
+                    producer_table_count(p->producers) >= partition_limit(p) / 2;
     uint64_t configured_ms = b->options.producer_expiry_ms;
     return pressure && configured_ms > RETRY_WINDOW_MS ? RETRY_WINDOW_MS : configured_ms;
 }
@@ -83,11 +106,15 @@ static void on_expiry_proposed(struct proposal *proposal, int status)
 
 void producers_expire_idle(struct partition *p)
 {
+    producers_report(p);
     if (p->expiry_is_proposed || !raft_group_is_ready_leader(p->group))
         return;
     int64_t below =
         producer_table_idle_below(p->producers, env_now_ns(p->broker->env), max_idle_ms(p) * NS_PER_MS,
                                   (uint64_t)p->config.dedup_window_ms);
+    /* Each start of a core leaves a producer behind, which need not stay for all of producer-expiry. */
+    if (count_of(p, true) > SPARE_OWN_PRODUCERS + 2 * cluster_peer_count(p->broker->cluster))
+        below = max_i64(below, producer_table_own_idle_below(p->producers, env_now_ns(p->broker->env), RETRY_WINDOW_MS * NS_PER_MS));
     /* In a partition with only one replica, the log may have lost batches that the snapshot still lists. */
     if (below > p->high_watermark)
         below = p->high_watermark;

@@ -28,6 +28,7 @@ struct producer_table {
     struct list by_age; /* The other producers with committed state, sorted by their last offset. */
     size_t open_count;
     size_t committed; /* Number of producers in both lists. */
+    size_t own;       /* Those of them with an id of own_id.h. */
     size_t *node_count;
     int64_t inherited_ids;
     int64_t max_expired_id;
@@ -99,7 +100,7 @@ static struct producer *producer_find_or_create(struct producer_table *t, int64_
     list_init(&producer->pending);
     list_init(&producer->order);
     HASH_ADD(hh, t->producers, committed.id, sizeof producer->committed.id, producer);
-    ++*t->node_count;
+    *t->node_count += !producer_is_own(id);
     return producer;
 }
 
@@ -108,7 +109,7 @@ static void producer_release(struct producer_table *t, struct producer *producer
     if (!list_empty(&producer->order) || !list_empty(&producer->pending))
         return;
     HASH_DEL(t->producers, producer);
-    --*t->node_count;
+    *t->node_count -= !producer_is_own(producer->committed.id);
     free(producer);
 }
 
@@ -119,6 +120,7 @@ static void producer_evict(struct producer_table *t, struct producer *producer)
     producer->committed = empty_record(producer->committed.id);
     list_remove(&producer->order);
     t->committed--;
+    t->own -= producer_is_own(producer->committed.id);
     producer_release(t, producer);
 }
 
@@ -357,6 +359,7 @@ void producer_table_end(struct producer_table *t, struct producer_pending *pendi
 static void relink(struct producer_table *t, struct producer *producer, int64_t first_offset, uint64_t now_ns)
 {
     t->committed += list_empty(&producer->order);
+    t->own += list_empty(&producer->order) && producer_is_own(producer->committed.id);
     t->open_count -= producer->committed.first_offset >= 0;
     t->open_count += first_offset >= 0;
     producer->committed.first_offset = first_offset;
@@ -490,6 +493,18 @@ int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_n
     return below;
 }
 
+int64_t producer_table_own_idle_below(const struct producer_table *t, uint64_t now_ns, uint64_t idle_ns)
+{
+    int64_t below = 0;
+    LIST_FOR_EACH (node, &t->by_age) {
+        const struct producer *producer = LIST_ITEM(node, struct producer, order);
+        if (!producer_is_own(producer->committed.id) || now_ns - producer->applied_ns < idle_ns)
+            break;
+        below = producer->committed.last_offset + 1;
+    }
+    return below;
+}
+
 size_t producer_table_expire(struct producer_table *t, int64_t offset)
 {
     size_t before = t->committed;
@@ -509,6 +524,11 @@ size_t producer_table_expire(struct producer_table *t, int64_t offset)
 size_t producer_table_count(const struct producer_table *t)
 {
     return t->committed;
+}
+
+size_t producer_table_own_count(const struct producer_table *t)
+{
+    return t->own;
 }
 
 void producer_table_each(const struct producer_table *t,

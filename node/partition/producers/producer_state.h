@@ -77,7 +77,7 @@ struct producer_pending {
 };
 
 /* Creates an empty table. `inherited_ids` is the topic's inherited_producer_ids. The table updates
- * `*node_count` whenever it adds or removes an entry, so that counter must outlive the table. */
+ * `*node_count` whenever it adds or removes a client's entry, so that counter must outlive the table. */
 struct producer_table *producer_table_create(int64_t inherited_ids, size_t *node_count);
 /* Frees the table, which must have no pending batches. */
 void producer_table_destroy(struct producer_table *t);
@@ -162,6 +162,8 @@ void producer_table_truncate(struct producer_table *t, int64_t end_offset);
  * A chained producer must also have been idle for `chain_idle_ms`. */
 int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_ns, uint64_t idle_ns,
                                   uint64_t chain_idle_ms);
+/* Works like producer_table_idle_below, but stops at the first producer of a client. */
+int64_t producer_table_own_idle_below(const struct producer_table *t, uint64_t now_ns, uint64_t idle_ns);
 /* Removes the producers whose last batch or marker begins below `offset`, unless they have an open
  * transaction, and returns their number. */
 size_t producer_table_expire(struct producer_table *t, int64_t offset);
@@ -170,6 +172,8 @@ size_t producer_table_expire(struct producer_table *t, int64_t offset);
 
 /* Counts producers with committed batches or markers. */
 size_t producer_table_count(const struct producer_table *t);
+/* Counts those of them that belong to the nodes (own_id.h). */
+size_t producer_table_own_count(const struct producer_table *t);
 /* Calls `each` for every producer, starting with the one that has been idle longest, and ending with the open
  * transactions, oldest first. Calling producer_table_load in the same order restores the table. */
 void producer_table_each(const struct producer_table *t,

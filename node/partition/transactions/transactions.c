@@ -99,7 +99,7 @@ static int propose(struct partition *p, struct marker_req *req, struct marker ma
 {
     struct producer_position before = producer_table_position(p->producers, marker.producer_id);
     /* An unknown producer has no open transaction here, so the coordinator's retries delay no reader. */
-    if (before.epoch < 0 && !producers_admit_marker(p))
+    if (before.epoch < 0 && !producers_admit_marker(p, marker.producer_id))
         return ERR_TOO_MANY_PRODUCERS;
     /* After a forced abort, a producer that is still running must not continue its transaction here. */
     if (marker.decision < 0 && marker.producer_epoch < INT16_MAX)

@@ -343,7 +343,7 @@ static int check_join(struct transaction_join_req *req)
         return VERIFICATION_NEEDED;
     char reason[1];
     if (producer_table_position(p->producers, req->claim.producer_id).epoch < 0 &&
-        producers_admit(p, reason, sizeof reason) != 0)
+        producers_admit(p, req->claim.producer_id, reason, sizeof reason) != 0)
         return ERR_TOO_MANY_PRODUCERS;
     return check_claim(p, req->claim.producer_id, req->claim.producer_epoch);
 }

@@ -9,6 +9,7 @@
 
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
+#include "node/partition/producers/own_id.h"
 #include "node/partition/producers/producer_state.h"
 #include "node/partition/transactions/claim.h"
 #include "node/queue/records/original.h"
@@ -16,10 +17,11 @@
 #include <stdlib.h>
 
 enum { BATCH_TARGET_BYTES = 512 * 1024, BATCH_RECORDS_MAX = 4096 };
-/* A leader accepts any sequence number from a producer that may have expired, so a batch could overtake a
- * rejected one. Batches are pipelined only for this long after a success. */
+/* Batches are pipelined only for this long after a success, while the leader knows the producer. */
 #define PIPELINE_NS UINT64_C(1000000000)
 #define SWEEP_NS    UINT64_C(1000000000)
+/* After this idle time the producer may have expired. A new epoch saves the rejection of its next batch. */
+#define EPOCH_IDLE_NS UINT64_C(300000000000)
 
 struct entry {
     struct append_req *req;
@@ -60,7 +62,7 @@ struct appender {
     struct env_timer sweep;
     bool is_screened;
     uint64_t attached_queue_id; /* The newest queue of the log's topic that this node has known. */
-    uint64_t pipeline_until_ns;
+    uint64_t pipeline_until_ns, added_ns;
 
     const char *transactional_id; /* NULL unless the appender belongs to a transaction. */
     int64_t producer_id;          /* -1 until one is allocated. */
@@ -256,7 +258,7 @@ static void on_allocated(struct cluster_op *op)
     } else if (op->status != 0) {
         log_client_retry(&a->client);
     } else {
-        a->producer_id = op->producer_id;
+        a->producer_id = PRODUCER_ID_OWN + op->producer_id;
         a->epoch = 0;
         send_soon(a);
     }
@@ -619,6 +621,11 @@ void appender_add_to(struct appender *a, const struct append_target *target, con
     struct queue_router *r = a->client.router;
     a->is_screened = target->is_screened;
     struct outgoing_batch *b = list_empty(&a->batches) ? NULL : batch_of(list_last(&a->batches));
+    uint64_t now_ns = env_now_ns(r->env);
+    if (b == NULL && a->next_sequence > 0 && a->transactional_id == NULL &&
+        now_ns - a->added_ns > EPOCH_IDLE_NS)
+        start_epoch(a);
+    a->added_ns = now_ns;
     /* A batch blocks or fails as a whole, so its messages must agree. */
     bool may_block = req->blocked != NULL;
     if (b == NULL || b->may_block != may_block || !has_room(b, target, size)) {

@@ -113,6 +113,7 @@ static void test_descriptor_budget_never_exceeds_open_file_limit(void **state)
     (void)state;
     struct node_config config;
     config_defaults(&config, &built_protocols);
+    config.max_connections = 10000;
     config.peer_count = CONFIG_PEERS_MAX;
     for (uint64_t limit = FILE_LIMIT_MIN; limit < 3000000; limit += 1 + limit / 50) {
         config.file_limit = limit;
@@ -129,6 +130,7 @@ static void test_descriptor_budget_leaves_files_for_nodes_that_join_later(void *
     (void)state;
     struct node_config config;
     config_defaults(&config, &built_protocols);
+    config.max_connections = 10000;
     config.file_limit = 16384;
     struct file_budget b = file_budget_divide(&config);
     assert_true(budget_total(&b) + config.file_limit / ENV_REMOVAL_FILES_PART + 2 * 127 + FIXED_FILES <=
@@ -140,6 +142,7 @@ static void test_descriptor_budget_accounts_for_every_listener(void **state)
     (void)state;
     struct node_config config;
     config_defaults(&config, &built_protocols);
+    config.max_connections = 10000;
     config.peer_count = CONFIG_PEERS_MAX;
     strcpy(config.listeners.items[config.listeners.count++].advertised.protocol, PROTOCOL_NATIVE);
     for (unsigned http = 1; http < LISTENERS_MAX; http++) {
@@ -160,6 +163,7 @@ static void test_descriptor_budget_with_sqs_keeps_other_connections(void **state
     (void)state;
     struct node_config config;
     config_defaults(&config, &built_protocols);
+    config.max_connections = 10000;
     config.peer_count = CONFIG_PEERS_MAX;
     config.file_limit = FILE_LIMIT_MIN;
     struct file_budget without = file_budget_divide(&config);
@@ -182,6 +186,7 @@ static void test_descriptor_budget_accounts_for_every_flush_thread(void **state)
     (void)state;
     struct node_config config;
     config_defaults(&config, &built_protocols);
+    config.max_connections = 10000;
     config.file_limit = 1024;
     struct file_budget usual = file_budget_divide(&config);
     config.flush_threads = 64;

@@ -409,7 +409,7 @@ static void test_matching_time_counts_the_real_names_of_queues(void **state)
                 json_pack("{so ss}", "policy", json_sprintf("%d", i), "pattern", "^orders\\..*")),
             0);
     assert_in_range(limit_value(NULL, LIMIT_QUEUES) * metadata_matching_steps(metadata(), "/", NULL),
-                    VHOST_MATCHING_STEPS_MAX / 10, VHOST_MATCHING_STEPS_MAX / 3);
+                    VHOST_MATCHING_STEPS_MAX / 5, VHOST_MATCHING_STEPS_MAX / 3 * 2);
 }
 
 enum { EXCHANGES = 4400 };

@@ -39,13 +39,23 @@ static void test_parts_of_all_cores_add_up_to_the_settings(void **state)
             scrub += c.scrub_bytes_per_s;
             assert_true(c.log_cache_bytes < c.memory_bytes / 4);
             assert_in_range(c.flush_threads, 2, 4);
-            assert_int_equal(c.max_connections, 10000);
+            assert_int_equal(c.max_connections, 262144);
         }
-        assert_int_equal(memory, 4 * GIB);
-        assert_int_equal(replicas, 20000);
-        assert_int_equal(sessions, 1000);
+        assert_int_equal(memory, 16 * GIB);
+        assert_int_equal(replicas, 100000);
+        assert_int_equal(sessions, 262144);
         assert_int_equal(scrub, 8 * MIB);
     }
+}
+
+static void test_limits_that_are_set_do_not_follow_the_machine(void **state)
+{
+    (void)state;
+    struct node_config c = core_of(0, 1, 1);
+    c.max_connections = c.max_replicas = 5;
+    c.max_fetch_sessions = 0;
+    core_budget_divide(&c, 64 * GIB);
+    assert_true(c.max_connections == 5 && c.max_replicas == 5 && c.max_fetch_sessions == 0);
 }
 
 static void test_remaining_core_can_take_all_replicas_of_the_surplus_ones(void **state)
@@ -78,6 +88,7 @@ static void test_descriptors_of_all_cores_fit_into_the_limit(void **state)
     (void)state;
     for (uint32_t cores = 2; cores <= HOST_CORES_MAX; cores++) {
         struct node_config c = core_of(0, cores, cores);
+        c.max_connections = 10000;
         c.peer_count = cores % (CONFIG_PEERS_MAX + 1);
         local_nodes_enable_protocols(&c);
         strcpy(c.webhook_hosts, "example.org");
@@ -102,6 +113,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_parts_of_all_cores_add_up_to_the_settings),
+        cmocka_unit_test(test_limits_that_are_set_do_not_follow_the_machine),
         cmocka_unit_test(test_remaining_core_can_take_all_replicas_of_the_surplus_ones),
         cmocka_unit_test(test_too_little_memory_for_the_cores_is_an_error),
         cmocka_unit_test(test_descriptors_of_all_cores_fit_into_the_limit),

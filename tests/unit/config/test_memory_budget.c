@@ -14,7 +14,7 @@ static void test_default_is_quarter_of_host_within_its_range(void **state)
     assert_int_equal(memory_budget_default(0), 128 * MIB);
     assert_int_equal(memory_budget_default(256 * MIB), 128 * MIB);
     assert_int_equal(memory_budget_default(2 * GIB), 512 * MIB);
-    assert_int_equal(memory_budget_default(512 * GIB), 4 * GIB);
+    assert_int_equal(memory_budget_default(512 * GIB), 128 * GIB);
 }
 
 static void test_shares_of_any_budget_fit_into_it(void **state)

@@ -408,6 +408,12 @@ void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id)
     f->cluster.failed++;
 }
 
+unsigned cluster_peer_count(const struct cluster *c)
+{
+    (void)c;
+    return 2;
+}
+
 uint32_t cluster_self(const struct cluster *c)
 {
     (void)c;

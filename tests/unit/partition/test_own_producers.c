@@ -1,0 +1,52 @@
+/* Tests that the nodes' own producers are counted and expired apart from those of clients. */
+#include "node/partition/internal.h"
+#include "node/partition/producers/own_id.h"
+#include "tests/unit/partition/helper_partition.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+static void assert_write(struct fixture *f, int64_t producer_id, int32_t sequence, int status, int64_t offset)
+{
+    struct produce p;
+    produce(f, &p, &(struct batch_spec){.producer_id = producer_id, .sequence = sequence}, ACKS_ALL);
+    commit_all(f);
+    assert_response(&p, status, offset);
+}
+
+static void expire_after(struct fixture *f, uint64_t minutes)
+{
+    fake_env_advance(&f->env, minutes * 60 * 1000);
+    producers_expire_idle(f->partition);
+    commit_all(f);
+}
+
+static void test_own_producers_and_those_of_clients_do_not_limit_each_other(void **state)
+{
+    enum { OWN = 20 };
+    struct fixture *f = *state;
+    f->broker->options.producer_state_bytes = PRODUCER_ENTRY_BYTES;
+    for (int64_t i = 0; i < OWN; i++)
+        assert_write(f, PRODUCER_ID_OWN + i, 0, 0, i);
+    fixture_snapshot_and_restore(f);
+    assert_write(f, 1, 0, 0, OWN);
+    assert_write(f, 2, 0, ERR_TOO_MANY_PRODUCERS, -1);
+    assert_write(f, PRODUCER_ID_OWN + OWN, 0, 0, OWN + 1);
+
+    f->broker->options.producer_state_bytes = 100 * PRODUCER_ENTRY_BYTES;
+    expire_after(f, 9);
+    assert_int_equal(producer_table_own_count(f->partition->producers), OWN + 1);
+    expire_after(f, 2);
+    assert_int_equal(producer_table_own_count(f->partition->producers), 1);
+    assert_write(f, 1, 0, 0, OWN);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_own_producers_and_those_of_clients_do_not_limit_each_other,
+                                        fixture_setup, fixture_teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
