@@ -1,5 +1,6 @@
 /* Starts and closes the cluster object, and implements the queries that need only local state. */
 #include "node/base/assert.h"
+#include "node/cluster/controller/replica_counts.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/record.h"
 #include "node/cluster/nodes/join.h"
@@ -107,6 +108,7 @@ static struct cluster *create(const struct cluster_options *options,
     list_init(&c->leadership.transfers);
     reconciler_init(&c->reconciler);
     replica_mover_init(&c->mover);
+    c->replica_counts = replica_counts_create();
     ids_init(&c->ids);
     queue_batches_init(c);
     fair_pool_init(&c->placing_attempts, c->env, options->metrics, LIMIT_CONTROLLER_REQUESTS);
@@ -125,6 +127,7 @@ static void destroy(struct cluster *c)
     definition_free(c->self_storage);
     free(c->id);
     free(c->clock);
+    replica_counts_destroy(c->replica_counts);
     if (c->metadata_log.metadata != NULL) {
         metadata_log_release(&c->metadata_log);
     }
@@ -298,10 +301,9 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
 
 void cluster_leader_changed(struct cluster *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term)
 {
-    (void)raft_group_id;
     (void)node_id;
     (void)term;
-    c->leadership.leads_only_own = false;
+    leadership_note_change(c, raft_group_id);
     cluster_wake(c);
 }
 

@@ -89,6 +89,8 @@ struct reconciler {
     uint64_t retry_ns; /* Earliest retry time of any failed replica, or 0 if there is none. */
     uint64_t version;  /* The metadata version that was last reconciled. */
     bool has_run;
+    uint64_t change_cursor; /* See metadata_read_changes. */
+    size_t deleted_groups;  /* Since the table of leaders was last swept. */
     bool orphans_checked;
     bool has_deferred; /* Some new replicas wait until the metadata has caught up. */
 };
@@ -118,6 +120,7 @@ struct known_leadership {
     /* True if the last check found this node to be the first replica of every partition that it leads, and no
      * leader has changed since. */
     bool leads_only_own;
+    uint64_t next_due_group; /* The first whose transfer waits for another to end, or 0. */
     uint64_t transfers_total;
     uint64_t transfers_failed_total;
     struct leader_state metadata_log;
@@ -309,6 +312,7 @@ struct cluster {
     unsigned peer_count;
     struct peer_tracking tracking;
     struct metadata_log metadata_log;
+    struct replica_counts *replica_counts;
     struct reconciler reconciler;
     struct loss_report loss_report;
     struct role_state role;
@@ -500,6 +504,8 @@ void reconciler_mark_all_wiped(struct cluster *c);
 void leadership_start(struct cluster *c);
 void leadership_stop(struct cluster *c);
 void leadership_step(struct cluster *c);
+/* Must follow a replica's start, and a change of its leader or voters. */
+void leadership_note_change(struct cluster *c, uint64_t raft_group_id);
 /* Starts a leadership transfer to `target`. `led` is the group's policy state. Returns false if the Raft
  * group rejects the transfer. */
 bool leadership_move(struct cluster *c, struct raft_group *group, struct leader_state *led, uint32_t target);

@@ -54,7 +54,6 @@ static void on_transferred(void *data, int status)
         return;
     }
     c->leadership.transfer_count--;
-    c->leadership.needs_check = true;
     c->leadership.leads_only_own = false;
     struct leader_state *led = find_leader_state(c, id);
     if (led != NULL) {
@@ -229,8 +228,46 @@ static void check_replica(struct cluster *c, struct replica *replica, uint64_t n
         c->leadership.leads_only_own = false;
     }
     unsigned moves_max = c->disk.check.is_slow ? SLOW_DISK_MOVES_MAX : MOVES_MAX;
-    if (is_due(c, group, &replica->led, target, now) && c->leadership.transfer_count < moves_max) {
+    if (!is_due(c, group, &replica->led, target, now)) {
+        return;
+    }
+    if (c->leadership.transfer_count < moves_max) {
         (void)leadership_move(c, group, &replica->led, target);
+    } else if (c->leadership.next_due_group == 0) {
+        c->leadership.next_due_group = replica->raft_group_id;
+    }
+}
+
+/* Continues where the last check ran out of slots. A pass after each transfer would be quadratic. */
+static void continue_transfers(struct cluster *c)
+{
+    struct known_leadership *l = &c->leadership;
+    struct replica *replica;
+    HASH_FIND(hh, c->reconciler.replicas, &l->next_due_group, sizeof l->next_due_group, replica);
+    for (l->next_due_group = 0; replica != NULL && l->next_due_group == 0; replica = replica->hh.next) {
+        if (replica->state == REPLICA_RUNNING) {
+            check_replica(c, replica, env_now_ns(c->env));
+        }
+    }
+}
+
+void leadership_note_change(struct cluster *c, uint64_t raft_group_id)
+{
+    struct replica *replica;
+    HASH_FIND(hh, c->reconciler.replicas, &raft_group_id, sizeof raft_group_id, replica);
+    struct raft_group *group = replica != NULL && replica->state == REPLICA_RUNNING
+                                   ? c->options.replicas->group(c->options.replicas_data, raft_group_id)
+                                   : NULL;
+    if (group == NULL) {
+        return;
+    }
+    unsigned count;
+    const uint32_t *voters = raft_group_voters(group, &count);
+    if (consensus_leader_of(c->options.consensus, raft_group_id, NULL) != c->self.id &&
+        !raft_group_is_ready_leader(group)) {
+        reset_leader_state(&replica->led);
+    } else if (count == 0 || voters[0] != c->self.id) {
+        c->leadership.leads_only_own = false;
     }
 }
 
@@ -259,11 +296,10 @@ static void check_replicas(struct cluster *c, uint64_t now)
     struct replica *replica;
     struct replica *next;
     c->leadership.leads_only_own = true;
+    c->leadership.next_due_group = 0;
     HASH_ITER (hh, c->reconciler.replicas, replica, next) {
         if (replica->state == REPLICA_RUNNING) {
             check_replica(c, replica, now);
-        } else if (replica->state == REPLICA_STARTING) {
-            c->leadership.leads_only_own = false; /* It may have been elected already. */
         }
     }
 }
@@ -284,6 +320,9 @@ void leadership_step(struct cluster *c)
     struct known_leadership *l = &c->leadership;
     bool draining = cluster_node_draining(c, c->self.id);
     if (!l->needs_check && draining == l->was_draining) {
+        if (l->next_due_group != 0 && !l->transfer_all.is_active) {
+            continue_transfers(c);
+        }
         return;
     }
     l->needs_check = false;

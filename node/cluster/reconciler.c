@@ -3,6 +3,7 @@
  * stops is limited; other replicas wait in queues. */
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/changes.h"
 #include "node/cluster/moves/removal.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
@@ -212,14 +213,14 @@ static void note_placement(struct cluster *c, struct replica *replica, const str
         return;
     }
     raft_group_expect_replicas(group, partition->replicas, partition->replica_count);
-    c->leadership.leads_only_own = false;
+    leadership_note_change(c, replica->raft_group_id);
     replica_mover_note_change(c, replica);
 }
 
 void cluster_replica_members_changed(struct cluster *c, uint64_t raft_group_id)
 {
     struct replica *replica = find(&c->reconciler, raft_group_id);
-    c->leadership.leads_only_own = false;
+    leadership_note_change(c, raft_group_id);
     if (replica != NULL && c->phase == CLUSTER_RUNNING) {
         replica_mover_note_change(c, replica);
     }
@@ -316,8 +317,11 @@ static void check_after_start(struct cluster *c, struct replica *replica)
     const struct partition_meta *partition;
     const struct topic_meta *topic =
         metadata_topic_by_group(c->metadata_log.metadata, replica->raft_group_id, &partition);
-    if (topic == NULL || !is_current(replica, topic, partition) ||
-        !partition_has_replica(partition, c->self.id)) {
+    if (topic == NULL && replica->state == REPLICA_RUNNING && c->phase == CLUSTER_RUNNING &&
+        may_erase(c, replica->raft_group_id)) {
+        reconciler_queue_stop(&c->reconciler, replica, true);
+    } else if (topic == NULL || !is_current(replica, topic, partition) ||
+               !partition_has_replica(partition, c->self.id)) {
         c->reconciler.has_run = false;
     }
     if (topic != NULL && replica->state == REPLICA_RUNNING) {
@@ -470,17 +474,36 @@ static bool was_deleted(const void *metadata, uint64_t raft_group_id)
     return metadata_group_was_deleted(metadata, raft_group_id);
 }
 
+static void stop_if_deleted(struct cluster *c, struct replica *replica)
+{
+    if (replica != NULL && !is_in_transition(replica) && partition_of(c, replica->raft_group_id) == NULL) {
+        reconciler_queue_stop(&c->reconciler, replica, may_erase(c, replica->raft_group_id));
+    }
+}
+
+static void on_group_deleted(void *data, uint64_t raft_group_id)
+{
+    struct cluster *c = data;
+    c->reconciler.deleted_groups++;
+    stop_if_deleted(c, find(&c->reconciler, raft_group_id));
+}
+
 static void stop_deleted(struct cluster *c)
 {
+    enum { LEADERS_PER_DELETION = 64 };
+    struct reconciler *r = &c->reconciler;
     const struct metadata *m = c->metadata_log.metadata;
-    struct replica *replica;
-    struct replica *next;
-    HASH_ITER (hh, c->reconciler.replicas, replica, next) {
-        if (!is_in_transition(replica) && partition_of(c, replica->raft_group_id) == NULL) {
-            reconciler_queue_stop(&c->reconciler, replica, may_erase(c, replica->raft_group_id));
-        }
+    const struct change_visitor visitor = {.group_deleted = on_group_deleted};
+    bool checks_all = !metadata_read_changes(m, &r->change_cursor, visitor, c) || !r->has_run;
+    for (struct replica *replica = r->replicas, *next; checks_all && replica != NULL; replica = next) {
+        next = replica->hh.next;
+        stop_if_deleted(c, replica);
     }
-    consensus_evict_deleted_groups(c->options.consensus, was_deleted, m);
+    /* A late announcement adds a deleted group again, so the table needs a pass, which is amortized. */
+    if (checks_all || r->deleted_groups * LEADERS_PER_DELETION > metadata_partition_count(m)) {
+        r->deleted_groups = 0;
+        consensus_evict_deleted_groups(c->options.consensus, was_deleted, m);
+    }
 }
 
 /* Reconciles only the topics that changed since the last run, because a cluster may have thousands. */
@@ -490,9 +513,7 @@ static void compare(struct cluster *c)
     const struct metadata *m = c->metadata_log.metadata;
     uint64_t since = r->has_run ? r->version : 0;
     metadata_each_changed_topic(m, since, reconcile_topic, &(struct comparison){c, since});
-    if (metadata_has_deleted_topics(m, since)) {
-        stop_deleted(c);
-    }
+    stop_deleted(c);
     r->version = metadata_version(m);
     r->has_run = true;
 }

@@ -191,6 +191,7 @@
     X(DAMAGE_FORGOTTEN, "damage in the archive is no longer reported although restore points need it")       \
     X(DAMAGE_UNREPAIRED, "the backup does not replace a damaged object")                                     \
     X(EDIT_CONFLICT_HIDDEN, "an edit is confirmed although another request has taken the dead letter")       \
+    X(DELETION_UNNOTICED, "the list of changes of the metadata omits a deleted queue")                       \
     X(HOLDER_MISNAMED, "a leased message is attributed to another holder")                                   \
     X(QUEUE_SEARCH_SKIPS, "a search of a queue skips a message between two pages")                           \
     X(TAIL_SKIPS, "a queue's tail skips a message between two polls")                                        \

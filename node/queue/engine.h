@@ -83,6 +83,8 @@ struct queue_engine_runtime {
     uint64_t (*found_in_use_ns)(void *data, uint64_t queue_id);
     /* Returns true if the queue is transient, and its owner is ending it. */
     bool (*is_ending)(void *data, uint64_t queue_id);
+    /* Reports that queue_engine_each_stats may differ from its last call. May be NULL. */
+    void (*stats_changed)(void *data, uint64_t log_id);
     /* Reports that a rule has removed `count` more messages from a queue in this log, and `total` since its
      * creation. Returns false if the report must be repeated later. */
     bool (*removed)(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,

@@ -3,6 +3,7 @@
 
 #include "node/base/assert.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
+#include "node/cluster/metadata/changes.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role.h"
 #include "node/cluster/routing_lease.h"
@@ -35,6 +36,8 @@ static void add_engine(void *data, struct queue_log *log)
     ASSERT(runtime_find_engine(runtime, log->id) == NULL);
     h->log_id = log->id;
     h->log = log;
+    list_init(&h->series);
+    list_init(&h->refresh_node);
     HASH_ADD(hh, runtime->engines, log_id, sizeof h->log_id, h);
     h->engine = queue_engine_create(log, &runtime->services);
     if (runtime->probe.engine_added != NULL)
@@ -46,6 +49,7 @@ static void remove_engine(void *data, struct queue_log *log)
     struct queue_runtime *runtime = data;
     struct running_engine *h = runtime_find_engine(runtime, log->id);
     HASH_DEL(runtime->engines, h);
+    runtime_metrics_remove_engine(runtime, h);
     queue_engine_destroy(h->engine);
     free(h);
 }
@@ -136,12 +140,12 @@ static void compare_queue(void *data, const struct queue_meta *q)
             open_transient_log(runtime, q);
         }
     }
-    k->generation = runtime->generation;
     /* Only an attached queue can gain logs. */
     if (k->log_count > 0 && k->changed == q->changed &&
         (q->storage != QUEUE_ATTACHED || k->log_count == count_logs(m, q)))
         return;
     k->changed = q->changed;
+    runtime_metrics_follow_queue(runtime, k, q);
     k->log_count = count_logs(m, q);
     k->log_ids = memory_realloc(k->log_ids, (k->log_count + 1) * sizeof *k->log_ids);
     for (uint32_t i = 0, partitions = queue_partition_count(m, q); i < k->log_count; i++)
@@ -155,6 +159,7 @@ static void remove_queue(struct queue_runtime *runtime, struct known_queue *k)
     if (transient != NULL)
         close_transient_log(runtime, transient->log);
     HASH_DEL(runtime->queues, k);
+    runtime_metrics_follow_queue(runtime, k, NULL);
     free(k->log_ids);
     free(k);
 }
@@ -171,24 +176,35 @@ static void compare_role(struct queue_runtime *runtime)
         queue_engine_definitions_changed(h->engine);
 }
 
+static void follow_queue(void *data, uint64_t queue_id)
+{
+    struct queue_runtime *runtime = data;
+    const struct queue_meta *q = metadata_queue_by_id(runtime_metadata(runtime), queue_id);
+    struct known_queue *k = runtime_find_queue(runtime, queue_id);
+    if (q != NULL)
+        compare_queue(runtime, q);
+    if (q != NULL || k == NULL)
+        return;
+    uint64_t surprised_session = k->is_ending || k->expects_deletion ? 0 : k->session_id;
+    notify_engines(runtime, k, NULL);
+    remove_queue(runtime, k);
+    if (surprised_session != 0)
+        runtime->options.exclusive_queue_lost(runtime->options.data, surprised_session);
+}
+
 void queue_runtime_definitions_changed(struct queue_runtime *runtime)
 {
     struct known_queue *k, *next;
     if (runtime->cluster == NULL)
         return;
     runtime->generation++;
-    metadata_each_queue(runtime_metadata(runtime), compare_queue, runtime);
-    HASH_ITER (hh, runtime->queues, k, next) {
-        if (k->generation == runtime->generation)
-            continue;
-        uint64_t surprised_session = k->is_ending || k->expects_deletion ? 0 : k->session_id;
-        notify_engines(runtime, k, NULL);
-        remove_queue(runtime, k);
-        if (surprised_session != 0)
-            runtime->options.exclusive_queue_lost(runtime->options.data, surprised_session);
+    const struct change_visitor visitor = {.queue = follow_queue};
+    if (!metadata_read_changes(runtime_metadata(runtime), &runtime->change_cursor, visitor, runtime)) {
+        metadata_each_queue(runtime_metadata(runtime), compare_queue, runtime);
+        HASH_ITER (hh, runtime->queues, k, next)
+            follow_queue(runtime, k->id);
     }
     compare_role(runtime);
-    runtime_metrics_wake(runtime);
 }
 
 void queue_runtime_end_queue(struct queue_runtime *runtime, uint64_t queue_id)
@@ -198,10 +214,22 @@ void queue_runtime_end_queue(struct queue_runtime *runtime, uint64_t queue_id)
         k->is_ending = true;
 }
 
+static void each_of_session(const struct queue_runtime *runtime, uint64_t session_id,
+                            void (*each)(void *data, const struct queue_meta *q), void *data)
+{
+    struct queue_peer self = queue_link_self(runtime->link);
+    metadata_each_queue_of_session(runtime_metadata(runtime),
+                                   (struct queue_owner){self.node_id, self.boot, session_id}, each, data);
+}
+
+static void end_queue(void *runtime, const struct queue_meta *q)
+{
+    queue_runtime_end_queue(runtime, q->id);
+}
+
 void queue_runtime_end_session(struct queue_runtime *runtime, uint64_t session_id)
 {
-    for (struct known_queue *k = runtime->queues; k != NULL; k = k->hh.next)
-        k->is_ending |= k->session_id == session_id;
+    each_of_session(runtime, session_id, end_queue, runtime);
 }
 
 void queue_runtime_expect_deletion(struct queue_runtime *runtime, uint64_t queue_id, bool is_expected)
@@ -218,15 +246,26 @@ void queue_runtime_note_in_use(struct queue_runtime *runtime, uint64_t queue_id,
         k->found_in_use_ns = reported_ns;
 }
 
+struct stats_visit {
+    const struct queue_runtime *runtime;
+    void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats);
+    void *data;
+};
+
+static void visit_stats(void *data, const struct queue_meta *q)
+{
+    const struct stats_visit *visit = data;
+    const struct running_engine *h = runtime_find_engine(visit->runtime, QUEUE_LOG_TRANSIENT | q->id);
+    if (h != NULL)
+        queue_engine_each_stats(h->engine, visit->each, visit->data);
+}
+
 void queue_runtime_each_of_session(const struct queue_runtime *runtime, uint64_t session_id,
                                    void (*each)(void *data, uint64_t queue_id,
                                                 const struct queue_stats *stats),
                                    void *data)
 {
-    for (const struct known_queue *k = runtime->queues; k != NULL; k = k->hh.next)
-        if (k->session_id == session_id)
-            queue_engine_each_stats(runtime_find_engine(runtime, QUEUE_LOG_TRANSIENT | k->id)->engine, each,
-                                    data);
+    each_of_session(runtime, session_id, visit_stats, &(struct stats_visit){runtime, each, data});
 }
 
 void queue_runtime_drain(struct queue_runtime *runtime)
@@ -496,6 +535,7 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
                                       .delete_unused = delete_unused,
                                       .found_in_use_ns = found_in_use_ns,
                                       .is_ending = is_ending,
+                                      .stats_changed = runtime_metrics_note_activity,
                                       .removed = runtime_report_removed};
     runtime->link = queue_link_create(options->env, options->metrics, options->rpc, options->node_id);
     runtime->receiver = (struct queue_link_receiver){.data = runtime, .frame = on_frame, .reset = on_reset};

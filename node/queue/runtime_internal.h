@@ -21,7 +21,10 @@ struct running_engine {
     struct queue_log *log;
     struct queue_engine *engine;
     uint64_t read_generation;  /* The generation of the runtime in which it last read all definitions. */
-    uint64_t stats_generation; /* The generation of the metrics that last included it. */
+    struct list series;
+    struct list refresh_node;  /* In one of the lists of struct runtime_metrics, while it leads queues. */
+    bool is_idle;              /* Its last refresh has put it into `idle`. */
+    bool was_active;           /* Since its last refresh. */
     bool takes_messages;       /* See queue_runtime_takes_messages. It stays true. */
     UT_hash_handle hh;
 };
@@ -30,10 +33,9 @@ struct running_engine {
 struct known_queue {
     uint64_t id;
     uint64_t changed;
-    uint64_t generation; /* The last comparison with the metadata that found the queue. */
     uint64_t *log_ids;
     uint32_t log_count;
-    bool holds_dead_letters;  /* True if it is the dead-letter queue of another queue. */
+    struct dead_letter_target *dead_letter_target; /* May be NULL. */
     bool is_ending;           /* This process has asked for its deletion. */
     uint64_t session_id;      /* Not 0 if it is exclusive to a session of this process. */
     bool expects_deletion;    /* This process has submitted a deletion, which may fail. */
@@ -59,12 +61,11 @@ enum runtime_request_kind {
 
 struct runtime_metrics {
     struct queue_series *series; /* Hash table, keyed by queue and partition. */
-    size_t replicated_series, transient_series;
-    uint64_t generation;
-    uint64_t marked_generation; /* The runtime's generation for which holds_dead_letters was computed. */
-    uint64_t omitted, moved_keys;
+    struct dead_letter_target *dead_letter_targets; /* Hash table, keyed by virtual host and name. */
+    struct list active, idle, due; /* Engines. The current refresh still has to visit those that are due. */
+    uint64_t generation, moved_keys;
     struct env_timer refresh;
-    struct metric node_metrics[5];
+    struct metric node_metrics[4];
 };
 
 struct queue_runtime {
@@ -83,6 +84,7 @@ struct queue_runtime {
     struct running_engine *engines; /* Hash table, keyed by log id. */
     struct known_queue *queues;    /* Hash table, keyed by queue id. */
     uint64_t generation;
+    uint64_t change_cursor;           /* See metadata_read_changes. */
     struct runtime_request *requests; /* Hash table, keyed by queue id and kind. */
     struct runtime_metrics metrics;
     struct recent_drop drops[RECENT_DROPS];
@@ -126,8 +128,12 @@ bool runtime_report_removed(void *data, const struct queue_log *log, uint64_t qu
 /* ---- runtime_metrics.c ---- */
 
 void runtime_metrics_start(struct queue_runtime *runtime);
-/* Starts the periodic refresh, which runs only while the cluster has queues. */
-void runtime_metrics_wake(struct queue_runtime *runtime);
+/* Implements `stats_changed` of struct queue_engine_runtime. */
+void runtime_metrics_note_activity(void *data, uint64_t log_id);
+/* Must follow each change of a queue. `q` is NULL before `k` is freed. */
+void runtime_metrics_follow_queue(struct queue_runtime *runtime, struct known_queue *k,
+                                  const struct queue_meta *q);
+void runtime_metrics_remove_engine(struct queue_runtime *runtime, struct running_engine *h);
 void runtime_metrics_stop(struct queue_runtime *runtime);
 
 #endif

@@ -1,5 +1,5 @@
-/* Exports the counts of each queue partition that this node leads. Clients create queues, so the number of
- * series is limited. */
+/* Exports the counts of each queue partition that this node leads. Each second it refreshes the logs
+ * that were active, and a fixed number of the others, because retention changes counts without an event. */
 #include "node/queue/runtime_internal.h"
 
 #include "node/queue/records/record_cache.h"
@@ -13,15 +13,13 @@
 
 enum {
     REFRESH_MS = 1000,
-    /* The transient queues have a second limit of this size, so that they displace no replicated queue. */
-    QUEUE_PARTITIONS_MAX = 5000,
+    IDLE_LOGS_PER_REFRESH = 128,
     /* The names of exclusive queues change constantly, so one has no series until it is this far behind. */
     EXCLUSIVE_BACKLOG_MIN = 100,
     LABEL_SIZE = 3 * QUEUE_NAME_MAX + 1,
 };
 
-/* Each row is X(NAME, metric name, help, value), where `s` is the stats, `q` the queue and `k` its
- * known_queue. */
+/* Each row is X(NAME, metric name, help, value), where `s` is the stats and `q` the queue. */
 #define GAUGE_TABLE(X)                                                                                       \
     X(READY, "flotilla_queue_ready_messages", "Messages that wait for a consumer.", s->ready)                \
     X(IN_FLIGHT, "flotilla_queue_in_flight_messages", "Messages that are leased to a consumer.",             \
@@ -31,10 +29,10 @@ enum {
     X(MOVING, "flotilla_queue_moving_messages", "Messages on their way to another queue.", s->moving)        \
     X(DEAD, "flotilla_queue_dead_messages",                                                                  \
       "Messages in this queue if it is a dead-letter queue, otherwise 0.",                                   \
-      k->holds_dead_letters ? s->ready + s->in_flight + s->delayed : 0)                                      \
+      holds_dead_letters ? s->ready + s->in_flight + s->delayed : 0)                                         \
     X(AGE, "flotilla_queue_oldest_message_age_seconds",                                                      \
       "Age of the oldest message that is ready or in flight; 0 in a dead-letter queue.",                     \
-      k->holds_dead_letters ? 0 : (double)s->oldest_age_ms / 1000)                                           \
+      holds_dead_letters ? 0 : (double)s->oldest_age_ms / 1000)                                              \
     X(PUBLISHED, "flotilla_queue_published_messages",                                                        \
       "Messages that have come in since the queue's creation. An estimate can fall.", s->published)          \
     X(ESTIMATED, "flotilla_queue_estimated", "1 if the ready, published or removed messages are estimates.", \
@@ -76,6 +74,10 @@ struct queue_series_key {
 struct queue_series {
     struct queue_series_key key;
     uint64_t generation; /* The last refresh that found the partition. */
+    struct list node;    /* In its engine's `series`. */
+    struct env *env;
+    uint64_t refreshed_ms;
+    char *labels;
     struct queue_obstacles obstacles;
     double gauges[GAUGES];
     uint64_t counters[COUNTERS];
@@ -93,10 +95,12 @@ static double read_gauge(void *data)
     return *(const double *)data;
 }
 
-/* Returns the number of series that share a limit with those of the log. */
-static size_t *series_count(struct runtime_metrics *metrics, uint64_t log_id)
+/* The oldest message of an idle queue ages between refreshes. */
+static double read_age(void *data)
 {
-    return log_id & QUEUE_LOG_TRANSIENT ? &metrics->transient_series : &metrics->replicated_series;
+    const struct queue_series *series = container_of(data, struct queue_series, gauges[GAUGE_AGE]);
+    double age_s = series->gauges[GAUGE_AGE];
+    return age_s > 0 ? age_s + (double)(env_now_ms(series->env) - series->refreshed_ms) / 1000 : 0;
 }
 
 enum { LABELS_SIZE = 2 * LABEL_SIZE + 96 };
@@ -114,25 +118,30 @@ static size_t format_labels(char labels[LABELS_SIZE], const struct queue_meta *q
 }
 
 static struct queue_series *series_create(struct queue_runtime *runtime, const struct queue_meta *q,
-                                          const struct queue_log *log)
+                                          struct running_engine *h)
 {
+    const struct queue_log *log = h->log;
     char labels[LABELS_SIZE];
     struct metrics *m = runtime->options.metrics;
     struct queue_series *series = memory_zalloc(sizeof *series);
     series->key = (struct queue_series_key){q->id, log->id};
     HASH_ADD(hh, runtime->metrics.series, key, sizeof series->key, series);
-    ++*series_count(&runtime->metrics, log->id);
+    list_push(&h->series, &series->node);
     format_labels(labels, q, log);
+    series->labels = memory_strdup(labels);
+    series->env = runtime->options.env;
 #define X(id, name, help, value)                                                                             \
-    metrics_add_gauge(m, &series->metrics[GAUGE_##id], name, help, labels, read_gauge,                       \
-                      &series->gauges[GAUGE_##id]);
+    metrics_add_gauge(m, &series->metrics[GAUGE_##id], name, help, NULL,                                     \
+                      GAUGE_##id == GAUGE_AGE ? read_age : read_gauge, &series->gauges[GAUGE_##id]);
     GAUGE_TABLE(X)
 #undef X
 #define X(id, name, help)                                                                                    \
-    metrics_add_counter(m, &series->metrics[GAUGES + COUNTER_##id], name, help, labels,                      \
+    metrics_add_counter(m, &series->metrics[GAUGES + COUNTER_##id], name, help, NULL,                        \
                         &series->counters[COUNTER_##id]);
     COUNTER_TABLE(X)
 #undef X
+    for (int i = 0; i < GAUGES + COUNTERS; i++)
+        metrics_borrow_labels(&series->metrics[i], series->labels);
     return series;
 }
 
@@ -149,10 +158,11 @@ static void figures_set(struct queue_figures *f, const struct queue_stats *s)
 }
 
 static void series_set(struct queue_series *series, const struct queue_stats *s, const struct queue_meta *q,
-                       const struct known_queue *k)
+                       bool holds_dead_letters)
 {
+    series->refreshed_ms = env_now_ms(series->env);
     figures_set(&series->figures, s);
-    series->figures.is_dead_letter_queue = k->holds_dead_letters;
+    series->figures.is_dead_letter_queue = holds_dead_letters;
 #define X(id, name, help, value) series->gauges[GAUGE_##id] = (double)(value);
     GAUGE_TABLE(X)
 #undef X
@@ -163,10 +173,11 @@ static void series_set(struct queue_series *series, const struct queue_stats *s,
 }
 
 /* Removes the series that the current refresh has not visited. */
-static void sweep(struct runtime_metrics *metrics)
+static void sweep(struct runtime_metrics *metrics, struct running_engine *h)
 {
-    struct queue_series *series, *next;
-    HASH_ITER (hh, metrics->series, series, next) {
+    for (struct list *node = list_first(&h->series), *next; node != &h->series; node = next) {
+        struct queue_series *series = LIST_ITEM(node, struct queue_series, node);
+        next = node->next;
         if (series->generation == metrics->generation)
             continue;
         for (int i = 0; i < GAUGES + COUNTERS; i++)
@@ -174,41 +185,60 @@ static void sweep(struct runtime_metrics *metrics)
         for (int rule = 0; rule < QUEUE_RULES; rule++)
             if (series->removed[rule] > 0)
                 metrics_remove(&series->removed_metrics[rule]);
-        --*series_count(metrics, series->key.log_id);
+        list_remove(node);
+        free(series->labels);
         HASH_DEL(metrics->series, series);
         free(series);
     }
 }
 
-/* ---- the refresh ---- */
+/* ---- dead-letter queues ---- */
 
-static void mark_dead_letter_queue(void *data, const struct queue_meta *source)
+/* A name to which queues send their dead letters. It need not exist. */
+struct dead_letter_target {
+    size_t sources;
+    UT_hash_handle hh;
+    char key[];
+};
+
+static struct dead_letter_target *find_target(struct runtime_metrics *metrics, const char *vhost,
+                                              const char *name, bool creates)
 {
-    const struct queue_runtime *runtime = data;
+    char key[2 * (QUEUE_NAME_MAX + 1)];
+    size_t size = (size_t)(stpcpy(stpcpy(key, vhost) + 1, name) - key);
+    struct dead_letter_target *target;
+    HASH_FIND(hh, metrics->dead_letter_targets, key, size, target);
+    if (target == NULL && creates) {
+        target = memory_zalloc(sizeof *target + size);
+        memcpy(target->key, key, size);
+        HASH_ADD_KEYPTR(hh, metrics->dead_letter_targets, target->key, size, target);
+    }
+    return target;
+}
+
+void runtime_metrics_follow_queue(struct queue_runtime *runtime, struct known_queue *k,
+                                  const struct queue_meta *q)
+{
+    if (k->dead_letter_target != NULL && --k->dead_letter_target->sources == 0) {
+        HASH_DEL(runtime->metrics.dead_letter_targets, k->dead_letter_target);
+        free(k->dead_letter_target);
+    }
+    k->dead_letter_target = NULL;
+    if (q == NULL || q->settings.dead_letter != DEAD_LETTER_QUEUE)
+        return;
     char name[QUEUE_NAME_MAX + 1];
-    if (source->settings.dead_letter != DEAD_LETTER_QUEUE)
-        return;
-    queue_dead_letter_name(source->name, &source->settings, name);
-    const struct queue_meta *target = metadata_queue(runtime_metadata(runtime), source->vhost, name);
-    struct known_queue *k = target != NULL ? runtime_find_queue(runtime, target->id) : NULL;
-    if (k != NULL)
-        k->holds_dead_letters = true;
+    queue_dead_letter_name(q->name, &q->settings, name);
+    k->dead_letter_target = find_target(&runtime->metrics, q->vhost, name, true);
+    k->dead_letter_target->sources++;
 }
 
-static void mark_dead_letter_queues(struct queue_runtime *runtime)
-{
-    if (runtime->metrics.marked_generation == runtime->generation)
-        return;
-    runtime->metrics.marked_generation = runtime->generation;
-    for (struct known_queue *k = runtime->queues; k != NULL; k = k->hh.next)
-        k->holds_dead_letters = false;
-    metadata_each_queue(runtime_metadata(runtime), mark_dead_letter_queue, runtime);
-}
+/* ---- the refresh ---- */
 
 struct walk {
     struct queue_runtime *runtime;
-    const struct queue_log *log;
+    struct running_engine *engine;
     size_t visited;
+    bool depends_on_time; /* A count can change although the leader has nothing to do. */
 };
 
 static void set_removed(const struct walk *walk, struct queue_series *series, const struct queue_meta *q,
@@ -219,7 +249,7 @@ static void set_removed(const struct walk *walk, struct queue_series *series, co
             continue;
         if (series->removed[rule] == 0) {
             char labels[LABELS_SIZE];
-            size_t used = format_labels(labels, q, walk->log);
+            size_t used = format_labels(labels, q, walk->engine->log);
             snprintf(labels + used, sizeof labels - used, ",rule=\"%s\"", queue_rules[rule].name);
             metrics_add_counter(walk->runtime->options.metrics, &series->removed_metrics[rule],
                                 "flotilla_queue_removed_total",
@@ -239,66 +269,94 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
 {
     struct walk *walk = data;
     walk->visited++;
+    walk->depends_on_time |= stats->delayed + stats->moving > 0;
     struct runtime_metrics *metrics = &walk->runtime->metrics;
     const struct queue_meta *q = metadata_queue_by_id(runtime_metadata(walk->runtime), queue_id);
-    const struct known_queue *k = runtime_find_queue(walk->runtime, queue_id);
-    const struct queue_series_key key = {queue_id, walk->log->id};
+    const struct queue_series_key key = {queue_id, walk->engine->log->id};
     struct queue_series *series;
-    if (q == NULL || k == NULL)
+    if (q == NULL)
         return;
     HASH_FIND(hh, metrics->series, &key, sizeof key, series);
     if (series == NULL && q->owner.session_id != 0 &&
         stats->ready + stats->in_flight < EXCLUSIVE_BACKLOG_MIN && !has_obstacle(&stats->obstacles))
         return;
-    if (series == NULL && *series_count(metrics, key.log_id) >= QUEUE_PARTITIONS_MAX) {
-        metrics->omitted++;
-        return;
-    }
     if (series == NULL)
-        series = series_create(walk->runtime, q, walk->log);
+        series = series_create(walk->runtime, q, walk->engine);
     if (stats->dead_lettered > stats->inherited_dead_lettered &&
         stats->dead_lettered > series->counters[COUNTER_dead_lettered])
         series->figures.dead_letter_ms = env_now_ms(walk->runtime->options.env);
     series->generation = metrics->generation;
-    series_set(series, stats, q, k);
+    series_set(series, stats, q, find_target(metrics, q->vhost, q->name, false) != NULL);
     set_removed(walk, series, q, stats);
 }
 
-/* Many queues on a topic with many partitions take several loop iterations. */
-static void continue_refresh(struct env_timer *timer)
+/* Returns the number of queues that it has visited. */
+static size_t refresh_engine(struct queue_runtime *runtime, struct running_engine *h)
 {
-    enum { VISITS_PER_ITERATION = 4096 };
-    struct queue_runtime *runtime = container_of(timer, struct queue_runtime, metrics.refresh);
-    struct walk walk = {.runtime = runtime};
-    for (struct running_engine *h = runtime->engines; h != NULL; h = h->hh.next) {
-        runtime->metrics.moved_keys += queue_engine_take_moved_keys(h->engine);
-        if (h->stats_generation == runtime->metrics.generation)
-            continue;
-        if (walk.visited >= VISITS_PER_ITERATION) {
-            env_timer_start(runtime->options.env, timer, 0, continue_refresh);
-            return;
-        }
-        h->stats_generation = runtime->metrics.generation;
-        walk.log = h->log;
-        queue_engine_each_stats(h->engine, update_series, &walk);
-    }
-    sweep(&runtime->metrics);
-    runtime_metrics_wake(runtime);
+    struct runtime_metrics *metrics = &runtime->metrics;
+    struct walk walk = {.runtime = runtime, .engine = h};
+    metrics->generation++;
+    metrics->moved_keys += queue_engine_take_moved_keys(h->engine);
+    queue_engine_each_stats(h->engine, update_series, &walk);
+    sweep(metrics, h);
+    list_remove(&h->refresh_node);
+    /* One more refresh follows the activity, because a message that has just arrived has no age yet. */
+    if (walk.visited > 0)
+        list_push(h->was_active || walk.depends_on_time ? &metrics->active : &metrics->idle,
+                  &h->refresh_node);
+    h->is_idle = walk.visited > 0 && !h->was_active && !walk.depends_on_time;
+    h->was_active = false;
+    return walk.visited;
 }
 
+static void select_due(struct runtime_metrics *metrics)
+{
+    list_move(&metrics->active, &metrics->due);
+    for (unsigned i = 0; i < IDLE_LOGS_PER_REFRESH && !list_empty(&metrics->idle); i++) {
+        struct list *node = list_first(&metrics->idle);
+        list_remove(node);
+        list_push(&metrics->due, node);
+    }
+}
+
+/* Many active queues take several loop iterations. */
 static void on_refresh(struct env_timer *timer)
 {
+    enum { VISITS_PER_ITERATION = 1024 };
     struct queue_runtime *runtime = container_of(timer, struct queue_runtime, metrics.refresh);
-    runtime->metrics.generation++;
-    runtime->metrics.omitted = 0;
-    mark_dead_letter_queues(runtime);
-    continue_refresh(timer);
+    struct runtime_metrics *metrics = &runtime->metrics;
+    if (list_empty(&metrics->due))
+        select_due(metrics);
+    for (size_t visits = 0; visits < VISITS_PER_ITERATION && !list_empty(&metrics->due); visits++)
+        visits += refresh_engine(runtime,
+                                 LIST_ITEM(list_first(&metrics->due), struct running_engine, refresh_node));
+    if (!list_empty(&metrics->due))
+        env_timer_start(runtime->options.env, timer, 0, on_refresh);
+    else if (!list_empty(&metrics->active) || !list_empty(&metrics->idle))
+        env_timer_start(runtime->options.env, timer, REFRESH_MS * NS_PER_MS, on_refresh);
 }
 
-void runtime_metrics_wake(struct queue_runtime *runtime)
+void runtime_metrics_note_activity(void *data, uint64_t log_id)
 {
-    if (runtime->queues != NULL && !env_timer_running(&runtime->metrics.refresh))
+    struct queue_runtime *runtime = data;
+    struct running_engine *h = runtime_find_engine(runtime, log_id);
+    if (h == NULL || runtime->cluster == NULL)
+        return;
+    if (h->is_idle || list_empty(&h->refresh_node)) {
+        list_remove(&h->refresh_node);
+        list_push(&runtime->metrics.active, &h->refresh_node);
+    }
+    h->is_idle = false;
+    h->was_active = true;
+    if (!env_timer_running(&runtime->metrics.refresh))
         env_timer_start(runtime->options.env, &runtime->metrics.refresh, REFRESH_MS * NS_PER_MS, on_refresh);
+}
+
+void runtime_metrics_remove_engine(struct queue_runtime *runtime, struct running_engine *h)
+{
+    runtime->metrics.generation++;
+    sweep(&runtime->metrics, h);
+    list_remove(&h->refresh_node);
 }
 
 void queue_runtime_each_figures(const struct queue_runtime *runtime, queue_figures_visitor each, void *data)
@@ -354,26 +412,20 @@ static double read_spilled_bytes(void *data)
     return (double)((const struct queue_runtime *)data)->transient_budget.spilled_bytes;
 }
 
-static double read_omitted(void *data)
-{
-    return (double)((const struct queue_runtime *)data)->metrics.omitted;
-}
-
 void runtime_metrics_start(struct queue_runtime *runtime)
 {
     struct metrics *m = runtime->options.metrics;
     struct metric *metrics = runtime->metrics.node_metrics;
+    list_init(&runtime->metrics.active);
+    list_init(&runtime->metrics.idle);
+    list_init(&runtime->metrics.due);
     metrics_add_gauge(m, &metrics[0], "flotilla_queue_cache_bytes",
                       "Memory of the records that queue leaders cache.", NULL, read_cache_bytes, runtime);
     metrics_add_gauge(m, &metrics[1], "flotilla_queue_transient_bytes",
                       "Memory of the messages in transient queues.", NULL, read_transient_bytes, runtime);
-    metrics_add_gauge(
-        m, &metrics[2], "flotilla_queue_partitions_omitted",
-        "Queue partitions that this node leads but has no series for, because of the limit on series.", NULL,
-        read_omitted, runtime);
-    metrics_add_gauge(m, &metrics[3], "flotilla_queue_transient_disk_bytes",
+    metrics_add_gauge(m, &metrics[2], "flotilla_queue_transient_disk_bytes",
                       "Backlog of transient queues that is on disk.", NULL, read_spilled_bytes, runtime);
-    metrics_add_counter(m, &metrics[4], "flotilla_queue_moved_keys_total",
+    metrics_add_counter(m, &metrics[3], "flotilla_queue_moved_keys_total",
                         "Idle sticky keys that lost their consumer, because their queue has too many keys.",
                         NULL, &runtime->metrics.moved_keys);
 }
@@ -382,8 +434,8 @@ void runtime_metrics_stop(struct queue_runtime *runtime)
 {
     struct runtime_metrics *metrics = &runtime->metrics;
     env_timer_stop(runtime->options.env, &metrics->refresh);
-    metrics->generation++;
-    sweep(metrics);
+    for (struct running_engine *h = runtime->engines; h != NULL; h = h->hh.next)
+        runtime_metrics_remove_engine(runtime, h);
     for (size_t i = 0; i < sizeof metrics->node_metrics / sizeof metrics->node_metrics[0]; i++)
         metrics_remove(&metrics->node_metrics[i]);
 }

@@ -15,6 +15,7 @@
 #define SERVICE_METADATA_VIEW_H
 
 #include "node/cluster/health.h"
+#include "node/cluster/metadata/changes.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/partition/cleaner/cleaner_view.h"
 #include "node/service/service.h"

@@ -27,6 +27,7 @@
 #ifndef SERVICE_SERVICE_H
 #define SERVICE_SERVICE_H
 
+#include "node/base/id_lists.h"
 #include "node/base/log_limit.h"
 #include "node/base/metrics.h"
 #include "node/service/extensions.h"
@@ -65,6 +66,7 @@ struct service {
 
     /* Private to the service layer. */
     struct list relayed;                         /* See relay.h. */
+    struct id_lists clients_by_session;
     struct list clients;                         /* See service/admin/clients.h. */
     struct siblings *siblings;                   /* See siblings.h. */
     struct inspector *inspector;                 /* See backup/inspector.h. */

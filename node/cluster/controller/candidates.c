@@ -1,5 +1,6 @@
 /* Lists and checks the nodes that may receive new replicas; see candidates.h. */
 #include "node/cluster/controller/candidates.h"
+#include "node/cluster/controller/replica_counts.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
@@ -12,9 +13,12 @@ static void add_candidate(void *data, const Flotilla__NodeRecord *node)
     const struct cluster *c = candidates->cluster;
     if (node->state != NODE_ACTIVE)
         return;
+    const struct replica_count count = replica_counts_of_node(c->replica_counts, node->id);
     candidates->nodes[candidates->count++] = (struct placement_node){
         .id = node->id,
         .rack = node->rack,
+        .replicas = (unsigned)count.replicas,
+        .leaders = (unsigned)count.leaders,
         /* A node that has not reported its capacity is assumed to have the same capacity as this node. */
         .capacity = node->replica_capacity != 0 ? node->replica_capacity : c->self.replica_capacity,
         .reserve =
@@ -52,14 +56,6 @@ void candidates_note_target(struct candidates *candidates, const struct node_set
     }
 }
 
-static void count_topic(void *data, const struct topic_meta *topic)
-{
-    for (uint32_t i = 0; i < topic->partition_count; i++) {
-        struct node_set target = partition_target(&topic->partitions[i]);
-        candidates_note_target(data, &(struct node_set){0}, &target);
-    }
-}
-
 struct candidates candidates_list(const struct cluster *c)
 {
     const struct metadata *m = c->metadata_log.metadata;
@@ -68,8 +64,8 @@ struct candidates candidates_list(const struct cluster *c)
         .next_group_id = metadata_next_group_id(m),
         .nodes = memory_zalloc((metadata_node_count(m) + 1) * sizeof *candidates.nodes),
     };
+    replica_counts_update(c->replica_counts, m);
     metadata_each_node(m, add_candidate, &candidates);
-    metadata_each_stored_topic(m, count_topic, &candidates);
     const Flotilla__CloneJob *job = metadata_running_clone_job(m);
     for (size_t i = 0; job != NULL && i < job->n_source_groups; i++) {
         const Flotilla__PartitionRecord *p = clone_job_partition(job, i);

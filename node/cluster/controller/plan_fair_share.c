@@ -1,10 +1,8 @@
 /* Keeps the partitions of each user within its share (docs/reference/shares.md). */
 #include "node/cluster/controller/plan_internal.h"
-#include "node/cluster/metadata/access/metadata_access.h"
+#include "node/cluster/controller/replica_counts.h"
 #include "proto/error.h"
 #include <string.h>
-
-enum { RECORD_BYTES = 32 }; /* The estimated size of a topic or a partition, without its texts. */
 
 size_t plan_owner_share(size_t capacity, size_t others)
 {
@@ -17,34 +15,14 @@ bool plan_is_same_owner(const char *a, const char *b)
     return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
 }
 
-static void add_holdings(void *data, const struct topic_meta *topic)
-{
-    struct holdings *h = data;
-    const struct metadata *m = h->candidates->cluster->metadata_log.metadata;
-    if (topic->internal || !plan_is_same_owner(metadata_topic_owner(m, topic), h->owner)) {
-        return;
-    }
-    h->partitions += topic->partition_count;
-    h->bytes += strlen(topic->name) + RECORD_BYTES * (1 + (size_t)topic->partition_count);
-    h->bytes += management_bytes(&topic->management);
-    for (size_t i = 0; i < topic->settings.count; i++) {
-        h->bytes += strlen(topic->settings.names[i]) + strlen(topic->settings.values[i]);
-    }
-    for (uint32_t i = 0; i < topic->partition_count; i++) {
-        struct node_set target = partition_target(&topic->partitions[i]);
-        for (unsigned k = 0; k < target.count; k++) {
-            const struct placement_node *node = candidates_find(h->candidates, target.ids[k]);
-            if (node != NULL) {
-                h->replicas[node - h->candidates->nodes]++;
-            }
-        }
-    }
-}
-
 struct holdings plan_holdings_of(const struct candidates *candidates, const char *owner)
 {
-    struct holdings h = {.owner = owner, .candidates = candidates};
-    metadata_each_stored_topic(candidates->cluster->metadata_log.metadata, add_holdings, &h);
+    const struct replica_counts *counts = candidates->cluster->replica_counts;
+    const struct replica_count total = replica_counts_of_owner(counts, owner, 0);
+    struct holdings h = {.owner = owner, .partitions = total.partitions, .bytes = total.bytes};
+    for (unsigned i = 0; i < candidates->count; i++) {
+        h.replicas[i] = (unsigned)replica_counts_of_owner(counts, owner, candidates->nodes[i].id).replicas;
+    }
     return h;
 }
 
@@ -54,7 +32,7 @@ static int check_metadata_share(struct controller_request *r, const struct holdi
     size_t share =
         plan_owner_share(CLUSTER_PARTITIONS_MAX, total > h->partitions ? total - h->partitions : 0);
     if ((added == 0 || h->partitions + added <= share) &&
-        cluster_metadata_has_room(r->cluster, h->bytes / 8 + (size_t)added * RECORD_BYTES)) {
+        cluster_metadata_has_room(r->cluster, h->bytes / 8 + (size_t)added * PLACED_RECORD_BYTES)) {
         return 0;
     }
     return controller_reject(

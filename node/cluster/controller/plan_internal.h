@@ -35,8 +35,7 @@ void plan_fill_reply(struct controller_request *r, const uint8_t id[TOPIC_ID_SIZ
 
 /* What the topics and queues of one user take. */
 struct holdings {
-    const char *owner; /* NULL stands for all topics without one. */
-    const struct candidates *candidates;
+    const char *owner;                    /* NULL stands for all topics without one. */
     unsigned replicas[CLUSTER_NODES_MAX]; /* For each candidate. */
     size_t partitions, bytes;
 };

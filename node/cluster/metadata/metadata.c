@@ -405,6 +405,7 @@ void tables_remove_topic(struct metadata *m, struct topic_entry *topic)
     (void)sorted_set_remove(&m->stored_topics, &topic->change_number, compare_change_number);
     for (uint32_t i = 0; i < topic->meta.partition_count; i++) {
         struct group_entry *group = find_group(m, topic->meta.partitions[i].raft_group_id);
+        tables_list_change(&m->queues.changes, (struct listed_change){group->raft_group_id, true});
         HASH_DELETE(by_group, m->groups, group);
         free(group);
         tables_end_move(m, &topic->meta.partitions[i]);

@@ -181,7 +181,7 @@ int command_alter_topic(struct metadata *m, const Flotilla__MetadataCommand *mes
         tables_add_partitions(m, topic, command->add_partitions, command->n_add_partitions);
         m->next_group_id = next;
         for (size_t i = 0; i < topic->queues.count; i++) {
-            ((struct queue_meta *)topic->queues.items[i])->changed = ++m->queues.version;
+            tables_note_queue_change(&m->queues, topic->queues.items[i]);
         }
     }
     tables_sync_stream_of(m, &topic->meta);

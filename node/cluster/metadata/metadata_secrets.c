@@ -15,11 +15,8 @@ void metadata_each_secret(const struct metadata *m,
         each(data,
              &(struct stored_secret){{SECRET_ACCESS_KEY, k->user->name, k->key->id}, 0, k->key->secret});
     }
-    for (size_t i = 0; i < m->queues.queues.count; i++) {
-        const struct queue_meta *q = m->queues.queues.items[i];
-        const struct queue_settings *s = &q->settings;
-        if (s->webhook_url == NULL && s->webhook_secret == NULL && s->callback_secret == NULL)
-            continue;
+    for (size_t i = 0; i < m->queues.with_jobs.count; i++) {
+        const struct queue_meta *q = m->queues.with_jobs.items[i];
         for (const struct queue_setting *set = q->set; set < q->set + q->set_count; set++)
             if (queue_setting_is_encrypted(set->name, set->value) ||
                 queue_setting_needs_encryption(set->name, set->value))

@@ -270,6 +270,9 @@ void metadata_swap(struct metadata *a, struct metadata *b)
     highest = a->queues.version > b->queues.version ? a->queues.version : b->queues.version;
     queue_tables_set_version(&a->queues, highest + 1);
     queue_tables_set_version(&b->queues, highest + 1);
+    struct change_list *x = &a->queues.changes, *y = &b->queues.changes;
+    highest = x->end > y->end ? x->end : y->end;
+    x->first = x->end = y->first = y->end = highest + 1;
     /* A restored snapshot may have raised the value beyond the one that replaying the log yields. */
     if (a->version >= b->version && a->version_without_queues < b->version_without_queues) {
         a->version_without_queues = b->version_without_queues;

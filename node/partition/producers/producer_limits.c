@@ -114,7 +114,8 @@ void producers_expire_idle(struct partition *p)
                                   (uint64_t)p->config.dedup_window_ms);
     /* Each start of a core leaves a producer behind, which need not stay for all of producer-expiry. */
     if (count_of(p, true) > SPARE_OWN_PRODUCERS + 2 * cluster_peer_count(p->broker->cluster))
-        below = max_i64(below, producer_table_own_idle_below(p->producers, env_now_ns(p->broker->env), RETRY_WINDOW_MS * NS_PER_MS));
+        below = max_i64(below, producer_table_own_idle_below(p->producers, env_now_ns(p->broker->env),
+                                                             RETRY_WINDOW_MS * NS_PER_MS));
     /* In a partition with only one replica, the log may have lost batches that the snapshot still lists. */
     if (below > p->high_watermark)
         below = p->high_watermark;

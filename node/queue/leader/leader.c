@@ -253,6 +253,14 @@ static void inspect_queues(struct leader *l)
         requests_plan(l->queues.items[i], false, STEP_RECORDS);
 }
 
+static void note_stats_changed(struct leader *l)
+{
+    const struct queue_engine_runtime *runtime = l->replica->runtime;
+    if (!l->has_new_stats && runtime->stats_changed != NULL)
+        runtime->stats_changed(runtime->data, l->log->id);
+    l->has_new_stats = true;
+}
+
 /* Plans all queues if `only` is NULL. */
 static void run_pass(struct leader *l, const struct served_queue *only)
 {
@@ -268,6 +276,7 @@ static void run_pass(struct leader *l, const struct served_queue *only)
         env_task_stop(env, &l->task);
     struct activity activity = {"queues of", .name = l->log->name};
     activity_begin(env, &activity);
+    note_stats_changed(l);
     l->is_planning = true;
     l->wake_in_ns = UINT64_MAX;
     if (only != NULL && env_timer_running(&l->timer))
@@ -382,6 +391,7 @@ static void destroy_queue(void *q)
 
 void leader_destroy(struct leader *l)
 {
+    note_stats_changed(l);
     env_timer_stop(l->log->env, &l->time_wait);
     l->plan.observer = NULL; /* It searches the queues. */
     sorted_set_clear(&l->queues, destroy_queue);
@@ -550,6 +560,7 @@ void leader_each_stats(struct leader *l,
                        void *data)
 {
     read_clock(l);
+    l->has_new_stats = false;
     for (size_t i = 0; i < l->queues.count; i++) {
         struct served_queue *q = l->queues.items[i];
         struct queue_stats stats;

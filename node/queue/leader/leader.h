@@ -55,6 +55,7 @@ struct leader {
     } orphans; /* Private to delivery/prepared.c. */
     bool may_have_fences;
     uint64_t fence_overdue_ns; /* Of the topic's fence. Private to fence.c. */
+    bool has_new_stats;        /* It has called `stats_changed` since leader_each_stats. */
     bool is_planning;
     bool is_tying; /* The batch that is being proposed is the leader's own. */
 };

@@ -25,23 +25,27 @@ void clients_add(struct client_entry *entry)
     struct service *s = entry->session->service;
     entry->connected_ms = env_wall_ms(s->env);
     list_push(&s->clients, &entry->node);
+    id_lists_push(&s->clients_by_session, entry->session->id, &entry->in_session);
 }
 
 void clients_remove(struct client_entry *entry)
 {
     list_remove(&entry->node);
+    id_lists_remove(&entry->session->service->clients_by_session, entry->session->id, &entry->in_session);
     fetch_origins_remove(entry->session);
+}
+
+struct client_entry *clients_find(struct service *s, uint64_t session_id)
+{
+    const struct list *found = id_lists_find(&s->clients_by_session, session_id);
+    return list_empty(found) ? NULL : LIST_ITEM(list_first(found), struct client_entry, in_session);
 }
 
 void clients_close(struct service *s, uint64_t session_id, const char *reason)
 {
-    LIST_FOR_EACH (node, &s->clients) {
-        struct client_entry *entry = LIST_ITEM(node, struct client_entry, node);
-        if (entry->session->id == session_id) {
-            entry->disconnect(entry, reason);
-            return;
-        }
-    }
+    struct client_entry *entry = clients_find(s, session_id);
+    if (entry != NULL)
+        entry->disconnect(entry, reason);
 }
 
 /* An id is HOST-PROCESS-SESSION, with .CORE after the host unless that is 0. The random middle part keeps an

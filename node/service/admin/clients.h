@@ -26,11 +26,13 @@ struct client_entry {
     bool (*describe)(const struct client_entry *entry, struct json_t *item, size_t *objects);
 
     /* Private. */
-    struct list node;
+    struct list node, in_session;
     int64_t connected_ms;
 };
 void clients_add(struct client_entry *entry);
 void clients_remove(struct client_entry *entry);
+/* Returns NULL if the session's connection has closed, or if it was that of one request. */
+struct client_entry *clients_find(struct service *s, uint64_t session_id);
 /* Disconnects the session of this node, if it has a connection. */
 void clients_close(struct service *s, uint64_t session_id, const char *reason);
 

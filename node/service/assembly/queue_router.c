@@ -1,6 +1,8 @@
 /* Creates the queue router, and passes the frames of the link and the events of the node to its parts. */
 #include "node/service/assembly/queue_router.h"
 #include "node/base/assert.h"
+#include "node/cluster/metadata/changes.h"
+#include "node/cluster/role.h"
 #include "node/env/limit_usage.h"
 #include "node/queue/runtime.h"
 #include "node/service/queue_router/appender.h"
@@ -58,17 +60,36 @@ static void on_access_changed(struct access_observer *observer)
     stream_readers_check(r);
 }
 
+static void on_queue_changed(void *r, uint64_t queue_id)
+{
+    appenders_check_log(r, QUEUE_LOG_TRANSIENT | queue_id);
+    receivers_check_queue(r, queue_id);
+    lease_clients_check_queue(r, queue_id);
+    stream_readers_check_source(r, queue_id);
+}
+
+static void on_group_deleted(void *r, uint64_t raft_group_id)
+{
+    appenders_check_log(r, raft_group_id);
+    stream_readers_check_source(r, raft_group_id);
+}
+
 static void check_definitions(struct env_task *task)
 {
     struct queue_router *r = container_of(task, struct queue_router, definitions_task);
-    appenders_check_logs(r);
+    const struct change_visitor visitor = {on_queue_changed, on_group_deleted};
+    /* A cluster that rejects writes ends all consumers. */
+    if (!metadata_read_changes(router_metadata(r), &r->change_cursor, visitor, r) ||
+        cluster_write_rejection(r->service->cluster) != NULL) {
+        appenders_check_logs(r);
+        receivers_check_queues(r);
+        lease_clients_check_queues(r);
+        stream_readers_check(r);
+    }
     commits_check_logs(r);
-    receivers_check_queues(r);
-    lease_clients_check_queues(r);
     takers_check_queues(r->takers, router_metadata(r));
     inspections_check_queues(r);
     removals_check_targets(r);
-    stream_readers_check(r);
 }
 
 void queue_router_definitions_changed(struct queue_router *r)

@@ -575,6 +575,8 @@ static void on_sweep(struct env_timer *timer)
     }
     if (!list_empty(&a->batches))
         env_timer_start(a->client.router->env, &a->sweep, SWEEP_NS, on_sweep);
+    /* A message may have been placed before the deletion, and added after it. */
+    appenders_check_log(a->client.router, a->client.log_id);
 }
 
 /* ---- appenders ---- */
@@ -658,13 +660,19 @@ void appender_close(struct appender *a, int status)
         free(a);
 }
 
+void appenders_check_log(struct queue_router *r, uint64_t log_id)
+{
+    struct appender *a;
+    HASH_FIND(hh, r->appenders, &log_id, sizeof log_id, a);
+    if (a != NULL && metadata_queue_log_was_deleted(router_metadata(r), log_id))
+        appender_close(a, 0);
+}
+
 void appenders_check_logs(struct queue_router *r)
 {
     struct appender *a, *next;
-    HASH_ITER (hh, r->appenders, a, next) {
-        if (metadata_queue_log_was_deleted(router_metadata(r), a->client.log_id))
-            appender_close(a, 0);
-    }
+    HASH_ITER (hh, r->appenders, a, next)
+        appenders_check_log(r, a->client.log_id);
 }
 
 void appenders_stop(struct queue_router *r)

@@ -66,6 +66,7 @@ void appender_close(struct appender *a, int status);
 
 /* Frees the appenders of deleted logs. Their messages complete with `is_log_deleted`. */
 void appenders_check_logs(struct queue_router *r);
+void appenders_check_log(struct queue_router *r, uint64_t log_id);
 /* Fails all messages with ERR_SHUTTING_DOWN, and frees the appenders. */
 void appenders_stop(struct queue_router *r);
 

@@ -32,6 +32,7 @@ struct queue_router {
     struct queue_link_receiver link_receiver;
     struct access_observer access_observer;
     struct env_task definitions_task;
+    uint64_t change_cursor; /* See metadata_read_changes. */
     bool is_stopped;
     uint64_t last_id; /* The last id of a request or a holder. */
 
@@ -45,6 +46,7 @@ struct queue_router {
     struct appender *appenders; /* By log id. */
 
     struct list receivers;
+    struct id_lists receivers_by_queue;
     size_t receiver_count;
     struct receiver_holder *holders; /* By holder id. */
     size_t buffered_bytes;  /* Leased messages that no frontend has taken yet. */
@@ -71,6 +73,7 @@ struct queue_router {
     struct session
         own_session; /* Reads the topics of streams, whose clients need only rights on the streams. */
     struct list stream_readers;
+    struct id_lists stream_readers_by_source; /* A queue and a Raft group with the same id share a list. */
     struct page_read *page_reads; /* By stream and offset. */
     unsigned backlog_reads;       /* Those of them that do not wait at the end. */
 

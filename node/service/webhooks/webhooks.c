@@ -1,3 +1,4 @@
+#include "node/service/webhooks/webhooks.h"
 #include "node/base/hash.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/role.h"
@@ -11,8 +12,8 @@
 #include "node/service/queues/definitions/delivery_policy.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "node/service/queues/publish/callback_queues.h"
+#include "node/service/queues/result_address.h"
 #include "node/service/webhooks/mapping.h"
-#include "node/service/webhooks/webhooks.h"
 #include "node/session/pools.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -427,7 +428,9 @@ static void on_review(struct env_timer *timer)
             q->settings.webhook_timeout_ms != h->timeout_ms)
             hook_retire(h);
     }
-    metadata_each_queue(cluster_metadata(w->service->cluster), open_if_missing, w);
+    const struct metadata *m = cluster_metadata(w->service->cluster);
+    metadata_each_queue_with_job(m, open_if_missing, w);
+    metadata_each_queue_with_prefix(m, VHOST_DEFAULT, CALLBACKS_QUEUE, open_if_missing, w);
 }
 
 void webhooks_review(struct webhooks *w)

@@ -1,5 +1,8 @@
 /* Wraps the listener and the operations of each queue log, and the frames of each queue runtime. */
 #include "tests/sim/queues/taps.h"
+#include "node/cluster/controller/replica_counts.h"
+#include "node/cluster/internal.h"
+#include "node/cluster/metadata/changes.h"
 #include "node/env/limits.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/limits.h"
@@ -21,6 +24,7 @@ struct runtime_tap {
     struct queue_runtime *runtime;
     struct queue_engine_runtime services; /* The runtime's own. */
     struct queue_link_receiver receiver;  /* The runtime's own. */
+    uint64_t checked_version;
 };
 
 struct log_tap {
@@ -414,7 +418,7 @@ void taps_install(struct queue_verifier *v, struct sim_node *n)
 {
     struct queue_runtime *runtime = n->node->service.queue_runtime;
     struct runtime_tap *h = memory_alloc(sizeof(*h));
-    *h = (struct runtime_tap){v, n, runtime, runtime->services, runtime->receiver};
+    *h = (struct runtime_tap){v, n, runtime, runtime->services, runtime->receiver, 0};
     runtime->probe.data = h;
     runtime->probe.engine_added = tap_engine;
     runtime->services.relocation =
@@ -440,8 +444,53 @@ static void note_rest(const struct log_tap *t)
     }
 }
 
+static void check_known_queue(void *data, const struct queue_meta *q)
+{
+    const struct runtime_tap *h = data;
+    const struct known_queue *k = runtime_find_queue(h->runtime, q->id);
+    if (q->storage != QUEUE_STREAM && (k == NULL || k->changed != q->changed))
+        VERIFIER_FAIL(h->verifier, "node %u has missed a change of queue %s", h->node->id, q->name);
+}
+
+struct recount {
+    uint32_t node_id;
+    size_t replicas;
+};
+
+static void recount_topic(void *data, const struct topic_meta *topic)
+{
+    struct recount *r = data;
+    for (uint32_t i = 0; i < topic->partition_count; i++) {
+        struct node_set target = partition_target(&topic->partitions[i]);
+        r->replicas += node_set_has(&target, r->node_id);
+    }
+}
+
+/* Compares what the node has derived from the list of changes with a pass over the metadata. */
+static void check_changes(struct runtime_tap *h)
+{
+    const struct metadata *m = runtime_metadata(h->runtime);
+    const struct cluster *c = h->runtime->cluster;
+    uint64_t cursor = 0;
+    metadata_read_changes(m, &cursor, (struct change_visitor){0}, NULL);
+    if (c == NULL || cursor != h->runtime->change_cursor || h->checked_version == metadata_version(m))
+        return;
+    h->checked_version = metadata_version(m);
+    metadata_each_queue(m, check_known_queue, h);
+    for (const struct known_queue *k = h->runtime->queues; k != NULL; k = k->hh.next)
+        if (metadata_queue_by_id(m, k->id) == NULL)
+            VERIFIER_FAIL(h->verifier, "node %u has missed the deletion of a queue", h->node->id);
+    struct recount r = {.node_id = c->self.id};
+    metadata_each_stored_topic(m, recount_topic, &r);
+    replica_counts_update(c->replica_counts, m);
+    if (replica_counts_of_node(c->replica_counts, r.node_id).replicas != r.replicas)
+        VERIFIER_FAIL(h->verifier, "node %u miscounts its %zu replicas", r.node_id, r.replicas);
+}
+
 void taps_check_node(const struct sim_node *n)
 {
+    if (n->node->service.queue_runtime->probe.data != NULL)
+        check_changes(n->node->service.queue_runtime->probe.data);
     for (const struct running_engine *e = n->node->service.queue_runtime->engines; e != NULL;
          e = e->hh.next) {
         const struct log_tap *t = tap_of(e);

@@ -399,6 +399,7 @@ int command_assign_owner(struct metadata *m, const Flotilla__MetadataCommand *co
     struct topic_entry *topic = tables_topic_by_id(m, metadata_topic(m, change->name)->id, TOPIC_ID_SIZE);
     free(topic->meta.owner);
     topic->meta.owner = change->user[0] != '\0' ? memory_strdup(change->user) : NULL;
+    tables_note_change(m, topic);
     return 0;
 }
 

@@ -132,6 +132,21 @@ void metadata_each_queue(const struct metadata *m, void (*each)(void *data, cons
     each_queue(&m->queues.queues, each, data);
 }
 
+void metadata_each_queue_with_job(const struct metadata *m,
+                                  void (*each)(void *data, const struct queue_meta *q), void *data)
+{
+    each_queue(&m->queues.with_jobs, each, data);
+}
+
+void metadata_each_queue_of_session(const struct metadata *m, struct queue_owner session,
+                                    void (*each)(void *data, const struct queue_meta *q), void *data)
+{
+    size_t end = tables_transient_through(&m->queues, session);
+    session.session_id--;
+    for (size_t i = tables_transient_through(&m->queues, session); i < end; i++)
+        each(data, m->queues.transient.items[i]);
+}
+
 void metadata_each_queue_of_vhost(const struct metadata *m, const char *vhost,
                                   void (*each)(void *data, const struct queue_meta *q), void *data)
 {

@@ -99,6 +99,12 @@ uint64_t metadata_last_queue_id(const struct metadata *m);
 /* Calls `each` for every queue, in id order. */
 void metadata_each_queue(const struct metadata *m, void (*each)(void *data, const struct queue_meta *q),
                          void *data);
+/* Visits only those with a webhook, a secret or a move task. */
+void metadata_each_queue_with_job(const struct metadata *m,
+                                  void (*each)(void *data, const struct queue_meta *q), void *data);
+/* Visits the exclusive queues of a session. */
+void metadata_each_queue_of_session(const struct metadata *m, struct queue_owner session,
+                                    void (*each)(void *data, const struct queue_meta *q), void *data);
 /* Calls `each` for the queues of the virtual host, in name order. */
 void metadata_each_queue_of_vhost(const struct metadata *m, const char *vhost,
                                   void (*each)(void *data, const struct queue_meta *q), void *data);

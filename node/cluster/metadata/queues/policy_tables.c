@@ -195,7 +195,6 @@ static uint64_t link_queue(struct queue_tables *t, struct queue_entry *q, const 
     q->is_in_conflict[0] = policy_is_in_conflict(&outcome, policy);
     q->is_in_conflict[1] = policy_is_in_conflict(&outcome, operator_policy);
     q->meta.settings = outcome.settings;
-    q->meta.changed = t->version;
     count_queue(t, q, true);
     size_t settings = subject.set_count + setting_count(policy) + setting_count(operator_policy);
     size_t parses = q->meta.has_policy_conflict ? 2 + outcome.count : 1;
@@ -313,8 +312,8 @@ static uint64_t refresh_queue(struct metadata *m, struct queue_entry *q)
     mark_current(q->vhost, &q->generation);
     if (best[0] == present[0] && best[1] == present[1])
         return c.steps;
-    t->version++;
     c.steps += link_queue(t, q, best[0], best[1]);
+    tables_note_queue_change(t, q);
     tables_sync_stream(m, q);
     return c.steps;
 }

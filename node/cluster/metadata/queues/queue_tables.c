@@ -4,6 +4,7 @@
 #include "node/cluster/metadata/queues/binding_filter.h"
 #include "node/cluster/metadata/queues/streams.h"
 #include "node/cluster/metadata/queues/subscription.h"
+#include "node/env/sabotage.h"
 #include "node/selector/selector.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
@@ -442,6 +443,17 @@ int tables_check_queue(const struct queue_tables *t, const Flotilla__QueueRecord
                : rc;
 }
 
+void tables_note_queue_change(struct queue_tables *t, struct queue_entry *q)
+{
+    const struct queue_settings *s = &q->meta.settings;
+    q->meta.changed = ++t->version;
+    tables_list_change(&t->changes, (struct listed_change){.id = q->meta.id});
+    sorted_set_remove(&t->with_jobs, &q->meta.id, compare_queue_id);
+    if (s->webhook_url != NULL || s->webhook_secret != NULL || s->callback_secret != NULL ||
+        q->meta.move_task_count > 0)
+        sorted_set_insert(&t->with_jobs, &q->meta.id, compare_queue_id, q);
+}
+
 /* Points the queue's public struct to a copy of the record, whose settings are valid. */
 static void adopt_record(struct queue_tables *t, struct queue_entry *q, const Flotilla__QueueRecord *record)
 {
@@ -455,12 +467,12 @@ static void adopt_record(struct queue_tables *t, struct queue_entry *q, const Fl
     q->meta.set = set;
     q->meta.set_count = record->n_settings;
     q->meta.declaration = (struct declaration){q->record->declaration.data, q->record->declaration.len};
-    q->meta.changed = t->version;
     q->meta.move_tasks = (const Flotilla__MoveTaskRecord *const *)q->record->move_tasks;
     q->meta.move_task_count = q->record->n_move_tasks;
     q->meta.created_ms = record->created_ms;
     q->meta.changed_ms = record->changed_ms;
     tables_match_queue(t, q);
+    tables_note_queue_change(t, q);
 }
 
 static struct topic_entry *inbox_of(const struct metadata *m, const Flotilla__QueueRecord *record)
@@ -572,6 +584,9 @@ void tables_remove_queue(struct metadata *m, struct queue_entry *queue, const Fl
     unbind_inbound(t, &queue->inbound, &removal);
     remove_doomed(t, &removal);
     tables_unmatch_queue(t, queue);
+    if (!SABOTAGED(t->hides_deletions))
+        tables_list_change(&t->changes, (struct listed_change){.id = queue->meta.id});
+    sorted_set_remove(&t->with_jobs, &queue->meta.id, compare_queue_id);
     sorted_set_remove(&t->queues, &queue->meta.id, compare_queue_id);
     if (sorted_set_remove(&queue->vhost->streams, queue->meta.name, compare_queue_name) != NULL)
         queue->vhost->stream_name_bytes -= strlen(queue->meta.name);
@@ -661,7 +676,7 @@ void tables_remove_vhost(struct queue_tables *t, struct vhost_entry *vhost)
 
 void queue_tables_init(struct queue_tables *t)
 {
-    *t = (struct queue_tables){0};
+    *t = (struct queue_tables){.changes = {.first = 1, .end = 1}};
     (void)tables_add_vhost(t, VHOST_DEFAULT);
 }
 
@@ -670,6 +685,8 @@ void queue_tables_close(struct queue_tables *t)
     sorted_set_clear(&t->vhosts, vhost_destroy);
     sorted_set_clear(&t->queues, queue_destroy);
     sorted_set_clear(&t->transient, NULL);
+    sorted_set_clear(&t->with_jobs, NULL);
+    free(t->changes.ring);
     sorted_set_clear(&t->groups, definition_free);
     sorted_set_clear(&t->saved_cursors, definition_free);
     for (size_t i = 0; i < t->receipt_count; i++)

@@ -88,11 +88,24 @@ struct policy_entry {
     struct queue_setting settings[];
 };
 
+/* See changes.h. */
+struct change_list {
+    struct listed_change {
+        uint64_t id;
+        bool is_group;
+    } * ring;
+    uint64_t first, end; /* The cursors from which it is complete, and that follow its last change. */
+};
+
+void tables_list_change(struct change_list *list, struct listed_change change);
+
 struct queue_tables {
+    struct change_list changes;
     uint64_t version; /* See metadata_queues_version. It is local to the node. */
     uint64_t last_queue_id;
     struct sorted_set vhosts;    /* By name. */
     struct sorted_set queues;    /* By id. */
+    struct sorted_set with_jobs; /* By id; see metadata_each_queue_with_job. */
     struct sorted_set transient; /* The transient queues, by owner and id. */
     struct sorted_set groups;    /* Flotilla__GroupSettingsRecord, by name. */
     struct sorted_set saved_cursors; /* Flotilla__SavedCursor; see saved_cursors.h. */
@@ -101,6 +114,7 @@ struct queue_tables {
     bool has_new_policy;                   /* The command that is being applied has changed a policy. */
     bool may_have_stale;                   /* False if no virtual host has stale objects. */
     size_t next_vhost;                     /* The index at which the next refresh begins. */
+    bool hides_deletions;                  /* Only for SABOTAGE_DELETION_UNNOTICED. */
     bool skips_existing_queues;            /* Only for SABOTAGE_POLICY_ONLY_FOR_NEW. */
     size_t bytes;                          /* The total size of the records. */
     Flotilla__QueueReceipt *receipts[RECEIPTS_MAX]; /* From oldest to newest. */
@@ -133,6 +147,8 @@ int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record);
 /* Replaces the queue's record with one that differs only in settings that are not fixed, or in
  * having an inbox. */
 int tables_update_queue(struct metadata *m, struct queue_entry *queue, const Flotilla__QueueRecord *record);
+/* Must follow every change of a queue's record, effective settings or partitions. */
+void tables_note_queue_change(struct queue_tables *t, struct queue_entry *queue);
 /* Also removes the bindings, and the private topic or the inbox. `cleanup` may be NULL. */
 void tables_remove_queue(struct metadata *m, struct queue_entry *queue, const Flotilla__Cleanup *cleanup);
 

@@ -1,12 +1,14 @@
 #include "node/frontend/nats/jetstream/captures.h"
 
 #include "node/base/hash.h"
+#include "node/base/id_map.h"
 #include "node/frontend/nats/subjects/subject_trie.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/memory.h"
 
 struct indexed_topic {
     struct capture capture;
+    uint64_t raft_group_id; /* Of its first partition. */
     UT_hash_handle hh;
     size_t pattern_count;
     struct indexed_pattern {
@@ -19,6 +21,8 @@ struct captures {
     struct session session;       /* The node's own. */
     uint64_t version;             /* The metadata version that the index reflects. */
     struct indexed_topic *topics; /* By name. */
+    struct id_map by_group;
+    uint64_t cursor; /* See metadata_read_changes. */
     struct subject_trie trie;
 };
 
@@ -48,6 +52,8 @@ static void add_topic(struct captures *c, const struct topic_meta *topic)
         subject_trie_add(&c->trie, list.patterns[i], &t->patterns[i].entry);
     }
     HASH_ADD_STR(c->topics, capture.topic, t);
+    t->raft_group_id = topic->partitions[0].raft_group_id;
+    id_map_set(&c->by_group, t->raft_group_id, t);
 }
 
 static void remove_topic(struct captures *c, struct indexed_topic *t)
@@ -55,6 +61,7 @@ static void remove_topic(struct captures *c, struct indexed_topic *t)
     for (size_t i = 0; i < t->pattern_count; i++)
         subject_trie_remove(&c->trie, &t->patterns[i].entry);
     HASH_DEL(c->topics, t);
+    id_map_set(&c->by_group, t->raft_group_id, NULL);
     free(t->capture.transform);
     free(t);
 }
@@ -70,9 +77,18 @@ static void update_topic(void *data, const struct topic_meta *topic)
         add_topic(c, topic);
 }
 
+static void on_group_deleted(void *data, uint64_t raft_group_id)
+{
+    struct captures *c = data;
+    struct indexed_topic *t = id_map_find(&c->by_group, raft_group_id);
+    if (t != NULL)
+        remove_topic(c, t);
+}
+
 static void update_index(struct captures *c, const struct metadata *m)
 {
-    if (metadata_has_deleted_topics(m, c->version)) {
+    if (!metadata_read_changes(m, &c->cursor, (struct change_visitor){.group_deleted = on_group_deleted},
+                               c)) {
         for (struct indexed_topic *t = c->topics, *next; t != NULL; t = next) {
             next = t->hh.next;
             if (metadata_topic(m, t->capture.topic) == NULL)
@@ -110,5 +126,6 @@ void captures_destroy(struct captures *c)
 {
     while (c->topics != NULL)
         remove_topic(c, c->topics);
+    id_map_close(&c->by_group);
     free(c);
 }

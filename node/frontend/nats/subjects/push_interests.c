@@ -23,7 +23,8 @@ struct push_interests {
     struct subjects *subjects;
     void (*changed)(void *data, uint64_t queue_id);
     void *data;
-    uint64_t version; /* The metadata_queues_version that the index reflects. */
+    uint64_t cursor; /* See metadata_read_changes. */
+    const struct metadata *metadata;
     uint64_t generations;
     struct id_map by_queue;
     struct subject_trie by_subject;
@@ -77,7 +78,7 @@ static struct push_interest *add_push_interest(struct push_interests *all, const
 static void index_queue(void *data, const struct queue_meta *q)
 {
     struct push_interests *all = data;
-    if (q->changed < all->version || q->storage != QUEUE_ATTACHED)
+    if (q->storage != QUEUE_ATTACHED)
         return;
     const char *subject = q->settings.deliver_subject != NULL ? q->settings.deliver_subject : "";
     const char *group = management_attribute(&q->management, "nats.deliver_group");
@@ -92,21 +93,30 @@ static void index_queue(void *data, const struct queue_meta *q)
         report_later(all, a != NULL ? a : add_push_interest(all, q, subject, group));
 }
 
+static void follow_queue(void *data, uint64_t queue_id)
+{
+    struct push_interests *all = data;
+    const struct queue_meta *q = metadata_queue_by_id(all->metadata, queue_id);
+    struct push_interest *a = id_map_find(&all->by_queue, queue_id);
+    if (q != NULL) {
+        index_queue(all, q);
+    } else if (a != NULL) {
+        a->is_deleted = true;
+        remove_push_interest(all, a);
+    }
+}
+
 static void update_index(struct push_interests *all)
 {
-    const struct metadata *m;
-    if (view_whole_cluster(&all->session, ACL_DESCRIBE, &m) != 0 ||
-        all->version == metadata_queues_version(m))
+    if (view_whole_cluster(&all->session, ACL_DESCRIBE, &all->metadata) != 0 ||
+        metadata_read_changes(all->metadata, &all->cursor, (struct change_visitor){.queue = follow_queue},
+                              all))
         return;
     for (struct list *node = list_first(&all->all), *next; node != &all->all; node = next) {
         next = node->next;
-        struct push_interest *a = LIST_ITEM(node, struct push_interest, node);
-        a->is_deleted = metadata_queue_by_id(m, a->queue_id) == NULL;
-        if (a->is_deleted)
-            remove_push_interest(all, a);
+        follow_queue(all, LIST_ITEM(node, struct push_interest, node)->queue_id);
     }
-    metadata_each_queue(m, index_queue, all);
-    all->version = metadata_queues_version(m);
+    metadata_each_queue(all->metadata, index_queue, all);
 }
 
 static struct push_interest *find_push_interest(struct service *s, uint64_t queue_id)

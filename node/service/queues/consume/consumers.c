@@ -18,35 +18,11 @@ struct listing {
     void *data;
     uint64_t now_ms;
     bool sees_all;
-    uint64_t *sessions; /* The sorted ids of those that are connections, or NULL until they are needed. */
-    size_t session_count;
 };
 
 static int64_t age_ms(uint64_t now_ms, uint64_t time_ms)
 {
     return time_ms == UINT64_MAX ? -1 : (int64_t)(now_ms - time_ms);
-}
-
-static int compare_ids(const void *a, const void *b)
-{
-    const uint64_t *x = a, *y = b;
-    return (*x > *y) - (*x < *y);
-}
-
-/* Returns false if the connection has closed since the take, or the session was that of one request. */
-static bool is_connected(struct listing *l, const struct taker *t)
-{
-    if (l->sessions == NULL) {
-        const struct list *clients = &l->session->service->clients;
-        size_t count = 0;
-        LIST_FOR_EACH (node, clients)
-            count++;
-        l->sessions = memory_alloc((count + 1) * sizeof *l->sessions);
-        LIST_FOR_EACH (node, clients)
-            l->sessions[l->session_count++] = LIST_ITEM(node, struct client_entry, node)->session->id;
-        qsort(l->sessions, count, sizeof *l->sessions, compare_ids);
-    }
-    return bsearch(&t->session_id, l->sessions, l->session_count, sizeof *l->sessions, compare_ids) != NULL;
 }
 
 /* `session_id` is 0 if the client has no connection. */
@@ -122,7 +98,7 @@ static void report_taker(void *data, const struct taker *t)
                                   is_waiting ? -1 : age_ms(l->now_ms, t->time_ms), .is_waiting = is_waiting,
                                   .protocol = t->protocol, .user = t->user, .peer = t->peer,
                                   .client_id = t->client_id, .name = ""},
-           is_connected(l, t) ? t->session_id : 0);
+           clients_find(l->session->service, t->session_id) != NULL ? t->session_id : 0);
 }
 
 int consumers_each(const struct session *session, uint64_t queue_id,
@@ -134,13 +110,13 @@ int consumers_each(const struct session *session, uint64_t queue_id,
         return ERR_UNKNOWN_QUEUE;
     struct listing l = {session, each, data, env_now_ms(router->env),
                         .sees_all = authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME)};
-    LIST_FOR_EACH (node, &router->receivers) {
-        struct receiver *r = LIST_ITEM(node, struct receiver, node);
-        if (r->options.queue_id == queue_id && !r->is_closed && r->logs.count > 0)
+    LIST_FOR_EACH (node, id_lists_find(&router->receivers_by_queue, queue_id)) {
+        struct receiver *r = LIST_ITEM(node, struct receiver, in_queue);
+        if (!r->is_closed && r->logs.count > 0)
             report_receiver(&l, r);
     }
-    LIST_FOR_EACH (node, &router->stream_readers) {
-        const struct stream_reader *r = LIST_ITEM(node, struct stream_reader, node);
+    LIST_FOR_EACH (node, id_lists_find(&router->stream_readers_by_source, queue_id)) {
+        const struct stream_reader *r = LIST_ITEM(node, struct stream_reader, in_source);
         if (r->options.queue_id == queue_id && r->state == READER_OPEN)
             report_stream_reader(&l, r);
     }
@@ -148,7 +124,6 @@ int consumers_each(const struct session *session, uint64_t queue_id,
     for (struct queue_log_ref log; queue_logs_add(&logs, router_metadata(router), q, &log);)
         takers_each(router->takers, queue_id, log.id, report_taker, &l);
     polls_each(router, queue_id, report_taker, &l);
-    free(l.sessions);
     return 0;
 }
 

@@ -146,20 +146,28 @@ struct lease_client *lease_client_of(struct queue_router *r, uint64_t queue_id)
     return c;
 }
 
+void lease_clients_check_queue(struct queue_router *r, uint64_t queue_id)
+{
+    struct lease_client *c;
+    HASH_FIND(hh, r->lease_clients, &queue_id, sizeof queue_id, c);
+    if (c == NULL)
+        return;
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(r), queue_id);
+    if (q != NULL && q->settings.access_policy != NULL)
+        polls_check_access(c);
+    if (q == NULL)
+        destroy_client(c, ERR_UNKNOWN_QUEUE);
+    else if (cluster_role(r->service->cluster) != ROLE_PRIMARY)
+        destroy_client(c, ERR_NOT_PRIMARY);
+    else
+        add_new_partitions(c);
+}
+
 void lease_clients_check_queues(struct queue_router *r)
 {
     struct lease_client *c, *next;
-    HASH_ITER (hh, r->lease_clients, c, next) {
-        const struct queue_meta *q = metadata_queue_by_id(router_metadata(r), c->queue_id);
-        if (q != NULL && q->settings.access_policy != NULL)
-            polls_check_access(c);
-        if (q == NULL)
-            destroy_client(c, ERR_UNKNOWN_QUEUE);
-        else if (cluster_role(r->service->cluster) != ROLE_PRIMARY)
-            destroy_client(c, ERR_NOT_PRIMARY);
-        else
-            add_new_partitions(c);
-    }
+    HASH_ITER (hh, r->lease_clients, c, next)
+        lease_clients_check_queue(r, c->queue_id);
 }
 
 void lease_clients_check_access(struct queue_router *r)

@@ -92,6 +92,7 @@ static void free_receiver(struct receiver *r)
     for (uint32_t i = 0; i < r->logs.count; i++)
         holder_destroy(r->holders[i]);
     list_remove(&r->node);
+    id_lists_remove(&router->receivers_by_queue, r->owner.queue_id, &r->in_queue);
     router->receiver_count--;
     fair_hold_close(&r->slot);
     fair_hold_close(&r->memory);
@@ -498,17 +499,26 @@ static void check_role(struct receiver *r)
     end_holders(r, ERR_NOT_PRIMARY);
 }
 
+static void check_queue(struct receiver *r)
+{
+    const struct queue_meta *q = find_queue(r);
+    check_role(r);
+    if (q != NULL && r->goal != HOLDER_LEAVE && !queue_policy_permits(r->session, q, ACL_READ))
+        check_access(r, q);
+    if (q != NULL && r->goal == HOLDER_STAY)
+        follow_queue(r, q);
+}
+
+void receivers_check_queue(struct queue_router *router, uint64_t queue_id)
+{
+    LIST_FOR_EACH (node, id_lists_find(&router->receivers_by_queue, queue_id))
+        check_queue(LIST_ITEM(node, struct receiver, in_queue));
+}
+
 void receivers_check_queues(struct queue_router *router)
 {
-    LIST_FOR_EACH (node, &router->receivers) {
-        struct receiver *r = LIST_ITEM(node, struct receiver, node);
-        const struct queue_meta *q = find_queue(r);
-        check_role(r);
-        if (q != NULL && r->goal != HOLDER_LEAVE && !queue_policy_permits(r->session, q, ACL_READ))
-            check_access(r, q);
-        if (q != NULL && r->goal == HOLDER_STAY)
-            follow_queue(r, q);
-    }
+    LIST_FOR_EACH (node, &router->receivers)
+        check_queue(LIST_ITEM(node, struct receiver, node));
 }
 
 void receivers_check_access(struct queue_router *router)
@@ -639,6 +649,7 @@ struct receiver *receiver_open(const struct session *session, const struct recei
     r->poll_max_bytes = SIZE_MAX;
     list_init(&r->requests);
     list_push(&router->receivers, &r->node);
+    id_lists_push(&router->receivers_by_queue, r->owner.queue_id, &r->in_queue);
     router->receiver_count++;
     credit_open(r);
     set_selector(r, options->selector);

@@ -21,7 +21,7 @@ struct prefetch_pool {
 struct receiver {
     struct message_source source;
     struct holder_owner owner;
-    struct list node;
+    struct list node, in_queue;
     const struct session *session; /* Invalid once the receiver is closed. */
     struct receiver_options options;
     char *name; /* May be NULL. */

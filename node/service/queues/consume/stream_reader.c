@@ -295,6 +295,12 @@ static void on_run(struct env_task *task)
         destroy(r);
 }
 
+void stream_readers_check_source(struct queue_router *router, uint64_t id)
+{
+    LIST_FOR_EACH (node, id_lists_find(&router->stream_readers_by_source, id))
+        wake(LIST_ITEM(node, struct stream_reader, in_source));
+}
+
 void stream_readers_check(struct queue_router *router)
 {
     LIST_FOR_EACH (node, &router->stream_readers)
@@ -331,6 +337,7 @@ static bool close_source(struct message_source *s, struct source_req *req, sourc
     (void)req, (void)cb;
     stop(r);
     list_remove(&r->node);
+    id_lists_remove(&r->router->stream_readers_by_source, r->source_id, &r->in_source);
     fair_hold_close(&r->slot);
     fair_hold_close(&r->memory);
     r->is_closed = true;
@@ -357,6 +364,7 @@ static void find_topic(struct stream_reader *r)
     const struct metadata *m = router_metadata(r->router);
     const struct queue_meta *stream = metadata_queue_by_id(m, r->options.queue_id);
     const struct topic_meta *topic = r->options.topic != NULL ? metadata_topic(m, r->options.topic) : NULL;
+    r->source_id = topic != NULL ? topic->partitions[0].raft_group_id : r->options.queue_id;
     if (topic != NULL && (!topic->internal || topic_holds_events(topic)))
         memcpy(r->topic_id, topic->id, sizeof r->topic_id);
     else if (stream != NULL)
@@ -381,6 +389,7 @@ struct message_source *stream_reader_open(const struct session *session,
         find_topic(r);
     r->id = ++r->router->last_id;
     list_push(&r->router->stream_readers, &r->node);
+    id_lists_push(&r->router->stream_readers_by_source, r->source_id, &r->in_source);
     if (options->start == STREAM_START_AGE) {
         r->options.start = STREAM_START_TIME;
         r->options.start_at = max_i64(cluster_time_ms(session->service->cluster) - options->start_at, 0);

@@ -12,7 +12,8 @@
 struct stream_reader {
     struct message_source source;
     struct queue_router *router;
-    struct list node;
+    struct list node, in_source;
+    uint64_t source_id; /* The id of its stream, or of the first Raft group of its topic. */
     uint64_t id; /* From the same sequence as those of holders. */
     const struct session *session;
     struct session topic_session;         /* Reads the topic, on which the client needs no right. */

@@ -33,6 +33,7 @@ struct takers {
     struct take_log *logs;
     struct list entries; /* The ended ones are first, and then the one that was confirmed longest ago. */
     size_t bytes;
+    size_t skipped_checks;
 };
 
 static struct take_log *find_log(const struct takers *all, uint64_t queue_id, uint64_t log_id)
@@ -152,7 +153,11 @@ void takers_keep_listed(struct takers *all, uint64_t queue_id, uint64_t log_id,
 
 void takers_check_queues(struct takers *all, const struct metadata *m)
 {
+    enum { LOGS_PER_CHECK = 16 }; /* The pass only frees memory, so it can be amortized. */
     struct take_log *log, *next;
+    if (++all->skipped_checks * LOGS_PER_CHECK < HASH_COUNT(all->logs))
+        return;
+    all->skipped_checks = 0;
     HASH_ITER (hh, all->logs, log, next)
         if (metadata_queue_by_id(m, log->key.queue_id) == NULL)
             remove_log(all, log);

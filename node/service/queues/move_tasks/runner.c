@@ -404,7 +404,7 @@ static void on_review(struct env_timer *timer)
         if (q == NULL || queue_active_move_task(q)->state == MOVE_TASK_CANCELING)
             async_cancel(&r->inspection.async);
     }
-    metadata_each_queue(view_metadata(runner->service), start_if_missing, runner);
+    metadata_each_queue_with_job(view_metadata(runner->service), start_if_missing, runner);
 }
 
 void move_task_runner_review(struct move_task_runner *runner)
