@@ -301,7 +301,8 @@ static void test_idle_connections_cannot_take_the_last_slots(void **state)
     static struct crowd flood;
     cluster->nodes[0]->server.overflow_max = 2; /* In proportion to max-connections. */
     /* The one user stands for several. */
-    sessions_pool(&cluster->nodes[0]->service.sessions, POOL_CONNECTIONS)->capacity *= 2;
+    fair_pool_resize(sessions_pool(&cluster->nodes[0]->service.sessions, POOL_CONNECTIONS),
+                     2 * MAX_CONNECTIONS);
     for (unsigned i = 0; i < LOGGED_IN; i++)
         local_nodes_connect(cluster, 0, &clients[i]);
     crowd_open(&flood, cluster, "attacker", TOTAL_LIMIT);
