@@ -105,6 +105,10 @@ static const struct limit_spec table[LIMIT_IDS] = {
                "use a durable queue, shorten the duplicate window, or end the open transaction"),
 
     /* Streams. */
+    FIXED(REMOVED_RUNS, "removed_runs", "gaps between messages", "partition", REJECTS, 64 * MIB, 0, 0,
+          "consume or delete the oldest messages, or use several topics"),
+    FIXED(TOPIC_QUEUES, "topic_queues", "queues or stream consumers", "topic", REJECTS, 8192, 0, 0,
+          "delete unused ones, or let them expire sooner"),
 
     /* Queues. */
 

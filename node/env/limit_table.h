@@ -59,6 +59,8 @@ enum limit_id {
     LIMIT_IDS_IN_MEMORY,
 
     /* Streams. */
+    LIMIT_REMOVED_RUNS,
+    LIMIT_TOPIC_QUEUES,
 
     /* Queues. */
 

@@ -38,8 +38,6 @@ static const struct alert_rule rules[] = {
      "Add the missing binding or an alternate exchange, or publish with the flag mandatory."},
     {"storage_quota_reached", ALERT_ON_NODE, WARNING, 0, 10000, "how-to/users-and-acls.md#limit-disk-space",
      "Consume or delete the user's messages, or raise the limit with flotilla quota set."},
-    {"topic_fragmented", ALERT_ON_NODE, WARNING, 0, 10000, "reference/alerts.md#a-topic-is-fragmented",
-     "Consume or delete the topic's oldest messages, or spread its subjects over several topics."},
     {"policy_conflict", ALERT_ON_QUEUE, WARNING, 0, 10000, "queues/policies.md#conflicts",
      "Change the policy or its pattern, or give the queue its own value of that setting."},
     {"queue_backlog", ALERT_ON_QUEUE, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",

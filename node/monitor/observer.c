@@ -8,7 +8,6 @@
 #include "node/partition/extension.h"
 #include "node/partition/metrics.h"
 #include "node/partition/partition.h"
-#include "node/partition/removal/removal.h"
 #include "node/queue/runtime.h"
 #include "node/queue/runtime_figures.h"
 #include "node/service/assembly/queue_router.h"
@@ -312,27 +311,6 @@ static void add_policy_conflict(void *data, const struct queue_meta *q)
     add_condition(list, "policy_conflict", &names, "%s", outcome.conflict);
 }
 
-static void find_most_fragmented(void *data, struct partition *p)
-{
-    const struct partition **worst = data;
-    if (partition_leader_term(p) != 0 &&
-        (*worst == NULL || partition_removed_runs(p) > partition_removed_runs(*worst)))
-        *worst = p;
-}
-
-static void add_fragmentation(const struct service *s, struct condition_list *list)
-{
-    enum { ALERT_RUNS = REMOVED_RUNS_MAX / 2 };
-    const struct partition *worst = NULL;
-    /* The gauge spares a healthy node the visit of every partition. */
-    if (metrics_gauge_sum(s->metrics, "flotilla_cleaner_removed_runs") >= ALERT_RUNS)
-        broker_each_partition(s->broker, find_most_fragmented, &worst);
-    if (worst != NULL && partition_removed_runs(worst) >= ALERT_RUNS)
-        add_condition(list, "topic_fragmented", NULL,
-                      "partition %s has %" PRIu64 " gaps between its messages, and rejects new ones at %d",
-                      partition_name(worst), partition_removed_runs(worst), REMOVED_RUNS_MAX);
-}
-
 static void list_conditions(const struct observer *o, struct condition_list *list)
 {
     const struct problem_list *problems = &o->status.problems;
@@ -353,7 +331,6 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
     const char *rejection = storage_quota_last_rejection(o->service, DEAD_LETTER_WINDOW_MS);
     if (rejection != NULL)
         add_condition(list, "storage_quota_reached", NULL, "%s", rejection);
-    add_fragmentation(o->service, list);
     queue_runtime_each_obstacle(o->service->queue_runtime, add_obstacles, list);
     queue_runtime_each_drop(o->service->queue_runtime, DEAD_LETTER_WINDOW_MS, add_drop, list);
     for (const struct watched *w = o->watched; w != NULL; w = w->hh.next) {

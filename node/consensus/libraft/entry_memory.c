@@ -9,7 +9,8 @@ enum {
     MIN_SHARE_BYTES = 4 << 10,
     /* A snapshot should cost at most a quarter of the bytes that were appended since the previous one. */
     APPENDED_PER_SNAPSHOT = 4,
-    /* A snapshot is postponed only until memory use reaches this multiple of the Raft group's own budget. */
+    /* A snapshot is postponed only until memory use reaches this multiple of the Raft group's own budget, or
+     * the size of the snapshot. The cost of an append thus does not grow with the state. */
     BUDGETS_MAX = 4,
     /* Expired entries are worth a snapshot once a Raft group holds this part of its own budget. */
     BUSY_PART = 32,
@@ -44,7 +45,7 @@ bool entry_memory_needs_snapshot(const struct libraft *lr)
     if (lr->applied_bytes <= budget / 2)
         return false;
     return lr->applied_bytes > amortized_bytes ||
-           lr->applied_bytes > BUDGETS_MAX * lr->group->entry_memory_bytes;
+           lr->applied_bytes > max_u64(BUDGETS_MAX * lr->group->entry_memory_bytes, lr->snapshot_bytes);
 }
 
 void entry_memory_add(struct libraft *lr, size_t size)

@@ -4,10 +4,12 @@
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
+#include <stdlib.h>
 
 enum {
     LOG_BYTES_MIN = 1 << 20, /* A smaller log is not worth a command, unless its segments are smaller. */
     INTERVAL_MAX_MS = 60 * 60 * 1000,
+    COPIED_PER_FREED = 3, /* The most records that a rewrite copies for each one that it frees. */
 };
 
 /* ---- the command ---- */
@@ -37,7 +39,7 @@ bool reclaim_is_wanted(const struct partition *p)
     /* A further command would make the replicas wait for its snapshot too. */
     if (raft_group_durable_snapshot_index(p->group) < r->reclaim_index)
         return false;
-    if (r->state.has_erasure)
+    if (r->state.erased.runs > 0)
         return true;
     return r->state.unreclaimed > 0 && p->cleaner.pass == NULL &&
            (env_now_ns(p->broker->env) - r->reclaim_ns >= INTERVAL_MAX_MS * NS_PER_MS ||
@@ -77,14 +79,58 @@ static enum log_verdict judge(void *data, const struct batch_header *header, con
     return status == ERR_TOO_LARGE ? LOG_TOO_LARGE : verdict;
 }
 
-/* Retention deletes the segments at the start of the log without reading them, but later than an erasure
- * should take. */
+static bool is_worth_rewriting(const struct pass *pass, int64_t first, int64_t end)
+{
+    const struct partition *p = pass->partition;
+    const uint64_t removed = offset_set_count(&pass->removed, first, end);
+    const uint64_t fresh = removed - min_u64(removed, offset_set_count(&p->removals.freed, first, end));
+    if (offset_set_count(&pass->erased, first, end) > 0 || (fresh > 0 && first < pass->thorough_end))
+        return true;
+    /* Retention deletes the segments at the start of the log without reading them. */
+    return fresh > 0 && end > partition_first_offset(p) &&
+           removed + COPIED_PER_FREED * fresh >= (uint64_t)partition_count_offsets(p, first, end);
+}
+
 static bool is_unaffected(void *data, int64_t first, int64_t end)
 {
-    const struct pass *pass = data;
-    const struct partition *p = pass->partition;
-    return offset_set_from(&pass->removed, first).first >= end ||
-           (end <= partition_first_offset(p) && first >= p->removals.state.erased_end);
+    struct pass *pass = data;
+    if (is_worth_rewriting(pass, first, end))
+        return false;
+    offset_set_add(&pass->spared, first, end);
+    return true;
+}
+
+/* Segments only merge, so the counts of their parts add up. */
+static void note_freed(const struct pass *pass)
+{
+    struct offset_set *freed = &pass->partition->removals.freed;
+    size_t count;
+    struct log_segment_summary *segments = log_summarize(raft_group_log(pass->partition->group), &count);
+    for (size_t i = 0; i < count && segments[i].end_offset <= pass->rewrite.below_offset; i++) {
+        const int64_t first = segments[i].base_offset, end = segments[i].end_offset;
+        const uint64_t removed = offset_set_count(&pass->removed, first, end);
+        if (removed == 0 || offset_set_has(&pass->spared, first))
+            continue;
+        offset_set_remove(freed, first, end);
+        offset_set_add(freed, first, first + (int64_t)removed);
+    }
+    free(segments);
+}
+
+/* Returns the work from `offset` on to the replica. A later command's set includes that of the pass. */
+static void return_rest(struct pass *pass, int64_t offset)
+{
+    struct removals *r = &pass->partition->removals;
+    if (r->reclaimable.runs == 0 && offset < offset_set_end(&pass->removed)) {
+        offset_set_remove(&pass->removed, 0, offset);
+        offset_set_move(&r->reclaimable, &pass->removed);
+    }
+    if (offset < pass->thorough_end)
+        r->thorough_end = max_i64(r->thorough_end, pass->thorough_end);
+    offset_set_remove(&pass->erased, 0, offset);
+    offset_set_move(&r->erasable, &pass->erased);
+    offset_set_clear(&pass->removed);
+    offset_set_clear(&pass->spared);
 }
 
 static void on_rewritten(struct log_rewrite_req *req, int status)
@@ -93,9 +139,9 @@ static void on_rewritten(struct log_rewrite_req *req, int status)
     struct partition *p = pass->partition;
     if (status == 0)
         status = pass->is_canceled ? ERR_CANCELED : pass->filter.status;
-    if (status == 0)
-        offset_set_remove(&pass->removed, 0, req->below_offset);
-    offset_set_move(&p->removals.reclaimable, &pass->removed);
+    if (status == 0 && partition_is_running(p))
+        note_freed(pass);
+    return_rest(pass, status == 0 ? req->below_offset : 0);
     if (req->written_bytes > 0 && p->extension != NULL)
         p->extension->compacted(p->extension_state);
     pass->cb(pass, status);
@@ -105,6 +151,9 @@ void reclaim_start(struct pass *pass)
 {
     struct partition *p = pass->partition;
     offset_set_move(&pass->removed, &p->removals.reclaimable);
+    offset_set_move(&pass->erased, &p->removals.erasable);
+    pass->thorough_end = p->removals.thorough_end;
+    p->removals.thorough_end = 0;
     pass->rewrite = pass_rewrite_request(pass, below_offset(p));
     pass->rewrite.filter = judge;
     pass->rewrite.is_unaffected = is_unaffected;

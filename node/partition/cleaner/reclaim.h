@@ -1,6 +1,6 @@
 /* Frees the disk space of removed records (removal/removal.h). The leader proposes a RECLAIM command, which
- * seals the active segment and forces a snapshot. Each replica then rewrites the segments that have removed
- * records. This header is private to the cleaner. */
+ * seals the active segment and forces a snapshot. Each replica then rewrites the segments that have an erased
+ * record or many removed ones. This header is private to the cleaner. */
 #ifndef PARTITION_CLEANER_RECLAIM_H
 #define PARTITION_CLEANER_RECLAIM_H
 

@@ -1,5 +1,5 @@
-/* A set of offsets, stored as runs that neither overlap nor touch. The runs are in sorted chunks, like the
- * leaves of a B-tree, so a run takes 16 to 32 bytes and a search takes logarithmic time.
+/* A set of offsets, stored as runs that neither overlap nor touch. The runs are encoded in small chunks of a
+ * search tree, so a short run takes about 3 bytes, and a query or change takes logarithmic time.
  *
  * A zeroed struct is an empty set. Queries change nothing, so a worker may run them on a constant set. Every
  * `end` is exclusive, and a range that ends at or before its `first` is empty. */
@@ -10,6 +10,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct bytes;
+struct reader;
+
 struct offset_run {
     int64_t first, end;
 };
@@ -17,14 +20,14 @@ struct offset_run {
 struct offset_set {
     uint64_t runs;                /* Read-only. */
     uint64_t offsets;             /* Read-only. */
-    struct offset_chunk **chunks; /* private from here */
-    size_t chunk_count, chunk_capacity;
+    struct offset_chunk *root; /* private from here */
+    uint64_t random;
 };
 
 void offset_set_clear(struct offset_set *s);
 void offset_set_add(struct offset_set *s, int64_t first, int64_t end);
 void offset_set_remove(struct offset_set *s, int64_t first, int64_t end);
-/* `to` must be empty. */
+/* Replaces the content of `to`. */
 void offset_set_copy(struct offset_set *to, const struct offset_set *from);
 /* Adds all offsets of `from` to `to`, and empties `from`. The time depends on the smaller set. */
 void offset_set_move(struct offset_set *to, struct offset_set *from);
@@ -39,8 +42,12 @@ int64_t offset_set_skip(const struct offset_set *s, int64_t offset);
 int64_t offset_set_end(const struct offset_set *s); /* Returns the end of the last run, or 0. */
 uint64_t offset_set_count(const struct offset_set *s, int64_t first, int64_t end);
 
-/* Returns the runs of one chunk, or NULL after the last. It visits a whole set without a search. */
-const struct offset_run *offset_set_chunk(const struct offset_set *s, size_t index, unsigned *count);
+/* Appends a set without negative offsets, mostly by copying. Equal sets give equal bytes. */
+void offset_set_encode(const struct offset_set *s, struct bytes *out);
+/* Both read an encoded set, and fail the reader if it is invalid. The first adds its offsets to `to`, and the
+ * second those of `from` that it lacks. */
+void offset_set_decode(struct offset_set *to, struct reader *r);
+void offset_set_add_difference(struct offset_set *to, const struct offset_set *from, struct reader *r);
 
 static inline bool offset_set_has(const struct offset_set *s, int64_t offset)
 {

@@ -3,6 +3,7 @@
 
 #include "node/base/assert.h"
 #include "node/cluster/role.h"
+#include "node/env/limit_usage.h"
 #include "node/partition/internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -10,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { RETRY_MS = 50 };
+enum { RETRY_MS = 50, THOROUGH_INTERVAL_MS = 7 * 24 * 60 * 60 * 1000 };
 
 #define OBSERVERS_CALL(p, callback, ...)                                                                     \
     LIST_FOR_EACH (node_, &(p)->removals.observers) {                                                        \
@@ -53,9 +54,14 @@ bool partition_has_removals(const struct partition *p)
     return p->removals.state.removed.runs + p->removals.ahead.runs > 0;
 }
 
-uint64_t partition_removed_runs(const struct partition *p)
+const struct offset_set *partition_removed_offsets(const struct partition *p)
 {
-    return p->removals.state.removed.runs;
+    return &p->removals.state.removed;
+}
+
+static void report_runs(const struct partition *p)
+{
+    limit_report(p->broker->env, LIMIT_REMOVED_RUNS, p, p->removals.state.removed.runs);
 }
 
 int64_t partition_skip_removed(const struct partition *p, enum removal_view view, int64_t offset)
@@ -92,7 +98,8 @@ int64_t partition_next_removed(const struct partition *p, enum removal_view view
 bool partition_may_remove(const struct partition *p, int64_t first, int64_t end)
 {
     uint64_t runs = p->removals.state.removed.runs + uncommitted(p, REMOVALS_AHEAD)->runs;
-    return runs < REMOVED_RUNS_MAX + REMOVED_RUNS_MAX / 8 ||
+    uint64_t limit = limit_value(p->broker->env, LIMIT_REMOVED_RUNS);
+    return runs < limit + limit / 8 ||
            partition_next_removed(p, REMOVALS_AHEAD, first - 1) <= end;
 }
 
@@ -158,7 +165,8 @@ static void end_term(struct partition *p)
     offset_set_clear(&r->staged_silent);
     r->mark.size = 0;
     r->is_mark_staged = r->replaces_silent = false;
-    r->staged_erased_end = r->checked_first_offset = 0;
+    offset_set_clear(&r->staged_erased);
+    r->checked_first_offset = 0;
     env_task_stop(p->broker->env, &r->propose);
     env_timer_stop(p->broker->env, &r->retry);
     finish_waits(p, &r->waits, ERR_NOT_LEADER);
@@ -188,9 +196,9 @@ static int propose_entry(struct partition *p)
     struct bytes bytes = {0};
     int64_t end = 0;
     if (r->staged_silent.runs > REMOVAL_ENTRY_RUNS_MAX) /* No removal may precede its cause. */
-        (void)removal_entry_encode(&(struct offset_set){0}, &no_mark, 0, &bytes);
+        (void)removal_entry_encode(&(struct offset_set){0}, &no_mark, NULL, &bytes);
     else
-        end = removal_entry_encode(&r->staged, r->is_mark_staged ? &r->mark : &no_mark, r->staged_erased_end,
+        end = removal_entry_encode(&r->staged, r->is_mark_staged ? &r->mark : &no_mark, &r->staged_erased,
                                    &bytes);
     int64_t silent_end = removal_entry_add_silent(&r->staged_silent, r->replaces_silent, &bytes);
     struct proposed_entry *entry = memory_zalloc(sizeof *entry);
@@ -207,7 +215,7 @@ static int propose_entry(struct partition *p)
     r->replaces_silent = false;
     if (end == INT64_MAX) {
         r->is_mark_staged = false;
-        r->staged_erased_end = 0;
+        offset_set_clear(&r->staged_erased);
         list_move(&r->waits, &entry->waits);
     }
     return 0;
@@ -220,7 +228,7 @@ static void on_retry(struct env_timer *timer)
 
 static bool has_work(const struct removals *r)
 {
-    return r->staged.runs > 0 || r->staged_erased_end > 0 || !list_empty(&r->waits);
+    return r->staged.runs > 0 || r->staged_erased.runs > 0 || !list_empty(&r->waits);
 }
 
 int removals_propose(struct partition *p)
@@ -270,7 +278,7 @@ int partition_erase(struct partition *p, int64_t first, int64_t end)
     int status = partition_remove(p, first, end);
     if (status != 0)
         return status;
-    r->staged_erased_end = max_i64(r->staged_erased_end, min_i64(end, raft_group_next_offset(p->group)));
+    offset_set_add(&r->staged_erased, first, min_i64(end, raft_group_next_offset(p->group)));
     env_defer(p->broker->env, &r->propose, on_propose);
     return 0;
 }
@@ -317,11 +325,9 @@ int removals_admit(struct partition *p, struct produce_req *req)
     const struct removals *r = &p->removals;
     /* The batch must not overtake removals that the Raft group has rejected. */
     int status = env_timer_running(&r->retry) ? removals_propose(p) : 0;
-    if (status != 0 || r->state.removed.runs < REMOVED_RUNS_MAX)
+    if (status != 0 || limit_admits(p->broker->env, LIMIT_REMOVED_RUNS, r->state.removed.runs + 1))
         return status;
-    return produce_fail(req, ERR_OVERLOADED,
-                        "the topic has %d gaps between its messages, which is the limit; delete old messages",
-                        REMOVED_RUNS_MAX);
+    return produce_fail(req, ERR_LIMIT_REACHED, "%s", limit_message(p->broker->env, LIMIT_REMOVED_RUNS));
 }
 
 /* ---- freeing the disk ---- */
@@ -339,11 +345,19 @@ int64_t removals_wanted_start(struct partition *p)
 void removals_apply_reclaim(struct partition *p, int64_t offset)
 {
     struct removals *r = &p->removals;
+    offset_set_copy(&r->reclaimable, &r->state.removed);
+    offset_set_move(&r->erasable, &r->state.erased);
+    OFFSET_SET_FOR_EACH (run, &r->erasable, 0, p->start_offset) /* The state may have dropped them. */
+        offset_set_add(&r->reclaimable, run.first, run.end);
     removal_state_apply_reclaim(&r->state);
-    offset_set_move(&r->reclaimable, &r->recent);
     r->reclaim_index = r->applied_index;
     r->reclaim_offset = offset;
     r->reclaim_ns = env_now_ns(p->broker->env);
+    /* A segment's few removed records can be most of its bytes. */
+    if (r->reclaim_ns - r->thorough_ns >= THOROUGH_INTERVAL_MS * NS_PER_MS) {
+        r->thorough_ns = r->reclaim_ns;
+        r->thorough_end = offset;
+    }
 }
 
 /* ---- events ---- */
@@ -352,9 +366,6 @@ static void on_added(void *data, struct offset_run run)
 {
     struct partition *p = data;
     struct removals *r = &p->removals;
-    /* With its neighbours, so that `recent` never has more runs than the state. */
-    struct offset_run merged = offset_set_from(&r->state.removed, run.first);
-    offset_set_add(&r->recent, merged.first, merged.end);
     offset_set_remove(&r->ahead, run.first, run.end);
     run.first = max_i64(run.first, start_of(p));
     if (run.first < run.end)
@@ -368,6 +379,7 @@ void removals_apply_entry(struct partition *p, uint64_t index, const void *entry
     if (removal_state_apply(&r->state, entry, size, p->start_offset, on_added, p) != 0)
         raft_group_fail(p->group, ERR_CORRUPT, "a committed removal cannot be decoded");
     offset_set_remove(&r->ahead, 0, p->start_offset);
+    report_runs(p);
 }
 
 void removals_apply_start(struct partition *p)
@@ -377,6 +389,8 @@ void removals_apply_start(struct partition *p)
     removal_state_apply_start(&r->state, p->start_offset);
     if (r->state.removed.runs < runs)
         r->dropped_end = p->start_offset;
+    offset_set_remove(&r->freed, 0, p->start_offset);
+    report_runs(p);
 }
 
 void removals_apply_batch(struct partition *p, const struct batch_header *header, const struct slice *batch)
@@ -390,10 +404,13 @@ void removals_note_restore(struct partition *p)
     /* The only replica of a partition can have lost its last records, whose offsets are then skipped. */
     offset_set_remove(&r->state.removed, p->high_watermark, INT64_MAX);
     offset_set_remove(&r->state.silent, p->high_watermark, INT64_MAX);
+    offset_set_remove(&r->state.erased, p->high_watermark, INT64_MAX);
+    report_runs(p);
     r->state.erased_end = min_i64(r->state.erased_end, p->high_watermark);
     /* A replica does not store which runs it has reclaimed. */
-    offset_set_clear(&r->recent);
-    offset_set_clear(&r->reclaimable);
+    offset_set_clear(&r->freed);
+    offset_set_clear(&r->erasable);
+    r->thorough_end = r->state.erased_end;
     offset_set_copy(&r->reclaimable, &r->state.removed);
     r->applied_index = r->reclaim_index = 0;
     r->reclaim_offset = 0;
@@ -427,7 +444,7 @@ void removals_init(struct partition *p)
     list_init(&p->removals.observers);
     list_init(&p->removals.waits);
     list_init(&p->removals.finished);
-    p->removals.reclaim_ns = env_now_ns(p->broker->env);
+    p->removals.reclaim_ns = p->removals.thorough_ns = env_now_ns(p->broker->env);
 }
 
 void removals_close(struct partition *p)
@@ -436,6 +453,8 @@ void removals_close(struct partition *p)
     ASSERT(list_empty(&r->observers) && list_empty(&r->waits) && list_empty(&r->finished));
     end_term(p);
     removal_state_clear(&r->state);
-    offset_set_clear(&r->recent);
+    report_runs(p);
+    offset_set_clear(&r->freed);
+    offset_set_clear(&r->erasable);
     offset_set_clear(&r->reclaimable);
 }

@@ -49,12 +49,10 @@ static inline int64_t partition_first_offset(const struct partition *p)
     return partition_next_kept(p, REMOVALS_COMMITTED, 0);
 }
 
-/* A partition with this many separate runs of removed offsets rejects new batches. */
-enum { REMOVED_RUNS_MAX = 4 * 1024 * 1024 };
-uint64_t partition_removed_runs(const struct partition *p);
+/* Returns the committed set, without skips. At LIMIT_REMOVED_RUNS, the partition rejects new batches. */
+const struct offset_set *partition_removed_offsets(const struct partition *p);
 /* Returns false if removing these offsets would add a run to a set that is an eighth above that limit. The
- * caller must then reject or delay what causes the removal, because the snapshot must fit into one message.
- */
+ * caller must then reject or delay what causes the removal. */
 bool partition_may_remove(const struct partition *p, int64_t first, int64_t end);
 
 /* A value that the leader stores with its removals, such as the offset up to which it has enforced limits. */

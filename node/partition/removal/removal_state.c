@@ -8,6 +8,7 @@ void removal_state_clear(struct removal_state *s)
 {
     offset_set_clear(&s->removed);
     offset_set_clear(&s->silent);
+    offset_set_clear(&s->erased);
     *s = (struct removal_state){0};
 }
 
@@ -30,26 +31,21 @@ static int64_t get_number(struct reader *r, int64_t highest)
 static void put_runs(struct bytes *out, const struct offset_set *runs, int64_t end)
 {
     int64_t previous = 0;
-    /* A snapshot encodes millions of runs on the event loop. */
-    const struct offset_run *run;
-    unsigned count;
-    for (size_t chunk = 0; (run = offset_set_chunk(runs, chunk, &count)) != NULL && run->first < end;
-         chunk++) {
-        const size_t reserved = 2 * (size_t)count * VARINT_MAX_SIZE;
-        unsigned char *const start = bytes_extend(out, reserved), *at = start;
-        for (; count > 0 && run->first < end; count--, previous = run++->end)
-            at = varint_store(varint_store(at, run->first - previous), run->end - run->first);
-        out->size -= reserved - (size_t)(at - start);
+    OFFSET_SET_FOR_EACH (run, runs, 0, end) {
+        put_number(out, run.first - previous);
+        put_number(out, run.end - run.first);
+        previous = run.end;
     }
 }
 
-static void put_body(struct bytes *out, int64_t erased_end, const struct removal_mark *mark,
-                     const struct offset_set *runs, int64_t end)
+static void put_head(struct bytes *out, const struct offset_set *erased, const struct removal_mark *mark)
 {
-    put_number(out, erased_end);
+    const bool erases = erased != NULL && erased->runs > 0;
+    put_number(out, erases);
+    if (erases)
+        offset_set_encode(erased, out);
     put_number(out, (int64_t)mark->size);
     bytes_append(out, mark->bytes, mark->size);
-    put_runs(out, runs, end);
 }
 
 /* An empty run ends the body. */
@@ -63,18 +59,17 @@ static void put_silent(struct bytes *out, const struct offset_set *silent, bool 
     put_runs(out, silent, end);
 }
 
-/* Returns true if the body erases. */
-static bool get_head(struct reader *r, struct removal_state *s)
+static void get_head(struct reader *r, struct removal_state *s)
 {
-    int64_t erased_end = get_number(r, INT64_MAX);
+    if (get_number(r, true) != 0)
+        offset_set_decode(&s->erased, r);
     size_t size = (size_t)get_number(r, REMOVAL_MARK_MAX);
     const void *mark = reader_bytes(r, size);
-    s->erased_end = max_i64(s->erased_end, erased_end);
+    s->erased_end = max_i64(s->erased_end, offset_set_end(&s->erased));
     if (size > 0 && !r->failed) {
         s->mark = (struct removal_mark){.size = size};
         memcpy(s->mark.bytes, mark, size);
     }
-    return erased_end > 0;
 }
 
 /* Replaces the preceding run with the next one. Returns false after the last, or after an error. */
@@ -107,12 +102,13 @@ static int64_t fitting_end(const struct offset_set *runs)
 }
 
 int64_t removal_entry_encode(const struct offset_set *runs, const struct removal_mark *mark,
-                             int64_t erased_end, struct bytes *out)
+                             const struct offset_set *erased, struct bytes *out)
 {
     static const struct removal_mark no_mark;
     int64_t end = fitting_end(runs);
     bytes_put_u8(out, REMOVAL_ENTRY_FORMAT);
-    put_body(out, erased_end, end == INT64_MAX ? mark : &no_mark, runs, end);
+    put_head(out, end == INT64_MAX ? erased : NULL, end == INT64_MAX ? mark : &no_mark);
+    put_runs(out, runs, end);
     return end;
 }
 
@@ -129,7 +125,7 @@ int removal_state_apply(struct removal_state *s, const void *entry, size_t size,
     struct reader r;
     reader_init(&r, entry, size);
     (void)reader_u8(&r);
-    s->has_erasure |= get_head(&r, s);
+    get_head(&r, s);
     for (struct offset_run run = {0}; get_run(&r, &run);) {
         for (int64_t at = max_i64(run.first, start_offset);
              (at = offset_set_skip(&s->removed, at)) < run.end;) {
@@ -147,7 +143,7 @@ int removal_state_apply(struct removal_state *s, const void *entry, size_t size,
 void removal_state_apply_reclaim(struct removal_state *s)
 {
     s->unreclaimed = 0;
-    s->has_erasure = false;
+    offset_set_clear(&s->erased);
 }
 
 void removal_state_apply_start(struct removal_state *s, int64_t start_offset)
@@ -164,9 +160,10 @@ void removal_state_encode(const struct removal_state *s, struct bytes *out)
         s->unreclaimed == 0)
         return;
     put_number(out, (int64_t)s->unreclaimed);
-    put_number(out, s->has_erasure);
-    put_body(out, s->erased_end, &s->mark, &s->removed, INT64_MAX);
-    put_silent(out, &s->silent, false, INT64_MAX);
+    put_number(out, s->erased_end);
+    put_head(out, &s->erased, &s->mark);
+    offset_set_encode(&s->removed, out);
+    offset_set_encode(&s->silent, out);
 }
 
 int removal_state_decode(struct removal_state *s, const void *data, size_t size)
@@ -177,10 +174,9 @@ int removal_state_decode(struct removal_state *s, const void *data, size_t size)
     struct reader r;
     reader_init(&r, data, size);
     s->unreclaimed = (uint64_t)get_number(&r, INT64_MAX);
-    s->has_erasure = get_number(&r, true) != 0;
-    (void)get_head(&r, s);
-    for (struct offset_run run = {0}; get_run(&r, &run);)
-        offset_set_add(&s->removed, run.first, run.end);
-    get_silent(&r, s);
+    s->erased_end = get_number(&r, INT64_MAX);
+    get_head(&r, s);
+    offset_set_decode(&s->removed, &r);
+    offset_set_decode(&s->silent, &r);
     return r.failed ? ERR_CORRUPT : 0;
 }

@@ -14,7 +14,7 @@ struct removal_state {
     int64_t erased_end; /* The offset after the highest erased one, or 0. */
     /* Both describe the removals since the last RECLAIM command. */
     uint64_t unreclaimed;
-    bool has_erasure;
+    struct offset_set erased;
 };
 
 void removal_state_clear(struct removal_state *s);
@@ -27,9 +27,9 @@ static inline bool removal_is_entry(const void *entry, size_t size)
 }
 
 /* Appends an entry with the first runs of `runs`, and returns the end of the last one, or INT64_MAX if the
- * entry has all of them. Only then does it have `mark` too, unless that is empty. */
+ * entry has all of them. Only then does it have `mark` and `erased` too, which may be NULL. */
 int64_t removal_entry_encode(const struct offset_set *runs, const struct removal_mark *mark,
-                             int64_t erased_end, struct bytes *out);
+                             const struct offset_set *erased, struct bytes *out);
 /* Ends that entry with the first runs of `silent`, and returns their end likewise. With `replaces`, they
  * replace the state's silent offsets instead of joining them. */
 int64_t removal_entry_add_silent(const struct offset_set *silent, bool replaces, struct bytes *out);

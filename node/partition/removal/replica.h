@@ -11,9 +11,12 @@ struct removals {
     int64_t
         dropped_end; /* The set has dropped runs below this offset, which is at most the log start offset. */
 
-    /* For the cleaner (cleaner/reclaim.c). Each set has runs that this replica's files may still contain. */
-    struct offset_set recent;      /* Those that were applied after the last RECLAIM command. */
-    struct offset_set reclaimable; /* The earlier ones, except those that a pass has taken. */
+    /* For the cleaner (cleaner/reclaim.c). A pass takes the first two sets. */
+    struct offset_set reclaimable; /* The removed offsets as of the last RECLAIM command. */
+    struct offset_set erasable; /* The erased ones that the files may still contain. */
+    struct offset_set freed; /* Has as many offsets of each segment as its last rewrite has left out. */
+    int64_t thorough_end; /* Below it, one removed record is a reason to rewrite a segment. */
+    uint64_t thorough_ns; /* When that last applied to the whole log. */
     uint64_t applied_index;        /* Of the last removal. */
     uint64_t reclaim_index;        /* A snapshot at this index has all reclaimable runs. */
     int64_t reclaim_offset;        /* The last RECLAIM command has sealed the segments below it. */
@@ -27,7 +30,7 @@ struct removals {
     bool is_mark_staged;
     struct offset_set staged_silent;
     bool replaces_silent; /* The next entry drops the earlier silent offsets. */
-    int64_t staged_erased_end;
+    struct offset_set staged_erased;
     struct list waits; /* Those whose entry is not proposed yet. */
     struct env_task propose;
     struct env_timer retry;

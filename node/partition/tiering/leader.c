@@ -179,7 +179,7 @@ static bool awaits_erasure(const struct partition *p)
     const struct removals *r = &p->removals;
     return remote_log_is_empty(&p->tiering.log) && partition_has_removals(p) &&
            r->state.erased_end > partition_start_offset(p) &&
-           (r->state.has_erasure || p->cleaner.pass != NULL ||
+           (r->state.erased.runs > 0 || p->cleaner.pass != NULL ||
             offset_set_from(&r->reclaimable, partition_start_offset(p)).first < r->state.erased_end);
 }
 

@@ -285,7 +285,7 @@ static void skip_unaffected(struct rewrite *r)
 
     while (req->is_unaffected != NULL && stop_reason(r) == 0 && r->next_index < r->end_index) {
         const struct segment *s = log_segment_of_index(r->log, r->next_index);
-        if (s->end.position <= MERGE_SMALL_BYTES ||
+        if ((s->end.position <= MERGE_SMALL_BYTES && s->end.position <= r->log->options.segment_bytes / 2) ||
             !req->is_unaffected(req->data, s->header.base_offset, s->end.offset))
             return;
         r->next_index = s->end.index;

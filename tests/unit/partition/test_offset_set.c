@@ -72,7 +72,7 @@ static void test_large_removal_has_its_mark_in_the_last_entry(void **state)
     for (; staged.runs > 0; entries++) {
         struct bytes entry = {0};
         assert_int_equal(s.mark.size, 0);
-        offset_set_remove(&staged, 0, removal_entry_encode(&staged, &mark, 0, &entry));
+        offset_set_remove(&staged, 0, removal_entry_encode(&staged, &mark, NULL, &entry));
         assert_int_equal(removal_state_apply(&s, entry.data, entry.size, 0, count_added, &added), 0);
         bytes_close(&entry);
     }
@@ -90,7 +90,7 @@ static void apply_silent(struct removal_state *s, int64_t offset, bool replaces)
     struct offset_set runs = {0};
     struct bytes entry = {0};
     offset_set_add(&runs, offset, offset + 1);
-    removal_entry_encode(&runs, &(struct removal_mark){0}, 0, &entry);
+    removal_entry_encode(&runs, &(struct removal_mark){0}, NULL, &entry);
     assert_int_equal(removal_entry_add_silent(&runs, replaces, &entry), INT64_MAX);
     assert_int_equal(removal_state_apply(s, entry.data, entry.size, 0, NULL, NULL), 0);
     bytes_close(&entry);
@@ -125,6 +125,27 @@ static void test_malformed_entries_are_rejected(void **state)
     assert_int_equal(s.removed.runs, 0);
 }
 
+static void test_scattered_runs_take_a_byte_each_and_give_their_difference(void **state)
+{
+    struct offset_set s = {0}, difference = {0};
+    struct bytes encoded = {0};
+    struct reader r;
+    (void)state;
+    for (int64_t i = 0; i < OFFSETS; i++)
+        offset_set_add(&s, i * 7919 % OFFSETS * 3, i * 7919 % OFFSETS * 3 + 1);
+    offset_set_encode(&s, &encoded);
+    assert_in_range(encoded.size, OFFSETS, OFFSETS + 3);
+    offset_set_add(&s, 300, 309);
+    offset_set_remove(&s, 900, INT64_MAX);
+    reader_init(&r, encoded.data, encoded.size);
+    offset_set_add_difference(&difference, &s, &r);
+    assert_true(!r.failed && reader_left(&r) == 0);
+    assert_true(difference.runs == 3 && difference.offsets == 6 && offset_set_end(&difference) == 309);
+    bytes_close(&encoded);
+    offset_set_clear(&difference);
+    offset_set_clear(&s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -132,6 +153,7 @@ int main(void)
         cmocka_unit_test(test_large_removal_has_its_mark_in_the_last_entry),
         cmocka_unit_test(test_silent_offsets_survive_a_snapshot_until_they_are_replaced),
         cmocka_unit_test(test_malformed_entries_are_rejected),
+        cmocka_unit_test(test_scattered_runs_take_a_byte_each_and_give_their_difference),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,37 +1,24 @@
 /* Tests the pacing and the limit of a topic that has many runs of removed records. */
+#include "node/env/limit_usage.h"
 #include "node/queue/stream/stream_call.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/app/removal/fixture.h"
 
-static bool alerts_name_the_partition(void)
-{
-    CALL("listAlerts", "{}");
-    char *text = json_dumps(result, 0);
-    bool is_named = strstr(text, "topic_fragmented") != NULL && strstr(text, "t/0") != NULL;
-    free(text);
-    return is_named;
-}
-
-/* The test raises only the count, because millions of runs would take long. */
-static void test_alert_precedes_the_limit_of_runs(void **state)
+static void test_limit_of_runs_is_reported_and_rejects_batches(void **state)
 {
     (void)state;
-    enum { HALF = 2 * 1024 * 1024 };
+    struct produce_req req = {0};
     open_topic(13, SMALL_SEGMENTS);
     write_batches(1);
-    struct partition *p = replica(leader());
-    p->removals.state.removed.runs = HALF - 1;
-    run(7000);
-    assert_false(alerts_name_the_partition());
-    p->removals.state.removed.runs = HALF;
-    run(7000);
-    assert_true(alerts_name_the_partition());
-    assert_int_equal(removals_admit(p, &(struct produce_req){0}), 0);
-    p->removals.state.removed.runs = 2 * HALF;
-    assert_int_equal(removals_admit(p, &(struct produce_req){0}), ERR_OVERLOADED);
-    p->removals.state.removed.runs = 0;
-    run(20000);
-    assert_false(alerts_name_the_partition());
+    struct env *env = local_nodes_env(&cluster, leader());
+    limit_override(env, LIMIT_REMOVED_RUNS, 2);
+    remove_range(1, 2);
+    remove_range(3, 4);
+    assert_int_equal(limit_used(env, LIMIT_REMOVED_RUNS), 2);
+    assert_int_equal(removals_admit(replica(leader()), &req), ERR_LIMIT_REACHED);
+    assert_non_null(strstr(req.message, "removed_runs"));
+    remove_range(2, 3);
+    assert_int_equal(removals_admit(replica(leader()), &req), 0);
     close_cluster();
 }
 
@@ -110,8 +97,8 @@ static void test_loss_of_interest_across_many_runs_is_paced(void **state)
     close_cluster();
 }
 
-/* These tests raise only the count too. */
-enum { TOO_MANY_RUNS = 5 * 1024 * 1024 };
+/* These tests raise only the count, because millions of runs would take long. */
+enum { TOO_MANY_RUNS = 80 * 1024 * 1024 };
 
 static void add_runs(int64_t count)
 {
@@ -125,7 +112,7 @@ static void test_full_set_rejects_only_a_delete_that_adds_a_run(void **state)
     write_batches(1);
     assert_int_equal(call_stream(STREAM_DELETE, 5), 0);
     add_runs(TOO_MANY_RUNS);
-    assert_int_equal(call_stream(STREAM_DELETE, 2), ERR_OVERLOADED);
+    assert_int_equal(call_stream(STREAM_DELETE, 2), ERR_LIMIT_REACHED);
     assert_int_equal(call_stream(STREAM_DELETE, 0), 0);
     assert_int_equal(call_stream(STREAM_DELETE, 4), 0);
     assert_int_equal(call_stream(STREAM_DELETE, 6), 0);
@@ -171,15 +158,39 @@ static void test_full_set_delays_removals_for_lack_of_interest(void **state)
     close_cluster();
 }
 
+static void test_reclaim_spares_segments_with_few_newly_removed_records(void **state)
+{
+    (void)state;
+    open_topic(9, "'segment.bytes': '1000000'");
+    value_size = LARGE_VALUE;
+    write_batches(4); /* Each fills a segment. */
+    remove_range(1, 2);
+    remove_range(11, 15);
+    remove_with(partition_erase, 31, 32);
+    run(5000);
+    assert_int_equal(count_differences(leader(), true), 1);
+    remove_range(15, 16);
+    remove_range(2, 4);
+    remove_with(partition_erase, 32, 33);
+    run(5000);
+    assert_int_equal(count_differences(leader(), true), 1);
+    replica(leader())->removals.thorough_ns -= UINT64_C(8) * 24 * 3600 * 1000 * NS_PER_MS;
+    remove_with(partition_erase, 33, 34);
+    run(5000);
+    assert_int_equal(count_differences(leader(), true), 0);
+    close_cluster();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_alert_precedes_the_limit_of_runs),
+        cmocka_unit_test(test_limit_of_runs_is_reported_and_rejects_batches),
         cmocka_unit_test(test_purge_across_many_runs_is_paced),
         cmocka_unit_test(test_loss_of_interest_across_many_runs_is_paced),
         cmocka_unit_test(test_full_set_rejects_only_a_delete_that_adds_a_run),
         cmocka_unit_test(test_full_set_delays_deliveries_of_a_work_queue_that_add_a_run),
         cmocka_unit_test(test_full_set_delays_removals_for_lack_of_interest),
+        cmocka_unit_test(test_reclaim_spares_segments_with_few_newly_removed_records),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
