@@ -129,15 +129,21 @@ static bool clients_find(const struct cluster *c, uint32_t node_id)
            is_connected_for(c, node_id, delay_ms * NS_PER_MS);
 }
 
+static bool can_serve(const struct cluster *c, const struct raft_group *group, uint32_t node_id)
+{
+    return clients_find(c, node_id) &&
+           !consensus_peer_is_loading(c->options.consensus, node_id, raft_group_id(group));
+}
+
 bool leadership_avoids_returned(const struct cluster *c, const struct raft_group *group, uint32_t node_id)
 {
-    if (clients_find(c, node_id)) {
+    if (can_serve(c, group, node_id)) {
         return false;
     }
     unsigned count;
     const uint32_t *voters = raft_group_voters(group, &count);
     for (unsigned i = 0; i < count; i++) {
-        if (voters[i] != c->self.id && clients_find(c, voters[i]) &&
+        if (voters[i] != c->self.id && can_serve(c, group, voters[i]) &&
             raft_group_replica_in_sync(group, voters[i]) && !cluster_node_draining(c, voters[i]) &&
             !cluster_node_disk_is_slow(c, voters[i])) {
             return true;
@@ -208,7 +214,7 @@ static bool is_due(struct cluster *c, struct raft_group *group, struct leader_st
         return true;
     }
     return now - led->target_in_sync_ns >= in_sync_ns && now - led->since_ns >= settled_ns &&
-           is_connected_for(c, target, link_up_ns) && clients_find(c, target);
+           is_connected_for(c, target, link_up_ns) && can_serve(c, group, target);
 }
 
 static void check_replica(struct cluster *c, struct replica *replica, uint64_t now)

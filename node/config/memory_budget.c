@@ -74,7 +74,7 @@ uint64_t memory_budget_transaction_bytes(const struct node_config *c)
 
 uint64_t memory_budget_index_bytes(const struct node_config *c)
 {
-    return at_most(c->memory_bytes / 32, 64 * MIB);
+    return c->memory_bytes / 32;
 }
 
 uint64_t memory_budget_open_ranges(const struct node_config *c)

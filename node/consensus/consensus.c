@@ -196,6 +196,18 @@ enum disk_space consensus_disk_space(const struct consensus *c, uint32_t node_id
 }
 
 /* Visits only the tick schedule, because a replica whose log waits for space is never quiescent. */
+void consensus_count_loading(struct consensus *c, uint64_t raft_group_id, int change)
+{
+    const uint64_t bit = UINT64_C(1) << raft_group_id % 64;
+    const int count = c->loading_counts[raft_group_id % 64] += change;
+    c->loading_groups = count > 0 ? c->loading_groups | bit : c->loading_groups & ~bit;
+}
+
+bool consensus_peer_is_loading(const struct consensus *c, uint32_t node_id, uint64_t raft_group_id)
+{
+    return (rpc_peer_status(c->rpc, node_id).loading_groups >> raft_group_id % 64 & 1) != 0;
+}
+
 bool consensus_disk_is_full(const struct consensus *c)
 {
     for (size_t i = 0; i < c->ticks.count; i++)

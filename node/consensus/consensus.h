@@ -92,6 +92,10 @@ void consensus_journal_durable(struct consensus *c, uint64_t sequence);
 
 /* Returns true if the journal or the log of any replica on this node is waiting for free disk space. */
 bool consensus_disk_is_full(const struct consensus *c);
+/* Reports that a replica has begun (1) or ceased (-1) to load state that it would need as the leader. */
+void consensus_count_loading(struct consensus *c, uint64_t raft_group_id, int change);
+/* Returns true if the peer has reported that for this Raft group, or for one that shares its bit. */
+bool consensus_peer_is_loading(const struct consensus *c, uint32_t node_id, uint64_t raft_group_id);
 /* Sets what this node reports to its peers about its disk. The replicas on a slow disk leave elections to the
  * others, and serve no follower reads. */
 void consensus_set_disk_latency(struct consensus *c, uint64_t latency_us, bool is_slow);

@@ -187,7 +187,8 @@ static struct rpc_node_status node_status(void *data)
                                     .disk_bytes = disk.size_bytes,
                                     .disk_used_bytes = disk.size_bytes - disk.free_bytes,
                                     .disk_latency_us = c->disk_latency_us,
-                                    .disk_is_slow = c->disk_is_slow};
+                                    .loading_groups = c->loading_groups,
+.disk_is_slow = c->disk_is_slow};
 }
 
 /* ---- registration ---- */

@@ -254,6 +254,12 @@ bool env_file_is_cached(struct env_file *file, uint64_t position, size_t size)
     return file->ops->is_cached(file, position, size);
 }
 
+bool env_file_read_cached(struct env_file *file, void *data, size_t size, uint64_t position)
+{
+    return (file->ops->try_read != NULL && file->ops->try_read(file, data, size, position)) ||
+           (env_file_is_cached(file, position, size) && env_file_read(file, data, size, position) == (ssize_t)size);
+}
+
 void env_file_drop_cache(struct env_file *file, uint64_t position, uint64_t size)
 {
     file->ops->drop_cache(file, position, size);

@@ -115,6 +115,9 @@ ssize_t env_file_read(struct env_file *file, void *data, size_t size, uint64_t p
 /* Returns true if the page cache holds the entire range, and false if it does not or that is unknown. Causes
  * no disk I/O. */
 bool env_file_is_cached(struct env_file *file, uint64_t position, size_t size);
+/* Reads the range and returns true if that needs no wait for the disk. It is cheaper than the check above,
+ * but a miss can start I/O that no throttle sees. */
+bool env_file_read_cached(struct env_file *file, void *data, size_t size, uint64_t position);
 /* Evicts the clean pages of a range from the page cache, so the next read goes to the disk. Use it for data
  * that will not be read again, and to check whether corruption exists only in memory. */
 enum { ENV_TO_THE_END = 0 }; /* As `size`, selects the rest of the file. */

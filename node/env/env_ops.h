@@ -94,6 +94,8 @@ struct env_file_ops {
     void (*close)(struct env_file *file);
     ssize_t (*read)(struct env_file *file, void *data, size_t size, uint64_t position);
     bool (*is_cached)(struct env_file *file, uint64_t position, size_t size);
+    /* May be NULL. Returns false if it has not read everything, for any reason. */
+    bool (*try_read)(struct env_file *file, void *data, size_t size, uint64_t position);
     void (*drop_cache)(struct env_file *file, uint64_t position, uint64_t size);
     int (*write)(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position);
     int (*sync)(struct env_file *file);

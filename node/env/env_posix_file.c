@@ -66,6 +66,11 @@ static bool file_is_cached(struct env_file *file, uint64_t position, size_t size
     return cached;
 }
 
+static bool file_try_read(struct env_file *file, void *data, size_t size, uint64_t position)
+{
+    return preadv2(fd_of(file), &(struct iovec){data, size}, 1, (off_t)position, RWF_NOWAIT) == (ssize_t)size;
+}
+
 static void file_drop_cache(struct env_file *file, uint64_t position, uint64_t size)
 {
     (void)posix_fadvise(fd_of(file), (off_t)position, (off_t)size, POSIX_FADV_DONTNEED);
@@ -199,6 +204,7 @@ static const struct env_file_ops file_ops = {
     .close = file_close,
     .read = file_read,
     .is_cached = file_is_cached,
+    .try_read = file_try_read,
     .drop_cache = file_drop_cache,
     .write = file_write,
     .sync = file_sync,

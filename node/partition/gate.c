@@ -36,6 +36,11 @@ void partition_release_responses(struct partition *p)
     }
 }
 
+void partition_count_loading(struct partition *p, int change)
+{
+    consensus_count_loading(p->broker->options.consensus, p->raft_group_id, change);
+}
+
 void partition_set_gate(struct partition *p, struct partition_gate *gate)
 {
     p->gate = gate;

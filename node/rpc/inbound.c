@@ -421,6 +421,7 @@ static void on_ping(struct inbound *in, const struct frame *frame)
         response.disk_used_bytes = status.disk_used_bytes;
         response.disk_latency_us = status.disk_latency_us;
         response.disk_is_slow = status.disk_is_slow;
+        response.loading_groups = status.loading_groups;
     }
     expect_next_ping(in);
     response.is_stopping = rpc->is_stopping;

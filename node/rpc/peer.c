@@ -469,6 +469,7 @@ static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
     p->status.disk_used_bytes = r != NULL ? r->disk_used_bytes : 0;
     p->status.disk_latency_us = r != NULL ? r->disk_latency_us : 0;
     p->status.disk_is_slow = r != NULL && r->disk_is_slow;
+    p->status.loading_groups = r != NULL ? r->loading_groups : 0;
     p->status.is_stopping = r != NULL && r->is_stopping;
     if (p->is_idle && p->handover == HANDOVER_NONE)
         postpone_ping(p);

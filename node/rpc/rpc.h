@@ -161,6 +161,7 @@ struct rpc_node_status {
     uint64_t disk_used_bytes;
     uint32_t disk_latency_us; /* See node/storage/disk_probe.h; 0 if unknown. */
     bool disk_is_slow;
+    uint64_t loading_groups; /* See PeerPingResponse. */
     bool is_stopping; /* See rpc_announce_stop. */
 };
 /* Sets the function that supplies this node's status. With NULL, the node reports all zeros. */

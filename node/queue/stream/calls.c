@@ -249,7 +249,7 @@ int stream_index_call(struct stream_index *x, struct stream_call *call, const st
         return status;
     if (!x->is_open)
         return ERR_UNKNOWN_TOPIC;
-    if (!has_valid_filters(request) || request->action > STREAM_PURGE)
+    if (!has_valid_filters(request) || request->action > STREAM_OFFSETS)
         return ERR_INVALID_ARGUMENT;
     if ((status = check_changeable(x, request->action)) != 0)
         return status;

@@ -129,6 +129,15 @@ static bool find_linked(struct stream_catalog *c, int64_t offset, struct cell *c
     return lookup == LOOKUP_FOUND;
 }
 
+void stream_catalog_prefetch(struct stream_catalog *c, const char *name)
+{
+    struct indexed_subject s = {.first = -1, .last = -1};
+    struct cell cell;
+    (void)stream_catalog_subject(c, name, &s);
+    (void)find_linked(c, s.last, &cell);
+    (void)find_linked(c, s.first, &cell);
+}
+
 uint64_t stream_catalog_add(struct stream_catalog *c, const struct indexed_message *m)
 {
     unsigned char key[8], value[SUBJECT + SUBJECT_MAX + 1];

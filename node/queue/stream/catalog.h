@@ -45,6 +45,8 @@ enum lookup stream_catalog_subject(struct stream_catalog *c, const char *name, s
 enum lookup stream_catalog_subject_from(struct stream_catalog *c, struct tree_key key,
                                         struct indexed_subject *s);
 
+/* Starts to read the pages that a change of the subject's messages needs. */
+void stream_catalog_prefetch(struct stream_catalog *c, const char *name);
 /* Adds a message above all others, and ignores its neighbors. Returns the number of its subject's messages,
  * or 0 if the step must be repeated. */
 uint64_t stream_catalog_add(struct stream_catalog *c, const struct indexed_message *m);

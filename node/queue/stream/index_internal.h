@@ -61,7 +61,9 @@ struct index_version {
 };
 
 struct intake {
-    struct fifo records, removals;
+    struct fifo records;
+    struct offset_set removals; /* Where the catalog may have messages whose removal is committed. */
+    int64_t compared_offset; /* Those below it are done. */
     struct log_scan scan;
     int64_t end_offset; /* The records below it are in `records` or in the catalog. */
     int64_t last_timestamp_ms;
@@ -144,6 +146,8 @@ struct stream_index {
     bool needs_entry; /* The removals must be proposed now, or may cause no entry by themselves. */
     bool is_purging;  /* See stream_index_is_purging. */
     bool is_turn_of_calls;
+    uint64_t call_blocks_ms; /* From then on, other work waits for the call that lacks a page; or 0. */
+    bool is_catching_up; /* As last reported to partition_count_loading. */
     struct admission admission;
     struct republishing republishing;
     struct list working, finishing; /* Calls. */
@@ -194,6 +198,10 @@ void intake_offer(struct stream_index *x, const struct batch_header *header, con
 void intake_note_removal(struct stream_index *x, int64_t first, int64_t end);
 enum step intake_remove(struct stream_index *x);
 enum step intake_add(struct stream_index *x);
+/* Starts to read the pages for the next records and removals, if a step waits for the disk anyway. */
+void intake_prefetch(struct stream_index *x);
+/* Returns true if this replica, as the leader, would make requests wait for long. */
+bool intake_is_far_behind(const struct stream_index *x);
 /* Starts the reads and the checkpoints that are due. */
 void intake_continue(struct stream_index *x);
 
@@ -254,6 +262,9 @@ struct index_search {
     int64_t from, end; /* The offsets of interest. */
     int64_t low, high; /* The matching messages among them are in this range. */
     uint64_t items;
+    /* STREAM_OFFSETS merges the lists of the subjects. It has the next offset of all but `unlocated` ones. */
+    struct offset_set heads;
+    uint64_t unlocated, visits;
 };
 /* Returns STEP_IDLE once the result is complete. */
 enum step index_search_step(struct stream_index *x, struct index_search *s);

@@ -12,7 +12,9 @@ enum {
     OFFER_RECORDS_MAX = 16384,
     OFFER_BYTES_MAX = 4 << 20,
     WAITING_BYTES_MAX = 2 << 20, /* Of one index. All together may have four times as much. */
-    WAITING_REMOVALS_MAX = 16384,
+    PREFETCHED_CHANGES = 32,
+    FAR_BEHIND_CHANGES = 32768,
+    FAR_BEHIND_BYTES = 16 << 20,
     PARSE_COST = 100, /* As in pace.h. */
     CLOCK_SKEW_MS = 1000,
     /* Dropping this many messages one by one takes as long as starting again. */
@@ -31,10 +33,6 @@ struct waiting_record {
     uint16_t subject_size; /* With its terminator. 0 stands for the topic's name. */
     uint8_t rollup;
     char subject[];
-};
-
-struct waiting_removal {
-    int64_t first, end;
 };
 
 static size_t waiting_size(size_t subject_size)
@@ -174,17 +172,16 @@ enum step intake_add(struct stream_index *x)
 
 /* ---- removals ---- */
 
-/* A waiting range only says where to compare the catalog with the partition, so it may be too wide. */
+static void drop_compared(struct intake *in)
+{
+    offset_set_remove(&in->removals, 0, in->compared_offset);
+    in->compared_offset = 0;
+}
+
 void intake_note_removal(struct stream_index *x, int64_t first, int64_t end)
 {
-    struct fifo *f = &x->intake.removals;
-    struct waiting_removal *last =
-        fifo_size(f) > 0 ? (struct waiting_removal *)(f->bytes.data + f->bytes.size) - 1 : NULL;
-    end = min_i64(end, x->end_offset);
-    if (last != NULL && (fifo_size(f) >= WAITING_REMOVALS_MAX * sizeof *last || last->end == first))
-        *last = (struct waiting_removal){min_i64(last->first, first), max_i64(last->end, end)};
-    else
-        bytes_append(&f->bytes, &(struct waiting_removal){first, end}, sizeof *last);
+    drop_compared(&x->intake);
+    offset_set_add(&x->intake.removals, first, min_i64(end, x->end_offset));
     x->enforcement.awaits_removal = false;
 }
 
@@ -224,22 +221,48 @@ enum step intake_remove(struct stream_index *x)
         return STEP_BLOCKED;
     if (lookup == LOOKUP_FOUND && x->catalog.first_offset < x->floor)
         return drop_prefix(x);
-    struct waiting_removal *w = fifo_first(&x->intake.removals);
-    if (w == NULL)
+    if (x->intake.removals.runs == 0)
         return STEP_IDLE;
-    struct indexed_message m;
-    w->first = partition_next_removed(x->partition, REMOVALS_COMMITTED, max_i64(w->first, x->floor));
-    lookup = w->first < w->end ? stream_catalog_message_from(&x->catalog, w->first, &m) : LOOKUP_NONE;
-    if (lookup == LOOKUP_PENDING)
+    const struct offset_run run = offset_set_from(&x->intake.removals, x->intake.compared_offset);
+    struct indexed_message m = {.offset = INT64_MAX};
+    if (run.first < run.end && stream_catalog_message_from(&x->catalog, max_i64(run.first, x->intake.compared_offset), &m) == LOOKUP_PENDING)
         return STEP_BLOCKED;
-    if (lookup == LOOKUP_NONE || m.offset >= w->end)
-        fifo_pop(&x->intake.removals, sizeof *w);
-    else if (partition_is_removed(x->partition, REMOVALS_COMMITTED, m.offset) &&
-             drop_message(x, m.offset) != STEP_TAKEN)
+    if (m.offset < run.end && partition_is_removed(x->partition, REMOVALS_COMMITTED, m.offset) &&
+        drop_message(x, m.offset) != STEP_TAKEN)
         return STEP_BLOCKED;
-    else
-        w->first = m.offset + 1;
+    x->intake.compared_offset = m.offset + (m.offset < run.end);
+    if (m.offset == INT64_MAX)
+        drop_compared(&x->intake);
     return STEP_TAKEN;
+}
+
+/* The pages stay until the blocked step ends, so a small cache takes fewer. */
+void intake_prefetch(struct stream_index *x)
+{
+    const struct intake *in = &x->intake;
+    const size_t count = min_size(PREFETCHED_CHANGES, 1 + x->shared->cache.limit_bytes / x->pager.page_size / 8);
+    struct offset_run run = {.end = in->compared_offset};
+    struct indexed_message m;
+    for (size_t i = 0, at = in->records.head; i < count && pager_may_prefetch(&x->pager); i++) {
+        if ((run = offset_set_from(&in->removals, run.end)).first < INT64_MAX) {
+            if (stream_catalog_message_from(&x->catalog, run.first, &m) == LOOKUP_FOUND && m.offset < run.end)
+                stream_catalog_prefetch(&x->catalog, m.subject);
+        } else if (at < in->records.bytes.size) {
+            const struct waiting_record *w = (const void *)(in->records.bytes.data + at);
+            stream_catalog_prefetch(&x->catalog, w->subject_size > 0 ? w->subject : partition_topic(x->partition));
+            at += waiting_size(w->subject_size);
+        }
+    }
+}
+
+bool intake_is_far_behind(const struct stream_index *x)
+{
+    const struct log *log = partition_storage(x->partition);
+    if (!x->is_loaded || log == NULL)
+        return true;
+    const int64_t records = queue_log_distance(x->log, x->end_offset, partition_last_stable_offset(x->partition));
+    return (uint64_t)records + x->intake.removals.runs > env_limit(x->log->env, SCALED_LIMIT_SIDE_RUN, FAR_BEHIND_CHANGES, 256) ||
+           (x->intake.scan.is_running && log_bytes_from(log, x->end_offset) > FAR_BEHIND_BYTES);
 }
 
 /* ---- checkpoints ---- */
@@ -248,6 +271,8 @@ static void begin_checkpoint(struct stream_index *x)
 {
     struct intake *in = &x->intake;
     struct bytes root = {0};
+    if (x->catalog.first_offset < x->floor) /* Removals below it are not reported, and a restart can lower it. */
+        intake_note_removal(x, 0, x->floor);
     stream_catalog_encode(&x->catalog, &root);
     bytes_put_u64(&root, (uint64_t)x->end_offset);
     bytes_put_u64(&root, raft_group_term(partition_group(x->partition)) |
@@ -255,11 +280,13 @@ static void begin_checkpoint(struct stream_index *x)
     bytes_put_u64(&root, (uint64_t)x->enforcement.checked_offset);
     bytes_put_u64(&root, (uint64_t)x->enforcement.checked_limit);
     bytes_put_u64(&root, (uint64_t)in->last_timestamp_ms);
+    offset_set_encode(&in->removals, &root);
+    offset_set_encode(partition_removed_offsets(x->partition), &root);
     bytes_append(&root, in->last_id.data, in->last_id.size);
-    in->has_checkpoint = pager_begin_checkpoint(&x->pager, &root);
+    pager_begin_checkpoint(&x->pager, &root);
+    in->has_checkpoint = true;
     in->checkpoint = index_version(x);
-    if (in->has_checkpoint)
-        in->work = 0;
+    in->work = 0;
     bytes_close(&root);
 }
 
@@ -290,8 +317,11 @@ void intake_load(struct stream_index *x)
     x->enforcement.checked_offset = (int64_t)reader_u64(&r);
     x->enforcement.checked_limit = (int64_t)reader_u64(&r);
     in->last_timestamp_ms = (int64_t)reader_u64(&r);
+    offset_set_decode(&in->removals, &r);
+    offset_set_add_difference(&in->removals, partition_removed_offsets(x->partition), &r);
     bytes_append(&in->last_id, r.at, reader_left(&r));
-    intake_note_removal(x, 0, INT64_MAX);
+    OFFSET_SET_FOR_EACH (run, partition_skips(x->partition), 0, x->end_offset)
+        intake_note_removal(x, run.first, run.end);
 }
 
 void intake_rebuild(struct stream_index *x, size_t page_size, const char *reason)
@@ -318,7 +348,7 @@ void intake_continue(struct stream_index *x)
     size_t due =
         max_size(env_limit(x->log->env, SCALED_LIMIT_SIDE_RUN, CHECKPOINT_WORK, SMALL_CHECKPOINT_WORK),
                  pager_page_count(&x->pager));
-    if (!in->has_checkpoint && is_drained && in->work >= due && !x->pager.is_damaged)
+    if (!in->has_checkpoint && is_drained && in->work >= due && !x->pager.is_damaged && !pager_is_busy(&x->pager))
         begin_checkpoint(x);
     if (in->has_checkpoint && index_is_committed(x, in->checkpoint)) {
         in->has_checkpoint = false;
@@ -348,6 +378,6 @@ void intake_close(struct stream_index *x)
     log_scan_stop(&in->scan);
     x->shared->intake_bytes -= fifo_size(&in->records);
     bytes_close(&in->records.bytes);
-    bytes_close(&in->removals.bytes);
+    offset_set_clear(&in->removals);
     bytes_close(&in->last_id);
 }

@@ -1,4 +1,4 @@
-/* A pager has at most two jobs: one that reads a page, and one for everything else. */
+/* A pager has a few jobs that each read a page, and one for everything else. */
 #include "node/queue/stream/pager_file.h"
 
 #include "node/base/assert.h"
@@ -7,7 +7,7 @@
 #include "proto/util/units.h"
 #include <stdlib.h>
 
-enum { OPEN_FILES_MAX = 32, WRITE_PAGES_MAX = 256, RETRY_MS = 1000, INLINE_READ_COST = 8000 };
+enum { OPEN_FILES_MAX = 32, WRITE_PAGES_MAX = 256, RETRY_MS = 1000, INLINE_READ_COST = 3000 };
 /* A pager may always have this many unwritten pages, so one whose writes fail or hang stops no other. */
 enum { OWN_PAGES = 8 };
 
@@ -194,12 +194,22 @@ static void accept_page(struct pager *p, struct pager_job *job)
         p->is_damaged = true;
 }
 
+/* Returns the position in `reads`, or `read_count`. */
+static unsigned find_read(const struct pager *p, uint32_t number)
+{
+    unsigned i = 0;
+    while (i < p->read_count && ((const struct job_page *)p->reads[i]->pages.data)->number != number)
+        i++;
+    return i;
+}
+
 static void on_read(struct env_work *work)
 {
     struct pager_job *job = container_of(work, struct pager_job, work);
     struct pager *p = job->pager;
     if (p != NULL) {
-        p->read_job = NULL;
+        unsigned i = find_read(p, ((const struct job_page *)job->pages.data)->number);
+        p->reads[i] = p->reads[--p->read_count];
         accept_page(p, job);
         if (job->status != ERR_TOO_MANY_FILES || !env_timer_running(&p->retry))
             p->callbacks->wake(p);
@@ -220,20 +230,19 @@ struct cached_page *pager_get_if_cached(struct pager *p, uint32_t number)
 struct cached_page *pager_get(struct pager *p, uint32_t number)
 {
     struct cached_page *f = pager_get_if_cached(p, number);
-    if (f != NULL || p->read_job != NULL || p->is_damaged)
+    if (f != NULL || p->read_count == PAGER_PARALLEL_READS || find_read(p, number) < p->read_count || p->is_damaged)
         return f;
     const struct job_page page = {number, *place_of(p, number), allocate_buf(p)};
     p->cache->reads++;
     if (p->file != NULL &&
-        env_file_is_cached(p->file, job_page_position(&page, p->page_size), p->page_size) &&
-        job_page_read(p->file, &page, p->page_size) == 0) {
+job_page_read_cached(p->file, &page, p->page_size)) {
         pace_charge(p->cache->env, INLINE_READ_COST);
         link_clean(f = add_frame(p, number, page.buf));
         return f;
     }
-    p->read_job = create_job(p, JOB_READ);
-    bytes_append(&p->read_job->pages, &page, sizeof page);
-    start_job(p->read_job, on_read);
+    struct pager_job *job = p->reads[p->read_count++] = create_job(p, JOB_READ);
+    bytes_append(&job->pages, &page, sizeof page);
+    start_job(job, on_read);
     return NULL;
 }
 
@@ -306,7 +315,7 @@ void pager_free(struct cached_page *f)
 
 static void on_job_done(struct env_work *work);
 
-static bool is_busy(const struct pager *p)
+bool pager_is_busy(const struct pager *p)
 {
     return p->job != NULL || env_timer_running(&p->retry);
 }
@@ -336,7 +345,7 @@ static void on_cache_task(struct env_task *task)
          node != &c->dirty_pagers && (c->dirty_bytes > c->limit_bytes / 2 || !has_room(c)); node = next) {
         struct pager *p = LIST_ITEM(node, struct pager, dirty_node);
         next = node->next;
-        if (!is_busy(p) && (c->dirty_bytes > c->limit_bytes / 2 || !list_empty(&p->waiting_node)))
+        if (!pager_is_busy(p) && (c->dirty_bytes > c->limit_bytes / 2 || !list_empty(&p->waiting_node)))
             start_job(take_dirty(p, JOB_WRITE, WRITE_PAGES_MAX), on_job_done);
     }
     while (has_room(c) && !list_empty(&c->waiting_pagers)) {
@@ -419,15 +428,13 @@ static void on_job_done(struct env_work *work)
     destroy_job(job);
 }
 
-bool pager_begin_checkpoint(struct pager *p, const struct bytes *root)
+void pager_begin_checkpoint(struct pager *p, const struct bytes *root)
 {
-    if (is_busy(p))
-        return false;
+    ASSERT(!pager_is_busy(p));
     struct pager_job *job = take_dirty(p, JOB_CHECKPOINT, SIZE_MAX);
     bytes_append(&job->places, p->places.data, p->places.size);
     bytes_append(&job->free_pages, p->free_pages.data, p->free_pages.size);
     bytes_append(&job->root, root->data, root->size);
-    return true;
 }
 
 void pager_finish_checkpoint(struct pager *p)
@@ -454,9 +461,8 @@ static void discard_job(struct pager *p)
 static void discard_memory(struct pager *p)
 {
     discard_job(p);
-    if (p->read_job != NULL)
-        p->read_job->pager = NULL;
-    p->read_job = NULL;
+    while (p->read_count > 0)
+        p->reads[--p->read_count]->pager = NULL;
     for (uint32_t number = 0; p->frames.count > 0; number++) {
         struct cached_page *f = id_map_find(&p->frames, number);
         if (f != NULL)

@@ -17,6 +17,7 @@
 
 enum { PAGE_SIZE_SMALL = 4096, PAGE_SIZE_LARGE = 16384 };
 enum { PAGE_RESERVED_BYTES = 4 }; /* The start of each page is for the checksum. */
+enum { PAGER_PARALLEL_READS = 8 };
 #define NO_PAGE UINT32_MAX
 
 struct page_cache {
@@ -67,7 +68,8 @@ struct pager {
     struct list dirty, writing;
     struct list dirty_node, waiting_node, open_node;
     struct env_file *file; /* For reads that the page cache of the kernel can serve. May be NULL. */
-    struct pager_job *read_job, *job;
+    struct pager_job *job, *reads[PAGER_PARALLEL_READS];
+    unsigned read_count;
     bool wants_load, wants_removal;
     struct env_timer retry;
     uint64_t step;
@@ -94,14 +96,21 @@ static inline void pager_end_step(struct pager *p)
 {
     p->step++;
 }
+/* Returns true if the pager waits for the disk, and pager_get can start another read meanwhile. */
+static inline bool pager_may_prefetch(const struct pager *p)
+{
+    return p->read_count > 0 && p->read_count < PAGER_PARALLEL_READS;
+}
 static inline size_t pager_page_count(const struct pager *p)
 {
     return p->places.size / sizeof(uint32_t);
 }
 
-/* Captures the present pages and a copy of `root`. Returns false if the pager is busy; `wake` then follows.
+/* Returns true if no checkpoint can begin. `wake` then follows. */
+bool pager_is_busy(const struct pager *p);
+/* Captures the present pages and a copy of `root`.
  * The pager writes nothing until the checkpoint is finished, or discarded by a reload or a reset. */
-bool pager_begin_checkpoint(struct pager *p, const struct bytes *root);
+void pager_begin_checkpoint(struct pager *p, const struct bytes *root);
 /* Writes the checkpoint in the background. After an error, the previous one remains. */
 void pager_finish_checkpoint(struct pager *p);
 

@@ -27,7 +27,7 @@ static int open_file(const struct pager_job *job, const char *name, int flags, s
 
 /* ---- pages ---- */
 
-uint64_t job_page_position(const struct job_page *page, size_t page_size)
+static uint64_t job_page_position(const struct job_page *page, size_t page_size)
 {
     return (2 * (uint64_t)page->number + (page->place & PLACE_SLOT)) * page_size;
 }
@@ -38,7 +38,13 @@ static uint32_t page_crc(const struct job_page *page, size_t page_size)
     return crc32c(crc32c(0, identity, sizeof identity), page->buf->data + CRC_SIZE, page_size - CRC_SIZE);
 }
 
-int job_page_read(struct env_file *file, const struct job_page *page, size_t page_size)
+bool job_page_read_cached(struct env_file *file, const struct job_page *page, size_t page_size)
+{
+    return env_file_read_cached(file, page->buf->data, page_size, job_page_position(page, page_size)) &&
+           load_be32(page->buf->data) == page_crc(page, page_size);
+}
+
+static int job_page_read(struct env_file *file, const struct job_page *page, size_t page_size)
 {
     ssize_t n = env_file_read(file, page->buf->data, page_size, job_page_position(page, page_size));
     if (n < 0)

@@ -32,8 +32,7 @@ struct pager_job {
 };
 
 void pager_job_run(struct env_work *work); /* [worker] */
-uint64_t job_page_position(const struct job_page *page, size_t page_size);
-/* Returns 0, ERR_CORRUPT or the error of the read. [worker] */
-int job_page_read(struct env_file *file, const struct job_page *page, size_t page_size);
+/* Returns true if the kernel's page cache had the page, and it is intact. */
+bool job_page_read_cached(struct env_file *file, const struct job_page *page, size_t page_size);
 
 #endif

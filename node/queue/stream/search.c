@@ -13,6 +13,8 @@ enum {
     PROBED_MESSAGES =
         32, /* A wildcard often matches a nearby message, which saves the visit of its subjects. */
     SORTED_OFFSETS_MAX = 4096,
+    MERGED_SUBJECTS = 16384, /* With more, a visit of all messages is likely to be cheaper. */
+    VISITS_PER_PAGE = 16 * MERGED_SUBJECTS,
     FILTER_BYTE_COST = 4, /* As in pace.h. */
 };
 
@@ -56,7 +58,7 @@ static bool rejects_removal(struct stream_index *x, struct index_search *s, int6
 {
     if (offset == x->catalog.first_offset || partition_may_remove(x->partition, offset, offset + 1))
         return false;
-    finish(s, s->has_removed ? ERR_OUTCOME_UNKNOWN : ERR_OVERLOADED);
+    finish(s, s->has_removed ? ERR_OUTCOME_UNKNOWN : ERR_LIMIT_REACHED);
     return true;
 }
 
@@ -180,6 +182,32 @@ static enum step visit_message(struct stream_index *x, struct index_search *s)
                                                                              : STEP_TAKEN;
 }
 
+/* Visits every message until it has met each matching subject, and then only follows their links. */
+static enum step list_match(struct stream_index *x, struct index_search *s)
+{
+    const int64_t head = offset_set_from(&s->heads, 0).first;
+    struct indexed_message m = {.offset = INT64_MAX};
+    if (!s->is_inexact && s->unlocated == 0)
+        s->low = head;
+    if (s->low < s->high && stream_catalog_message_from(&x->catalog, s->low, &m) == LOOKUP_PENDING)
+        return STEP_BLOCKED;
+    if (m.offset >= s->high || ++s->visits > VISITS_PER_PAGE) {
+        s->result.next_offset = m.offset < s->high ? m.offset : -1;
+        return finish(s, 0);
+    }
+    s->is_inexact |= head < m.offset; /* It was removed meanwhile, together with its link. */
+    s->low = m.offset + 1;
+    if (!matches(s, m.subject))
+        return STEP_TAKEN;
+    if (!s->is_inexact) {
+        s->unlocated -= m.offset != head;
+        offset_set_remove(&s->heads, 0, s->low);
+        if (m.next >= 0)
+            offset_set_add(&s->heads, m.next, m.next + 1);
+    }
+    return put_offset(s, m.offset);
+}
+
 /* ---- subjects ---- */
 
 static int compare_offsets(const void *a, const void *b)
@@ -198,7 +226,7 @@ static enum step leave_subjects(struct index_search *s)
     if (action == STREAM_LAST_OFFSETS && !s->is_inexact && !is_empty)
         qsort(s->result.items.data, s->items, 8, compare_offsets);
     if (is_empty || action == STREAM_SUBJECTS ||
-        (!s->is_inexact && action != STREAM_NEXT && action != STREAM_PURGE))
+        (!s->is_inexact && action != STREAM_NEXT && action != STREAM_PURGE && action != STREAM_OFFSETS))
         return finish(s, 0);
     if (action == STREAM_NEXT) { /* A subject may have got its first message after its visit. */
         s->low = min_i64(s->low, max_i64(s->from, s->start_end_offset));
@@ -233,7 +261,12 @@ static bool note_subject(struct index_search *s, const struct indexed_subject *s
         return true;
     s->low = min_i64(s->low, max_i64(subject->first, s->from));
     s->high = max_i64(s->high, min_i64(subject->last + 1, s->end));
-    if (s->request.action != STREAM_LAST_OFFSETS) {
+    if (s->request.action == STREAM_OFFSETS) {
+        if (subject->first < s->from)
+            s->unlocated++;
+        else
+            offset_set_add(&s->heads, subject->first, subject->first + 1);
+    } else if (s->request.action != STREAM_LAST_OFFSETS) {
         s->is_inexact |= subject->first < s->from;
         s->result.count += s->request.action == STREAM_COUNT ? subject->count : 0;
     } else if (is_page_full(s, 8) || s->items == SORTED_OFFSETS_MAX) {
@@ -281,6 +314,12 @@ static enum step visit_subject(struct stream_index *x, struct index_search *s)
         stream_catalog_subject_from(&x->catalog, (struct tree_key){s->name.data, s->name.size}, &subject);
     if (lookup == LOOKUP_PENDING)
         return STEP_BLOCKED;
+    if (s->request.action == STREAM_OFFSETS && (int64_t)++s->visits > min_i64(MERGED_SUBJECTS, s->end - s->from)) {
+        s->is_inexact = true;
+        s->low = s->from;
+        s->high = s->end;
+        return leave_subjects(s);
+    }
     bool continues = lookup == LOOKUP_FOUND && (!matches(s, subject.name) || note_subject(s, &subject)) &&
                      pass_name(s, subject.name);
     return continues ? STEP_TAKEN : leave_subjects(s);
@@ -365,7 +404,7 @@ static void read_request(const struct stream_index *x, struct index_search *s)
         if (strcmp(filter, ">") == 0)
             r->filters_size = 0;
     s->is_literal = has_filters(s) && prefix_of(r->filters).size == r->filters_size;
-    bool has_end = r->action == STREAM_LAST_OFFSETS || r->action == STREAM_PURGE;
+    bool has_end = r->action == STREAM_OFFSETS || r->action == STREAM_LAST_OFFSETS || r->action == STREAM_PURGE;
     s->from = r->action == STREAM_LAST || r->action == STREAM_PURGE ? 0 : max_i64(r->offset, 0);
     s->end = has_end ? max_i64(min_i64(r->end_offset, x->end_offset), 0) : INT64_MAX;
     s->start_end_offset = x->end_offset;
@@ -388,6 +427,7 @@ static enum step start(struct stream_index *x, struct index_search *s)
     case STREAM_COUNT:
         return has_filters(s) ? enter_subjects(s) : count_all(x, s);
     case STREAM_SUBJECTS:
+    case STREAM_OFFSETS:
     case STREAM_LAST_OFFSETS:
         return enter_subjects(s);
     case STREAM_PURGE:
@@ -429,7 +469,7 @@ enum step index_search_step(struct stream_index *x, struct index_search *s)
     case SEARCH_KEPT:
         return pass_kept(x, s);
     case SEARCH_MESSAGES:
-        return visit_message(x, s);
+        return s->request.action == STREAM_OFFSETS ? list_match(x, s) : visit_message(x, s);
     case SEARCH_DONE:
         break;
     }
@@ -440,6 +480,7 @@ enum step index_search_step(struct stream_index *x, struct index_search *s)
 void index_search_close(struct index_search *s)
 {
     bytes_close(&s->name);
+    offset_set_clear(&s->heads);
     bytes_close(&s->result.items);
     slice_unref(&s->result.batch);
 }

@@ -34,6 +34,8 @@ enum stream_action {
     /* Removes the matching messages below `end_offset`, except for the last `keep` of them. `count` is
      * the number of removed messages. */
     STREAM_PURGE,
+    /* Like STREAM_LAST_OFFSETS, for all matching messages. A page may end early. Only for local callers. */
+    STREAM_OFFSETS,
 };
 
 enum { STREAM_FILTERS_MAX = 1024, STREAM_ITEMS_BYTES_MAX = 4 * 1024 * 1024 };
@@ -80,7 +82,7 @@ struct stream_call {
      *   ERR_NOT_LEADER, ERR_LEADER_NOT_AVAILABLE   nothing has changed; repeat the call at the leader
      *   ERR_OUTCOME_UNKNOWN    leadership was lost during a change, which may have been made in part
      *   ERR_NOT_PRIMARY, ERR_MIGRATING   the topic accepts no changes
-     *   ERR_OVERLOADED         the removal would add a run to a full set (partition_may_remove)
+     *   ERR_LIMIT_REACHED      the removal would add a run to a full set (partition_may_remove)
      *   ERR_INVALID_ARGUMENT   a filter is malformed, or there are too many
      *   ERR_INVALID_TRANSACTION_STATE   the result depends on messages behind a transaction that stays open
      *   ERR_UNKNOWN_TOPIC      the topic is not indexed, as far as this node knows */

@@ -15,6 +15,7 @@ enum {
     STEP_COST = 400, /* As in pace.h. */
     GAP_COST = 1600, /* Of removing the offsets between two removed runs, and of applying that. */
     PAUSED_POLL_MS = 1000,
+    CALL_PATIENCE_MS = 100,
     STEPS_PER_SLICE = 64,
     SMALL_CACHE_BYTES = 16 * PAGE_SIZE_SMALL,
     FIFO_KEPT_BYTES = 4096,
@@ -243,6 +244,18 @@ static bool prepare_catalog(struct stream_index *x)
     return true;
 }
 
+/* Other work passes a call that waits for a page, but not for long, because it can evict that call's pages. */
+static enum step step_calls(struct stream_index *x)
+{
+    const enum step step = calls_step(x);
+    const uint64_t now_ms = env_now_ms(x->log->env);
+    if (step != STEP_BLOCKED)
+        x->call_blocks_ms = 0;
+    else if (x->call_blocks_ms == 0)
+        x->call_blocks_ms = now_ms + CALL_PATIENCE_MS;
+    return now_ms < x->call_blocks_ms ? STEP_IDLE : step;
+}
+
 static enum step take_step(struct stream_index *x, bool may_screen)
 {
     if (x->prefix_end > 0)
@@ -255,15 +268,15 @@ static enum step take_step(struct stream_index *x, bool may_screen)
     /* Nothing may change between the verdicts on a batch and its proposal. */
     if (x->admission.screen != NULL)
         return may_screen ? admission_step(x) : STEP_BLOCKED;
-    step = x->is_turn_of_calls ? calls_step(x) : STEP_IDLE;
+    step = x->is_turn_of_calls ? step_calls(x) : STEP_IDLE;
     if (step == STEP_IDLE)
         step = intake_add(x);
     if (step == STEP_IDLE && may_screen)
         step = admission_step(x);
     if (step == STEP_IDLE && !x->is_turn_of_calls)
-        step = calls_step(x);
+        step = step_calls(x);
     x->is_turn_of_calls ^= step == STEP_TAKEN;
-    return step;
+    return step == STEP_IDLE && x->call_blocks_ms != 0 ? STEP_BLOCKED : step;
 }
 
 static void on_turn(struct pace *pace);
@@ -284,10 +297,20 @@ void index_work(struct stream_index *x, bool may_screen)
         }
         if ((step = take_step(x, may_screen)) != STEP_BLOCKED)
             pager_end_step(&x->pager);
+        else
+            intake_prefetch(x);
     }
     pace_charge(env, min_u64(steps, STEPS_PER_SLICE) * STEP_COST);
     mark_removals(x);
     admission_note_enforcement(x);
+}
+
+static void report_progress(struct stream_index *x)
+{
+    const bool is_catching_up = x->is_open && intake_is_far_behind(x);
+    if (is_catching_up != x->is_catching_up)
+        partition_count_loading(x->partition, is_catching_up ? 1 : -1);
+    x->is_catching_up = is_catching_up;
 }
 
 static void run(struct stream_index *x)
@@ -295,6 +318,7 @@ static void run(struct stream_index *x)
     index_work(x, true);
     if (x->is_loaded && partition_storage(x->partition) != NULL)
         intake_continue(x);
+    report_progress(x);
     republish_continue(x);
     calls_continue(x);
     admission_continue(x);
@@ -377,9 +401,14 @@ static void on_removed(struct partition_observer *o, int64_t first, int64_t end)
         intake_note_removal(index_of(o), first, end);
 }
 
+/* Only the checkpoint shows which of the removals are new. */
 static void on_restored(struct partition_observer *o)
 {
-    on_removed(o, 0, INT64_MAX);
+    struct stream_index *x = index_of(o);
+    if (note_event(x)) {
+        unload(x);
+        pager_reload(&x->pager);
+    }
 }
 
 static void on_role_changed(struct partition_observer *o)
@@ -417,6 +446,7 @@ static void deactivate(struct stream_index *x)
     republish_drop(x, 0);
     unload(x);
     x->is_open = false;
+    report_progress(x);
 }
 
 static void on_configured(struct partition_observer *o, const struct topic_config *config)

@@ -356,7 +356,7 @@ static void check_pages(enum stream_action action, const char *filter, int64_t f
     for (int64_t i = from; i < end; i++) {
         if (action == STREAM_DELETED
                 ? model.at[i].is_kept || first == NONE || i < first
-                : !is_match(i, filter) || summarize((int)model.at[i].subject, end).last != i)
+                : !is_match(i, filter) || (action == STREAM_LAST_OFFSETS && summarize((int)model.at[i].subject, end).last != i))
             continue;
         if (at == result.items.size) {
             assert_true((request.offset = result.next_offset) >= 0);
@@ -393,6 +393,8 @@ static void check_queries(unsigned subjects)
     check_subjects(subjects, filter);
     check_pages(STREAM_LAST_OFFSETS, filter, draw(2) * from,
                 draw(2) == 0 ? model.end : draw((unsigned)model.end + 1));
+    check_pages(STREAM_OFFSETS, filter, from, model.end);
+    check_pages(STREAM_OFFSETS, filter, 0, from < model.end ? from : model.end);
     check_pages(STREAM_DELETED, NULL, from, model.end);
 }
 
@@ -625,6 +627,51 @@ static void test_restart_uses_checkpoint_and_damage_causes_rebuild(void **state)
     assert_int_equal(index_at(node)->catalog.subjects, 300);
 }
 
+static void put_many(unsigned count, unsigned step)
+{
+    for (unsigned i = 0; i < count; i++)
+        put(i * step);
+    test_publisher_confirm(p);
+    router_fixture_run(&f, 1000);
+}
+
+static void test_restart_reads_no_pages_for_earlier_removals(void **state)
+{
+    (void)state;
+    const unsigned node = f.other_follower;
+    set_limit("retention.subject.messages", &model.subject_messages, 1);
+    put_many(600, 1);
+    put_many(100, 6);
+    index_at(node)->intake.work = UINT32_MAX;
+    index_wake(index_at(node));
+    /* An erasure causes a snapshot. */
+    assert_int_equal(call((struct stream_request){STREAM_DELETE, .offset = 301, .erases = true}, NULL), 0);
+    router_fixture_run(&f, 20000);
+    local_nodes_kill_node(cluster, node);
+    start_node(node);
+    router_fixture_run(&f, 1000);
+    assert_int_equal(index_at(node)->catalog.messages, 599);
+    assert_in_range(index_at(node)->shared->cache.reads, 1, 15);
+}
+
+static void test_leadership_returns_only_to_a_loaded_index(void **state)
+{
+    (void)state;
+    const unsigned node = f.leader;
+    local_nodes_kill_node(cluster, node);
+    AWAIT(find_newest_leader());
+    start_node(node);
+    AWAIT(index_at(node)->is_loaded);
+    index_at(node)->pager.is_loading = true; /* As if its disk hung. */
+    put_many(300, 1);
+    router_fixture_run(&f, 8000);
+    assert_int_equal(partition_leader_term(replica(node)), 0);
+    index_at(node)->pager.is_loading = false;
+    index_wake(index_at(node));
+    router_fixture_run(&f, 3000);
+    assert_int_not_equal(partition_leader_term(replica(node)), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
 
 int main(void)
@@ -639,6 +686,8 @@ int main(void)
         TEST(test_messages_expire_without_a_call),
         TEST(test_limits_apply_to_compressed_batches_of_producers),
         TEST(test_restart_uses_checkpoint_and_damage_causes_rebuild),
+        TEST(test_restart_reads_no_pages_for_earlier_removals),
+        TEST(test_leadership_returns_only_to_a_loaded_index),
     };
     if (getenv("SEED") != NULL)
         seed = strtoull(getenv("SEED"), NULL, 0);
