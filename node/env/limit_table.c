@@ -107,8 +107,6 @@ static const struct limit_spec table[LIMIT_IDS] = {
     /* Streams. */
     FIXED(REMOVED_RUNS, "removed_runs", "gaps between messages", "partition", REJECTS, 64 * MIB, 0, 0,
           "consume or delete the oldest messages, or use several topics"),
-    FIXED(TOPIC_QUEUES, "topic_queues", "queues or stream consumers", "topic", REJECTS, 8192, 0, 0,
-          "delete unused ones, or let them expire sooner"),
 
     /* Queues. */
 

@@ -60,7 +60,6 @@ enum limit_id {
 
     /* Streams. */
     LIMIT_REMOVED_RUNS,
-    LIMIT_TOPIC_QUEUES,
 
     /* Queues. */
 

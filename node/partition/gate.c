@@ -36,9 +36,9 @@ void partition_release_responses(struct partition *p)
     }
 }
 
-void partition_count_loading(struct partition *p, int change)
+struct consensus *partition_consensus(const struct partition *p)
 {
-    consensus_count_loading(p->broker->options.consensus, p->raft_group_id, change);
+    return p->broker->options.consensus;
 }
 
 void partition_set_gate(struct partition *p, struct partition_gate *gate)

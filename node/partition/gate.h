@@ -26,13 +26,12 @@ struct partition_gate *partition_gate_of(const struct partition *p);
  * from a callback of the Raft group. */
 void partition_resume_produce(struct partition *p);
 void partition_release_responses(struct partition *p);
-/* Works like consensus_count_loading. */
-void partition_count_loading(struct partition *p, int change);
 
 /* A reference keeps a partition that has begun to open from being destroyed and erased. */
 void partition_ref(struct partition *p);
 void partition_unref(struct partition *p);
 const struct topic_config *partition_config(const struct partition *p);
+struct consensus *partition_consensus(const struct partition *p);
 const struct cluster *partition_cluster(const struct partition *p);
 
 #endif

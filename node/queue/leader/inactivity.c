@@ -184,6 +184,15 @@ static uint64_t expiry_ms(const struct served_queue *q)
                    q->inactivity.kept_until_ms);
 }
 
+bool inactivity_only_awaits_expiry(const struct served_queue *q, uint64_t margin_ms)
+{
+    enum { SOON_MS = 10 * 60 * 1000 };
+    if (!is_expiring(q) || q->settings.expires_ms > SOON_MS || q->settings.auto_delete || q->has_moves)
+        return false;
+    const uint64_t now_ms = served_time(q).earliest_ms;
+    return now_ms >= q->inactivity.unused_since_ms + margin_ms && now_ms + margin_ms < expiry_ms(q);
+}
+
 /* ---- both rules ---- */
 
 enum inactivity inactivity_of(const struct served_queue *q)

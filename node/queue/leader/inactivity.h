@@ -32,6 +32,10 @@ void inactivity_resume(struct served_queue *q);
 /* Advances the waits, and schedules a pass for the next one's end. Call it after the steps of each pass. */
 void inactivity_plan(struct served_queue *q);
 
+/* Returns true if the queue has been unused for `margin_ms`, and will expire within minutes, but not within
+ * that time. */
+bool inactivity_only_awaits_expiry(const struct served_queue *q, uint64_t margin_ms);
+
 /* Restarts the wait of `expires` for a request. Consumers, leases and waiting polls need no call. */
 void inactivity_note_use(struct served_queue *q);
 /* Reports that a client has declared the queue again, and is probably about to consume from it. */

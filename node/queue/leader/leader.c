@@ -31,6 +31,8 @@ enum {
     STEP_RECORDS = 4096,
     STEP_RECORDS_PER_QUEUE = 64,
     FEW_QUEUES = 4,
+    DORMANT_CHECK_MS = 1000,
+    DORMANT_BACKLOG = 65536, /* A longer one is too costly to count again. */
     QUEUE_PLAN_COST = 1000, /* As in pace.h. */
     QUEUE_SKIP_COST = 100,
 };
@@ -149,6 +151,52 @@ bool leader_may_discard(struct leader *l)
     return l->has_current_settings && l->is_active;
 }
 
+/* ---- dormant queues ---- */
+
+/* Clients leave thousands of queues behind to expire, such as one for each listing of a bucket's keys. New
+ * records and removals cost those nothing. One that is used again catches up, as it would with a new leader. */
+static bool may_be_dormant(const struct served_queue *q)
+{
+    const struct leader *l = q->leader;
+    const struct queue_state *s = q->state;
+    return l->queues.count > env_limit(l->log->env, SCALED_LIMIT_LOOP_WORK, FEW_QUEUES, 1) &&
+           inactivity_only_awaits_expiry(q, DORMANT_CHECK_MS) && l->log->retention == TOPIC_RETAIN_LIMITS &&
+           q->request_count + q->holders->all.count + s->open.count + s->skipped.count + s->deferred + s->retained.runs == 0 &&
+           !limits_are_set(q) && q->settings.ttl_ms == QUEUE_NO_LIMIT && limits_counted_backlog(q) < DORMANT_BACKLOG;
+}
+
+static struct served_queue *awaken(struct served_queue *q)
+{
+    if (!q->is_dormant)
+        return q;
+    q->is_dormant = false;
+    sorted_set_insert(&q->leader->awake, &q->id, compare_id, q);
+    if (q->seen_removals != q->leader->planned_removals) {
+        removals_count_missed(q);
+        served_queue_reset_position(q);
+    }
+    return q;
+}
+
+static void check_dormancy(struct leader *l)
+{
+    const uint64_t now_ns = env_now_ns(l->log->env);
+    for (size_t i = now_ns >= l->dormant_check_ns ? l->queues.count : 0; i-- > 0;) {
+        struct served_queue *q = l->queues.items[i];
+        l->dormant_check_ns = now_ns + DORMANT_CHECK_MS * NS_PER_MS;
+        if (!may_be_dormant(q)) {
+            awaken(q);
+            plan_checkpoint(&l->plan);
+        } else if (!q->is_dormant) {
+            q->is_dormant = true;
+            q->seen_removals = l->planned_removals;
+            sorted_set_remove(&l->awake, &q->id, compare_id);
+        }
+    }
+    if (l->awake.count < l->queues.count)
+        leader_wake_in(l, l->dormant_check_ns - now_ns);
+}
+
 /* ---- passes ---- */
 
 static void on_task(struct env_task *task)
@@ -202,7 +250,7 @@ void leader_wake_at(struct leader *l, int64_t time_ms)
 
 static unsigned records_per_step(const struct leader *l)
 {
-    unsigned share = l->queues.count > 0 ? STEP_RECORDS / (unsigned)l->queues.count : 0;
+    unsigned share = l->awake.count > 0 ? STEP_RECORDS / (unsigned)l->awake.count : 0;
     return share > STEP_RECORDS_PER_QUEUE ? share : STEP_RECORDS_PER_QUEUE;
 }
 
@@ -210,11 +258,15 @@ static void plan_queues(struct leader *l, const struct served_queue *only)
 {
     int64_t needed = l->end;
     bool is_complete = true;
-    for (size_t i = 0; i < l->queues.count; i++) {
-        struct served_queue *q = l->queues.items[i];
-        removals_plan(l); /* The preceding queue may have removed records. */
+    if (only == NULL)
+        check_dormancy(l);
+    removals_plan(l);
+    for (size_t i = 0; i < l->awake.count; i++) {
+        struct served_queue *q = l->awake.items[i];
         if (only == NULL || q == only)
             served_queue_plan(q, records_per_step(l));
+        removals_plan(l); /* The queue may have removed records. */
+        limits_store_count(q);
         is_complete &= !q->is_dispatching;
         const struct range *oldest = range_set_from_record(&q->state->open, 0);
         needed = min_i64(needed, queue_state_lowest_cursor(q->state));
@@ -310,7 +362,7 @@ static void run_pass(struct leader *l, const struct served_queue *only)
 
 static bool has_many_queues(const struct leader *l)
 {
-    return l->queues.count > env_limit(l->log->env, SCALED_LIMIT_LOOP_WORK, FEW_QUEUES, 1);
+    return l->awake.count > env_limit(l->log->env, SCALED_LIMIT_LOOP_WORK, FEW_QUEUES, 1);
 }
 
 static void on_turn(struct pace *pace)
@@ -321,13 +373,13 @@ static void on_turn(struct pace *pace)
 void leader_plan(struct leader *l)
 {
     l->pace.owner = l->log->turn_owner;
-    if (!has_many_queues(l) || pace_spend(l->log->env, &l->pace, QUEUE_PLAN_COST * l->queues.count, on_turn))
+    if (!has_many_queues(l) || pace_spend(l->log->env, &l->pace, QUEUE_PLAN_COST * l->awake.count, on_turn))
         run_pass(l, NULL);
 }
 
 void leader_plan_in_turn(struct leader *l, struct served_queue *q)
 {
-    pace_charge(l->log->env, QUEUE_PLAN_COST + QUEUE_SKIP_COST * l->queues.count);
+    pace_charge(l->log->env, QUEUE_PLAN_COST + QUEUE_SKIP_COST * l->awake.count);
     run_pass(l, q);
 }
 
@@ -394,6 +446,7 @@ void leader_destroy(struct leader *l)
     note_stats_changed(l);
     env_timer_stop(l->log->env, &l->time_wait);
     l->plan.observer = NULL; /* It searches the queues. */
+    sorted_set_clear(&l->awake, NULL);
     sorted_set_clear(&l->queues, destroy_queue);
     outputs_close(&l->outputs);
     record_cache_destroy(l->records);
@@ -424,12 +477,14 @@ static void define_queue(void *data, const struct queue_meta *meta, uint32_t par
     if (queue_table_has_deleted(&l->plan.ahead, meta->id))
         return;
     struct served_queue *q = leader_find_queue(l, meta->id);
-    if (q != NULL)
-        served_queue_configure(q, meta, partitions);
-    else if ((q = served_queue_create(l, meta, partitions)) != NULL)
+    if (q != NULL) {
+        served_queue_configure(meta->changed != q->changed ? awaken(q) : q, meta, partitions);
+    } else if ((q = served_queue_create(l, meta, partitions)) != NULL) {
         sorted_set_insert(&l->queues, &meta->id, compare_id, q);
-    else if (queue_table_find(&l->plan.ahead, meta->id) == NULL && meta->id < visit->lowest_uncreated)
+        sorted_set_insert(&l->awake, &meta->id, compare_id, q);
+    } else if (queue_table_find(&l->plan.ahead, meta->id) == NULL && meta->id < visit->lowest_uncreated) {
         visit->lowest_uncreated = meta->id;
+    }
 }
 
 /* The state of a queue above `lowest_uncreated` stays, because its drop would mark that queue as deleted. */
@@ -442,6 +497,7 @@ static void drop_deleted_queues(struct leader *l, uint64_t lowest_uncreated)
         if (!runtime->queue_was_deleted(runtime->data, id))
             continue;
         struct served_queue *q = sorted_set_remove(&l->queues, &id, compare_id);
+        sorted_set_remove(&l->awake, &id, compare_id);
         if (q != NULL)
             served_queue_destroy(q, ERR_UNKNOWN_QUEUE);
         if (id < lowest_uncreated)
@@ -474,7 +530,7 @@ void leader_define_queue(struct leader *l, const struct queue_meta *meta, uint32
 
 void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__QueueFrame *frame)
 {
-    struct served_queue *q = leader_find_queue(l, frame->queue_id);
+    struct served_queue *q = awaken(leader_find_queue(l, frame->queue_id));
     struct recipient sender = recipient_of(from, frame);
     read_clock(l);
     int status = fence_admit(q, frame);

@@ -1,14 +1,20 @@
 #include "node/queue/leader/limits.h"
+#include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/listing.h"
+#include "node/queue/leader/filter.h"
 #include "node/queue/leader/totals.h"
+#include "proto/crc32c.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {
     COUNTED_RUNS_MAX = 256 * 1024,
+    UNSTORED_OFFSETS = 256, /* A successor counts at most about this much again. */
+    UNSTORED_BYTES = 1 << 20,
     REJECTED_DEAD_LETTERS_MAX = 4096, /* Per batch. The operations for them must fit into one state entry. */
 };
 
@@ -34,6 +40,8 @@ struct limits {
     /* The offsets of the counted records that track() has kept, and some that were removed before. */
     struct offset_set counted;
     struct offset_run untracked; /* It contains the counted records that `counted` lacks. */
+    uint32_t settings_hash; /* Of those that the count depends on; 0 at first. */
+    bool is_stored_stale;
 };
 
 struct limits *limits_create(void)
@@ -86,11 +94,86 @@ void limits_note_markers(struct served_queue *q)
     limits_recount(q);
 }
 
+/* ---- the stored count ---- */
+
+static uint32_t hash_number(uint32_t hash, int64_t number)
+{
+    const uint64_t bytes = htobe64((uint64_t)number);
+    return crc32c(hash, &bytes, sizeof bytes);
+}
+
+static uint32_t hash_settings(const struct served_queue *q)
+{
+    const struct queue_settings *s = &q->settings;
+    const int64_t values[] = {s->max_bytes != QUEUE_NO_LIMIT, s->default_priority, s->reads_uncommitted,
+                              s->latest_before, q->state->marks.subjects_hash, served_queue_has(q, RULE_IGNORES_DELAYS)};
+    uint32_t hash = 0;
+    for (size_t i = 0; i < sizeof values / sizeof *values; i++)
+        hash = hash_number(hash, values[i]);
+    return hash | 1;
+}
+
+/* Returns the number of the backlog's offsets below `end` that are neither removed nor skipped by the log. */
+static int64_t count_kept(const struct served_queue *q, int64_t end)
+{
+    const struct queue_log *log = q->leader->log;
+    const int64_t first = queue_state_lowest_cursor(q->state);
+    return queue_log_distance(log, first, end) - (log->has_removals ? (int64_t)log->ops->count_removed(log, first, end) : 0);
+}
+
+/* A removal can take any record out of the count, which is exact only if it is known to have been in it. */
+static bool is_resumable(const struct served_queue *q, const struct backlog_count *count)
+{
+    return q->state->next[0] >= q->settings.latest_before &&
+           (!q->leader->log->has_removals || count->messages == count_kept(q, count->end));
+}
+
+void limits_store_count(struct served_queue *q)
+{
+    struct limits *limits = q->limits;
+    const struct backlog_count *stored = &q->state->backlog;
+    if (limits->is_stored_stale && stored->end > 0)
+        PLAN(q, OPERATION_BACKLOG, .backlog = {0});
+    limits->is_stored_stale = false;
+    struct backlog_count count = {limits->counted_end, limits->backlog.messages, max_i64(limits->backlog.bytes, 0), limits->unpassed, 0};
+    const int64_t offsets = count.end - max_i64(stored->end, queue_state_lowest_cursor(q->state));
+    if (offsets <= 0 || count.messages < 0 || count.unpassed < 0 ||
+        ((size_t)offsets < env_limit(q->leader->log->env, SCALED_LIMIT_SIDE_RUN, UNSTORED_OFFSETS, 2) &&
+         count.bytes - stored->bytes < UNSTORED_BYTES) || !is_resumable(q, &count))
+        return;
+    count.premises = hash_number(limits->settings_hash, count_kept(q, count.end));
+    count.messages += env_sabotaged(q->leader->log->env, SABOTAGE_STORED_COUNT_WRONG);
+    PLAN(q, OPERATION_BACKLOG, .backlog = count);
+}
+
+static void resume_count(struct served_queue *q)
+{
+    struct limits *limits = q->limits;
+    const struct backlog_count *stored = &q->state->backlog;
+    const struct offset_run range = {queue_state_lowest_cursor(q->state), stored->end};
+    if (range.end == 0 || range.end > served_queue_end(q) || q->leader->removed.runs > 0 || !is_resumable(q, stored) ||
+        stored->premises != hash_number(limits->settings_hash, count_kept(q, range.end)))
+        return;
+    limits->is_stored_stale = false;
+    limits->counted_end = limits->recount_offset = range.end;
+    limits->backlog = (struct length){stored->messages, stored->bytes};
+    limits->unpassed = stored->unpassed;
+    if (stored->messages == count_kept(q, range.end))
+        offset_set_add(&limits->counted, range.first, range.end);
+    else
+        limits->untracked = range;
+}
+
 void limits_configure(struct served_queue *q)
 {
     struct limits *limits = q->limits;
     struct queue_log *log = q->leader->log;
-    limits_recount(q);
+    const uint32_t previous_hash = limits->settings_hash;
+    limits->settings_hash = hash_settings(q);
+    if (limits->settings_hash != previous_hash)
+        limits_recount(q);
+    if (previous_hash == 0)
+        resume_count(q);
     /* The sizes of the records that this leader has not screened are unknown, so only their offsets count. */
     int64_t end = leader_log_end(q->leader);
     if (log->is_private && limits->unstable.size == 0 && end > served_queue_end(q))
@@ -108,6 +191,7 @@ static void add(struct length *length, const struct message_facts *facts, int si
 void limits_recount(struct served_queue *q)
 {
     q->limits->counted_end = q->limits->unpassed = 0;
+    q->limits->is_stored_stale = true;
     q->limits->backlog = (struct length){0};
     offset_set_clear(&q->limits->counted);
     q->limits->untracked = (struct offset_run){0};
@@ -144,6 +228,7 @@ uint64_t limits_note_removed(struct served_queue *q, const struct offset_set *re
     const int64_t cursor = queue_state_lowest_cursor(s);
     if (offset_set_within(removed, cursor, limits->counted_end).first == limits->counted_end)
         return 0;
+    limits->is_stored_stale = true;
     uint64_t count = 0;
     OFFSET_SET_FOR_EACH (run, removed, queue_state_highest_cursor(s), limits->counted_end)
         count += offset_set_count(&limits->counted, run.first, run.end);
@@ -204,6 +289,19 @@ static void count_record(struct served_queue *q, int64_t offset, const struct ca
     }
 }
 
+/* Counts a record without reading it, if its subject decides. Returns false otherwise. */
+static bool count_listed(struct served_queue *q, int64_t offset)
+{
+    if (!served_queue_has(q, RULE_IGNORES_DELAYS) || filter_selector(q->filter) != NULL ||
+        q->settings.max_bytes != QUEUE_NO_LIMIT || q->state->skipped.count > 0 || !listing_has(q, offset) ||
+        !served_queue_spend(q))
+        return false;
+    q->limits->unpassed++;
+    q->limits->backlog.messages++;
+    track(q, offset);
+    return true;
+}
+
 bool limits_count_backlog(struct served_queue *q)
 {
     struct limits *limits = q->limits;
@@ -219,6 +317,10 @@ bool limits_count_backlog(struct served_queue *q)
     limits->counted_end = max_i64(limits->counted_end, queue_state_lowest_cursor(q->state));
     offset_set_remove(&limits->counted, 0, queue_state_lowest_cursor(q->state));
     while (limits->counted_end < served_queue_end(q)) {
+        if (count_listed(q, limits->counted_end)) {
+            limits->counted_end++;
+            continue;
+        }
         struct cached_record record;
         enum read_result result = served_queue_examine(q, limits->counted_end, NULL, &record);
         if (result == READ_LATER || result == READ_DELETED)

@@ -2,7 +2,8 @@
  *
  * A length limit applies to the ready messages. The table counts those in open ranges. The leader counts
  * those of the backlog itself, by reading each record once, because only the record shows its size, whether
- * it is delayed, and whether it matches the filter. */
+ * it is delayed, and whether it matches the filter. It stores the count of a long backlog in the table, and a
+ * successor continues from there. */
 #ifndef QUEUE_LEADER_LIMITS_H
 #define QUEUE_LEADER_LIMITS_H
 
@@ -18,6 +19,8 @@ bool limits_are_set(const struct served_queue *q);
 void limits_enforce(struct served_queue *q);
 /* Counts new records if the queue has `count-backlog`. */
 void limits_count(struct served_queue *q);
+/* Stores the count if that is due. The plan must have the effects of all earlier reports and removals. */
+void limits_store_count(struct served_queue *q);
 /* These return the offset that the count has reached, and the ready messages that it has found. */
 int64_t limits_counted_end(const struct served_queue *q);
 uint64_t limits_counted_ready(const struct served_queue *q);

@@ -143,11 +143,12 @@ void removals_plan(struct leader *l)
     struct offset_set removed = {0}, purged = {0};
     offset_set_move(&removed, &l->removed);
     offset_set_move(&purged, &l->purged);
-    for (size_t i = 0; i < l->queues.count; i++) {
-        settle_open(l->queues.items[i], &purged, true);
-        settle_open(l->queues.items[i], &removed, false);
-        count_backlog(l->queues.items[i], &removed);
-        retention_note_removed(l->queues.items[i], &removed);
+    l->planned_removals++;
+    for (size_t i = 0; i < l->awake.count; i++) {
+        settle_open(l->awake.items[i], &purged, true);
+        settle_open(l->awake.items[i], &removed, false);
+        count_backlog(l->awake.items[i], &removed);
+        retention_note_removed(l->awake.items[i], &removed);
     }
     offset_set_clear(&removed);
     offset_set_clear(&purged);

@@ -1,4 +1,5 @@
 #include "node/queue/leader/backlog.h"
+#include "node/queue/leader/delivery/listing.h"
 #include "node/queue/leader/retention.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -121,7 +122,7 @@ void retention_note_settled_departure(struct served_queue *q, const struct range
 void retention_note_hole(struct served_queue *q, int64_t first, int64_t end)
 {
     struct leader *l = q->leader;
-    bool may_have_records = first < q->settings.latest_before;
+    bool may_have_records = first < q->settings.latest_before || listing_covers_subjects(q);
     bool may_be_wanted = l->uncommitted != NULL && q->records != l->uncommitted; /* By `read-uncommitted`. */
     if (policy_of(l) == TOPIC_RETAIN_WORK_QUEUE && !may_have_records && !may_be_wanted &&
         l->log->ops->may_remove(l->log, first, min_i64(end, l->end)))

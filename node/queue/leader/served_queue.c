@@ -3,7 +3,7 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/holders.h"
-#include "node/queue/leader/delivery/latest.h"
+#include "node/queue/leader/delivery/listing.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/prepared.h"
 #include "node/queue/leader/delivery/replay.h"
@@ -75,7 +75,7 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     q->records = leader_records_for(q->leader, &q->settings);
     if (!q->leader->log->is_private) {
         filter_set_subjects(&q->filter, meta->settings.subjects, meta->settings.topic);
-        latest_reset(q);
+        listing_reset(q);
         marks_apply_subjects(q, meta->settings.subjects);
         removals_mark_known(q);
     }
@@ -177,7 +177,7 @@ void served_queue_destroy(struct served_queue *q, int error)
     searches_destroy(q);
     relocation_close(q);
     limits_destroy(q->limits);
-    latest_reset(q);
+    listing_reset(q);
     filter_destroy(q->filter);
     pace_stop(q->leader->log->env, &q->pace);
     free(q);
@@ -234,7 +234,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     limits_note_markers(q);
     prepared_release_orphans(q);
     holders_end_grace(q);
-    latest_finish(q);
+    listing_finish(q);
     bool is_waiting = run_step(q, records, backlog_note_losses);
     is_waiting |= run_step(q, records, leases_expire);
     is_waiting |= run_step(q, records, timer_advance);
@@ -367,7 +367,7 @@ enum read_result served_queue_read(struct served_queue *q, int64_t offset, struc
 enum read_result served_queue_examine(struct served_queue *q, int64_t offset, struct filter *extra,
                                       struct cached_record *record)
 {
-    enum read_result result = latest_check(q, offset, &record->hole_end);
+    enum read_result result = listing_check(q, offset, &record->hole_end);
     uint64_t cost = 0;
     if (result == READ_DONE)
         result = read_message(q, offset, record);

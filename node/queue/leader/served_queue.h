@@ -15,7 +15,7 @@ enum {
 
 struct filter;
 struct holders;
-struct latest;
+struct listing;
 struct limits;
 struct searches;
 
@@ -89,6 +89,8 @@ struct served_queue {
     struct pace pace;
     bool is_waiting;
     bool reports_usage;     /* Private to capacity.c. */
+    bool is_dormant; /* Passes leave it out. See leader.c. */
+    uint64_t seen_removals; /* The leader's `planned_removals` when that began. */
     bool has_moves;         /* The last pass had moving messages, or was still reading those behind them. */
     bool is_dispatching;    /* The last pass may have left messages that a holder has credit for. */
     int64_t last_pass_ms;   /* The log's time in the last pass that did not. */
@@ -124,7 +126,7 @@ struct served_queue {
     struct holders *holders;
     struct searches *searches;
     struct limits *limits;
-    struct latest *latest; /* Private to delivery/latest.c. */
+    struct listing *listing; /* Private to delivery/listing.c. */
     struct list requests;
     size_t request_count;
     struct list takes, watches;

@@ -144,6 +144,7 @@ static struct queue_obstacles find_obstacles(const struct served_queue *q, uint6
 void stats_collect(struct served_queue *q, struct queue_stats *stats)
 {
     const struct queue_state *s = q->state;
+    const bool omits_removals = q->is_dormant && q->seen_removals != q->leader->planned_removals;
     const struct message_count backlog = totals_backlog(q, q->settings.counts_backlog);
     /* The count skips holes, and their messages enter the totals only when the cursor passes them. */
     const bool omits_compacted = q->settings.counts_backlog && totals_is_behind_compaction(q);
@@ -159,11 +160,11 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
         .in_flight = s->open.messages_in[MESSAGE_LEASED],
         .delayed = delayed_backlog + s->open.messages_in[MESSAGE_DELAYED],
         .moving = s->open.messages_in[MESSAGE_MOVING],
-        .is_estimate = backlog.is_estimate,
+        .is_estimate = backlog.is_estimate || omits_removals,
         .oldest_age_ms = age_ms,
         .consumers = q->holders->consumers,
         .published = queue_state_arrivals(s) + backlog.messages,
-        .has_estimated_totals = s->totals[TOTAL_ESTIMATED] > 0 || omits_compacted,
+        .has_estimated_totals = s->totals[TOTAL_ESTIMATED] > 0 || omits_compacted || omits_removals,
         .acknowledged = s->totals[TOTAL_ACKNOWLEDGED],
         .retried = s->totals[TOTAL_RETRIED],
         .dead_lettered = s->totals[TOTAL_DEAD_LETTERED],

@@ -304,9 +304,9 @@ static void on_listed(struct stream_call *call, int status, const struct stream_
                     result->next_offset >= 0 ? result->next_offset : listing->end);
 }
 
-static int op_list_latest(struct queue_log *log, struct queue_listing *listing)
+static int op_list_offsets(struct queue_log *log, struct queue_listing *listing)
 {
-    const struct stream_request request = {STREAM_LAST_OFFSETS,        listing->patterns,
+    const struct stream_request request = {listing->is_latest ? STREAM_LAST_OFFSETS : STREAM_OFFSETS,        listing->patterns,
                                            listing->patterns_size,     .offset = listing->first,
                                            .end_offset = listing->end, .limit = listing->limit};
     struct stream_call *call = listing->private_ = memory_zalloc(sizeof *call);
@@ -461,7 +461,7 @@ static const struct queue_log_ops ops = {
     .stop_read = op_stop_read,
     .search = op_search,
     .stop_search = op_stop_search,
-    .list_latest = op_list_latest,
+    .list_offsets = op_list_offsets,
     .stop_listing = op_stop_listing,
     .start_offset = op_start_offset,
     .stable_offset = op_stable_offset,

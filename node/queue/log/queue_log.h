@@ -103,6 +103,7 @@ struct queue_listing {
     size_t patterns_size;
     int64_t first, end;
     uint32_t limit;
+    bool is_latest; /* Lists only the last message below `end` of each subject. */
     /* `offsets` has 8 bytes for each, big-endian and ascending, and is complete up to `listed_end`. */
     void (*cb)(struct queue_listing *listing, int status, const struct bytes *offsets, int64_t listed_end);
     void *private_;
@@ -170,9 +171,9 @@ struct queue_log_ops {
      * the leader of a log that is not private may call it. The rules of `read` and `stop_read` apply. */
     void (*search)(struct queue_log *log, struct queue_search *search, int64_t time_ms);
     void (*stop_search)(struct queue_log *log, struct queue_search *search);
-    /* Lists the offsets from `first` on that are the last below `end` of a matching subject. The results are
+    /* Lists the offsets from `first` to before `end` that have a matching subject. The results are
      * those of stream_call_start. Only the leader may call it. */
-    int (*list_latest)(struct queue_log *log, struct queue_listing *listing);
+    int (*list_offsets)(struct queue_log *log, struct queue_listing *listing);
     void (*stop_listing)(struct queue_log *log, struct queue_listing *listing);
     /* These three work like partition_remove, partition_skip_removed and partition_count_removed, and include
      * the uncommitted removals. A read can still return a removed record. */

@@ -648,6 +648,11 @@ int record_cache_get(struct record_cache *cache, int64_t offset, struct cached_r
     return get_slowly(cache, offset, record);
 }
 
+bool record_cache_has(struct record_cache *cache, int64_t offset)
+{
+    return find(cache, offset) != NULL;
+}
+
 struct record_header record_cache_bcc(const struct record_cache *cache)
 {
     return cache->reader.bcc;

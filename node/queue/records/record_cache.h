@@ -68,6 +68,8 @@ void record_cache_locate(struct record_cache *cache, const struct log_fragment *
 unsigned record_cache_prefetch_limit(const struct record_cache *cache);
 /* Starts to read a record that will be needed after the one at `previous`, unless read-ahead covers it. */
 void record_cache_prefetch(struct record_cache *cache, int64_t previous, int64_t offset);
+/* Returns true if record_cache_get needs no read for the offset. */
+bool record_cache_has(struct record_cache *cache, int64_t offset);
 /* Decodes a cached record. The header array is valid like the record, but at most until the next call
  * for this cache. */
 void record_cache_decode(struct record_cache *cache, const struct cached_record *cached,

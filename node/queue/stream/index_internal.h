@@ -147,7 +147,7 @@ struct stream_index {
     bool is_purging;  /* See stream_index_is_purging. */
     bool is_turn_of_calls;
     uint64_t call_blocks_ms; /* From then on, other work waits for the call that lacks a page; or 0. */
-    bool is_catching_up; /* As last reported to partition_count_loading. */
+    bool is_catching_up; /* As last reported to consensus_count_loading. */
     struct admission admission;
     struct republishing republishing;
     struct list working, finishing; /* Calls. */

@@ -4,6 +4,7 @@
 
 #include "node/env/limits.h"
 #include "node/partition/transactions/transactions.h"
+#include "node/storage/log/log_cleaning.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

@@ -309,7 +309,7 @@ static void report_progress(struct stream_index *x)
 {
     const bool is_catching_up = x->is_open && intake_is_far_behind(x);
     if (is_catching_up != x->is_catching_up)
-        partition_count_loading(x->partition, is_catching_up ? 1 : -1);
+        consensus_count_loading(partition_consensus(x->partition), x->log->id, is_catching_up ? 1 : -1);
     x->is_catching_up = is_catching_up;
 }
 

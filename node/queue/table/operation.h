@@ -29,6 +29,7 @@ enum operation_type {
     OPERATION_UNASSIGN,   /* Removes one. */
     OPERATION_FENCE,      /* Replaces the fence of the queue or, with the queue id 0, of the topic. */
     OPERATION_CONSUMER,   /* Adds a holder to the queue's consumers, or removes it. */
+    OPERATION_BACKLOG,    /* Replaces the stored count of the backlog. */
     OPERATION_TYPES,
 };
 
@@ -46,6 +47,14 @@ struct queue_marks {
     int64_t subjects_hash;  /* Of the `subjects` under which the cursor moves; 0 without any. */
     int64_t known_removals; /* Removed offsets from the lowest cursor on that the totals account for. */
     int64_t compacted_end;  /* Below it, the log was already compacted when the backlog began. */
+};
+
+/* The leader's count of a backlog (leader/limits.h). An operation that takes from the backlog zeroes it. */
+struct backlog_count {
+    int64_t end;             /* It covers the records below this offset. */
+    int64_t messages, bytes; /* Without the delayed ones. */
+    int64_t unpassed;        /* The records that their cursor has not passed. */
+    int64_t premises;        /* A hash of the settings and the removals under which it holds. */
 };
 
 /* See leader/fence.h. */
@@ -99,6 +108,7 @@ struct operation {
         } consumer;
         struct queue_marks marks;
         struct fence fence;
+        struct backlog_count backlog;
         int64_t offset;       /* PURGE, SEEK, REWIND and UNASSIGN. */
         int64_t arguments[5]; /* Private: the encoding's view of the members above. */
         struct range range;   /* PUT, SKIP and ASSIGN. */

@@ -412,6 +412,9 @@ static int change(struct queue_state *q, const struct operation *op)
     case OPERATION_FENCE:
         q->fence = op->fence;
         return 0;
+    case OPERATION_BACKLOG:
+        q->backlog = op->backlog;
+        return 0;
     case OPERATION_MARK:
         q->marks = op->marks;
         return 0;
@@ -436,6 +439,12 @@ static int change(struct queue_state *q, const struct operation *op)
     }
 }
 
+static bool changes_backlog(enum operation_type type)
+{
+    return type == OPERATION_ADVANCE || type == OPERATION_SKIP || type == OPERATION_PURGE ||
+           type == OPERATION_SEEK || type == OPERATION_REWIND;
+}
+
 int queue_table_execute(struct queue_table *t, const struct operation *op)
 {
     if (op->type == OPERATION_FENCE && op->queue_id == 0) {
@@ -453,6 +462,8 @@ int queue_table_execute(struct queue_table *t, const struct operation *op)
         return 0;
     }
     int status = change(q, op);
+    if (status == 0 && changes_backlog(op->type))
+        q->backlog = (struct backlog_count){0};
     t->size_bytes += state_size_bytes(q);
     return status;
 }
@@ -518,6 +529,8 @@ static void snapshot_queue(const struct queue_state *q, bool has_open, struct by
         snapshot_ranges(&q->open, OPERATION_PUT, q->id, out);
     snapshot_ranges(&q->skipped, OPERATION_SKIP, q->id, out);
     snapshot_ranges(&q->assignments, OPERATION_ASSIGN, q->id, out);
+    if (q->backlog.end > 0)
+        operation_encode(&(struct operation){OPERATION_BACKLOG, q->id, .backlog = q->backlog}, out);
 }
 
 static void snapshot_table(const struct queue_table *t, bool has_open, struct bytes *out)

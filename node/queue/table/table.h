@@ -73,6 +73,7 @@ struct queue_state {
     uint64_t totals[QUEUE_TOTALS];
     struct offset_set retained; /* Settled messages that stay in the topic (leader/retention.h). */
     struct queue_marks marks;
+    struct backlog_count backlog;
     struct fence fence;
 
     struct sorted_set consumers; /* struct holder_id. See queue/leader/inactivity.h. */

@@ -85,11 +85,18 @@ static void compare_backlog(const struct log_tap *t, const struct served_queue *
     if (q == NULL || !served->settings.counts_backlog || (t->log->has_holes && !t->log->is_private) ||
         end > replay_end(t->model))
         return;
+    const struct backlog_count *stored = &served->state->backlog;
     uint64_t ready = served->state->open.messages_in[MESSAGE_READY];
+    int64_t below_stored = 0;
     for (int64_t offset = queue_state_lowest_cursor(served->state); offset < end;
-         offset = replay_next(q->log, offset))
-        ready += replay_is_unsettled(q, offset) && replay_copy(q, offset)->fate == FATE_BACKLOG &&
-                 replay_due_ms(q, offset) == 0;
+         offset = replay_next(q->log, offset)) {
+        bool is_ready = replay_is_unsettled(q, offset) && replay_copy(q, offset)->fate == FATE_BACKLOG &&
+                        replay_due_ms(q, offset) == 0;
+        ready += is_ready;
+        below_stored += is_ready && offset < stored->end;
+    }
+    if (stored->end <= end && stored->messages != below_stored)
+        replay_fail(q, stored->end, "follows %" PRId64 " messages, but the stored count is %" PRId64, below_stored, stored->messages);
     verifier_count(t->runtime->verifier, "queue_backlogs_compared", ready > 0);
     if (limits_counted_ready(served) != ready)
         replay_fail(q, end, "follows %" PRIu64 " ready messages, but the leader counts %" PRIu64, ready,

@@ -421,6 +421,28 @@ static void test_outdated_settings_discard_nothing(void **state)
     }
 }
 
+static void test_count_of_backlog_survives_elections_and_other_settings(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("max-bytes=20000000;overflow=reject-publish");
+    for (unsigned i = 0; i < 100; i++) {
+        rig_publish(r, 2, MESSAGE(.body_size = 100000));
+        rig_run(r, 2);
+    }
+    rig_consume(r, 1, 1);
+    assert_received(r, 1, "0");
+    rig_restart_from_snapshot(r, 1);
+    rig_run(r, 1000);
+    r->log_reads = 0;
+    rig_elect(r, 1);
+    rig_run(r, 5);
+    rig_define(r, 1, "max-bytes=20100000;overflow=reject-publish");
+    rig_publish(r, 3, MESSAGE(.body_size = 100000));
+    assert_verdicts(r, ERR_QUEUE_FULL, "aaf");
+    assert_in_range(r->log_reads, 0, 4);
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -448,6 +470,7 @@ int main(void)
         cmocka_unit_test(test_deleted_queue_detaches_its_holders_and_releases_the_log),
         cmocka_unit_test(test_log_without_queues_has_no_leader_state_and_no_snapshot),
         cmocka_unit_test(test_outdated_settings_discard_nothing),
+        cmocka_unit_test(test_count_of_backlog_survives_elections_and_other_settings),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

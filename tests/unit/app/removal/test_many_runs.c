@@ -181,6 +181,29 @@ static void test_reclaim_spares_segments_with_few_newly_removed_records(void **s
     close_cluster();
 }
 
+static void test_unused_queues_cost_a_removal_nothing_and_catch_up(void **state)
+{
+    (void)state;
+    open_topic(21, SMALL_SEGMENTS);
+    write_batches(1);
+    for (char name[] = "a"; name[0] <= 'z'; name[0]++)
+        attach(name, "'count-backlog': 'true', 'expires': '10s'");
+    run(3000);
+    write_batches(1);
+    const uint64_t bytes = log_size_bytes(partition_storage(replica(leader())));
+    remove_range(0, 3);
+    run(100);
+    assert_in_range(log_size_bytes(partition_storage(replica(leader()))) - bytes, 1, 300);
+    assert_int_equal(figure("a", "ready"), 17);
+    assert_int_equal(receive("b"), 3);
+    run(9000);
+    CALL("listQueues", "{}");
+    char *text = json_dumps(result, 0);
+    assert_true(strstr(text, "\"b\"") != NULL && strstr(text, "\"z\"") == NULL);
+    free(text);
+    close_cluster();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -191,6 +214,7 @@ int main(void)
         cmocka_unit_test(test_full_set_delays_deliveries_of_a_work_queue_that_add_a_run),
         cmocka_unit_test(test_full_set_delays_removals_for_lack_of_interest),
         cmocka_unit_test(test_reclaim_spares_segments_with_few_newly_removed_records),
+        cmocka_unit_test(test_unused_queues_cost_a_removal_nothing_and_catch_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -437,6 +437,18 @@ static void test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic(void **st
     assert_int_equal(call_stream("DELETE", "", ""), 0);
 }
 
+/* A work queue removes the holes that a cursor passes, which the other subjects must not be taken for. */
+static void test_filtered_consumer_removes_no_other_subject(void **state)
+{
+    (void)state;
+    assert_int_equal(call_stream("DELETE", "", ""), 0);
+    assert_int_equal(call_stream("CREATE", "", text("{'name':'%s','subjects':['%s.*'],'retention':'workqueue'}", stream, stream)), 0);
+    publish("xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxaxa");
+    CREATE(DURABLE ",'filter_subject':'*.a'");
+    assert_pull(ALL, "a:1.51.1.1 a:1.53.2.0 408");
+    assert_int_equal(count_messages(""), 53);
+}
+
 static void test_pull_and_acknowledgement_survive_an_election(void **state)
 {
     publish("a");
@@ -487,6 +499,7 @@ int main(void)
         TEST(test_waiting_pull_follows_a_late_nak_of_another_connection),
         TEST(test_original_replay_keeps_the_gaps_until_it_has_caught_up),
         TEST(test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic),
+        TEST(test_filtered_consumer_removes_no_other_subject),
         TEST(test_pull_and_acknowledgement_survive_an_election),
     };
     local_nodes_open_simulated(&cluster, 1, 3, nats_enable);
