@@ -136,6 +136,12 @@ void write_batches(unsigned count)
     }
 }
 
+void pass_a_week(void)
+{
+    for (unsigned node = 0; node < NODES; node++)
+        replica(node)->removals.thorough_ns -= UINT64_C(7) * 24 * 3600 * 1000 * NS_PER_MS;
+}
+
 static void on_removed(struct removal_wait *wait, int status)
 {
     *(int *)wait->data = status;

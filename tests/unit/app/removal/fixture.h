@@ -61,6 +61,7 @@ void write_batches(unsigned count);
 void remove_with(int (*remove)(struct partition *p, int64_t first, int64_t end), int64_t first, int64_t end);
 void remove_range(int64_t first, int64_t end);
 void remove_randomly(unsigned count);
+void pass_a_week(void); /* Makes the next reclaim free every removed record. */
 /* Reads like a Kafka consumer, which advances by the batches alone. Returns the number of offsets that differ
  * from the model. With `is_stored`, it sees the replica's files. */
 unsigned count_differences(unsigned node, bool is_stored);

@@ -163,18 +163,18 @@ static void test_reclaim_spares_segments_with_few_newly_removed_records(void **s
     (void)state;
     open_topic(9, "'segment.bytes': '1000000'");
     value_size = LARGE_VALUE;
-    write_batches(4); /* Each fills a segment. */
+    write_batches(6); /* The segments begin at 0, 20, 30 and 50. */
     remove_range(1, 2);
-    remove_range(11, 15);
+    remove_range(21, 25);
     remove_with(partition_erase, 31, 32);
     run(5000);
     assert_int_equal(count_differences(leader(), true), 1);
-    remove_range(15, 16);
-    remove_range(2, 4);
+    remove_range(25, 26);
+    remove_range(12, 16);
     remove_with(partition_erase, 32, 33);
     run(5000);
     assert_int_equal(count_differences(leader(), true), 1);
-    replica(leader())->removals.thorough_ns -= UINT64_C(8) * 24 * 3600 * 1000 * NS_PER_MS;
+    pass_a_week();
     remove_with(partition_erase, 33, 34);
     run(5000);
     assert_int_equal(count_differences(leader(), true), 0);

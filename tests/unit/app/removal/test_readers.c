@@ -90,6 +90,7 @@ static void test_replicas_match_model_after_crashes_and_wipes(void **state)
             restart(node, random_below(3) == 0);
             assert_readers_match();
         }
+        pass_a_week();
         remove_with(partition_erase, 0, 1);
         run(5000);
         for (unsigned node = 0; node < NODES; node++)

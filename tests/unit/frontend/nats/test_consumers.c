@@ -437,6 +437,32 @@ static void test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic(void **st
     assert_int_equal(call_stream("DELETE", "", ""), 0);
 }
 
+static uint64_t disk_read_bytes(void)
+{
+    return sim_disk_read_bytes(cluster.hosts[0]) + sim_disk_read_bytes(cluster.hosts[1]) + sim_disk_read_bytes(cluster.hosts[2]);
+}
+
+static void test_filtered_consumer_reads_only_its_subject(void **state)
+{
+    static char body[50000];
+    memset(body, 'x', sizeof body - 1);
+    for (unsigned i = 0; i < 60; i++)
+        assert_int_equal(request(text("%s.x", stream), body), 0);
+    publish("a");
+    close_clients(state);
+    for (unsigned node = 0; node < 3; node++) { /* Empties the caches. */
+        local_nodes_stop_node(&cluster, node, true);
+        local_nodes_start_node(&cluster, node);
+    }
+    pass_seconds(10);
+    open_clients(0);
+    assert_int_equal(count_messages(""), 61);
+    const uint64_t before = disk_read_bytes();
+    CREATE(DURABLE ",'filter_subject':'*.a'");
+    assert_pull(ALL, "a:1.61.1.0 408");
+    assert_in_range(disk_read_bytes() - before, 1, 20 * sizeof body);
+}
+
 /* A work queue removes the holes that a cursor passes, which the other subjects must not be taken for. */
 static void test_filtered_consumer_removes_no_other_subject(void **state)
 {
@@ -499,6 +525,7 @@ int main(void)
         TEST(test_waiting_pull_follows_a_late_nak_of_another_connection),
         TEST(test_original_replay_keeps_the_gaps_until_it_has_caught_up),
         TEST(test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic),
+        TEST(test_filtered_consumer_reads_only_its_subject),
         TEST(test_filtered_consumer_removes_no_other_subject),
         TEST(test_pull_and_acknowledgement_survive_an_election),
     };
