@@ -52,7 +52,7 @@ struct consensus {
     uint32_t disk_latency_us; /* This field and the next are set by consensus_set_disk_latency. */
     bool disk_is_slow;
     uint64_t loading_groups; /* As in struct rpc_node_status. */
-    int loading_counts[64]; /* The replicas behind each of its bits. */
+    int loading_counts[64];  /* The replicas behind each of its bits. */
     struct list waiting; /* Raft groups that wait for the journal to become durable. */
     struct ticks ticks;
     struct env_timer tick;

@@ -188,7 +188,7 @@ static struct rpc_node_status node_status(void *data)
                                     .disk_used_bytes = disk.size_bytes - disk.free_bytes,
                                     .disk_latency_us = c->disk_latency_us,
                                     .loading_groups = c->loading_groups,
-.disk_is_slow = c->disk_is_slow};
+                                    .disk_is_slow = c->disk_is_slow};
 }
 
 /* ---- registration ---- */

@@ -257,7 +257,8 @@ bool env_file_is_cached(struct env_file *file, uint64_t position, size_t size)
 bool env_file_read_cached(struct env_file *file, void *data, size_t size, uint64_t position)
 {
     return (file->ops->try_read != NULL && file->ops->try_read(file, data, size, position)) ||
-           (env_file_is_cached(file, position, size) && env_file_read(file, data, size, position) == (ssize_t)size);
+           (env_file_is_cached(file, position, size) &&
+            env_file_read(file, data, size, position) == (ssize_t)size);
 }
 
 void env_file_drop_cache(struct env_file *file, uint64_t position, uint64_t size)

@@ -32,7 +32,7 @@ static const struct limit_spec table[LIMIT_IDS] = {
           "delete unused topics or queues"),
     FIXED(VHOSTS, "vhosts", "virtual hosts", "cluster", REJECTS, 1000, 2, 4, "delete unused virtual hosts"),
     FIXED(QUEUES, "queues", "queues", "cluster", REJECTS, 100000, 16, 64, "delete unused queues"),
-    FIXED(TOPIC_QUEUES, "topic_queues", "queues and consumers", "topic", REJECTS, 1024, 4, 16,
+    FIXED(TOPIC_QUEUES, "topic_queues", "queues and consumers", "topic", REJECTS, 8192, 4, 16,
           "delete unused ones"),
     FIXED(EXCHANGES, "exchanges", "exchanges", "cluster", REJECTS, 50000, 4, 16, "delete unused exchanges"),
     FIXED(BINDINGS, "bindings", "bindings", "cluster", REJECTS, 200000, 16, 64, "delete unused bindings"),

@@ -75,7 +75,7 @@
     X(ABORTED_QUEUED, "an attached queue takes aborted records for messages")                                \
     X(IN_FLIGHT_UNLIMITED, "a queue leases more messages than max-in-flight")                                \
     X(TAKEN_STILL_COUNTED, "count-backlog includes messages that have left the backlog")                     \
-    X(STORED_COUNT_WRONG, "a new leader continues from a wrong count of the backlog") \
+    X(STORED_COUNT_WRONG, "a new leader continues from a wrong count of the backlog")                        \
     X(OFFSETS_COUNT_AS_MESSAGES, "a queue's totals include markers, aborted and filtered records")           \
     X(COPIES_COUNT_AS_MESSAGES, "a relocated message counts as published again")                             \
     X(SEEK_ONLY_FORWARD, "a seek does not return to messages that are settled")                              \

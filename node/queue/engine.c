@@ -133,15 +133,17 @@ static void update_index(struct env_task *task)
 {
     struct queue_engine *e = container_of(task, struct queue_engine, index_task);
     struct queue_replica *r = &e->replica;
-    if (r->committed.queues.count == 0) {
+    int64_t start = INT64_MAX;
+    for (size_t i = 0; i < r->committed.queues.count; i++) {
+        const struct queue_state *q = r->committed.queues.items[i];
+        if ((q->flags & QUEUE_UNINDEXED) == 0 && queue_state_backlog_offset(q) < start)
+            start = queue_state_backlog_offset(q);
+    }
+    if (start == INT64_MAX) {
         destroy_index(r);
         return;
     }
-    int64_t start = INT64_MAX, log_start = r->log->ops->start_offset(r->log);
-    for (size_t i = 0; i < r->committed.queues.count; i++) {
-        int64_t offset = queue_state_backlog_offset(r->committed.queues.items[i]);
-        start = offset < start ? offset : start;
-    }
+    int64_t log_start = r->log->ops->start_offset(r->log);
     start = start > log_start ? start : log_start;
     if (r->index == NULL || start < r->index_start)
         wake(e);

@@ -11,7 +11,7 @@ struct queue_replica {
     struct queue_table committed;
     uint64_t counted_ranges;  /* Its part of the runtime's `ranges`. */
     struct mover *mover;      /* NULL until the log has a queue. */
-    struct side_index *index; /* NULL while the committed table is empty, and shortly afterwards. */
+    struct side_index *index; /* NULL while no committed queue needs it, and shortly afterwards. */
     int64_t index_start;      /* The index covers no record below it. */
 
     /* These two are valid while the replica leads. */

@@ -23,9 +23,9 @@ struct pass {
     struct compaction_filter filter; /* Belongs to a worker until the callback. */
     bool reclaims;             /* The pass frees removed records instead of compacting (reclaim.h). */
     struct offset_set removed; /* Their offsets. */
-    struct offset_set erased; /* Those that must not stay. */
-    struct offset_set spared; /* The offsets of the segments that were not worth a rewrite. */
-    int64_t thorough_end; /* As in struct removals. */
+    struct offset_set erased;  /* Those that must not stay. */
+    struct offset_set spared;  /* The offsets of the segments that were not worth a rewrite. */
+    int64_t thorough_end;      /* As in struct removals. */
 
     void (*cb)(struct pass *pass, int status); /* private from here */
     enum { PASS_WORKING, PASS_THROTTLED, PASS_JOURNALING, PASS_REWRITING } phase;

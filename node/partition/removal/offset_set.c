@@ -62,7 +62,8 @@ static struct offset_chunk *sum_up(struct offset_chunk *c)
     return c;
 }
 
-static void split(struct offset_chunk *c, int64_t end, struct offset_chunk **left, struct offset_chunk **right)
+static void split(struct offset_chunk *c, int64_t end, struct offset_chunk **left,
+                  struct offset_chunk **right)
 {
     if (c == NULL) {
         *left = *right = NULL;
@@ -332,7 +333,8 @@ void offset_set_encode(const struct offset_set *s, struct bytes *out)
     bytes_append(out, "\x10", 2); /* A run of the length 0. */
 }
 
-/* Works like load_run for unchecked bytes. Returns false, and gives `no_run`, at the end or after an error. */
+/* Works like load_run for unchecked bytes. Returns false, and gives `no_run`, at the end or after an error.
+ */
 static bool decode_run(struct reader *r, struct offset_run *run)
 {
     const int byte = reader_u8(r);

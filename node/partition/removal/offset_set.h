@@ -20,7 +20,7 @@ struct offset_run {
 struct offset_set {
     uint64_t runs;                /* Read-only. */
     uint64_t offsets;             /* Read-only. */
-    struct offset_chunk *root; /* private from here */
+    struct offset_chunk *root;    /* private from here */
     uint64_t random;
 };
 

@@ -99,8 +99,7 @@ bool partition_may_remove(const struct partition *p, int64_t first, int64_t end)
 {
     uint64_t runs = p->removals.state.removed.runs + uncommitted(p, REMOVALS_AHEAD)->runs;
     uint64_t limit = limit_value(p->broker->env, LIMIT_REMOVED_RUNS);
-    return runs < limit + limit / 8 ||
-           partition_next_removed(p, REMOVALS_AHEAD, first - 1) <= end;
+    return runs < limit + limit / 8 || partition_next_removed(p, REMOVALS_AHEAD, first - 1) <= end;
 }
 
 uint64_t partition_count_removed(const struct partition *p, enum removal_view view, int64_t first,

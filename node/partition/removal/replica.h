@@ -13,10 +13,10 @@ struct removals {
 
     /* For the cleaner (cleaner/reclaim.c). A pass takes the first two sets. */
     struct offset_set reclaimable; /* The removed offsets as of the last RECLAIM command. */
-    struct offset_set erasable; /* The erased ones that the files may still contain. */
-    struct offset_set freed; /* Has as many offsets of each segment as its last rewrite has left out. */
-    int64_t thorough_end; /* Below it, one removed record is a reason to rewrite a segment. */
-    uint64_t thorough_ns; /* When that last applied to the whole log. */
+    struct offset_set erasable;    /* The erased ones that the files may still contain. */
+    struct offset_set freed;       /* Has as many offsets of each segment as its last rewrite has left out. */
+    int64_t thorough_end;          /* Below it, one removed record is a reason to rewrite a segment. */
+    uint64_t thorough_ns;          /* When that last applied to the whole log. */
     uint64_t applied_index;        /* Of the last removal. */
     uint64_t reclaim_index;        /* A snapshot at this index has all reclaimable runs. */
     int64_t reclaim_offset;        /* The last RECLAIM command has sealed the segments below it. */

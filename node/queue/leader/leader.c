@@ -33,7 +33,7 @@ enum {
     FEW_QUEUES = 4,
     DORMANT_CHECK_MS = 1000,
     DORMANT_BACKLOG = 65536, /* A longer one is too costly to count again. */
-    QUEUE_PLAN_COST = 1000, /* As in pace.h. */
+    QUEUE_PLAN_COST = 1000,  /* As in pace.h. */
     QUEUE_SKIP_COST = 100,
 };
 
@@ -154,15 +154,19 @@ bool leader_may_discard(struct leader *l)
 /* ---- dormant queues ---- */
 
 /* Clients leave thousands of queues behind to expire, such as one for each listing of a bucket's keys. New
- * records and removals cost those nothing. One that is used again catches up, as it would with a new leader. */
+ * records and removals cost those nothing. One that is used again catches up, as it would with a new leader.
+ */
 static bool may_be_dormant(const struct served_queue *q)
 {
     const struct leader *l = q->leader;
     const struct queue_state *s = q->state;
     return l->queues.count > env_limit(l->log->env, SCALED_LIMIT_LOOP_WORK, FEW_QUEUES, 1) &&
            inactivity_only_awaits_expiry(q, DORMANT_CHECK_MS) && l->log->retention == TOPIC_RETAIN_LIMITS &&
-           q->request_count + q->holders->all.count + s->open.count + s->skipped.count + s->deferred + s->retained.runs == 0 &&
-           !limits_are_set(q) && q->settings.ttl_ms == QUEUE_NO_LIMIT && limits_counted_backlog(q) < DORMANT_BACKLOG;
+           q->request_count + q->holders->all.count + s->open.count + s->skipped.count + s->deferred +
+                   s->retained.runs ==
+               0 &&
+           !limits_are_set(q) && q->settings.ttl_ms == QUEUE_NO_LIMIT &&
+           limits_counted_backlog(q) < DORMANT_BACKLOG;
 }
 
 static struct served_queue *awaken(struct served_queue *q)

@@ -34,9 +34,9 @@ struct leader {
     struct record_cache *records;
     struct record_cache *uncommitted; /* For the queues with `read-uncommitted`; NULL before the first one. */
     struct sorted_set queues;         /* struct served_queue, by id. */
-    struct sorted_set awake; /* Those that are not dormant. */
-    uint64_t dormant_check_ns; /* When the others are checked next. */
-    uint64_t planned_removals; /* Counts how often the awake queues have seen `removed`. */
+    struct sorted_set awake;          /* Those that are not dormant. */
+    uint64_t dormant_check_ns;        /* When the others are checked next. */
+    uint64_t planned_removals;        /* Counts how often the awake queues have seen `removed`. */
     struct offset_set removed;        /* The offsets whose removal the queues have not seen yet. */
     struct offset_set purged;         /* The part of `removed` that causes no advisories. */
     struct offset_set unchecked;      /* Private to retention.c, like the next four fields. */

@@ -7,6 +7,7 @@
 #include "node/queue/leader/delivery/listing.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/totals.h"
+#include "node/queue/stream/stream_index.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -40,7 +41,7 @@ struct limits {
     /* The offsets of the counted records that track() has kept, and some that were removed before. */
     struct offset_set counted;
     struct offset_run untracked; /* It contains the counted records that `counted` lacks. */
-    uint32_t settings_hash; /* Of those that the count depends on; 0 at first. */
+    uint32_t settings_hash;      /* Of those that the count depends on; 0 at first. */
     bool is_stored_stale;
 };
 
@@ -105,8 +106,9 @@ static uint32_t hash_number(uint32_t hash, int64_t number)
 static uint32_t hash_settings(const struct served_queue *q)
 {
     const struct queue_settings *s = &q->settings;
-    const int64_t values[] = {s->max_bytes != QUEUE_NO_LIMIT, s->default_priority, s->reads_uncommitted,
-                              s->latest_before, q->state->marks.subjects_hash, served_queue_has(q, RULE_IGNORES_DELAYS)};
+    const int64_t values[] = {s->max_bytes != QUEUE_NO_LIMIT, s->default_priority,
+                              s->reads_uncommitted,           s->latest_before,
+                              q->state->marks.subjects_hash,  served_queue_has(q, RULE_IGNORES_DELAYS)};
     uint32_t hash = 0;
     for (size_t i = 0; i < sizeof values / sizeof *values; i++)
         hash = hash_number(hash, values[i]);
@@ -118,7 +120,8 @@ static int64_t count_kept(const struct served_queue *q, int64_t end)
 {
     const struct queue_log *log = q->leader->log;
     const int64_t first = queue_state_lowest_cursor(q->state);
-    return queue_log_distance(log, first, end) - (log->has_removals ? (int64_t)log->ops->count_removed(log, first, end) : 0);
+    return queue_log_distance(log, first, end) -
+           (log->has_removals ? (int64_t)log->ops->count_removed(log, first, end) : 0);
 }
 
 /* A removal can take any record out of the count, which is exact only if it is known to have been in it. */
@@ -135,11 +138,13 @@ void limits_store_count(struct served_queue *q)
     if (limits->is_stored_stale && stored->end > 0)
         PLAN(q, OPERATION_BACKLOG, .backlog = {0});
     limits->is_stored_stale = false;
-    struct backlog_count count = {limits->counted_end, limits->backlog.messages, max_i64(limits->backlog.bytes, 0), limits->unpassed, 0};
+    struct backlog_count count = {limits->counted_end, limits->backlog.messages,
+                                  max_i64(limits->backlog.bytes, 0), limits->unpassed, 0};
     const int64_t offsets = count.end - max_i64(stored->end, queue_state_lowest_cursor(q->state));
     if (offsets <= 0 || count.messages < 0 || count.unpassed < 0 ||
         ((size_t)offsets < env_limit(q->leader->log->env, SCALED_LIMIT_SIDE_RUN, UNSTORED_OFFSETS, 2) &&
-         count.bytes - stored->bytes < UNSTORED_BYTES) || !is_resumable(q, &count))
+         count.bytes - stored->bytes < UNSTORED_BYTES) ||
+        !is_resumable(q, &count))
         return;
     count.premises = hash_number(limits->settings_hash, count_kept(q, count.end));
     count.messages += env_sabotaged(q->leader->log->env, SABOTAGE_STORED_COUNT_WRONG);
@@ -151,7 +156,8 @@ static void resume_count(struct served_queue *q)
     struct limits *limits = q->limits;
     const struct backlog_count *stored = &q->state->backlog;
     const struct offset_run range = {queue_state_lowest_cursor(q->state), stored->end};
-    if (range.end == 0 || range.end > served_queue_end(q) || q->leader->removed.runs > 0 || !is_resumable(q, stored) ||
+    if (range.end == 0 || range.end > served_queue_end(q) || q->leader->removed.runs > 0 ||
+        !is_resumable(q, stored) ||
         stored->premises != hash_number(limits->settings_hash, count_kept(q, range.end)))
         return;
     limits->is_stored_stale = false;
@@ -292,9 +298,9 @@ static void count_record(struct served_queue *q, int64_t offset, const struct ca
 /* Counts a record without reading it, if its subject decides. Returns false otherwise. */
 static bool count_listed(struct served_queue *q, int64_t offset)
 {
-    if (!served_queue_has(q, RULE_IGNORES_DELAYS) || filter_selector(q->filter) != NULL ||
-        q->settings.max_bytes != QUEUE_NO_LIMIT || q->state->skipped.count > 0 || !listing_has(q, offset) ||
-        !served_queue_spend(q))
+    if (filter_selector(q->filter) != NULL || q->settings.max_bytes != QUEUE_NO_LIMIT ||
+        q->state->skipped.count > 0 || !listing_has(q, offset) ||
+        stream_index_may_be_delayed(q->leader->log->index, offset) || !served_queue_spend(q))
         return false;
     q->limits->unpassed++;
     q->limits->backlog.messages++;

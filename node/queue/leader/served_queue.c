@@ -1,10 +1,11 @@
+#include "node/queue/leader/served_queue.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/holders.h"
-#include "node/queue/leader/delivery/listing.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/listing.h"
 #include "node/queue/leader/delivery/prepared.h"
 #include "node/queue/leader/delivery/replay.h"
 #include "node/queue/leader/delivery/search.h"
@@ -17,7 +18,6 @@
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/retention.h"
-#include "node/queue/leader/served_queue.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
 #include "node/queue/leader/unused.h"
@@ -98,6 +98,14 @@ void served_queue_reset_position(struct served_queue *q)
     limits_recount(q);
 }
 
+/* The side index reads the whole backlog on every replica, including the records that a filter excludes. */
+static bool needs_index(const struct served_queue *q)
+{
+    const struct queue_state *s = q->state;
+    return q->leader->log->is_private || !q->settings.counts_backlog || s->levels > 1 || s->span_count > 0 ||
+           limits_counted_backlog(q) + s->open.messages_in[MESSAGE_READY] > limits_counted_ready(q);
+}
+
 struct served_queue *served_queue_create(struct leader *l, const struct queue_meta *meta, uint32_t partitions)
 {
     struct filter *filter;
@@ -140,6 +148,8 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     served_queue_reset_position(q);
     leases_limit_waits(q);
     apply_settings(q, meta);
+    if (is_new)
+        served_queue_set_flag(q, QUEUE_UNINDEXED, !needs_index(q));
     replay_start(q, meta);
     holders_inherit_trip(q);
     removals_inherit(q);
@@ -248,6 +258,10 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     q->has_moves = q->state->open.messages_in[MESSAGE_MOVING] > 0 || (had_moves && is_waiting);
     if (had_moves && !q->has_moves) /* A deletion that they have prevented can succeed now. */
         q->unused.since_ns = q->unused.next_report_ns = 0;
+    if ((q->state->flags & QUEUE_UNINDEXED) != 0 && needs_index(q)) {
+        served_queue_set_flag(q, QUEUE_UNINDEXED, false);
+        is_waiting = true;
+    }
     /* The cursors may have deferred records that are due already. */
     if (timer_has_work(q)) {
         leader_wake_in(q->leader, 0);

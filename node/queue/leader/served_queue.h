@@ -89,7 +89,7 @@ struct served_queue {
     struct pace pace;
     bool is_waiting;
     bool reports_usage;     /* Private to capacity.c. */
-    bool is_dormant; /* Passes leave it out. See leader.c. */
+    bool is_dormant;        /* Passes leave it out. See leader.c. */
     uint64_t seen_removals; /* The leader's `planned_removals` when that began. */
     bool has_moves;         /* The last pass had moving messages, or was still reading those behind them. */
     bool is_dispatching;    /* The last pass may have left messages that a holder has credit for. */

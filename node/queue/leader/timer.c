@@ -239,7 +239,7 @@ uint64_t timer_count_delayed(struct served_queue *q)
     const struct queue_state *s = q->state;
     struct leader *l = q->leader;
     uint64_t backlog = served_queue_backlog(q);
-    if (backlog == 0 || q->settings.ordered_by_key)
+    if (backlog == 0 || q->settings.ordered_by_key || (s->flags & QUEUE_UNINDEXED) != 0)
         return 0;
     struct side_index *index = served_queue_index(q);
     struct due_position now = {l->now_ms, INT64_MAX};

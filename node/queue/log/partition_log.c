@@ -306,9 +306,12 @@ static void on_listed(struct stream_call *call, int status, const struct stream_
 
 static int op_list_offsets(struct queue_log *log, struct queue_listing *listing)
 {
-    const struct stream_request request = {listing->is_latest ? STREAM_LAST_OFFSETS : STREAM_OFFSETS,        listing->patterns,
-                                           listing->patterns_size,     .offset = listing->first,
-                                           .end_offset = listing->end, .limit = listing->limit};
+    const struct stream_request request = {listing->is_latest ? STREAM_LAST_OFFSETS : STREAM_OFFSETS,
+                                           listing->patterns,
+                                           listing->patterns_size,
+                                           .offset = listing->first,
+                                           .end_offset = listing->end,
+                                           .limit = listing->limit};
     struct stream_call *call = listing->private_ = memory_zalloc(sizeof *call);
     call->data = listing;
     int status = stream_call_start(partition_of(log), call, &request, on_listed);

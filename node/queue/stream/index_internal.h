@@ -63,10 +63,11 @@ struct index_version {
 struct intake {
     struct fifo records;
     struct offset_set removals; /* Where the catalog may have messages whose removal is committed. */
-    int64_t compared_offset; /* Those below it are done. */
+    int64_t compared_offset;    /* Those below it are done. */
     struct log_scan scan;
     int64_t end_offset; /* The records below it are in `records` or in the catalog. */
     int64_t last_timestamp_ms;
+    int64_t delayed_end; /* The offset after the last record with a due time, or 0. */
     struct bytes last_id;
     bool counts_as_memory; /* Applies to all sizes in `records` and in the catalog. */
     /* A batch below that offset with a higher term proves that the log has been replaced. */
@@ -147,7 +148,7 @@ struct stream_index {
     bool is_purging;  /* See stream_index_is_purging. */
     bool is_turn_of_calls;
     uint64_t call_blocks_ms; /* From then on, other work waits for the call that lacks a page; or 0. */
-    bool is_catching_up; /* As last reported to consensus_count_loading. */
+    bool is_catching_up;     /* As last reported to consensus_count_loading. */
     struct admission admission;
     struct republishing republishing;
     struct list working, finishing; /* Calls. */

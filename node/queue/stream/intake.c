@@ -71,6 +71,15 @@ static void take_record(struct stream_index *x, const struct record *record, int
         bytes_append(&in->last_id, id->value, id->value_size);
     in->last_timestamp_ms = record->timestamp_ms;
     republish_take(x, record);
+    struct message_facts facts;
+    message_facts_of(record, &facts);
+    if (facts.due_ms != 0)
+        in->delayed_end = record->offset + 1;
+}
+
+bool stream_index_may_be_delayed(const struct stream_index *x, int64_t offset)
+{
+    return offset < x->intake.delayed_end || offset >= x->intake.end_offset;
 }
 
 /* Only a thinned batch is numbered by its deltas; see log_scan.c. */
@@ -226,7 +235,9 @@ enum step intake_remove(struct stream_index *x)
         return STEP_IDLE;
     const struct offset_run run = offset_set_from(&x->intake.removals, x->intake.compared_offset);
     struct indexed_message m = {.offset = INT64_MAX};
-    if (run.first < run.end && stream_catalog_message_from(&x->catalog, max_i64(run.first, x->intake.compared_offset), &m) == LOOKUP_PENDING)
+    if (run.first < run.end &&
+        stream_catalog_message_from(&x->catalog, max_i64(run.first, x->intake.compared_offset), &m) ==
+            LOOKUP_PENDING)
         return STEP_BLOCKED;
     if (m.offset < run.end && partition_is_removed(x->partition, REMOVALS_COMMITTED, m.offset) &&
         drop_message(x, m.offset) != STEP_TAKEN)
@@ -241,7 +252,8 @@ enum step intake_remove(struct stream_index *x)
 void intake_prefetch(struct stream_index *x)
 {
     const struct intake *in = &x->intake;
-    const size_t count = min_size(PREFETCHED_CHANGES, 1 + x->shared->cache.limit_bytes / x->pager.page_size / 8);
+    const size_t count =
+        min_size(PREFETCHED_CHANGES, 1 + x->shared->cache.limit_bytes / x->pager.page_size / 8);
     struct offset_run run = {.end = in->compared_offset};
     struct indexed_message m;
     for (size_t i = 0, at = in->records.head; i < count && pager_may_prefetch(&x->pager); i++) {
@@ -250,7 +262,8 @@ void intake_prefetch(struct stream_index *x)
                 stream_catalog_prefetch(&x->catalog, m.subject);
         } else if (at < in->records.bytes.size) {
             const struct waiting_record *w = (const void *)(in->records.bytes.data + at);
-            stream_catalog_prefetch(&x->catalog, w->subject_size > 0 ? w->subject : partition_topic(x->partition));
+            stream_catalog_prefetch(&x->catalog,
+                                    w->subject_size > 0 ? w->subject : partition_topic(x->partition));
             at += waiting_size(w->subject_size);
         }
     }
@@ -261,8 +274,10 @@ bool intake_is_far_behind(const struct stream_index *x)
     const struct log *log = partition_storage(x->partition);
     if (!x->is_loaded || log == NULL)
         return true;
-    const int64_t records = queue_log_distance(x->log, x->end_offset, partition_last_stable_offset(x->partition));
-    return (uint64_t)records + x->intake.removals.runs > env_limit(x->log->env, SCALED_LIMIT_SIDE_RUN, FAR_BEHIND_CHANGES, 256) ||
+    const int64_t records =
+        queue_log_distance(x->log, x->end_offset, partition_last_stable_offset(x->partition));
+    return (uint64_t)records + x->intake.removals.runs >
+               env_limit(x->log->env, SCALED_LIMIT_SIDE_RUN, FAR_BEHIND_CHANGES, 256) ||
            (x->intake.scan.is_running && log_bytes_from(log, x->end_offset) > FAR_BEHIND_BYTES);
 }
 
@@ -272,7 +287,8 @@ static void begin_checkpoint(struct stream_index *x)
 {
     struct intake *in = &x->intake;
     struct bytes root = {0};
-    if (x->catalog.first_offset < x->floor) /* Removals below it are not reported, and a restart can lower it. */
+    if (x->catalog.first_offset <
+        x->floor) /* Removals below it are not reported, and a restart can lower it. */
         intake_note_removal(x, 0, x->floor);
     stream_catalog_encode(&x->catalog, &root);
     bytes_put_u64(&root, (uint64_t)x->end_offset);
@@ -281,6 +297,7 @@ static void begin_checkpoint(struct stream_index *x)
     bytes_put_u64(&root, (uint64_t)x->enforcement.checked_offset);
     bytes_put_u64(&root, (uint64_t)x->enforcement.checked_limit);
     bytes_put_u64(&root, (uint64_t)in->last_timestamp_ms);
+    bytes_put_u64(&root, (uint64_t)in->delayed_end);
     offset_set_encode(&in->removals, &root);
     offset_set_encode(partition_removed_offsets(x->partition), &root);
     bytes_append(&root, in->last_id.data, in->last_id.size);
@@ -318,6 +335,7 @@ void intake_load(struct stream_index *x)
     x->enforcement.checked_offset = (int64_t)reader_u64(&r);
     x->enforcement.checked_limit = (int64_t)reader_u64(&r);
     in->last_timestamp_ms = (int64_t)reader_u64(&r);
+    in->delayed_end = (int64_t)reader_u64(&r);
     offset_set_decode(&in->removals, &r);
     offset_set_add_difference(&in->removals, partition_removed_offsets(x->partition), &r);
     bytes_append(&in->last_id, r.at, reader_left(&r));
@@ -349,7 +367,8 @@ void intake_continue(struct stream_index *x)
     size_t due =
         max_size(env_limit(x->log->env, SCALED_LIMIT_SIDE_RUN, CHECKPOINT_WORK, SMALL_CHECKPOINT_WORK),
                  pager_page_count(&x->pager));
-    if (!in->has_checkpoint && is_drained && in->work >= due && !x->pager.is_damaged && !pager_is_busy(&x->pager))
+    if (!in->has_checkpoint && is_drained && in->work >= due && !x->pager.is_damaged &&
+        !pager_is_busy(&x->pager))
         begin_checkpoint(x);
     if (in->has_checkpoint && index_is_committed(x, in->checkpoint)) {
         in->has_checkpoint = false;

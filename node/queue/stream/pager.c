@@ -230,12 +230,12 @@ struct cached_page *pager_get_if_cached(struct pager *p, uint32_t number)
 struct cached_page *pager_get(struct pager *p, uint32_t number)
 {
     struct cached_page *f = pager_get_if_cached(p, number);
-    if (f != NULL || p->read_count == PAGER_PARALLEL_READS || find_read(p, number) < p->read_count || p->is_damaged)
+    if (f != NULL || p->read_count == PAGER_PARALLEL_READS || find_read(p, number) < p->read_count ||
+        p->is_damaged)
         return f;
     const struct job_page page = {number, *place_of(p, number), allocate_buf(p)};
     p->cache->reads++;
-    if (p->file != NULL &&
-job_page_read_cached(p->file, &page, p->page_size)) {
+    if (p->file != NULL && job_page_read_cached(p->file, &page, p->page_size)) {
         pace_charge(p->cache->env, INLINE_READ_COST);
         link_clean(f = add_frame(p, number, page.buf));
         return f;

@@ -314,7 +314,8 @@ static enum step visit_subject(struct stream_index *x, struct index_search *s)
         stream_catalog_subject_from(&x->catalog, (struct tree_key){s->name.data, s->name.size}, &subject);
     if (lookup == LOOKUP_PENDING)
         return STEP_BLOCKED;
-    if (s->request.action == STREAM_OFFSETS && (int64_t)++s->visits > min_i64(MERGED_SUBJECTS, s->end - s->from)) {
+    if (s->request.action == STREAM_OFFSETS &&
+        (int64_t)++s->visits > min_i64(MERGED_SUBJECTS, s->end - s->from)) {
         s->is_inexact = true;
         s->low = s->from;
         s->high = s->end;
@@ -404,7 +405,8 @@ static void read_request(const struct stream_index *x, struct index_search *s)
         if (strcmp(filter, ">") == 0)
             r->filters_size = 0;
     s->is_literal = has_filters(s) && prefix_of(r->filters).size == r->filters_size;
-    bool has_end = r->action == STREAM_OFFSETS || r->action == STREAM_LAST_OFFSETS || r->action == STREAM_PURGE;
+    bool has_end =
+        r->action == STREAM_OFFSETS || r->action == STREAM_LAST_OFFSETS || r->action == STREAM_PURGE;
     s->from = r->action == STREAM_LAST || r->action == STREAM_PURGE ? 0 : max_i64(r->offset, 0);
     s->end = has_end ? max_i64(min_i64(r->end_offset, x->end_offset), 0) : INT64_MAX;
     s->start_end_offset = x->end_offset;

@@ -244,7 +244,8 @@ static bool prepare_catalog(struct stream_index *x)
     return true;
 }
 
-/* Other work passes a call that waits for a page, but not for long, because it can evict that call's pages. */
+/* Other work passes a call that waits for a page, but not for long, because it can evict that call's pages.
+ */
 static enum step step_calls(struct stream_index *x)
 {
     const enum step step = calls_step(x);

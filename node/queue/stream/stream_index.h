@@ -38,6 +38,8 @@ int stream_index_admit_move(struct stream_index *index, const struct slice *batc
 /* Returns true if the leader must not deliver the message yet, because its age has passed and the index may
  * be about to remove it. */
 bool stream_index_may_expire(const struct stream_index *index, int64_t offset, int64_t age_ms);
+/* Returns false if the message is known to have no due time. */
+bool stream_index_may_be_delayed(const struct stream_index *index, int64_t offset);
 /* Returns true while the log reports offsets that a purge, or a rollup of several messages, is removing. */
 bool stream_index_is_purging(const struct stream_index *index);
 

@@ -96,7 +96,8 @@ static void compare_backlog(const struct log_tap *t, const struct served_queue *
         below_stored += is_ready && offset < stored->end;
     }
     if (stored->end <= end && stored->messages != below_stored)
-        replay_fail(q, stored->end, "follows %" PRId64 " messages, but the stored count is %" PRId64, below_stored, stored->messages);
+        replay_fail(q, stored->end, "follows %" PRId64 " messages, but the stored count is %" PRId64,
+                    below_stored, stored->messages);
     verifier_count(t->runtime->verifier, "queue_backlogs_compared", ready > 0);
     if (limits_counted_ready(served) != ready)
         replay_fail(q, end, "follows %" PRIu64 " ready messages, but the leader counts %" PRIu64, ready,

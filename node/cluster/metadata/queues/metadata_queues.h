@@ -11,7 +11,7 @@
 /* Limits on the tables. Together they keep the definitions and the private topics in a snapshot below 22 MiB.
  * Applying a command checks them, so a different value changes the format. */
 enum {
-    TOPIC_QUEUES_MAX = 1024, /* Attached to one topic. Each pass visits them all (decision 146). */
+    TOPIC_QUEUES_MAX = 8192, /* The value of LIMIT_TOPIC_QUEUES, for the size of an array. */
     BINDING_ARGUMENTS_MAX = 256,
     QUEUE_BATCH_CHANGES_MAX = 512, /* Limit on the changes in one command. */
 };

@@ -70,7 +70,8 @@ static void load(struct listing *l, int64_t offset, bool is_latest)
                                             subjects != NULL ? subjects->size : 0,
                                             offset,
                                             is_latest ? listable_end(q) : log->ops->stable_offset(log),
-                                            PAGE_OFFSETS, is_latest,
+                                            PAGE_OFFSETS,
+                                            is_latest,
                                             .cb = on_listed};
         int status = log->ops->list_offsets(log, &l->listing);
         l->is_loading = status == 0;
@@ -140,7 +141,8 @@ static enum read_result await_page(struct served_queue *q, int64_t offset, bool 
     if (!is_latest && (rest <= FEW_RECORDS || (rest <= PAGE_OFFSETS && record_cache_has(q->records, offset))))
         return READ_DONE;
     if (q->listing == NULL)
-        q->listing = memory_dup(&(struct listing){.queue = q, .is_for_latest = applies(q)}, sizeof(*q->listing));
+        q->listing =
+            memory_dup(&(struct listing){.queue = q, .is_for_latest = applies(q)}, sizeof(*q->listing));
     load(q->listing, offset, is_latest);
     if (!is_latest && (!q->listing->is_loading || env_now_ns(log->env) >= q->listing->overdue_ns))
         return READ_DONE;

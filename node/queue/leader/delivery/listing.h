@@ -1,6 +1,6 @@
 /* Has the topic's index list a queue's records in pages, so the queue reads only those that it takes. The
- * others count as holes: a record that `subjects` excludes and, below `latest-before`, one that is not the last
- * of its subject. */
+ * others count as holes: a record that `subjects` excludes and, below `latest-before`, one that is not the
+ * last of its subject. */
 #ifndef QUEUE_LEADER_DELIVERY_LISTING_H
 #define QUEUE_LEADER_DELIVERY_LISTING_H
 

@@ -73,6 +73,8 @@ static void test_large_snapshot_postpones_next_snapshot(void **state)
     group.applied_bytes = 4 * OWN_BYTES;
     assert_false(entry_memory_needs_snapshot(&group));
     group.applied_bytes++;
+    assert_false(entry_memory_needs_snapshot(&group));
+    group.applied_bytes = group.snapshot_bytes + 1;
     assert_true(entry_memory_needs_snapshot(&group));
 }
 

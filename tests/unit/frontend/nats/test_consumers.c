@@ -1,4 +1,5 @@
 /* Tests pull consumers on three simulated nodes. Pulls and requests go to different nodes. */
+#include "node/env/limit_usage.h"
 #include "tests/unit/frontend/nats/helper_consumers.h"
 
 static void test_filtered_consumer_counts_down_to_zero(void **state)
@@ -414,11 +415,14 @@ static void test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic(void **st
 {
     (void)state;
     enum { GROUP = 128 };
+    assert_int_equal(limit_spec(LIMIT_TOPIC_QUEUES)->value, TOPIC_QUEUES_MAX);
     static struct definition_req reqs[GROUP];
     const struct queue_setting topic = {"topic", stream};
     struct session session;
     session_init_internal(&session, &cluster.nodes[0]->service.sessions);
-    for (unsigned i = 1; i < TOPIC_QUEUES_MAX; i++) {
+    for (unsigned node = 0; node < 3; node++)
+        limit_override(local_nodes_env(&cluster, node), LIMIT_TOPIC_QUEUES, GROUP);
+    for (unsigned i = 1; i < GROUP; i++) {
         const struct queue_declaration d = {VHOST_DEFAULT, text("%s:%u", stream, i), &topic,
                                             .setting_count = 1};
         queue_declare(&session, &reqs[i % GROUP], &d, on_altered);
@@ -428,7 +432,7 @@ static void test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic(void **st
     CREATE(DURABLE);
     const char *watcher = text("{'stream_name':'%s','config':{'deliver_subject':'watch'}}", stream);
     assert_int_equal(request(text("$JS.API.CONSUMER.CREATE.%s", stream), watcher), 10026);
-    assert_non_null(strstr(js_string(json_object_get(response, "error"), "description"), "at most 1024"));
+    assert_non_null(strstr(js_string(json_object_get(response, "error"), "description"), "topic_queues"));
     CREATE(DURABLE ",'max_deliver':3");
     publish("a");
     assert_pull(ALL, "a:1.1.1.0 408");
@@ -439,7 +443,8 @@ static void test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic(void **st
 
 static uint64_t disk_read_bytes(void)
 {
-    return sim_disk_read_bytes(cluster.hosts[0]) + sim_disk_read_bytes(cluster.hosts[1]) + sim_disk_read_bytes(cluster.hosts[2]);
+    return sim_disk_read_bytes(cluster.hosts[0]) + sim_disk_read_bytes(cluster.hosts[1]) +
+           sim_disk_read_bytes(cluster.hosts[2]);
 }
 
 static void test_filtered_consumer_reads_only_its_subject(void **state)
@@ -460,7 +465,7 @@ static void test_filtered_consumer_reads_only_its_subject(void **state)
     const uint64_t before = disk_read_bytes();
     CREATE(DURABLE ",'filter_subject':'*.a'");
     assert_pull(ALL, "a:1.61.1.0 408");
-    assert_in_range(disk_read_bytes() - before, 1, 20 * sizeof body);
+    assert_in_range(disk_read_bytes() - before, 0, 10 * sizeof body);
 }
 
 /* A work queue removes the holes that a cursor passes, which the other subjects must not be taken for. */
@@ -468,7 +473,10 @@ static void test_filtered_consumer_removes_no_other_subject(void **state)
 {
     (void)state;
     assert_int_equal(call_stream("DELETE", "", ""), 0);
-    assert_int_equal(call_stream("CREATE", "", text("{'name':'%s','subjects':['%s.*'],'retention':'workqueue'}", stream, stream)), 0);
+    assert_int_equal(
+        call_stream("CREATE", "",
+                    text("{'name':'%s','subjects':['%s.*'],'retention':'workqueue'}", stream, stream)),
+        0);
     publish("xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxaxa");
     CREATE(DURABLE ",'filter_subject':'*.a'");
     assert_pull(ALL, "a:1.51.1.1 a:1.53.2.0 408");

@@ -356,7 +356,8 @@ static void check_pages(enum stream_action action, const char *filter, int64_t f
     for (int64_t i = from; i < end; i++) {
         if (action == STREAM_DELETED
                 ? model.at[i].is_kept || first == NONE || i < first
-                : !is_match(i, filter) || (action == STREAM_LAST_OFFSETS && summarize((int)model.at[i].subject, end).last != i))
+                : !is_match(i, filter) ||
+                      (action == STREAM_LAST_OFFSETS && summarize((int)model.at[i].subject, end).last != i))
             continue;
         if (at == result.items.size) {
             assert_true((request.offset = result.next_offset) >= 0);

@@ -1,4 +1,5 @@
 /* CONSUMER.CREATE, which also updates a consumer. */
+#include "node/env/limit_usage.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/info.h"
@@ -38,10 +39,11 @@ static void on_changed(struct definition_req *req, int status)
     struct js_request *r = req->data;
     bool has_filter = js_consumer_config_filter(((struct creation *)r->state)->config, 0) != NULL;
     if (status == ERR_TOO_LARGE)
-        js_request_fail(r, JS_CONSUMER_LIMIT,
-                        "maximum consumers limit reached: a stream allows its max_consumers, and at most %d "
-                        "consumers and watchers; delete unused ones",
-                        TOPIC_QUEUES_MAX);
+        js_request_fail(
+            r, JS_CONSUMER_LIMIT,
+            "maximum consumers limit reached: a stream allows its max_consumers, and at most %" PRIu64
+            " consumers and watchers (topic_queues); delete unused ones",
+            limit_value(r->js->service->env, LIMIT_TOPIC_QUEUES));
     else if (status == ERR_IN_USE && has_filter)
         js_request_fail(r, JS_WORK_QUEUE_OVERLAP, "filtered consumer not unique on workqueue stream");
     else if (status == ERR_IN_USE)
