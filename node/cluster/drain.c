@@ -78,7 +78,12 @@ static void visit(struct drain_scan *scan, struct raft_group *group, struct lead
         return;
     }
     scan->movable++;
-    if (led->is_moving || c->leadership.transfer_count >= MOVES_MAX || !raft_group_is_ready_leader(group)) {
+    if (led->is_moving || !raft_group_is_ready_leader(group)) {
+        return;
+    }
+    if (c->leadership.transfer_count >= MOVES_MAX) {
+        /* The last pass must count all leaderships. */
+        c->leadership.next_due_group = scan->now < c->leadership.transfer_all.deadline_ns ? raft_group_id(group) : 0;
         return;
     }
     uint32_t target = best_target(c, group);
@@ -87,17 +92,30 @@ static void visit(struct drain_scan *scan, struct raft_group *group, struct lead
     }
 }
 
+/* Stops at a replica whose transfer must wait for a slot. */
+static void visit_from(struct drain_scan *scan, struct replica *replica)
+{
+    struct cluster *c = scan->cluster;
+    c->leadership.next_due_group = 0;
+    for (; replica != NULL && c->leadership.next_due_group == 0; replica = replica->hh.next) {
+        if (replica->state == REPLICA_RUNNING) {
+            visit(scan, c->options.replicas->group(c->options.replicas_data, replica->raft_group_id), &replica->led);
+        }
+    }
+}
+
+/* A pass after each transfer would be quadratic, so it continues where the last one has stopped. */
 static void visit_all(struct drain_scan *scan)
 {
     struct cluster *c = scan->cluster;
-    struct replica *replica;
-    struct replica *next;
-    HASH_ITER (hh, c->reconciler.replicas, replica, next) {
-        if (replica->state == REPLICA_RUNNING) {
-            visit(scan, c->options.replicas->group(c->options.replicas_data, replica->raft_group_id),
-                  &replica->led);
-        }
+    struct replica *due;
+    HASH_FIND(hh, c->reconciler.replicas, &c->leadership.next_due_group, sizeof(uint64_t), due);
+    if (due != NULL && scan->now < c->leadership.transfer_all.deadline_ns) {
+        visit_from(scan, due);
+        scan->movable++; /* Only a complete pass may end the drain. */
+        return;
     }
+    visit_from(scan, c->reconciler.replicas);
     /* Transfer the metadata log last, so that this node can serve controller requests as long as possible. */
     if (scan->movable == 0) {
         visit(scan, c->metadata_log.group, &c->leadership.metadata_log);

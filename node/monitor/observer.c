@@ -26,6 +26,7 @@
  * the cost of an idle node does not. */
 enum {
     CHECK_MIN_MS = 900,
+    MIN_US_PER_PARTITION = 100,
     HEALTHY_US_PER_PARTITION = 3000,
     RECENT_US_PER_PARTITION = 500, /* For clients, and for a lasting problem. */
     LASTING_MS = 35000, /* Exceeds the for_ms of every rule, so that one result cannot fire an alert. */
@@ -221,7 +222,7 @@ void observer_refresh(struct observer *o)
 
 static bool check_is_due(const struct observer *o, uint64_t now_ms, bool has_sampled)
 {
-    if (now_ms - o->checked_ms < CHECK_MIN_MS)
+    if (now_ms - o->checked_ms < max_u64(CHECK_MIN_MS, (uint64_t)o->status.partitions * MIN_US_PER_PARTITION / 1000))
         return false;
     if (is_stable(o))
         return has_sampled && is_outdated(o, HEALTHY_US_PER_PARTITION);

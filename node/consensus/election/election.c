@@ -87,6 +87,17 @@ static void take_permit(struct raft_group *g)
     c->elections.running_count++;
 }
 
+static struct raft_group *first_of(const struct list *list)
+{
+    return list_empty(list) ? NULL : LIST_ITEM(list_first(list), struct raft_group, election.node);
+}
+
+/* Clients wait for the Raft groups that were in use, so those go before the thousands that were idle. */
+static struct raft_group *next_waiting(const struct elections *all)
+{
+    return first_of(list_empty(&all->waiting) ? &all->waiting_idle : &all->waiting);
+}
+
 static void await_permit(struct raft_group *g)
 {
     struct elections *all = &g->consensus->elections;
@@ -94,20 +105,18 @@ static void await_permit(struct raft_group *g)
     g->election.state = ELECTION_WAITING;
     if (is_urgent(g))
         list_push_front(&all->waiting, &g->election.node);
+    else if (g->running && g->quiescence.index == libraft_last_index(g->libraft))
+        list_push(&all->waiting_idle, &g->election.node);
     else
         list_push(&all->waiting, &g->election.node);
     all->waiting_count++;
-}
-
-static struct raft_group *first_of(const struct list *list)
-{
-    return list_empty(list) ? NULL : LIST_ITEM(list_first(list), struct raft_group, election.node);
 }
 
 void elections_init(struct elections *all)
 {
     list_init(&all->scheduled);
     list_init(&all->waiting);
+    list_init(&all->waiting_idle);
     list_init(&all->running);
 }
 
@@ -249,7 +258,7 @@ static void on_start(struct env_timer *timer)
 {
     struct consensus *c = container_of(timer, struct consensus, elections.start_timer);
     for (unsigned started = 0; started < ELECTIONS_PER_ITERATION; started++) {
-        struct raft_group *g = first_of(&c->elections.waiting);
+        struct raft_group *g = next_waiting(&c->elections);
         if (g == NULL || !has_free_permit(g))
             return;
         take_permit(g);

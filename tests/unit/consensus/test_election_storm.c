@@ -120,6 +120,22 @@ static void test_starved_cluster_recovers_from_cold_start(void **state)
     assert_in_range(campaigns_max, 1, ELECTION_PERMITS);
 }
 
+static void test_group_in_use_gets_its_leader_before_most_idle_ones(void **state)
+{
+    *state = &simulated;
+    start_cluster(SABOTAGE_NONE);
+    struct test_node *leader = cluster_leader(cluster, GROUPS - 1);
+    assert_true(cluster_propose(cluster, leader, GROUPS - 1, 10));
+    sim_run_for(simulated.sim, 100 * MS);
+    simulated_kill(&simulated, leader->id - 1);
+    for (unsigned ms = 0; ms < PATIENCE_MS && cluster_leader(cluster, GROUPS - 1) == NULL; ms++)
+        sim_run_for(simulated.sim, MS);
+    unsigned leaderless = 0;
+    for (unsigned group = 0; group < GROUPS; group++)
+        leaderless += cluster_leader(cluster, group) == NULL;
+    assert_in_range(leaderless, GROUPS / NODES / 2, GROUPS - 1);
+}
+
 /* The two syncs of an election take longer than any election timeout. */
 static void test_election_that_outlasts_timeout_succeeds_after_backoff(void **state)
 {
@@ -143,6 +159,7 @@ int main(void)
         cmocka_unit_test_teardown(test_starved_cluster_recovers_from_pause_and_kill, simulated_tear_down),
         cmocka_unit_test_teardown(test_starved_cluster_with_sabotage_does_not_recover, simulated_tear_down),
         cmocka_unit_test_teardown(test_starved_cluster_recovers_from_cold_start, simulated_tear_down),
+        cmocka_unit_test_teardown(test_group_in_use_gets_its_leader_before_most_idle_ones, simulated_tear_down),
         cmocka_unit_test_teardown(test_election_that_outlasts_timeout_succeeds_after_backoff,
                                   simulated_tear_down),
     };
