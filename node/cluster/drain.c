@@ -83,7 +83,8 @@ static void visit(struct drain_scan *scan, struct raft_group *group, struct lead
     }
     if (c->leadership.transfer_count >= MOVES_MAX) {
         /* The last pass must count all leaderships. */
-        c->leadership.next_due_group = scan->now < c->leadership.transfer_all.deadline_ns ? raft_group_id(group) : 0;
+        c->leadership.next_due_group =
+            scan->now < c->leadership.transfer_all.deadline_ns ? raft_group_id(group) : 0;
         return;
     }
     uint32_t target = best_target(c, group);
@@ -99,7 +100,8 @@ static void visit_from(struct drain_scan *scan, struct replica *replica)
     c->leadership.next_due_group = 0;
     for (; replica != NULL && c->leadership.next_due_group == 0; replica = replica->hh.next) {
         if (replica->state == REPLICA_RUNNING) {
-            visit(scan, c->options.replicas->group(c->options.replicas_data, replica->raft_group_id), &replica->led);
+            visit(scan, c->options.replicas->group(c->options.replicas_data, replica->raft_group_id),
+                  &replica->led);
         }
     }
 }

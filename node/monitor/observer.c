@@ -222,7 +222,8 @@ void observer_refresh(struct observer *o)
 
 static bool check_is_due(const struct observer *o, uint64_t now_ms, bool has_sampled)
 {
-    if (now_ms - o->checked_ms < max_u64(CHECK_MIN_MS, (uint64_t)o->status.partitions * MIN_US_PER_PARTITION / 1000))
+    if (now_ms - o->checked_ms <
+        max_u64(CHECK_MIN_MS, (uint64_t)o->status.partitions * MIN_US_PER_PARTITION / 1000))
         return false;
     if (is_stable(o))
         return has_sampled && is_outdated(o, HEALTHY_US_PER_PARTITION);

@@ -702,3 +702,11 @@ void raft_group_each_unapplied(const struct raft_group *g,
 {
     (void)g, (void)each, (void)data;
 }
+
+bool consensus_peer_is_loading(const struct consensus *c, uint32_t node_id, uint64_t raft_group_id)
+{
+    (void)c;
+    (void)raft_group_id;
+    (void)node_id;
+    return false;
+}

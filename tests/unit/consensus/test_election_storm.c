@@ -159,7 +159,8 @@ int main(void)
         cmocka_unit_test_teardown(test_starved_cluster_recovers_from_pause_and_kill, simulated_tear_down),
         cmocka_unit_test_teardown(test_starved_cluster_with_sabotage_does_not_recover, simulated_tear_down),
         cmocka_unit_test_teardown(test_starved_cluster_recovers_from_cold_start, simulated_tear_down),
-        cmocka_unit_test_teardown(test_group_in_use_gets_its_leader_before_most_idle_ones, simulated_tear_down),
+        cmocka_unit_test_teardown(test_group_in_use_gets_its_leader_before_most_idle_ones,
+                                  simulated_tear_down),
         cmocka_unit_test_teardown(test_election_that_outlasts_timeout_succeeds_after_backoff,
                                   simulated_tear_down),
     };
