@@ -95,10 +95,8 @@ static void on_result(struct verification *v, int status)
     if (v->question == NULL)
         free(v);
     else if (status == 0 || status == ERR_INVALID_TRANSACTION_STATE || status == ERR_FENCED_PRODUCER ||
-             status == ERR_UNKNOWN_PRODUCER || status == ERR_TOO_LARGE)
+             status == ERR_UNKNOWN_PRODUCER || status == ERR_TOO_LARGE || status == ERR_TOO_MANY_TRANSACTIONS)
         finish(v, status);
-    else if (status == ERR_TOO_MANY_TRANSACTIONS)
-        finish(v, ERR_TRANSACTION_UNVERIFIED); /* The producer backs off. */
     else
         env_timer_start(v->runtime->options.env, &v->retry, RETRY_DELAY_MS * NS_PER_MS, on_retry);
 }

@@ -97,6 +97,10 @@ static int explain(struct produce_req *req, const struct batch_header *header, i
             "the coordinator did not respond, or the marker of the previous transaction is missing; retry";
     else if (status == ERR_TOO_LARGE)
         reason = "the transaction has too many partitions; abort it";
+    if (status == ERR_TOO_MANY_TRANSACTIONS) {
+        reason = "max-open-transactions or their share of memory-bytes is reached; end some, or raise that";
+        status = ERR_TRANSACTION_UNVERIFIED; /* The producer backs off. */
+    }
     /* A client would respond to ERR_TOO_LARGE by splitting the batch. */
     return produce_fail(req, status == ERR_TOO_LARGE ? ERR_TRANSACTION_FAILED : status,
                         "producer %" PRId64 ", epoch %d: %s", header->producer_id, header->producer_epoch,

@@ -643,6 +643,11 @@ void appender_add_to(struct appender *a, const struct append_target *target, con
     req_array_push(&b->reqs, req, original_in_batch(b->reqs.count));
 }
 
+const char *appender_rejection(const struct appender *a)
+{
+    return a->client.rejection;
+}
+
 void appender_close(struct appender *a, int status)
 {
     struct queue_router *r = a->client.router;

@@ -55,13 +55,14 @@ void appender_add(struct queue_router *r, const struct append_target *target, co
 /* Returns the highest id of the queues that are attached to the log's topic, or 0. */
 uint64_t appender_newest_queue(const struct queue_router *r, uint64_t log_id);
 
-/* These three serve a transaction, which has its own appender for each log. The claim stays valid until
+/* These serve a transaction, which has its own appender for each log. The claim stays valid until
  * appender_close, which completes the pending messages with `status`. */
 struct transaction_claim;
 struct appender *appender_open(struct queue_router *r, uint64_t log_id,
                                const struct transaction_claim *claim);
 void appender_add_to(struct appender *a, const struct append_target *target, const struct record *record,
                      size_t size, struct append_req *req);
+const char *appender_rejection(const struct appender *a); /* As in struct log_client. */
 void appender_close(struct appender *a, int status);
 
 /* Frees the appenders of deleted logs. Their messages complete with `is_log_deleted`. */

@@ -51,11 +51,13 @@ static bool is_temporary_rejection(int status)
            status != ERR_SHUTTING_DOWN && status != ERR_REPLICA_FAILED;
 }
 
-static void note_result(struct log_request *req, int status)
+static void note_result(struct log_request *req, const Flotilla__QueueResult *result)
 {
     struct log_client *c = req->client;
     uint64_t now_ns = env_now_ns(c->router->env);
-    if (!is_temporary_rejection(status)) {
+    free(c->rejection);
+    c->rejection = is_temporary_rejection(result->error) ? memory_strdup(log_result_text(result)) : NULL;
+    if (c->rejection == NULL) {
         req->may_have_effect = true;
         c->last_rejection_ns = 0;
         return;
@@ -130,7 +132,7 @@ void log_clients_receive(struct queue_router *r, const Flotilla__QueueFrame *fra
     if (req == NULL)
         return;
     remove_request(r, req);
-    note_result(req, frame->result->error);
+    note_result(req, frame->result);
     req->cb(req, frame->result, payload);
 }
 
@@ -257,6 +259,8 @@ void log_client_close(struct log_client *c)
         HASH_DEL(r->logs, c->log);
         free(c->log);
     }
+    free(c->rejection);
+    c->rejection = NULL;
     c->log = NULL;
     c->leader.node_id = 0;
 }

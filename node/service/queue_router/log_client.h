@@ -28,6 +28,7 @@ struct log_client {
     struct queue_router *router;    /* Read-only. */
     uint64_t log_id;                /* Read-only. */
     struct queue_log_leader leader; /* Read-only. The node id is 0 while the client is not connected. */
+    char *rejection; /* Read-only. The text of the last result if that was a temporary rejection, or NULL. */
 
     const struct log_client_callbacks *callbacks; /* This field and the following ones are private. */
     struct known_log *log;

@@ -49,7 +49,7 @@ static int16_t commit_error(const struct commit_call *call, int status)
     if (status == ERR_TOO_LARGE)
         return KAFKA_ERR_INVALID_COMMIT_OFFSET_SIZE;
     /* Clients retry this error without looking for another coordinator. */
-    if (status == ERR_TRANSACTION_UNVERIFIED)
+    if (status == ERR_TRANSACTION_UNVERIFIED || status == ERR_TOO_MANY_TRANSACTIONS)
         return KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
     /* A producer survives this error with an abort, whereas INVALID_TXN_STATE is fatal. */
     if (status == ERR_INVALID_TRANSACTION_STATE && call->request->version >= OLDEST_WITH_ABORTABLE)

@@ -562,9 +562,9 @@ static void initialize(struct commit *c)
         begin_writing(c);
         return;
     }
-    if (c->result == ERR_TOO_MANY_TRANSACTIONS || c->result == ERR_LIMIT_REACHED) {
+    if (c->result == ERR_TOO_MANY_TRANSACTIONS) {
         fail(c, ERR_LIMIT_REACHED,
-             "the commit needs a transactional id, but max-transactional-ids is reached; raise it");
+             "the commit needs a transactional id, but max-transactional-ids or their share of memory-bytes is reached; raise that");
         report(c);
         return;
     }
@@ -580,10 +580,21 @@ static bool is_uncertain(int status)
     return error_class_of(status) == ERROR_OUTCOME_UNKNOWN || status == ERR_SHUTTING_DOWN;
 }
 
+static const char *cause_of_delay(const struct commit *c)
+{
+    for (const struct writer *w = c->writers; w != NULL; w = w->hh.next)
+        if (appender_rejection(w->appender) != NULL)
+            return appender_rejection(w->appender);
+    for (const struct acknowledgements *a = c->acknowledgements; a != NULL; a = a->hh.next)
+        if (a->client.rejection != NULL)
+            return a->client.rejection;
+    return "a queue has not responded in time; check the cluster's health";
+}
+
 static void write_parts(struct commit *c)
 {
     if (c->is_late)
-        fail(c, ERR_TIMED_OUT, "a queue has not responded in time; check the cluster's health");
+        fail(c, ERR_TIMED_OUT, cause_of_delay(c));
     if (c->status == 0 && !(store(c, &c->copies) && c->pending_acknowledgements == 0))
         return;
     if (c->is_single && c->status != 0) {

@@ -1,5 +1,6 @@
 /* Tests that the sends and acknowledgements of a queue transaction take effect together or not at all. */
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/env/limit_usage.h"
 #include "node/monitor/monitor.h"
 #include "node/partition/producers/own_id.h"
 #include "node/service/queues/transactions/queue_transaction.h"
@@ -24,12 +25,13 @@ static struct test_receiver *const r = &f.receivers[0], *const second = &f.recei
 static struct queue_transaction *t;
 static struct visitor *client;
 static int result;
+static char error[400];
 static size_t padding;
 
 static void on_committed(void *data, int status, const char *message)
 {
     (void)data;
-    (void)message;
+    snprintf(error, sizeof error, "%s", message);
     assert_int_equal(result, PENDING);
     result = status;
 }
@@ -379,6 +381,30 @@ static void test_open_commit_holds_its_place_but_no_publisher(void **state)
     test_publish(p, "a", 1);
     assert_int_equal(test_publisher_await(p), 0);
     assert_int_equal(ready(id), 1);
+}
+
+static void override_limit(enum limit_id id, uint64_t value)
+{
+    for (unsigned i = 0; i < cluster->count; i++)
+        limit_override(local_nodes_env(cluster, i), id, value);
+}
+
+static int commit_two_messages(void)
+{
+    send("q", 0);
+    send("q", 1);
+    return commit();
+}
+
+static void test_commit_at_a_limit_of_the_coordinator_names_it(void **state)
+{
+    (void)state;
+    assert_int_equal(commit_two_messages(), 0);
+    override_limit(LIMIT_TRANSACTION_TABLE_BYTES, 1);
+    assert_int_equal(commit_two_messages(), ERR_TRANSACTION_FAILED);
+    assert_non_null(strstr(error, "max-open-transactions"));
+    override_limit(LIMIT_TRANSACTION_TABLE_BYTES, 0);
+    assert_true(commit_two_messages() == 0 && ready(f.queue_id) == 4);
 }
 
 static void on_initialized(struct transaction_req *req, int status)
@@ -766,6 +792,7 @@ int main(void)
         TEST(test_attached_queue_takes_part_with_its_topic_and_its_inbox),
         TEST(test_prepared_lease_outlasts_its_deadline_and_returns_after_the_abort),
         TEST(test_open_commit_holds_its_place_but_no_publisher),
+        TEST(test_commit_at_a_limit_of_the_coordinator_names_it),
         TEST(test_client_cannot_fence_the_nodes_ids),
         TEST(test_restore_keeps_a_prepared_lease_until_its_marker),
         TEST(test_lost_majority_releases_a_prepared_lease_no_earlier_than_the_sends),
