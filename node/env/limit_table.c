@@ -94,9 +94,9 @@ static const struct limit_spec table[LIMIT_IDS] = {
     FIXED(QUEUE_TRANSACTION_BYTES, "queue_transaction_bytes", "bytes of messages", "queue transaction",
           REJECTS, 64 * MIB, 1 * KIB, 16 * KIB, "commit more often"),
     CONFIGURED(PRODUCERS, "producers", "idempotent producers of clients, counted in each replica", "core", REJECTS,
-               "a share of `memory-bytes`", 0, 0, "reuse producers, or raise memory-bytes"),
+               "a share of `memory-bytes`", 4, 64, "reuse producers, or raise memory-bytes"),
     /* This limits the size of a snapshot. The nodes' own producers have a second limit of this size. */
-    FIXED(PARTITION_PRODUCERS, "partition_producers", "idempotent producers", "partition", REJECTS, 65536, 0, 0,
+    FIXED(PARTITION_PRODUCERS, "partition_producers", "idempotent producers", "partition", REJECTS, 65536, 1, 4,
           "reuse producers, or retry after idle ones have expired"),
 
     /* Duplicate detection. */
@@ -105,7 +105,7 @@ static const struct limit_spec table[LIMIT_IDS] = {
                "use a durable queue, shorten the duplicate window, or end the open transaction"),
 
     /* Streams. */
-    FIXED(REMOVED_RUNS, "removed_runs", "gaps between messages", "partition", REJECTS, 64 * MIB, 0, 0,
+    FIXED(REMOVED_RUNS, "removed_runs", "gaps between messages", "partition", REJECTS, 64 * MIB, 2, 16,
           "consume or delete the oldest messages, or use several topics"),
 
     /* Queues. */
@@ -252,9 +252,9 @@ static const struct limit_spec table[LIMIT_IDS] = {
                REJECTS, MEMORY, 1 * KIB, 16 * KIB, "close unused consumers, or add a node"),
     /* This is below peer_request_bytes, which the node's own requests need too. */
     FIXED(RELAYED_BYTES, "relayed_bytes", "bytes of requests that another node executes", SHARED_CORE, WAITS,
-          28 * MIB, 8 * KIB, 64 * KIB, RETRY),
+          28 * MIB, 32 * KIB, 64 * KIB, RETRY),
     FIXED(PARTITION_QUERIES, "partition_queries", "pending queries and reads of streams", SHARED_CORE, WAITS,
-          4096, 1, 8, RETRY),
+          4096, 4, 8, RETRY),
     CONFIGURED(STREAM_BYTES, "stream_bytes", "bytes read ahead for consumers of streams", SHARED_CORE, EVICTS,
                MEMORY, 1 * KIB, 64 * KIB, "use another node"),
     FIXED(SCHEMA_BYTES, "schema_bytes", "bytes of waiting registry operations", SHARED_CORE, WAITS, 32 * MIB,

@@ -27,9 +27,12 @@ static size_t partition_limit(const struct partition *p)
     return limit_value(p->broker->env, LIMIT_PARTITION_PRODUCERS);
 }
 
+/* LIMIT_PRODUCERS excludes the reserved quarter, because the first rejections begin there. */
 static size_t node_limit(const struct broker *b)
 {
-    return b->options.producer_state_bytes / PRODUCER_ENTRY_BYTES;
+    size_t all = b->options.producer_state_bytes / PRODUCER_ENTRY_BYTES, shared = all - all / 4;
+    size_t in_force = limit_configure(b->env, LIMIT_PRODUCERS, shared);
+    return in_force < shared ? in_force + in_force / 3 : all;
 }
 
 /* Returns true if a partition with `count` producers may add another. A quarter of the node's limit is
@@ -54,7 +57,7 @@ static size_t count_of(const struct partition *p, bool is_own)
 void producers_report(const struct partition *p)
 {
     const struct broker *b = p->broker;
-    limit_configure(b->env, LIMIT_PRODUCERS, node_limit(b) - node_limit(b) / 4);
+    (void)node_limit(b); /* Supplies the value of the gauge. */
     limit_report(b->env, LIMIT_PRODUCERS, b, b->producer_count);
     limit_report(b->env, LIMIT_PARTITION_PRODUCERS, p, max_u64(count_of(p, false), count_of(p, true)));
 }

@@ -33,7 +33,8 @@ struct transaction_question {
     struct transaction_claim claim;
     uint64_t raft_group_id;
     /* `status` is 0, ERR_INVALID_TRANSACTION_STATE, ERR_FENCED_PRODUCER, ERR_UNKNOWN_PRODUCER,
-     * ERR_TOO_LARGE (too many partitions), ERR_TOO_MANY_TRANSACTIONS, or ERR_TRANSACTION_UNVERIFIED if no coordinator gave a result. */
+     * ERR_TOO_LARGE (too many partitions), ERR_TOO_MANY_TRANSACTIONS, or ERR_TRANSACTION_UNVERIFIED if no
+     * coordinator gave a result. */
     void (*done)(struct transaction_question *question, int status);
 };
 

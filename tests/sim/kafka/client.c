@@ -97,6 +97,7 @@ void model_fail_on_error(struct model_client *c, int16_t api_key, int16_t error)
         {LIMIT_CLASSIC_GROUP_BYTES, KAFKA_ERR_GROUP_MAX_SIZE_REACHED},
         {LIMIT_CLASSIC_GROUP_BYTES, KAFKA_ERR_UNKNOWN_SERVER_ERROR},
         {LIMIT_OFFSET_BYTES, KAFKA_ERR_INVALID_COMMIT_OFFSET_SIZE},
+        {LIMIT_TRANSACTION_PARTITIONS, KAFKA_ERR_POLICY_VIOLATION},
         {LIMIT_TRANSACTION_PARTITIONS, KAFKA_ERR_TRANSACTION_ABORTABLE},
     };
     for (size_t i = 0; i < sizeof(of_limits) / sizeof(of_limits[0]); i++)

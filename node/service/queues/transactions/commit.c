@@ -564,7 +564,8 @@ static void initialize(struct commit *c)
     }
     if (c->result == ERR_TOO_MANY_TRANSACTIONS) {
         fail(c, ERR_LIMIT_REACHED,
-             "the commit needs a transactional id, but max-transactional-ids or their share of memory-bytes is reached; raise that");
+             "the commit needs a transactional id, but max-transactional-ids or their share of memory-bytes "
+             "is reached; raise that");
         report(c);
         return;
     }

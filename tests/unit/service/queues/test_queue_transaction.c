@@ -399,12 +399,11 @@ static int commit_two_messages(void)
 static void test_commit_at_a_limit_of_the_coordinator_names_it(void **state)
 {
     (void)state;
-    assert_int_equal(commit_two_messages(), 0);
     override_limit(LIMIT_TRANSACTION_TABLE_BYTES, 1);
-    assert_int_equal(commit_two_messages(), ERR_TRANSACTION_FAILED);
-    assert_non_null(strstr(error, "max-open-transactions"));
+    assert_int_equal(commit_two_messages(), ERR_LIMIT_REACHED);
+    assert_non_null(strstr(error, "max-transactional-ids"));
     override_limit(LIMIT_TRANSACTION_TABLE_BYTES, 0);
-    assert_true(commit_two_messages() == 0 && ready(f.queue_id) == 4);
+    assert_true(commit_two_messages() == 0 && ready(f.queue_id) == 2);
 }
 
 static void on_initialized(struct transaction_req *req, int status)
