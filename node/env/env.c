@@ -297,6 +297,11 @@ int env_file_size(struct env_file *file, uint64_t *size)
     return file->ops->size(file, size);
 }
 
+uint64_t env_file_next_data(struct env_file *file, uint64_t position)
+{
+    return file->ops->next_data != NULL ? file->ops->next_data(file, position) : position;
+}
+
 unsigned env_file_permissions(struct env_file *file)
 {
     return file->ops->permissions != NULL ? file->ops->permissions(file) : 0;

@@ -134,6 +134,9 @@ int env_file_allocate(struct env_file *file, uint64_t position, uint64_t size);
 void env_file_discard(struct env_file *file, uint64_t position, uint64_t size);
 int env_file_truncate(struct env_file *file, uint64_t size);
 int env_file_size(struct env_file *file, uint64_t *size);
+/* Skips the space from `position` on that is known to be unwritten, and so reads as zeros. Returns the
+ * position after it, or UINT64_MAX if nothing follows. */
+uint64_t env_file_next_data(struct env_file *file, uint64_t position);
 /* Returns the permission bits, such as 0640. Returns 0 if they are unknown, as in the simulator. */
 unsigned env_file_permissions(struct env_file *file);
 /* Takes an exclusive advisory lock that lasts until the file is closed. Returns ERR_LOCKED if the file is

@@ -103,6 +103,7 @@ struct env_file_ops {
     void (*discard)(struct env_file *file, uint64_t position, uint64_t size); /* May be NULL. */
     int (*truncate)(struct env_file *file, uint64_t size);
     int (*size)(struct env_file *file, uint64_t *size);
+    uint64_t (*next_data)(struct env_file *file, uint64_t position); /* May be NULL. */
     unsigned (*permissions)(struct env_file *file); /* May be NULL. */
     int (*lock)(struct env_file *file);
 };

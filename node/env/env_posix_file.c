@@ -139,6 +139,14 @@ static int file_size(struct env_file *file, uint64_t *size)
     return 0;
 }
 
+static uint64_t file_next_data(struct env_file *file, uint64_t position)
+{
+    off_t next = lseek(fd_of(file), (off_t)position, SEEK_DATA);
+    if (next >= 0)
+        return (uint64_t)next;
+    return errno == ENXIO ? UINT64_MAX : position;
+}
+
 static int file_truncate(struct env_file *file, uint64_t size)
 {
     int rv;
@@ -212,6 +220,7 @@ static const struct env_file_ops file_ops = {
     .discard = file_discard,
     .truncate = file_truncate,
     .size = file_size,
+    .next_data = file_next_data,
     .permissions = file_permissions,
     .lock = file_lock,
 };

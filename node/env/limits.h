@@ -15,6 +15,7 @@
     X(APPEND_CHUNK, "append_chunks")                                                                         \
     X(CATCHUP_CHUNK, "catchup_chunks")                                                                       \
     X(LOAD_CHUNK, "load_chunks")                                                                             \
+    X(SEGMENT_INDEX, "index_checkpoints")                                                                    \
     X(INLINE_VALIDATION, "worker_validations")                                                               \
     X(JOURNAL, "journal_compactions")                                                                        \
     X(INTERNAL_LOG, "internal_log_trims")                                                                    \

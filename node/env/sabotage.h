@@ -94,6 +94,7 @@
     X(REMOVED_SERVED, "a fetch returns removed records")                                                     \
     X(BATCH_UNVERIFIED, "a transactional batch is accepted without asking the coordinator")                  \
     X(UNSTABLE_SERVED, "a read_committed fetch goes beyond the last stable offset")                          \
+    X(CHECKPOINT_ABORTS_LOST, "recovery omits the aborted transactions before an index's checkpoint")        \
     X(ABORT_UNLISTED, "an aborted transaction is missing from a fetch")                                      \
     X(OPEN_TRANSACTIONS_FORGOTTEN, "snapshots omit the open transactions")                                   \
     X(MARKER_REPEATED, "a delayed copy of a marker ends the producer's next transaction")                    \

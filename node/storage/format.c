@@ -99,6 +99,7 @@ static void put_position(struct bytes *out, const struct log_position *p)
     bytes_put_u64(out, (uint64_t)p->offset);
     bytes_put_u64(out, p->term);
     bytes_put_u64(out, (uint64_t)p->max_timestamp_ms);
+    bytes_put_u64(out, p->digest);
 }
 
 static struct log_position read_position(struct reader *r)
@@ -110,6 +111,7 @@ static struct log_position read_position(struct reader *r)
     p.offset = (int64_t)reader_u64(r);
     p.term = reader_u64(r);
     p.max_timestamp_ms = (int64_t)reader_u64(r);
+    p.digest = reader_u64(r);
     return p;
 }
 
@@ -141,58 +143,56 @@ bool format_fingerprint_mismatch(const struct segment_fingerprint *w, uint64_t p
            (w->has_last && position == w->last_position && crc != w->last_crc);
 }
 
-void format_index_body_encode(struct bytes *out, const struct log_position *end,
-                              const struct segment_fingerprint *fingerprint,
-                              const struct log_position *entries, unsigned n,
-                              const struct segment_aborts *aborts)
+enum { RECORD_CRC_AT = FORMAT_INDEX_RECORD_SIZE - 4 };
+
+static uint32_t record_crc(const void *record, const struct segment_header *header)
+{
+    unsigned char owner[24];
+
+    store_be64(owner, header->raft_group_id);
+    store_be64(owner + 8, header->base_index);
+    store_be64(owner + 16, (uint64_t)header->created_ms);
+    return crc32c(crc32c(0, owner, sizeof(owner)), record, RECORD_CRC_AT);
+}
+
+void format_index_record_encode(struct bytes *out, const struct segment_header *header,
+                                const struct index_record *record)
 {
     size_t from = out->size;
 
-    put_position(out, end);
-    bytes_put_u32(out, n);
-    put_fingerprint(out, fingerprint);
-    for (unsigned i = 0; i < n; i++)
-        put_position(out, &entries[i]);
-    for (size_t i = 0; i < aborts->n; i++) {
-        const struct log_abort *abort = &aborts->entries[i].abort;
-        bytes_put_u64(out, (uint64_t)abort->producer_id);
-        bytes_put_u64(out, (uint64_t)abort->first_offset);
-        bytes_put_u64(out, (uint64_t)abort->marker_offset);
+    bytes_put_u32(out, record->kind);
+    put_position(out, &record->at);
+    bytes_put_u32(out, record->abort_count);
+    if (record->kind == INDEX_ABORT) {
+        bytes_put_u64(out, (uint64_t)record->abort.producer_id);
+        bytes_put_u64(out, (uint64_t)record->abort.first_offset);
+        bytes_put_u64(out, (uint64_t)record->abort.marker_offset);
+    } else {
+        put_fingerprint(out, &record->fingerprint);
+        bytes_put_u32(out, 0);
     }
-    put_crc(out, from);
+    bytes_put_u32(out, record_crc(out->data + from, header));
 }
 
-int format_index_body_decode(const void *data, size_t size, struct log_position *end,
-                             struct segment_fingerprint *fingerprint, struct log_position *entries,
-                             unsigned *n, struct segment_aborts *aborts)
+bool format_index_record_decode(const void *data, const struct segment_header *header,
+                                struct index_record *record)
 {
     struct reader r;
 
-    if (size < FORMAT_INDEX_ENTRY_SIZE + 8 || !crc_matches(data, size))
-        return ERR_CORRUPT;
-    reader_init(&r, data, size - 4);
-    *end = read_position(&r);
-    *n = reader_u32(&r);
-    *fingerprint = read_fingerprint(&r);
-    if (*n > FORMAT_INDEX_MAX_ENTRIES)
-        return ERR_CORRUPT;
-    for (unsigned i = 0; i < *n; i++)
-        entries[i] = read_position(&r);
-    if (r.failed || reader_left(&r) % FORMAT_INDEX_ABORT_SIZE != 0)
-        return ERR_CORRUPT;
-    while (aborts != NULL && reader_left(&r) > 0) {
-        struct log_abort abort;
-        abort.producer_id = (int64_t)reader_u64(&r);
-        abort.first_offset = (int64_t)reader_u64(&r);
-        abort.marker_offset = (int64_t)reader_u64(&r);
-        segment_aborts_add(aborts, &abort);
+    if (record_crc(data, header) != load_be32((const unsigned char *)data + RECORD_CRC_AT))
+        return false;
+    reader_init(&r, data, RECORD_CRC_AT);
+    *record = (struct index_record){.kind = (enum index_record_kind)reader_u32(&r)};
+    record->at = read_position(&r);
+    record->abort_count = reader_u32(&r);
+    if (record->kind == INDEX_ABORT) {
+        record->abort.producer_id = (int64_t)reader_u64(&r);
+        record->abort.first_offset = (int64_t)reader_u64(&r);
+        record->abort.marker_offset = (int64_t)reader_u64(&r);
+    } else {
+        record->fingerprint = read_fingerprint(&r);
     }
-    return 0;
-}
-
-size_t format_index_size_limit(uint64_t segment_size)
-{
-    return FORMAT_INDEX_MAX_SIZE + (size_t)(segment_size / BATCH_HEADER_SIZE) * FORMAT_INDEX_ABORT_SIZE;
+    return record->at.index >= header->base_index && record->at.offset >= header->base_offset;
 }
 
 /* ---- clean shutdown marker ---- */
@@ -205,7 +205,7 @@ void format_marker_encode(struct bytes *out, const struct clean_marker *marker)
     bytes_put_u32(out, FORMAT_VERSION);
     bytes_put_u64(out, marker->base_index);
     put_position(out, &marker->end);
-    memset(bytes_extend(out, FORMAT_MARKER_SIZE - 60), 0, FORMAT_MARKER_SIZE - 60);
+    memset(bytes_extend(out, FORMAT_MARKER_SIZE - 68), 0, FORMAT_MARKER_SIZE - 68);
     put_crc(out, from);
 }
 

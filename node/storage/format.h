@@ -9,17 +9,11 @@
 
 enum {
     FORMAT_VERSION = 1,
-    FORMAT_INDEX_VERSION = 2,
+    FORMAT_INDEX_VERSION = 3,
     FORMAT_PATH_MAX = 1024,     /* Maximum size of any path that this module builds, including the NUL. */
     FORMAT_DIRECTORY_MAX = 960, /* Maximum length of a directory path passed to this module. */
     FORMAT_INDEX_HEADER_SIZE = 64,
-    FORMAT_INDEX_ENTRY_SIZE = 40,
-    FORMAT_INDEX_FINGERPRINT_SIZE = 20,
-    FORMAT_INDEX_MAX_ENTRIES = 2048,
-    FORMAT_INDEX_ABORT_SIZE = 24,
-    /* Without the aborted transactions; see format_index_size_limit. */
-    FORMAT_INDEX_MAX_SIZE = 2 * FORMAT_INDEX_HEADER_SIZE + FORMAT_INDEX_FINGERPRINT_SIZE +
-                            FORMAT_INDEX_ENTRY_SIZE * (FORMAT_INDEX_MAX_ENTRIES + 1),
+    FORMAT_INDEX_RECORD_SIZE = 84,
     FORMAT_MARKER_SIZE = 80,
     /* The maximum number of unsynced bytes in one log. A crash can therefore tear only this many bytes at the
      * end of the log. Recovery uses this limit to distinguish a torn tail from corruption. */
@@ -32,6 +26,7 @@ enum {
 /* ---- names ---- */
 
 #define FORMAT_TRACE_SUFFIX ".trace"
+#define FORMAT_SYNCED_NAME  "synced"
 
 void format_path(char out[FORMAT_PATH_MAX], const char *directory, const char *name);
 /* Writes the directory that contains `path`, which must not end with a slash. */
@@ -68,19 +63,22 @@ struct segment_fingerprint {
 /* Returns true if the fingerprint records a checksum other than `crc` for the batch at `position`. */
 bool format_fingerprint_mismatch(const struct segment_fingerprint *fingerprint, uint64_t position,
                                  uint32_t crc);
-/* Encodes the body that finalizes an index: the log position after the last batch covered, the fingerprint,
- * the entries, the aborted transactions and a CRC. */
-void format_index_body_encode(struct bytes *out, const struct log_position *end,
-                              const struct segment_fingerprint *fingerprint,
-                              const struct log_position *entries, unsigned n,
-                              const struct segment_aborts *aborts);
-/* Decodes an index body. `entries` must hold FORMAT_INDEX_MAX_ENTRIES
- * elements. The aborted transactions are added to `aborts`, unless that is NULL. Returns 0 or ERR_CORRUPT. */
-int format_index_body_decode(const void *data, size_t size, struct log_position *end,
-                             struct segment_fingerprint *fingerprint, struct log_position *entries,
-                             unsigned *n, struct segment_aborts *aborts);
-/* Returns the largest valid size of the index of a segment of `segment_size` bytes. */
-size_t format_index_size_limit(uint64_t segment_size);
+
+/* The values are stored on disk. */
+enum index_record_kind { INDEX_ENTRY = 1, INDEX_ABORT = 2, INDEX_CHECKPOINT = 3 };
+
+struct index_record {
+    enum index_record_kind kind;
+    struct log_position at;                 /* For INDEX_ABORT, that of the next checkpoint. */
+    uint32_t abort_count;                   /* Of the segment, before this abort or checkpoint. */
+    struct log_abort abort;                 /* For INDEX_ABORT. */
+    struct segment_fingerprint fingerprint; /* For INDEX_CHECKPOINT. */
+};
+void format_index_record_encode(struct bytes *out, const struct segment_header *header,
+                                const struct index_record *record);
+/* Decodes FORMAT_INDEX_RECORD_SIZE bytes. Returns false if they are corrupt or of another segment. */
+bool format_index_record_decode(const void *data, const struct segment_header *header,
+                                struct index_record *record);
 
 /* ---- clean shutdown marker ---- */
 

@@ -1,6 +1,7 @@
 /* Inspects segment and index files. */
 #include "node/storage/inspect/inspect_internal.h"
 #include "node/storage/recovery/recovery.h"
+#include "node/storage/segment/index_file.h"
 #include "node/storage/segment/walker.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -8,9 +9,10 @@
 #include <string.h>
 
 /* The contents of a segment's index file. */
-struct index_file {
+struct index_content {
     bool present; /* True if the header is valid. */
-    bool final;   /* True if the body is valid too. */
+    bool final;   /* True if it has a checkpoint too. */
+    uint64_t valid_bytes;
     struct segment_header header;
     struct log_position end;
     struct segment_fingerprint fingerprint;
@@ -18,29 +20,44 @@ struct index_file {
     struct log_position *entries;
 };
 
-static int index_file_read(struct inspect *in, const char *path, struct index_file *ix)
+static bool add_record(void *data, const struct index_record *record, uint64_t end)
 {
-    struct bytes content;
+    struct index_content *ix = data;
 
-    *ix = (struct index_file){0};
-    bytes_init(&content);
-    int status = segment_read_file(in->env, path, format_index_size_limit(INT32_MAX), &content);
-    if (status == 0 && format_index_header_decode(content.data, content.size, &ix->header) == 0) {
-        ix->present = true;
-        ix->entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*ix->entries));
-        ix->final = format_index_body_decode(content.data + FORMAT_INDEX_HEADER_SIZE,
-                                             content.size - FORMAT_INDEX_HEADER_SIZE, &ix->end,
-                                             &ix->fingerprint, ix->entries, &ix->n, NULL) == 0;
+    (void)end;
+    ix->valid_bytes += FORMAT_INDEX_RECORD_SIZE;
+    if (record->kind == INDEX_CHECKPOINT) {
+        ix->final = true;
+        ix->end = record->at;
+        ix->fingerprint = record->fingerprint;
+    } else if (record->kind == INDEX_ENTRY) {
+        if ((ix->n & (ix->n + 1)) == 0)
+            ix->entries = memory_realloc(ix->entries, 2 * (ix->n + 1) * sizeof(*ix->entries));
+        ix->entries[ix->n++] = record->at;
     }
-    if (status == 0 && (!ix->present || (!ix->final && content.size > FORMAT_INDEX_HEADER_SIZE)))
-        inspect_problem(in, INSPECT_NOTE, path, 0, "the index is corrupt; the node will rebuild it");
-    bytes_close(&content);
-    return status == ERR_NOT_FOUND ? 0 : status;
+    return true;
+}
+
+static int index_file_read(struct inspect *in, const char *path, struct index_content *ix)
+{
+    struct index_file file;
+    int status = index_file_open(&file, in->env, path);
+
+    *ix = (struct index_content){.present = status == 0, .valid_bytes = FORMAT_INDEX_HEADER_SIZE};
+    if (ix->present) {
+        ix->header = file.header;
+        status = index_file_each(&file, 0, add_record, ix);
+        env_file_close(in->env, file.file);
+    }
+    if (status == ERR_CORRUPT || (status == 0 && ix->valid_bytes != file.size))
+        inspect_problem(in, INSPECT_NOTE, path, 0,
+                        "the index is corrupt; the node will rebuild or skip the invalid part");
+    return status == ERR_NOT_FOUND || status == ERR_CORRUPT ? 0 : status;
 }
 
 int inspect_index(struct inspect *in, const char *path)
 {
-    struct index_file ix;
+    struct index_content ix;
     int status = index_file_read(in, path, &ix);
 
     for (unsigned i = 0; i < ix.n && in->callbacks->index_entry != NULL; i++) {
@@ -59,7 +76,7 @@ struct segment_walk {
     struct inspect *in;
     struct inspect_segment segment;
     struct env_file *file;
-    struct index_file index;
+    struct index_content index;
     unsigned next_entry;
     struct inspect_chain *chain;
 };

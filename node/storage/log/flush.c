@@ -174,7 +174,6 @@ static int flush_change_files(struct flush *r, struct log_operation *op)
         return swap_run(op->segment, r->directory,
                         &(struct swap){op->segment->header.base_index, op->swap_end_index});
     case OPERATION_FENCE:
-        return 0;
     case OPERATION_WRITE:
         break;
     }
@@ -183,8 +182,12 @@ static int flush_change_files(struct flush *r, struct log_operation *op)
 
 static int flush_file_operation(struct flush *r, struct log_operation *op)
 {
-    op->segment->writer.sync_failed = false;
-    int status = flush_change_files(r, op);
+    if (op->kind == OPERATION_FENCE)
+        return 0;
+    op->segment->writer.sync_failed = r->is_marked = false;
+    int status = r->directory_missing ? 0 : segment_mark_synced(r->env, r->directory, false);
+    if (status == 0)
+        status = flush_change_files(r, op);
     r->sync_failed = op->segment->writer.sync_failed;
     return status;
 }
@@ -212,6 +215,15 @@ static int flush_operations(struct flush *r, struct write_buffer *g)
     return write_buffer_finish(g, i, r->syncs);
 }
 
+/* Records what is synced. This only shortens the next recovery, so errors are ignored. */
+static void flush_note_synced(struct flush *r)
+{
+    if (r->index_records.size > 0)
+        (void)segment_append_index(r->active, r->directory, &r->index_records, false);
+    if (!r->is_marked && r->may_mark && !r->active->writer.directory_unsynced)
+        r->is_marked = segment_mark_synced(r->env, r->directory, true) == 0;
+}
+
 void flush_run(struct flush *r)
 {
     struct write_buffer *g = memory_alloc(sizeof(*g));
@@ -220,5 +232,7 @@ void flush_run(struct flush *r)
     g->flush = r;
     r->status = flush_operations(r, g);
     r->done = r->status == 0 || flush_can_retry(r, r->status) ? g->written : 0;
+    if (r->status == 0 && r->syncs && r->active != NULL)
+        flush_note_synced(r);
     free(g);
 }

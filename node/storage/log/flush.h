@@ -33,7 +33,7 @@ struct log_operation {
     uint64_t last_index;        /* For WRITE, the last index that the operation makes durable. */
     uint64_t written_end;       /* For WRITE, the segment's readable size after the operation. */
     struct log_append_req *req; /* The request that completes with this operation, or NULL. */
-    struct bytes image;         /* For SEAL, the encoded index file. */
+    struct bytes image;         /* For SEAL, the last records of the index. */
     uint64_t swap_end_index;    /* For SWAP, the index after the replaced entries. */
     unsigned n;
     unsigned capacity;
@@ -52,7 +52,7 @@ struct unsynced_range {
 };
 
 struct flush {
-    struct env *env; /* This and the next six fields are inputs. */
+    struct env *env; /* The fields before `status` are inputs. */
     const char *directory;
     struct list operations;
     bool syncs;                     /* If false, the last writes are left unsynced. */
@@ -60,6 +60,10 @@ struct flush {
     struct unsynced_range unsynced; /* Carries over from flush to flush. */
     /* True if the directory must be created with the next segment. Cleared once it exists. */
     bool directory_missing;
+    struct segment *active;     /* The log's last segment, or NULL. Holds one reference. */
+    struct bytes index_records; /* To be appended to its index after the sync. */
+    bool may_mark;              /* False if a queued operation may be half done (see segment_mark_synced). */
+    bool is_marked;             /* True if that marker is known to exist. Carries over. */
     int status;    /* 0, or the error that stopped the flush. This and the following fields are results. */
     unsigned done; /* Number of operations, from the first, that are complete. */
     uint64_t bytes;

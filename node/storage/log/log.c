@@ -172,7 +172,7 @@ static void log_close_work(struct env_work *job)
     if (s == NULL || log->status != 0 || log->marker_valid)
         return; /* The log is empty, has failed, or is unchanged since its last clean shutdown. */
     bytes_init(&image);
-    segment_index_image(s, &image);
+    segment_finish_index(s, &image);
     /* All entries are durable. The index and marker only save a scan at the next start and have their own
      * checksums, so they are not synced, which would delay other I/O. */
     int status = segment_file_close_clean(s, log->directory, &image);
@@ -186,6 +186,7 @@ static void log_free(struct log *log)
     while (!list_empty(&log->segments))
         log_drop_segment(log_active(log));
     tail_close(&log->tail);
+    free(log->recent_spans);
     free(log->directory);
     free(log);
 }

@@ -243,7 +243,8 @@ struct log_read_req {
  * receives ERR_CORRUPT, the data failed validation and the log has been marked as corrupt. */
 int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
              size_t max_bytes, void (*cb)(struct log_read_req *req, int status));
-/* Like log_read, but never reads the disk: on a page cache miss it succeeds with `needs_disk` set. */
+/* Like log_read, but never reads batches from the disk: on a page cache miss it succeeds with `needs_disk`
+ * set. */
 int log_read_cached(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
                     size_t max_bytes, void (*cb)(struct log_read_req *req, int status));
 /* Reads only the fragment, as a batch of its own, if a file still has it. Otherwise it works like log_read

@@ -16,7 +16,7 @@ static void log_seal_segment(struct log *log, struct segment *s)
     struct log_operation *op = operation_create(OPERATION_SEAL, s, 0);
 
     op->position = s->end.position;
-    segment_index_image(s, &op->image);
+    segment_finish_index(s, &op->image);
     log_push_operation(log, op);
 }
 

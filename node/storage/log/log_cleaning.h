@@ -41,7 +41,7 @@ struct log_segment_summary {
 /* Returns a summary of each segment, oldest first. The caller frees the array. */
 struct log_segment_summary *log_summarize(const struct log *log, size_t *count);
 
-/* ---- offsets in the files, by the sparse index ---- */
+/* ---- offsets in the files, by the sparse index; a new lookup may block on the index file ---- */
 
 /* Returns the index of an entry at or shortly before the one that has `offset`, which must be in the log. */
 uint64_t log_index_near(const struct log *log, int64_t offset);

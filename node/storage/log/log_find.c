@@ -132,6 +132,7 @@ static int find_in_segment(void *data)
     struct walker w;
     int result;
 
+    f->stopped = f->plan.from;
     walker_init(&w, f->plan.file, &f->plan.from, f->plan.end, f->plan.log->max_batch_bytes, false);
     while ((result = walker_next(&w, &header, NULL)) == 1 && (result = find_visit(f, &header, &w.at)) == 0)
         f->stopped = w.at;
@@ -179,11 +180,11 @@ static void find_done(struct decode_job *job)
     }
 }
 
-static void find_run(struct find *f, struct segment *s, const struct log_position *index_entry)
+static void find_run(struct find *f, struct segment *s, struct index_key key)
 {
     struct log *log = f->req->log;
 
-    log_plan_read(log, &f->plan, s, index_entry);
+    log_plan_read(log, &f->plan, s, key);
     decode_job_start_reading(log->options.env, &f->job, find_work, find_done);
 }
 
@@ -201,8 +202,7 @@ static void find_search(struct find *f)
     LIST_FOR_EACH (node, &log->segments) {
         struct segment *s = LIST_ITEM(node, struct segment, node);
         if (find_candidate(f, s)) {
-            const struct log_position *index_entry = segment_index_by_timestamp(&s->index, f->target_ms);
-            find_run(f, s, index_entry);
+            find_run(f, s, (struct index_key){KEY_TIMESTAMP, f->target_ms});
             return;
         }
     }
@@ -223,7 +223,7 @@ static void find_measure(struct find *f)
         if (s->end.offset <= f->next_offset || s->header.base_offset >= f->req->limit_offset)
             continue;
         if (!find_is_inside(f, s) && s->written > 0) {
-            find_run(f, s, NULL);
+            find_run(f, s, (struct index_key){0});
             return;
         }
         find_note(f, s->end.max_timestamp_ms);

@@ -200,6 +200,10 @@ static void log_run_flush(struct log *log, enum flush_kind kind)
     r->bytes = r->write_ns = r->sync_ns = 0;
     r->sync_failed = false;
     log->flush_kind = kind;
+    r->may_mark =
+        list_empty(&log->operations) ||
+        LIST_ITEM(list_first(&log->operations), struct log_operation, node)->kind == OPERATION_WRITE;
+    log_index_begin_flush(log);
     log->wal.needs_write = log->wal.needs_write && !list_empty(&log->wal.logged);
     env_work(log->options.env, &log->flush_job, log_flush_work, log_flush_done);
 }
@@ -328,6 +332,9 @@ static void log_operation_done(struct log *log, struct log_operation *op)
             log->written_index = op->last_index;
     } else if (op->kind == OPERATION_SWAP) {
         op->segment->place = SEGMENT_IN_PLACE;
+        segment_index_release(&op->segment->index, UINT64_MAX);
+    } else if (op->kind == OPERATION_SEAL) {
+        segment_index_release(&op->segment->index, op->position);
     } else if (op->kind == OPERATION_FENCE) {
         log_wal_fence(log);
     }
@@ -451,6 +458,7 @@ static void log_flush_done(struct env_work *job)
     int failed = log->status;
 
     log->directory_missing = r->directory_missing;
+    log_index_end_flush(log);
     log_leave_flusher(log);
     log_update_open_file(log);
     log_take_done(log, r->done, &done);

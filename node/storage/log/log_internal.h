@@ -111,6 +111,10 @@ struct log {
     unsigned cursor_count;
     uint64_t cursor_clock;
 
+    /* The end of the last write to the active segment. Its position is 0 if that is unknown. */
+    struct index_record flushed;
+    struct recent_spans *recent_spans; /* See log_find_span. May be NULL. */
+
     struct rewrite *rewrite; /* The rewrite in progress, or NULL. */
     bool extends_trace;      /* True while log_trace_extend is in progress. */
 
@@ -177,6 +181,13 @@ void log_read_failed(struct log *log, const struct segment *s, const struct log_
 /* Returns the log position after the entry `index`, which must be at least log->written_index. */
 struct log_position log_position_after(const struct log *log, uint64_t index);
 
+/* ---- log_index.c ---- */
+/* These functions run before and after each flush, and move the active segment's index to its file. */
+void log_index_begin_flush(struct log *log);
+void log_index_end_flush(struct log *log);
+/* Like segment_find, but a caller that repeats a lookup does not block again. */
+struct index_span log_find_span(const struct log *log, const struct segment *s, struct index_key key);
+
 /* ---- log_memory.c ---- */
 void log_memory_init(struct log *log);
 /* Applies the memory limits. Call it after entries were added, written or made durable. */
@@ -210,13 +221,13 @@ struct read_plan {
     struct segment *segment;  /* Holds one reference, which the job's completion releases. */
     struct env_file *file;    /* Open only during log_run_read. */
     struct log_position from; /* Position at which the scan starts. */
+    struct index_key key;     /* If set, log_run_read first advances `from` by the index file. */
     uint64_t end;             /* Number of bytes written to the file. */
     uint64_t generation;
     enum segment_place place;
     int status;
 };
-void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s,
-                   const struct log_position *index_entry);
+void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s, struct index_key key);
 /* Opens the segment, calls `read`, and closes it. Stores the error of either in plan->status. [worker] */
 void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data);
 /* Handles the result of a read that stopped at `at`. Returns true if the log changed in a way that requires

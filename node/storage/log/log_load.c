@@ -109,8 +109,7 @@ static int load_from_file(struct load *l, struct env_file *file, struct log_posi
 
 static int load_segment(struct load *l, struct segment *s)
 {
-    const struct log_position *index_entry = segment_index_by_index(&s->index, l->from);
-    struct log_position at = index_entry != NULL ? *index_entry : segment_begin(s);
+    struct log_position at = segment_find(s, l->log->directory, index_key_of(l->from)).from;
     struct env_file *file;
     int status = segment_file_open_reader(s, s->place, l->log->directory, &file);
 
@@ -165,15 +164,16 @@ uint64_t log_index_before(const struct log *log, uint64_t index, uint64_t bytes)
 
     if (s == NULL)
         return log_first_index(log);
-    const struct log_position *entry = segment_index_by_index(&s->index, index);
-    uint64_t position = entry != NULL ? entry->position : 0;
+    uint64_t position = segment_find(s, log->directory, index_key_of(index)).from.position;
     while (position < bytes && s != log_oldest(log)) {
         bytes -= position;
         s = LIST_ITEM(s->node.prev, struct segment, node);
         position = s->end.position;
     }
-    entry = position < bytes ? NULL : segment_index_by_position(&s->index, position - bytes);
-    return entry != NULL ? entry->index : s->header.base_index;
+    if (position < bytes)
+        return s->header.base_index;
+    const struct index_key key = {KEY_POSITION, (int64_t)(position - bytes)};
+    return segment_find(s, log->directory, key).from.index;
 }
 
 int log_load(struct log *log, uint64_t from, uint64_t to,

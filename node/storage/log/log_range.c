@@ -167,7 +167,7 @@ static void range_start(struct range_read *r)
         return;
     }
     struct segment *s = log_segment_of_index(log, req->from_index);
-    log_plan_read(log, &r->plan, s, segment_index_by_index(&s->index, req->from_index));
+    log_plan_read(log, &r->plan, s, index_key_of(req->from_index));
     r->buf = buf_create(range_at_most(r, &r->plan.from, range_size(req)));
     env_work(log->options.env, &req->job, range_work, range_done);
 }

@@ -58,15 +58,18 @@ struct file_read {
     /* The requested offset, or a later one if compaction has removed all records in between. */
     int64_t offset;
     uint64_t skipped_term; /* Term of the last of those records. */
+    struct index_key deferred_key; /* A search of the index file that a cursor normally saves. */
     struct log_wait wait;
     struct log_fragment fragment; /* Its count becomes 0 if the file does not have it. */
 };
 
-void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s,
-                   const struct log_position *index_entry)
+void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s, struct index_key key)
 {
+    struct index_span span = {segment_begin(s), s->end};
+
     plan->log = log;
-    plan->from = index_entry != NULL ? *index_entry : segment_begin(s);
+    plan->key = segment_index_narrow(&s->index, key, &span) ? (struct index_key){0} : key;
+    plan->from = span.from;
     plan->end = s->written;
     plan->generation = log->generation;
     plan->place = s->place;
@@ -76,6 +79,11 @@ void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s,
 
 void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data)
 {
+    struct index_span span = {.from = plan->from};
+
+    if (plan->key.kind != KEY_NONE)
+        segment_search_index(plan->segment, plan->log->directory, plan->key, plan->end, &span);
+    plan->from = span.from;
     plan->status = segment_file_open_reader(plan->segment, plan->place, plan->log->directory, &plan->file);
     if (plan->status == 0) {
         plan->status = read(data);
@@ -202,6 +210,18 @@ static int file_read_fill(struct file_read *f, size_t size)
     return (size_t)n < size ? ERR_CORRUPT : 0; /* A short read means that written data is missing. */
 }
 
+/* Skips the rest of a run of control batches that follows the cursor. [worker] */
+static void file_read_skip_run(struct file_read *f)
+{
+    struct index_span span = {.from = f->stopped};
+
+    if (f->deferred_key.kind == KEY_NONE || f->stopped.position == f->plan.from.position)
+        return;
+    segment_search_index(f->plan.segment, f->plan.log->directory, f->deferred_key, f->plan.end, &span);
+    f->stopped = f->resume = span.from;
+    f->deferred_key.kind = KEY_NONE;
+}
+
 /* Reads until the result has a data batch or no more can be returned. [worker] */
 static int file_read_batches(struct file_read *f)
 {
@@ -209,6 +229,7 @@ static int file_read_batches(struct file_read *f)
     size_t need = usual;
 
     while (need > 0) {
+        file_read_skip_run(f);
         size_t size = file_read_at_most(f, &f->stopped, need > usual ? need : usual);
         int status = file_read_fill(f, size);
         if (status != 0)
@@ -416,11 +437,15 @@ static void file_read_start(struct file_read *f)
         return;
     }
     ASSERT(s != NULL && s->written > 0);
-    const struct log_position *from = segment_index_by_offset(&s->index, f->offset);
+    log_plan_read(log, &f->plan, s, (struct index_key){KEY_OFFSET, f->offset});
+    f->deferred_key.kind = KEY_NONE;
     /* An index entry can be closer than the cursor, if a long run of control batches follows the cursor. */
-    if (log_take_cursor(log, s, f->offset, &cursor) && (from == NULL || cursor.position > from->position))
-        from = &cursor;
-    log_plan_read(log, &f->plan, s, from);
+    if (log_take_cursor(log, s, f->offset, &cursor) && cursor.position > f->plan.from.position)
+        f->plan.from = cursor;
+    if (f->plan.from.offset == f->offset) {
+        f->deferred_key = f->plan.key;
+        f->plan.key.kind = KEY_NONE;
+    }
     f->size = 0;
     buf_unref(f->buf);
     f->buf = buf_create(file_read_at_most(f, &f->plan.from, file_read_size(f->req)));

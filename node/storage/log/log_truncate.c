@@ -12,6 +12,8 @@ void log_clear_cursors(struct log *log)
     free(log->cursors);
     log->cursors = NULL;
     log->cursor_count = 0;
+    free(log->recent_spans);
+    log->recent_spans = NULL;
 }
 
 /* ---- truncating the suffix ---- */
@@ -20,8 +22,7 @@ void log_clear_cursors(struct log *log)
  * blocks. */
 static int log_locate_in_file(struct log *log, struct segment *s, uint64_t index, struct log_position *at)
 {
-    const struct log_position *index_entry = segment_index_by_index(&s->index, index);
-    struct log_position from = index_entry != NULL ? *index_entry : segment_begin(s);
+    struct log_position from = segment_find(s, log->directory, index_key_of(index)).from;
     struct env_file *file;
     struct walker w;
 
@@ -68,6 +69,7 @@ static void log_cap_operations(struct log *log, const struct segment *s, uint64_
     for (size_t i = 0; i < sizeof(queues) / sizeof(queues[0]); i++)
         LIST_FOR_EACH (node, queues[i])
             cap_operation(LIST_ITEM(node, struct log_operation, node), s, last_index, written);
+    log->flushed = (struct index_record){0};
     if (log->durable_index > last_index)
         log->durable_index = last_index;
     if (log->written_index > last_index)
@@ -179,8 +181,7 @@ static int64_t log_offset_after(const struct log *log, uint64_t index)
         return log->start_offset;
     if (s->end.index == index + 1)
         return s->end.offset;
-    const struct log_position *index_entry = segment_index_by_index(&s->index, index);
-    return index_entry != NULL ? index_entry->offset : s->header.base_offset;
+    return log_find_span(log, s, index_key_of(index)).from.offset;
 }
 
 void log_truncate_prefix(struct log *log, int64_t offset, uint64_t limit_index)
@@ -199,7 +200,7 @@ void log_truncate_prefix_keeping(struct log *log, int64_t offset, uint64_t limit
 {
     if (log->status != 0)
         return;
-    int64_t limit_offset = log_offset_after(log, limit_index);
+    int64_t limit_offset = offset > log->start_offset ? log_offset_after(log, limit_index) : offset;
     if (offset > limit_offset)
         offset = limit_offset;
     if (offset > log->start_offset)

@@ -1,7 +1,8 @@
 /* The read-only step of recovery, which validates the segments and finds the end of the log. */
+#include "node/storage/recovery/recovery.h"
 #include "node/env/sabotage.h"
 #include "node/storage/data_dir.h"
-#include "node/storage/recovery/recovery.h"
+#include "node/storage/segment/index_file.h"
 #include "node/storage/segment/walker.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -75,15 +76,9 @@ static void list_entry(void *data, const char *name)
         r->orphans[r->orphan_count++] = base_index;
     } else if (strcmp(name, "clean") == 0) {
         r->marker_found = true;
+    } else if (strcmp(name, FORMAT_SYNCED_NAME) == 0) {
+        r->is_synced = true;
     }
-}
-
-static bool recovery_has_file(const struct recovery *r, uint64_t base_index)
-{
-    for (unsigned i = 0; i < r->file_count; i++)
-        if (r->files[i].base_index == base_index)
-            return true;
-    return false;
 }
 
 static int recovery_list(struct recovery *r)
@@ -97,9 +92,12 @@ static int recovery_list(struct recovery *r)
     }
     if (status != 0)
         return recovery_failed(r, status, "list", r->directory);
-    for (unsigned i = 0; i < r->orphan_count; i++)
-        if (!recovery_has_file(r, r->orphans[i]))
+    for (unsigned i = 0, file = 0; i < r->orphan_count; i++) {
+        while (file < r->file_count && r->files[file].base_index < r->orphans[i])
+            file++;
+        if (file == r->file_count || r->files[file].base_index != r->orphans[i])
             r->orphans[orphans++] = r->orphans[i];
+    }
     r->orphan_count = orphans;
     return 0;
 }
@@ -127,8 +125,8 @@ struct candidate {
     uint64_t size;
     bool header_ok;
     bool foreign;      /* True if the file or its index does not belong to this log. */
-    bool has_body;     /* True if the index file has a body. */
-    bool body_trusted; /* True if that body is trusted. It covers the file up to `covered`. */
+    bool has_excess;   /* See struct recovery_file. */
+    bool body_trusted; /* True if the index has a trusted checkpoint, which is at `covered`. */
     struct log_position covered;
     /* Position of the last failed check that caused a re-read; UINT64_MAX if none did. */
     uint64_t reread_position;
@@ -137,28 +135,23 @@ struct candidate {
     struct log_position last_batch;
 };
 
-static bool index_body_usable(const struct candidate *c, const struct log_position *entries, unsigned n)
+static void candidate_read_checkpoint(struct candidate *c, const struct index_file *index)
 {
-    const struct segment_header *h = &c->segment->header;
+    struct segment *s = c->segment;
+    struct index_record checkpoint;
+    uint64_t end = index_file_checkpoint(index, &checkpoint, &s->aborts);
 
-    if (c->covered.index < h->base_index || c->covered.offset < h->base_offset ||
-        c->covered.position > c->size)
-        return false;
-    return n == 0 || (entries[0].index > h->base_index && entries[n - 1].position < c->covered.position);
-}
-
-static void candidate_read_body(struct candidate *c, const struct bytes *content)
-{
-    struct log_position *entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*entries));
-    unsigned n;
-
-    c->body_trusted = format_index_body_decode(
-                          content->data + FORMAT_INDEX_HEADER_SIZE, content->size - FORMAT_INDEX_HEADER_SIZE,
-                          &c->covered, &c->segment->fingerprint, entries, &n, &c->segment->aborts) == 0 &&
-                      index_body_usable(c, entries, n) && segment_index_load(&c->segment->index, entries, n);
+    c->body_trusted = end != 0 && checkpoint.at.position <= c->size;
+    c->has_excess = index->size > (c->body_trusted ? end : FORMAT_INDEX_HEADER_SIZE);
+    if (!c->body_trusted || env_sabotaged(s->env, SABOTAGE_CHECKPOINT_ABORTS_LOST))
+        segment_aborts_close(&s->aborts);
     if (!c->body_trusted)
-        segment_aborts_close(&c->segment->aborts);
-    free(entries);
+        return;
+    c->covered = checkpoint.at;
+    s->fingerprint = checkpoint.fingerprint;
+    s->index = (struct segment_index){.is_partial = c->covered.position > segment_index_gap(s->env),
+                                      .stored_position = c->covered.position,
+                                      .stored_aborts = s->aborts.n};
 }
 
 /* Reads the index file. The file is used only if its header belongs to this segment and starts at `at`, the
@@ -167,23 +160,23 @@ static void candidate_read_index(struct recovery *r, struct candidate *c, uint64
                                  const struct log_position *at)
 {
     char path[FORMAT_PATH_MAX];
-    struct segment_header header;
-    struct bytes content;
+    struct index_file index;
+    const struct segment_header *header = &index.header;
 
-    bytes_init(&content);
     format_segment_path(path, r->directory, base_index, ".idx");
-    bool valid = segment_read_file(r->env, path, format_index_size_limit(c->size), &content) == 0 &&
-                 format_index_header_decode(content.data, content.size, &header) == 0;
-    c->foreign = valid && header.raft_group_id != r->raft_group_id;
-    c->header_ok = valid && !c->foreign && header.base_index == base_index &&
-                   (at == NULL || (header.base_offset == at->offset && header.previous_term == at->term));
+    int status = index_file_open(&index, r->env, path);
+    c->has_excess = status != ERR_NOT_FOUND;
+    if (status != 0)
+        return;
+    c->foreign = header->raft_group_id != r->raft_group_id;
+    c->header_ok = !c->foreign && header->base_index == base_index &&
+                   (at == NULL || (header->base_offset == at->offset && header->previous_term == at->term));
     if (c->header_ok) {
-        c->segment->header = header;
+        c->segment->header = *header;
         c->segment->end = segment_begin(c->segment);
-        c->has_body = content.size > FORMAT_INDEX_HEADER_SIZE;
-        candidate_read_body(c, &content);
+        candidate_read_checkpoint(c, &index);
     }
-    bytes_close(&content);
+    env_file_close(r->env, index.file);
 }
 
 /* Derives the base offset and term of a segment that has no usable index, from the previous segment or else
@@ -254,6 +247,7 @@ static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base
     if (c->body_trusted &&
         (match != RECOVERY_MATCHES || r->verify_all || !candidate_first_batch_fits(r, c))) {
         c->body_trusted = false;
+        c->has_excess = true;
         segment_note_truncation(c->segment, 0);
     }
     if (c->body_trusted)
@@ -331,7 +325,7 @@ static void recovery_classify_tail(struct recovery *r, const struct candidate *c
 
 static bool candidate_is_clean(const struct candidate *c, const struct clean_marker *marker)
 {
-    return c->body_trusted && marker->base_index == c->segment->header.base_index &&
+    return c->body_trusted && !c->has_excess && marker->base_index == c->segment->header.base_index &&
            marker->end.position == c->size && memcmp(&marker->end, &c->covered, sizeof(c->covered)) == 0;
 }
 
@@ -445,10 +439,8 @@ static int recovery_segment(struct recovery *r, unsigned i, const struct clean_m
     }
     r->files[i].header_missing = !c.header_ok;
     r->files[i].unsynced = c.body_trusted ? c.covered : segment_begin(c.segment);
-    /* Rewrite an untrusted index. Otherwise it could later be trusted for different data at the same
-     * positions. */
-    r->files[i].rewrite_index =
-        !c.header_ok || (!c.body_trusted && (c.has_body || c.segment->end.position > 0));
+    r->files[i].has_checkpoint = c.body_trusted;
+    r->files[i].has_excess = c.has_excess;
     c.segment->written = c.segment->end.position;
     r->end = c.segment->end;
     r->kept_count = i + 1;

@@ -17,6 +17,9 @@ struct recovery {
     /* True if the log is known to be corrupt. Indexes and the marker are then not trusted, and every batch is
      * checked. */
     bool verify_all;
+    /* True if the segments are synced up to recorded_durable_index, which an incomplete replay of the WAL
+     * does not ensure. */
+    bool is_replayed;
 
     /* Results of recovery_inspect. */
     struct log_recovery report;
@@ -34,13 +37,15 @@ struct recovery {
     unsigned orphan_count;
     bool needs_truncation; /* True if the last kept file must be truncated at the end of the log. */
     bool marker_found;
+    bool is_synced; /* See segment_mark_synced. */
 };
 
 struct recovery_file {
     uint64_t base_index;
     bool header_missing; /* True if no usable index header gives the segment's base offset and term. */
-    bool rewrite_index;  /* True if the index file is missing, stale or corrupt. */
-    /* Start of the data that may be unsynced. A finalized index covers only synced data. */
+    bool has_checkpoint; /* True if the index has a trusted checkpoint, which is at `unsynced`. */
+    bool has_excess;     /* True if the index file may have other records than those up to it. */
+    /* Start of the data that may be unsynced. An index covers only synced data. */
     struct log_position unsynced;
 };
 

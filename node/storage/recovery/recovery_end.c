@@ -6,9 +6,8 @@
  * that batch's size points exactly at the next intact batch and their offsets agree. That proves that exactly
  * one entry is skipped. */
 #include "node/storage/recovery/recovery.h"
+#include "node/storage/segment/index_file.h"
 #include "node/storage/segment/walker.h"
-#include "proto/util/memory.h"
-#include <stdlib.h>
 
 enum { HOLES_MAX = 16 };
 
@@ -82,19 +81,15 @@ static bool search_end(struct end_search *s)
 }
 
 /* Returns true if the segment file does not match its index's fingerprint, so it was replaced. */
-static bool is_foreign(const struct end_search *s, const struct bytes *index)
+static bool is_foreign(const struct end_search *s, const struct index_file *index)
 {
-    struct log_position *entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*entries));
-    struct segment_fingerprint fingerprint;
-    struct log_position covered;
-    unsigned n;
+    struct segment_aborts aborts = {0};
+    struct index_record checkpoint;
 
-    bool foreign = format_index_body_decode(index->data + FORMAT_INDEX_HEADER_SIZE,
-                                            index->size - FORMAT_INDEX_HEADER_SIZE, &covered, &fingerprint,
-                                            entries, &n, NULL) == 0 &&
-                   covered.position > 0 &&
-                   recovery_check_fingerprint(s->recovery, s->file, &fingerprint) == RECOVERY_FOREIGN;
-    free(entries);
+    bool foreign =
+        index_file_checkpoint(index, &checkpoint, &aborts) != 0 &&
+        recovery_check_fingerprint(s->recovery, s->file, &checkpoint.fingerprint) == RECOVERY_FOREIGN;
+    segment_aborts_close(&aborts);
     return foreign;
 }
 
@@ -103,21 +98,20 @@ static bool is_foreign(const struct end_search *s, const struct bytes *index)
 static bool begin_search(struct end_search *s, uint64_t base_index)
 {
     const struct recovery *r = s->recovery;
-    struct segment_header header;
-    struct bytes content;
+    struct index_file index;
     char path[FORMAT_PATH_MAX];
 
     if (r->kept_count == r->file_count) {
         s->at = r->end;
         return true;
     }
-    bytes_init(&content);
     format_segment_path(path, r->directory, base_index, ".idx");
-    bool valid = segment_read_file(r->env, path, format_index_size_limit(INT32_MAX), &content) == 0 &&
-                 format_index_header_decode(content.data, content.size, &header) == 0 &&
-                 header.raft_group_id == r->raft_group_id && header.base_index == base_index &&
-                 !is_foreign(s, &content);
-    bytes_close(&content);
+    if (index_file_open(&index, r->env, path) != 0)
+        return false;
+    const struct segment_header header = index.header;
+    bool valid =
+        header.raft_group_id == r->raft_group_id && header.base_index == base_index && !is_foreign(s, &index);
+    env_file_close(r->env, index.file);
     if (valid)
         s->at = (struct log_position){.index = header.base_index,
                                       .offset = header.base_offset,

@@ -148,10 +148,11 @@ static int rewrite_batches(const struct recovery *r, struct env_file *file, stru
 static int repair_rewrite(const struct recovery *r, const struct segment *s, struct env_file *file,
                           const struct log_position *unsynced)
 {
-    const struct log_position *index_entry = segment_index_by_index(&s->index, r->recorded_durable_index + 1);
-    const struct log_position *from =
-        index_entry != NULL && index_entry->position > unsynced->position ? index_entry : unsynced;
-    int status = from->position < s->end.position ? rewrite_batches(r, file, *from, s->end.position) : 0;
+    struct index_span span = {*unsynced, s->end};
+
+    (void)segment_index_narrow(&s->index, index_key_of(r->recorded_durable_index + 1), &span);
+    int status =
+        span.from.position < s->end.position ? rewrite_batches(r, file, span.from, s->end.position) : 0;
 
     return status == 0 ? env_file_sync(file) : status;
 }
@@ -186,37 +187,57 @@ static int repair_segments(struct recovery *r)
         const struct segment *s = LIST_ITEM(node, struct segment, node);
         const struct log_position *unsynced = &r->files[i++].unsynced;
         bool last = &s->node == list_last(&r->segments);
-        int status =
-            last || s->end.index > r->recorded_durable_index + 1 ? repair_segment(r, s, unsynced, last) : 0;
+        bool may_be_unsynced = s->end.index > r->recorded_durable_index + 1 || (last && !r->is_synced);
+        int status = may_be_unsynced ? repair_segment(r, s, unsynced, last) : 0;
         if (status != 0)
             return status;
     }
     return 0;
 }
 
-static int repair_index(struct recovery *r, struct segment *s, bool last)
+/* Removes the untrusted records, which could later be trusted for different data at the same positions, and
+ * completes the index of a sealed segment. */
+static int write_index(struct recovery *r, struct segment *s, const struct recovery_file *file, bool last)
 {
-    int (*write)(struct segment *, const char *) = last ? segment_write_header : segment_write_index;
+    int status = file->has_checkpoint ? segment_truncate_index(s, r->directory, file->unsynced.position)
+                                      : segment_write_header(s, r->directory, last && !r->is_synced);
+    struct bytes records;
+
+    if (status != 0 || last)
+        return status;
+    bytes_init(&records);
+    s->index.stored_position = file->unsynced.position;
+    segment_finish_index(s, &records);
+    status = segment_append_index(s, r->directory, &records, true);
+    bytes_close(&records);
+    if (status == 0)
+        segment_index_release(&s->index, UINT64_MAX);
+    return status;
+}
+
+static int repair_index(struct recovery *r, struct segment *s, const struct recovery_file *file, bool last)
+{
     char path[FORMAT_PATH_MAX];
-    int status = write(s, r->directory);
+    int status = write_index(r, s, file, last);
 
     format_segment_path(path, r->directory, s->header.base_index, ".idx");
     if (status == ERR_NOT_A_FILE || status == ERR_PERMISSION)
-        status = repair_discard(r, path) != 0 ? r->status : write(s, r->directory);
+        status = repair_discard(r, path) != 0 ? r->status : write_index(r, s, file, last);
     return repair_failed(r, status, "write", path);
 }
 
 static int repair_indexes(struct recovery *r)
 {
-    unsigned i = 0;
+    const struct recovery_file *file = r->files;
 
     LIST_FOR_EACH (node, &r->segments) {
         struct segment *s = LIST_ITEM(node, struct segment, node);
         bool last = &s->node == list_last(&r->segments);
-        if (!r->files[i++].rewrite_index)
-            continue;
-        if (repair_index(r, s, last) != 0)
+        /* A killed process may have truncated the last index only in the page cache. */
+        bool is_done = last ? r->is_synced || r->marker_valid : file->unsynced.position == s->end.position;
+        if ((file->header_missing || file->has_excess || !is_done) && repair_index(r, s, file, last) != 0)
             return r->status;
+        file++;
     }
     return 0;
 }
@@ -247,18 +268,36 @@ static void repair_sync_parent(struct recovery *r)
     repair_failed(r, env_dir_sync(r->env, parent), "sync", parent);
 }
 
+/* Returns true if the repair changes nothing that must be synced, apart from the newest entries. */
+static bool stays_synced(const struct recovery *r)
+{
+    for (unsigned i = 0; i < r->kept_count; i++)
+        if (r->files[i].has_excess || (r->files[i].header_missing && r->files[i].base_index != 1))
+            return false;
+    return r->is_replayed && !r->verify_all && !r->report.corrupt && !r->needs_truncation &&
+           r->kept_count == r->file_count && r->orphan_count == 0;
+}
+
 void recovery_repair(struct recovery *r)
 {
     if (r->directory_missing)
         return; /* The directory is created with the first segment. */
+    if (r->is_synced && !stays_synced(r)) {
+        r->is_synced = false;
+        if (repair_failed(r, segment_mark_synced(r->env, r->directory, false), "update", r->directory) != 0)
+            return;
+    }
     /* Rename the newest segment first, so a crash cannot leave a gap in the log. */
     for (unsigned i = r->file_count; i > r->kept_count; i--)
         if (repair_set_aside(r, r->files[i - 1].base_index) != 0)
             return;
     if (repair_segments(r) != 0 || repair_indexes(r) != 0 || repair_leftovers(r) != 0)
         return;
-    if (!r->marker_valid)
+    bool syncs = !r->marker_valid && !r->is_synced;
+    if (syncs)
         repair_failed(r, env_dir_sync(r->env, r->directory), "sync", r->directory);
     if (r->status == 0 && r->recorded_durable_index == 0)
         repair_sync_parent(r);
+    if (r->status == 0 && syncs)
+        (void)segment_mark_synced(r->env, r->directory, true);
 }

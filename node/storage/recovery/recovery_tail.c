@@ -25,11 +25,15 @@ static size_t last_nonzero(const unsigned char *data, size_t size)
 
 static int tail_find_garbage(struct env_file *file, uint64_t from, uint64_t size, struct recovery_tail *tail)
 {
-    unsigned char *chunk = memory_alloc(TAIL_CHUNK);
+    enum { CHUNK = 64 * 1024 };
+    unsigned char *chunk = memory_alloc(CHUNK);
     int status = 0;
 
-    for (uint64_t at = from; at < size && status == 0;) {
-        ssize_t n = env_file_read(file, chunk, TAIL_CHUNK, at);
+    /* Preallocated space counts as data while the kernel's read-ahead has it cached. */
+    if (size > from + CHUNK)
+        env_file_drop_cache(file, from + CHUNK, size - from - CHUNK);
+    for (uint64_t at = from; (at = env_file_next_data(file, at)) < size;) {
+        ssize_t n = env_file_read(file, chunk, CHUNK, at);
         if (n <= 0) {
             status = (int)n;
             break;

@@ -1,129 +1,100 @@
-/* Implements the sparse segment index. */
+/* Implements the in-memory part of the sparse segment index. */
 #include "node/storage/segment/index.h"
-#include "node/storage/format.h"
+#include "node/env/limits.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 #include <string.h>
 
-enum { INDEX_FIRST_GAP = 16 * 1024, INDEX_FIRST_CAPACITY = 8 };
+enum { INDEX_GAP = 16 * 1024, SMALL_INDEX_GAP = 256, INDEX_FIRST_CAPACITY = 8 };
 
-void segment_index_init(struct segment_index *ix)
+uint64_t segment_index_gap(const struct env *env)
 {
-    *ix = (struct segment_index){.gap = INDEX_FIRST_GAP};
+    return env_limit(env, SCALED_LIMIT_SEGMENT_INDEX, INDEX_GAP, SMALL_INDEX_GAP);
 }
 
 void segment_index_close(struct segment_index *ix)
 {
     free(ix->entries);
     ix->entries = NULL;
+    ix->n = ix->capacity = 0;
 }
 
-static void segment_index_thin(struct segment_index *ix)
+static void resize(struct segment_index *ix)
 {
-    unsigned kept = 0;
-
-    for (unsigned i = 0; i < ix->n; i += 2)
-        ix->entries[kept++] = ix->entries[i];
-    ix->n = kept;
-    ix->gap *= 2;
-}
-
-static void segment_index_grow(struct segment_index *ix)
-{
-    ix->capacity = ix->capacity == 0 ? INDEX_FIRST_CAPACITY : ix->capacity * 2;
+    ix->capacity = 2 * ix->n + INDEX_FIRST_CAPACITY;
     ix->entries = memory_realloc(ix->entries, ix->capacity * sizeof(*ix->entries));
 }
 
-void segment_index_note(struct segment_index *ix, const struct log_position *at)
+void segment_index_note(struct segment_index *ix, const struct log_position *at, uint64_t gap)
 {
     uint64_t last = ix->n > 0 ? ix->entries[ix->n - 1].position : 0;
 
-    if (at->position < last + ix->gap)
+    if (at->position < last + gap)
         return;
-    if (ix->n == FORMAT_INDEX_MAX_ENTRIES)
-        segment_index_thin(ix);
     if (ix->n == ix->capacity)
-        segment_index_grow(ix);
+        resize(ix);
     ix->entries[ix->n++] = *at;
-}
-
-static bool positions_in_order(const struct log_position *a, const struct log_position *b)
-{
-    return a->position < b->position && a->index < b->index && a->offset <= b->offset && a->term <= b->term &&
-           a->max_timestamp_ms <= b->max_timestamp_ms;
-}
-
-bool segment_index_load(struct segment_index *ix, const struct log_position *entries, unsigned n)
-{
-    for (unsigned i = 1; i < n; i++)
-        if (!positions_in_order(&entries[i - 1], &entries[i]))
-            return false;
-    while (ix->capacity < n)
-        segment_index_grow(ix);
-    if (n > 0)
-        memcpy(ix->entries, entries, n * sizeof(*entries));
-    ix->n = n;
-    /* Restore the writer's gap, so the entries stay evenly spaced when the segment grows. */
-    while (n > FORMAT_INDEX_MAX_ENTRIES / 2 && ix->gap * 2 <= entries[n - 1].position / n)
-        ix->gap *= 2;
-    return true;
 }
 
 void segment_index_truncate(struct segment_index *ix, uint64_t position)
 {
     while (ix->n > 0 && ix->entries[ix->n - 1].position >= position)
         ix->n--;
+    ix->is_partial = ix->is_partial && position > 0;
+    ix->stored_position = min_u64(ix->stored_position, position);
+    ix->stored_aborts = 0;
 }
 
-enum index_key { KEY_INDEX, KEY_OFFSET, KEY_POSITION, KEY_TIMESTAMP };
-
-static bool position_at_most(const struct log_position *p, enum index_key key, int64_t value)
+void segment_index_release(struct segment_index *ix, uint64_t position)
 {
-    switch (key) {
+    unsigned n = 0;
+
+    while (n < ix->n && ix->entries[n].position < min_u64(position, ix->stored_position))
+        n++;
+    if (n == 0)
+        return;
+    ix->is_partial = true;
+    ix->n -= n;
+    memmove(ix->entries, ix->entries + n, ix->n * sizeof(*ix->entries));
+    if (ix->n == 0)
+        segment_index_close(ix);
+    else if (ix->n < ix->capacity / 4)
+        resize(ix);
+}
+
+bool index_key_follows(struct index_key key, const struct log_position *entry)
+{
+    switch (key.kind) {
     case KEY_INDEX:
-        return p->index <= (uint64_t)value;
+        return entry->index <= (uint64_t)key.value;
     case KEY_OFFSET:
-        return p->offset <= value;
+        return entry->offset <= key.value;
     case KEY_POSITION:
-        return p->position <= (uint64_t)value;
+        return entry->position <= (uint64_t)key.value;
     case KEY_TIMESTAMP:
-        return p->max_timestamp_ms < value;
+        return entry->max_timestamp_ms < key.value;
+    case KEY_NONE:
+        break;
     }
     return false;
 }
 
-static const struct log_position *segment_index_find(const struct segment_index *ix, enum index_key key,
-                                                     int64_t value)
+bool segment_index_narrow(const struct segment_index *ix, struct index_key key, struct index_span *span)
 {
     unsigned low = 0;
     unsigned high = ix->n;
 
     while (low < high) {
         unsigned middle = low + (high - low) / 2;
-        if (position_at_most(&ix->entries[middle], key, value))
+        if (index_key_follows(key, &ix->entries[middle]))
             low = middle + 1;
         else
             high = middle;
     }
-    return low == 0 ? NULL : &ix->entries[low - 1];
-}
-
-const struct log_position *segment_index_by_index(const struct segment_index *ix, uint64_t index)
-{
-    return segment_index_find(ix, KEY_INDEX, (int64_t)index);
-}
-
-const struct log_position *segment_index_by_offset(const struct segment_index *ix, int64_t offset)
-{
-    return segment_index_find(ix, KEY_OFFSET, offset);
-}
-
-const struct log_position *segment_index_by_position(const struct segment_index *ix, uint64_t position)
-{
-    return segment_index_find(ix, KEY_POSITION, (int64_t)position);
-}
-
-const struct log_position *segment_index_by_timestamp(const struct segment_index *ix, int64_t timestamp_ms)
-{
-    return segment_index_find(ix, KEY_TIMESTAMP, timestamp_ms);
+    if (low > 0 && ix->entries[low - 1].position > span->from.position)
+        span->from = ix->entries[low - 1];
+    if (low < ix->n)
+        span->to = ix->entries[low];
+    return low > 0 || !ix->is_partial;
 }

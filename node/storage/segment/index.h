@@ -1,33 +1,49 @@
-/* The in-memory sparse index of one segment: an array of log positions in ascending order. Its size is
- * limited: when it is full, every second entry is dropped and the gap between entries doubles. */
+/* The part of a segment's sparse index that is in memory: its newest entries, in ascending order. The others
+ * are in the index file (index_file.h). */
 #ifndef STORAGE_SEGMENT_INDEX_H
 #define STORAGE_SEGMENT_INDEX_H
 
+#include "node/env/env.h"
 #include "node/storage/segment/position.h"
 
+/* All zeros is an empty index. */
 struct segment_index {
     struct log_position *entries;
     unsigned n;
     unsigned capacity;
-    uint64_t gap; /* Minimum number of bytes between entries. */
+    bool is_partial; /* True if the file has entries before those in memory. */
+    /* The file has, or is about to get, the entries below this byte position, and this many aborts. */
+    uint64_t stored_position;
+    size_t stored_aborts;
 };
 
-void segment_index_init(struct segment_index *ix);
+/* The target of a lookup. An entry precedes an index, offset or byte position if it is at or before it. It
+ * precedes a timestamp if only older records are before it. */
+struct index_key {
+    enum { KEY_NONE, KEY_INDEX, KEY_OFFSET, KEY_POSITION, KEY_TIMESTAMP } kind;
+    int64_t value;
+};
+static inline struct index_key index_key_of(uint64_t index)
+{
+    return (struct index_key){KEY_INDEX, (int64_t)index};
+}
+bool index_key_follows(struct index_key key, const struct log_position *entry);
+
+/* The last known position that precedes a key, where a scan for it starts, and the first that does not. */
+struct index_span {
+    struct log_position from, to;
+};
+
+uint64_t segment_index_gap(const struct env *env); /* Returns the minimum number of bytes between entries. */
 void segment_index_close(struct segment_index *ix);
 /* Adds a batch's position if it is at least `gap` bytes after the last entry. Positions must be passed in
  * order. */
-void segment_index_note(struct segment_index *ix, const struct log_position *at);
-/* Copies the entries read from an index file. Returns false if they are not in order. */
-bool segment_index_load(struct segment_index *ix, const struct log_position *entries, unsigned n);
+void segment_index_note(struct segment_index *ix, const struct log_position *at, uint64_t gap);
 /* Drops the entries at or after a byte position. */
 void segment_index_truncate(struct segment_index *ix, uint64_t position);
-
-/* These functions return the index entry from which to start a scan, or NULL for the start of the segment.
- * For an index, offset or byte position, that is the last entry at or before it. For a timestamp, it is the
- * last entry that has only records older than `timestamp_ms` before it. */
-const struct log_position *segment_index_by_index(const struct segment_index *ix, uint64_t index);
-const struct log_position *segment_index_by_offset(const struct segment_index *ix, int64_t offset);
-const struct log_position *segment_index_by_position(const struct segment_index *ix, uint64_t position);
-const struct log_position *segment_index_by_timestamp(const struct segment_index *ix, int64_t timestamp_ms);
+/* Frees the entries below a byte position, which the file must have. */
+void segment_index_release(struct segment_index *ix, uint64_t position);
+/* Narrows `span` with the entries in memory. Returns false if the file may have closer ones. */
+bool segment_index_narrow(const struct segment_index *ix, struct index_key key, struct index_span *span);
 
 #endif

@@ -6,6 +6,7 @@ static void position_move(struct log_position *at, const struct batch_header *he
 {
     at->position += header->size;
     at->index++;
+    at->digest = (at->digest ^ header->crc) * UINT64_C(0x100000001b3); /* As in FNV-1a. */
 }
 
 static int position_advance_control(struct log_position *at, const unsigned char *data,

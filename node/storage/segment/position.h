@@ -13,6 +13,9 @@ struct log_position {
     uint64_t term;     /* Term of the previous entry. If 0 (unknown), the next batch's term is accepted. */
     /* Greatest timestamp of the earlier records in the segment; -1 if there are none. */
     int64_t max_timestamp_ms;
+    /* Hash of the CRCs of the earlier batches in the segment, in order. Two positions thereby identify the
+     * batches between them. */
+    uint64_t digest;
 };
 
 enum { LOG_POSITION_NEED_MORE = 0, LOG_POSITION_ADVANCED = 1 };

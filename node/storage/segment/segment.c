@@ -2,6 +2,7 @@
 #include "node/storage/segment/segment.h"
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
+#include "node/storage/segment/index_file.h"
 #include "proto/marker.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -30,7 +31,6 @@ struct segment *segment_create(struct env *env, const struct segment_header *hea
     s->references = 1;
     s->place = SEGMENT_IN_PLACE;
     s->writer.step = ALLOCATE_FIRST;
-    segment_index_init(&s->index);
     s->end = segment_begin(s);
     return s;
 }
@@ -83,7 +83,7 @@ void segment_note_batch(struct segment *s, const struct log_position *before,
 
     if (batch_is_marker(header) && bytes != NULL)
         note_marker(s, header, bytes);
-    segment_index_note(&s->index, before);
+    segment_index_note(&s->index, before, segment_index_gap(s->env));
     if (before->position == 0) {
         w->has_first = true;
         w->first_crc = header->crc;
@@ -105,10 +105,71 @@ void segment_note_truncation(struct segment *s, uint64_t position)
     w->has_last = w->has_last && position > w->last_position;
 }
 
-void segment_index_image(const struct segment *s, struct bytes *image)
+/* ---- the index ---- */
+
+void segment_checkpoint_index(struct segment *s, struct index_record checkpoint, struct bytes *records)
 {
-    format_index_header_encode(image, &s->header);
-    format_index_body_encode(image, &s->end, &s->fingerprint, s->index.entries, s->index.n, &s->aborts);
+    struct segment_index *ix = &s->index;
+
+    for (unsigned i = 0; i < ix->n && ix->entries[i].position < checkpoint.at.position; i++)
+        if (ix->entries[i].position >= ix->stored_position)
+            format_index_record_encode(records, &s->header,
+                                       &(struct index_record){.kind = INDEX_ENTRY, .at = ix->entries[i]});
+    for (; ix->stored_aborts < s->aborts.n; ix->stored_aborts++) {
+        const struct index_record record = {.kind = INDEX_ABORT,
+                                            .at = checkpoint.at,
+                                            .abort_count = (uint32_t)ix->stored_aborts,
+                                            .abort = s->aborts.entries[ix->stored_aborts].abort};
+        if (record.abort.marker_offset >= checkpoint.at.offset)
+            break;
+        format_index_record_encode(records, &s->header, &record);
+    }
+    checkpoint.kind = INDEX_CHECKPOINT;
+    checkpoint.abort_count = (uint32_t)ix->stored_aborts;
+    format_index_record_encode(records, &s->header, &checkpoint);
+    ix->stored_position = checkpoint.at.position;
+}
+
+void segment_finish_index(struct segment *s, struct bytes *records)
+{
+    s->index.stored_aborts = 0;
+    segment_checkpoint_index(s, (struct index_record){.at = s->end, .fingerprint = s->fingerprint}, records);
+}
+
+static int open_index(const struct segment *s, const char *directory, int flags, struct index_file *f)
+{
+    char path[FORMAT_PATH_MAX];
+
+    f->header = s->header;
+    format_segment_path(path, directory, s->header.base_index, ".idx");
+    int status = env_file_open(s->env, path, flags, &f->file);
+    if (status != 0)
+        return status;
+    status = env_file_size(f->file, &f->size);
+    if (status != 0)
+        env_file_close(s->env, f->file);
+    return status;
+}
+
+void segment_search_index(const struct segment *s, const char *directory, struct index_key key,
+                          uint64_t limit, struct index_span *span)
+{
+    struct index_file f;
+
+    if (open_index(s, directory, ENV_READ, &f) != 0)
+        return;
+    index_file_narrow(&f, key, limit, span);
+    env_file_close(s->env, f.file);
+}
+
+struct index_span segment_find(const struct segment *s, const char *directory, struct index_key key)
+{
+    struct index_span span = {segment_begin(s), s->end};
+
+    /* Records beyond `written` may describe batches whose truncation is still queued. */
+    if (!segment_index_narrow(&s->index, key, &span))
+        segment_search_index(s, directory, key, s->written, &span);
+    return span;
 }
 
 /* ---- files ---- */
@@ -192,24 +253,33 @@ bool segment_is_the_very_first(const struct segment *s)
     return h->base_index == 1 && h->base_offset == 0 && h->previous_term == 0;
 }
 
-int segment_write_header(struct segment *s, const char *directory)
+int segment_write_header(struct segment *s, const char *directory, bool syncs)
 {
-    int status = write_header(s, directory, true);
+    int status = write_header(s, directory, syncs);
 
     /* The very first segment's header can be derived, so it is optional. */
     return status == ERR_NO_SPACE && segment_is_the_very_first(s) ? 0 : status;
 }
 
-int segment_write_index(struct segment *s, const char *directory)
+int segment_append_index(struct segment *s, const char *directory, const struct bytes *records, bool syncs)
 {
-    char path[FORMAT_PATH_MAX];
-    struct bytes image;
+    struct index_file f;
+    int status = open_index(s, directory, ENV_WRITE | ENV_CREATE, &f);
 
-    bytes_init(&image);
-    segment_index_image(s, &image);
-    format_segment_path(path, directory, s->header.base_index, ".idx");
-    int status = segment_write_file(s->env, path, &image);
-    bytes_close(&image);
+    if (status != 0)
+        return status;
+    uint64_t end = FORMAT_INDEX_HEADER_SIZE;
+    if (f.size <= end)
+        status = write_header(s, directory, false); /* A full disk may have prevented it. */
+    else
+        end = f.size - (f.size - end) % FORMAT_INDEX_RECORD_SIZE;
+    if (status == 0)
+        status = env_file_write(f.file, &(struct env_iovec){records->data, records->size}, 1, end);
+    if (status != 0)
+        (void)env_file_truncate(f.file, f.size); /* A retry must not repeat any records. */
+    else if (syncs)
+        status = note_sync(&s->writer.sync_failed, env_file_sync(f.file));
+    env_file_close(s->env, f.file);
     return status;
 }
 
@@ -363,7 +433,6 @@ void segment_file_drop_behind(struct segment *s, uint64_t begin, uint64_t end)
 
 int segment_file_seal(struct segment *s, const char *directory, uint64_t size, const struct bytes *image)
 {
-    char path[FORMAT_PATH_MAX];
     int status = segment_file_open(s, directory);
 
     if (status == 0)
@@ -373,8 +442,7 @@ int segment_file_seal(struct segment *s, const char *directory, uint64_t size, c
     if (status != 0)
         return status;
     s->writer.allocated = size;
-    format_segment_path(path, directory, s->header.base_index, ".idx");
-    status = write_file(s->env, path, image, &s->writer.sync_failed);
+    status = segment_append_index(s, directory, image, true);
     if (status == 0)
         segment_writer_close(s);
     return status;
@@ -382,7 +450,6 @@ int segment_file_seal(struct segment *s, const char *directory, uint64_t size, c
 
 int segment_file_close_clean(struct segment *s, const char *directory, const struct bytes *image)
 {
-    char path[FORMAT_PATH_MAX];
     int status = segment_file_open(s, directory);
 
     if (status == 0)
@@ -390,35 +457,43 @@ int segment_file_close_clean(struct segment *s, const char *directory, const str
     if (status != 0)
         return status;
     s->writer.allocated = s->end.position;
-    format_segment_path(path, directory, s->header.base_index, ".idx");
-    return segment_write_file_lazy(s->env, path, image);
+    return segment_append_index(s, directory, image, false);
 }
 
-/* Removes the body of a finalized index, because it describes bytes that are about to be replaced. The header
- * stays. */
-static int segment_remove_index_body(struct segment *s, const char *directory)
-{
-    char path[FORMAT_PATH_MAX];
-    struct env_file *file;
-    uint64_t size;
+struct index_cut {
+    uint64_t segment_size, index_size;
+};
 
-    format_segment_path(path, directory, s->header.base_index, ".idx");
-    int status = env_file_open(s->env, path, ENV_WRITE, &file);
+static bool keep_record(void *data, const struct index_record *record, uint64_t end)
+{
+    struct index_cut *cut = data;
+
+    if (record->at.position > cut->segment_size)
+        return false;
+    cut->index_size = end;
+    return true;
+}
+
+int segment_truncate_index(struct segment *s, const char *directory, uint64_t size)
+{
+    struct index_cut cut = {size, FORMAT_INDEX_HEADER_SIZE};
+    struct index_file f;
+    int status = open_index(s, directory, ENV_WRITE, &f);
+
     if (status != 0)
         return status == ERR_NOT_FOUND ? 0 : status;
-    status = env_file_size(file, &size);
-    if (status == 0 && size > FORMAT_INDEX_HEADER_SIZE) {
-        status = env_file_truncate(file, FORMAT_INDEX_HEADER_SIZE);
-        if (status == 0)
-            status = note_sync(&s->writer.sync_failed, env_file_sync(file));
-    }
-    env_file_close(s->env, file);
+    (void)index_file_each(&f, 0, keep_record, &cut); /* The records that cannot be read are removed. */
+    if (f.size > cut.index_size)
+        status = env_file_truncate(f.file, cut.index_size);
+    if (status == 0)
+        status = note_sync(&s->writer.sync_failed, env_file_sync(f.file));
+    env_file_close(s->env, f.file);
     return status;
 }
 
 int segment_file_truncate(struct segment *s, const char *directory, uint64_t size)
 {
-    int status = segment_remove_index_body(s, directory);
+    int status = segment_truncate_index(s, directory, size);
 
     if (status == 0)
         status = segment_file_open(s, directory);
@@ -436,6 +511,20 @@ static int remove_if_there(struct env *env, const char *path)
     int status = env_remove(env, path);
 
     return status == ERR_NOT_FOUND ? 0 : status;
+}
+
+int segment_mark_synced(struct env *env, const char *directory, bool is_synced)
+{
+    char path[FORMAT_PATH_MAX];
+    struct env_file *file;
+
+    format_path(path, directory, FORMAT_SYNCED_NAME);
+    if (!is_synced)
+        return remove_if_there(env, path);
+    int status = env_file_open(env, path, ENV_WRITE | ENV_CREATE, &file);
+    if (status == 0)
+        env_file_close(env, file);
+    return status;
 }
 
 void segment_remove_trace(const struct segment *s, const char *directory)

@@ -85,9 +85,19 @@ int segment_write_file(struct env *env, const char *path, const struct bytes *co
 /* Replaces a small file's content without a sync. Use it for files that have a checksum and may be lost. */
 int segment_write_file_lazy(struct env *env, const char *path, const struct bytes *content);
 /* Writes an index file that has only a header. */
-int segment_write_header(struct segment *s, const char *directory);
-/* Writes a finalized index file. */
-int segment_write_index(struct segment *s, const char *directory);
+int segment_write_header(struct segment *s, const char *directory, bool syncs);
+/* Appends records to the index file, and syncs it if `syncs` is true. The batches that they describe must be
+ * synced. */
+int segment_append_index(struct segment *s, const char *directory, const struct bytes *records, bool syncs);
+/* Removes the index records beyond the byte position `size`, durably. */
+int segment_truncate_index(struct segment *s, const char *directory, uint64_t size);
+/* Like index_file_narrow. It has no effect if the index file cannot be read. */
+void segment_search_index(const struct segment *s, const char *directory, struct index_key key,
+                          uint64_t limit, struct index_span *span);
+/* Creates or removes the marker which states that all creations, truncations, renames and removals of the
+ * directory's segments are durable. It needs no sync: the page cache survives a killed process, and after a
+ * power failure, everything that is visible is durable. */
+int segment_mark_synced(struct env *env, const char *directory, bool is_synced);
 /* Creates the directory for the segment, unless it exists. It becomes durable with the segment's files. */
 int segment_make_directory(struct segment *s, const char *directory);
 /* Creates the segment's files and makes their directory entries durable. For a log's very first segment, the
@@ -106,12 +116,12 @@ uint64_t segment_file_zeros(struct segment *s, uint64_t end);
 /* Evicts old data from the page cache after the range [begin, end) was synced (decision 25). About as many
  * bytes are evicted as were written, and the last few MiB of the file stay cached. */
 void segment_file_drop_behind(struct segment *s, uint64_t begin, uint64_t end);
-/* Truncates the file to `size`, writes the finalized index from `image` (see segment_index_image), syncs
+/* Truncates the file to `size`, appends `image` (see segment_finish_index) to the index, syncs
  * both, and closes the writer. */
 int segment_file_seal(struct segment *s, const char *directory, uint64_t size, const struct bytes *image);
 /* Releases preallocated space and writes the index, without syncing. Called when the log closes. */
 int segment_file_close_clean(struct segment *s, const char *directory, const struct bytes *image);
-/* Truncates the file to `size`, removes the body of a finalized index, and syncs both. */
+/* Truncates the file to `size`, and its index likewise, and syncs both. */
 int segment_file_truncate(struct segment *s, const char *directory, uint64_t size);
 int segment_file_remove(struct segment *s, const char *directory);
 /* Removes the trace index. A failure is harmless, because the file is checked before each use. */
@@ -125,8 +135,15 @@ int segment_open_batches(struct env *env, const char *directory, uint64_t base_i
 int segment_file_open_reader(const struct segment *s, enum segment_place place, const char *directory,
                              struct env_file **file);
 
-/* Encodes the header and body of the finalized index file. It reads fields that belong to the loop, so they
- * must not change during the call. */
-void segment_index_image(const struct segment *s, struct bytes *image);
+/* ---- the index ---- */
+
+/* Returns the span of the index around `key`. It blocks on a few small reads of the index file, unless the
+ * key is near the end of the log. */
+struct index_span segment_find(const struct segment *s, const char *directory, struct index_key key);
+/* Encodes the records that the index file lacks up to `checkpoint`, of which the caller sets the position and
+ * the fingerprint. They count as stored from now on. */
+void segment_checkpoint_index(struct segment *s, struct index_record checkpoint, struct bytes *records);
+/* Does the same for the segment's end, and repeats all aborts, so that recovery finds them together. */
+void segment_finish_index(struct segment *s, struct bytes *records);
 
 #endif

@@ -50,7 +50,7 @@ int swap_create(const struct segment *s, const char *directory, struct env_file 
     return env_file_open(s->env, path, ENV_WRITE | ENV_CREATE | ENV_TRUNCATE, file);
 }
 
-int swap_prepare(const struct segment *s, const char *directory, struct env_file *file)
+int swap_prepare(struct segment *s, const char *directory, struct env_file *file)
 {
     char path[FORMAT_PATH_MAX];
     struct bytes image;
@@ -59,7 +59,8 @@ int swap_prepare(const struct segment *s, const char *directory, struct env_file
     if (status != 0)
         return status;
     bytes_init(&image);
-    segment_index_image(s, &image);
+    format_index_header_encode(&image, &s->header);
+    segment_finish_index(s, &image);
     format_segment_path(path, directory, s->header.base_index, ".idx.new");
     status = segment_write_file(s->env, path, &image);
     bytes_close(&image);
@@ -229,6 +230,8 @@ int swap_recover(struct env *env, const char *directory)
     if (status != 0)
         return unless_missing(status);
     if (l.swap.base_index != 0)
+        status = segment_mark_synced(env, directory, false);
+    if (l.swap.base_index != 0 && status == 0)
         status = finish(&f);
     return status == 0 && l.has_temporary ? remove_listed(&f, list_temporary) : status;
 }

@@ -23,7 +23,7 @@ bool swap_name_parse(const char *name, struct swap *swap);
 /* Creates the empty file for the batches of the new segment `s`. */
 int swap_create(const struct segment *s, const char *directory, struct env_file **file);
 /* Writes the index of `s`, and makes it and the batches in `file` durable. The log is still unchanged. */
-int swap_prepare(const struct segment *s, const char *directory, struct env_file *file);
+int swap_prepare(struct segment *s, const char *directory, struct env_file *file);
 /* Deletes the files of a swap that was not committed. Recovery deletes any that remain after an error. */
 void swap_discard(const struct segment *s, const char *directory);
 /* Commits and finishes a prepared swap. It may be retried after a transient error, unless it has set

@@ -19,11 +19,12 @@ void walker_close(struct walker *w)
     w->chunk = NULL;
 }
 
-/* Most searches for a header end after a few batches, so their reads grow only with the distance. */
+/* Most searches for a header, and most scans after a crash, end after a few batches, so their reads grow only
+ * with the distance. */
 static size_t walker_chunk_size(const struct walker *w, size_t need)
 {
-    size_t size =
-        w->check_crc ? WALKER_CRC_CHUNK : min_size(WALKER_FIRST_CHUNK + w->read_bytes / 4, WALKER_CHUNK);
+    size_t size = w->check_crc ? min_size(WALKER_FIRST_CHUNK + w->read_bytes, WALKER_CRC_CHUNK)
+                               : min_size(WALKER_FIRST_CHUNK + w->read_bytes / 4, WALKER_CHUNK);
     uint64_t left = w->end - w->at.position;
 
     if (size < need)

@@ -153,7 +153,7 @@ int log_trace_extend(struct log *log, uint64_t last_index, log_trace_extend_cb c
                             .data = data};
     log->extends_trace = true;
     log_read_begun(log);
-    log_plan_read(log, &e->plan, s, NULL);
+    log_plan_read(log, &e->plan, s, (struct index_key){0});
     decode_job_start_reading(log->options.env, &e->job, extension_work, extension_done);
     return 0;
 }
@@ -226,7 +226,7 @@ bool log_trace_lookup(struct log *log, struct log_trace_lookup *req, int64_t off
     struct lookup *l = memory_alloc(sizeof(*l));
     *l = (struct lookup){.probe.hash = hash, .known_file_bytes = s->trace.file_bytes, .req = req, .cb = cb};
     log_read_begun(log);
-    log_plan_read(log, &l->plan, s, NULL);
+    log_plan_read(log, &l->plan, s, (struct index_key){0});
     env_work(log->options.env, &l->job, lookup_work, lookup_done);
     return false;
 }

@@ -3,6 +3,7 @@
 #include "node/storage/segment/segment.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 static int compare_id(const void *id, const void *replica)
 {
@@ -49,6 +50,7 @@ static void note_segment(void *data, const char *name)
 
     if (format_segment_name_parse(name, ".log", &base_index))
         replica->segment_index = base_index;
+    replica->is_synced |= strcmp(name, FORMAT_SYNCED_NAME) == 0;
 }
 
 /* Opens the newest segment. Only a log's very first segment can have records before its file exists. */
@@ -66,7 +68,9 @@ static int open_segment(struct wal_replay *r, struct wal_replica *replica, const
         return 0;
     if (replica->segment_index == 0) {
         replica->segment_index = 1;
-        status = env_dir_create(env, directory);
+        status =
+            replica->is_synced ? segment_mark_synced(env, directory, false) : env_dir_create(env, directory);
+        replica->is_synced = false;
     }
     format_segment_path(path, directory, replica->segment_index, ".log");
     if (status == 0)
@@ -119,8 +123,11 @@ static int sync_replica(struct wal_replay *r, struct wal_replica *replica)
 
     /* Nothing has synced the directory entries if this is the log's first checkpoint. */
     data_dir_group_path(r->data_dir, replica->raft_group_id, directory, sizeof(directory));
-    if (status == 0 && replica->segment_index == 1)
+    if (status == 0 && replica->segment_index == 1 && !replica->is_synced) {
         status = env_dir_sync(r->scan.env, directory);
+        if (status == 0)
+            (void)segment_mark_synced(r->scan.env, directory, true);
+    }
     return status != 0 ? replica_failed(r, replica, status) : 0;
 }
 

@@ -21,6 +21,7 @@ struct wal_replica {
     uint64_t last_frame; /* private from here */
     uint64_t invalid_frame, invalid_index;
     bool is_located;
+    bool is_synced;         /* See segment_mark_synced. */
     uint64_t segment_index; /* Of the newest segment. */
     struct env_file *file;
 };

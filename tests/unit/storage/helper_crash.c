@@ -1,5 +1,6 @@
 /* Implements the crash test harness. */
 #include "tests/unit/storage/helper_crash.h"
+#include "node/env/env_ops.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -144,6 +145,7 @@ void crash_open_journal(struct crash_test *t, struct env *env)
     char message[256];
 
     t->process.env = env;
+    env->small_limits |= (unsigned)(prng_below(&t->prng, 4) != 0) << SCALED_LIMIT_SEGMENT_INDEX;
     if (t->has_wal) {
         open_data_dir(t);
         journal_options.path = data_dir_journal_path(t->process.data_dir);

@@ -480,12 +480,12 @@ static void test_cache_only_read_returns_nothing_on_page_cache_miss(void **state
     for (int cold = 1; cold >= 0; cold--) {
         struct log_read_req req = {0};
         f->faults.is_cold = cold;
-        f->faults.reads = 0;
+        f->faults.bytes_read = 0;
         assert_int_equal(log_read_cached(f->log, &req, 3, 4, 1 << 20, on_cached_read), 0);
         RUN_UNTIL(f->env, req.data != NULL);
         assert_int_equal(req.needs_disk, cold);
         assert_int_equal(req.next_offset, cold ? 3 : 4);
-        assert_int_equal(f->faults.reads == 0, cold);
+        assert_int_equal(f->faults.bytes_read < 1000, cold); /* The index may be read. */
         helper_read_close(&req);
     }
 }
@@ -544,9 +544,9 @@ static void test_log_small_appends_rarely_extend_written_range(void **state)
         fixture_data(f, 1, 900);
         fixture_sync(f);
     }
-    assert_int_equal(f->faults.writes, 300);
+    assert_int_equal(f->faults.writes, 300 + 2); /* The index gets its first checkpoint. */
     /* The log first writes 4 KiB of zeros ahead, and doubles that amount up to 64 KiB. */
-    assert_in_range(f->faults.extending_writes, 1, 10);
+    assert_in_range(f->faults.extending_writes, 1, 12);
     f->faults.extending_writes = 0;
     fixture_data(f, 1, 200000);
     fixture_sync(f);
@@ -554,7 +554,7 @@ static void test_log_small_appends_rarely_extend_written_range(void **state)
     /* No zeros are written ahead of large writes, because that would double the I/O. */
     fixture_data(f, 1, 200000);
     fixture_sync(f);
-    assert_int_equal(f->faults.extending_writes, 2);
+    assert_int_equal(f->faults.extending_writes, 2 + 1); /* The index gets another checkpoint. */
     fixture_crash(f);
     fixture_open(f);
     fixture_check(f);

@@ -122,10 +122,13 @@ static void test_recovery_treats_invalid_batch_in_last_flush_as_torn_tail(void *
 static void test_recovery_treats_invalid_batch_before_last_flush_as_corruption(void **state)
 {
     struct fixture *f = *state;
+    char index[HELPER_PATH_MAX];
 
     f->options.segment_bytes = 64 << 20;
     fixture_open_filled(f, 40, 1, 500000);
     crash_and_flip(f, 38);
+    fixture_segment_path(f, 1, ".idx", index);
+    helper_truncate(index, 0); /* A power failure may lose all checkpoints. */
     fixture_expect_corruption(f, 4);
 }
 

@@ -1,0 +1,155 @@
+/* Tests that the cost of a recovery and the memory of the indexes do not follow the size of the log. */
+#include "node/storage/log/log_internal.h"
+#include "tests/unit/storage/helper_recovery.h"
+
+enum { VALUE_BYTES = 20000, STEP_BATCHES = 16 }; /* Each step ends with a checkpoint. */
+
+static void grow(struct fixture *f, unsigned steps, size_t value_bytes)
+{
+    for (unsigned i = 0; i < steps; i++) {
+        for (unsigned k = 0; k < STEP_BATCHES; k++)
+            fixture_data(f, 1, value_bytes);
+        fixture_sync(f);
+    }
+}
+
+static void open_with(struct fixture *f, uint64_t segment_bytes, unsigned steps)
+{
+    f->options.segment_bytes = segment_bytes;
+    f->options.cache_bytes = 1;
+    fixture_open_filled(f, 1, 1, 10);
+    grow(f, steps, VALUE_BYTES);
+}
+
+static unsigned resident_entries(const struct fixture *f)
+{
+    unsigned n = 0;
+
+    LIST_FOR_EACH (node, &f->log->segments)
+        n += LIST_ITEM(node, struct segment, node)->index.n;
+    return n;
+}
+
+static void test_recovery_after_crash_scans_only_after_the_checkpoint(void **state)
+{
+    struct fixture *f = *state;
+
+    open_with(f, 1 << 30, 16);
+    fixture_data(f, 1, 1000);
+    fixture_sync(f);
+    assert_in_range(resident_entries(f), 1, 2 * STEP_BATCHES);
+    fixture_crash(f);
+    fixture_open(f);
+    assert_in_range(f->recovery.scanned_bytes, 1000, 1200);
+    fixture_check(f);
+}
+
+static void test_sealed_indexes_are_searched_without_being_loaded(void **state)
+{
+    struct fixture *f = *state;
+    struct log_read_req read;
+
+    open_with(f, 5 << 20, 17);
+    assert_in_range(resident_entries(f), 1, STEP_BATCHES);
+    fixture_close(f, true);
+    f->faults.bytes_read = 0;
+    fixture_open(f);
+    assert_in_range(f->faults.bytes_read, 1, 10000);
+    assert_int_equal(fixture_read(f, &read, 200, INT64_MAX, 1), 0);
+    assert_int_equal(read.next_offset, 201);
+    helper_read_close(&read);
+    assert_in_range(f->faults.bytes_read, VALUE_BYTES, 2 * VALUE_BYTES);
+    assert_int_equal(resident_entries(f), 0);
+}
+
+static void test_truncation_removes_the_index_records_after_it(void **state)
+{
+    struct fixture *f = *state;
+
+    open_with(f, 1 << 30, 6);
+    fixture_truncate(f, 20);
+    grow(f, 4, VALUE_BYTES + 777);
+    fixture_check(f);
+    fixture_crash(f);
+    fixture_open(f);
+    assert_int_equal(f->recovery.scanned_bytes, 0);
+    fixture_check(f);
+}
+
+static void test_recovery_with_torn_index_uses_the_previous_checkpoint(void **state)
+{
+    struct fixture *f = *state;
+    char path[HELPER_PATH_MAX];
+
+    open_with(f, 1 << 30, 4);
+    fixture_crash(f);
+    fixture_segment_path(f, 1, ".idx", path);
+    helper_flip(path, helper_file_size(path) / 2, 1);
+    helper_truncate(path, helper_file_size(path) - 1);
+    fixture_open(f);
+    assert_int_equal(f->recovery.scanned_bytes / VALUE_BYTES, STEP_BATCHES);
+    grow(f, 1, VALUE_BYTES);
+    fixture_check(f);
+}
+
+static void test_corruption_before_the_checkpoint_is_recorded_by_a_read(void **state)
+{
+    struct fixture *f = *state;
+    struct log_read_req read;
+    char path[HELPER_PATH_MAX];
+
+    open_with(f, 1 << 30, 2);
+    uint64_t last_index = log_last_index(f->log);
+    fixture_crash(f);
+    fixture_segment_path(f, 1, ".log", path);
+    helper_flip(path, VALUE_BYTES / 2, 1);
+    fixture_open(f);
+    assert_int_equal(fixture_read(f, &read, 1, INT64_MAX, 1), ERR_CORRUPT);
+    assert_true(fixture_is_marked_corrupt(f));
+    fixture_close(f, false);
+    fixture_expect_corruption(f, 3);
+    assert_int_equal(fixture_known_end(f), last_index);
+}
+
+static unsigned syncs_of_recovery(struct fixture *f)
+{
+    uint64_t last_index = log_last_index(f->log);
+
+    fixture_crash(f);
+    fixture_put_durable_index(f, last_index);
+    f->faults.syncs = f->faults.dir_syncs = 0;
+    fixture_open(f);
+    return f->faults.syncs + f->faults.dir_syncs;
+}
+
+static void test_recovery_syncs_only_after_an_unfinished_change(void **state)
+{
+    struct fixture *f = *state;
+
+    fixture_open_filled(f, 5, 1, 100);
+    assert_int_equal(syncs_of_recovery(f), 0);
+    f->faults.only = ".log";
+    f->faults.sync_error = ERR_IO;
+    log_truncate_suffix(f->log, 4);
+    RUN_UNTIL(f->env, f->failures > 0);
+    f->faults.sync_error = 0;
+    f->faults.only = NULL;
+    assert_int_equal(syncs_of_recovery(f), 3); /* The segment, its index and the directory. */
+    assert_int_equal(syncs_of_recovery(f), 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_recovery_after_crash_scans_only_after_the_checkpoint),
+        TEST(test_sealed_indexes_are_searched_without_being_loaded),
+        TEST(test_truncation_removes_the_index_records_after_it),
+        TEST(test_recovery_with_torn_index_uses_the_previous_checkpoint),
+        TEST(test_corruption_before_the_checkpoint_is_recorded_by_a_read),
+        TEST(test_recovery_syncs_only_after_an_unfinished_change),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
