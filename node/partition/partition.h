@@ -47,7 +47,7 @@ struct broker_options {
     struct throttle *throttle;   /* Limits scrubbing and fetches that read from disk. */
     struct remote_store *remote; /* May be NULL if no partition has a remote log. */
     struct data_dir *data_dir;
-    struct journal *journal; /* Used to remove the journal record of an erased replica. */
+    struct journal *journal; /* Has the scrubber's position, and the record of a replica to erase. */
     uint64_t cache_bytes;    /* Size of each partition's tail cache. */
     /* Node-wide limit on proposed but uncommitted bytes. Batches that exceed it fail with ERR_OVERLOADED. */
     uint64_t produce_bytes;

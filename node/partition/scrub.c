@@ -3,10 +3,11 @@
 #include "node/base/assert.h"
 #include "node/partition/internal.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
-enum { SCRUB_READ_BYTES = 512 * 1024, START_FRACTION = 10 };
+enum { SCRUB_READ_BYTES = 512 * 1024, START_FRACTION = 10, RECORD_MS = 60000 };
 
 static void on_timer(struct env_timer *timer);
 
@@ -15,12 +16,19 @@ static void scrub_wait(struct broker *b, uint64_t ns)
     env_timer_start(b->env, &b->scrub.timer, ns, on_timer);
 }
 
+/* Returns the time between two records of the position. A resumed pass waits as long for the replicas to
+ * open. */
+static uint64_t record_interval_ns(const struct broker *b)
+{
+    return min_u64(b->options.scrub_interval_ms / START_FRACTION, RECORD_MS) * NS_PER_MS;
+}
+
 /* ---- reading ---- */
 
 static void next_partition(struct scrub *s)
 {
     s->group_at++;
-    s->next_index = 0;
+    s->next_index = s->last_index = 0;
 }
 
 /* Returns true if retention deleted the range during the read. The scrubber then continues at the new start
@@ -59,7 +67,7 @@ static bool read_some(struct broker *b, struct partition *p)
     uint64_t from = s->next_index > first ? s->next_index : first;
     uint64_t durable = log_durable_index(log);
 
-    if (s->next_index == 0 || s->last_index > durable)
+    if (s->last_index == 0 || s->last_index > durable)
         s->last_index = durable;
     s->read.data = b;
     if (from > s->last_index ||
@@ -67,6 +75,10 @@ static bool read_some(struct broker *b, struct partition *p)
         return false;
     partition_ref(p);
     s->partition = p;
+    if (env_now_ns(b->env) - s->recorded_ns >= record_interval_ns(b)) {
+        s->recorded_ns = env_now_ns(b->env);
+        journal_put_scrub_lazy(b->options.journal, (struct journal_scrub){p->raft_group_id, from});
+    }
     return true;
 }
 
@@ -91,12 +103,17 @@ static void begin_pass(struct broker *b)
     struct scrub *s = &b->scrub;
     s->group_count = 0;
     s->group_at = 0;
-    s->next_index = 0;
+    s->next_index = s->last_index = 0;
     s->is_pass_active = true;
-    s->pass_began_ns = env_now_ns(b->env);
+    s->pass_began_ns = s->recorded_ns = env_now_ns(b->env);
     broker_each_partition(b, add_to_pass, s);
     if (s->group_count > 0)
         qsort(s->groups, s->group_count, sizeof *s->groups, by_id);
+    const struct journal_scrub recorded = journal_get_scrub(b->options.journal);
+    while (s->group_at < s->group_count && s->groups[s->group_at] < recorded.raft_group_id)
+        s->group_at++;
+    if (s->group_at < s->group_count && s->groups[s->group_at] == recorded.raft_group_id)
+        s->next_index = recorded.index;
 }
 
 static void end_pass(struct broker *b)
@@ -107,6 +124,8 @@ static void end_pass(struct broker *b)
 
     s->passes++;
     s->is_pass_active = false;
+    if (journal_get_scrub(b->options.journal).index != 0)
+        journal_put_scrub_lazy(b->options.journal, (struct journal_scrub){0});
     LOG(b->options.logger, LOG_DEBUG, "scrub pass completed", "partitions=%zu took_ms=%llu", s->group_count,
         (unsigned long long)(took / NS_PER_MS));
     scrub_wait(b, took < interval ? interval - took : 0);
@@ -148,7 +167,11 @@ static void on_timer(struct env_timer *timer)
 
 void scrub_start(struct broker *b)
 {
-    if (b->options.scrub_interval_ms > 0)
+    if (b->options.scrub_interval_ms == 0)
+        return;
+    if (journal_get_scrub(b->options.journal).index != 0)
+        scrub_wait(b, record_interval_ns(b));
+    else
         scrub_wait(b, b->options.scrub_interval_ms * NS_PER_MS / START_FRACTION);
 }
 

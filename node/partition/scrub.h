@@ -1,11 +1,11 @@
 /* The scrubber periodically reads all stored data at a low rate and verifies it. This detects corruption in
  * data that no client reads, while the other replicas still have intact copies. As with any other read,
- * corruption stops the replica, which is then repaired from the leader (decision 15).
+ * corruption is then repaired from another replica.
  *
- * The scrubber visits one partition at a time, with one read in flight per node. Its progress is not
- * persisted: after a restart, a new pass begins after a tenth of the interval. It skips entries that are not
- * durable yet. It also skips the indexes, which are verified against their segments whenever they are
- * used. */
+ * The scrubber visits one partition at a time, with one read in flight per node. It records its position in
+ * the journal once a minute, and resumes there after a restart. Without one, it begins after a tenth of the
+ * interval. It skips entries that are not durable yet. It also skips the indexes, which are verified against
+ * their segments whenever they are used. */
 #ifndef PARTITION_SCRUB_H
 #define PARTITION_SCRUB_H
 
@@ -26,14 +26,15 @@ struct scrub {
     struct throttle_req permit;
     /* The partition with a read in flight, or NULL. The scrubber holds a reference to it. */
     struct partition *partition;
-    uint64_t next_index; /* Next log index to read in the current partition; 0 before its first read. */
-    /* Last log index to read in this pass. Entries appended later wait for the next pass. */
+    uint64_t next_index; /* Next log index to read in the current partition, or 0. */
+    /* Last log index to read in this pass, or 0 if unknown. Entries appended later wait for the next pass. */
     uint64_t last_index;
     uint64_t *groups; /* The Raft group ids to visit in this pass, in ascending order. */
     size_t group_count;
     size_t group_at;
     bool is_pass_active; /* A pass is in progress. */
     uint64_t pass_began_ns;
+    uint64_t recorded_ns; /* Time at which the position was last recorded. */
 };
 
 void scrub_start(struct broker *b);

@@ -344,6 +344,7 @@ static void print_journal_record(void *data, const struct inspect_journal_record
     case INSPECT_JOURNAL_WAL:
         print_wal_state(&r->wal);
         break;
+    case INSPECT_JOURNAL_SCRUB:
     case INSPECT_JOURNAL_DELETE:
         break;
     }

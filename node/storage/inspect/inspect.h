@@ -74,6 +74,7 @@ enum inspect_journal_type {
     INSPECT_JOURNAL_INCARNATION = 10,
     INSPECT_JOURNAL_WAL = 11,
     INSPECT_JOURNAL_MEMBERS = 12,
+    INSPECT_JOURNAL_SCRUB = 13,
 };
 
 struct inspect_journal_record {

@@ -34,6 +34,8 @@ const char *inspect_journal_type_name(enum inspect_journal_type type)
         return "wal";
     case INSPECT_JOURNAL_MEMBERS:
         return "members";
+    case INSPECT_JOURNAL_SCRUB:
+        return "scrub";
     }
     return "unknown";
 }

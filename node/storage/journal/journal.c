@@ -105,6 +105,11 @@ static void journal_encode_file(struct journal *j)
     bytes_clear(&j->flush.image);
     journal_header_encode(&j->flush.image, j->next_frame_number, j->options.owner);
     j->flush.frames = 0;
+    if (j->scrub.index != 0) {
+        unsigned char index[8];
+        store_be64(index, j->scrub.index);
+        journal_record_encode(&body, JOURNAL_SCRUB, j->scrub.raft_group_id, index, sizeof(index));
+    }
     if (j->wal.end_file != 0) {
         unsigned char payload[JOURNAL_WAL_SIZE];
         struct journal_record record = journal_wal_record(payload, &j->wal);

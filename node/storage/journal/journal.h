@@ -133,6 +133,12 @@ struct journal_wal {
 };
 struct journal_wal journal_get_wal(const struct journal *j);
 
+/* The next entry that the scrubber reads. The index is 0 between two passes. */
+struct journal_scrub {
+    uint64_t raft_group_id, index;
+};
+struct journal_scrub journal_get_scrub(const struct journal *j);
+
 /* The put functions return the sequence number to wait for. Puts from one loop iteration become durable
  * together. The *_lazy variants do not trigger a flush: they are included in the next one, which starts
  * within a second. */
@@ -164,6 +170,7 @@ uint64_t journal_put_cleaning(struct journal *j, uint64_t raft_group_id, struct 
 uint64_t journal_put_incarnation(struct journal *j, uint64_t raft_group_id, uint64_t wal_incarnation);
 uint64_t journal_put_wal(struct journal *j, const struct journal_wal *wal);
 void journal_put_wal_lazy(struct journal *j, const struct journal_wal *wal);
+void journal_put_scrub_lazy(struct journal *j, struct journal_scrub scrub);
 uint64_t journal_put_members(struct journal *j, uint64_t raft_group_id, struct journal_members members);
 uint64_t journal_delete_group(struct journal *j,
                               uint64_t raft_group_id); /* Deletes all state of the group. */

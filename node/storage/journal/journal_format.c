@@ -67,6 +67,7 @@ static int journal_record_numbers(struct journal_record *record)
     case JOURNAL_DURABLE_INDEX:
     case JOURNAL_MARK:
     case JOURNAL_INCARNATION:
+    case JOURNAL_SCRUB:
         if (record->payload_size != 8)
             return ERR_CORRUPT;
         record->numbers[0] = load_be64(p);

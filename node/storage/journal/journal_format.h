@@ -42,6 +42,7 @@ enum journal_record_type {
     JOURNAL_WAL = 11,         /* Payload: the fields of struct journal_wal, as u64. It has no group. */
     /* Payload: the fields of struct journal_members, as u64. */
     JOURNAL_MEMBERS = 12,
+    JOURNAL_SCRUB = 13, /* Payload: the index of struct journal_scrub. It replaces that of any group. */
 };
 enum {
     JOURNAL_MUST_SKIP = 0x100,

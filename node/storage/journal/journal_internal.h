@@ -45,6 +45,7 @@ struct journal {
     struct list groups; /* In the order of their creation. */
     struct id_map groups_by_id;
     struct journal_wal wal;
+    struct journal_scrub scrub;
     uint64_t live_bytes; /* Size that a compacted file would have. */
     /* After a compaction failed for lack of space, the file size at which to retry; otherwise 0. */
     uint64_t compact_after;

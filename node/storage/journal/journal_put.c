@@ -197,6 +197,11 @@ void journal_put_wal_lazy(struct journal *j, const struct journal_wal *wal)
     (void)journal_put_wal_record(j, wal, true);
 }
 
+void journal_put_scrub_lazy(struct journal *j, struct journal_scrub scrub)
+{
+    (void)journal_put_numbers(j, JOURNAL_SCRUB, scrub.raft_group_id, scrub.index, 0, 8, true);
+}
+
 uint64_t journal_delete_group(struct journal *j, uint64_t raft_group_id)
 {
     struct journal_record record = {JOURNAL_DELETE, raft_group_id, NULL, 0, {0}};

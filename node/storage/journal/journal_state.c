@@ -52,7 +52,8 @@ static void journal_set_snapshot(struct journal *j, struct journal_entry *e, con
 
 void journal_apply(struct journal *j, const struct journal_record *record)
 {
-    struct journal_entry *e = record->type != JOURNAL_WAL ? journal_entry(j, record->raft_group_id) : NULL;
+    bool has_group = record->type != JOURNAL_WAL && record->type != JOURNAL_SCRUB;
+    struct journal_entry *e = has_group ? journal_entry(j, record->raft_group_id) : NULL;
 
     switch (record->type) {
     case JOURNAL_HARD_STATE:
@@ -96,6 +97,9 @@ void journal_apply(struct journal *j, const struct journal_record *record)
         break;
     case JOURNAL_WAL:
         j->wal = journal_wal_of(record);
+        break;
+    case JOURNAL_SCRUB:
+        j->scrub = (struct journal_scrub){record->raft_group_id, record->numbers[0]};
         break;
     case JOURNAL_DELETE:
         journal_drop(j, e);
@@ -190,6 +194,12 @@ void journal_free_state(struct journal *j)
         journal_drop(j, LIST_ITEM(list_first(&j->groups), struct journal_entry, node));
     id_map_close(&j->groups_by_id);
     j->wal = (struct journal_wal){0};
+    j->scrub = (struct journal_scrub){0};
+}
+
+struct journal_scrub journal_get_scrub(const struct journal *j)
+{
+    return j->scrub;
 }
 
 struct journal_wal journal_get_wal(const struct journal *j)

@@ -375,6 +375,16 @@ void fake_group_lead(struct fake_group *g)
 
 /* ---- cluster, data directory, journal ---- */
 
+struct journal_scrub journal_get_scrub(const struct journal *j)
+{
+    return ((const struct fixture *)j)->cluster.scrub;
+}
+
+void journal_put_scrub_lazy(struct journal *j, struct journal_scrub scrub)
+{
+    ((struct fixture *)j)->cluster.scrub = scrub;
+}
+
 void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int status)
 {
     struct fixture *f = (struct fixture *)c;

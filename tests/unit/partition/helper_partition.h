@@ -13,6 +13,7 @@ struct fake_cluster {
     int started_status;
     unsigned stopped;
     unsigned failed;
+    struct journal_scrub scrub;
     uint64_t erased_group_id; /* The Raft group id that was last removed from the journal. */
     bool clock_untrusted;
     bool is_behind; /* On the metadata. */

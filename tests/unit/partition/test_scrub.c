@@ -157,12 +157,30 @@ static void test_partition_closes_cleanly_during_scrub_read(void **state)
     advance(f, INTERVAL_MS); /* The next pass must cope with having no partitions. */
 }
 
+static void test_scrub_with_frequent_restarts_completes_a_pass(void **state)
+{
+    struct fixture *f = *state;
+    unsigned starts = 0;
+    add(f, BATCHES);
+    for (; scrub(f)->passes == 0 && starts < BATCHES; starts++) {
+        scrub_stop(f->broker);
+        f->broker->scrub = (struct scrub){0};
+        scrub_start(f->broker);
+        for (unsigned reads = 0; reads < 3 && scrub(f)->passes == 0; reads++)
+            advance(f, INTERVAL_MS / 10);
+    }
+    assert_int_equal(scrub(f)->passes, 1);
+    assert_int_equal(f->group->ranges, BATCHES + starts - 1); /* Each restart repeats one read. */
+    assert_int_equal(f->cluster.scrub.index, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_scrub_pass_reads_all_data_once_at_configured_rate),
+        TEST(test_scrub_with_frequent_restarts_completes_a_pass),
         TEST(test_scrub_skips_partition_with_missing_file),
         TEST(test_scrub_repeats_after_interval_and_includes_new_data),
         TEST(test_scrub_pass_ignores_data_appended_after_it_started),
