@@ -129,7 +129,7 @@ struct consensus *consensus_create(const struct consensus_options *options)
     elections_init(&c->elections);
     raft_clock_init(c);
     list_init(&c->changed);
-    list_init(&c->catchups);
+    list_init(&c->pulls);
     list_init(&c->catchups_waiting);
     presence_init(&c->presence);
     message_encoder_init(&c->encoder);

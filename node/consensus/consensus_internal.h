@@ -73,7 +73,8 @@ struct consensus {
     uint64_t announced_all_ms; /* Time at which this node last repeated its announcements. */
     struct env_task close_task;
 
-    struct list catchups; /* Catch-ups with a request in flight. */
+    struct list pulls;             /* The requests in flight (recovery/pull.h). */
+    uint64_t snapshot_fetch_bytes; /* Total size of the snapshots that are being fetched. */
     /* Catch-ups that wait to fetch their next chunk. Partitions with the fewest spare in-sync replicas come
      * first. */
     struct list catchups_waiting;

@@ -129,7 +129,7 @@ static void receive_catchup(void *data, uint32_t from, const struct frame *frame
     struct consensus *c = data;
     arena_reset(&c->arena);
     if (frame->head.flags & FRAME_RESPONSE)
-        catchup_receive_response(c, from, frame);
+        pull_receive_response(c, from, frame);
     else
         catchup_receive_request(c, from, frame);
 }

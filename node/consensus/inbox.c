@@ -105,7 +105,8 @@ static void deliver(struct raft_group *g, struct message *message)
         enqueue(&g->inbox.held_results, message);
         return;
     }
-    if (guard_one_vote(lr, message) || guard_during_install(lr, message) || catchup_intercept(g, message))
+    if (guard_one_vote(lr, message) || guard_during_install(lr, message) ||
+        large_snapshot_intercept(g, message) || catchup_intercept(g, message))
         return;
     if (message->type == MESSAGE_APPEND_ENTRIES_RESULT) {
         deliver_result(g, message);

@@ -16,6 +16,7 @@ void raft_group_stop(struct raft_group *g)
     libraft_close(g->libraft);
     leader_resign(g);
     raft_outbox_clear(&g->outbox);
+    large_snapshot_stop(g);
 }
 
 /* ---- failing ---- */

@@ -28,6 +28,7 @@
 #include "node/consensus/raft_group_lifecycle.h"
 #include "node/consensus/recovery/catchup.h"
 #include "node/consensus/recovery/contradiction.h"
+#include "node/consensus/recovery/large_snapshot.h"
 #include "node/consensus/recovery/repair.h"
 #include "node/consensus/recovery/survey.h"
 #include "node/consensus/recovery/takeover.h"
@@ -83,6 +84,7 @@ struct raft_group {
     struct replica_survey survey;
     struct takeover takeover;
     struct contradiction contradiction;
+    struct large_snapshots large_snapshots;
     struct fetched_suffix fetched;
     struct catchup *catchup; /* NULL unless a catch-up is running. */
 

@@ -281,6 +281,7 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
     proposals_init(&g->proposals);
     read_index_init(&g->reads);
     list_init(&g->waiting);
+    list_init(&g->large_snapshots.pins);
     list_push(&c->groups, &g->node);
     id_map_add(&c->groups_by_id, g->id, g);
     ticks_add(&c->ticks, g);

@@ -44,7 +44,6 @@ enum move_problem {
     MOVE_PROBLEM_NONE,
     MOVE_PROBLEM_NO_LEADER,
     MOVE_PROBLEM_DESTINATION_DOWN,
-    MOVE_PROBLEM_STATE_TOO_LARGE,
     MOVE_PROBLEM_OUTRUN, /* The partition grows at least as fast as it is copied. */
     MOVE_PROBLEM_STALLED,
 };
@@ -60,7 +59,6 @@ struct tracked_move {
     double gain_bytes_per_second; /* The rate at which the bytes that are left shrink. */
     uint64_t sampled_ns;          /* 0 before the first sample. */
     uint64_t progress_ns;
-    bool is_oversized;
     UT_hash_handle hh;
 };
 

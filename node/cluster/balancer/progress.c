@@ -142,7 +142,6 @@ static void sample_move(const struct cluster *c, struct balancer_progress *g, st
         else if (!survey_is_complete(g->survey))
             return;
     }
-    t->is_oversized = source->is_oversized;
     note_sample(g, t, source->bytes * added.count, copied, env_now_ns(c->env));
 }
 
@@ -237,8 +236,6 @@ enum move_problem progress_problem(const struct cluster *c, const struct tracked
     }
     if (stalled_ms < STALL_MS)
         return MOVE_PROBLEM_NONE;
-    if (t->is_oversized && awaited.count > 0)
-        return MOVE_PROBLEM_STATE_TOO_LARGE;
     bool is_copying = t->bytes_per_second >= 1 && t->total_bytes - t->copied_bytes >= OUTRUN_MIN_BYTES;
     return is_copying ? MOVE_PROBLEM_OUTRUN : MOVE_PROBLEM_STALLED;
 }

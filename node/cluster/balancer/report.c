@@ -95,8 +95,6 @@ static char *explain(struct report *r, enum move_problem problem, uint32_t down)
         [MOVE_PROBLEM_NONE] = "",
         [MOVE_PROBLEM_NO_LEADER] = "the partition has no leader; start a majority of its nodes, or see "
                                    "flotilla cluster recover --help",
-        [MOVE_PROBLEM_STATE_TOO_LARGE] =
-            "the partition's state is too large to be sent; wait until it shrinks, or cancel the move",
         [MOVE_PROBLEM_OUTRUN] =
             "writes outrun the copy; raise the rate with flotilla cluster throttle --min, "
             "or the --throttle of kafka-reassign-partitions",

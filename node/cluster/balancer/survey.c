@@ -8,20 +8,14 @@
 
 /* ---- measuring ---- */
 
-static void measure_replica(const struct cluster *c, uint64_t raft_group_id, bool checks_snapshot,
+static void measure_replica(const struct cluster *c, uint64_t raft_group_id,
                             Flotilla__ReplicaSizesResponse *response)
 {
     const struct raft_group *group = c->options.replicas->group(c->options.replicas_data, raft_group_id);
-    struct journal_group state;
     if (group == NULL)
         return;
     response->raft_group_ids[response->n_raft_group_ids++] = raft_group_id;
     response->bytes[response->n_bytes++] = log_size_bytes(raft_group_log(group));
-    if (!checks_snapshot)
-        return;
-    journal_get(c->options.journal, raft_group_id, &state);
-    if (state.snapshot.size > MESSAGE_SNAPSHOT_MAX_BYTES)
-        response->oversized[response->n_oversized++] = raft_group_id;
 }
 
 /* The caller releases the response with free_response. */
@@ -33,11 +27,10 @@ static Flotilla__ReplicaSizesResponse measure(const struct cluster *c,
     size_t count = named > 0 ? named : HASH_COUNT(c->reconciler.replicas);
     response.raft_group_ids = memory_alloc((count + 1) * sizeof(uint64_t));
     response.bytes = memory_alloc((count + 1) * sizeof(uint64_t));
-    response.oversized = memory_alloc((named + 1) * sizeof(uint64_t));
     for (size_t i = 0; i < named; i++)
-        measure_replica(c, request->raft_group_ids[i], true, &response);
+        measure_replica(c, request->raft_group_ids[i], &response);
     for (const struct replica *r = c->reconciler.replicas; r != NULL && named == 0; r = r->hh.next)
-        measure_replica(c, r->raft_group_id, false, &response);
+        measure_replica(c, r->raft_group_id, &response);
     return response;
 }
 
@@ -45,7 +38,6 @@ static void free_response(Flotilla__ReplicaSizesResponse *response)
 {
     free(response->raft_group_ids);
     free(response->bytes);
-    free(response->oversized);
 }
 
 void survey_handle_request(void *data, struct rpc_call *call, const struct rpc_received *request)
@@ -97,16 +89,12 @@ void survey_destroy(struct survey *s)
     free(s);
 }
 
-/* `oversized` is in the order of `raft_group_ids`. */
 static void add_sizes(struct survey *s, uint32_t node_id, const Flotilla__ReplicaSizesResponse *response)
 {
-    size_t oversized = 0;
     s->sizes = memory_realloc(s->sizes, (s->count + response->n_bytes + 1) * sizeof *s->sizes);
     for (size_t i = 0; i < response->n_bytes; i++) {
         uint64_t id = response->raft_group_ids[i];
-        bool is_oversized = oversized < response->n_oversized && response->oversized[oversized] == id;
-        oversized += is_oversized;
-        s->sizes[s->count++] = (struct replica_size){id, response->bytes[i], node_id, is_oversized};
+        s->sizes[s->count++] = (struct replica_size){id, response->bytes[i], node_id};
     }
 }
 

@@ -12,7 +12,6 @@ struct replica_size {
     uint64_t raft_group_id;
     uint64_t bytes;
     uint32_t node_id;
-    bool is_oversized; /* The replica's snapshot is too large to be sent. Set only for named replicas. */
 };
 
 struct survey *survey_create(void);

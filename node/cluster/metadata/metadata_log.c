@@ -306,7 +306,7 @@ int metadata_log_open(struct metadata_log *g, const struct metadata_log_options 
         .metadata = create_metadata(options->env), .options = *options, .opened = opened};
     memcpy(g->voters, options->voters, options->voter_count * sizeof g->voters[0]);
     list_init(&g->proposals);
-    g->space.capacity_bytes = MESSAGE_SNAPSHOT_MAX_BYTES;
+    g->space.capacity_bytes = 48 << 20; /* Every node encodes the snapshot on its event loop. */
     int rc = open_group(g, &g->group, on_opened);
     g->is_open = rc == 0;
     if (rc == RAFT_GROUP_CONTRADICTED) {

@@ -179,15 +179,6 @@ static int send_vote_result(struct libraft *lr, uint32_t to, struct raft_request
 
 static int send_install(struct libraft *lr, uint32_t to, const struct raft_install_snapshot *s)
 {
-    struct consensus *c = lr->consensus;
-    if (s->data.len > MESSAGE_SNAPSHOT_MAX_BYTES) {
-        /* The peer would close the connection. Reporting success makes libraft retry only after a timeout. */
-        LOG_LIMITED(&c->log_limit, env_now_ms(lr->env), lr->group->name, c->options.logger, LOG_ERROR,
-                    "a partition's state is too large to be sent to a replica that is behind",
-                    "group=%s peer=%u bytes=%zu bytes_max=%d", lr->group->name, to, s->data.len,
-                    MESSAGE_SNAPSHOT_MAX_BYTES);
-        return 0;
-    }
     struct message message = {.type = MESSAGE_INSTALL_SNAPSHOT,
                               .peer = to,
                               .term = s->term,
@@ -196,6 +187,7 @@ static int send_install(struct libraft *lr, uint32_t to, const struct raft_insta
                                                    .configuration_index = s->conf_index,
                                                    .configuration = configuration_encode(&s->conf),
                                                    .data = {NULL, s->data.base, s->data.len}}};
+    large_snapshot_announce(lr->group, to, &message.install_snapshot);
     int rv = raft_outbox_send(lr->group, &message);
     slice_unref(&message.install_snapshot.configuration);
     return rv;

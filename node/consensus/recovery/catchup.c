@@ -9,8 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Each chunk is synced in one operation that delays all other writes to the disk, so chunks are small. */
-enum { CHUNK_BYTES = 1 << 20, SMALL_CHUNK_BYTES = 1 << 12, RESPONSE_TIMEOUT_MS = 5000 };
+enum { RESPONSE_TIMEOUT_MS = 5000 };
 
 /* The append of one chunk. It outlives an abort, because the log always calls back. */
 struct catchup_append {
@@ -23,11 +22,6 @@ struct catchup_append {
 /* ---- scheduling: one chunk at a time, for the partition with the fewest spare replicas ---- */
 
 static void request(struct catchup *u);
-
-static size_t chunk_bytes(const struct consensus *c)
-{
-    return env_limit(c->options.env, SCALED_LIMIT_CATCHUP_CHUNK, CHUNK_BYTES, SMALL_CHUNK_BYTES);
-}
 
 /* Returns how many more in-sync replicas the partition has than a majority needs, not counting this one. At 0
  * or less, one more failure stops the partition and puts acknowledged records at risk. An unknown in-sync set
@@ -55,7 +49,7 @@ static void on_next_chunk(struct env_timer *timer)
     enum throttle_priority priority = u->spare_replicas <= 0 ? THROTTLE_URGENT : THROTTLE_NORMAL;
     list_remove(&u->node);
     c->catchup_active = u;
-    if (throttle_acquire(c->options.throttle, &u->permit, priority, chunk_bytes(c), on_admitted))
+    if (throttle_acquire(c->options.throttle, &u->permit, priority, pull_chunk_bytes(c), on_admitted))
         request(u);
 }
 
@@ -102,6 +96,7 @@ static void catchup_free(struct catchup *u)
     if (list_empty(&g->consensus->catchups_waiting))
         env_timer_stop(raft_group_env(g), &g->consensus->catchup_timer);
     env_timer_stop(raft_group_env(g), &u->timer);
+    pull_stop(g->consensus, &u->pull);
     if (u->append)
         u->append->catchup = NULL;
     message_clear(&u->install);
@@ -189,11 +184,7 @@ void catchup_journal_durable(struct raft_group *g)
 
 /* ---- fetching ---- */
 
-static void on_deadline(struct env_timer *timer)
-{
-    struct catchup *u = container_of(timer, struct catchup, timer);
-    catchup_abort(u->group, "no response");
-}
+static pull_cb on_response;
 
 static void request(struct catchup *u)
 {
@@ -203,16 +194,9 @@ static void request(struct catchup *u)
     message.raft_group_id = g->id;
     message.from_index = u->next;
     message.to_index = target_index(u);
-    message.max_bytes = (uint32_t)chunk_bytes(c);
-    u->correlation = ++c->next_correlation;
-    const struct rpc_message frame = {
-        .type = FRAME_PEER_CATCHUP, .correlation = u->correlation, .body.header = &message.base};
-    if (rpc_send(c->rpc, u->from, &frame) != 0) {
+    message.max_bytes = (uint32_t)pull_chunk_bytes(c);
+    if (pull_start(c, &u->pull, u->from, &message, RESPONSE_TIMEOUT_MS, on_response) != 0)
         catchup_abort(g, "leader not reachable");
-        return;
-    }
-    list_push(&c->catchups, &u->node);
-    env_timer_start(raft_group_env(g), &u->timer, RESPONSE_TIMEOUT_MS * NS_PER_MS, on_deadline);
 }
 
 static void on_append_durable(struct log_append_req *req, int status)
@@ -412,20 +396,10 @@ static void retry_later(struct catchup *u)
     end_chunk(u, 0);
 }
 
-void catchup_receive_response(struct consensus *c, uint32_t from, const struct frame *frame)
+static void on_response(struct pull *pull, const Flotilla__CatchupResponse *response,
+                        const struct slice *payload)
 {
-    struct catchup *u = NULL;
-    LIST_FOR_EACH (node, &c->catchups) {
-        struct catchup *candidate = LIST_ITEM(node, struct catchup, node);
-        if (candidate->correlation == frame->head.correlation && candidate->from == from)
-            u = candidate;
-    }
-    Flotilla__CatchupResponse *response = flotilla__catchup_response__unpack(
-        arena_allocator(&c->arena), frame->head.header_length, frame->header);
-    if (!u || !response)
-        return; /* The catch-up was aborted already, or its deadline will abort it. */
-    list_remove(&u->node);
-    env_timer_stop(c->options.env, &u->timer);
+    struct catchup *u = container_of(pull, struct catchup, pull);
     u->source = (struct log_cleaning){.cleaned_offset = response->cleaned_offset,
                                       .horizon_offset = response->horizon_offset};
     if (!response_is_in_range(u, response))
@@ -439,7 +413,7 @@ void catchup_receive_response(struct consensus *c, uint32_t from, const struct f
         catchup_abort(u->group, response->error ? error_name(response->error)
                                                 : "the response is for a different range");
     else
-        take_payload(u, response->first_index, &frame->payload);
+        take_payload(u, response->first_index, payload);
 }
 
 /* ---- starting ---- */

@@ -8,7 +8,7 @@
 #ifndef CONSENSUS_RECOVERY_CATCHUP_H
 #define CONSENSUS_RECOVERY_CATCHUP_H
 
-#include "node/consensus/consensus_internal.h"
+#include "node/consensus/recovery/pull.h"
 #include "node/storage/log/log_cleaning.h"
 
 /* Entries that a catch-up has appended to the log and that libraft does not know yet. They were never
@@ -20,7 +20,7 @@ struct fetched_suffix {
 };
 
 struct catchup {
-    /* Link in consensus.catchups_waiting, or in consensus.catchups while a request is in flight. */
+    /* Link in consensus.catchups_waiting. */
     struct list node;
     struct throttle_req permit; /* Held from before a request until its chunk is durable. */
     /* Number of in-sync replicas beyond a majority when the catch-up was last queued. */
@@ -29,11 +29,11 @@ struct catchup {
     struct raft_group *group;
     struct message install; /* The newest InstallSnapshot, which is delivered at the end. */
     uint32_t from;
-    uint64_t correlation;
+    struct pull pull;
     uint64_t next;                 /* The next index to request. */
     uint64_t bytes;                /* Bytes fetched so far. */
     struct log_cleaning source;    /* The leader's progress of compaction, from its last response. */
-    struct env_timer timer;        /* Fires for the next step, or at the response's deadline. */
+    struct env_timer timer;        /* Fires for the next step. */
     struct catchup_append *append; /* The append in flight, or NULL. It outlives an abort. */
 };
 
@@ -49,7 +49,6 @@ void catchup_mark_fetched(struct raft_group *g, uint64_t from_index, uint64_t pr
 /* Clears the fetched suffix, because libraft now accounts for every entry in the log. */
 void catchup_adopt_suffix(struct raft_group *g);
 void catchup_receive_request(struct consensus *c, uint32_t from, const struct frame *frame);
-void catchup_receive_response(struct consensus *c, uint32_t from, const struct frame *frame);
 
 /* Verifies the batches in `bytes` and converts them to log entries that start at `first_index` and
  * `next_offset`. A `next_offset` of -1 is not checked. Returns the number of entries or ERR_CORRUPT. The

@@ -3,6 +3,7 @@
  * compaction during the catch-up is harmless. */
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/catchup.h"
+#include "proto/crc32c.h"
 #include <stdlib.h>
 
 enum { MAX_CHUNK_BYTES = 8 << 20 };
@@ -64,11 +65,25 @@ static void on_first_range(struct log_range_req *req, int status)
     free(s);
 }
 
+static int serve_snapshot(struct raft_group *g, uint32_t from, uint64_t correlation,
+                          const Flotilla__CatchupRequest *request)
+{
+    Flotilla__CatchupResponse response = FLOTILLA__CATCHUP_RESPONSE__INIT;
+    struct slice chunk = large_snapshot_read(g, from, request);
+    if (chunk.size == 0)
+        return ERR_NOT_FOUND;
+    response.snapshot_crc = crc32c(0, chunk.data, chunk.size);
+    send_response(g->consensus, from, correlation, &response, &chunk);
+    return 0;
+}
+
 static int serve(struct raft_group *g, uint32_t from, uint64_t correlation,
                  const Flotilla__CatchupRequest *request)
 {
     if (!g->running || !raft_group_has_replica(g, from))
         return ERR_NOT_REPLICA;
+    if (request->snapshot_index != 0)
+        return serve_snapshot(g, from, correlation, request);
     uint64_t first = log_first_index(g->log);
     uint64_t to = request->to_index < libraft_commit_index(g->libraft) ? request->to_index
                                                                        : libraft_commit_index(g->libraft);

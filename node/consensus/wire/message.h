@@ -14,9 +14,6 @@
 #include "node/storage/log/log.h"
 #include "proto/schema/peer.pb-c.h"
 
-/* The largest snapshot. It keeps the frame well below the size that a peer accepts. */
-enum { MESSAGE_SNAPSHOT_MAX_BYTES = 48 << 20 };
-
 /* Limits of the numbers in a message. A term becomes the int32 leader epoch of record batches. Indexes and
  * offsets leave enough headroom that adding a count cannot overflow. */
 #define MESSAGE_TERM_MAX   ((uint64_t)INT32_MAX)
@@ -81,6 +78,7 @@ struct install_snapshot {
     uint64_t configuration_index;
     struct slice configuration; /* Encoded as in libraft/configuration.h. */
     struct slice data;          /* A packed SnapshotRecord. */
+    uint32_t fetch_size;        /* If not 0, `data` is empty (recovery/large_snapshot.h). */
 };
 
 struct timeout_now {

@@ -136,13 +136,12 @@ static int decode_append(const Flotilla__RaftMessage *h, const struct slice *pay
     return message_decode_entries(h->entries, h->n_entries, payload, max_batch_bytes, a, reason);
 }
 
-static int decode_install(const Flotilla__RaftMessage *h, const struct slice *payload,
-                          struct install_snapshot *s, const char **reason)
+static int decode_install(const Flotilla__RaftMessage *h, struct install_snapshot *s, const char **reason)
 {
     struct slice configuration = {NULL, h->configuration.data, h->configuration.len};
-    size_t size = h->snapshot.len > 0 ? h->snapshot.len : payload->size;
+    size_t size = h->snapshot.len;
     *reason = "malformed snapshot";
-    if (h->last_log_index == 0 || h->last_log_term == 0 || size == 0 || size > MESSAGE_SNAPSHOT_MAX_BYTES)
+    if (h->last_log_index == 0 || h->last_log_term == 0 || (size == 0) == (h->snapshot_size == 0))
         return ERR_PROTOCOL;
     if (!configuration_is_well_formed(configuration))
         return ERR_PROTOCOL;
@@ -150,7 +149,8 @@ static int decode_install(const Flotilla__RaftMessage *h, const struct slice *pa
     s->last_term = h->last_log_term;
     s->configuration_index = h->configuration_index;
     s->configuration = slice_copy(configuration.data, configuration.size);
-    s->data = h->snapshot.len > 0 ? slice_copy(h->snapshot.data, size) : slice_ref(*payload);
+    s->data = h->snapshot.len > 0 ? slice_copy(h->snapshot.data, size) : slice_none();
+    s->fetch_size = h->snapshot_size;
     return 0;
 }
 
@@ -214,7 +214,7 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
         return decode_vote_result(h, &message->request_vote_result);
     case MESSAGE_INSTALL_SNAPSHOT:
         message->founding = h->founding;
-        return decode_install(h, payload, &message->install_snapshot, reason);
+        return decode_install(h, &message->install_snapshot, reason);
     case MESSAGE_TIMEOUT_NOW:
         decode_timeout_now(h, &message->timeout_now);
         return 0;

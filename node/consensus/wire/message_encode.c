@@ -3,9 +3,6 @@
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
-/* A snapshot above this size is sent as the frame's payload, because the header has a size limit. */
-enum { HEADER_SNAPSHOT_BYTES = 4 << 20 };
-
 void message_encoder_init(struct message_encoder *e)
 {
     *e = (struct message_encoder){.payload = NULL};
@@ -73,13 +70,8 @@ static void encode_install(struct message_encoder *e, const struct message *mess
     h->configuration = (ProtobufCBinaryData){s->configuration.size, s->configuration.data};
     h->configuration_index = s->configuration_index;
     h->founding = message->founding;
-    if (s->data.size <= HEADER_SNAPSHOT_BYTES) {
-        h->snapshot = (ProtobufCBinaryData){s->data.size, s->data.data};
-        return;
-    }
-    encoder_reserve(e, 1);
-    e->payload[0] = slice_copy(s->data.data, s->data.size);
-    e->n_payload = 1;
+    h->snapshot = (ProtobufCBinaryData){s->data.size, s->data.data};
+    h->snapshot_size = s->fetch_size;
 }
 
 static void encode_vote(Flotilla__RaftMessage *h, const struct request_vote *v)

@@ -209,7 +209,7 @@ static enum move_problem problem_after(struct fixture *f, struct tracked_move mo
 static void test_move_without_progress_reports_its_cause(void **state)
 {
     struct fixture *f = *state;
-    const struct tracked_move idle = {.total_bytes = 1 << 30}, oversized = {.is_oversized = true};
+    const struct tracked_move idle = {.total_bytes = 1 << 30};
     const struct tracked_move copying = {.total_bytes = 1 << 30, .bytes_per_second = 1e6};
     const struct tracked_move caught_up = {.total_bytes = 1 << 20, .bytes_per_second = 1e6};
     assert_int_equal(create_assigned(f, &NODES_OF(1), 1), 0);
@@ -218,7 +218,6 @@ static void test_move_without_progress_reports_its_cause(void **state)
     assert_int_equal(problem_after(f, idle, 30000), MOVE_PROBLEM_STALLED);
     assert_int_equal(problem_after(f, caught_up, 30000), MOVE_PROBLEM_STALLED);
     assert_int_equal(problem_after(f, copying, 30000), MOVE_PROBLEM_OUTRUN);
-    assert_int_equal(problem_after(f, oversized, 30000), MOVE_PROBLEM_STATE_TOO_LARGE);
     fake_world_set_up(&f->world, 3, false);
     assert_int_equal(problem_after(f, idle, 4000), MOVE_PROBLEM_NONE);
     assert_int_equal(problem_after(f, idle, 5000), MOVE_PROBLEM_DESTINATION_DOWN);

@@ -61,21 +61,35 @@ static void test_snapshot_is_not_read_for_dead_replica(void **state)
     assert_int_equal(status, RAFT_NOCONNECTION);
 }
 
-static void test_snapshot_above_size_limit_is_not_sent(void **state)
+static bool is_fetching(void *node)
+{
+    return ((struct test_node *)node)->consensus->counts.catchup_bytes > 0;
+}
+
+static void test_snapshot_above_frame_limit_is_fetched_once(void **state)
 {
     (void)state;
     unsigned behind = leave_one_behind();
-    const struct test_node *leader = cluster_leader(cluster, 0);
-    cluster->state_bytes = MESSAGE_SNAPSHOT_MAX_BYTES + 1;
+    cluster->state_bytes = 65 << 20;
     simulated_propose(&simulated, 40, 1000);
     simulated_start(&simulated, behind);
-    sim_run_for(simulated.sim, 1500ull * MS);
-    assert_false(simulated_is_settled(&simulated));
-    assert_true(rpc_peer_is_up(leader->rpc, behind + 1));
-    assert_int_equal(cluster->nodes[behind].consensus->counts.messages_corrupt, 0);
-    cluster->state_bytes = 0;
-    simulated_propose(&simulated, 300, 1000); /* A large snapshot postpones the next one. */
     assert_true(simulated_run_until(&simulated, 20000, simulated_is_settled, &simulated));
+    assert_in_range(cluster->nodes[behind].consensus->counts.catchup_bytes, 65 << 20, 66 << 20);
+}
+
+static void test_snapshot_fetch_from_killed_leader_restarts_with_the_next(void **state)
+{
+    (void)state;
+    unsigned behind = leave_one_behind();
+    struct test_node *node = &cluster->nodes[behind];
+    cluster->state_bytes = LARGE_BYTES;
+    simulated_propose(&simulated, 40, 1000);
+    simulated_start(&simulated, behind);
+    assert_true(simulated_run_until(&simulated, 20000, is_fetching, node));
+    assert_true(node->consensus->snapshot_fetch_bytes >= LARGE_BYTES);
+    simulated_kill(&simulated, simulated_leader(&simulated));
+    assert_true(simulated_run_until(&simulated, 20000, simulated_is_settled, &simulated));
+    assert_int_equal(node->consensus->snapshot_fetch_bytes, 0);
 }
 
 int main(void)
@@ -84,7 +98,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_large_snapshot_is_installed),
         TEST(test_snapshot_is_not_read_for_dead_replica),
-        TEST(test_snapshot_above_size_limit_is_not_sent),
+        TEST(test_snapshot_above_frame_limit_is_fetched_once),
+        TEST(test_snapshot_fetch_from_killed_leader_restarts_with_the_next),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

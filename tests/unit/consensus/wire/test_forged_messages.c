@@ -317,7 +317,7 @@ static void test_snapshot_with_out_of_range_field_is_rejected(void **state)
 static bool awaits_range(void *data)
 {
     (void)data;
-    return !list_empty(&cluster->nodes[follower].consensus->catchups);
+    return !list_empty(&cluster->nodes[follower].consensus->pulls);
 }
 
 /* Responds to the follower's next catch-up request before the leader does. */
@@ -332,7 +332,7 @@ static bool rejects_range(int error, uint64_t index, uint64_t previous_term, int
     response.first_term = previous_term;
     response.first_offset = offset;
     const struct frame frame = {
-        .head = {.type = FRAME_PEER_CATCHUP, .flags = FRAME_RESPONSE, .correlation = u->correlation},
+        .head = {.type = FRAME_PEER_CATCHUP, .flags = FRAME_RESPONSE, .correlation = u->pull.correlation},
         .payload = batch};
     bool rejected = deliver_packed(follower, frame, &response.base);
     slice_unref(&batch);
