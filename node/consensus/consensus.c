@@ -88,6 +88,9 @@ static void add_metrics(struct consensus *c)
     metrics_add_counter(m, &c->metrics[7], "flotilla_raft_catchups_total",
                         "Catch-ups that this node's replicas completed from a leader's segment files.", "",
                         &c->counts.catchups_done);
+    metrics_add_counter(m, &c->metrics[17], "flotilla_raft_patches_total",
+                        "Corrupt ranges of segments that were fetched again from another replica.", "",
+                        &c->counts.patches);
     metrics_add_counter(m, &c->metrics[8], "flotilla_raft_catchup_bytes_total",
                         "Bytes that this node's replicas fetched from a leader's segment files.", "",
                         &c->counts.catchup_bytes);

@@ -88,9 +88,9 @@ struct consensus {
     struct {
         uint64_t messages_sent, messages_received, messages_dropped, messages_corrupt, elections_early;
         uint64_t elections_begun, elections_won, catchups_done, catchup_bytes, quiescences, member_changes;
-        uint64_t suspicions, verdicts;
+        uint64_t suspicions, verdicts, patches;
     } counts;
-    struct metric metrics[17];
+    struct metric metrics[18];
 
     bool closing;
     void (*closed)(void *data);

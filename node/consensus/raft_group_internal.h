@@ -29,6 +29,7 @@
 #include "node/consensus/recovery/catchup.h"
 #include "node/consensus/recovery/contradiction.h"
 #include "node/consensus/recovery/large_snapshot.h"
+#include "node/consensus/recovery/patch.h"
 #include "node/consensus/recovery/repair.h"
 #include "node/consensus/recovery/survey.h"
 #include "node/consensus/recovery/takeover.h"
@@ -87,6 +88,7 @@ struct raft_group {
     struct large_snapshots large_snapshots;
     struct fetched_suffix fetched;
     struct catchup *catchup; /* NULL unless a catch-up is running. */
+    struct patch_fetch *patch; /* NULL unless the log waits for a patch. */
 
     struct reload reload;
     struct lifecycle life;

@@ -246,6 +246,7 @@ static int open_log(struct raft_group *g)
         .max_batch_bytes = o->max_batch_bytes,
         .failed = on_log_failed,
         .out_of_space = on_log_out_of_space,
+        .needs_patch = patch_fetch_start,
         .data = g,
     };
     return log_open(&options, &g->life.open_req, on_log_open);

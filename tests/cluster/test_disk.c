@@ -35,7 +35,7 @@ static void corrupt_and_repair(struct scenario *s, unsigned node, const struct d
         fail_msg("%s: node %u did not log the corruption; see %s", disk_fault->name, node,
                  s->cluster.directory);
     }
-    if (disk_fault->found) {
+    if (disk_fault->found && !scenario_log_has(s, node, from, "repaired in place")) {
         scenario_wait_log(s, node, from, "replica is repaired");
     }
     scenario_stop_node(s, node);
@@ -99,8 +99,8 @@ static void test_corruption_on_two_replicas_is_repaired(void **state)
 
 /* ---- corruption of a running node ---- */
 
-/* Corrupts the files of a running leader. An intact replica must serve the read that detects the corruption,
- * and the former leader must repair its log. */
+/* Corrupts the files of a running leader. The read that detects the corruption must be served,
+ * and the node must repair its log. */
 static void test_corruption_on_running_leader_is_repaired(void **state)
 {
     (void)state;
@@ -116,8 +116,10 @@ static void test_corruption_on_running_leader_is_repaired(void **state)
                      : round == 1 ? corrupt_zero_sealed
                                   : corrupt_truncate_sealed)(&files));
         scenario_audit(s);
-        scenario_wait_log(s, node, from, "corrupt segment");
-        scenario_wait_log(s, node, from, "replica is repaired");
+        scenario_wait_log(s, node, from, round == 0 ? "repaired in place" : "corrupt segment");
+        if (scenario_log_has(s, node, from, "a batch failed validation")) {
+            scenario_wait_log(s, node, from, "replica is repaired");
+        }
         scenario_wait_settled(s);
         scenario_wait_leader(s, node);
         scenario_audit(s);
@@ -137,8 +139,7 @@ static void test_scrub_finds_corruption_in_unread_data(void **state)
     long from = scenario_log_size(s, node);
     scenario_find_files(s, node, &files);
     assert_true(corrupt_flip_sealed(&files));
-    scenario_wait_log(s, node, from, "corrupt segment");
-    scenario_wait_log(s, node, from, "replica is repaired");
+    scenario_wait_log(s, node, from, "repaired in place");
     scenario_wait_settled(s);
     scenario_end(s);
 }

@@ -82,6 +82,9 @@ struct log_options {
     void (*failed)(void *data, int status);
     /* Called when log_writable begins to return ERR_NO_SPACE. It must not change the log. May be NULL. */
     void (*out_of_space)(void *data);
+    /* Asks for the entries [from_index, to_index], which have `size` bytes (log_patch.h). Returns false if no
+     * other replica can be asked. It must not change the log. May be NULL. */
+    bool (*needs_patch)(void *data, uint64_t from_index, uint64_t to_index, size_t size);
     void *data;
 };
 

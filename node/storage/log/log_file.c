@@ -25,6 +25,13 @@ void log_wait_written(struct log *log, struct log_wait *wait, uint64_t index)
     log_wake_waiting_later(log);
 }
 
+bool log_wait_patched(struct log *log, struct log_wait *wait)
+{
+    if (log->patch != NULL)
+        log_wait_written(log, wait, 0);
+    return log->patch != NULL;
+}
+
 static int log_wait_status(const struct log *log, const struct log_wait *wait)
 {
     if (log->closing)
@@ -43,6 +50,8 @@ void log_wake_waiting(struct log *log)
         /* An entry that was truncated in the meantime will never be written, so the read must be
          * re-evaluated. */
         bool ready = status != 0 || wait->index <= log->written_index || wait->index >= log->end.index;
+        if (status == 0 && wait->index == 0)
+            ready = log->patch == NULL;
         list_remove(&wait->node);
         if (ready)
             wait->ready(wait, status);
@@ -101,6 +110,8 @@ bool log_read_should_retry(const struct read_plan *plan, const struct log_positi
     /* During a swap the worker may have opened another segment's file, so even a success means nothing. */
     if (plan->place != plan->segment->place ||
         (plan->status != 0 && plan->generation != plan->log->generation))
+        return true;
+    if (plan->status == ERR_CORRUPT && log_patch_start(plan->log, plan->segment, at))
         return true;
     log_read_failed(plan->log, plan->segment, at, plan->status);
     return false;

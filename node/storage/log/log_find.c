@@ -171,6 +171,8 @@ static void find_done(struct decode_job *job)
     segment_unref(f->plan.segment);
     if (log->closing) {
         find_finish(f, ERR_CANCELED);
+    } else if (again && log_wait_patched(log, &f->wait)) {
+        return;
     } else if (f->measuring && (again || f->plan.status == 0)) {
         find_measure(f);
     } else if (!again && find_over(f)) {

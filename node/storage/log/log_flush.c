@@ -78,6 +78,7 @@ static bool log_needs_checkpoint(const struct log *log)
 
 void log_schedule(struct log *log)
 {
+    log_patch_resume(log);
     if (log->retry_waits)
         return;
     log_schedule_operations(log);
@@ -211,7 +212,7 @@ static void log_run_flush(struct log *log, enum flush_kind kind)
 /* Another kind of flush may have started while the log was queued. Its end schedules the log again. */
 static bool log_may_flush(const struct log *log)
 {
-    return log->flush_kind == FLUSH_NONE && !log->retry_waits;
+    return log->flush_kind == FLUSH_NONE && !log->retry_waits && !log_patch_is_writing(log);
 }
 
 static void log_start_direct_flush(struct flusher_client *client)

@@ -115,6 +115,10 @@ struct log {
     struct index_record flushed;
     struct recent_spans *recent_spans; /* See log_find_span. May be NULL. */
 
+    struct log_patch *patch; /* The patch in progress, or NULL. */
+    unsigned patch_attempts;
+    uint64_t patched_index; /* If a read fails at this entry again, the last patch has not helped. */
+
     struct rewrite *rewrite; /* The rewrite in progress, or NULL. */
     bool extends_trace;      /* True while log_trace_extend is in progress. */
 
@@ -171,6 +175,8 @@ uint64_t log_clear_recorded_index(struct log *log, uint64_t last_index);
 /* Calls `wait->ready` later on the loop, with 0 once the entries up to `index` are written or truncated, or
  * with an error. */
 void log_wait_written(struct log *log, struct log_wait *wait, uint64_t index);
+/* Returns true if a patch is in progress, and then calls `wait->ready` after it. */
+bool log_wait_patched(struct log *log, struct log_wait *wait);
 void log_wake_waiting(struct log *log);
 void log_wake_waiting_later(struct log *log);
 void log_read_begun(struct log *log);
@@ -208,6 +214,14 @@ void log_wal_note_synced(struct log *log); /* A flush has synced everything that
 void log_wal_push_fence(struct log *log);
 void log_wal_fence(struct log *log); /* Completes that operation. */
 
+/* ---- log_patch.c ---- */
+/* Starts a patch of the corruption at `at`, unless one is in progress. Returns true if the read should be
+ * repeated after it. */
+bool log_patch_start(struct log *log, struct segment *s, const struct log_position *at);
+/* Returns true while no flush may start, because it could truncate or replace the file. */
+bool log_patch_is_writing(const struct log *log);
+void log_patch_resume(struct log *log); /* Starts a write that has waited for the end of a flush. */
+
 /* ---- log_rewrite.c ---- */
 /* Cancels a rewrite that has yet to replace any of the entries [from_index, end_index). */
 void log_interrupt_rewrite(struct log *log, uint64_t from_index, uint64_t end_index);
@@ -231,7 +245,7 @@ void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s, s
 /* Opens the segment, calls `read`, and closes it. Stores the error of either in plan->status. [worker] */
 void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data);
 /* Handles the result of a read that stopped at `at`. Returns true if the log changed in a way that requires
- * the read to be repeated. Otherwise the caller reports plan->status. */
+ * the read to be repeated, after log_wait_patched. Otherwise the caller reports plan->status. */
 bool log_read_should_retry(const struct read_plan *plan, const struct log_position *at);
 
 #endif

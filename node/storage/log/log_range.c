@@ -139,7 +139,8 @@ static void range_done(struct env_work *job)
     }
     buf_unref(r->buf);
     r->buf = NULL;
-    range_start(r);
+    if (!log_wait_patched(log, &r->wait))
+        range_start(r);
 }
 
 /* Resumes the read after its first entry was written or truncated. */

@@ -406,6 +406,8 @@ static void file_read_done(struct decode_job *job)
     else if (status == 0)
         file_read_deliver(f);
     segment_unref(f->plan.segment);
+    if (again && log_wait_patched(req->log, &f->wait))
+        return;
     if (again || is_exhausted)
         file_read_continue(f);
     else if (status == 0)
@@ -432,7 +434,6 @@ static void file_read_start(struct file_read *f)
 
     /* Only a gap, a skip or a thinned batch can be neither written nor readable in the cache. */
     if (f->offset >= log_position_after(log, log->written_index).offset) {
-        f->wait.ready = file_read_ready;
         log_wait_written(log, &f->wait, log->written_index + 1);
         return;
     }
@@ -484,6 +485,7 @@ static int read_start(struct log *log, struct log_read_req *req, int64_t offset,
     }
     struct file_read *f = memory_zalloc(sizeof(*f));
     f->req = req;
+    f->wait.ready = file_read_ready;
     f->offset = offset;
     if (fragment != NULL)
         f->fragment = *fragment;

@@ -208,6 +208,8 @@ static int check_step(struct rewrite *r)
 {
     const struct rewriter *c = &r->rewriter;
 
+    if (c->read_failed && c->status == ERR_CORRUPT && log_patch_start(r->log, c->source, &c->walker.at))
+        return ERR_CANCELED;
     if (c->read_failed)
         log_read_failed(r->log, c->source, &c->walker.at, c->status);
     else if (c->status != 0 && c->status != ERR_TOO_LARGE && !error_is_transient(c->status))

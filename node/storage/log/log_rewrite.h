@@ -59,7 +59,8 @@ int64_t log_rewritable_offset(const struct log *log, uint64_t limit_index);
  *   0              All covered segments are rewritten, durably.
  *   ERR_NO_SPACE   The disk is too full for a copy. The log stays usable, as it does after
  *                  ERR_TOO_MANY_FILES, and after ERR_TOO_LARGE for a replacement above the batch size limit.
- *   ERR_CANCELED   log_rewrite_cancel was called, or the log was closed, reset or truncated in the range.
+ *   ERR_CANCELED   log_rewrite_cancel was called, or the log was closed, reset or truncated in the range,
+ *                  or is being patched.
  *   other errors   The log has failed or is corrupt, as after a read.
  *
  * After an error, some of the oldest covered segments may have been replaced. */

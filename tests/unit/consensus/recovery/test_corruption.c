@@ -1,6 +1,7 @@
 /* A corrupt replica does not campaign until a leader has repaired it. It votes only if it knows where its log
  * ended, and only for a candidate whose log reaches that position. These tests use simulated disks. */
 #include "node/consensus/raft_group_internal.h"
+#include "node/storage/log/log_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -86,7 +87,36 @@ static void on_read(struct log_range_req *req, int status)
     req->data = status == ERR_CORRUPT ? req : NULL;
 }
 
-/* Only the replica is reopened. Its node and links stay up, and nothing is appended meanwhile. */
+static void on_patched_read(struct log_range_req *req, int status)
+{
+    assert_int_equal(status, 0);
+    slice_unref(&req->bytes);
+    req->data = req;
+}
+
+/* Each of the two replicas may first ask the other one, which cannot help. */
+static void test_same_corruption_on_two_replicas_is_patched_in_place(void **state)
+{
+    (void)state;
+    simulated_propose(&simulated, 300, 1000);
+    simulated_fill(&simulated);
+    struct log_range_req reads[2] = {0};
+    for (unsigned i = 0; i < 2; i++) {
+        struct log *log = raft_group_log(cluster->nodes[i].groups[0].group);
+        simulated_corrupt(&simulated, i, POSITION);
+        assert_int_equal(log_read_range(log, &reads[i], 1, log_last_index(log), 1 << 20, on_patched_read), 0);
+    }
+    simulated_propose(&simulated, 50, 1000);
+    sim_run_for(simulated.sim, 2000ull * MS);
+    for (unsigned i = 0; i < 2; i++) {
+        assert_ptr_equal(reads[i].data, &reads[i]);
+        assert_false(cluster->nodes[i].groups[0].failed || simulated_is_corrupt(&simulated, i));
+        assert_in_range(cluster->nodes[i].consensus->counts.catchup_bytes, 1, 20000);
+    }
+}
+
+/* No patch arrives in time. Only the replica is reopened. Its node stays up, and nothing is appended
+ * meanwhile. */
 static void test_corruption_found_by_read_is_repaired_after_reopen(void **state)
 {
     (void)state;
@@ -96,9 +126,12 @@ static void test_corruption_found_by_read_is_repaired_after_reopen(void **state)
     struct log *log = raft_group_log(node->groups[0].group);
     struct log_range_req read = {0};
     simulated_corrupt(&simulated, victim, POSITION);
+    for (unsigned i = 1; i < NODES; i++)
+        sim_link_cut(simulated.hosts[victim], simulated.hosts[(victim + i) % NODES]);
     assert_int_equal(log_read_range(log, &read, log_first_index(log), log_last_index(log), 1 << 20, on_read),
                      0);
-    sim_run_for(simulated.sim, 1000ull * MS);
+    sim_run_for(simulated.sim, 2100ull * MS);
+    sim_heal_all(simulated.sim);
     assert_ptr_equal(read.data, &read);
     assert_true(node->groups[0].failed);
     node_reopen_group(node, 0);
@@ -130,6 +163,7 @@ static void test_corrupt_replica_votes_for_candidate_lacking_only_unsynced_entri
     struct log *log = raft_group_log(node->groups[0].group);
     struct log_range_req read = {0};
     simulated_corrupt(&simulated, victim, POSITION);
+    log->options.needs_patch = NULL;
     sim_disk_latency(simulated.hosts[victim], 50 * MS, 50 * MS);
     assert_true(cluster_propose(cluster, node, 0, 100)); /* This keeps the leader's disk busy. */
     sim_run_for(simulated.sim, 2 * MS);
@@ -532,6 +566,8 @@ int main(void)
 #define TEST(name)           cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down), WITH_SNAPSHOTS(name)
     const struct CMUnitTest tests[] = {
         TEST(test_corrupt_follower_is_repaired_from_leader),
+        cmocka_unit_test_setup_teardown(test_same_corruption_on_two_replicas_is_patched_in_place, set_up,
+                                        simulated_tear_down),
         cmocka_unit_test_setup_teardown(test_corruption_found_by_read_is_repaired_after_reopen, set_up,
                                         simulated_tear_down),
         cmocka_unit_test_setup_teardown(
