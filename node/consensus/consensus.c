@@ -3,6 +3,7 @@
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/heap.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/env/limit_usage.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -133,6 +134,7 @@ struct consensus *consensus_create(const struct consensus_options *options)
     raft_clock_init(c);
     list_init(&c->changed);
     list_init(&c->pulls);
+    limit_configure(c->options.env, LIMIT_SNAPSHOT_FETCH_BYTES, c->options.entry_memory_total_bytes / 2);
     list_init(&c->catchups_waiting);
     presence_init(&c->presence);
     message_encoder_init(&c->encoder);

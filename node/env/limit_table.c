@@ -21,6 +21,12 @@ static const struct limit_spec table[LIMIT_IDS] = {
     /* Storage and replication. */
     CONFIGURED(REPLICAS, "replicas", "replicas", "core", REJECTS, "a share of `max-replicas`", 0, 0,
                "delete topics or queues, add a node, or raise max-replicas"),
+    FIXED(READ_CURSORS, "read_cursors", "remembered positions of readers", "partition", EVICTS, 256, 1, 4,
+          "none is needed: further readers search the index"),
+    FIXED(LOG_PATCHES, "log_patches", "repairs in place since a replica was opened", "partition", EVICTS,
+          1024, 1, 2, "replace the disk; the replica is copied again meanwhile"),
+    CONFIGURED(SNAPSHOT_FETCH_BYTES, "snapshot_fetch_bytes", "bytes of snapshots that are fetched together",
+               "core", WAITS, MEMORY, 1 * KIB, 8 * KIB, "wait, or raise memory-bytes"),
 
     /* Cluster metadata. */
     /* Applying a command checks most of these, so a different value changes the format. */

@@ -13,6 +13,9 @@
 enum limit_id {
     /* Storage and replication. */
     LIMIT_REPLICAS,
+    LIMIT_READ_CURSORS,
+    LIMIT_LOG_PATCHES,
+    LIMIT_SNAPSHOT_FETCH_BYTES,
 
     /* Cluster metadata. */
     LIMIT_METADATA_BYTES, /* The first that cluster_metrics.c watches. */

@@ -1,6 +1,7 @@
 /* Transfers a large snapshot in chunks. */
 #include "node/consensus/recovery/large_snapshot.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/env/limit_usage.h"
 #include "node/env/limits.h"
 #include "proto/crc32c.h"
 #include "proto/util/minmax.h"
@@ -157,7 +158,7 @@ bool large_snapshot_intercept(struct raft_group *g, struct message *message)
     uint64_t bytes = c->snapshot_fetch_bytes + message->install_snapshot.fetch_size;
     if (g->large_snapshots.fetch != NULL || message->term < libraft_term(g->libraft) ||
         is_held_by_catchup(g, message) ||
-        (c->snapshot_fetch_bytes > 0 && bytes > c->options.entry_memory_total_bytes / 2))
+        (c->snapshot_fetch_bytes > 0 && !limit_admits(c->options.env, LIMIT_SNAPSHOT_FETCH_BYTES, bytes)))
         return true;
     struct snapshot_fetch *f = g->large_snapshots.fetch = memory_zalloc(sizeof *f);
     c->snapshot_fetch_bytes = bytes;

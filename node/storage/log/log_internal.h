@@ -8,9 +8,6 @@
 #include "node/storage/log/tail.h"
 #include "node/storage/wal/wal.h"
 
-/* Every queue that is attached to a partition reads it at its own position. */
-enum { LOG_CURSORS_MAX = 256 };
-
 /* The position at which a reader is expected to continue. With it, a sequential read need not scan from the
  * nearest index entry. */
 struct log_cursor {

@@ -1,16 +1,14 @@
 /* Implements the repair of a corrupt range in place. */
 #include "node/storage/log/log_patch.h"
+#include "node/env/limit_usage.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    /* A log with more damage since it was opened is copied again instead. */
-    PATCH_ATTEMPTS = 1024,
-    PATCH_BYTES = 16 * 1024 * 1024,
-};
+/* Only lost index records make a range this much larger than its two largest batches. */
+enum { PATCH_BYTES = 16 * 1024 * 1024 };
 
 struct log_patch {
     struct log *log;
@@ -42,7 +40,7 @@ bool log_patch_start(struct log *log, struct segment *s, const struct log_positi
     if (log->patch != NULL)
         return true;
     if (s->place != SEGMENT_IN_PLACE || at->index == log->patched_index ||
-        log->patch_attempts == PATCH_ATTEMPTS)
+        !limit_admits(log->options.env, LIMIT_LOG_PATCHES, log->patch_attempts + 1))
         return false;
     struct index_span span = span_around(log, s, at->index);
     uint64_t size = span.to.position - span.from.position;

@@ -1,5 +1,6 @@
 /* Reads data batches by offset, from the tail cache or a segment file. */
 #include "node/base/assert.h"
+#include "node/env/limit_usage.h"
 #include "node/env/work/decode_pool.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/fragment.h"
@@ -295,7 +296,8 @@ static struct log_cursor *log_spare_cursor(struct log *log)
     for (unsigned i = 0; i < log->cursor_count; i++)
         if (oldest == NULL || log->cursors[i].used < oldest->used)
             oldest = &log->cursors[i];
-    if (log->cursor_count == LOG_CURSORS_MAX || (oldest != NULL && oldest->segment == NULL))
+    if (oldest != NULL && (oldest->segment == NULL ||
+                           !limit_admits(log->options.env, LIMIT_READ_CURSORS, log->cursor_count + 1)))
         return oldest;
     log->cursors = memory_realloc(log->cursors, (log->cursor_count + 1) * sizeof(*log->cursors));
     log->cursors[log->cursor_count] = (struct log_cursor){0};

@@ -295,7 +295,8 @@ unsigned run_small_limits(const struct run_options *o)
     const unsigned trace = 1u << SCALED_LIMIT_TRACE_BLOCK;
     const unsigned of_workloads =
         (unsigned)(mixed >> 8) &
-        (1u << SCALED_LIMIT_SEGMENT_INDEX | 1u << SCALED_LIMIT_ID_CHUNK | (run_has_queues(o) ? all & ~others & ~key_map & ~trace : 0) |
+        (1u << SCALED_LIMIT_SEGMENT_INDEX | 1u << SCALED_LIMIT_ID_CHUNK |
+         (run_has_queues(o) ? all & ~others & ~key_map & ~trace : 0) |
          (run_has_compaction(o) ? key_map | chunk | trace | 1u << SCALED_LIMIT_DECODE_JOB : 0));
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0 || o->judges_pauses)
         return of_workloads;

@@ -165,6 +165,13 @@ int log_read_cached(struct log *log, struct log_read_req *req, int64_t offset, i
     return read_start(log, req, offset, limit_offset, max_bytes, cb);
 }
 
+int log_read_fragment(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
+                      const struct log_fragment *fragment, void (*cb)(struct log_read_req *req, int status))
+{
+    (void)fragment;
+    return log_read(log, req, offset, limit_offset, 1, cb);
+}
+
 uint64_t log_durable_index(const struct log *log)
 {
     return of_log(log)->committed;
