@@ -161,7 +161,7 @@ static void check_encryption(const struct cluster *c, struct problem_list *list)
     }
 }
 
-void cluster_problems(struct cluster *c, struct problem_list *list)
+static void find_problems(struct cluster *c, struct problem_list *list)
 {
     list->count = 0;
     readiness_check(c, list);
@@ -194,6 +194,19 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
                     " is incomplete, and rollback is no longer possible",
                     c->prepared.wanted);
     }
+}
+
+/* The check visits every replica, so a node with thousands reuses its result for frequent probes. */
+void cluster_problems(struct cluster *c, struct problem_list *list)
+{
+    enum { REPLICAS_PER_STEP = 2000, STEP_MS = 100 };
+    uint64_t now_ms = env_now_ms(c->env);
+    if (now_ms >= c->problems_until_ms || c->phase != CLUSTER_RUNNING) {
+        find_problems(c, &c->problems);
+        c->problems_until_ms = now_ms + HASH_COUNT(c->reconciler.replicas) / REPLICAS_PER_STEP * STEP_MS;
+    }
+    list->count = c->problems.count;
+    memcpy(list->items, c->problems.items, list->count * sizeof *list->items);
 }
 
 bool cluster_ready(struct cluster *c, char *reason, size_t reason_size)

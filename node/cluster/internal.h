@@ -331,6 +331,8 @@ struct cluster {
     struct catch_up catch_up;
     struct routing_lease lease;
     struct readiness readiness;
+    struct problem_list problems; /* The last result of cluster_problems. */
+    uint64_t problems_until_ms;
     struct outage outage;
     struct served_stopwatch served;
     struct metadata_copy copy;

@@ -55,6 +55,9 @@ unsigned readiness_disk_full(const struct cluster *c)
 {
     const struct raft_group *metadata = c->metadata_log.group;
     unsigned disk_full = metadata != NULL && raft_group_disk_is_full(metadata) ? 1 : 0;
+    if (!consensus_disk_is_full(c->options.consensus)) {
+        return disk_full;
+    }
     for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
         struct raft_group *group = running_group(c, r);
         disk_full += group != NULL && raft_group_disk_is_full(group) ? 1 : 0;

@@ -68,6 +68,7 @@ struct consensus {
     void *learner_rate_data;
 
     struct leadership *leaders;
+    struct id_map leaders_by_id; /* For lookups, which a health check makes for every partition. */
     struct list changed;
     struct env_task announce;
     uint64_t announced_all_ms; /* Time at which this node last repeated its announcements. */

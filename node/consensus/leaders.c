@@ -20,9 +20,7 @@ static uint64_t repeat_interval_ms(const struct consensus *c)
 
 static struct leadership *find(const struct consensus *c, uint64_t raft_group_id)
 {
-    struct leadership *l;
-    HASH_FIND(hh, c->leaders, &raft_group_id, sizeof raft_group_id, l);
-    return l;
+    return id_map_find(&c->leaders_by_id, raft_group_id);
 }
 
 static struct leadership *leadership_of(struct consensus *c, uint64_t raft_group_id)
@@ -34,6 +32,7 @@ static struct leadership *leadership_of(struct consensus *c, uint64_t raft_group
     l->raft_group_id = raft_group_id;
     list_init(&l->changed);
     HASH_ADD(hh, c->leaders, raft_group_id, sizeof l->raft_group_id, l);
+    id_map_add(&c->leaders_by_id, raft_group_id, l);
     return l;
 }
 
@@ -240,6 +239,7 @@ static void drop(struct consensus *c, struct leadership *l)
 {
     list_remove(&l->changed);
     HASH_DEL(c->leaders, l);
+    id_map_remove(&c->leaders_by_id, l->raft_group_id);
     free(l);
 }
 
@@ -260,4 +260,5 @@ void leaders_close(struct consensus *c)
     env_task_stop(c->options.env, &c->announce);
     HASH_ITER (hh, c->leaders, l, next)
         drop(c, l);
+    id_map_close(&c->leaders_by_id);
 }

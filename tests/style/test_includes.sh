@@ -14,6 +14,7 @@ frontend_headers=(
     node/cluster/cluster_op.h
     node/cluster/health.h
     node/cluster/metadata/archive/clone_job.h
+    node/cluster/metadata/changes.h
     node/cluster/metadata/defaults.h
     node/cluster/metadata/metadata.h
     node/cluster/metadata/access/metadata_access.h

@@ -10,6 +10,6 @@ static void visit(void *data, const struct queue_meta *q)
 const char *encrypted_disks_user(const struct metadata *m)
 {
     const char *name = NULL;
-    metadata_each_queue(m, visit, &name);
+    metadata_each_queue_with_job(m, visit, &name);
     return name;
 }

@@ -106,6 +106,8 @@ class Queues(QueueLoad):
                 client.published += len(numbers)
             for client in self.publishers:
                 self.publish(client, [])
+        if self.size > 10 * self.FEW:
+            self.nodes.wait_for_checkpoints()
         many_s = self.time_reply_queue()
         self.report.add("reply queue beside 100", 1000 * few_s, "ms")
         self.report.add("reply queue beside all", 1000 * many_s, "ms")

@@ -83,6 +83,15 @@ class Nodes:
         """Returns what the process has read from files and sockets."""
         return self._read_proc(node, "io", "rchar")
 
+    def wait_for_checkpoints(self):
+        """Returns when the nodes write little, which takes as long as the write-ahead log keeps their last appends."""
+        def is_quiet():
+            before = self._read_proc(1, "io", "write_bytes")
+            time.sleep(5)
+            return self._read_proc(1, "io", "write_bytes") - before < 2**19
+
+        wait_for(is_quiet, "the checkpoints to end", 0)
+
     def peak_memory_bytes(self):
         return max(self._read_proc(node, "status", "VmHWM") for node in self.ids) * 1024
 

@@ -99,7 +99,7 @@ uint64_t metadata_last_queue_id(const struct metadata *m);
 /* Calls `each` for every queue, in id order. */
 void metadata_each_queue(const struct metadata *m, void (*each)(void *data, const struct queue_meta *q),
                          void *data);
-/* Visits only those with a webhook, a secret or a move task. */
+/* Visits those that background jobs watch: with a webhook, a secret, require-encryption or a move task. */
 void metadata_each_queue_with_job(const struct metadata *m,
                                   void (*each)(void *data, const struct queue_meta *q), void *data);
 /* Visits the exclusive queues of a session. */

@@ -450,7 +450,7 @@ void tables_note_queue_change(struct queue_tables *t, struct queue_entry *q)
     tables_list_change(&t->changes, (struct listed_change){.id = q->meta.id});
     sorted_set_remove(&t->with_jobs, &q->meta.id, compare_queue_id);
     if (s->webhook_url != NULL || s->webhook_secret != NULL || s->callback_secret != NULL ||
-        q->meta.move_task_count > 0)
+        s->requires_encryption || q->meta.move_task_count > 0)
         sorted_set_insert(&t->with_jobs, &q->meta.id, compare_queue_id, q);
 }
 
