@@ -186,6 +186,7 @@ static void opening_recover(struct opening *o)
     recovery_init(&o->recovery, options->env, o->directory, log_max_batch(options),
                   state.recorded_durable_index);
     o->recovery.raft_group_id = options->raft_group_id;
+    o->recovery.now_ms = env_wall_ms(options->env);
     o->recovery.verify_all = state.corrupt;
     o->recovery.is_replayed = state.mark == JOURNAL_MARK_NONE;
     env_work(options->env, &o->req->job, opening_inspect_work, opening_inspected);

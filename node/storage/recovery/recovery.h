@@ -12,6 +12,7 @@ struct recovery {
     struct env *env;
     const char *directory;
     uint64_t raft_group_id;
+    int64_t now_ms; /* Becomes the creation time of a segment without an index header. */
     size_t max_batch_bytes;
     uint64_t recorded_durable_index;
     /* True if the log is known to be corrupt. Indexes and the marker are then not trusted, and every batch is

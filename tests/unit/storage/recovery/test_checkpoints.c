@@ -138,6 +138,22 @@ static void test_recovery_syncs_only_after_an_unfinished_change(void **state)
     assert_int_equal(syncs_of_recovery(f), 0);
 }
 
+/* A replay of the WAL creates such a segment for each new log. */
+static void test_segment_without_index_is_not_rolled_by_age(void **state)
+{
+    struct fixture *f = *state;
+    char path[HELPER_PATH_MAX];
+
+    f->options.segment_ms = 3600000;
+    fixture_open_filled(f, 1, 1, 100);
+    fixture_crash(f);
+    fixture_segment_path(f, 1, ".idx", path);
+    assert_int_equal(env_remove(f->env, path), 0);
+    fixture_open(f);
+    grow(f, 1, 10);
+    assert_int_equal(fixture_count_files(f, ".log"), 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
 
 int main(void)
@@ -149,6 +165,7 @@ int main(void)
         TEST(test_recovery_with_torn_index_uses_the_previous_checkpoint),
         TEST(test_corruption_before_the_checkpoint_is_recorded_by_a_read),
         TEST(test_recovery_syncs_only_after_an_unfinished_change),
+        TEST(test_segment_without_index_is_not_rolled_by_age),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
