@@ -219,7 +219,8 @@ static bool candidate_first_batch_fits(const struct recovery *r, const struct ca
 static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base_index,
                           const struct log_position *at)
 {
-    struct segment_header header = {.base_index = base_index, .created_ms = r->now_ms, .raft_group_id = r->raft_group_id};
+    struct segment_header header = {
+        .base_index = base_index, .created_ms = r->now_ms, .raft_group_id = r->raft_group_id};
     char path[FORMAT_PATH_MAX];
 
     *c = (struct candidate){.segment = segment_create(r->env, &header), .reread_position = UINT64_MAX};

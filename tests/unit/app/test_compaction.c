@@ -3,6 +3,7 @@
 #include "node/env/env_ops.h"
 #include "node/partition/extension.h"
 #include "node/storage/log/log_cleaning.h"
+#include "node/storage/log/log_internal.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -381,7 +382,7 @@ static void find_oldest_segment(void *oldest, const char *name)
         strcpy(oldest, name);
 }
 
-/* Returns once the node has found the corruption and closed its replica. */
+/* Returns once the node has found the corruption and, without a patch, closed its replica. */
 static void corrupt_oldest_segment(unsigned node, uint64_t position)
 {
     char directory[256], oldest[256] = "~", path[520];
@@ -389,6 +390,7 @@ static void corrupt_oldest_segment(unsigned node, uint64_t position)
     assert_int_equal(env_dir_list(local_nodes_env(&cluster, node), directory, find_oldest_segment, oldest),
                      0);
     snprintf(path, sizeof path, "%s/%s", directory, oldest);
+    raft_group_log(partition_group(replica(node)))->options.needs_patch = NULL;
     assert_int_equal(sim_disk_flip(cluster.hosts[node], path, position), 0);
     WAIT_UNTIL(replica(node) == NULL);
 }
