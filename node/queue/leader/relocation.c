@@ -210,7 +210,10 @@ static int64_t count_freeable(const struct served_queue *q)
     uint64_t deferred = s->deferred - min_u64(s->deferred, s->skipped.messages_in[MESSAGE_DELAYED]);
     int64_t first = oldest_live_offset(s), waiting = (int64_t)(deferred + s->open.messages);
     int64_t settled = queue_log_distance(q->leader->log, first, prefix_end(q)) - waiting;
-    if (settled < waiting || settled == q->relocation.futile_settled)
+    /* A survey reads all waiting messages, so a few more settlements do not justify another. */
+    enum { WAITING_PER_SETTLEMENT = 256 };
+    if (settled < waiting ||
+        llabs(settled - q->relocation.futile_settled) <= waiting / WAITING_PER_SETTLEMENT)
         return 0;
     return range_set_at_record(&s->open, first) != NULL || ends_late(q, s->spans[0].last.due_ms) ? settled
                                                                                                  : 0;

@@ -151,15 +151,16 @@ static struct output *check(struct served_queue *q, const struct leader_request 
     return waits && is_unsettled ? NULL : fence_check_queue(q, &r->from, &r->check, waits);
 }
 
+/* Detached leases come first in the order of the holders. */
 static void purge_leases(struct served_queue *q, bool takes_held)
 {
-    const struct range *range;
-    for (int64_t offset = 0; (range = range_set_from(&q->state->open, offset)) != NULL;) {
-        offset = range->end;
-        if (range->state == MESSAGE_LEASED && (range->holder.node_id == 0 || takes_held) &&
-            range->prepared_by == 0)
-            totals_remove(q, range->first, range->end, QUEUE_RULE_PURGE);
+    const struct range *r = range_set_first(&q->state->open, RANGES_BY_HOLDER);
+    while (r != NULL && (r->holder.node_id == 0 || takes_held)) {
+        const struct range lease = *r;
+        if (lease.prepared_by == 0)
+            totals_remove(q, lease.first, lease.end, QUEUE_RULE_PURGE);
         plan_checkpoint(&q->leader->plan);
+        r = range_set_next(&q->state->open, RANGES_BY_HOLDER, &lease);
     }
 }
 

@@ -399,6 +399,7 @@ void range_set_remove(struct range_set *set, int64_t first, int64_t end)
             add(set, &node->range, node->range.first, first);
         if (node->range.end > end)
             add(set, &node->range, end, node->range.end);
+        first = node->range.end;
         free(node);
     }
 }
@@ -456,7 +457,12 @@ static bool can_merge(const struct range *a, const struct range *b)
 
 void range_set_put(struct range_set *set, const struct range *range)
 {
-    const struct range *before = range_set_at(set, range->first - 1);
+    const struct range *next = range_set_from(set, range->first - 1);
+    if (next == NULL || next->first > range->end) {
+        add(set, range, range->first, range->end);
+        return;
+    }
+    const struct range *before = next->first < range->first ? next : NULL;
     const struct range *after = range_set_at(set, range->end);
     int64_t first = before != NULL && can_merge(before, range) ? before->first : range->first;
     int64_t end = after != NULL && can_merge(after, range) ? after->end : range->end;

@@ -295,12 +295,9 @@ static int purge(struct queue_state *q, int64_t end, uint64_t backlog)
         return ERR_CORRUPT;
     q->totals[TOTAL_REMOVED + QUEUE_RULE_PURGE] += backlog;
     const struct range *r;
-    for (int64_t offset = 0; (r = range_set_from(&q->open, offset)) != NULL;) {
-        offset = r->end;
-        if (r->state == MESSAGE_READY || r->state == MESSAGE_DELAYED) {
-            q->totals[TOTAL_REMOVED + QUEUE_RULE_PURGE] += range_count(r);
-            range_set_remove(&q->open, r->first, r->end);
-        }
+    while ((r = range_set_first_in(&q->open, 1u << MESSAGE_READY | 1u << MESSAGE_DELAYED, false)) != NULL) {
+        q->totals[TOTAL_REMOVED + QUEUE_RULE_PURGE] += range_count(r);
+        range_set_remove(&q->open, r->first, r->end);
     }
     restart_backlog(q, end, queue_state_arrivals(q) + backlog);
     return 0;
