@@ -113,6 +113,9 @@ struct lease_settlement {
     /* Unless it is NULL, it is set before `done` reports 0: to the time since the message's lease or back-off
      * has last begun, or to -1 if the message was no longer awaiting a settlement. */
     int64_t *held_ms;
+    /* The node itself settles a message that it has just delivered. No client could repeat that, so a full
+     * pool does not reject it. The queue's limit on open messages bounds such settlements. */
+    bool completes_delivery;
 };
 
 /* Copies the settlement. A node's settlements for one partition take effect in the order of the calls, and
