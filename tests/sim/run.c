@@ -116,7 +116,7 @@ static void lose_majority(struct run *r)
 
 void run_phases(struct run *r, void (*const *phases)(struct run *r))
 {
-    for (; *phases != NULL && r->history.violation[0] == '\0'; phases++)
+    for (; *phases != NULL && !r->is_cut_short && r->history.violation[0] == '\0'; phases++)
         (*phases)(r);
 }
 

@@ -62,6 +62,7 @@ struct run {
     struct stop_checks stop_checks;
     struct time_checks time_checks;
     uint64_t next_metadata_command_ms;
+    bool is_cut_short; /* The workloads lack definitions that a tiny limit rejects, so no phase follows. */
     unsigned pending_searches;
     uint64_t repeated_hash; /* Of the second simulation of a disaster, or 0. */
 };

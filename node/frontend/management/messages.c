@@ -250,7 +250,8 @@ static void settle_all(struct api_call *call)
     g->pending = 1;
     for (size_t i = 0; i < json_array_size(g->messages); i++) {
         const struct lease_settlement settlement = {.ref = {g->req.queue_id, g->refs[i]},
-                                                    .outcome = outcome, .completes_delivery = true,
+                                                    .outcome = outcome,
+                                                    .completes_delivery = true,
                                                     .delay_ms =
                                                         outcome == OUTCOME_RELEASE ? 0 : LEASE_FROM_SETTINGS};
         g->pending += lease_settle(call->session, &settlement, on_settled, call) == 0;

@@ -82,6 +82,15 @@ bool tiny_limits_has(const struct sim_cluster *c, enum limit_id id)
     return c != NULL && c->options.tiny_limits != NULL && c->options.tiny_limits->values[id] != 0;
 }
 
+bool tiny_limits_has_full_metadata(const struct sim_cluster *c)
+{
+    CLUSTER_FOR_EACH_NODE (n, c)
+        for (unsigned id = 0; id < LIMIT_IDS && cluster_node_is_up(n); id++)
+            if (is_replicated(id) && tiny_limits_has(c, id) && *limit_hits(n->node->env, id) > 0)
+                return true;
+    return false;
+}
+
 void tiny_limits_append_reached(const struct counters *counters, char *text, size_t size)
 {
     const char *separator = "; limits reached:";

@@ -15,6 +15,8 @@ void tiny_limits_apply(const struct tiny_limits *t, struct env *env);
 void tiny_limits_set_lasting(struct sim_cluster *c, bool is_tiny);
 /* Returns true if the run has drawn this row, so that its error is no violation. `c` may be NULL. */
 bool tiny_limits_has(const struct sim_cluster *c, enum limit_id id);
+/* Returns true if a running node has met a limit of the cluster metadata. Those cannot be lifted. */
+bool tiny_limits_has_full_metadata(const struct sim_cluster *c);
 /* Adds the hits of each row to the counter "limit NAME". */
 void tiny_limits_count(const struct env *env, struct counters *counters);
 /* Appends the names of the rows that have hits to the text of a violation. */

@@ -90,6 +90,7 @@ void model_fail_on_error(struct model_client *c, int16_t api_key, int16_t error)
         enum limit_id limit;
         int16_t error;
     } of_limits[] = {
+        {LIMIT_GROUPS, KAFKA_ERR_INVALID_REQUEST},
         {LIMIT_GROUPS, KAFKA_ERR_INVALID_GROUP_ID},
         {LIMIT_GROUPS, KAFKA_ERR_POLICY_VIOLATION},
         {LIMIT_GROUP_MEMBERS, KAFKA_ERR_GROUP_MAX_SIZE_REACHED},

@@ -137,6 +137,11 @@ static void converge(struct run *r)
             processed_ms = run_now_ms(r);
         }
         if (run_now_ms(r) >= lift_ms) {
+            r->is_cut_short = tiny_limits_has_full_metadata(&r->cluster);
+            if (r->is_cut_short) {
+                counters_add(r->counters, "runs_cut_short_by_full_metadata", 1);
+                return;
+            }
             run_lift_throttles(r);
             /* A cache of any size must serve its readers, so groups that have stalled get no help. */
             if (r->remote != NULL && run_now_ms(r) - processed_ms < GROUP_STALL_MS)

@@ -91,7 +91,7 @@ static void subscribe(struct node_client *c, struct subscriber *s)
     const struct subject_subscription_options options = {s->pattern->text, groups[s->group], .data = s,
                                                          .deliver = on_message};
     int rv = subject_subscribe(&c->session, &options, &s->subscription);
-    ASSERT(rv == 0);
+    ASSERT(rv == 0 || (s->workload->cluster->options.tiny_limits != NULL && s->subscription == NULL));
 }
 
 static void resubscribe(struct subject_workload *w, struct node_client *c, struct subscriber *s)
@@ -155,7 +155,7 @@ static unsigned count_receivers(const struct subject_workload *w, unsigned subje
     for (unsigned node = 0; node < CLUSTER_MAX_NODES; node++) {
         for (unsigned i = 0; is_active(w, node) && i < SUBSCRIBERS; i++) {
             const struct subscriber *s = &w->clients[node].subscribers[i];
-            if ((s->pattern->subjects >> subject & 1) == 0)
+            if (s->subscription == NULL || (s->pattern->subjects >> subject & 1) == 0)
                 continue;
             count += s->group == 0 || (seen_groups >> s->group & 1) == 0;
             seen_groups |= 1u << s->group;
@@ -168,7 +168,8 @@ static unsigned count_interests(const struct node_client *c)
 {
     uint32_t seen = 0;
     for (const struct subscriber *s = c->subscribers; s < c->subscribers + SUBSCRIBERS; s++)
-        seen |= 1u << ((unsigned)(s->pattern - patterns) * (1 + GROUPS) + s->group);
+        if (s->subscription != NULL)
+            seen |= 1u << ((unsigned)(s->pattern - patterns) * (1 + GROUPS) + s->group);
     return (unsigned)__builtin_popcount(seen);
 }
 

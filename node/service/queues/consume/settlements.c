@@ -229,7 +229,8 @@ int lease_settle(const struct session *session, const struct lease_settlement *s
         return view_missing_error(r->service, ERR_INVALID_ARGUMENT);
     struct settlement s = {FLOTILLA__DETACHED_SETTLEMENT__INIT, done, data, {0}, settlement->held_ms};
     if (settlement->completes_delivery)
-        fair_hold_open(&s.hold, sessions_pool(session->sessions, POOL_SETTLEMENT_BYTES), session_pool_user(session));
+        fair_hold_open(&s.hold, sessions_pool(session->sessions, POOL_SETTLEMENT_BYTES),
+                       session_pool_user(session));
     else if (!session_take(session, POOL_SETTLEMENT_BYTES, sizeof s, &s.hold))
         return ERR_OVERLOADED;
     s.wire.offset = message->offset - c->partitions[index]->ref.first_offset +

@@ -256,7 +256,8 @@ static void test_requests_without_a_leader_are_bounded_and_time_out(void **state
     while ((status = acknowledge(&f.at[f.follower], (struct message_ref){.delivery = 1}, on_done)) == 0)
         assert_true(++count < 1000000);
     assert_int_equal(status, ERR_OVERLOADED);
-    const struct lease_settlement own = {{f.queue_id, {.delivery = 1}}, OUTCOME_DONE, .completes_delivery = true};
+    const struct lease_settlement own = {
+        {f.queue_id, {.delivery = 1}}, OUTCOME_DONE, .completes_delivery = true};
     assert_int_equal(lease_settle(&f.at[f.follower].session, &own, NULL, NULL), 0);
     AWAIT(completed == 1);
     assert_int_equal(last_status, ERR_LEADER_NOT_AVAILABLE);

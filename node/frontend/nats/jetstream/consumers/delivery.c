@@ -59,7 +59,8 @@ struct subject_message js_delivery_message(struct js_delivery *delivery, const s
 /* If this settlement fails, the message is delivered again after the queue's lease. */
 void js_delivery_sent(const struct js_delivery *delivery, const struct session *session)
 {
-    struct lease_settlement settlement = {delivery->ack.ref, OUTCOME_DONE, .delay_ms = LEASE_FROM_SETTINGS, .completes_delivery = true};
+    struct lease_settlement settlement = {delivery->ack.ref, OUTCOME_DONE, .delay_ms = LEASE_FROM_SETTINGS,
+                                          .completes_delivery = true};
     if (delivery->needs_acks) {
         uint32_t number = settlement.ref.message.delivery;
         const struct queue_meta *q = number > 1 ? view_queue(session, settlement.ref.queue_id) : NULL;
