@@ -8,6 +8,7 @@
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 enum {
     FREED_PER_COPIED = 4, /* The copies therefore add at most a third to the bytes that clients write. */
