@@ -191,6 +191,7 @@ struct queue_router *queue_router_create(struct service *s)
     fair_pool_init(&r->transactions.pool, r->env, NULL, LIMIT_COMMIT_BYTES);
     fair_pool_resize(&r->transactions.pool, r->service->config->queue_publish_bytes);
     list_init(&r->transactions.commits);
+    list_init(&r->transactions.watched_receivers);
     list_init(&r->transactions.waiting);
     list_init(&r->transactions.idle_producers);
     list_init(&r->inspections);

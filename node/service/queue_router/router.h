@@ -62,6 +62,8 @@ struct queue_router {
         struct list idle_producers;
         unsigned producer_count;
         struct transaction_scope *scopes; /* See queues/consume/pauses.h. */
+        struct id_lists receivers_by_scope;
+        struct list watched_receivers; /* Those that were transactional at the last check. */
         struct env_timer pause_check;
         struct log_limit log;
     } transactions;

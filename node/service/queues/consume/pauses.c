@@ -85,16 +85,41 @@ static void check(struct receiver *r)
                                 : FLOTILLA__TRANSACTION_PAUSE__PAUSE_WITH_CREDIT);
 }
 
+void pauses_add_receiver(struct receiver *r)
+{
+    r->pause.scope_key = (uintptr_t)key_of(r->session, r->options.channel);
+    id_lists_push(&r->owner.router->transactions.receivers_by_scope, r->pause.scope_key, &r->pause.in_scope);
+    list_init(&r->pause.in_watched);
+}
+
+void pauses_remove_receiver(struct receiver *r)
+{
+    id_lists_remove(&r->owner.router->transactions.receivers_by_scope, r->pause.scope_key,
+                    &r->pause.in_scope);
+    list_remove(&r->pause.in_watched);
+}
+
+static void watch(struct receiver *r)
+{
+    if (list_empty(&r->pause.in_watched))
+        list_push(&r->owner.router->transactions.watched_receivers, &r->pause.in_watched);
+}
+
 static void on_check(struct env_timer *timer)
 {
     struct queue_router *router = container_of(timer, struct queue_router, transactions.pause_check);
-    bool is_needed = router->transactions.scopes != NULL;
-    LIST_FOR_EACH (node, &router->receivers) {
-        struct receiver *r = LIST_ITEM(node, struct receiver, node);
+    struct list *watched = &router->transactions.watched_receivers;
+    for (const struct transaction_scope *s = router->transactions.scopes; s != NULL; s = s->hh.next)
+        LIST_FOR_EACH (node, id_lists_find(&router->transactions.receivers_by_scope, (uintptr_t)s->key))
+            watch(LIST_ITEM(node, struct receiver, pause.in_scope));
+    for (struct list *node = list_first(watched), *next; node != watched; node = next) {
+        struct receiver *r = LIST_ITEM(node, struct receiver, pause.in_watched);
+        next = node->next;
         check(r);
-        is_needed |= r->pause.has_committed;
+        if (!is_transactional(r))
+            list_remove(node);
     }
-    if (is_needed)
+    if (router->transactions.scopes != NULL || !list_empty(watched))
         env_timer_start(router->env, timer, CHECK_MS * NS_PER_MS, on_check);
 }
 
@@ -109,6 +134,7 @@ void pauses_note_progress(struct receiver *r)
 void pauses_note_commit(struct receiver *r)
 {
     r->pause.has_committed = true;
+    watch(r);
     r->pause.patience_checks =
         min_u64(max_u64(r->pause.patience_checks, 2 * r->pause.last_checks), PATIENCE_MAX_CHECKS);
 }

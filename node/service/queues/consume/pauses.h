@@ -9,6 +9,8 @@
 
 #include "node/service/queues/consume/receiver_internal.h"
 
+void pauses_add_receiver(struct receiver *r);
+void pauses_remove_receiver(struct receiver *r);
 /* Counts a transaction of a channel, or with NULL of the session, until the result is passed to pauses_leave.
  */
 struct transaction_scope *pauses_enter(const struct session *session, const void *channel);

@@ -7,6 +7,7 @@
 #include "node/selector/selector.h"
 #include "node/service/queue_access.h"
 #include "node/service/queues/consume/events.h"
+#include "node/service/queues/consume/pauses.h"
 #include "node/service/queues/consume/receiver_internal.h"
 #include "proto/util/memory.h"
 #include <stdarg.h>
@@ -93,6 +94,7 @@ static void free_receiver(struct receiver *r)
         holder_destroy(r->holders[i]);
     list_remove(&r->node);
     id_lists_remove(&router->receivers_by_queue, r->owner.queue_id, &r->in_queue);
+    pauses_remove_receiver(r);
     router->receiver_count--;
     fair_hold_close(&r->slot);
     fair_hold_close(&r->memory);
@@ -650,6 +652,7 @@ struct receiver *receiver_open(const struct session *session, const struct recei
     list_init(&r->requests);
     list_push(&router->receivers, &r->node);
     id_lists_push(&router->receivers_by_queue, r->owner.queue_id, &r->in_queue);
+    pauses_add_receiver(r);
     router->receiver_count++;
     credit_open(r);
     set_selector(r, options->selector);

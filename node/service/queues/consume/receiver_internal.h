@@ -51,6 +51,8 @@ struct receiver {
         uint64_t checks, last_checks; /* The lengths of the current pause, and of the latest one. */
         uint64_t patience_checks;
         bool has_committed, is_reported;
+        uintptr_t scope_key;
+        struct list in_scope, in_watched;
     } pause; /* Belongs to pauses.c. */
 
     /* These fields belong to credit.c. */
