@@ -97,7 +97,7 @@ void raft_group_close_now(struct raft_group *g)
 {
     g->life.close_deferred = false;
     catchup_abort(g, "closing");
-    patch_fetch_abandon(g);
+    patch_fetch_abort(g);
     contradiction_save_commit(g);
     raft_group_stop(g);
     raft_group_advance(g);

@@ -10,7 +10,7 @@ allowed=(
     # Credentials are issued outside the cluster, and some are needed to reach it.
     'rpc/security' 'security/(keyring|oauth)' 'session/login/login' 'bucket/(credentials|s3_store|file_store)'
     'service/admin/clients'         # The time of a connection is only shown, and may precede the cluster time.
-    'storage/log/log_append'        # Rolling a segment deletes nothing.
+    'storage/log/log_(append|open)' # Rolling a segment deletes nothing.
     'partition/cleaner/leader'      # It only finds segments that are due to roll. The minimum lag is in cluster time.
     'cluster/metadata/metadata_log' # No rule reads the timestamps of its batches.
 )

@@ -184,7 +184,8 @@ void catchup_journal_durable(struct raft_group *g)
 
 /* ---- fetching ---- */
 
-static pull_cb on_response;
+static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
+                        const struct slice *payload);
 
 static void request(struct catchup *u)
 {
@@ -396,7 +397,7 @@ static void retry_later(struct catchup *u)
     end_chunk(u, 0);
 }
 
-static void on_response(struct pull *pull, const Flotilla__CatchupResponse *response,
+static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
                         const struct slice *payload)
 {
     struct catchup *u = container_of(pull, struct catchup, pull);

@@ -29,7 +29,7 @@ struct catchup {
     struct raft_group *group;
     struct message install; /* The newest InstallSnapshot, which is delivered at the end. */
     uint32_t from;
-    struct pull pull;
+    struct peer_pull pull;
     uint64_t next;                 /* The next index to request. */
     uint64_t bytes;                /* Bytes fetched so far. */
     struct log_cleaning source;    /* The leader's progress of compaction, from its last response. */

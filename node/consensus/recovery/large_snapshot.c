@@ -87,7 +87,7 @@ struct slice large_snapshot_read(struct raft_group *g, uint32_t peer, const Flot
 /* ---- the receiver ---- */
 
 struct snapshot_fetch {
-    struct pull pull;
+    struct peer_pull pull;
     struct raft_group *group;
     struct message install;
     struct bytes record; /* It grows with the chunks, so a forged size allocates nothing. */
@@ -106,7 +106,8 @@ static void end_fetch(struct raft_group *g)
     free(f);
 }
 
-static pull_cb on_chunk;
+static void on_chunk(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
+                     const struct slice *payload);
 
 static void request_chunk(struct snapshot_fetch *f)
 {
@@ -118,7 +119,8 @@ static void request_chunk(struct snapshot_fetch *f)
         end_fetch(f->group);
 }
 
-static void on_chunk(struct pull *pull, const Flotilla__CatchupResponse *response, const struct slice *chunk)
+static void on_chunk(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
+                     const struct slice *chunk)
 {
     struct snapshot_fetch *f = container_of(pull, struct snapshot_fetch, pull);
     struct raft_group *g = f->group;

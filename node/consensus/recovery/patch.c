@@ -8,7 +8,7 @@
 enum { TIMEOUT_MS = 1000 }; /* Readers wait for it. */
 
 struct patch_fetch {
-    struct pull pull;
+    struct peer_pull pull;
     struct raft_group *group;
     uint64_t from_index, to_index;
     size_t size;
@@ -25,15 +25,16 @@ static void end_fetch(struct raft_group *g)
     g->patch = NULL;
 }
 
-void patch_fetch_abandon(struct raft_group *g)
+void patch_fetch_abort(struct raft_group *g)
 {
     if (g->patch == NULL)
         return;
     end_fetch(g);
-    log_patch_abandon(g->log);
+    log_patch_abort(g->log);
 }
 
-static pull_cb on_response;
+static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
+                        const struct slice *payload);
 
 static bool request(struct patch_fetch *f, uint64_t from_index)
 {
@@ -58,7 +59,7 @@ static bool ask_next_member(struct patch_fetch *f)
     return false;
 }
 
-static void on_response(struct pull *pull, const Flotilla__CatchupResponse *response,
+static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
                         const struct slice *chunk)
 {
     struct patch_fetch *f = container_of(pull, struct patch_fetch, pull);
@@ -76,7 +77,7 @@ static void on_response(struct pull *pull, const Flotilla__CatchupResponse *resp
         }
     }
     if (!ask_next_member(f))
-        patch_fetch_abandon(g);
+        patch_fetch_abort(g);
 }
 
 bool patch_fetch_start(void *group, uint64_t from_index, uint64_t to_index, size_t size)

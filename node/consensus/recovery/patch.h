@@ -8,6 +8,6 @@
 
 /* Implements log_options.needs_patch. */
 bool patch_fetch_start(void *group, uint64_t from_index, uint64_t to_index, size_t size);
-void patch_fetch_abandon(struct raft_group *g); /* Has no effect without a fetch. */
+void patch_fetch_abort(struct raft_group *g); /* Has no effect without a fetch. */
 
 #endif

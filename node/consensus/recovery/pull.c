@@ -13,15 +13,15 @@ size_t pull_chunk_bytes(const struct consensus *c)
 
 static void on_timeout(struct env_timer *timer)
 {
-    struct pull *pull = container_of(timer, struct pull, timer);
+    struct peer_pull *pull = container_of(timer, struct peer_pull, timer);
     Flotilla__CatchupResponse response = FLOTILLA__CATCHUP_RESPONSE__INIT;
     response.error = ERR_TIMED_OUT;
     list_remove(&pull->node);
     pull->cb(pull, &response, &(struct slice){0});
 }
 
-int pull_start(struct consensus *c, struct pull *pull, uint32_t peer, const Flotilla__CatchupRequest *request,
-               uint64_t timeout_ms, pull_cb *cb)
+int pull_start(struct consensus *c, struct peer_pull *pull, uint32_t peer,
+               const Flotilla__CatchupRequest *request, uint64_t timeout_ms, pull_cb *cb)
 {
     pull->peer = peer;
     pull->correlation = ++c->next_correlation;
@@ -36,7 +36,7 @@ int pull_start(struct consensus *c, struct pull *pull, uint32_t peer, const Flot
     return 0;
 }
 
-void pull_stop(struct consensus *c, struct pull *pull)
+void pull_stop(struct consensus *c, struct peer_pull *pull)
 {
     if (!env_timer_running(&pull->timer))
         return;
@@ -49,7 +49,7 @@ void pull_receive_response(struct consensus *c, uint32_t from, const struct fram
     Flotilla__CatchupResponse *response = flotilla__catchup_response__unpack(
         arena_allocator(&c->arena), frame->head.header_length, frame->header);
     LIST_FOR_EACH (node, &c->pulls) {
-        struct pull *pull = LIST_ITEM(node, struct pull, node);
+        struct peer_pull *pull = LIST_ITEM(node, struct peer_pull, node);
         if (response != NULL && pull->correlation == frame->head.correlation && pull->peer == from) {
             pull_stop(c, pull);
             pull->cb(pull, response, &frame->payload);

@@ -5,13 +5,13 @@
 
 #include "node/consensus/consensus_internal.h"
 
-struct pull;
+struct peer_pull;
 /* The arguments are valid during the call. Without a response from the peer, the error is ERR_TIMED_OUT. */
-typedef void pull_cb(struct pull *pull, const Flotilla__CatchupResponse *response,
+typedef void pull_cb(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
                      const struct slice *payload);
 
 /* All zeros is an idle pull. The fields are private. */
-struct pull {
+struct peer_pull {
     struct list node; /* Link in consensus.pulls. */
     uint32_t peer;
     uint64_t correlation;
@@ -20,9 +20,9 @@ struct pull {
 };
 
 /* Sends the request. Returns 0 if `cb` will be called, or an error if the peer is not reachable. */
-int pull_start(struct consensus *c, struct pull *pull, uint32_t peer, const Flotilla__CatchupRequest *request,
-               uint64_t timeout_ms, pull_cb *cb);
-void pull_stop(struct consensus *c, struct pull *pull); /* Cancels a pending callback. */
+int pull_start(struct consensus *c, struct peer_pull *pull, uint32_t peer,
+               const Flotilla__CatchupRequest *request, uint64_t timeout_ms, pull_cb *cb);
+void pull_stop(struct consensus *c, struct peer_pull *pull); /* Cancels a pending callback. */
 void pull_receive_response(struct consensus *c, uint32_t from, const struct frame *frame);
 size_t pull_chunk_bytes(const struct consensus *c); /* Returns the usual `max_bytes` of a request. */
 

@@ -74,7 +74,7 @@ static void finish(struct log_patch *p, int status)
     log_read_ended(log);
 }
 
-void log_patch_abandon(struct log *log)
+void log_patch_abort(struct log *log)
 {
     finish(log->patch, ERR_CORRUPT);
 }
@@ -150,7 +150,7 @@ bool log_patch_offer(struct log *log, const void *batches, size_t size)
     if (!fills_span(p, batches, size))
         return false;
     if (is_outdated(p) || log->status != 0) {
-        log_patch_abandon(log);
+        log_patch_abort(log);
         return true;
     }
     p->batches = slice_copy(batches, size);

@@ -92,7 +92,7 @@ static void test_pending_patch_delays_no_other_read_or_append(void **state)
     fixture_sync(f);
     assert_int_equal(fixture_read(f, &other, 3, INT64_MAX, 1), 0);
     helper_read_close(&other);
-    log_patch_abandon(f->log);
+    log_patch_abort(f->log);
     expect_read(f, ERR_CORRUPT);
 }
 
