@@ -96,7 +96,7 @@ static int explain(struct produce_req *req, const struct batch_header *header, i
         reason =
             "the coordinator did not respond, or the marker of the previous transaction is missing; retry";
     else if (status == ERR_TOO_LARGE)
-        reason = "the transaction has too many partitions; abort it";
+        reason = "the transaction has too many partitions (limit transaction_partitions); abort it";
     if (status == ERR_TOO_MANY_TRANSACTIONS) {
         reason = "max-open-transactions or their share of memory-bytes is reached; end some, or raise that";
         status = ERR_TRANSACTION_UNVERIFIED; /* The producer backs off. */

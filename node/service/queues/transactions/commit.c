@@ -274,6 +274,8 @@ static void on_prepared(struct log_request *req, const Flotilla__QueueResult *re
     if (result->error == ERR_LEASE_LOST)
         fail(a->commit, ERR_LEASE_LOST,
              "an acknowledged message has returned to its queue before the commit");
+    else if (result->error == ERR_TOO_LARGE) /* The limit is no fault of the acknowledged messages. */
+        fail(a->commit, ERR_LIMIT_REACHED, "the limit transaction_partitions is reached; commit more often");
     else if (result->error != 0 && result->error != ERR_UNKNOWN_QUEUE)
         fail(a->commit, result->error, log_result_text(result));
     finish_acknowledgements(a);

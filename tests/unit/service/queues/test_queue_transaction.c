@@ -404,6 +404,17 @@ static void test_commit_at_a_limit_of_the_coordinator_names_it(void **state)
     assert_non_null(strstr(error, "max-transactional-ids"));
     override_limit(LIMIT_TRANSACTION_TABLE_BYTES, 0);
     assert_true(commit_two_messages() == 0 && ready(f.queue_id) == 2);
+
+    uint64_t other = visitor_declare(client, "other", "");
+    test_publish(p, "other", 1);
+    test_consume(r, client, f.queue_id, 10);
+    test_consume(second, client, other, 10);
+    test_receiver_expect(r, 2);
+    test_receiver_expect(second, 1);
+    override_limit(LIMIT_TRANSACTION_PARTITIONS, 1);
+    acknowledge(0);
+    assert_int_equal(queue_transaction_settle(t, second->receiver, second->messages[0].ref, OUTCOME_DONE), 0);
+    assert_int_equal(commit(), ERR_LIMIT_REACHED);
 }
 
 static void on_initialized(struct transaction_req *req, int status)
