@@ -131,10 +131,10 @@ static const struct command_type command_types[] = {
     /* The cluster as a whole. */
     ROW(PAUSE_BALANCER) = {COMMAND_PLAIN, command_pause_balancer, .demand = SPACE_EXEMPT, .in_any_role = true,
                            .is_serialized = true, .describe = describe_pause_balancer},
-    ROW(ALLOCATE_PRODUCER_IDS) = {COMMAND_PLAIN, command_allocate_producer_ids, .demand = SPACE_EXEMPT,
-                                  .in_any_role = true, .is_unlogged = true},
-    ROW(ANNOUNCE_CUT) = {COMMAND_PLAIN, command_announce_cut, .demand = SPACE_EXEMPT, .in_any_role = true,
-                         .keeps_version = true, .is_unlogged = true},
+    ROW(ALLOCATE_PRODUCER_IDS) = {COMMAND_PLAIN, command_allocate_producer_ids, .is_routine = true,
+                                  .demand = SPACE_EXEMPT, .in_any_role = true, .is_unlogged = true},
+    ROW(ANNOUNCE_CUT) = {COMMAND_PLAIN, command_announce_cut, .is_routine = true, .demand = SPACE_EXEMPT,
+                         .in_any_role = true, .keeps_version = true, .is_unlogged = true},
     ROW(SET_ARCHIVE) = {COMMAND_PLAIN, command_set_archive, .demand = SPACE_EXEMPT, .in_any_role = true},
     ROW(RAISE_FEATURE_LEVEL) = {COMMAND_PLANNED, command_raise_feature_level, .demand = SPACE_EXEMPT,
                                 .in_any_role = true},
@@ -377,7 +377,7 @@ int metadata_apply(struct metadata *m, const void *packed, size_t size)
                                                       : apply_command(m, entry->command, false);
     if (rc == 0 && (entry->batch != NULL || !command_type_of(entry->command)->keeps_version)) {
         m->version++;
-        if (entry->batch == NULL)
+        if (entry->batch == NULL && !command_type_of(entry->command)->is_routine)
             m->version_without_queues = m->version;
     }
     flotilla__metadata_entry__free_unpacked(entry, NULL);

@@ -72,6 +72,7 @@ struct command_type {
     /* The command is frequent, and only the controller reads its effect. It does not raise metadata_version,
      * which would make every node check all its topics. */
     bool keeps_version;
+    bool is_routine;    /* It is frequent, and does not advance metadata_version_without_queues. */
     bool is_serialized; /* The controller commits it only while no placement is in flight. */
     bool is_repeatable; /* For COMMAND_ACCESS: its id is not remembered. */
     /* The controller logs the name of a submitted command, unless it is batched or has one of these two. */

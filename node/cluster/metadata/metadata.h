@@ -173,8 +173,9 @@ void metadata_swap(struct metadata *a, struct metadata *b);
 
 /* Returns a counter that increases with every applied change. Compare it to detect changes cheaply. */
 uint64_t metadata_version(const struct metadata *m);
-/* Works like metadata_version, but ignores the commands that change only queues, exchanges and bindings,
- * which can be frequent. Caches of topics, nodes and ACLs use it. It may differ between nodes. */
+/* Works like metadata_version, but ignores the commands that change only queues, exchanges, bindings,
+ * producer ids or cuts, which can be frequent. Caches of topics, nodes and ACLs use it. It may differ between
+ * nodes. */
 uint64_t metadata_version_without_queues(const struct metadata *m);
 /* Returns the cluster's feature level (base/feature_level.h), which never decreases. */
 uint32_t metadata_feature_level(const struct metadata *m);

@@ -495,6 +495,7 @@ static void test_producer_id_blocks_do_not_overlap(void **state)
     assert_int_equal(allocate(m, 1000), 0);
     assert_int_equal(allocate(m, 1000), 0);
     assert_int_equal(metadata_next_producer_id(m), 2000);
+    assert_true(metadata_version_without_queues(m) < metadata_version(m));
     assert_int_equal(allocate(m, 0), ERR_INVALID_ARGUMENT);
     assert_int_equal(allocate(m, UINT32_MAX), ERR_INVALID_ARGUMENT);
     struct metadata *copy = restored_copy(m);
