@@ -154,12 +154,14 @@ static void plan_before_snapshot(struct libraft *lr, struct load_plan *plan)
 }
 
 /* Returns the first index to load. About a quarter of the memory budget goes to entries before the snapshot,
- * so that a follower that lags slightly needs no catch-up. */
+ * so that a follower that lags slightly needs no catch-up. These reads block the loop, so a node with many
+ * replicas makes them only for the first ones. */
 static uint64_t tail_start(const struct libraft *lr, uint64_t snapshot_index)
 {
+    enum { ALL_TAILS_BYTES = 32 << 20 };
     uint64_t first = log_first_index(lr->group->log);
     uint64_t count = log_last_index(lr->group->log) - first + 1;
-    if (count == 0)
+    if (count == 0 || lr->consensus->entry_bytes > ALL_TAILS_BYTES)
         return snapshot_index + 1;
     uint64_t average = log_size_bytes(lr->group->log) / count + 1;
     uint64_t tail = entry_memory_budget(lr) / 4 / average;

@@ -29,11 +29,8 @@ static int tail_find_garbage(struct env_file *file, uint64_t from, uint64_t size
     unsigned char *chunk = memory_alloc(CHUNK);
     int status = 0;
 
-    /* Preallocated space counts as data while the kernel's read-ahead has it cached. */
-    if (size > from + CHUNK)
-        env_file_drop_cache(file, from + CHUNK, size - from - CHUNK);
-    for (uint64_t at = from; (at = env_file_next_data(file, at)) < size;) {
-        ssize_t n = env_file_read(file, chunk, CHUNK, at);
+    for (uint64_t at = from; at < size;) {
+        ssize_t n = env_file_read(file, chunk, CHUNK - at % CHUNK, at);
         if (n <= 0) {
             status = (int)n;
             break;
@@ -42,6 +39,11 @@ static int tail_find_garbage(struct env_file *file, uint64_t from, uint64_t size
         if (used > 0)
             tail->garbage = at + used - from;
         at += (uint64_t)n;
+        if (used == 0 && at < size) {
+            /* Preallocated space counts as data while the kernel's read-ahead has it cached. */
+            env_file_drop_cache(file, at, ENV_TO_THE_END);
+            at = env_file_next_data(file, at);
+        }
     }
     free(chunk);
     return status;
