@@ -47,7 +47,7 @@ struct id_index {
     struct env_task task;
     struct env_timer tick;
     struct job job;
-    bool is_busy, is_listed, has_listing_failed, leads, may_carry, searched_last;
+    bool is_busy, is_listed, has_listing_failed, leads, may_carry, searched_last, is_rebuilding;
     uint64_t carried_index; /* The entry whose copy was last proposed in this term. */
 };
 
@@ -494,13 +494,20 @@ static void on_searched(struct id_index *x, int status)
     }
 }
 
-/* Executes or fails all waiting searches, unless a few more jobs will complete the index. */
-static bool start_search(struct id_index *x)
+/* Counts the chunks without a run, but stops above AWAITED_CHUNKS_MAX. */
+static unsigned count_missing(const struct id_index *x)
 {
     unsigned missing = 0;
     for (uint64_t n = next_unindexed(x, 0);
          missing <= AWAITED_CHUNKS_MAX && recent_ids_chunk(x->ids, n) != NULL; n = next_unindexed(x, n + 1))
         missing++;
+    return missing;
+}
+
+/* Executes or fails all waiting searches, unless a few more jobs will complete the index. */
+static bool start_search(struct id_index *x)
+{
+    unsigned missing = count_missing(x);
     bool waits = missing > 0 && missing <= AWAITED_CHUNKS_MAX && x->build_from == 0 && x->is_listed;
     if (waits || list_empty(&x->waiting))
         return false;
@@ -531,6 +538,14 @@ void id_index_search(struct id_index *x, struct id_search *search, void (*cb)(st
 
 /* ---- life cycle ---- */
 
+/* Leadership does not return to a replica whose searches would fail. */
+static void report_rebuilding(struct id_index *x, bool is_rebuilding)
+{
+    if (is_rebuilding != x->is_rebuilding)
+        x->log->ops->count_loading(x->log, is_rebuilding ? 1 : -1);
+    x->is_rebuilding = is_rebuilding;
+}
+
 static bool start_maintenance(struct id_index *x)
 {
     x->searched_last = false;
@@ -542,6 +557,7 @@ static void on_step(struct env_task *task)
     struct id_index *x = container_of(task, struct id_index, task);
     if (x->is_busy)
         return;
+    report_rebuilding(x, count_missing(x) > AWAITED_CHUNKS_MAX);
     if (!x->log->ops->ref(x->log))
         tick_later(x);
     else if (!x->is_listed && !x->has_listing_failed)
@@ -579,6 +595,7 @@ void id_index_destroy(struct id_index *x)
     env_task_stop(x->log->env, &x->task);
     env_timer_stop(x->log->env, &x->tick);
     ASSERT(!x->is_busy);
+    report_rebuilding(x, false);
     bytes_close(&x->runs);
     bytes_close(&x->obsolete);
     free(x->directory.path);

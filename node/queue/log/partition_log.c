@@ -224,6 +224,11 @@ static void op_unref(struct queue_log *log)
     partition_unref(partition_of(log));
 }
 
+static void op_count_loading(struct queue_log *log, int change)
+{
+    consensus_count_loading(partition_consensus(partition_of(log)), log->id, change);
+}
+
 struct entry_read {
     struct log_range_req req;
     queue_entry_cb *cb;
@@ -457,6 +462,7 @@ static const struct queue_log_ops ops = {
     .resume_append = op_resume_append,
     .ref = op_ref,
     .unref = op_unref,
+    .count_loading = op_count_loading,
     .read_entry = op_read_entry,
     .carry_below = op_carry_below,
     .join = op_join,

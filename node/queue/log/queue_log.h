@@ -145,10 +145,11 @@ struct queue_log_ops {
     int64_t (*paused_ms)(const struct queue_log *log);     /* Returns cluster_paused_ms. May be NULL. */
     int64_t (*age_margin_ms)(const struct queue_log *log); /* See partition_age_margin_ms. May be NULL. */
 
-    /* Only a log with files has these five. */
+    /* Only a log with files has these six. */
     /* Keeps the replica from being destroyed and erased until `unref`. Returns false unless it is running. */
     bool (*ref)(struct queue_log *log);
     void (*unref)(struct queue_log *log);
+    void (*count_loading)(struct queue_log *log, int change); /* Works like consensus_count_loading. */
     /* Reads a kept entry. `cb` runs exactly once, possibly inside this call. */
     void (*read_entry)(struct queue_log *log, uint64_t index, queue_entry_cb *cb, void *data);
     uint64_t (*carry_below)(struct queue_log *log); /* Works like partition_carry_below. */

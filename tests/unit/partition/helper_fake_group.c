@@ -293,6 +293,11 @@ int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
     return 0;
 }
 
+void consensus_count_loading(struct consensus *c, uint64_t raft_group_id, int change)
+{
+    (void)c, (void)raft_group_id, (void)change;
+}
+
 int64_t raft_group_trim(struct raft_group *group, int64_t offset)
 {
     struct fake_group *g = of_group(group);

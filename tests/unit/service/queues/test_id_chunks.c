@@ -187,6 +187,20 @@ static void test_corrupt_index_fails_only_messages_with_ids_until_it_is_rebuilt(
     publish_all(true);
 }
 
+static void test_replica_reports_that_it_is_loading_during_a_rebuild(void **state)
+{
+    (void)state;
+    const struct consensus *peer = partition_consensus(replica(f->follower));
+    uint64_t id = partition_group_id(replica(f->leader));
+    publish_all(false);
+    router_fixture_run(f, 1000);
+    count_runs(f->leader, true);
+    sim_disk_latency(cluster->hosts[f->leader], 50000000, 50000000);
+    publish_id(0);
+    AWAIT(consensus_peer_is_loading(peer, f->leader + 1, id));
+    AWAIT(!consensus_peer_is_loading(peer, f->leader + 1, id));
+}
+
 static void test_compaction_keeps_the_chunks(void **state)
 {
     (void)state;
@@ -296,6 +310,7 @@ int main(void)
         TEST(test_ids_outlast_their_segments_and_reach_a_replica_by_snapshot),
         TEST(test_runs_are_merged_and_expire_on_every_replica),
         TEST(test_corrupt_index_fails_only_messages_with_ids_until_it_is_rebuilt),
+        TEST(test_replica_reports_that_it_is_loading_during_a_rebuild),
         TEST(test_compaction_keeps_the_chunks),
         TEST(test_full_disks_free_the_segments_behind_chunks),
         TEST(test_leader_restores_deleted_entries_from_its_index),
