@@ -171,6 +171,7 @@ struct queue_batches {
     struct list waiting; /* The changes that are not in a batch yet. */
     struct fair_pool waiting_bytes;
     struct list rejected;           /* The changes that only await their callback. */
+    struct env_timer rejection_timer;
     struct list refreshing;         /* The committed changes of policies whose virtual host is still stale. */
     struct env_timer refresh_timer; /* Runs between two slices of the refresh. */
     struct queue_batch *batch;      /* The batch in flight, or NULL. */

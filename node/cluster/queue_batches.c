@@ -20,6 +20,7 @@
 enum {
     BATCH_BYTES_MAX = 1 << 20,
     BATCH_STEPS_MAX = 4 * POLICY_SLICE_STEPS, /* Limit on matching the names of a batch with the policies. */
+    REJECTION_DELAY_MS = 10,     /* A caller that retries from its callback would otherwise spin. */
     CHANGE_OVERHEAD_BYTES = 256, /* The memory that a change needs in addition to its encoded size. */
 };
 
@@ -107,6 +108,11 @@ static void complete_rejected(struct cluster *c)
     list_move(&c->queues.rejected, &rejected);
     while (!list_empty(&rejected))
         complete(c, first_change(&rejected), NULL);
+}
+
+static void on_rejections_due(struct env_timer *timer)
+{
+    complete_rejected(container_of(timer, struct cluster, queues.rejection_timer));
 }
 
 static void set_status(struct queue_batch *b, int status)
@@ -228,7 +234,6 @@ static void send_batch(struct cluster *c)
 
 void queue_batches_step(struct cluster *c)
 {
-    complete_rejected(c);
     complete_refreshed(c, env_now_ns(c->env));
     if (c->queues.batch != NULL)
         check_batch(c->queues.batch);
@@ -262,6 +267,9 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
 
     if (op->status != 0) {
         list_push(&c->queues.rejected, &change->node);
+        if (!env_timer_running(&c->queues.rejection_timer))
+            env_timer_start(c->env, &c->queues.rejection_timer, REJECTION_DELAY_MS * NS_PER_MS,
+                            on_rejections_due);
     } else {
         change->record = definition_copy(&record->base);
         change->deadline_ns = env_now_ns(c->env) + OPERATION_TIMEOUT_MS * NS_PER_MS;
@@ -290,4 +298,5 @@ void queue_batches_close(struct cluster *c)
     complete_refreshed(c, UINT64_MAX);
     complete_rejected(c);
     fail_waiting(c, UINT64_MAX, ERR_SHUTTING_DOWN);
+    env_timer_stop(c->env, &c->queues.rejection_timer);
 }

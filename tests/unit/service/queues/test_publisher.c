@@ -1,5 +1,6 @@
 /* Tests publishers and reply addresses on three simulated nodes. */
 #include "node/env/env_ops.h"
+#include "node/env/limit_usage.h"
 #include "node/env/work/pace.h"
 #include "node/monitor/monitor.h"
 #include "node/partition/internal.h"
@@ -437,6 +438,25 @@ static void test_publish_on_full_disk_waits_or_fails(void **state)
     assert_int_equal(ready(f.queue_id), p->sent - 2 + 2);
 }
 
+static void test_inbox_at_limit_on_definitions_is_retried_with_pauses(void **state)
+{
+    enum { QUEUES = 4 };
+    static const char *const names[QUEUES] = {"a", "b", "c", "d"};
+    (void)state;
+    create_test_topic(1);
+    for (unsigned i = 0; i < QUEUES; i++) {
+        visitor_declare(&f.at[0], names[i], "topic=t");
+        test_publisher_open(&f.publishers[i], &f.at[0], (struct publisher_options){0});
+    }
+    struct env *env = local_nodes_env(cluster, 0);
+    limit_override(env, LIMIT_DEFINITION_BYTES, 1);
+    for (unsigned i = 0; i < QUEUES; i++)
+        test_publish(&f.publishers[i], names[i], 1);
+    for (unsigned i = 0; i < QUEUES; i++)
+        test_publisher_confirm(&f.publishers[i]);
+    assert_in_range(*limit_hits(env, LIMIT_DEFINITION_BYTES), 1, 100);
+}
+
 static int rejection;
 
 static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size, char *message,
@@ -651,6 +671,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_publish_to_deleted_queue_succeeds, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_that_leader_keeps_rejecting_gets_the_reason, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_inbox_at_limit_on_definitions_is_retried_with_pauses, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_after_timeout_continues_without_duplicates, set_up,
                                         router_fixture_tear_down),
