@@ -190,34 +190,19 @@ static void request_history(struct monitor *m)
 
 /* ---- reports ---- */
 
-struct queue_tally {
-    const struct metadata *metadata;
-    uint64_t partitions;
-};
-
-static void count_queue_partitions(void *data, const struct queue_meta *q)
-{
-    struct queue_tally *tally = data;
-    if (q->storage != QUEUE_TRANSIENT && q->storage != QUEUE_STREAM)
-        tally->partitions +=
-            queue_partition_count(tally->metadata, q) + (q->inbox != NULL ? q->inbox->partition_count : 0);
-}
-
 /* Subtracts all that the contributions must cover from this node's contribution; see SAMPLE_COVERED_NODES. */
 static void subtract_totals(const struct service *s, struct sample *contribution)
 {
-    struct queue_tally tally = {view_metadata(s), 0};
-    const struct topic_meta *offsets = metadata_topic(tally.metadata, OFFSETS_TOPIC);
+    const struct topic_meta *offsets = metadata_topic(view_metadata(s), OFFSETS_TOPIC);
     /* A node that was down during the whole interval had no traffic. */
     for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++)
         contribution->values[SAMPLE_COVERED_NODES] -=
             !view_node_is_down(s, cluster_peer_at(s->cluster, i).id, HISTORY_INTERVAL_MS * NS_PER_MS);
-    metadata_each_queue(tally.metadata, count_queue_partitions, &tally);
     uint64_t coordinators = offsets != NULL ? offsets->partition_count : 0;
     /* Without the metadata, the totals are unknown, and no sum may match them. */
     contribution->values[SAMPLE_COVERED_COORDINATORS] -= view_is_loaded(s) ? coordinators : UINT32_MAX;
     contribution->values[SAMPLE_COVERED_QUEUE_PARTITIONS] -=
-        view_is_loaded(s) ? tally.partitions : UINT32_MAX;
+        view_is_loaded(s) ? metadata_queue_partitions(view_metadata(s)) : UINT32_MAX;
 }
 
 static int accept_report(struct monitor *m, uint32_t node_id, const void *packed, size_t size)

@@ -297,6 +297,7 @@ void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
         add_group(m, topic, partition);
     }
     m->partition_count += count;
+    m->queues.private_partitions += meta->queue_id != 0 ? count : 0;
 }
 
 static int compare_change_number(const void *key, const void *item)
@@ -411,6 +412,7 @@ void tables_remove_topic(struct metadata *m, struct topic_entry *topic)
         tables_end_move(m, &topic->meta.partitions[i]);
     }
     m->partition_count -= topic->meta.partition_count;
+    m->queues.private_partitions -= topic->meta.queue_id != 0 ? topic->meta.partition_count : 0;
     HASH_DELETE(by_id, m->topics_by_id, topic);
     topic_destroy(topic);
     m->deleted = m->version + 1;

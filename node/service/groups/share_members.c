@@ -165,7 +165,7 @@ static void add_group_of_queue(void *data, const struct queue_meta *q)
 void share_members_each_group(struct share_members *t, void (*each)(void *data, const struct share_group *g),
                               void *data)
 {
-    metadata_each_queue_of_vhost(view_metadata(t->service), VHOST_DEFAULT, add_group_of_queue, t);
+    metadata_each_attached_queue(view_metadata(t->service), add_group_of_queue, t);
     metadata_each_configured_group(view_metadata(t->service), add_local_group, t);
     for (size_t i = 0; i < t->groups.count; i++) {
         const struct share_group *g = t->groups.items[i];

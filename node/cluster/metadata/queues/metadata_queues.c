@@ -132,6 +132,20 @@ void metadata_each_queue(const struct metadata *m, void (*each)(void *data, cons
     each_queue(&m->queues.queues, each, data);
 }
 
+void metadata_each_attached_queue(const struct metadata *m,
+                                  void (*each)(void *data, const struct queue_meta *q), void *data)
+{
+    each_queue(&m->queues.attached, each, data);
+}
+
+size_t metadata_queue_partitions(const struct metadata *m)
+{
+    size_t count = m->queues.private_partitions;
+    for (size_t i = 0; i < m->queues.attached.count; i++)
+        count += queue_partition_count(m, m->queues.attached.items[i]);
+    return count;
+}
+
 void metadata_each_queue_with_job(const struct metadata *m,
                                   void (*each)(void *data, const struct queue_meta *q), void *data)
 {

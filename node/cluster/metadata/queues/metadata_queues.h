@@ -99,6 +99,10 @@ uint64_t metadata_last_queue_id(const struct metadata *m);
 /* Calls `each` for every queue, in id order. */
 void metadata_each_queue(const struct metadata *m, void (*each)(void *data, const struct queue_meta *q),
                          void *data);
+void metadata_each_attached_queue(const struct metadata *m,
+                                  void (*each)(void *data, const struct queue_meta *q), void *data);
+/* Returns the sum of the partitions and inboxes of all replicated queues, without streams. */
+size_t metadata_queue_partitions(const struct metadata *m);
 /* Visits those that background jobs watch: with a webhook, a secret, require-encryption or a move task. */
 void metadata_each_queue_with_job(const struct metadata *m,
                                   void (*each)(void *data, const struct queue_meta *q), void *data);

@@ -537,6 +537,8 @@ int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
         q->meta.storage = settings.is_stream ? QUEUE_STREAM : is_public ? QUEUE_ATTACHED : QUEUE_OWN_TOPIC;
         memcpy(q->meta.topic_id, topic->meta.id, TOPIC_ID_SIZE);
         sorted_set_insert(&topic->queues, &q->meta.id, compare_queue_id, q);
+        if (q->meta.storage == QUEUE_ATTACHED)
+            sorted_set_insert(&t->attached, &q->meta.id, compare_queue_id, q);
     }
     if (stream_owns_topic(&q->meta)) {
         sorted_set_insert(&q->vhost->streams, q->meta.name, compare_queue_name, q);
@@ -597,6 +599,7 @@ void tables_remove_queue(struct metadata *m, struct queue_entry *queue, const Fl
     } else {
         struct topic_entry *topic = tables_topic_by_id(m, queue->meta.topic_id, TOPIC_ID_SIZE);
         sorted_set_remove(&topic->queues, &queue->meta.id, compare_queue_id);
+        sorted_set_remove(&t->attached, &queue->meta.id, compare_queue_id);
         if (queue->meta.storage == QUEUE_OWN_TOPIC)
             tables_remove_topic(m, topic);
     }
@@ -685,6 +688,7 @@ void queue_tables_close(struct queue_tables *t)
     sorted_set_clear(&t->vhosts, vhost_destroy);
     sorted_set_clear(&t->queues, queue_destroy);
     sorted_set_clear(&t->transient, NULL);
+    sorted_set_clear(&t->attached, NULL);
     sorted_set_clear(&t->with_jobs, NULL);
     free(t->changes.ring);
     sorted_set_clear(&t->groups, definition_free);

@@ -106,6 +106,8 @@ struct queue_tables {
     struct sorted_set vhosts;    /* By name. */
     struct sorted_set queues;    /* By id. */
     struct sorted_set with_jobs; /* By id; see metadata_each_queue_with_job. */
+    struct sorted_set attached;  /* By id. */
+    size_t private_partitions;   /* Of the queues' own topics and inboxes. */
     struct sorted_set transient; /* The transient queues, by owner and id. */
     struct sorted_set groups;    /* Flotilla__GroupSettingsRecord, by name. */
     struct sorted_set saved_cursors; /* Flotilla__SavedCursor; see saved_cursors.h. */
