@@ -27,9 +27,11 @@ static int open_file(const struct pager_job *job, const char *name, int flags, s
 
 /* ---- pages ---- */
 
+/* Adjacent slots would leave a hole after each new page, and so cost an extent and a disk write for each. */
 static uint64_t job_page_position(const struct job_page *page, size_t page_size)
 {
-    return (2 * (uint64_t)page->number + (page->place & PLACE_SLOT)) * page_size;
+    const uint64_t group_pages = UINT64_C(1) << (63 - __builtin_clzll((uint64_t)page->number + 1));
+    return (page->number + group_pages - 1 + (page->place & PLACE_SLOT) * group_pages) * page_size;
 }
 
 static uint32_t page_crc(const struct job_page *page, size_t page_size)
