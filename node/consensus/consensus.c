@@ -213,11 +213,17 @@ bool consensus_peer_is_loading(const struct consensus *c, uint32_t node_id, uint
     return (rpc_peer_status(c->rpc, node_id).loading_groups >> raft_group_id % 64 & 1) != 0;
 }
 
-bool consensus_disk_is_full(const struct consensus *c)
+/* Every ping asks, so while thousands of Raft groups are awake, a negative result is reused for a while. */
+bool consensus_disk_is_full(struct consensus *c)
 {
-    for (size_t i = 0; i < c->ticks.count; i++)
-        if (raft_group_disk_is_full(c->ticks.ticks[i].group))
-            return true;
+    enum { GROUPS_PER_STEP = 1000, STEP_MS = 100 };
+    uint64_t now_ms = env_now_ms(c->options.env);
+    if (now_ms >= c->has_space_until_ms) {
+        for (size_t i = 0; i < c->ticks.count; i++)
+            if (raft_group_disk_is_full(c->ticks.ticks[i].group))
+                return true;
+        c->has_space_until_ms = now_ms + c->ticks.count / GROUPS_PER_STEP * STEP_MS;
+    }
     return journal_waits_for_space(c->options.journal);
 }
 

@@ -91,7 +91,7 @@ void consensus_close(struct consensus *c, void (*closed)(void *data), void *data
 void consensus_journal_durable(struct consensus *c, uint64_t sequence);
 
 /* Returns true if the journal or the log of any replica on this node is waiting for free disk space. */
-bool consensus_disk_is_full(const struct consensus *c);
+bool consensus_disk_is_full(struct consensus *c);
 /* Reports that a replica has begun (1) or ceased (-1) to load state that it would need as the leader. */
 void consensus_count_loading(struct consensus *c, uint64_t raft_group_id, int change);
 /* Returns true if the peer has reported that for this Raft group, or for one that shares its bit. */

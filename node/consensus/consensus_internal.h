@@ -67,6 +67,7 @@ struct consensus {
     learner_rate_fn *learner_rate;
     void *learner_rate_data;
 
+    uint64_t has_space_until_ms; /* See consensus_disk_is_full. */
     struct leadership *leaders;
     struct id_map leaders_by_id; /* For lookups, which a health check makes for every partition. */
     struct list changed;

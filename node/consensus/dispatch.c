@@ -180,7 +180,7 @@ static void on_peer_removed(void *data, uint32_t node_id)
 
 static struct rpc_node_status node_status(void *data)
 {
-    const struct consensus *c = data;
+    struct consensus *c = data;
     struct env_disk_usage disk = disk_reserve_usage(c->options.reserve);
     return (struct rpc_node_status){.disk_is_full = consensus_disk_is_full(c),
                                     .disk_space = consensus_disk_space(c, c->options.node_id),

@@ -597,8 +597,22 @@ int leader_before_marker(struct leader *l, const struct marker *marker)
     return status != 0 ? status : has_effect;
 }
 
+/* The loss of a node must not cost a pass of each of thousands of unused queues. */
+static bool has_clients(const struct leader *l)
+{
+    for (size_t i = 0; i < l->queues.count; i++) {
+        const struct served_queue *q = l->queues.items[i];
+        if (q->holders->all.count > 0 || !list_empty(&q->takes) || !list_empty(&q->watches) ||
+            !list_empty(&q->requests))
+            return true;
+    }
+    return false;
+}
+
 void leader_link_reset(struct leader *l, uint32_t node_id)
 {
+    if (!has_clients(l))
+        return;
     for (size_t i = 0; i < l->queues.count; i++) {
         holders_link_reset(l->queues.items[i], node_id);
         takes_link_reset(l->queues.items[i], node_id);
@@ -609,6 +623,8 @@ void leader_link_reset(struct leader *l, uint32_t node_id)
 
 void leader_node_died(struct leader *l, uint32_t node_id)
 {
+    if (!has_clients(l))
+        return;
     read_clock(l);
     for (size_t i = 0; i < l->queues.count; i++)
         holders_node_died(l->queues.items[i], node_id);

@@ -581,9 +581,14 @@ static void on_sweep(struct env_timer *timer)
 
 /* ---- appenders ---- */
 
+static bool is_idle(struct log_client *c)
+{
+    return list_empty(&container_of(c, struct appender, client)->batches);
+}
+
 struct appender *appender_open(struct queue_router *r, uint64_t log_id, const struct transaction_claim *claim)
 {
-    static const struct log_client_callbacks callbacks = {.connected = on_connected};
+    static const struct log_client_callbacks callbacks = {.connected = on_connected, .is_idle = is_idle};
     struct appender *a = memory_zalloc(sizeof *a);
     a->transactional_id = claim->transactional_id;
     a->producer_id = claim->producer_id;
@@ -628,6 +633,8 @@ void appender_add_to(struct appender *a, const struct append_target *target, con
         now_ns - a->added_ns > EPOCH_IDLE_NS)
         start_epoch(a);
     a->added_ns = now_ns;
+    if (b == NULL)
+        log_client_resume(&a->client);
     /* A batch blocks or fails as a whole, so its messages must agree. */
     bool may_block = req->blocked != NULL;
     if (b == NULL || b->may_block != may_block || !has_room(b, target, size)) {

@@ -196,6 +196,8 @@ static void on_check(struct env_task *task)
 void log_client_retry(struct log_client *c)
 {
     disconnect(c);
+    if (c->callbacks->is_idle != NULL && c->callbacks->is_idle(c))
+        return;
     env_timer_start(c->router->env, &c->retry, c->backoff_ns, on_retry);
     c->backoff_ns += c->backoff_ns / 3;
     if (c->backoff_ns > BACKOFF_MAX_NS)
@@ -206,6 +208,12 @@ void log_client_reconnect(struct log_client *c)
 {
     disconnect(c);
     env_defer(c->router->env, &c->check, on_check);
+}
+
+void log_client_resume(struct log_client *c)
+{
+    if (!log_client_is_connected(c) && !env_timer_running(&c->retry))
+        log_client_reconnect(c);
 }
 
 void log_clients_leader_changed(struct queue_router *r, uint64_t log_id)

@@ -22,6 +22,8 @@ struct log_client_callbacks {
     /* May run from inside log_client_retry and log_client_reconnect, and must not close a client. May be
      * NULL. */
     void (*disconnected)(struct log_client *c);
+    /* Returns true if the client need not poll for a leader until log_client_resume. May be NULL. */
+    bool (*is_idle)(struct log_client *c);
 };
 
 struct log_client {
@@ -64,6 +66,8 @@ void log_client_close(struct log_client *c);
 /* These two end the connection. The next one starts after a back-off, or in this loop iteration. */
 void log_client_retry(struct log_client *c);
 void log_client_reconnect(struct log_client *c);
+/* Must be called when `is_idle` becomes false. */
+void log_client_resume(struct log_client *c);
 
 static inline bool log_client_is_connected(const struct log_client *c)
 {

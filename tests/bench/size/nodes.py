@@ -72,7 +72,7 @@ class Nodes:
         def is_in_sync():
             status = self.api("/cluster")
             return (sum(node["cores"] for node in status["nodes"] if node["alive"]) == len(self.ids) * self.cores
-                    and status["leaderless"] == status["under_replicated"] == 0)
+                    and status.get("leaderless") == status.get("under_replicated") == 0)
 
         wait_for(is_in_sync, "all replicas to be in sync")
 

@@ -607,7 +607,7 @@ uint32_t consensus_leader_of(const struct consensus *c, uint64_t group, uint64_t
     return c->is_up ? leader->node_id : 0;
 }
 
-bool consensus_disk_is_full(const struct consensus *c)
+bool consensus_disk_is_full(struct consensus *c)
 {
     return c->world->full_node == c->node_id;
 }

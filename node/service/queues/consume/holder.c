@@ -850,7 +850,8 @@ void holder_end(struct receiver_holder *h)
 
 struct receiver_holder *holder_create(struct holder_owner *owner, struct queue_log_ref log)
 {
-    static const struct log_client_callbacks callbacks = {on_connected, on_disconnected};
+    static const struct log_client_callbacks callbacks = {.connected = on_connected,
+                                                          .disconnected = on_disconnected};
     struct queue_router *r = owner->router;
     struct receiver_holder *h = memory_zalloc(sizeof *h);
     h->owner = owner;

@@ -81,7 +81,8 @@ static void on_disconnected(struct log_client *log)
 
 static void add_new_partitions(struct lease_client *c)
 {
-    static const struct log_client_callbacks callbacks = {on_connected, on_disconnected};
+    static const struct log_client_callbacks callbacks = {.connected = on_connected,
+                                                          .disconnected = on_disconnected};
     const struct metadata *m = router_metadata(c->router);
     const struct queue_meta *q = metadata_queue_by_id(m, c->queue_id);
     for (struct queue_log_ref log; queue_logs_add(&c->logs, m, q, &log);) {

@@ -51,6 +51,7 @@ static void test_figures_follow_an_active_queue_and_skip_most_idle_ones(void **s
     router_fixture_run(&f, 3000);
     const struct queue_runtime *runtime = f.cluster.nodes[f.leader]->service.queue_runtime;
     uint64_t log_id = runtime_find_queue(runtime, f.queue_id)->log_ids[0];
+    assert_int_equal(metadata_queue_partitions(runtime_metadata(runtime)), 1);
     for (unsigned round = 1; round <= ROUNDS; round++) {
         test_publish(&f.publishers[0], "q", 1);
         test_publisher_confirm(&f.publishers[0]);
