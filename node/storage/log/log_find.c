@@ -16,6 +16,7 @@ struct find {
     struct log_wait wait;
     struct log_find_req *req;
     bool measuring; /* True while determining the greatest timestamp, before searching for its record. */
+    bool scans_tail; /* True during the first of the two scans that measure a segment. */
     int64_t target_ms;
     int64_t from_offset; /* The requested offset or the log start offset, whichever is greater. */
     int64_t next_offset; /* Segments before this offset have been searched. */
@@ -166,7 +167,7 @@ static void find_done(struct decode_job *job)
 
     if (again)
         f->req->offset = f->req->timestamp_ms = -1;
-    else
+    else if (!f->scans_tail)
         f->next_offset = f->plan.segment->end.offset;
     segment_unref(f->plan.segment);
     if (log->closing) {
@@ -217,7 +218,8 @@ static bool find_is_inside(const struct find *f, const struct segment *s)
 }
 
 /* Determines the greatest timestamp. Segments entirely inside the range supply their stored maximum, and
- * those at its ends are scanned. */
+ * those at its ends are scanned twice: first the last records, which are usually the newest, and then all
+ * from the first one that is at least as new. */
 static void find_measure(struct find *f)
 {
     LIST_FOR_EACH (node, &f->req->log->segments) {
@@ -225,13 +227,16 @@ static void find_measure(struct find *f)
         if (s->end.offset <= f->next_offset || s->header.base_offset >= f->req->limit_offset)
             continue;
         if (!find_is_inside(f, s) && s->written > 0) {
-            find_run(f, s, (struct index_key){0});
+            f->scans_tail = !f->scans_tail;
+            find_run(f, s,
+                     f->scans_tail ? (struct index_key){KEY_OFFSET, f->req->limit_offset - 1}
+                                   : (struct index_key){KEY_TIMESTAMP, f->greatest_ms});
             return;
         }
         find_note(f, s->end.max_timestamp_ms);
         f->next_offset = s->end.offset;
     }
-    f->measuring = false;
+    f->measuring = f->scans_tail = false;
     f->target_ms = f->greatest_ms;
     f->next_offset = f->from_offset;
     find_search(f);
