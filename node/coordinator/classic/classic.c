@@ -4,6 +4,7 @@
 #include "node/coordinator/classic/classic_internal.h"
 #include "node/env/limit_usage.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -95,6 +96,7 @@ void classic_destroy(struct classic *c)
         list_remove(&transition->node);
         transition->classic = NULL;
     }
+    timer_heap_close(&c->checks);
     free(c);
 }
 
@@ -109,7 +111,7 @@ bool classic_has_capacity_for(const struct classic *c, const char *group, const 
 
 void classic_unload_group(struct classic *c, const char *group)
 {
-    struct classic_group *g = classic_group_find(c, group);
+    struct classic_group *g = classic_group_modify(c, group);
     if (g == NULL)
         return;
     fail_waiting_requests(g, KAFKA_ERR_REBALANCE_IN_PROGRESS);
@@ -237,7 +239,7 @@ static int16_t check_sync(const struct classic_group *g, const struct classic_sy
 
 void classic_sync(struct classic *c, const struct classic_sync *sync, uint64_t now_ms)
 {
-    struct classic_group *g = classic_group_find(c, sync->group);
+    struct classic_group *g = classic_group_modify(c, sync->group);
     struct classic_member *m;
     int16_t error = check_sync(g, sync, &m);
     if (error != KAFKA_ERR_NONE) {
@@ -269,7 +271,7 @@ int16_t classic_heartbeat(struct classic *c, const char *group, const char *memb
 int16_t classic_leave(struct classic *c, const char *group, const char *member_id, const char *instance_id,
                       uint64_t now_ms)
 {
-    struct classic_group *g = classic_group_find(c, group);
+    struct classic_group *g = classic_group_modify(c, group);
     struct classic_member *m = NULL;
     int16_t error = KAFKA_ERR_NONE;
     if (g == NULL)
@@ -313,7 +315,7 @@ int16_t classic_check_commit(struct classic *c, const char *group, const char *m
 
 void classic_stop_wait(struct classic *c, const char *group, void *request, uint64_t now_ms)
 {
-    struct classic_group *g = classic_group_find(c, group);
+    struct classic_group *g = classic_group_modify(c, group);
     if (g == NULL)
         return;
     LIST_FOR_EACH (node, &g->members) {
@@ -409,16 +411,16 @@ static uint64_t next_deadline(const struct classic_group *g)
 
 uint64_t classic_run(struct classic *c, uint64_t now_ms)
 {
-    struct classic_group *g, *following;
-    uint64_t next = UINT64_MAX;
-    HASH_ITER (hh, c->groups, g, following) {
+    const uint64_t end_sequence = c->checks.next_sequence;
+    for (struct heap_timer *due; (due = timer_heap_pop(&c->checks, now_ms, end_sequence)) != NULL;) {
+        struct classic_group *g = container_of(due, struct classic_group, check);
         run_group(g, now_ms);
-        keep_earliest(&next, next_deadline(g));
+        timer_heap_start(&c->checks, due, max_u64(next_deadline(g), now_ms));
         bool unused = g->state == CLASSIC_EMPTY && g->generation == 0 && g->pending == NULL;
         if (unused) /* The group never had members, only member ids that were issued and not used. */
             classic_group_destroy(g);
     }
-    return next;
+    return max_u64(timer_heap_next(&c->checks), now_ms);
 }
 
 /* ---- transitions ---- */
@@ -491,7 +493,7 @@ static void free_transition(struct classic_transition *transition)
 void classic_transition_done(struct classic_transition *transition, int16_t error, uint64_t now_ms)
 {
     struct classic *c = transition->classic;
-    struct classic_group *g = c != NULL ? classic_group_find(c, transition->group) : NULL;
+    struct classic_group *g = c != NULL ? classic_group_modify(c, transition->group) : NULL;
     if (c != NULL) {
         list_remove(&transition->node);
         c->in_flight_bytes -= transition->added_bytes;

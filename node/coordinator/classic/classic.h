@@ -85,7 +85,7 @@ int16_t classic_check_commit(struct classic *c, const char *group, const char *m
  * group. */
 void classic_stop_wait(struct classic *c, const char *group, void *request, uint64_t now_ms);
 
-/* Handles expired deadlines. Returns the time of the next one, or UINT64_MAX if there is none. */
+/* Handles expired deadlines. Returns the time for the next call, or UINT64_MAX if none is needed. */
 uint64_t classic_run(struct classic *c, uint64_t now_ms);
 
 /* ---- transitions ---- */

@@ -13,10 +13,19 @@ void classic_text_set(char **text, const char *value)
     *text = copy;
 }
 
-struct classic_group *classic_group_find(const struct classic *c, const char *name)
+const struct classic_group *classic_group_find(const struct classic *c, const char *name)
 {
     struct classic_group *g;
     HASH_FIND_STR(c->groups, name, g);
+    return g;
+}
+
+struct classic_group *classic_group_modify(struct classic *c, const char *name)
+{
+    struct classic_group *g;
+    HASH_FIND_STR(c->groups, name, g);
+    if (g != NULL)
+        timer_heap_start(&c->checks, &g->check, 0);
     return g;
 }
 
@@ -30,6 +39,7 @@ struct classic_group *classic_group_create(struct classic *c, const char *name)
     g->leader = memory_strdup("");
     list_init(&g->members);
     HASH_ADD_KEYPTR(hh, c->groups, g->name, strlen(g->name), g);
+    timer_heap_start(&c->checks, &g->check, 0);
     return g;
 }
 
@@ -39,6 +49,7 @@ void classic_group_destroy(struct classic_group *g)
         classic_group_remove(g, LIST_ITEM(list_first(&g->members), struct classic_member, node));
     while (g->pending != NULL)
         classic_group_drop_pending(g, g->pending);
+    timer_heap_stop(&g->classic->checks, &g->check);
     HASH_DEL(g->classic->groups, g);
     free(g->name);
     free(g->protocol_type);

@@ -5,6 +5,7 @@
 #include "node/base/list.h"
 #include "node/coordinator/classic/classic.h"
 #include "proto/kafka/errors.h"
+#include "proto/util/timer_heap.h"
 
 struct owned_bytes {
     unsigned char *data;
@@ -62,6 +63,7 @@ struct classic_group {
     uint64_t extends_until_ms; /* Latest end of the initial rebalance delay; 0 outside that delay. */
     uint64_t sync_ms;          /* Deadline for sending SyncGroup; 0 once all members have sent it. */
     bool persisting;           /* True while the leader's assignment is being replicated. */
+    struct heap_timer check;   /* Due no later than any of the group's deadlines. */
     UT_hash_handle hh;
 };
 
@@ -86,6 +88,7 @@ struct classic {
     const struct classic_effects *effects;
     void *data;
     struct classic_group *groups;
+    struct timer_heap checks; /* Of the groups. Its times are in milliseconds. */
     struct list transitions;
     size_t in_flight_bytes; /* Number of bytes that transitions in flight will add to the table. */
 };
@@ -112,7 +115,10 @@ struct classic_bytes owned_bytes_view(const struct owned_bytes *b);
 
 /* ---- classic_group.c ---- */
 
-struct classic_group *classic_group_find(const struct classic *c, const char *name);
+/* Both return NULL for an unknown group. The second has the next classic_run check the group, which any
+ * change needs unless it only extends a session. */
+const struct classic_group *classic_group_find(const struct classic *c, const char *name);
+struct classic_group *classic_group_modify(struct classic *c, const char *name);
 struct classic_group *classic_group_create(struct classic *c, const char *name);
 void classic_group_destroy(struct classic_group *g);
 struct classic_member *classic_group_member(const struct classic_group *g, const char *id);

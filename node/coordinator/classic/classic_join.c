@@ -271,7 +271,7 @@ static int16_t check(const struct joining *j)
 
 void classic_join(struct classic *c, const struct classic_join *join, uint64_t now_ms)
 {
-    struct joining j = {c, classic_group_find(c, join->group), join, now_ms};
+    struct joining j = {c, classic_group_modify(c, join->group), join, now_ms};
     int16_t error = check(&j);
     if (error == KAFKA_ERR_COORDINATOR_NOT_AVAILABLE)
         c->effects->log_event(

@@ -63,7 +63,7 @@ bool classic_has_members(const struct classic *c, const char *group)
 
 void classic_delete_group(struct classic *c, const char *group)
 {
-    struct classic_group *g = classic_group_find(c, group);
+    struct classic_group *g = classic_group_modify(c, group);
     if (g != NULL && g->member_count == 0)
         classic_group_destroy(g);
 }
