@@ -445,7 +445,7 @@ static void read_vhost(struct apply_task *task)
         const char *unlisted = vhost;
         view_each_queue(&v.node, vhost, read_queue, &v);
         view_each_exchange(&v.node, vhost, read_exchange, &v);
-        view_each_binding(&v.node, vhost, read_binding, &v);
+        view_each_binding(&v.node, vhost, NULL, NULL, read_binding, &v);
         view_each_policy(&v.node, vhost, read_policy, &v);
         view_each_vhost(job->session, match_vhost, &unlisted);
         if (is_default_vhost || unlisted == NULL || job->current.count > before)

@@ -91,7 +91,7 @@ static void on_exchanges_current(struct definition_req *req, int status)
     for (size_t i = 0; (item = json_array_get(page.items, i)) != NULL; i++)
         json_object_set(counts_by_name, json_string_value(json_object_get(item, "name")),
                         json_object_get(item, "binding_count"));
-    view_each_binding(call->session, api_vhost(call), count_binding, counts_by_name);
+    view_each_binding(call->session, api_vhost(call), NULL, NULL, count_binding, counts_by_name);
     api_respond_page(call, &page);
 }
 
@@ -240,26 +240,17 @@ static json_t *describe_binding(const struct binding_meta *b)
     return item;
 }
 
-struct binding_selection {
-    struct api_page *page;
-    const char *source, *queue; /* NULL selects all. */
-};
-
 static void add_binding(void *data, const struct binding_meta *b)
 {
-    const struct binding_selection *s = data;
-    if (s->source != NULL && strcmp(s->source, b->source) != 0)
-        return;
-    if (s->queue != NULL && (b->to_exchange || strcmp(s->queue, b->destination) != 0))
-        return;
-    if (api_page_includes_next(s->page))
-        json_array_append_new(s->page->items, describe_binding(b));
+    struct api_page *page = data;
+    if (api_page_includes_next(page))
+        json_array_append_new(page->items, describe_binding(b));
 }
 
 static void select_bindings(struct api_call *call, struct api_page *page, const char *source)
 {
-    struct binding_selection selection = {page, source, api_string(call, "queue", NULL)};
-    view_each_binding(call->session, api_vhost(call), add_binding, &selection);
+    view_each_binding(call->session, api_vhost(call), source, api_string(call, "queue", NULL), add_binding,
+                      page);
 }
 
 void api_set_bindings(struct api_call *call, json_t *result)

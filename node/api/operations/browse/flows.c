@@ -114,7 +114,7 @@ static void add_samples(const struct api_call *call, json_t *edge)
 static void on_readers_listed(struct api_call *call, json_t *results)
 {
     struct graph g = {call, json_array(), false};
-    view_each_binding(call->session, api_vhost(call), add_binding, &g);
+    view_each_binding(call->session, api_vhost(call), NULL, NULL, add_binding, &g);
     view_each_exchange(call->session, api_vhost(call), add_exchange, &g);
     view_each_queue(call->session, api_vhost(call), add_queue, &g);
     for (size_t i = 0; i < json_array_size(results); i++) {

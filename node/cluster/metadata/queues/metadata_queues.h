@@ -199,6 +199,9 @@ struct selector;
 /* Compiles that argument. The results are those of selector_compile_term. */
 int binding_compile_selector(const struct binding_meta *binding, struct selector **selector, char *message,
                              size_t message_size);
+/* Calls `each` for the bindings of which the queue is the destination, in the same order on every node. */
+void metadata_each_binding_to(const struct metadata *m, const char *vhost, const char *queue,
+                              void (*each)(void *data, const struct binding_meta *b), void *data);
 /* Calls `each` for the bindings of which the exchange is the source. */
 void metadata_each_binding(const struct metadata *m, const struct exchange_meta *source,
                            void (*each)(void *data, const struct binding_meta *b), void *data);

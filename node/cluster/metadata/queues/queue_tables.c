@@ -125,6 +125,39 @@ struct binding_entry *tables_binding(const struct vhost_entry *vhost, const stru
     return found;
 }
 
+static int compare_source_and_binding(const void *left, const void *right)
+{
+    const struct binding_meta *const *a = left, *const *b = right;
+    int order = strcmp((*a)->source, (*b)->source);
+    return order != 0 ? order : compare_binding(*a, *b);
+}
+
+void metadata_each_binding_to(const struct metadata *m, const char *vhost, const char *queue,
+                              void (*each)(void *data, const struct binding_meta *b), void *data)
+{
+    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    struct queue_entry *q = tables_queue(v, queue);
+    const struct binding_entry *b;
+    struct bytes found = {0};
+    if (q != NULL) {
+        LIST_FOR_EACH (node, &q->inbound) {
+            b = LIST_ITEM(node, struct binding_entry, inbound);
+            bytes_append(&found, &b, sizeof b);
+        }
+    }
+    /* A subscription only names its queue, so it is not in that list. */
+    for (size_t i = 0; v != NULL && i < v->exchanges.count; i++) {
+        if ((b = tables_subscription(v->exchanges.items[i], queue)) != NULL)
+            bytes_append(&found, &b, sizeof b);
+    }
+    const struct binding_meta **sorted = (void *)found.data;
+    if (found.size > 0)
+        qsort(sorted, found.size / sizeof b, sizeof b, compare_source_and_binding);
+    for (size_t i = 0; i < found.size / sizeof b; i++)
+        each(data, sorted[i]);
+    bytes_close(&found);
+}
+
 struct binding_entry *tables_binding_of(const struct queue_tables *t, const Flotilla__BindingRecord *record)
 {
     struct binding_meta key = binding_decode(record);

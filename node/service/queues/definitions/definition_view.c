@@ -125,9 +125,29 @@ static void list_bindings_of(void *data, const struct exchange_meta *source)
     metadata_each_binding(view_metadata(l->session->service), source, list_binding, l);
 }
 
-void view_each_binding(const struct session *session, const char *vhost,
-                       void (*each)(void *data, const struct binding_meta *b), void *data)
+struct inbound_listing {
+    struct listing *listing;
+    const char *source;
+};
+
+static void list_inbound_binding(void *data, const struct binding_meta *b)
+{
+    const struct inbound_listing *in = data;
+    if ((in->source == NULL || strcmp(in->source, b->source) == 0) &&
+        is_visible(in->listing->session, ACL_EXCHANGE, in->listing->vhost, b->source))
+        list_binding(in->listing, b);
+}
+
+void view_each_binding(const struct session *session, const char *vhost, const char *source,
+                       const char *queue, void (*each)(void *data, const struct binding_meta *b), void *data)
 {
     struct listing l = {session, vhost, data, {.binding = each}};
-    view_each_exchange(session, vhost, list_bindings_of, &l);
+    const struct exchange_meta *e;
+    if (queue != NULL)
+        metadata_each_binding_to(view_metadata(session->service), vhost, queue, list_inbound_binding,
+                                 &(struct inbound_listing){&l, source});
+    else if (source == NULL)
+        view_each_exchange(session, vhost, list_bindings_of, &l);
+    else if ((e = view_exchange(session, vhost, source)) != NULL)
+        list_bindings_of(&l, e);
 }

@@ -147,7 +147,8 @@ void view_each_queue_of_topic(const struct session *session, const uint8_t topic
                               void (*each)(void *data, const struct queue_meta *q), void *data);
 void view_each_exchange(const struct session *session, const char *vhost,
                         void (*each)(void *data, const struct exchange_meta *e), void *data);
-void view_each_binding(const struct session *session, const char *vhost,
-                       void (*each)(void *data, const struct binding_meta *b), void *data);
+/* Visits only the bindings from the exchange `source` and to `queue`. NULL selects all. */
+void view_each_binding(const struct session *session, const char *vhost, const char *source,
+                       const char *queue, void (*each)(void *data, const struct binding_meta *b), void *data);
 
 #endif

@@ -523,7 +523,7 @@ static void test_late_binding_does_not_reach_a_replaced_subscription(void **stat
     session_init_internal(&session, &cluster.nodes[0]->server.service->sessions);
     reconnect(&a, 0, "client-id:r\n");
     call(&a, "SUBSCRIBE", "id:1\ndestination:/topic/former\nactivemq.subscriptionName:d\n\n");
-    view_each_binding(&session, VHOST_DEFAULT, keep_binding, &late);
+    view_each_binding(&session, VHOST_DEFAULT, NULL, NULL, keep_binding, &late);
     call(&a, "UNSUBSCRIBE", "id:1\n\n");
     call(&a, "SUBSCRIBE", "id:1\ndestination:/topic/latter\nactivemq.subscriptionName:d\n\n");
     binding_add(&session, &req, VHOST_DEFAULT, &late.meta, on_bound);
