@@ -225,6 +225,24 @@ if(NOT FLOTILLA_SANITIZE) # Sabotage (a deliberately injected bug) tests the che
   test(sim/cluster_sabotage LONG HEAVY COMMAND sim --sabotage --runs 200 --jobs 2)
 endif()
 
+# The scale test compares the cost of each operation at two sizes of state: see docs/internals/testing.md.
+file(GLOB SCALE_SOURCES CONFIGURE_DEPENDS scale/*.c)
+add_executable(scale ${SCALE_SOURCES})
+target_link_libraries(scale PRIVATE test_support)
+target_link_options(scale PRIVATE -Wl,--wrap=dispatch_frame,--wrap=amqp_method_decode,--wrap=flotilla__queue_frame__pack)
+find_file(VALGRIND_HEADER valgrind/callgrind.h)
+target_compile_definitions(scale PRIVATE EXPLAIN_SCRIPT="${CMAKE_CURRENT_SOURCE_DIR}/scale/explain.py"
+                           $<$<BOOL:${VALGRIND_HEADER}>:HAS_VALGRIND> $<$<BOOL:${FLOTILLA_SANITIZE}>:HAS_SANITIZER>)
+set_target_properties(scale PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS scale/dimensions.c)
+file(STRINGS scale/dimensions.c rows REGEX "^    {\"")
+foreach(row ${rows})
+  string(REGEX MATCH "[a-z_]+" name ${row})
+  test(scale/${name} LONG SIMULATED COMMAND scale ${name})
+endforeach()
+test(scale/sabotage LONG SIMULATED COMMAND scale --sabotage backlog idle)
+test(scale/backlog_sample SIMULATED COMMAND scale --quick backlog queue_consume queue_alter stream_filter kill_leader restart_leader)
+
 # tests/cluster runs real processes. The test_*.c files are cmocka programs that use harness.c; the scripts use
 # the command-line tool.
 add_library(cluster_harness OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c cluster/support/users.c cluster/support/membership.c)
