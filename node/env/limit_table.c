@@ -98,7 +98,7 @@ static const struct limit_spec table[LIMIT_IDS] = {
     FIXED(QUEUE_COMMITS, "queue_commits", "commits of queue transactions in flight", "core", WAITS, 256, 1, 4,
           RETRY),
     FIXED(QUEUE_TRANSACTION_BYTES, "queue_transaction_bytes", "bytes of messages", "queue transaction",
-          REJECTS, 64 * MIB, 1 * KIB, 16 * KIB, "commit more often"),
+          REJECTS, 64 * MIB, 8 * KIB, 16 * KIB, "commit more often"),
     CONFIGURED(PRODUCERS, "producers", "idempotent producers of clients, counted in each replica", "core", REJECTS,
                "a share of `memory-bytes`", 4, 64, "reuse producers, or raise memory-bytes"),
     /* This limits the size of a snapshot. The nodes' own producers have a second limit of this size. */

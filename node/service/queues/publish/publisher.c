@@ -188,9 +188,12 @@ struct publication *publication_copy(const struct publication *pub)
  * could stop the publishers to all other queues. */
 static bool exceeds_limits(const struct publisher *p)
 {
+    bool lacks_memory = p->bytes > 0 && fair_hold_must_wait(&p->user, 0, node_is_full(p->router));
+    if (lacks_memory)
+        limit_reached(p->router->env, LIMIT_PUBLISH_BYTES);
     return !limit_admits(p->router->env, LIMIT_PUBLISHER_BYTES, p->bytes + 1) ||
            env_timer_running(&p->quota_delay) ||
-           (p->bytes > 0 && fair_hold_must_wait(&p->user, 0, node_is_full(p->router)));
+           lacks_memory;
 }
 
 static void charge(struct publisher_message *m, size_t bytes)
