@@ -1,6 +1,7 @@
 /* Draws and applies tiny limits; see tiny_limits.h. */
 #include "tests/sim/faults/tiny_limits.h"
 #include "node/env/limit_usage.h"
+#include "node/session/creators.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -64,6 +65,10 @@ void tiny_limits_set_lasting(struct sim_cluster *c, bool is_tiny)
     CLUSTER_FOR_EACH_NODE (n, c)
         if (n->node != NULL && !n->stopping)
             tiny_limits_apply(c->options.tiny_limits, n->node->env);
+    /* The users' shares are kept as fractions of the old limits. A real change restarts the node. */
+    CLUSTER_FOR_EACH_NODE (n, c)
+        if (!is_tiny && cluster_node_is_up(n))
+            creators_close(&n->node->service.sessions);
 }
 
 void tiny_limits_count(const struct env *env, struct counters *counters)

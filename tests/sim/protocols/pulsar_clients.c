@@ -383,8 +383,10 @@ static void on_frame(struct client *c, const struct pulsar_frame *frame)
         on_receipt(c, command->send_receipt);
         break;
     case PULSAR__COMMAND__TYPE__SEND_ERROR:
-        if (c->all->history->cluster->options.tiny_limits == NULL || strstr(command->send_error->text, "the limit ") == NULL)
-            message_history_fail(c->all->history, "a Pulsar message was rejected: %s", command->send_error->text);
+        if (c->all->history->cluster->options.tiny_limits == NULL ||
+            strstr(command->send_error->text, "the limit ") == NULL)
+            message_history_fail(c->all->history, "a Pulsar message was rejected: %s",
+                                 command->send_error->text);
         disconnect(c); /* The application sends its messages again. */
         break;
     case PULSAR__COMMAND__TYPE__DELIVERY:

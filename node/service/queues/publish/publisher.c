@@ -192,8 +192,7 @@ static bool exceeds_limits(const struct publisher *p)
     if (lacks_memory)
         limit_reached(p->router->env, LIMIT_PUBLISH_BYTES);
     return !limit_admits(p->router->env, LIMIT_PUBLISHER_BYTES, p->bytes + 1) ||
-           env_timer_running(&p->quota_delay) ||
-           lacks_memory;
+           env_timer_running(&p->quota_delay) || lacks_memory;
 }
 
 static void charge(struct publisher_message *m, size_t bytes)
