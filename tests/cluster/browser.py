@@ -21,7 +21,8 @@ except NotInstalled as reason:
 sys.path[:0] = glob.glob(VENV + "/lib/python*/site-packages")
 from playwright.sync_api import expect, sync_playwright
 
-expect.set_options(timeout=30000)
+HANG_MS = 180000  # Only for a hang. A browser is slow on a busy machine.
+expect.set_options(timeout=HANG_MS)
 
 
 class Console:
@@ -73,7 +74,9 @@ def console(url, **options):
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=[
             "--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP attacker.test 127.0.0.1"])
-        tab = Console(browser.new_context(ignore_https_errors=True, **options).new_page(), url)
+        context = browser.new_context(ignore_https_errors=True, **options)
+        context.set_default_timeout(HANG_MS)
+        tab = Console(context.new_page(), url)
         try:
             yield tab
         except Exception:

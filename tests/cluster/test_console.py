@@ -94,7 +94,7 @@ def check_unknown_is_not_empty(c, tab):
     for node in "23":
         c.local("kill", node)
     tab.shows("Nodes 2 and 3 are down")
-    expect(tab.main.locator("figure", has_text="Backlog")).to_contain_text(re.compile(r"Group lag –\s*In queues –"), timeout=20000)
+    expect(tab.main.locator("figure", has_text="Backlog")).to_contain_text(re.compile(r"Group lag –\s*In queues –"))
     lines = tab.page.evaluate("""Chart.getChart([...document.querySelectorAll('canvas')].at(-1))
         .data.datasets.map(line => [line.data.at(-1).y, line.spanGaps])""")
     assert lines == [[None, False]] * 2, lines
@@ -799,7 +799,7 @@ def check_standby(c, tab):
     tab.shows(re.compile(r"Behind the archive\s*\d"))
     tab.click("Promote")
     tab.submit("Promote", {"Type promote to confirm": "promote"})
-    expect(tab.main).to_contain_text("The backup is current", timeout=60000)
+    expect(tab.main).to_contain_text("The backup is current")
 
 
 def test_backup():

@@ -7,7 +7,7 @@ import urllib.request
 
 from harness import free_port
 
-WAIT_S = 180  # The server can start slowly on a busy machine.
+WAIT_S = 600  # Only for a hang. The server can start slowly on a busy machine.
 
 
 class Zipkin:
@@ -20,14 +20,14 @@ class Zipkin:
         """Returns the IDs of all traces, or an empty list if the server does not respond."""
         url = "http://127.0.0.1:%d/api/v2/traces?limit=100000&lookback=86400000" % self.port
         try:
-            with urllib.request.urlopen(url, timeout=10) as response:
+            with urllib.request.urlopen(url, timeout=WAIT_S) as response:
                 return [trace[0]["traceId"] for trace in json.load(response)]
         except OSError:
             return []
 
     def stop(self):
         self.process.terminate()
-        self.process.wait(30)
+        self.process.wait(WAIT_S)
 
 
 def wait_for_traces(servers, wanted):
