@@ -338,6 +338,12 @@ static const struct limit_spec table[LIMIT_IDS] = {
           "resolve the alerts that are shown, or use the Prometheus rules"),
     FIXED(REPORTED_CONDITIONS, "reported_conditions", "reasons for alerts", "core", DEGRADES, 100, 0, 0,
           "resolve the alerts that are shown, or use the Prometheus rules"),
+    CONFIGURED(LAG_SERIES, "lag_series", "positions of groups with a lag metric", "core", DEGRADES, MEMORY,
+               1, 8, "delete unused groups, or raise memory-bytes; further groups have no lag or alert"),
+    CONFIGURED(HISTORY_SERIES, "history_series", "topics, queues and groups with a history", "core", DEGRADES,
+               MEMORY, 1, 8, "delete unused ones, or raise memory-bytes; further ones have no chart"),
+    FIXED(HISTORY_REPORT_BYTES, "history_report_bytes", "bytes of figures for the history", "core", DEGRADES,
+          6 * MIB, 32, 256, "add nodes or cores; further topics, queues and groups have no chart"),
 };
 /* clang-format on */
 

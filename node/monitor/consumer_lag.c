@@ -1,6 +1,8 @@
 /* Periodically refreshes the consumer lag series, and exchanges high watermarks with peers. */
 #include "node/monitor/consumer_lag.h"
+#include "node/config/config.h"
 #include "node/coordinator/coordinator.h"
+#include "node/env/limit_usage.h"
 #include "node/partition/removal/removal.h"
 #include "node/partition/skips.h"
 #include "node/queue/runtime_figures.h"
@@ -25,9 +27,13 @@
 
 enum {
     QUERY_TIMEOUT_MS = CONSUMER_LAG_REFRESH_MS / 2,
-    REQUEST_BYTES_MAX = 16 + 30 * CONSUMER_LAG_SERIES_MAX, /* Three varints per series, plus overhead. */
-    RESPONSE_BYTES_MAX = 16 * REQUEST_BYTES_MAX,           /* It allows for 25 skips per series. */
-    GROUP_LABEL_SIZE = 3 * 255 + 1,                        /* Groups with longer names are omitted. */
+    /* A core gets a series for each 16 KiB of its memory, within these bounds. A refresh visits all series in
+       one iteration of the loop. */
+    MEMORY_PER_SERIES = 16 * 1024,
+    FEWEST_SERIES = 10000,
+    MOST_SERIES = 100000,
+    REQUEST_BYTES_MAX = 16 + 30 * MOST_SERIES, /* Three varints per series, plus overhead. */
+    GROUP_LABEL_SIZE = 3 * 255 + 1,            /* Groups with longer names are omitted. */
     LABELS_SIZE = GROUP_LABEL_SIZE + TOPIC_NAME_MAX + 64,
 };
 
@@ -166,9 +172,8 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
     }
     invalidate(lag, node_id);
     Flotilla__WatermarksResponse *m =
-        status == 0 && response->header_size <= RESPONSE_BYTES_MAX
-            ? flotilla__watermarks_response__unpack(NULL, response->header_size, response->header)
-            : NULL;
+        status == 0 ? flotilla__watermarks_response__unpack(NULL, response->header_size, response->header)
+                    : NULL;
     if (m == NULL)
         return;
     size_t count = m->n_group_ids;
@@ -433,6 +438,7 @@ static void sweep(struct consumer_lag *lag)
         offset_set_clear(&w->skips);
         free(w);
     }
+    limit_report(lag->service->env, LIMIT_LAG_SERIES, lag, HASH_COUNT(lag->series));
 }
 
 static void on_refresh(struct env_timer *timer)
@@ -440,8 +446,8 @@ static void on_refresh(struct env_timer *timer)
     struct consumer_lag *lag = container_of(timer, struct consumer_lag, timer);
     const struct service *s = lag->service;
     const struct topic_meta *offsets = metadata_topic(cluster_metadata(s->cluster), OFFSETS_TOPIC);
-    struct walk walk = {
-        .lag = lag, .budget = CONSUMER_LAG_SERIES_MAX, .position_budget = 10 * CONSUMER_LAG_SERIES_MAX};
+    unsigned limit = (unsigned)limit_value(s->env, LIMIT_LAG_SERIES);
+    struct walk walk = {.lag = lag, .budget = limit, .position_budget = 10 * (size_t)limit};
     lag->generation++;
     lag->omitted_groups = 0;
     lag->coordinators = 0;
@@ -450,6 +456,8 @@ static void on_refresh(struct env_timer *timer)
     group_each_local(s, visit_group, &walk);
     visit_readers(&walk);
     sweep(lag);
+    if (lag->omitted_groups > 0)
+        limit_reached(s->env, LIMIT_LAG_SERIES);
     for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++)
         query(lag, cluster_peer_at(s->cluster, i).id);
     env_timer_start(s->env, &lag->timer, CONSUMER_LAG_REFRESH_MS * NS_PER_MS, on_refresh);
@@ -459,10 +467,13 @@ void consumer_lag_start(struct consumer_lag *lag, struct service *s, struct rpc 
 {
     lag->service = s;
     lag->rpc = rpc;
+    limit_configure(
+        s->env, LIMIT_LAG_SERIES,
+        min_u64(max_u64(s->config->memory_bytes / MEMORY_PER_SERIES, FEWEST_SERIES), MOST_SERIES));
     rpc_set_request_handler(rpc, RPC_REQUEST_WATERMARKS, on_request, lag);
     metrics_add_gauge(s->metrics, &lag->omitted_metric, "flotilla_consumer_lag_omitted_groups",
-                      "Consumer groups whose lag is not fully exported because this node has 10,000 series.",
-                      "", read_omitted, lag);
+                      "Consumer groups whose lag is not fully exported because of the limit lag_series.", "",
+                      read_omitted, lag);
     env_timer_start(s->env, &lag->timer, CONSUMER_LAG_REFRESH_MS * NS_PER_MS, on_refresh);
 }
 

@@ -3,7 +3,7 @@
  * it, because only that node knows the positions. It queries the partition's leader, and the value is NaN
  * while there is no response. Each node also exports its own stream readers as groups.
  *
- * Clients choose group names, so the number of series is limited. All functions run on the event loop. */
+ * Clients choose group names, so LIMIT_LAG_SERIES applies. All functions run on the event loop. */
 #ifndef MONITOR_CONSUMER_LAG_H
 #define MONITOR_CONSUMER_LAG_H
 
@@ -13,10 +13,7 @@
 #include "node/monitor/monitoring.h"
 #include "node/service/service.h"
 
-enum {
-    CONSUMER_LAG_REFRESH_MS = 2000,
-    CONSUMER_LAG_SERIES_MAX = 10000, /* Limit per node. */
-};
+enum { CONSUMER_LAG_REFRESH_MS = 2000 };
 
 struct consumer_lag {
     struct service *service; /* NULL while stopped. All fields are private. */

@@ -1,10 +1,11 @@
 /* Exchanges the reports, and feeds them to the history and the alerts; see monitor.h. */
+#include "node/monitor/monitor.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/config/cores.h"
 #include "node/coordinator/offsets/offsets.h"
+#include "node/env/limit_usage.h"
 #include "node/monitor/events.h"
-#include "node/monitor/monitor.h"
 #include "node/monitor/observer.h"
 #include "node/service/backup/backup_state.h"
 #include "node/session/authorize.h"
@@ -24,6 +25,8 @@ enum {
     REPORT_EXPIRY_MS = 3 * HISTORY_INTERVAL_MS,
     /* After its start, a node needs this long to connect to the others and to receive their reports. */
     STARTUP_MS = 5000,
+    MEMORY_PER_SERIES = 16 * 1024, /* The history then takes at most a tenth of the memory. */
+    FEWEST_SERIES = 10000,
     HISTORY_BYTES_MAX = HISTORY_SAMPLES * 256,
     ALL_REPORTS_NODES_MAX = 128, /* A larger cluster omits the reports that repeat the previous one. */
 };
@@ -207,8 +210,7 @@ static void subtract_totals(const struct service *s, struct sample *contribution
 
 static int accept_report(struct monitor *m, uint32_t node_id, const void *packed, size_t size)
 {
-    Flotilla__Monitor__Report *report =
-        size <= REPORT_BYTES_MAX ? flotilla__monitor__report__unpack(NULL, size, packed) : NULL;
+    Flotilla__Monitor__Report *report = flotilla__monitor__report__unpack(NULL, size, packed);
     if (report == NULL || report->sample == NULL || report->n_conditions > REPORT_CONDITIONS_MAX) {
         flotilla__monitor__report__free_unpacked(report, NULL);
         return ERR_PROTOCOL;
@@ -385,7 +387,9 @@ static void on_tick(struct env_timer *timer)
 {
     struct monitor *m = container_of(timer, struct monitor, tick);
     const struct service *s = m->service;
+    m->series.capacity = limit_value(s->env, LIMIT_HISTORY_SERIES);
     series_table_advance(&m->series, cluster_time_ms(s->cluster));
+    limit_report(s->env, LIMIT_HISTORY_SERIES, m, series_table_count(&m->series));
     send_reports(m, observer_update(&m->observer) && update_own_report(m));
     request_history(m);
     evaluate_alerts(m);
@@ -461,6 +465,8 @@ struct monitor *monitor_create(const struct monitoring *monitoring)
     struct service *s = monitoring->service;
     struct monitor *m = memory_zalloc(sizeof(*m));
     m->service = s;
+    m->series.capacity = limit_configure(s->env, LIMIT_HISTORY_SERIES,
+                                         max_u64(s->config->memory_bytes / MEMORY_PER_SERIES, FEWEST_SERIES));
     m->alerts = (struct alert_table){.changed = on_alert_changed, .data = m, .env = s->env};
     m->events = event_writer_create(s, &m->alerts);
     observer_start(&m->observer, monitoring, &m->alerts);
@@ -492,6 +498,7 @@ void monitor_stop(struct monitor *m)
     env_timer_stop(m->service->env, &m->tick);
     rpc_set_request_handler(m->service->rpc, RPC_REQUEST_REPORT, NULL, NULL);
     rpc_set_request_handler(m->service->rpc, RPC_REQUEST_HISTORY, NULL, NULL);
+    limit_report(m->service->env, LIMIT_HISTORY_SERIES, m, 0);
     observer_stop(&m->observer);
     event_writer_stop(m->events);
 }

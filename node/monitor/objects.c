@@ -1,10 +1,11 @@
 /* Measures and reads the series of topics, queues and consumer groups; see objects.h. */
+#include "node/monitor/objects.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/config/config.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/monitor/consumer_lag.h"
 #include "node/monitor/monitor.h"
-#include "node/monitor/objects.h"
 #include "node/queue/runtime_figures.h"
 #include "node/service/topic_figures.h"
 #include "node/session/authorize.h"
@@ -166,11 +167,12 @@ void *objects_pack_contributions(const struct service *s, const struct consumer_
 
     all.contributions = memory_alloc((HASH_COUNT(c.entries) + 1) * sizeof(*all.contributions));
     size_t bytes = 0;
-    for (e = c.entries; e != NULL && all.n_contributions < SERIES_MAX; e = e->hh.next) {
+    for (e = c.entries; e != NULL; e = e->hh.next) {
         bytes += flotilla__monitor__object_contribution__get_packed_size(&e->message) + FIELD_OVERHEAD_BYTES;
-        if (!e->is_unknown && bytes <= OBJECT_CONTRIBUTIONS_BYTES_MAX)
+        if (!e->is_unknown && limit_admits(s->env, LIMIT_HISTORY_REPORT_BYTES, bytes))
             all.contributions[all.n_contributions++] = &e->message;
     }
+    limit_report(s->env, LIMIT_HISTORY_REPORT_BYTES, s->env, bytes);
     void *packed = memory_alloc(flotilla__monitor__object_contributions__get_packed_size(&all) + 1);
     *size = flotilla__monitor__object_contributions__pack(&all, packed);
     free(all.contributions);

@@ -21,8 +21,6 @@ enum { GROUP_SERIES_COMMITTED, GROUP_SERIES_LAG = SERIES_COUNTERS };
 
 /* ---- for the monitor ---- */
 
-enum { OBJECT_CONTRIBUTIONS_BYTES_MAX = 512 * 1024 };
-
 struct consumer_lag;
 /* Returns this node's packed ObjectContributions (monitor_peer.proto), which the caller must free. */
 void *objects_pack_contributions(const struct service *s, const struct consumer_lag *lag, size_t *size);

@@ -10,7 +10,7 @@
 #include "node/monitor/objects.h"
 #include "node/monitor/trend.h"
 
-enum { REPORT_CONDITIONS_MAX = 100, REPORT_BYTES_MAX = 128 * 1024 + OBJECT_CONTRIBUTIONS_BYTES_MAX };
+enum { REPORT_CONDITIONS_MAX = 100 };
 
 struct observer {
     /* Read-only: the result of the last health check. Of `nodes`, which are hosts, only the ids and the

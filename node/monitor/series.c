@@ -1,7 +1,8 @@
 /* Implements the table of series; see series.h. */
-#include "node/base/hash.h"
 #include "node/monitor/series.h"
+#include "node/base/hash.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,9 +38,14 @@ static bool is_known(const struct point *p)
 
 /* ---- writing ---- */
 
+size_t series_table_count(const struct series_table *t)
+{
+    return HASH_COUNT(t->series);
+}
+
 bool series_table_is_full(const struct series_table *t)
 {
-    return HASH_COUNT(t->series) == SERIES_MAX;
+    return series_table_count(t) >= t->capacity;
 }
 
 void series_table_add(struct series_table *t, int64_t time_ms, const struct series_key *key,
@@ -120,11 +126,12 @@ static void expire(struct series_table *t, struct series *s, bool is_full)
 static void reserve_points(struct series_table *t)
 {
     size_t with_count[HISTORY_SAMPLES + 2] = {0}, limit = HISTORY_SAMPLES + 1;
-    if (t->points + SERIES_MAX <= SERIES_POINTS_MAX)
+    size_t kept = max_u64(t->capacity, series_table_count(t)) * (SERIES_AVERAGE_POINTS - 1);
+    if (t->points <= kept)
         return;
     for (const struct series *s = t->series; s != NULL; s = s->hh.next)
         with_count[s->count]++;
-    for (size_t points = t->points; points + SERIES_MAX > SERIES_POINTS_MAX; limit--) {
+    for (size_t points = t->points; points > kept; limit--) {
         points -= with_count[limit];
         with_count[limit - 1] += with_count[limit];
     }

@@ -4,16 +4,16 @@
  * Each node makes a contribution for the partitions that it leads. A point is the sum of the contributions,
  * and is unknown unless they cover every partition exactly once.
  *
- * The table holds at most SERIES_MAX series and SERIES_POINTS_MAX points, which take less than 16 MiB. Beyond
- * the first limit, new series are omitted. Beyond the second, the longest series lose their oldest points. */
+ * The table holds at most `capacity` series, and SERIES_AVERAGE_POINTS times as many points, which take 1.6
+ * KiB per series. Beyond the first limit, new series are omitted. Beyond the second, the longest series lose
+ * their oldest points. */
 #ifndef MONITOR_SERIES_H
 #define MONITOR_SERIES_H
 
 #include "node/monitor/history.h"
 
 enum {
-    SERIES_MAX = 10000,
-    SERIES_POINTS_MAX = 180000,
+    SERIES_AVERAGE_POINTS = 18,
     SERIES_KEY_MAX = 280,
     SERIES_COUNTERS = 3, /* The first values are counters, which are read as rates. The others are levels. */
     SERIES_VALUES = 6,
@@ -36,6 +36,7 @@ struct series_contribution {
 
 /* A zeroed table is empty. */
 struct series_table {
+    size_t capacity;       /* Set by the owner, at any time. */
     struct series *series; /* Hash table. */
     int64_t newest_ms; /* The time of the newest points. Contributions are accepted for the following one. */
     size_t points;
@@ -47,6 +48,7 @@ void series_table_add(struct series_table *t, int64_t time_ms, const struct seri
 /* Turns the contributions into points when they are due. The caller must call it several times per interval.
  */
 void series_table_advance(struct series_table *t, int64_t now_ms);
+size_t series_table_count(const struct series_table *t);
 bool series_table_is_full(const struct series_table *t);
 void series_table_close(struct series_table *t);
 

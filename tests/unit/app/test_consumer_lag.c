@@ -3,6 +3,7 @@
 #include "node/app/node_internal.h"
 #include "node/coordinator/offsets/offsets.h"
 #include "node/env/env_ops.h"
+#include "node/env/limit_usage.h"
 #include "node/monitor/consumer_lag.h"
 #include "node/monitor/monitor.h"
 #include "node/service/groups/inspect.h"
@@ -162,16 +163,20 @@ static void test_lag_series_are_limited_in_number_and_removed_with_their_topic(v
 {
     struct client c;
     (void)state;
+    enum { SERIES = 1000 };
+    for (unsigned i = 0; i < NODES; i++)
+        limit_override(cluster.nodes[i]->service.env, LIMIT_LAG_SERIES, SERIES);
     create_orders(100, 1);
-    for (unsigned i = 0, made = 0; made < CONSUMER_LAG_SERIES_MAX / 100 + 5; i++) {
+    for (unsigned i = 0, made = 0; made < SERIES / 100 + 5; i++) {
         char group[32];
         snprintf(group, sizeof(group), "group-%u", i);
         /* One node coordinates all these groups. */
         if (offsets_partition_for(group, cluster.configs[0].offsets_partitions) == 0)
             made += commit(group, 100, 0) != 0;
     }
-    assert_int_equal(exported("flotilla_consumer_lag_records{"), CONSUMER_LAG_SERIES_MAX);
+    assert_int_equal(exported("flotilla_consumer_lag_records{"), SERIES);
     assert_int_equal(exported("\nflotilla_consumer_lag_omitted_groups 5\n"), 1);
+    assert_int_equal(exported("flotilla_limit_near{limit=\"lag_series\"} 1\n"), 1);
     local_nodes_connect(&cluster, 0, &c);
     assert_int_equal(client_run(&c, NULL, "deleteTopic", "{'topic': 'orders'}"), 0);
     client_close(&c);

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-enum { COUNTER = 0, LEVEL = SERIES_COUNTERS };
+enum { COUNTER = 0, LEVEL = SERIES_COUNTERS, CAPACITY = 10000 };
 
 static struct series_table table;
 static struct series_sample samples[HISTORY_SAMPLES];
@@ -17,7 +17,7 @@ static int reset(void **state)
 {
     (void)state;
     series_table_close(&table);
-    table = (struct series_table){0};
+    table = (struct series_table){.capacity = CAPACITY};
     series_table_advance(&table, INT64_C(1700000000000));
     return 0;
 }
@@ -151,14 +151,14 @@ static void test_table_keeps_an_hour_and_one_point_of_an_idle_series(void **stat
 
 static void test_table_beyond_its_limits_shortens_omits_and_evicts(void **state)
 {
-    enum { INTERVALS = 20, FAIR_POINTS = (SERIES_POINTS_MAX - SERIES_MAX) / SERIES_MAX };
+    enum { INTERVALS = 20, FAIR_POINTS = SERIES_AVERAGE_POINTS - 1 };
     (void)state;
     for (uint64_t i = 0; i < INTERVALS; i++) {
         add("idle", one_of(1, 7));
-        for (size_t k = 0; k < SERIES_MAX; k++)
+        for (size_t k = 0; k < CAPACITY; k++)
             add_numbered(k, i);
         advance(1);
-        assert_true(table.points <= SERIES_POINTS_MAX);
+        assert_true(table.points <= CAPACITY * SERIES_AVERAGE_POINTS);
     }
     assert_int_equal(read_all("idle", NULL), INTERVALS);
     assert_int_equal(read_all("0", NULL), FAIR_POINTS);

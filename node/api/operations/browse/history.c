@@ -160,7 +160,7 @@ static void get_group_history(struct api_call *call)
         OBJECT("samples", REQUIRED | LIST, members,                                                          \
                "Up to an hour of samples, oldest first. A rate is the average over two intervals. A value "  \
                "is absent if it is unknown, as while a leader is missing."),                                 \
-        BOOLEAN("omitted", REQUIRED, "True if there is no sample, and the nodes keep 10,000 other series.")
+        BOOLEAN("omitted", REQUIRED, "True if there is no sample, and the limit history_series is reached.")
 
 static const struct field topic_sample[] = {TIME_FIELD, TOPIC_SAMPLE_FIELDS, {0}};
 static const struct field queue_sample[] = {TIME_FIELD, QUEUE_SAMPLE_FIELDS, {0}};
