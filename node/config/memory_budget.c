@@ -22,6 +22,13 @@ uint64_t memory_budget_default(uint64_t host_bytes)
     return bytes > 128 * MIB ? bytes : 128 * MIB;
 }
 
+/* Scattered updates are fast only while an index by subject fits its cache (decision 185). */
+static uint64_t extra_index_bytes(const struct node_config *c)
+{
+    const uint64_t small_node_bytes = UINT64_C(2048) * MIB;
+    return c->memory_bytes > small_node_bytes ? (c->memory_bytes - small_node_bytes) / 16 * 7 : 0;
+}
+
 void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
 {
     derive(&c->memory_bytes, memory_budget_default(host_bytes));
@@ -29,7 +36,8 @@ void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
     /* A replay needs room for several downloads even on a small node. Without an archive, the cache is used
      * only after a restore, so the other shares need not leave room for it. */
     derive(&c->remote_cache_bytes, max_u64(total / 32, at_most(total / 16, 32 * MIB)));
-    const uint64_t shared = total - memory_budget_large_jobs(c) * memory_budget_large_job_bytes(c) -
+    const uint64_t shared = total - extra_index_bytes(c) -
+                            memory_budget_large_jobs(c) * memory_budget_large_job_bytes(c) -
                             (c->archive.url[0] != '\0' ? at_most(c->remote_cache_bytes, total / 4) : 0);
 
     /* These shares add up to 59/64. The rest is for indexes, replicas, connections and malloc. */
@@ -74,7 +82,7 @@ uint64_t memory_budget_transaction_bytes(const struct node_config *c)
 
 uint64_t memory_budget_index_bytes(const struct node_config *c)
 {
-    return c->memory_bytes / 32;
+    return c->memory_bytes / 32 + extra_index_bytes(c) / 8 * 7; /* The rest is for frames and malloc. */
 }
 
 uint64_t memory_budget_open_ranges(const struct node_config *c)

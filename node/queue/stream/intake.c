@@ -23,6 +23,7 @@ enum {
     /* Work counts records, removals, and every 256 bytes of the log. */
     CHECKPOINT_WORK = 256 * 1024,
     SMALL_CHECKPOINT_WORK = 64,
+    WORK_PER_DIRTY_PAGE = 8,
 };
 
 /* A checkpoint has this bit in its term. */
@@ -363,12 +364,12 @@ void intake_continue(struct stream_index *x)
 {
     struct intake *in = &x->intake;
     bool is_drained = fifo_size(&in->records) == 0 && x->end_offset == in->end_offset;
-    /* A checkpoint lists all pages, so a large index takes fewer. */
+    /* A checkpoint lists all pages and writes the dirty ones, so a large index takes fewer. */
     size_t due =
         max_size(env_limit(x->log->env, SCALED_LIMIT_SIDE_RUN, CHECKPOINT_WORK, SMALL_CHECKPOINT_WORK),
-                 pager_page_count(&x->pager));
+                 max_size(pager_page_count(&x->pager), WORK_PER_DIRTY_PAGE * x->pager.dirty_pages));
     if (!in->has_checkpoint && is_drained && in->work >= due && !x->pager.is_damaged &&
-        !pager_is_busy(&x->pager))
+        pager_prepare_checkpoint(&x->pager))
         begin_checkpoint(x);
     if (in->has_checkpoint && index_is_committed(x, in->checkpoint)) {
         in->has_checkpoint = false;

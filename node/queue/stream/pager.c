@@ -2,6 +2,7 @@
 #include "node/queue/stream/pager_file.h"
 
 #include "node/base/assert.h"
+#include "node/env/limits.h"
 #include "node/env/work/pace.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -10,6 +11,7 @@
 enum { OPEN_FILES_MAX = 32, WRITE_PAGES_MAX = 256, RETRY_MS = 1000, INLINE_READ_COST = 3000 };
 /* A pager may always have this many unwritten pages, so one whose writes fail or hang stops no other. */
 enum { OWN_PAGES = 8 };
+enum { CHECKPOINT_PAGES = 8192 }; /* More dirty pages are flushed first. */
 
 static uint32_t *place_of(const struct pager *p, uint32_t number)
 {
@@ -33,8 +35,10 @@ static void unlink_frame(struct cached_page *f)
     list_remove(&f->node);
     if (f->state == FRAME_CLEAN)
         p->cache->clean_bytes -= p->page_size;
-    if (f->state == FRAME_DIRTY)
+    if (f->state == FRAME_DIRTY) {
         p->cache->dirty_bytes -= p->page_size;
+        p->dirty_pages--;
+    }
     if (list_empty(&p->dirty))
         list_remove(&p->dirty_node);
 }
@@ -46,16 +50,22 @@ static void link_clean(struct cached_page *f)
     list_push(&f->pager->cache->clean, &f->node);
 }
 
+static bool needs_writes(const struct page_cache *c)
+{
+    return c->dirty_bytes > c->limit_bytes / 4 * 3;
+}
+
 static void link_dirty(struct cached_page *f)
 {
     struct pager *p = f->pager;
     struct page_cache *c = p->cache;
     f->state = FRAME_DIRTY;
     c->dirty_bytes += p->page_size;
+    p->dirty_pages++;
     if (list_empty(&p->dirty))
         list_push(&c->dirty_pagers, &p->dirty_node);
     list_push(&p->dirty, &f->node);
-    if (c->dirty_bytes > c->limit_bytes / 2)
+    if (needs_writes(c))
         env_defer(c->env, &c->task, on_cache_task);
 }
 
@@ -250,7 +260,7 @@ struct cached_page *pager_get(struct pager *p, uint32_t number)
 
 static bool has_room(const struct page_cache *c)
 {
-    return c->dirty_bytes + c->writing_bytes <= c->limit_bytes / 4 * 3;
+    return c->dirty_bytes + c->writing_bytes <= c->limit_bytes / 8 * 7;
 }
 
 static unsigned count_own_pages(const struct list *frames)
@@ -264,6 +274,8 @@ static unsigned count_own_pages(const struct list *frames)
 bool pager_may_change(struct pager *p)
 {
     struct page_cache *c = p->cache;
+    if (p->flush == FLUSH_RUNNING && p->dirty_pages >= p->flush_dirty_pages_max)
+        return false;
     if (has_room(c) || count_own_pages(&p->dirty) + count_own_pages(&p->writing) < OWN_PAGES)
         return true;
     if (list_empty(&p->waiting_node))
@@ -315,7 +327,7 @@ void pager_free(struct cached_page *f)
 
 static void on_job_done(struct env_work *work);
 
-bool pager_is_busy(const struct pager *p)
+static bool is_busy(const struct pager *p)
 {
     return p->job != NULL || env_timer_running(&p->retry);
 }
@@ -342,10 +354,10 @@ static void on_cache_task(struct env_task *task)
 {
     struct page_cache *c = container_of(task, struct page_cache, task);
     for (struct list *node = list_first(&c->dirty_pagers), *next;
-         node != &c->dirty_pagers && (c->dirty_bytes > c->limit_bytes / 2 || !has_room(c)); node = next) {
+         node != &c->dirty_pagers && (needs_writes(c) || !has_room(c)); node = next) {
         struct pager *p = LIST_ITEM(node, struct pager, dirty_node);
         next = node->next;
-        if (!pager_is_busy(p) && (c->dirty_bytes > c->limit_bytes / 2 || !list_empty(&p->waiting_node)))
+        if (!is_busy(p) && (needs_writes(c) || !list_empty(&p->waiting_node)))
             start_job(take_dirty(p, JOB_WRITE, WRITE_PAGES_MAX), on_job_done);
     }
     while (has_room(c) && !list_empty(&c->waiting_pagers)) {
@@ -409,6 +421,25 @@ static void start_wanted_job(struct pager *p)
     start_job(p->job, on_job_done);
 }
 
+/* Changes may undo only a quarter of each job, so the flush ends. */
+static void continue_flush(struct pager *p)
+{
+    const size_t few_pages = env_limit(p->cache->env, SCALED_LIMIT_SIDE_RUN, CHECKPOINT_PAGES, OWN_PAGES);
+    p->flush = is_busy(p) || p->dirty_pages <= few_pages ? FLUSH_DONE : FLUSH_RUNNING;
+    if (p->flush == FLUSH_DONE)
+        return;
+    struct pager_job *job = take_dirty(p, JOB_WRITE, WRITE_PAGES_MAX);
+    p->flush_dirty_pages_max = p->dirty_pages + count_pages(job) / 4;
+    start_job(job, on_job_done);
+}
+
+bool pager_prepare_checkpoint(struct pager *p)
+{
+    if (p->flush == FLUSH_NONE && !is_busy(p))
+        continue_flush(p);
+    return !is_busy(p);
+}
+
 static void on_job_done(struct env_work *work)
 {
     struct pager_job *job = container_of(work, struct pager_job, work);
@@ -420,6 +451,8 @@ static void on_job_done(struct env_work *work)
         else if (!job->is_outdated && is_write(job))
             end_write(p, job);
         start_wanted_job(p);
+        if (p->flush == FLUSH_RUNNING)
+            continue_flush(p);
         env_defer(job->env, &p->cache->task, on_cache_task);
         p->callbacks->wake(p);
         if (is_write(job))
@@ -430,7 +463,8 @@ static void on_job_done(struct env_work *work)
 
 void pager_begin_checkpoint(struct pager *p, const struct bytes *root)
 {
-    ASSERT(!pager_is_busy(p));
+    ASSERT(!is_busy(p));
+    p->flush = FLUSH_NONE;
     struct pager_job *job = take_dirty(p, JOB_CHECKPOINT, SIZE_MAX);
     bytes_append(&job->places, p->places.data, p->places.size);
     bytes_append(&job->free_pages, p->free_pages.data, p->free_pages.size);
@@ -461,6 +495,7 @@ static void discard_job(struct pager *p)
 static void discard_memory(struct pager *p)
 {
     discard_job(p);
+    p->flush = FLUSH_NONE;
     while (p->read_count > 0)
         p->reads[--p->read_count]->pager = NULL;
     for (uint32_t number = 0; p->frames.count > 0; number++) {

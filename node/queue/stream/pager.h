@@ -54,7 +54,8 @@ struct pager_callbacks {
 };
 
 struct pager {
-    size_t page_size;  /* Read-only, like the next three fields. */
+    size_t page_size; /* Read-only, like the next four fields. */
+    size_t dirty_pages;
     bool is_loading;   /* No page may be used. */
     bool is_damaged;   /* A page was unreadable. The owner must reset the pager. */
     struct bytes root; /* After a load: the owner's part of the checkpoint, or empty if there is none. */
@@ -70,6 +71,8 @@ struct pager {
     struct env_file *file; /* For reads that the page cache of the kernel can serve. May be NULL. */
     struct pager_job *job, *reads[PAGER_PARALLEL_READS];
     unsigned read_count;
+    enum { FLUSH_NONE, FLUSH_RUNNING, FLUSH_DONE } flush; /* See pager_prepare_checkpoint. */
+    size_t flush_dirty_pages_max;
     bool wants_load, wants_removal;
     struct env_timer retry;
     uint64_t step;
@@ -106,8 +109,9 @@ static inline size_t pager_page_count(const struct pager *p)
     return p->places.size / sizeof(uint32_t);
 }
 
-/* Returns true if no checkpoint can begin. `wake` then follows. */
-bool pager_is_busy(const struct pager *p);
+/* Returns true if a checkpoint can begin. Otherwise `wake` follows. If many pages are dirty, it first writes
+ * them in small jobs, which slows changes down. One large job would stop them for seconds. */
+bool pager_prepare_checkpoint(struct pager *p);
 /* Captures the present pages and a copy of `root`.
  * The pager writes nothing until the checkpoint is finished, or discarded by a reload or a reset. */
 void pager_begin_checkpoint(struct pager *p, const struct bytes *root);

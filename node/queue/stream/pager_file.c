@@ -65,6 +65,16 @@ static int read_page(struct pager_job *job)
     return job_page_read(file, (const struct job_page *)job->pages.data, job->page_size);
 }
 
+/* Scattered writes into a hole would fragment the file. The writes themselves report a full disk. */
+static void preallocate(struct env_file *file, uint32_t number, size_t page_size)
+{
+    enum { EXTENT_PAGES = 1024 };
+    if ((number + 1) % EXTENT_PAGES != 0)
+        return;
+    for (struct job_page page = {.number = number}; page.place <= PLACE_SLOT; page.place++)
+        (void)env_file_allocate(file, job_page_position(&page, page_size), EXTENT_PAGES * page_size);
+}
+
 static int write_pages(const struct pager_job *job)
 {
     const struct job_page *pages = (const struct job_page *)job->pages.data;
@@ -75,6 +85,7 @@ static int write_pages(const struct pager_job *job)
     if (status != 0)
         return status;
     for (size_t i = 0; i < job->pages.size / sizeof *pages && status == 0; i++) {
+        preallocate(file, pages[i].number, job->page_size);
         uint32_t crc = htobe32(page_crc(&pages[i], job->page_size));
         const struct env_iovec parts[] = {{&crc, CRC_SIZE},
                                           {pages[i].buf->data + CRC_SIZE, job->page_size - CRC_SIZE}};

@@ -275,8 +275,9 @@ static struct cached_page *split(struct btree *t, unsigned char *left, unsigned 
     memcpy(old, left, t->pager->page_size);
     clear_page(left, t->pager->page_size, get(old, LEVEL));
     size_t half = (get(old, USED) + entry_bytes(added)) / 2;
+    const bool follows_newest = index > 0 && get(old, POSITIONS + 2 * (index - 1)) == get(old, CELLS_START);
     for (unsigned i = 0; i <= count; i++) {
-        unsigned char *to = get(left, USED) < half ? left : right->buf->data;
+        unsigned char *to = get(left, USED) < half || (follows_newest && i < index) ? left : right->buf->data;
         put_entry(to, get(to, COUNT), i == index ? added : entry_at(old, i < index ? i : i - 1));
     }
     return right;

@@ -27,7 +27,8 @@ static void test_shares_of_any_budget_fit_into_it(void **state)
                        c.producer_state_bytes + c.cleaner_memory_bytes + c.queue_cache_bytes +
                        c.queue_transient_bytes + c.queue_publish_bytes + c.queue_delivery_bytes +
                        c.fetch_sessions_bytes + c.decoding_bytes + c.schema_cache_bytes +
-                       memory_budget_large_jobs(&c) * memory_budget_large_job_bytes(&c);
+                       memory_budget_large_jobs(&c) * memory_budget_large_job_bytes(&c) +
+                       memory_budget_index_bytes(&c) - c.memory_bytes / 32;
         assert_in_range(sum, bytes / 4 * 3, bytes / 64 * 61);
         /* Reading stops, even with every fair share in use, before a batch has to wait. */
         assert_true(c.requests_bytes + c.clients_bytes / 2 < c.produce_bytes);
