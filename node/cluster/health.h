@@ -94,6 +94,7 @@ enum problem_severity {
       "Correct definitions-file and restart the node, or remove the cause. The node tries again every "      \
       "minute.")                                                                                             \
     X(HISTORY_KEPT, "history_kept", WARNING, "Raise the setting again, or run flotilla backup shorten.")     \
+    X(MONITORING_INCOMPLETE, "monitoring_incomplete", WARNING, "Run `flotilla cluster limits`.")             \
     X(CORES_LIMITED, "cores_limited", WARNING, "Lower the setting cores on this node or on others.")         \
     X(DISK_LOW, "disk_low", WARNING, "Enlarge the disk or shorten retention before it is full.")
 

@@ -101,6 +101,7 @@ static const struct alert_rule rules[] = {
     {"definitions_failed", ALERT_ON_NODE, ERROR, 3000, 5000,
      "reference/rabbitmq-definitions.md#at-the-start-of-a-node", NULL},
     {"history_kept", ALERT_ON_NODE, WARNING, 60000, 5000, "how-to/back-up.md#shorten-the-history", NULL},
+    {"monitoring_incomplete", ALERT_ON_NODE, WARNING, 3000, 5000, "reference/alerts.md#problem-codes", NULL},
     {"cores_limited", ALERT_ON_NODE, WARNING, 3000, 5000, "reference/alerts.md#problem-codes", NULL},
     {"upgrade_incomplete", ALERT_ON_NODE, WARNING, 30000, 5000, UPGRADE_RUNBOOK, NULL},
 };

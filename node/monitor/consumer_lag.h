@@ -16,14 +16,14 @@
 enum { CONSUMER_LAG_REFRESH_MS = 2000 };
 
 struct consumer_lag {
-    struct service *service; /* NULL while stopped. All fields are private. */
+    struct service *service; /* NULL while stopped. The fields are private, unless marked. */
     struct rpc *rpc;
     struct env_timer timer;
     uint64_t generation;              /* Incremented at every refresh. */
     struct lag_series *series;        /* Hash table, keyed by labels. */
     struct lag_watermark *watermarks; /* Hash table, keyed by Raft group, queue and client. */
     uint32_t coordinators; /* The partitions of __consumer_offsets that the last refresh has visited. */
-    uint64_t omitted_groups;
+    uint64_t omitted_groups; /* Read-only. */
     struct metric omitted_metric;
     struct id_map queries; /* The requests in flight, by node id. */
 };

@@ -525,6 +525,18 @@ void monitor_set_definitions_failure(struct monitor *m, const char *reason)
     snprintf(m->definitions_failure, sizeof(m->definitions_failure), "%s", reason != NULL ? reason : "");
 }
 
+static void check_coverage(const struct monitor *m, struct problem_list *list)
+{
+    struct env *env = m->service->env;
+    if (m->observer.lag.omitted_groups > 0)
+        problem_add(list, PROBLEM_MONITORING_INCOMPLETE, "%s", limit_message(env, LIMIT_LAG_SERIES));
+    else if (series_table_is_full(&m->series))
+        problem_add(list, PROBLEM_MONITORING_INCOMPLETE, "%s", limit_message(env, LIMIT_HISTORY_SERIES));
+    else if (limit_used(env, LIMIT_HISTORY_REPORT_BYTES) > limit_value(env, LIMIT_HISTORY_REPORT_BYTES))
+        problem_add(list, PROBLEM_MONITORING_INCOMPLETE, "%s",
+                    limit_message(env, LIMIT_HISTORY_REPORT_BYTES));
+}
+
 void monitor_add_problems(const struct monitor *m, struct problem_list *list)
 {
     if (m == NULL)
@@ -536,6 +548,7 @@ void monitor_add_problems(const struct monitor *m, struct problem_list *list)
                     "the cluster has %u cores, but the limit of %" PRIu64
                     " open files covers links to %" PRIu32 "; raise it to 1048576 (ulimit -n)",
                     cores, config->file_limit, config_reserved_links(config));
+    check_coverage(m, list);
     if (m->definitions_failure[0] != '\0')
         problem_add(list, PROBLEM_DEFINITIONS_FAILED, "cannot apply definitions-file: %s",
                     m->definitions_failure);

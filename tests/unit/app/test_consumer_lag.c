@@ -159,6 +159,17 @@ static void test_group_name_with_quotes_and_invalid_utf8_is_encoded(void **state
     assert_lag("a%22b%25%FF", 0, 0);
 }
 
+static unsigned nodes_with_incomplete_monitoring(void)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < NODES; i++) {
+        struct problem_list list = {.count = 0};
+        monitor_add_problems(monitoring_of(&cluster.nodes[i]->service)->monitor, &list);
+        count += list.count == 1 && strcmp(list.items[0].code, "monitoring_incomplete") == 0;
+    }
+    return count;
+}
+
 static void test_lag_series_are_limited_in_number_and_removed_with_their_topic(void **state)
 {
     struct client c;
@@ -177,10 +188,15 @@ static void test_lag_series_are_limited_in_number_and_removed_with_their_topic(v
     assert_int_equal(exported("flotilla_consumer_lag_records{"), SERIES);
     assert_int_equal(exported("\nflotilla_consumer_lag_omitted_groups 5\n"), 1);
     assert_int_equal(exported("flotilla_limit_near{limit=\"lag_series\"} 1\n"), 1);
+    assert_int_equal(nodes_with_incomplete_monitoring(), 1);
     local_nodes_connect(&cluster, 0, &c);
     assert_int_equal(client_run(&c, NULL, "deleteTopic", "{'topic': 'orders'}"), 0);
     client_close(&c);
     assert_int_equal(exported("flotilla_consumer_lag_records{"), 0);
+    assert_int_equal(nodes_with_incomplete_monitoring(), 0);
+    limit_override(cluster.nodes[0]->service.env, LIMIT_HISTORY_SERIES, 1);
+    sim_run_for(cluster.sim, 10 * NS_PER_S);
+    assert_int_equal(nodes_with_incomplete_monitoring(), 1);
 }
 
 static void count_backlog_alert(void *count, const struct alert *alert)
