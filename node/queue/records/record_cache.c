@@ -7,7 +7,11 @@
  *
  * A batch can be much larger than the record that a delay or a retry needs. The cache therefore keeps
  * *locations*, with which it reads only a fragment. They come from the side index, and from the batches that
- * the budget evicts while they are in use (decision 187). */
+ * the budget evicts while they are in use (decision 187).
+ *
+ * A caller starts again after each miss, and may need the same records each time. If they exceed the budget,
+ * each read would evict another one forever. A batch that is read repeatedly for the same offset is therefore
+ * *pinned*: the budget does not evict it until it has been unused for a while. */
 #include "node/queue/records/record_cache.h"
 
 #include "node/base/assert.h"
@@ -19,6 +23,7 @@
 #include "proto/codec.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
+#include "proto/util/units.h"
 #include <search.h>
 #include <stdlib.h>
 
@@ -34,6 +39,10 @@ enum {
     LOCATIONS_BUDGET_PART = 2,
     DECOMPRESSIONS_MAX = 2,
     RETRY_MS = 100,
+    SAMPLES = 4,
+    SAMPLE_AGE_BITS = 4, /* The samples last for 16, 256, 4,096 and 65,536 reads. */
+    PIN_REPEATS = 3,
+    UNPIN_MS = 500,
     KEPT_HEADERS_MAX = 256,    /* A larger array of decoded headers is freed after its use. */
     BATCH_OVERHEAD_BYTES = 96, /* The tree node and the heap's own headers. */
 };
@@ -61,7 +70,7 @@ struct prefetch {
 
 struct cached_batch {
     struct batch_view view; /* Its bytes are compressed until `codec` is BATCH_NONE. */
-    struct list node;       /* Link in record_budget.batches. */
+    struct list node;       /* Link in record_budget.batches or record_cache.pinned. */
     struct record_cache *cache;
     struct decompression *decompression;
     size_t charged_bytes;
@@ -69,6 +78,8 @@ struct cached_batch {
     enum batch_codec codec;
     bool is_corrupt;
     bool was_compressed;
+    bool is_pinned;
+    bool was_used; /* Since the last `unpin`. */
 };
 
 struct decompression {
@@ -93,6 +104,12 @@ struct offset_span {
     int64_t first, end;
 };
 
+/* The offset of a read, with which the following `age` reads have been compared. */
+struct read_sample {
+    int64_t offset;
+    unsigned age, repeats;
+};
+
 struct record_cache {
     struct cached_batch *current; /* The batch of the last successful lookup, or NULL. */
     struct queue_log *log;
@@ -109,6 +126,10 @@ struct record_cache {
     struct offset_span released; /* The batches whose last offset is in it await `evict`. */
     struct env_task evict;
     struct env_timer retry;
+    struct read_sample samples[SAMPLES];
+    struct list pinned;
+    struct env_timer unpin;
+    bool has_notified; /* Since the last `unpin`. */
     struct run_reader reader;
     bool is_awaited; /* A call has returned RECORD_LOADING since the last `loaded`. */
     bool awaits_commit;
@@ -287,6 +308,7 @@ static void notify(struct record_cache *cache)
     if (!cache->is_awaited)
         return;
     cache->is_awaited = false;
+    cache->has_notified = true;
     cache->loaded(cache->data);
 }
 
@@ -311,6 +333,27 @@ static void on_evict(struct env_task *task)
         notify(cache);
 }
 
+static void on_unpin(struct env_timer *timer)
+{
+    struct record_cache *cache = container_of(timer, struct record_cache, unpin);
+    const bool is_blocked = cache->is_awaited && !cache->has_notified; /* The caller could use nothing. */
+    for (struct list *node = cache->pinned.next; !is_blocked && node != &cache->pinned;) {
+        struct cached_batch *batch = LIST_ITEM(node, struct cached_batch, node);
+        node = node->next;
+        batch->is_pinned = batch->was_used;
+        batch->was_used = false;
+        if (!batch->is_pinned) {
+            list_remove(&batch->node);
+            list_push(&cache->budget->batches, &batch->node);
+            env_defer(cache->log->env, &cache->evict, on_evict);
+        }
+    }
+    cache->has_notified = false;
+    cache->current = NULL; /* Its next use must be noticed. */
+    if (!list_empty(&cache->pinned))
+        env_timer_start(cache->log->env, timer, UNPIN_MS * NS_PER_MS, on_unpin);
+}
+
 /* Marks the batch as the most recently used one, and updates its share of the budget. */
 static void touch(struct cached_batch *batch)
 {
@@ -321,7 +364,10 @@ static void touch(struct cached_batch *batch)
     batch->charged_bytes = sizeof *batch + BATCH_OVERHEAD_BYTES + batch->view.parsed_bytes + buffer->capacity;
     budget->used_bytes += batch->charged_bytes;
     list_remove(&batch->node);
-    list_push(&budget->batches, &batch->node);
+    list_push(batch->is_pinned ? &cache->pinned : &budget->batches, &batch->node);
+    batch->was_used = true;
+    if (batch->is_pinned && !env_timer_running(&cache->unpin))
+        env_timer_start(cache->log->env, &cache->unpin, UNPIN_MS * NS_PER_MS, on_unpin);
     if (budget->used_bytes > budget->limit_bytes)
         env_defer(cache->log->env, &cache->evict, on_evict);
 }
@@ -399,6 +445,22 @@ static void note_random_read(struct record_cache *cache, const struct cached_bat
     cache->prefetch_bytes = max_u64(batch->charged_bytes, cache->prefetch_bytes - cache->prefetch_bytes / 8);
 }
 
+/* Records a completed read, and returns true if it is part of a cycle (after Brent, "An improved Monte Carlo
+ * factorization algorithm", 1980). */
+static bool detect_cycle(struct record_cache *cache, int64_t offset)
+{
+    bool is_cycle = false;
+    for (unsigned i = 0; i < SAMPLES; i++) {
+        struct read_sample *s = &cache->samples[i];
+        if (s->age % (1u << SAMPLE_AGE_BITS * (i + 1)) == 0 || s->repeats == PIN_REPEATS)
+            *s = (struct read_sample){.offset = offset};
+        else if (s->offset == offset)
+            is_cycle |= ++s->repeats == PIN_REPEATS;
+        s->age++;
+    }
+    return is_cycle;
+}
+
 static void on_read(struct queue_read *read, int status, const struct slice *slices, unsigned count)
 {
     struct stream *stream = container_of(read, struct stream, read);
@@ -406,6 +468,7 @@ static void on_read(struct queue_read *read, int status, const struct slice *sli
     struct batch_walk walk = {.slices = slices, .count = status == 0 ? count : 0};
     struct batch_header header;
     struct cached_batch *first = NULL;
+    const int64_t offset = stream->offset;
     stream->is_pending = false;
     for (struct slice bytes; batch_walk_next(&walk, &header, &bytes);) {
         if (batch_is_skip(&header))
@@ -419,6 +482,8 @@ static void on_read(struct queue_read *read, int status, const struct slice *sli
         retry_after(cache, RETRY_MS);
         return;
     }
+    if (first != NULL)
+        first->is_pinned |= detect_cycle(cache, offset);
     if (first != NULL && first->decompression == NULL)
         touch(first);
     if (first != NULL && stream->is_sequential)
@@ -718,6 +783,7 @@ struct record_cache *record_cache_create(struct queue_log *log, struct record_bu
     struct record_cache *cache = memory_alloc(sizeof *cache);
     *cache = (struct record_cache){.log = log, .budget = budget, .loaded = loaded, .data = data};
     list_init(&cache->prefetches);
+    list_init(&cache->pinned);
     return cache;
 }
 
@@ -731,6 +797,7 @@ void record_cache_destroy(struct record_cache *cache)
     clear(cache);
     env_task_stop(cache->log->env, &cache->evict);
     env_timer_stop(cache->log->env, &cache->retry);
+    env_timer_stop(cache->log->env, &cache->unpin);
     run_reader_close(&cache->reader);
     free(cache);
 }

@@ -102,6 +102,36 @@ static void test_get_random_offsets_with_tiny_budget_makes_progress(void **state
     stop(&f);
 }
 
+/* Like a search whose lanes have stopped, it needs the same records again before it reaches the next one. */
+static void get_from_several_batches(void *data)
+{
+    struct fixture *f = data;
+    struct cached_record cached;
+    f->status = 0;
+    for (int64_t offset = 0; offset < f->log.end_offset && f->status == 0; offset += 200)
+        f->status = record_cache_get(f->cache, offset, &cached);
+    assert_true(f->log.reads < 1000);
+}
+
+static void test_get_same_records_beyond_budget_makes_progress(void **state)
+{
+    (void)state;
+    struct fixture f;
+    start(&f, 1);
+    record_cache_destroy(f.cache);
+    f.cache = record_cache_create(&f.log.log, f.budget, get_from_several_batches, &f);
+    for (int i = 0; i < 20; i++)
+        append(&f, 100, 50, (enum batch_codec)(i % 3));
+    get_from_several_batches(&f);
+    while (f.status == RECORD_LOADING)
+        array_log_run(&f.log, 10);
+    assert_int_equal(f.status, 0);
+    const size_t peak_bytes = record_budget_used_bytes(f.budget);
+    array_log_run(&f.log, 3000);
+    assert_true(record_budget_used_bytes(f.budget) < peak_bytes / 4);
+    stop(&f);
+}
+
 static void test_get_batch_of_many_tiny_records_limits_parsed_memory(void **state)
 {
     (void)state;
@@ -226,6 +256,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_get_two_sequential_cursors_rarely_wait),
         cmocka_unit_test(test_get_random_offsets_with_tiny_budget_makes_progress),
+        cmocka_unit_test(test_get_same_records_beyond_budget_makes_progress),
         cmocka_unit_test(test_get_batch_of_many_tiny_records_limits_parsed_memory),
         cmocka_unit_test(test_add_small_part_of_large_buffer_does_not_pin_it),
         cmocka_unit_test(test_release_keeps_batch_that_was_loaded_again),
