@@ -219,7 +219,7 @@ static int flush_operations(struct flush *r, struct write_buffer *g)
 static void flush_note_synced(struct flush *r)
 {
     if (r->index_records.size > 0)
-        (void)segment_append_index(r->active, r->directory, &r->index_records, false);
+        r->is_indexed = segment_append_index(r->active, r->directory, &r->index_records, false) == 0;
     if (!r->is_marked && r->may_mark && !r->active->writer.directory_unsynced)
         r->is_marked = segment_mark_synced(r->env, r->directory, true) == 0;
 }
@@ -230,6 +230,7 @@ void flush_run(struct flush *r)
 
     memset(g, 0, offsetof(struct write_buffer, iov));
     g->flush = r;
+    r->is_indexed = false;
     r->status = flush_operations(r, g);
     r->done = r->status == 0 || flush_can_retry(r, r->status) ? g->written : 0;
     if (r->status == 0 && r->syncs && r->active != NULL)

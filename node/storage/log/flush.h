@@ -66,6 +66,7 @@ struct flush {
     bool is_marked;             /* True if that marker is known to exist. Carries over. */
     int status;    /* 0, or the error that stopped the flush. This and the following fields are results. */
     unsigned done; /* Number of operations, from the first, that are complete. */
+    bool is_indexed; /* True if `index_records` were written. */
     uint64_t bytes;
     uint64_t write_ns;
     uint64_t sync_ns;

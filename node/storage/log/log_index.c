@@ -63,6 +63,9 @@ void log_index_end_flush(struct log *log)
     if (r->index_records.size > 0)
         segment_index_release(&r->active->index,
                               end - min_u64(end, RESIDENT_GAPS * segment_index_gap(r->env)));
+    /* Recovery can use a checkpoint only if the file has all earlier aborts. */
+    if (r->index_records.size > 0 && !r->is_indexed)
+        r->active->index.stored_aborts = 0;
     bytes_close(&r->index_records);
     bytes_init(&r->index_records);
     if (r->active != NULL)

@@ -114,9 +114,11 @@ static void write_done(struct env_work *job)
         log->generation++; /* A read in flight may have seen the old bytes. */
         log->patched_index = p->failed_at.index;
     } else {
-        /* A failed sync may also have dropped appends to the file, so the log must stop in any case. */
+        /* A failed sync may also have dropped appends to the file, so the log must stop in any case.
+         * A later flush would record them as synced. */
         log_read_failed(log, p->segment, &p->failed_at, p->status == ERR_IO ? ERR_IO : ERR_CORRUPT);
         log_fail(log, p->status, "patch");
+        log_abort_operations(log, log->status);
     }
     finish(p, 0);
 }

@@ -335,7 +335,8 @@ static int recovery_last(struct recovery *r, struct candidate *c, const struct c
     struct recovery_tail tail;
 
     if (marker != NULL && candidate_is_clean(c, marker)) {
-        r->marker_valid = true;
+        /* A later truncation may have returned the log to this end, but only in the page cache. */
+        r->marker_valid = r->is_synced;
         r->report.clean = true;
         return 0;
     }

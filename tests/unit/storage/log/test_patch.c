@@ -119,6 +119,19 @@ static void test_patch_of_truncated_range_is_not_written(void **state)
     assert_int_equal(helper_file_size(path), log_size_bytes(f->log));
 }
 
+static void test_no_flush_follows_the_failed_sync_of_a_patch(void **state)
+{
+    struct fixture *f = *state;
+
+    f->faults.only = "00001.log";
+    f->faults.sync_error = ERR_IO;
+    assert_true(offer(f, false));
+    uint64_t durable_index = log_durable_index(f->log);
+    fixture_data(f, 1, 10);
+    RUN_UNTIL(f->env, f->append_status == ERR_IO && patch.status != PENDING);
+    assert_int_equal(log_durable_index(f->log), durable_index);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fixture_destroy)
 
 int main(void)
@@ -128,6 +141,7 @@ int main(void)
         TEST(test_pending_patch_delays_no_other_read_or_append),
         TEST(test_patch_on_full_disk_marks_the_log_as_corrupt),
         TEST(test_patch_of_truncated_range_is_not_written),
+        TEST(test_no_flush_follows_the_failed_sync_of_a_patch),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

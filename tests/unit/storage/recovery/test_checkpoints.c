@@ -122,18 +122,24 @@ static unsigned syncs_of_recovery(struct fixture *f)
     return f->faults.syncs + f->faults.dir_syncs;
 }
 
+/* Leaves the truncation only in the page cache. */
+static void fail_truncation(struct fixture *f, uint64_t index)
+{
+    f->faults.only = ".log";
+    f->faults.sync_error = ERR_IO;
+    log_truncate_suffix(f->log, index);
+    RUN_UNTIL(f->env, f->failures > 0);
+    f->faults.sync_error = 0;
+    f->faults.only = NULL;
+}
+
 static void test_recovery_syncs_only_after_an_unfinished_change(void **state)
 {
     struct fixture *f = *state;
 
     fixture_open_filled(f, 5, 1, 100);
     assert_int_equal(syncs_of_recovery(f), 0);
-    f->faults.only = ".log";
-    f->faults.sync_error = ERR_IO;
-    log_truncate_suffix(f->log, 4);
-    RUN_UNTIL(f->env, f->failures > 0);
-    f->faults.sync_error = 0;
-    f->faults.only = NULL;
+    fail_truncation(f, 4);
     assert_int_equal(syncs_of_recovery(f), 3); /* The segment, its index and the directory. */
     assert_int_equal(syncs_of_recovery(f), 0);
 }
@@ -154,6 +160,35 @@ static void test_segment_without_index_is_not_rolled_by_age(void **state)
     assert_int_equal(fixture_count_files(f, ".log"), 1);
 }
 
+static void test_recovery_syncs_a_truncation_back_to_the_clean_marker(void **state)
+{
+    struct fixture *f = *state;
+
+    fixture_open_filled(f, 5, 1, 100);
+    fixture_reopen(f, true);
+    fixture_data(f, 1, 100);
+    fixture_sync(f);
+    fail_truncation(f, log_last_index(f->log));
+    assert_int_equal(syncs_of_recovery(f), 3);
+}
+
+static void test_checkpoint_after_a_failed_one_repeats_its_aborts(void **state)
+{
+    struct fixture *f = *state;
+
+    open_with(f, 1 << 30, 1);
+    f->faults.only = ".idx";
+    f->faults.write_error = ERR_NO_SPACE;
+    fixture_marker(f, &(struct marker){.producer_id = 7, .first_offset = 2});
+    grow(f, 1, VALUE_BYTES);
+    f->faults.write_error = 0;
+    grow(f, 1, VALUE_BYTES);
+    fixture_crash(f);
+    fixture_open(f);
+    assert_int_equal(f->recovery.scanned_bytes, 0);
+    assert_int_equal(log_active(f->log)->aborts.n, 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
 
 int main(void)
@@ -166,6 +201,8 @@ int main(void)
         TEST(test_corruption_before_the_checkpoint_is_recorded_by_a_read),
         TEST(test_recovery_syncs_only_after_an_unfinished_change),
         TEST(test_segment_without_index_is_not_rolled_by_age),
+        TEST(test_recovery_syncs_a_truncation_back_to_the_clean_marker),
+        TEST(test_checkpoint_after_a_failed_one_repeats_its_aborts),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
