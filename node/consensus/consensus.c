@@ -200,7 +200,6 @@ enum disk_space consensus_disk_space(const struct consensus *c, uint32_t node_id
     return reported == DISK_SPACE_LOW ? DISK_SPACE_LOW : DISK_SPACE_CRITICAL;
 }
 
-/* Visits only the tick schedule, because a replica whose log waits for space is never quiescent. */
 void consensus_count_loading(struct consensus *c, uint64_t raft_group_id, int change)
 {
     const uint64_t bit = UINT64_C(1) << raft_group_id % 64;
@@ -214,6 +213,7 @@ bool consensus_peer_is_loading(const struct consensus *c, uint32_t node_id, uint
 }
 
 /* Every ping asks, so while thousands of Raft groups are awake, a negative result is reused for a while. */
+/* Visits only the tick schedule, because a replica whose log waits for space is never quiescent. */
 bool consensus_disk_is_full(struct consensus *c)
 {
     enum { GROUPS_PER_STEP = 1000, STEP_MS = 100 };

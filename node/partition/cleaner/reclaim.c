@@ -117,11 +117,15 @@ static void note_freed(const struct pass *pass)
     free(segments);
 }
 
-/* Returns the work from `offset` on to the replica. A later command's set includes that of the pass. */
+/* Returns the work from `offset` on to the replica. A later command's set includes that of the pass,
+ * except below the start of the log. */
 static void return_rest(struct pass *pass, int64_t offset)
 {
     struct removals *r = &pass->partition->removals;
-    if (r->reclaimable.runs == 0 && offset < offset_set_end(&pass->removed)) {
+    if (r->reclaimable.runs > 0)
+        offset_set_remove(&pass->removed, min_i64(pass->partition->start_offset, r->state.erased_end),
+                          INT64_MAX);
+    if (offset < offset_set_end(&pass->removed)) {
         offset_set_remove(&pass->removed, 0, offset);
         offset_set_move(&r->reclaimable, &pass->removed);
     }

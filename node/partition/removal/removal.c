@@ -344,9 +344,14 @@ int64_t removals_wanted_start(struct partition *p)
 void removals_apply_reclaim(struct partition *p, int64_t offset)
 {
     struct removals *r = &p->removals;
+    struct offset_set earlier = {0};
+    offset_set_move(&earlier, &r->reclaimable);
     offset_set_copy(&r->reclaimable, &r->state.removed);
+    /* The state drops the runs below the start, even if their erasure is pending. */
+    offset_set_remove(&earlier, min_i64(p->start_offset, r->state.erased_end), INT64_MAX);
+    offset_set_move(&r->reclaimable, &earlier);
     offset_set_move(&r->erasable, &r->state.erased);
-    OFFSET_SET_FOR_EACH (run, &r->erasable, 0, p->start_offset) /* The state may have dropped them. */
+    OFFSET_SET_FOR_EACH (run, &r->erasable, 0, p->start_offset)
         offset_set_add(&r->reclaimable, run.first, run.end);
     removal_state_apply_reclaim(&r->state);
     r->reclaim_index = r->applied_index;

@@ -181,6 +181,25 @@ static void test_reclaim_spares_segments_with_few_newly_removed_records(void **s
     close_cluster();
 }
 
+static void test_pending_erasure_survives_a_restore_and_a_trim(void **state)
+{
+    (void)state;
+    open_topic(9, "'segment.bytes': '1000000'");
+    value_size = LARGE_VALUE;
+    write_batches(6);
+    struct partition *p = replica((leader() + 1) % NODES);
+    const uint64_t bytes = log_size_bytes(partition_storage(p));
+    remove_with(partition_erase, 1, 2);
+    WAIT_UNTIL(p->removals.erasable.runs > 0);
+    removals_note_restore(p);
+    p->removals.reclaim_index = UINT64_MAX; /* As if the cleaner were busy until the next command. */
+    CALL("trimTopic", "{'topic': 't', 'partition': 0, 'offset': 5}");
+    remove_with(partition_erase, 31, 32);
+    run(10000);
+    assert_in_range(bytes - log_size_bytes(partition_storage(p)), 3 * LARGE_VALUE / 2, 3 * LARGE_VALUE);
+    close_cluster();
+}
+
 static void test_unused_queues_cost_a_removal_nothing_and_catch_up(void **state)
 {
     (void)state;
@@ -214,6 +233,7 @@ int main(void)
         cmocka_unit_test(test_full_set_delays_deliveries_of_a_work_queue_that_add_a_run),
         cmocka_unit_test(test_full_set_delays_removals_for_lack_of_interest),
         cmocka_unit_test(test_reclaim_spares_segments_with_few_newly_removed_records),
+        cmocka_unit_test(test_pending_erasure_survives_a_restore_and_a_trim),
         cmocka_unit_test(test_unused_queues_cost_a_removal_nothing_and_catch_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
