@@ -133,6 +133,7 @@ struct record_cache {
     struct run_reader reader;
     bool is_awaited; /* A call has returned RECORD_LOADING since the last `loaded`. */
     bool awaits_commit;
+    bool awaits_prefetch;
     bool shows_uncommitted;
 };
 
@@ -461,6 +462,13 @@ static bool detect_cycle(struct record_cache *cache, int64_t offset)
     return is_cycle;
 }
 
+static void note_read(struct cached_batch *batch, int64_t offset)
+{
+    batch->is_pinned |= detect_cycle(batch->cache, offset);
+    if (batch->decompression == NULL)
+        touch(batch);
+}
+
 static void on_read(struct queue_read *read, int status, const struct slice *slices, unsigned count)
 {
     struct stream *stream = container_of(read, struct stream, read);
@@ -483,9 +491,7 @@ static void on_read(struct queue_read *read, int status, const struct slice *sli
         return;
     }
     if (first != NULL)
-        first->is_pinned |= detect_cycle(cache, offset);
-    if (first != NULL && first->decompression == NULL)
-        touch(first);
+        note_read(first, offset);
     if (first != NULL && stream->is_sequential)
         first->read_ahead_offset = stream->offset;
     else if (first != NULL)
@@ -601,14 +607,20 @@ static void on_prefetched(struct queue_read *read, int status, const struct slic
     struct batch_walk walk = {.slices = slices, .count = status == 0 ? count : 0};
     struct batch_header header;
     struct slice bytes;
-    if (batch_walk_next(&walk, &header, &bytes) && !batch_is_skip(&header))
-        note_random_read(cache, insert(cache, &header, &bytes));
-    else
+    if (batch_walk_next(&walk, &header, &bytes) && !batch_is_skip(&header)) {
+        struct cached_batch *batch = insert(cache, &header, &bytes);
+        note_read(batch, p->first);
+        note_random_read(cache, batch);
+    } else {
         cache->prefetch_bytes = cache->budget->limit_bytes; /* Prefetching pauses until reads succeed. */
+    }
     list_remove(&p->node);
     free(p);
-    if (list_empty(&cache->prefetches))
+    /* A caller that awaits something else would only prefetch more, and evict these records. */
+    if (list_empty(&cache->prefetches) && cache->awaits_prefetch) {
+        cache->awaits_prefetch = false;
         notify(cache);
+    }
 }
 
 static bool is_prefetched(const struct record_cache *cache, int64_t offset)
@@ -656,7 +668,9 @@ static int load(struct record_cache *cache, int64_t offset)
         return ERR_OFFSET_OUT_OF_RANGE;
     if (offset >= readable_end(cache))
         cache->awaits_commit = true;
-    else if (!is_prefetched(cache, offset))
+    else if (is_prefetched(cache, offset))
+        cache->awaits_prefetch = true;
+    else
         start_read(cache, offset);
     cache->is_awaited = true;
     return RECORD_LOADING;

@@ -132,6 +132,34 @@ static void test_get_same_records_beyond_budget_makes_progress(void **state)
     stop(&f);
 }
 
+/* Like many queues that each prefetch a little while they await an uncommitted record. */
+static void prefetch_from_several_batches(void *data)
+{
+    struct fixture *f = data;
+    struct cached_record cached;
+    assert_int_equal(record_cache_get(f->cache, f->log.end_offset - 1, &cached), RECORD_LOADING);
+    for (int64_t offset = 100; offset < f->log.high_watermark; offset += 100)
+        if (record_cache_prefetch_limit(f->cache) > 0)
+            record_cache_prefetch(f->cache, 0, offset);
+}
+
+static void test_prefetch_beyond_budget_does_not_repeat_forever(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct cached_record cached;
+    start(&f, MIB / 4);
+    record_cache_destroy(f.cache);
+    f.cache = record_cache_create(&f.log.log, f.budget, prefetch_from_several_batches, &f);
+    for (int i = 0; i < 50; i++)
+        append(&f, 100, 50, BATCH_NONE);
+    f.log.high_watermark -= 100;
+    assert_int_equal(record_cache_get(f.cache, 0, &cached), RECORD_LOADING);
+    array_log_run(&f.log, 1000);
+    assert_in_range(f.log.reads, 2, 50);
+    stop(&f);
+}
+
 static void test_get_batch_of_many_tiny_records_limits_parsed_memory(void **state)
 {
     (void)state;
@@ -257,6 +285,7 @@ int main(void)
         cmocka_unit_test(test_get_two_sequential_cursors_rarely_wait),
         cmocka_unit_test(test_get_random_offsets_with_tiny_budget_makes_progress),
         cmocka_unit_test(test_get_same_records_beyond_budget_makes_progress),
+        cmocka_unit_test(test_prefetch_beyond_budget_does_not_repeat_forever),
         cmocka_unit_test(test_get_batch_of_many_tiny_records_limits_parsed_memory),
         cmocka_unit_test(test_add_small_part_of_large_buffer_does_not_pin_it),
         cmocka_unit_test(test_release_keeps_batch_that_was_loaded_again),
