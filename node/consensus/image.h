@@ -40,7 +40,7 @@ struct raft_group_image {
 };
 
 /* Describes the replica, and pins all of its entries. Returns false unless it has led since before the
- * latest consensus_hold, and is ready. */
+ * latest consensus_hold, is ready, and has its kept entries. */
 bool raft_group_take_image(struct raft_group *g, struct raft_group_image *image);
 /* Returns true if the image's last entry is known to be committed. */
 bool raft_group_has_committed(const struct raft_group *g, const struct raft_group_image *image);

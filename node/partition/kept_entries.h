@@ -12,6 +12,7 @@ struct kept_entries {
     /* The first one that this replica could not produce again from another durable file. A replica with a
      * full disk deletes the segments before it, because it could not store a copy otherwise. */
     uint64_t first_uncopied_index;
+    uint64_t log_first_index; /* Input: an earlier entry counts only if this replica can produce it again. */
 };
 
 #endif

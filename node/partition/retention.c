@@ -37,7 +37,7 @@ int64_t retention_held_offset(const struct partition *p)
 
 static struct kept_entries kept_entries_of(const struct partition *p)
 {
-    struct kept_entries kept = {0, UINT64_MAX, UINT64_MAX};
+    struct kept_entries kept = {0, UINT64_MAX, UINT64_MAX, log_first_index(raft_group_log(p->group))};
     if (p->extension != NULL)
         p->extension->add_kept(p->extension_state, &kept);
     return kept;
@@ -52,10 +52,18 @@ static bool is_worth_carrying(const struct log *log, const struct kept_entries *
 
 uint64_t retention_kept_index(void *partition)
 {
-    const struct partition *p = partition;
+    return kept_entries_of(partition).first_index;
+}
+
+/* A replica with a full disk can store neither a copy nor an expiry, so it would otherwise stay full. Only a
+ * prefix is deleted, so that the first index shows which entries it must restore. */
+static void delete_restorable_entries(struct partition *p)
+{
+    struct log *log = raft_group_log(p->group);
     const struct kept_entries kept = kept_entries_of(p);
-    bool gives_up = raft_group_disk_is_full(p->group) && is_worth_carrying(raft_group_log(p->group), &kept);
-    return gives_up ? kept.first_uncopied_index : kept.first_index;
+    if (kept.bytes > 0 && is_worth_carrying(log, &kept) && raft_group_failure(p->group, NULL) == 0)
+        log_truncate_prefix_keeping(log, log_start_offset(log), raft_group_durable_snapshot_index(p->group),
+                                    kept.first_uncopied_index);
 }
 
 /* One segment at a time, so that the copies need little of the disk's reserve. An erasure does not wait. */
@@ -122,6 +130,8 @@ static void trim(struct partition *p, int64_t to)
 {
     int64_t from = log_start_offset(raft_group_log(p->group));
     int64_t start = raft_group_trim(p->group, to);
+    if (raft_group_disk_is_full(p->group))
+        delete_restorable_entries(p);
     if (start > from)
         LOG(p->broker->options.logger, LOG_DEBUG, "retention moved the log's start",
             "group=%s from=%lld to=%lld", p->name, (long long)from, (long long)start);

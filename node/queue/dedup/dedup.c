@@ -408,7 +408,7 @@ int dedup_admit_key(struct dedup *d, struct produce_req *req, const struct batch
         return ERR_LIMIT_REACHED;
     default:
         snprintf(req->message, sizeof req->message,
-                 "the partition is rebuilding its index of idempotency keys; retry later");
+                 "the partition's index of idempotency keys is incomplete; retry later");
         return ERR_QUEUE_LOADING;
     }
 }

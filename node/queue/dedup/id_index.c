@@ -49,6 +49,9 @@ struct id_index {
     struct job job;
     bool is_busy, is_listed, has_listing_failed, leads, may_carry, searched_last, is_rebuilding;
     uint64_t carried_index; /* The entry whose copy was last proposed in this term. */
+    uint64_t carry_from;    /* The chunks whose entries are below this index are missing in this term. */
+    bool lacks_entry;       /* The log lacked the entry of a chunk, and the index is still incomplete. */
+    bool has_logged_lack;   /* In this term. */
 };
 
 static void on_step(struct env_task *task);
@@ -259,7 +262,7 @@ static int build_run(struct id_index *x)
     struct job *j = &x->job;
     struct id_ring ids = {0};
     struct chunk_entry head;
-    int status = j->entry.size > 0 ? chunk_entry_decode(j->entry.data, j->entry.size, &head, &ids) : 0;
+    int status = chunk_entry_decode(j->entry.data, j->entry.size, &head, &ids);
     for (uint32_t i = 0; i < id_ring_count(&ids); i++)
         bytes_append(&j->ids, id_ring_at(&ids, i), sizeof(struct recent_id));
     id_ring_clear(&ids);
@@ -280,25 +283,30 @@ static void on_built(struct id_index *x, int status)
     }
 }
 
-/* A follower's log can lack a chunk until the copy arrives. A leader has applied all copies, so it continues
- * with an empty run. */
+/* The chunk has no run, so all searches fail until a copy arrives or the chunk expires. */
+static void note_missing_entry(struct id_index *x, const struct id_chunk *c)
+{
+    if (x->leads && !x->has_logged_lack)
+        LOG(x->logger, LOG_ERROR, "recent ids are missing; messages with ids are rejected",
+            "group=%s from=%" PRId64 " to=%" PRId64, x->log->name, c->first_offset, c->end_offset);
+    x->has_logged_lack = x->leads;
+    x->lacks_entry = true;
+}
+
 static void on_read_for_run(void *data, int status, const void *entry, size_t size)
 {
     struct id_index *x = data;
     status = take_chunk(x, status, entry, size);
-    const struct id_chunk *c =
-        status == ERR_NOT_FOUND ? recent_ids_chunk(x->ids, x->job.chunk_run.first) : NULL;
-    if (c != NULL && x->leads && c->index == x->job.chunk.index) {
-        LOG(x->logger, LOG_ERROR, "recent ids are lost; repetitions of their messages will be stored",
-            "group=%s from=%" PRId64 " to=%" PRId64, x->log->name, c->first_offset, c->end_offset);
-        status = 0;
-    }
     if (status == 0) {
         start_job(x, build_run, on_built);
         return;
     }
-    if (status != ERR_NOT_FOUND || !x->leads)
+    const struct id_chunk *c = recent_ids_chunk(x->ids, x->job.chunk_run.first);
+    if (c != NULL && c->index == x->job.chunk.index) { /* It has neither expired nor moved meanwhile. */
+        if (status == ERR_NOT_FOUND)
+            note_missing_entry(x, c);
         on_built(x, status);
+    }
     end_job(x);
 }
 
@@ -435,6 +443,8 @@ static void on_read_for_copy(void *data, int status, const void *entry, size_t s
         bytes_append(&j->runs, run, sizeof *run);
         start_job(x, extract_chunk, propose_copy);
     } else {
+        if (status == ERR_NOT_FOUND && x->leads)
+            x->carry_from = j->chunk.index + 1;
         propose_copy(x, status);
         end_job(x);
     }
@@ -450,7 +460,7 @@ static bool start_carry(struct id_index *x)
     uint64_t oldest = 0, index = UINT64_MAX;
     const struct id_chunk *c;
     for (uint64_t number = x->ids->first_chunk; (c = recent_ids_chunk(x->ids, number)) != NULL; number++) {
-        if (c->index < index) {
+        if (c->index >= x->carry_from && c->index < index) {
             oldest = number;
             index = c->index;
         }
@@ -463,14 +473,18 @@ static bool start_carry(struct id_index *x)
 
 void id_index_add_kept(const struct id_index *x, struct kept_entries *kept)
 {
+    uint64_t unindexed = next_unindexed(x, 0);
     const struct id_chunk *c;
     for (uint64_t n = x->ids->first_chunk; (c = recent_ids_chunk(x->ids, n)) != NULL; n++) {
+        if (n > unindexed)
+            unindexed = next_unindexed(x, n);
+        if (n == unindexed && c->index < kept->log_first_index)
+            continue; /* This replica has nothing to keep or to restore. */
         kept->bytes += c->size;
         kept->first_index = min_u64(kept->first_index, c->index);
+        if (n == unindexed)
+            kept->first_uncopied_index = min_u64(kept->first_uncopied_index, c->index);
     }
-    for (uint64_t n = next_unindexed(x, 0); (c = recent_ids_chunk(x->ids, n)) != NULL;
-         n = next_unindexed(x, n + 1))
-        kept->first_uncopied_index = min_u64(kept->first_uncopied_index, c->index);
 }
 
 /* ---- searching ---- */
@@ -557,7 +571,10 @@ static void on_step(struct env_task *task)
     struct id_index *x = container_of(task, struct id_index, task);
     if (x->is_busy)
         return;
-    report_rebuilding(x, count_missing(x) > AWAITED_CHUNKS_MAX);
+    unsigned missing = count_missing(x);
+    x->lacks_entry &= missing > 0;
+    x->has_logged_lack &= x->lacks_entry && x->leads;
+    report_rebuilding(x, missing > AWAITED_CHUNKS_MAX || x->lacks_entry);
     if (!x->log->ops->ref(x->log))
         tick_later(x);
     else if (!x->is_listed && !x->has_listing_failed)
@@ -570,7 +587,7 @@ void id_index_update(struct id_index *x, bool leads)
 {
     x->leads = x->may_carry = leads;
     if (!leads)
-        x->carried_index = 0;
+        x->carried_index = x->carry_from = 0;
     x->build_from = 0;
     x->has_listing_failed = false;
     prune(x, NULL);

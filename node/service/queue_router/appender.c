@@ -285,7 +285,7 @@ static const struct append_outcome id_undecided = {
 static const struct append_outcome id_unchecked = {
     .status = ERR_OVERLOADED,
     .text =
-        "the message was not stored, because the partition is rebuilding its index for duplicate detection; "
+        "the message was not stored, because the partition's index for duplicate detection is incomplete; "
         "send it again later",
     .offset = -1};
 

@@ -265,6 +265,11 @@ int raft_group_propose_state(struct raft_group *group, struct proposal *p, const
     return 0;
 }
 
+uint64_t raft_group_durable_snapshot_index(struct raft_group *g)
+{
+    return raft_group_snapshot_index(g);
+}
+
 bool raft_group_secure_snapshot(struct raft_group *g, uint64_t index)
 {
     (void)g, (void)index;

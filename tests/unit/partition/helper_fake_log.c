@@ -5,6 +5,7 @@
 #include "proto/util/memory.h"
 #include "tests/unit/partition/helper_fake_group.h"
 #include <assert.h>
+#include <stdlib.h>
 
 static struct fake_group *of_log(const struct log *log)
 {
@@ -41,7 +42,13 @@ int64_t log_retention_offset(const struct log *log, int64_t retention_bytes, int
     return g->retention_offset < limit_offset ? g->retention_offset : limit_offset;
 }
 
-/* These two are for remote storage, which is tested on real logs. */
+/* These are for kept entries and remote storage, which are tested on real logs. */
+void log_truncate_prefix_keeping(struct log *log, int64_t offset, uint64_t limit_index, uint64_t kept_index)
+{
+    (void)log, (void)offset, (void)limit_index, (void)kept_index;
+    abort();
+}
+
 uint64_t log_trimmed_segment_end(const struct log *log, int64_t offset)
 {
     (void)offset;

@@ -1,5 +1,7 @@
 /* Tests the recent ids that have left the memory, on three simulated nodes whose chunks have four ids. */
 #include "node/app/node_internal.h"
+#include "node/consensus/consensus_internal.h"
+#include "node/consensus/image.h"
 #include "node/env/env_ops.h"
 #include "node/env/limit_usage.h"
 #include "node/env/limits.h"
@@ -242,17 +244,145 @@ static void test_full_disks_free_the_segments_behind_chunks(void **state)
 }
 
 /* A replica with a full disk trims like this. */
+static void delete_chunk_entries(unsigned node)
+{
+    struct log *log = partition_storage(replica(node));
+    AWAIT(log_start_offset(log) == IDS);
+    log_truncate_prefix(log, IDS, raft_group_durable_snapshot_index(replica(node)->group));
+    assert_true(log_first_index(log) > retention_kept_index(replica(node)));
+}
+
 static void test_leader_restores_deleted_entries_from_its_index(void **state)
 {
     (void)state;
     local_nodes_stop_node(cluster, f->other_follower, false);
     store_and_consume();
-    struct log *log = partition_storage(replica(f->leader));
-    AWAIT(log_start_offset(log) == IDS);
-    log_truncate_prefix(log, IDS, raft_group_durable_snapshot_index(replica(f->leader)->group));
-    assert_true(log_first_index(log) > retention_kept_index(replica(f->leader)));
+    delete_chunk_entries(f->leader);
     AWAIT(raft_group_memory_start_offset(replica(f->leader)->group) > 0);
     start_and_elect(f->other_follower);
+    publish_all(true);
+}
+
+static bool offers_image(struct partition *p)
+{
+    struct raft_group_image image = {0};
+    partition_consensus(p)->hold_began_ms = env_now_ms(partition_env(p));
+    bool is_taken = raft_group_take_image(p->group, &image);
+    slice_unref(&image.snapshot);
+    raft_group_unpin(p->group);
+    return is_taken;
+}
+
+static void test_backup_waits_until_deleted_entries_are_restored(void **state)
+{
+    (void)state;
+    store_and_consume();
+    delete_chunk_entries(f->leader);
+    assert_false(offers_image(replica(f->leader)));
+    AWAIT(offers_image(replica(f->leader)));
+}
+
+/* Leaves the leader like a replica that has copied a log without the chunks. */
+static void lose_ids_on_leader(void)
+{
+    store_and_consume();
+    delete_chunk_entries(f->leader);
+    count_runs(f->leader, true);
+    for (unsigned i = 0; i < BURST; i++) {
+        router_fixture_run(f, 1000);
+        publish_id(IDS / 2);
+        assert_int_equal(test_publisher_await(publisher), ERR_OVERLOADED);
+    }
+    assert_true(local_nodes_has_logged(cluster, f->leader, "recent ids are missing"));
+}
+
+static void test_leader_without_ids_rejects_messages_with_ids_until_they_expire(void **state)
+{
+    (void)state;
+    lose_ids_on_leader();
+    struct partition *p = replica(f->leader);
+    test_publish(publisher, "q", 1);
+    assert_int_equal(test_publisher_await(publisher), 0);
+    assert_true(retention_kept_index(p) >= log_first_index(partition_storage(p)));
+    assert_true(offers_image(p));
+    router_fixture_run(f, 300000 + 2 * DEDUP_SWEEP_MS);
+    publish_all(false);
+}
+
+static void test_replica_without_ids_gets_them_from_the_next_leader(void **state)
+{
+    (void)state;
+    lose_ids_on_leader();
+    elect(f->follower);
+    router_fixture_run(f, 5000);
+    elect(f->leader);
+    publish_all(true);
+}
+
+static void test_full_replica_frees_its_segments_but_still_keeps_chunks_from_compaction(void **state)
+{
+    (void)state;
+    lose_ids_on_leader(); /* No copy arrives. */
+    struct raft_group *g = replica(f->follower)->group;
+    uint64_t kept_index = raft_group_kept_index(g);
+    assert_true(log_bytes(f->follower) > IDS * BODY_BYTES);
+    sim_disk_capacity(cluster->hosts[f->follower], 1);
+    publisher->padding = BODY_BYTES;
+    test_publish(publisher, "q", IDS);
+    AWAIT(raft_group_disk_is_full(g));
+    assert_int_equal(raft_group_kept_index(g), kept_index);
+    broker_retain(cluster->nodes[f->follower]->broker);
+    assert_true(log_first_index(raft_group_log(g)) > kept_index);
+}
+
+static void on_range(struct log_range_req *req, int status)
+{
+    on_transferred(req->data, status);
+}
+
+/* Also reads the segments below the log start offset. */
+static bool log_has_text(unsigned node, const char *text)
+{
+    struct log *log = partition_storage(replica(node));
+    bool is_found = false;
+    for (uint64_t index = log_first_index(log); !is_found && index <= log_last_index(log);) {
+        struct call_outcome outcome = {0};
+        struct log_range_req req = {.data = &outcome};
+        assert_int_equal(log_read_range(log, &req, index, log_last_index(log), 1 << 20, on_range), 0);
+        assert_int_equal(await_call(cluster, &outcome), 0);
+        is_found = memmem(req.bytes.data, req.bytes.size, text, strlen(text)) != NULL;
+        index = req.last_index + 1;
+        slice_unref(&req.bytes);
+    }
+    return is_found;
+}
+
+static void test_erasure_removes_deleted_record_that_a_chunk_holds_on_disk(void **state)
+{
+    (void)state;
+    static const char secret[] = HEADER_DEDUP_ID "\x02" "0"; /* The header of the first record. */
+    struct client c;
+    uint8_t id[16];
+    local_nodes_connect(cluster, 0, &c);
+    create_configured_topic(&c, topic = "t", 1, NODES, "'segment.ms': '10000', 'dedup.window.ms': '3600000'", id);
+    struct partition *p = replica(find_leader(&c, topic, 0, 0) - 1);
+    client_close(&c);
+    for (unsigned i = 0; i < IDS; i++) { /* The first segment is too small to be worth carrying. */
+        publish_id(i);
+        assert_int_equal(test_publisher_await(publisher), 0);
+        router_fixture_run(f, i + 1 == BURST ? 20000 : 1);
+    }
+    retention_propose_start(p, BURST);
+    router_fixture_run(f, 130000);
+    for (unsigned i = 0; i < NODES; i++) {
+        assert_int_equal(log_start_offset(partition_storage(replica(i))), BURST);
+        assert_true(log_bytes_below(partition_storage(replica(i)), BURST, false) > 0);
+        assert_true(log_has_text(i, secret));
+    }
+    assert_int_equal(partition_erase(p, 0, 1), 0);
+    router_fixture_run(f, 130000);
+    for (unsigned i = 0; i < NODES; i++)
+        assert_false(log_has_text(i, secret));
     publish_all(true);
 }
 
@@ -314,6 +444,11 @@ int main(void)
         TEST(test_compaction_keeps_the_chunks),
         TEST(test_full_disks_free_the_segments_behind_chunks),
         TEST(test_leader_restores_deleted_entries_from_its_index),
+        TEST(test_full_replica_frees_its_segments_but_still_keeps_chunks_from_compaction),
+        TEST(test_backup_waits_until_deleted_entries_are_restored),
+        TEST(test_leader_without_ids_rejects_messages_with_ids_until_they_expire),
+        TEST(test_replica_without_ids_gets_them_from_the_next_leader),
+        TEST(test_erasure_removes_deleted_record_that_a_chunk_holds_on_disk),
         TEST(test_idempotency_keys_exceed_the_memory_and_have_their_own_window),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
