@@ -360,12 +360,17 @@ static bool log_has_text(unsigned node, const char *text)
 static void test_erasure_removes_deleted_record_that_a_chunk_holds_on_disk(void **state)
 {
     (void)state;
-    static const char secret[] = HEADER_DEDUP_ID "\x02" "0"; /* The header of the first record. */
+    static const char secret[] = HEADER_DEDUP_ID "\x02"
+                                                 "0"; /* The header of the first record. */
     struct client c;
     uint8_t id[16];
     local_nodes_connect(cluster, 0, &c);
-    create_configured_topic(&c, topic = "t", 1, NODES, "'segment.ms': '10000', 'dedup.window.ms': '3600000'", id);
-    struct partition *p = replica(find_leader(&c, topic, 0, 0) - 1);
+    create_configured_topic(&c, topic = "t", 1, NODES, "'segment.ms': '10000', 'dedup.window.ms': '3600000'",
+                            id);
+    unsigned leader = find_leader(&c, topic, 0, 0) - 1, late = (leader + 1) % NODES;
+    struct partition *p = replica(leader);
+    AWAIT(replica(late) != NULL);
+    log_configure(partition_storage(replica(late)), p->config.segment_bytes, 0); /* It rolls elsewhere. */
     client_close(&c);
     for (unsigned i = 0; i < IDS; i++) { /* The first segment is too small to be worth carrying. */
         publish_id(i);
@@ -373,14 +378,14 @@ static void test_erasure_removes_deleted_record_that_a_chunk_holds_on_disk(void 
         router_fixture_run(f, i + 1 == BURST ? 20000 : 1);
     }
     retention_propose_start(p, BURST);
-    router_fixture_run(f, 130000);
+    router_fixture_run(f, 70000);
     for (unsigned i = 0; i < NODES; i++) {
         assert_int_equal(log_start_offset(partition_storage(replica(i))), BURST);
-        assert_true(log_bytes_below(partition_storage(replica(i)), BURST, false) > 0);
+        assert_int_equal(log_bytes_below(partition_storage(replica(i)), BURST, false) > 0, i != late);
         assert_true(log_has_text(i, secret));
     }
     assert_int_equal(partition_erase(p, 0, 1), 0);
-    router_fixture_run(f, 130000);
+    router_fixture_run(f, 70000);
     for (unsigned i = 0; i < NODES; i++)
         assert_false(log_has_text(i, secret));
     publish_all(true);
