@@ -1,5 +1,6 @@
 #include "node/queue/leader/requests.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
+#include "node/consensus/raft_group.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/holders.h"
@@ -28,6 +29,10 @@ struct leader_request {
     uint64_t received_ns;
     int64_t log_end; /* When it was received. */
     struct leader_scan *scan;
+    struct leader *leader;
+    /* NULL unless it is pending. It cannot be canceled, so it has its own memory. */
+    struct read_index_req *read_index;
+    int read_index_status;
     Flotilla__QueueCheck check;
     int64_t seek_offset;
     bool evicts, unsubscribes; /* Of a seek. */
@@ -40,7 +45,33 @@ static void destroy_request(struct served_queue *q, struct leader_request *r)
     list_remove(&r->node);
     q->request_count--;
     scan_destroy(r->scan);
+    if (r->read_index != NULL)
+        r->read_index->data = NULL;
     free(r);
+}
+
+static void on_read_index(struct read_index_req *req, int status)
+{
+    struct leader_request *r = req->data;
+    free(req);
+    if (r == NULL)
+        return;
+    r->read_index = NULL;
+    r->read_index_status = status;
+    leader_wake(r->leader);
+}
+
+/* A scan may commit nothing, and a deposed leader would omit the messages that its successor has confirmed. */
+static void confirm_leadership(struct leader_request *r)
+{
+    struct queue_log *log = r->leader->log;
+    if (log->ops->read_index == NULL)
+        return;
+    r->read_index = memory_zalloc(sizeof *r->read_index);
+    r->read_index->data = r;
+    int status = log->ops->read_index(log, r->read_index, on_read_index);
+    if (status != 0)
+        on_read_index(r->read_index, status);
 }
 
 /* Returns ERR_UNKNOWN_QUEUE if it is too late to use the queue. */
@@ -75,7 +106,10 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
                                  .after_append = l->replica->appends_received,
                                  .received_ns = env_now_ns(l->log->env),
                                  .log_end = leader_log_end(l),
-                                 .scan = scan};
+                                 .scan = scan,
+ .leader = l};
+    if (scan != NULL)
+        confirm_leadership(r);
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_SEEK) {
         r->seek_offset = frame->seek->offset;
         r->evicts = frame->seek->evicts;
@@ -231,6 +265,17 @@ static struct output *seek(struct served_queue *q, const struct leader_request *
     return o;
 }
 
+static struct output *scan_if_leader(struct served_queue *q, const struct leader_request *r)
+{
+    if (r->read_index != NULL)
+        return NULL;
+    if (r->read_index_status == 0)
+        return scan_step(q, r->scan, &r->from);
+    struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    o->result.error = r->read_index_status;
+    return o;
+}
+
 static bool only_reads(const struct leader_request *r)
 {
     return r->kind == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE || (r->scan != NULL && scan_only_reads(r->scan));
@@ -259,7 +304,7 @@ static struct output *execute(struct served_queue *q, const struct leader_reques
     case FLOTILLA__QUEUE_FRAME__BODY_SEEK:
         return seek(q, r);
     default:
-        return scan_step(q, r->scan, &r->from);
+        return scan_if_leader(q, r);
     }
 }
 

@@ -357,6 +357,13 @@ static void op_resume_append(struct queue_log *log, struct produce_req *req, con
     partition_resume_key(partition_of(log), req, batch);
 }
 
+static int op_read_index(struct queue_log *log, struct read_index_req *req,
+                         void (*cb)(struct read_index_req *req, int status))
+{
+    struct partition *p = partition_of(log);
+    return partition_leader_term(p) != 0 ? raft_group_read_index(partition_group(p), req, cb) : ERR_NOT_LEADER;
+}
+
 static void op_join(struct queue_log *log, struct transaction_join_req *req,
                     void (*cb)(struct transaction_join_req *req, int status))
 {
@@ -465,6 +472,7 @@ static const struct queue_log_ops ops = {
     .count_loading = op_count_loading,
     .read_entry = op_read_entry,
     .carry_below = op_carry_below,
+    .read_index = op_read_index,
     .join = op_join,
     .read = op_read,
     .stop_read = op_stop_read,

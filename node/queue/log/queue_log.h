@@ -24,6 +24,7 @@ enum { QUEUE_STATE_ENTRY_MAX = 1024 * 1024 };
 
 struct marker;
 struct queue_log;
+struct read_index_req;
 struct transaction_join_req;
 
 struct queue_log_listener {
@@ -145,7 +146,10 @@ struct queue_log_ops {
     int64_t (*paused_ms)(const struct queue_log *log);     /* Returns cluster_paused_ms. May be NULL. */
     int64_t (*age_margin_ms)(const struct queue_log *log); /* See partition_age_margin_ms. May be NULL. */
 
-    /* Only a log with files has these six. */
+    /* Only a log with files has these seven. */
+    /* Works like raft_group_read_index. */
+    int (*read_index)(struct queue_log *log, struct read_index_req *req,
+                      void (*cb)(struct read_index_req *req, int status));
     /* Keeps the replica from being destroyed and erased until `unref`. Returns false unless it is running. */
     bool (*ref)(struct queue_log *log);
     void (*unref)(struct queue_log *log);

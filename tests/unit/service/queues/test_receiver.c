@@ -481,6 +481,22 @@ static uint64_t scan_all(struct scan scan)
     return count;
 }
 
+static void test_cut_off_leader_answers_no_scan(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    const struct scan scan = {.action = SCAN_COUNT};
+    struct inspect_req req = {.data = &outcome};
+    assert_int_equal(scan_all(scan), 0);
+    sim_host_isolate(cluster->hosts[f.leader]);
+    queue_scan(&f.at[f.leader].session, &req, f.queue_id, &scan, on_inspected);
+    test_publish(p, "q", 1);
+    test_publisher_confirm(p);
+    sim_heal_all(cluster->sim);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    assert_int_equal(req.count, 1);
+}
+
 static void test_scan_visits_all_partitions_and_redrives(void **state)
 {
     (void)state;
@@ -712,6 +728,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_delete_checks_conditions_and_ends_consumers, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_purge_counts_all_partitions, set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_cut_off_leader_answers_no_scan, set_up,
+                                        router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_scan_visits_all_partitions_and_redrives, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_successor_starts_in_order_when_the_active_consumer_hands_over,
