@@ -161,6 +161,7 @@ void tables_sync_stream(struct metadata *m, struct queue_entry *queue)
     if (queue->is_only_compacted == topic_config_deletes(&topic->meta.config)) {
         queue->is_only_compacted = !queue->is_only_compacted;
         tables_match_queue(&m->queues, queue);
+        tables_note_queue_change(&m->queues, queue);
     }
     bool has_changed = save_own_retention(queue, &topic->meta);
     limits_of(&queue->meta, settings, limits);
