@@ -147,6 +147,9 @@ void amqp_handle_confirm_select(struct amqp_call *call)
         amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "cannot switch from tx to confirm mode");
         return;
     }
+    /* The mode decides whether a publisher may block. This call has waited for the earlier messages. */
+    if (call->channel->publishing != NULL)
+        destroy_publisher(call->channel);
     call->channel->mode = AMQP_MODE_CONFIRM;
     amqp_call_respond(call, &(struct amqp_method){.kind = AMQP_CONFIRM_SELECT_OK});
 }
@@ -200,7 +203,6 @@ static struct publisher *publisher_of(struct amqp_channel *ch)
         /* A client that awaits confirms must learn why none arrive. */
         bool may_block = ch->connection->accepts_blocked || ch->mode != AMQP_MODE_CONFIRM;
         const struct publisher_options options = {.vhost = ch->connection->vhost,
-
                                                   .stops_at_error = true,
                                                   .data = ch,
                                                   .completed = on_completed,

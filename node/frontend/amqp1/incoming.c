@@ -139,12 +139,10 @@ static void publish(struct amqp1_link *l, pn_delivery_t *d, struct publication *
     struct amqp1_connection *c = l->connection;
     struct amqp1_session *s = l->session;
     if (s->publisher == NULL)
-        s->publisher =
-            publisher_create(&c->base.session, &(struct publisher_options){.vhost = c->vhost,
-
-                                                                           .data = s,
-                                                                           .completed = on_completed,
-                                                                           .writable = on_writable});
+        s->publisher = publisher_create(
+            &c->base.session,
+            &(struct publisher_options){
+                .vhost = c->vhost, .data = s, .completed = on_completed, .writable = on_writable});
     struct pending_message *m = memory_alloc(sizeof(*m));
     *m = (struct pending_message){
         .link = l, .pn = d, .is_for_exchange = l->destination.kind == DESTINATION_EXCHANGE};

@@ -61,7 +61,8 @@ static void on_read_index(struct read_index_req *req, int status)
     leader_wake(r->leader);
 }
 
-/* A scan may commit nothing, and a deposed leader would omit the messages that its successor has confirmed. */
+/* A scan may commit nothing, and a deposed leader would omit the messages that its successor has confirmed.
+ */
 static void confirm_leadership(struct leader_request *r)
 {
     struct queue_log *log = r->leader->log;
@@ -107,7 +108,7 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
                                  .received_ns = env_now_ns(l->log->env),
                                  .log_end = leader_log_end(l),
                                  .scan = scan,
- .leader = l};
+                                 .leader = l};
     if (scan != NULL)
         confirm_leadership(r);
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_SEEK) {

@@ -361,7 +361,8 @@ static int op_read_index(struct queue_log *log, struct read_index_req *req,
                          void (*cb)(struct read_index_req *req, int status))
 {
     struct partition *p = partition_of(log);
-    return partition_leader_term(p) != 0 ? raft_group_read_index(partition_group(p), req, cb) : ERR_NOT_LEADER;
+    return partition_leader_term(p) != 0 ? raft_group_read_index(partition_group(p), req, cb)
+                                         : ERR_NOT_LEADER;
 }
 
 static void op_join(struct queue_log *log, struct transaction_join_req *req,

@@ -413,9 +413,8 @@ static void test_consumers_of_client_that_does_not_read_stay_within_node_memory(
         assert_false(amqp_client_expect(c, AMQP_BASIC_DELIVER)->redelivered);
 }
 
-static void test_full_disk_blocks_publisher_but_not_other_channels(void **state)
+static void fill_disk_with_confirms(void)
 {
-    (void)state;
     enum { SIZE = 256 * 1024 };
     char *body = calloc(1, SIZE);
     sim_disk_capacity(node.cluster.hosts[0], 128 * 1024 * 1024);
@@ -426,6 +425,22 @@ static void test_full_disk_blocks_publisher_but_not_other_channels(void **state)
                                  (struct amqp_text){body, SIZE});
     while (amqp_client_receive(c)->kind == AMQP_BASIC_ACK);
     free(body);
+}
+
+static void test_full_disk_is_reported_although_confirms_were_selected_late(void **state)
+{
+    (void)state;
+    amqp_node_reconnect(&node, c, &(struct amqp_client_options){.lacks_capabilities = true});
+    amqp_client_publish(c, "", "q", "early");
+    fill_disk_with_confirms();
+    assert_int_equal(c->method.code, AMQP_RESOURCE_ERROR);
+    amqp_client_get(other, "q", "early");
+}
+
+static void test_full_disk_blocks_publisher_but_not_other_channels(void **state)
+{
+    (void)state;
+    fill_disk_with_confirms();
     assert_int_equal(c->method.kind, AMQP_CONNECTION_BLOCKED);
     amqp_client_send(c, METHOD(BASIC_QOS)); /* It waits for the publish. */
     amqp_client_open_channel(c, 2);
@@ -457,6 +472,7 @@ int main(void)
         TEST(test_unread_large_delivery_stops_neither_publishes_nor_heartbeats),
         TEST(test_gets_of_client_that_does_not_read_wait_for_output),
         TEST(test_consumers_of_client_that_does_not_read_stay_within_node_memory),
+        TEST(test_full_disk_is_reported_although_confirms_were_selected_late),
         TEST(test_full_disk_blocks_publisher_but_not_other_channels),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
