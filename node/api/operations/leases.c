@@ -31,10 +31,11 @@ static bool on_deliver(void *data, const struct delivery *d)
 static void on_received(void *data, int status)
 {
     struct api_call *call = data;
+    struct receiving *r = call->state;
     if (status != 0)
-        api_fail(call, status, lease_error_text(call->service, status));
+        api_fail(call, status, r->req.message);
     else
-        api_respond(call, json_pack("{sO}", "messages", ((struct receiving *)call->state)->messages));
+        api_respond(call, json_pack("{sO}", "messages", r->messages));
 }
 
 static void on_canceled(struct api_call *call)
@@ -61,7 +62,7 @@ static void on_found_for_receive(struct definition_req *req, int status)
                                     .done = on_received};
     int rv = lease_receive(call->session, &r->req);
     if (rv != 0)
-        api_fail(call, rv, lease_error_text(call->service, rv));
+        api_fail(call, rv, r->req.message);
     else
         api_on_cancel(call, on_canceled);
 }

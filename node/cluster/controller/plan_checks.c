@@ -73,7 +73,7 @@ static int check_label_space(struct controller_request *r, const struct topic_me
     if (r->request->requester[0] != '\0' &&
         sum.own > plan_owner_share(limit_value(r->cluster->env, LIMIT_TOPIC_LABEL_BYTES), sum.others)) {
         return controller_reject(r, ERR_INVALID_CONFIG,
-                                 "the user has its share of the space for labels; remove some first");
+                                 "the user has its share of the limit topic_label_bytes; remove labels");
     }
     if (sum.own + sum.others > limit_value(r->cluster->env, LIMIT_TOPIC_LABEL_BYTES)) {
         return controller_reject_at_limit(r, ERR_INVALID_CONFIG, LIMIT_TOPIC_LABEL_BYTES);

@@ -35,9 +35,9 @@ static int check_metadata_share(struct controller_request *r, const struct holdi
         cluster_metadata_has_room(r->cluster, h->bytes / 8 + (size_t)added * PLACED_RECORD_BYTES)) {
         return 0;
     }
-    return controller_reject(
-        r, added > 0 ? ERR_INVALID_PARTITIONS : ERR_TOO_LARGE,
-        "the user has its share of the cluster's partitions or metadata; delete unused topics or queues");
+    return controller_reject(r, added > 0 ? ERR_INVALID_PARTITIONS : ERR_TOO_LARGE,
+                             "the user has its share of the limit partitions or metadata_bytes; "
+                             "delete unused topics or queues");
 }
 
 int plan_place_within_share(struct controller_request *r, struct candidates *candidates, struct plan *plan,

@@ -306,7 +306,7 @@ static void on_received(void *data, int status)
     struct getting *g = call->state;
     size_t count = json_array_size(g->messages);
     if (status != 0 && count == 0)
-        api_fail(call, status, lease_error_text(call->service, status));
+        api_fail(call, status, g->req.message);
     else if (status == 0 && g->received > 0 && count < g->wanted && g->size_bytes < GET_BYTES)
         receive(call, g->req.queue_id);
     else

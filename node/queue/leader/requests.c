@@ -93,6 +93,8 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
     char message[160] = "";
     int status =
         limit_admits(q->leader->log->env, LIMIT_QUEUE_REQUESTS, q->request_count + 1) ? 0 : ERR_OVERLOADED;
+    if (status != 0)
+        limit_format(q->leader->log->env, LIMIT_QUEUE_REQUESTS, message, sizeof(message));
     if (status == 0 && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SCAN)
         status = scan_create(frame->scan, &scan, message, sizeof(message));
     if (status == 0 && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE)

@@ -50,8 +50,13 @@ bool group_req_may_grow(struct group_req *req, const struct group_coordinator *c
                                               .context = &(struct table){req->service, coordinator, space}};
     if (creators_admit(req->session, &creation))
         return true;
-    req->message =
-        "the user has its share of the coordinator's space for members and offsets; delete unused groups";
+    static const char *const messages[] = {
+        [SPACE_OFFSETS] = "the user has its share of the limit offset_bytes; delete unused groups",
+        [SPACE_NATIVE_MEMBERS] = "the user has its share of the limit member_bytes; stop consumers",
+        [SPACE_CLASSIC_MEMBERS] = "the user has its share of the limit classic_table_bytes; stop consumers",
+        [SPACE_CLASSIC_MEMORY] = "the user has its share of the limit classic_member_bytes; stop consumers",
+    };
+    req->message = messages[space];
     group_req_finish(req, space == SPACE_OFFSETS ? ERR_TOO_LARGE : ERR_GROUP_FULL);
     return false;
 }

@@ -178,7 +178,7 @@ static void run_on_leader(struct partition_call *call, struct partition *partiti
         return;
     }
     if (req->op->creates_group && !is_within_share(req, coordinator)) {
-        req->message = "the user has its share of the coordinator's groups (max-groups); delete unused ones";
+        req->message = "the user has its share of the limit groups; delete unused ones, or raise max-groups";
         group_req_finish(req, ERR_INVALID_GROUP);
         return;
     }

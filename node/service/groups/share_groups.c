@@ -1,8 +1,9 @@
 /* Runs the heartbeats of share groups, and keeps their names apart from those of consumer groups. */
+#include "node/service/groups/share_groups.h"
+#include "node/env/limit_usage.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/groups/member_rules.h"
-#include "node/service/groups/share_groups.h"
 #include "node/service/groups/share_members.h"
 #include "node/service/groups/share_queues.h"
 #include "node/service/groups/share_settings.h"
@@ -106,6 +107,8 @@ static void process_heartbeat(struct share_heartbeat_req *req)
         if (create_missing_queue(req, m))
             return;
         status = share_members_assign(table, base->group, m);
+        if (status != 0)
+            base->message = limit_message(base->service->env, LIMIT_SHARE_MEMBER_BYTES);
         req->new_epoch = m->epoch;
         /* An old epoch shows that the member has missed a response. */
         req->assigned = req->has_topics || req->epoch != m->epoch ? &m->assigned : NULL;

@@ -219,7 +219,8 @@ static bool has_members(const void *service, const void *group, size_t size)
     return share_group_has_members(service, group);
 }
 
-static bool may_add_group(const struct share_members *t, const struct group_req *req)
+/* Returns the reason why the group may not be added, or NULL. */
+static const char *check_new_group(const struct share_members *t, const struct group_req *req)
 {
     uint32_t groups_max = t->service->config->max_groups;
     const struct charged_creation creation = {.kind = CREATES_SHARE_GROUP,
@@ -229,11 +230,20 @@ static bool may_add_group(const struct share_members *t, const struct group_req 
                                               .used = (double)t->groups.count / groups_max,
                                               .exists = has_members,
                                               .context = t->service};
-    return limit_admits_up_to(t->service->env, LIMIT_SHARE_GROUPS, groups_max, t->groups.count + 1) &&
-           creators_admit(req->session, &creation);
+    if (!limit_admits_up_to(t->service->env, LIMIT_SHARE_GROUPS, groups_max, t->groups.count + 1))
+        return limit_message(t->service->env, LIMIT_SHARE_GROUPS);
+    return creators_admit(req->session, &creation) ? NULL
+                                                   : "the user has its share of the limit share_groups; "
+                                                     "close unused consumers, or raise max-groups";
 }
 
-int share_members_renew(struct share_members *t, const struct share_heartbeat_req *req,
+static int reject_as_full(struct share_heartbeat_req *req, const char *message)
+{
+    req->base.message = message;
+    return ERR_GROUP_FULL;
+}
+
+int share_members_renew(struct share_members *t, struct share_heartbeat_req *req,
                         struct share_member **member)
 {
     const struct service *s = t->service;
@@ -244,15 +254,17 @@ int share_members_renew(struct share_members *t, const struct share_heartbeat_re
     if (!req->has_topics && (is_new || req->epoch > m->epoch))
         return ERR_UNKNOWN_MEMBER;
     if (!is_new && fair_hold_room(&m->memory) == 0 && adds_topic(m, req))
-        return ERR_GROUP_FULL;
-    if (is_new && (g != NULL ? !limit_admits_up_to(s->env, LIMIT_SHARE_GROUP_MEMBERS,
-                                                   s->config->group_max_members, g->members.count + 1)
-                             : !may_add_group(t, &req->base)))
-        return ERR_GROUP_FULL;
+        return reject_as_full(req, limit_message(s->env, LIMIT_SHARE_MEMBER_BYTES));
     if (is_new) {
+        const char *reason = g == NULL ? check_new_group(t, &req->base) : NULL;
+        if (reason != NULL)
+            return reject_as_full(req, reason);
+        if (g != NULL && !limit_admits_up_to(s->env, LIMIT_SHARE_GROUP_MEMBERS, s->config->group_max_members,
+                                             g->members.count + 1))
+            return reject_as_full(req, limit_message(s->env, LIMIT_SHARE_GROUP_MEMBERS));
         struct fair_hold memory = {0};
         if (!session_take(req->base.session, POOL_SHARE_MEMBER_BYTES, sizeof(*m), &memory))
-            return ERR_GROUP_FULL;
+            return reject_as_full(req, limit_message(s->env, LIMIT_SHARE_MEMBER_BYTES));
         m = add_member(t, req);
         m->memory = memory;
     }

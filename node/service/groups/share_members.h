@@ -37,8 +37,8 @@ void share_members_each_group(struct share_members *t, void (*each)(void *data, 
                               void *data);
 
 /* Adds the member or extends its session, and stores a new subscription. Returns 0, ERR_UNKNOWN_MEMBER or
- * ERR_GROUP_FULL. */
-int share_members_renew(struct share_members *t, const struct share_heartbeat_req *req,
+ * ERR_GROUP_FULL, for which it sets the request's message. */
+int share_members_renew(struct share_members *t, struct share_heartbeat_req *req,
                         struct share_member **member);
 /* Updates the member's assignment from the queues that exist. Returns 0 or ERR_GROUP_FULL. */
 int share_members_assign(struct share_members *t, const char *group, struct share_member *m);

@@ -257,7 +257,7 @@ int schema_op_propose(struct schema_op *op)
     if (!is_within_share(op))
         return SCHEMA_OP_FAIL(
             op, ERR_TOO_LARGE,
-            "user %s has its share of the schema registry: delete unused versions permanently",
+            "user %s has its share of the limit registry_bytes: delete unused versions permanently",
             op->session.user);
     end_turn(op);
     op->has_proposed = true;

@@ -232,8 +232,10 @@ void transaction_op_submit(struct transaction_op *op, struct partition *partitio
     struct transaction_coordinator *c = transaction_coordinator_of(partition);
     if (c != NULL && !(is_within_share(op, c) && may_begin(op, c))) {
         op->req->message = op->request.event.kind == TRANSACTION_EVENT_ADD
-                               ? "the user has its share of max-open-transactions; end some first"
-                               : "the user has its share of max-transactional-ids; reuse transactional ids";
+                               ? "the user has its share of the limit open_transactions; end some, or raise "
+                                 "max-open-transactions"
+                               : "the user has its share of the limit transactional_ids; reuse ids, or raise "
+                                 "max-transactional-ids";
         router_finish_later(&op->call, ERR_TOO_MANY_TRANSACTIONS);
         return;
     }

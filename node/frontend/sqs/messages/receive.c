@@ -86,7 +86,7 @@ static void finish(void *data, int status)
         return;
     }
     struct sqs_error error;
-    sqs_error_from_status(&error, status, lease_error_text(call->session->service, status));
+    sqs_error_from_status(&error, status, r->req.message);
     sqs_fail(call, &error);
 }
 

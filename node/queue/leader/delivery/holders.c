@@ -563,8 +563,10 @@ static int check_attach(const struct served_queue *q, const struct holder *h,
         *reason = "the consumer has lost its messages while it was unreachable; subscribe again";
         return ERR_LEASE_LOST;
     }
-    if (h == NULL && !limit_admits(q->leader->log->env, LIMIT_QUEUE_CONSUMERS, hs->all.count + 1))
+    if (h == NULL && !limit_admits(q->leader->log->env, LIMIT_QUEUE_CONSUMERS, hs->all.count + 1)) {
+        *reason = limit_message(q->leader->log->env, LIMIT_QUEUE_CONSUMERS);
         return ERR_OVERLOADED;
+    }
     /* The router repeats the request, so the result depends on whether the owner returns. */
     if (attach->is_consumer && hs->absent_owner != NULL && hs->absent_owner != h &&
         (attach->is_exclusive || q->state->owner_is_exclusive ||

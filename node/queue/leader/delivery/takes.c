@@ -193,7 +193,9 @@ void takes_receive(struct served_queue *q, const struct recipient *from, const F
     else
         status = on_settle(q, from, frame->settle_detached);
     if (status != 0)
-        outputs_push_result(&q->leader->outputs, from, status, NULL);
+        outputs_push_result(
+            &q->leader->outputs, from, status,
+            status == ERR_OVERLOADED ? limit_message(q->leader->log->env, LIMIT_QUEUE_RECEIVES) : NULL);
 }
 
 /* ---- passes ---- */

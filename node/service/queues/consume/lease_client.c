@@ -1,5 +1,6 @@
-#include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/lease_client.h"
+#include "node/env/limit_usage.h"
+#include "node/service/queues/consume/events.h"
 
 #include "node/cluster/role.h"
 #include "node/service/metadata_view.h"
@@ -19,8 +20,7 @@ const char *lease_error_text(const struct service *s, int status)
 {
     switch (status) {
     case ERR_OVERLOADED:
-        return "too many receives or settlements are pending, or too many responses are unread, on this "
-               "node; retry, or use another node";
+        return limit_message(s->env, LIMIT_SETTLEMENT_BYTES);
     case ERR_UNSUPPORTED:
         return "the queue is a stream or has key-affinity, which need a consumer that stays connected; use "
                "AMQP or libflotilla";

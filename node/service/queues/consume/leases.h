@@ -27,7 +27,8 @@ enum {
 
 /* May call any function of the service. */
 typedef void (*lease_cb)(void *data, int status);
-/* Returns a static explanation of an error of this module. */
+/* Returns an explanation of an error of this module, which lives as long as the service. A failed receive has
+ * its own in `message`. */
 const char *lease_error_text(const struct service *s, int status);
 
 /* ---- receiving ---- */
@@ -61,6 +62,7 @@ struct lease_receive {
      * not responded for 10 seconds; ERR_REMOTE_UNAVAILABLE if there is none and a partition has waited for
      * the bucket for 5; or one of the errors above, for example after the queue's deletion. */
     lease_cb done;
+    const char *message; /* Explains an error of lease_receive or `done`, and lives as long as the service. */
 
     /* These results are set before the first `deliver`: the messages that it will be offered, and the ready
      * ones that remain according to the last response of each partition to this node. */

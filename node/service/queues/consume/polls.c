@@ -3,6 +3,7 @@
  * one watch of each partition, whose response wakes only as many of them as there are messages for.
  *
  * A poll keeps its messages until it ends, so an error or an abandonment can return all of them uncounted. */
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/service/queues/consume/lease_client.h"
 #include "node/session/pools.h"
@@ -43,6 +44,7 @@ struct lease_poll {
     size_t max_bytes;
     bool is_alone; /* The poll's message is at its last attempt. */
     int status;    /* Not 0 once the poll must fail. */
+    const char *overload; /* The limit or quota that has rejected its last step, or NULL. */
 
     struct lease_partition *taking_from; /* NULL unless a take is pending. */
     struct log_request request;
@@ -173,10 +175,15 @@ static void deliver(struct lease_poll *poll)
 static void finish(struct lease_poll *poll, int status)
 {
     struct lease_receive *req = poll->req;
-    if (status == 0 && !session_may_output(&poll->session, poll->bytes))
+    if (status == 0 && !session_may_output(&poll->session, poll->bytes)) {
         status = ERR_OVERLOADED;
+        poll->overload = limit_message(env_of(poll), LIMIT_OUTPUT_BYTES);
+    }
     if (status == 0)
         deliver(poll);
+    else
+        req->message =
+            status == ERR_OVERLOADED ? poll->overload : lease_error_text(poll->session.service, status);
     destroy_poll(poll);
     req->done(req->data, status);
 }
@@ -270,6 +277,10 @@ static void on_taken(struct log_request *request, const Flotilla__QueueResult *r
         end_take(poll);
         return;
     }
+    /* A leader sends a text with this error, unlike a congested link. */
+    poll->overload = result->error == ERR_OVERLOADED && result->message[0] != '\0'
+                         ? limit_message(env_of(poll), LIMIT_QUEUE_RECEIVES)
+                         : NULL;
     if (result->error != 0 && log_error_is_temporary(result->error)) {
         log_client_retry(&p->log);
         return;
@@ -301,7 +312,7 @@ static void on_taken(struct log_request *request, const Flotilla__QueueResult *r
 static void on_take_timeout(struct env_timer *timer)
 {
     struct lease_poll *poll = container_of(timer, struct lease_poll, timer);
-    finish(poll, poll->messages > 0 ? 0 : ERR_LEADER_NOT_AVAILABLE);
+    finish(poll, poll->messages > 0 ? 0 : poll->overload != NULL ? ERR_OVERLOADED : ERR_LEADER_NOT_AVAILABLE);
 }
 
 static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64_t timeout_ns)
@@ -397,8 +408,10 @@ static void on_advance(struct env_task *task)
     uint64_t now_ns = env_now_ns(env_of(poll));
     bool needs_turn = poll->messages > 0 ? session_is_overdrawn(&poll->session)
                                          : now_ns >= poll->start_ns && next_partition(poll) != NULL;
-    if (poll->status == 0 && needs_turn && !await_quota(poll, now_ns))
+    if (poll->status == 0 && needs_turn && !await_quota(poll, now_ns)) {
         poll->status = ERR_OVERLOADED;
+        poll->overload = "the client has exceeded its fetch quota; receive less, or raise the quota";
+    }
     struct lease_partition *p = next_partition(poll);
     if (poll->status != 0 || (poll->messages > 0 && (p == NULL || !can_gather_more(poll, now_ns))))
         finish(poll, poll->status);
@@ -550,7 +563,7 @@ static size_t max_bytes_of(const struct session *session, const struct lease_rec
     return quota < req->max_bytes ? quota : req->max_bytes;
 }
 
-int lease_receive(const struct session *session, struct lease_receive *req)
+static int start_poll(const struct session *session, struct lease_receive *req)
 {
     struct queue_router *r = session->service->queue_router;
     if (req->max_messages == 0 || req->max_messages > LEASE_BATCH_MAX || req->max_bytes == 0 ||
@@ -592,6 +605,15 @@ int lease_receive(const struct session *session, struct lease_receive *req)
     req->remaining = req->undelivered = 0;
     wake(poll);
     return 0;
+}
+
+int lease_receive(const struct session *session, struct lease_receive *req)
+{
+    int status = start_poll(session, req);
+    if (status != 0)
+        req->message = status == ERR_OVERLOADED ? session_pool_message(session, POOL_RECEIVES)
+                                                : lease_error_text(session->service, status);
+    return status;
 }
 
 void lease_receive_stop(struct lease_receive *req)

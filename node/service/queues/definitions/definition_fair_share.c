@@ -96,14 +96,16 @@ static int require_share(struct definition_op *op, enum definition_kind kind, si
         return 0;
     const struct definition_counts n = metadata_definition_counts(op_metadata(op));
     struct bytes key = key_of(op, kind);
-    size_t count = n.bindings, count_max = metadata_limit(op_metadata(op), LIMIT_BINDINGS);
+    size_t count = n.bindings;
+    enum limit_id limit = LIMIT_BINDINGS;
     if (kind == DEFINITION_QUEUE) {
         count = n.queues;
-        count_max = metadata_limit(op_metadata(op), LIMIT_QUEUES);
+        limit = LIMIT_QUEUES;
     } else if (kind == DEFINITION_EXCHANGE) {
         count = n.exchanges;
-        count_max = metadata_limit(op_metadata(op), LIMIT_EXCHANGES);
+        limit = LIMIT_EXCHANGES;
     }
+    size_t count_max = metadata_limit(op_metadata(op), limit);
     double bytes_max = (double)metadata_limit(op_metadata(op), LIMIT_STORED_DEFINITION_BYTES);
     const struct charged_creation creation = {
         .kind = CREATES_DEFINITION,
@@ -116,12 +118,12 @@ static int require_share(struct definition_op *op, enum definition_kind kind, si
         .context = op_metadata(op)};
     bool is_admitted = creators_admit(op->session, &creation);
     bytes_close(&key);
-    return is_admitted
-               ? 0
-               : op_fail(op, ERR_TOO_LARGE,
-                         "%s '%s': the user has its share of the cluster's queues, exchanges and bindings; "
-                         "delete unused ones",
-                         op->kind, op->name);
+    return is_admitted ? 0
+                       : op_fail(op, ERR_TOO_LARGE,
+                                 "%s '%s': the user has its share of the limit %s, %s or metadata_bytes; "
+                                 "delete unused ones",
+                                 op->kind, op->name, limit_spec(limit)->name,
+                                 limit_spec(LIMIT_STORED_DEFINITION_BYTES)->name);
 }
 
 int op_require_share(struct definition_op *op, enum definition_kind kind)
@@ -209,9 +211,9 @@ int op_require_share_of_routing(struct definition_op *op, uint64_t cost)
         .context = op};
     bool is_admitted = creators_admit(op->session, &creation);
     bytes_close(&key);
-    return is_admitted
-               ? 0
-               : op_fail(op, ERR_TOO_LARGE,
-                         "the user has its share of the routing time in vhost '%s'; " COSTLY_BINDINGS_ADVICE,
-                         op->vhost);
+    return is_admitted ? 0
+                       : op_fail(op, ERR_TOO_LARGE,
+                                 "the user has its share of the limit routing_cost in vhost "
+                                 "'%s'; " COSTLY_BINDINGS_ADVICE,
+                                 op->vhost);
 }

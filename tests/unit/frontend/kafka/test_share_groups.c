@@ -288,6 +288,8 @@ static void test_full_member_table_rejects_only_growth(void **state)
     fill_member_table();
     assert_int_equal(heartbeat(2, 1, "")->error_code, KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
     assert_int_equal(heartbeat(3, 0, SUBSCRIBE)->error_code, KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
+    const struct kafka_string text = heartbeat(3, 0, SUBSCRIBE)->error_message;
+    assert_true(text.size > 0 && memmem(text.data, (size_t)text.size, "share_member_bytes", 18) != NULL);
     assert_int_equal(heartbeat(1, 1, "subscribed_topic_names=other")->error_code,
                      KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
     assert_int_equal(partitions_of(heartbeat(1, 1, SUBSCRIBE)), 1);

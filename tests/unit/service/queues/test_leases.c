@@ -1,5 +1,6 @@
 /* Tests detached leases on three simulated nodes. */
 #include "node/cluster/clock/served_time.h"
+#include "node/env/limit_usage.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/queue_router/router.h"
 #include "node/service/queues/consume/leases.h"
@@ -256,6 +257,7 @@ static void test_requests_without_a_leader_are_bounded_and_time_out(void **state
     while ((status = acknowledge(&f.at[f.follower], (struct message_ref){.delivery = 1}, on_done)) == 0)
         assert_true(++count < 1000000);
     assert_int_equal(status, ERR_OVERLOADED);
+    assert_non_null(strstr(lease_error_text(f.at[f.follower].session.service, status), "settlement_bytes"));
     const struct lease_settlement own = {
         {f.queue_id, {.delivery = 1}}, OUTCOME_DONE, .completes_delivery = true};
     assert_int_equal(lease_settle(&f.at[f.follower].session, &own, NULL, NULL), 0);
@@ -263,6 +265,18 @@ static void test_requests_without_a_leader_are_bounded_and_time_out(void **state
     assert_int_equal(last_status, ERR_LEADER_NOT_AVAILABLE);
     AWAIT(completed == count);
     assert_int_equal(last_status, ERR_TIMED_OUT);
+}
+
+static void test_receive_at_a_limit_names_it(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    limit_override(local_nodes_env(cluster, f.follower), LIMIT_RECEIVES, 1);
+    struct lease_receive waiting = request(1, 1000), rejected = waiting;
+    start(&waiting);
+    assert_int_equal(lease_receive(&f.at[f.follower].session, &rejected), ERR_OVERLOADED);
+    assert_non_null(strstr(rejected.message, "the limit receives "));
+    lease_receive_stop(&waiting);
 }
 
 static void test_receipt_parses_only_in_its_own_form(void **state)
@@ -295,6 +309,7 @@ int main(void)
         CLUSTER_TEST(test_expires_continues_without_a_node_that_stays_silent),
         CLUSTER_TEST(test_revoked_right_ends_a_waiter_and_rejects_calls),
         CLUSTER_TEST(test_requests_without_a_leader_are_bounded_and_time_out),
+        CLUSTER_TEST(test_receive_at_a_limit_names_it),
         cmocka_unit_test(test_receipt_parses_only_in_its_own_form),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -134,6 +134,14 @@ static void end_with(struct pull *p, const char *status)
     end(p);
 }
 
+/* Clients recognize the status by its beginning. */
+static void end_at_limit(struct pull *p, const char *message)
+{
+    char status[32 + LIMIT_MESSAGE_SIZE];
+    snprintf(status, sizeof status, "409 Exceeded MaxWaiting: %s", message);
+    end_with(p, status);
+}
+
 /* A client subtracts these numbers from the credit that it has given. */
 static void end_with_rest(struct pull *p, const char *status)
 {
@@ -164,6 +172,10 @@ static void retry_or_end(struct pull *p, int error)
 {
     const char *status = final_status(p, error);
     char text[200];
+    if (status != NULL && error == ERR_OVERLOADED && p->receive.message != NULL) {
+        end_at_limit(p, p->receive.message);
+        return;
+    }
     if (error == ERR_NOT_PRIMARY) { /* Clients hide the text of 409 and 503. */
         snprintf(text, sizeof text, "500 %s", lease_error_text(p->pulls->service, error));
         status = text;
@@ -476,7 +488,7 @@ void js_pull_start(struct jetstream_client *client, const char *target, const ch
     } else if (!limit_admits(client->js->service->env, LIMIT_CONNECTION_JETSTREAM_PULLS,
                              client->pull_count) ||
                !session_take(client->session, client->js->pull_pool, 1, &p->slot)) {
-        end_with(p, "409 Exceeded MaxWaiting");
+        end_at_limit(p, limit_last_message(client->js->service->env));
     } else {
         queue_find(client->session, &p->find, VHOST_DEFAULT, p->queue, ACL_READ, on_found);
     }
