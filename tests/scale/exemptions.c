@@ -18,7 +18,6 @@ const struct exemption exemptions[] = {
     {"elect_queue kill_leader restart_leader", "unacknowledged", CPU | READS,
      "a new leader resumes every lease; the limit on open messages bounds them"},
     {"queue_browse", "unacknowledged", CPU, "it lists the consumers' leases to name the holders"},
-    {"queue_describe", "queues", CPU, "it lists the queues to find those whose dead letters this one takes"},
     {"queue_purge", "backlog", CPU, "it frees the memory and the files of the messages that it removes"},
     {"route_headers", "bindings", CPU,
      "each binding is a condition to evaluate; their total cost is limited"},

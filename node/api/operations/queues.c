@@ -197,20 +197,6 @@ static const struct field queue_fields[] = {
     {0},
 };
 
-bool api_dead_letter_queue(const struct queue_meta *q, char name[QUEUE_NAME_MAX + 1])
-{
-    const struct queue_settings *s = &q->settings;
-    bool uses_default_exchange = s->dead_letter == DEAD_LETTER_EXCHANGE &&
-                                 (s->dead_letter_exchange == NULL || s->dead_letter_exchange[0] == '\0');
-    if (s->dead_letter == DEAD_LETTER_QUEUE)
-        queue_dead_letter_name(q->name, s, name);
-    else if (uses_default_exchange && s->dead_letter_routing_key != NULL)
-        snprintf(name, QUEUE_NAME_MAX + 1, "%s", s->dead_letter_routing_key);
-    else
-        return false;
-    return true;
-}
-
 static void set_partitions(const struct session *session, json_t *item, const struct queue_meta *q)
 {
     const struct topic_meta *topic;
@@ -251,31 +237,23 @@ static json_t *summarize(const struct session *session, const struct queue_meta 
         json_object_set_new(result, "stream", json_true());
     if (q->storage == QUEUE_STREAM || q->storage == QUEUE_ATTACHED)
         json_object_set_new(result, "topic", value_of_text(view_queue_topic_name(session, q)));
-    if (api_dead_letter_queue(q, dead))
+    if (queue_dead_letter_target(q, dead))
         json_object_set_new(result, "dead_letter_queue", value_of_text(dead));
     return result;
 }
 
-static void add_origin(void *items_by_name, const struct queue_meta *q)
+static void add_origin(void *item, const struct queue_meta *q)
 {
-    char dead[QUEUE_NAME_MAX + 1];
-    json_t *item = api_dead_letter_queue(q, dead) ? json_object_get(items_by_name, dead) : NULL;
-    if (item == NULL)
-        return;
     if (json_object_get(item, "dead_letters_of") == NULL)
         json_object_set_new(item, "dead_letters_of", json_array());
     json_array_append_new(json_object_get(item, "dead_letters_of"), value_of_text(q->name));
 }
 
-/* Adds "dead_letters_of" to the summaries, in one pass over the virtual host. */
-static void add_origins(struct api_call *call, json_t *items)
+static json_t *summarize_with_origins(const struct session *session, const struct queue_meta *q)
 {
-    json_t *items_by_name = api_keep(call, json_object());
-    for (size_t i = 0; i < json_array_size(items); i++) {
-        json_t *item = json_array_get(items, i);
-        json_object_set(items_by_name, json_string_value(json_object_get(item, "name")), item);
-    }
-    view_each_queue(call->session, api_vhost(call), add_origin, items_by_name);
+    json_t *item = summarize(session, q);
+    view_each_dead_letter_source(session, q->vhost, q->name, add_origin, item);
+    return item;
 }
 
 static void add_queue(void *data, const struct queue_meta *q)
@@ -283,7 +261,7 @@ static void add_queue(void *data, const struct queue_meta *q)
     struct api_call *call = data;
     struct api_page *page = call->state;
     if (api_page_includes_name(page, q->name))
-        json_array_append_new(page->items, summarize(call->session, q));
+        json_array_append_new(page->items, summarize_with_origins(call->session, q));
 }
 
 static void on_queues_current(struct definition_req *req, int status)
@@ -294,7 +272,6 @@ static void on_queues_current(struct definition_req *req, int status)
     struct api_page page = api_page_start(call);
     call->state = &page;
     view_each_queue(call->session, api_vhost(call), add_queue, call);
-    add_origins(call, page.items);
     if (api_boolean(call, "figures"))
         figures_respond_queues(call, page.items,
                                json_pack("{so sI}", "items", page.items, "total", (json_int_t)page.total),
@@ -345,8 +322,8 @@ static void on_found_for_describe(struct definition_req *req, int status)
         api_fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->message);
         return;
     }
-    json_t *result = summarize(call->session, q), *items = api_keep(call, json_pack("[O]", result));
-    add_origins(call, items);
+    json_t *result = summarize_with_origins(call->session, q),
+           *items = api_keep(call, json_pack("[O]", result));
     json_object_set_new(result, "effective_settings",
                         with_defaults(json_object_get(result, "settings"), q->storage == QUEUE_STREAM));
     api_set_setting_sources(result, q);

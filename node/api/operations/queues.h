@@ -13,9 +13,6 @@
 extern const struct field queue_parameters[], exchange_parameters[], created_fields[], binding_fields[];
 
 const char *api_vhost(const struct api_call *call);
-/* Writes the name of the queue that receives all dead letters of `q`. Returns false if they are dropped, or
- * if routing decides. */
-bool api_dead_letter_queue(const struct queue_meta *q, char name[QUEUE_NAME_MAX + 1]);
 /* These return a request whose `data` is the call, and which lives as long as the call. */
 struct definition_req *api_definition_req(struct api_call *call);
 struct inspect_req *api_inspect_req(struct api_call *call);

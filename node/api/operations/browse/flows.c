@@ -87,7 +87,7 @@ static void add_queue(void *data, const struct queue_meta *q)
     char name[QUEUE_NAME_MAX + 1];
     if (q->storage == QUEUE_ATTACHED && view_visible_topic_by_id(g->call->session, q->topic_id) != NULL)
         add_edge(g, "attached", VERTEX("topic", s->topic), queue, s->filter);
-    if (api_dead_letter_queue(q, name) && view_queue_by_name(g->call->session, q->vhost, name, &dead) &&
+    if (queue_dead_letter_target(q, name) && view_queue_by_name(g->call->session, q->vhost, name, &dead) &&
         dead != NULL)
         add_edge(g, "dead_letter", queue, VERTEX("queue", name), NULL);
     else if (s->dead_letter == DEAD_LETTER_EXCHANGE && shows_exchange(g, s->dead_letter_exchange))

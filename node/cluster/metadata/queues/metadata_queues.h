@@ -121,6 +121,13 @@ void metadata_each_queue_process(const struct metadata *m,
 void metadata_each_queue_of_topic(const struct metadata *m, const uint8_t topic_id[TOPIC_ID_SIZE],
                                   void (*each)(void *data, const struct queue_meta *q), void *data);
 
+/* Writes the name of the queue that receives all dead letters of `q`. Returns false if they are dropped, or
+ * if routing decides. */
+bool queue_dead_letter_target(const struct queue_meta *q, char name[QUEUE_NAME_MAX + 1]);
+/* Visits the queues that have this target, by name. */
+void metadata_each_dead_letter_source(const struct metadata *m, const char *vhost, const char *target,
+                                      void (*each)(void *data, const struct queue_meta *q), void *data);
+
 /* Returns the stream whose deletion deletes the topic, or NULL. */
 const struct queue_meta *metadata_stream_of_topic(const struct metadata *m,
                                                   const uint8_t topic_id[TOPIC_ID_SIZE]);

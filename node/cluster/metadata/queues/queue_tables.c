@@ -9,6 +9,7 @@
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -476,10 +477,69 @@ int tables_check_queue(const struct queue_tables *t, const Flotilla__QueueRecord
                : rc;
 }
 
+bool queue_dead_letter_target(const struct queue_meta *q, char name[QUEUE_NAME_MAX + 1])
+{
+    const struct queue_settings *s = &q->settings;
+    bool uses_default_exchange = s->dead_letter == DEAD_LETTER_EXCHANGE &&
+                                 (s->dead_letter_exchange == NULL || s->dead_letter_exchange[0] == '\0');
+    if (s->dead_letter == DEAD_LETTER_QUEUE)
+        queue_dead_letter_name(q->name, s, name);
+    else if (uses_default_exchange && s->dead_letter_routing_key != NULL)
+        snprintf(name, QUEUE_NAME_MAX + 1, "%s", s->dead_letter_routing_key);
+    else
+        return false;
+    return true;
+}
+
+static int compare_target(const void *name, const void *item)
+{
+    return strcmp(name, ((const struct queue_entry *)item)->dead_letter_target);
+}
+
+static int compare_target_and_name(const void *key, const void *item)
+{
+    const struct queue_entry *q = key;
+    int order = compare_target(q->dead_letter_target, item);
+    return order != 0 ? order : compare_queue_name(q->meta.name, item);
+}
+
+/* `target` may be NULL. */
+static void set_dead_letter_target(struct queue_entry *q, const char *target)
+{
+    if (q->dead_letter_target != NULL) {
+        if (target != NULL && compare_target(target, q) == 0)
+            return;
+        sorted_set_remove(&q->vhost->dead_letter_sources, q, compare_target_and_name);
+    }
+    free(q->dead_letter_target);
+    q->dead_letter_target = target != NULL ? memory_strdup(target) : NULL;
+    if (target != NULL)
+        sorted_set_insert(&q->vhost->dead_letter_sources, q, compare_target_and_name, q);
+}
+
+static void index_dead_letters(struct queue_entry *q)
+{
+    char target[QUEUE_NAME_MAX + 1];
+    set_dead_letter_target(q, queue_dead_letter_target(&q->meta, target) ? target : NULL);
+}
+
+void metadata_each_dead_letter_source(const struct metadata *m, const char *vhost, const char *target,
+                                      void (*each)(void *data, const struct queue_meta *q), void *data)
+{
+    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    if (v == NULL)
+        return;
+    const struct sorted_set *sources = &v->dead_letter_sources;
+    for (size_t i = sorted_set_position(sources, target, compare_target);
+         i < sources->count && compare_target(target, sources->items[i]) == 0; i++)
+        each(data, sources->items[i]);
+}
+
 void tables_note_queue_change(struct queue_tables *t, struct queue_entry *q)
 {
     const struct queue_settings *s = &q->meta.settings;
     q->meta.changed = ++t->version;
+    index_dead_letters(q);
     tables_list_change(&t->changes, (struct listed_change){.id = q->meta.id});
     sorted_set_remove(&t->with_jobs, &q->meta.id, compare_queue_id);
     if (s->webhook_url != NULL || s->webhook_secret != NULL || s->callback_secret != NULL ||
@@ -607,6 +667,7 @@ static void queue_destroy(void *item)
     flotilla__queue_record__free_unpacked(q->record, NULL);
     free((void *)q->meta.set);
     management_release(&q->meta.management);
+    free(q->dead_letter_target);
     free(q->stream_limits);
     free(q);
 }
@@ -619,6 +680,7 @@ void tables_remove_queue(struct metadata *m, struct queue_entry *queue, const Fl
     unbind_inbound(t, &queue->inbound, &removal);
     remove_doomed(t, &removal);
     tables_unmatch_queue(t, queue);
+    set_dead_letter_target(queue, NULL);
     if (!SABOTAGED(t->hides_deletions))
         tables_list_change(&t->changes, (struct listed_change){.id = queue->meta.id});
     sorted_set_remove(&t->with_jobs, &queue->meta.id, compare_queue_id);
@@ -687,6 +749,7 @@ static void vhost_destroy(void *item)
     struct vhost_entry *vhost = item;
     sorted_set_clear(&vhost->exchanges, exchange_destroy);
     sorted_set_clear(&vhost->queues, NULL);
+    sorted_set_clear(&vhost->dead_letter_sources, NULL);
     sorted_set_clear(&vhost->streams, NULL);
     tables_free_policies(vhost);
     definition_free(vhost->record);

@@ -29,6 +29,8 @@ struct vhost_entry {
     uint64_t queue_name_bytes;           /* The sum of the lengths of its queues' names. */
     uint64_t bindings_cost;              /* The sum of binding_cost. */
 
+    struct sorted_set dead_letter_sources; /* Queues, by queue_dead_letter_target and name. */
+
     struct sorted_set streams; /* Those that own their topic, by name. */
     uint64_t stream_name_bytes;
     uint64_t patterns_cost; /* The sum of the pattern_steps of its policies. */
@@ -52,6 +54,7 @@ struct queue_entry {
     bool is_only_compacted; /* For a stream that owns its topic: cleanup.policy lacks delete. */
     struct vhost_entry *vhost;
     struct list inbound;
+    char *dead_letter_target; /* Its key in `dead_letter_sources`, or NULL. */
     int64_t *stream_limits; /* For a stream that owns its topic, the values that it last gave to it. */
 };
 

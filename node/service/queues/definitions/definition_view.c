@@ -91,6 +91,13 @@ void view_each_queue(const struct session *session, const char *vhost,
     metadata_each_queue_of_vhost(view_metadata(session->service), vhost, list_queue, &l);
 }
 
+void view_each_dead_letter_source(const struct session *session, const char *vhost, const char *target,
+                                  void (*each)(void *data, const struct queue_meta *q), void *data)
+{
+    struct listing l = {session, vhost, data, {.queue = each}};
+    metadata_each_dead_letter_source(view_metadata(session->service), vhost, target, list_queue, &l);
+}
+
 void view_each_queue_of_topic(const struct session *session, const uint8_t topic_id[TOPIC_ID_SIZE],
                               void (*each)(void *data, const struct queue_meta *q), void *data)
 {

@@ -143,6 +143,8 @@ void view_each_vhost_name(const struct service *s, void (*each)(void *data, cons
 uint64_t view_created_queues(const struct service *s); /* Includes the deleted ones. */
 void view_each_queue(const struct session *session, const char *vhost,
                      void (*each)(void *data, const struct queue_meta *q), void *data);
+void view_each_dead_letter_source(const struct session *session, const char *vhost, const char *target,
+                                  void (*each)(void *data, const struct queue_meta *q), void *data);
 void view_each_queue_of_topic(const struct session *session, const uint8_t topic_id[TOPIC_ID_SIZE],
                               void (*each)(void *data, const struct queue_meta *q), void *data);
 void view_each_exchange(const struct session *session, const char *vhost,
