@@ -39,8 +39,11 @@ static const struct engine_topics *refresh_topics(struct group_coordinator *c)
     uint64_t version = 0;
     const struct engine_topics *topics = o->topics(o->data, &version);
     if (topics != NULL && version != c->topics_version) {
+        if (c->topics_version == UINT64_MAX)
+            engine_topics_changed(c->engine);
+        else
+            engine_topics_changed_since(c->engine, topics, c->topics_version);
         c->topics_version = version;
-        engine_topics_changed(c->engine);
     }
     return topics;
 }

@@ -256,13 +256,44 @@ int engine_heartbeat(struct engine *e, const char *group, const char *member_id,
     return 0;
 }
 
-void engine_topics_changed(struct engine *e)
+/* A missing topic may have been deleted. The list shows neither changes of the nodes' racks nor the deleted
+ * topics that a pattern has matched. */
+static bool affects_member(const Flotilla__MemberValue *m, const struct engine_topics *topics, uint64_t since)
+{
+    for (size_t i = 0; i < m->n_topics; i++) {
+        const struct engine_topic *topic = engine_topics_find(topics, m->topics[i]);
+        if (topic == NULL || topic->changed > since)
+            return true;
+    }
+    return m->pattern[0] != '\0' || m->regex[0] != '\0' || m->rack[0] != '\0';
+}
+
+static bool affects_group(const struct engine_group *g, const struct engine_topics *topics, uint64_t since)
+{
+    const struct consumer_group *stored = group_table_find(g->engine->table, g->name);
+    /* A transition in flight can have subscriptions that the table lacks. */
+    if (topics->rights_changed > since || stored == NULL || !engine_group_is_idle(g))
+        return true;
+    for (const struct consumer_member *m = stored->members; m != NULL; m = m->hh.next)
+        if (m->value != NULL && affects_member(m->value, topics, since))
+            return true;
+    return false;
+}
+
+void engine_topics_changed_since(struct engine *e, const struct engine_topics *topics, uint64_t since)
 {
     for (struct engine_group *g = e->groups; g != NULL; g = g->hh.next) {
         patterns_clear(g);
-        g->retarget = true;
-        engine_group_due(g, 0);
+        if (affects_group(g, topics, since)) {
+            g->retarget = true;
+            engine_group_due(g, 0);
+        }
     }
+}
+
+void engine_topics_changed(struct engine *e)
+{
+    engine_topics_changed_since(e, &(struct engine_topics){.rights_changed = 1}, 0);
 }
 
 /* ---- running ---- */

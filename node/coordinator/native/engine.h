@@ -63,6 +63,7 @@ struct engine_topic {
     const uint8_t *id;
     uint32_t partition_count;
     bool internal; /* Patterns never match internal topics. */
+    uint64_t changed; /* The version of the list in which it was created or last changed. */
 };
 struct engine_topics {
     const struct engine_topic *items;
@@ -75,6 +76,7 @@ struct engine_topics {
     bool (*may_read_group)(void *data, const Flotilla__MemberValue *member, const char *group);
     bool (*may_describe_topic)(void *data, const Flotilla__MemberValue *member, const char *topic);
     void *data;
+    uint64_t rights_changed; /* The version of the list in which the rights last changed. */
 };
 
 /* Kinds of membership change, for logs and metrics. */
@@ -167,7 +169,10 @@ bool engine_poll(struct engine *e, const char *group, struct engine_poll *poll, 
 void engine_connection_init(struct engine_connection *c);
 /* Starts the grace period of every member that used the connection. */
 void engine_connection_lost(struct engine_connection *c, struct engine_time time);
+/* Recomputes the assignments of all groups. */
 void engine_topics_changed(struct engine *e);
+/* Does so only for the groups that the changes after version `since` can affect. */
+void engine_topics_changed_since(struct engine *e, const struct engine_topics *topics, uint64_t since);
 
 /* Runs the transitions that are due. Returns the time at which it must be called again, or UINT64_MAX if that
  * is not needed before the next event. If the call comes much later than requested, the engine assumes that

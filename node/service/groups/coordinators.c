@@ -1,6 +1,7 @@
 /* Configures the group coordinators and provides them with the list of topics. */
 #include "node/service/groups/coordinators.h"
 #include "node/cluster/clock/served_time.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/role.h"
 #include "node/config/memory_budget.h"
 #include "node/env/limit_usage.h"
@@ -33,6 +34,7 @@ struct coordinators {
     struct share_members *share_members;
     /* The metadata version of `view`, or 0 if there is no view yet. */
     uint64_t version;
+    uint64_t access_version; /* The metadata_access_version at that time. */
     struct engine_topic *topics;
     struct topic_label *labels; /* One entry per topic. */
     size_t capacity;
@@ -50,7 +52,8 @@ static void add_topic(void *data, const struct topic_meta *topic)
     c->topics[c->view.count++] = (struct engine_topic){.name = label->name,
                                                        .id = label->id,
                                                        .partition_count = topic->partition_count,
-                                                       .internal = topic->internal};
+                                                       .internal = topic->internal,
+                                                       .changed = topic->changed};
 }
 
 static void copy_topics(struct coordinators *c, const struct metadata *m)
@@ -65,6 +68,9 @@ static void copy_topics(struct coordinators *c, const struct metadata *m)
     metadata_each_topic(m, add_topic, c);
     c->view.items = c->topics;
     c->version = metadata_version_without_queues(m);
+    if (c->access_version != metadata_access_version(m))
+        c->view.rights_changed = c->version;
+    c->access_version = metadata_access_version(m);
 }
 
 /* Returns the topic list, or NULL until this node has caught up with the metadata. Before that, the list

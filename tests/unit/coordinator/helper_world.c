@@ -152,7 +152,7 @@ void world_add_topic(struct world *w, const char *name, uint32_t partitions)
     memset(id, 0, TOPIC_ID_SIZE);
     id[0] = (uint8_t)(97 * (w->topic_count + 3)); /* Make the id order differ from the name order. */
     id[15] = (uint8_t)w->topic_count;
-    w->topics[at] = (struct engine_topic){name, id, partitions, name[0] == '_'};
+    w->topics[at] = (struct engine_topic){name, id, partitions, .internal = name[0] == '_'};
     w->topic_count++;
     engine_topics_changed(w->engine);
 }

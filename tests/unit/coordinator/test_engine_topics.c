@@ -146,6 +146,27 @@ static void test_added_partitions_are_assigned_without_revocation(void **state)
     }
 }
 
+/* The topic grows before each report, so its assigned partitions show whether the group was recomputed. */
+static void test_change_recomputes_only_affected_groups(void **state)
+{
+    static const struct {
+        uint64_t changed, rights_changed;
+        size_t topic_count;
+        bool is_affected;
+    } cases[] = {{5, 5, 1, false}, {6, 5, 1, true}, {5, 6, 1, true}, {5, 5, 0, true}};
+    struct world *w = *state;
+    join_many(w, 1);
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct engine_topics topics = {
+            .items = w->topics, .count = cases[i].topic_count, .rights_changed = cases[i].rights_changed};
+        w->topics[0].partition_count++;
+        w->topics[0].changed = cases[i].changed;
+        engine_topics_changed_since(w->engine, &topics, 5);
+        world_settle(w, 20);
+        assert_int_equal(w->clients[0].reading.count == w->topics[0].partition_count, cases[i].is_affected);
+    }
+}
+
 static void test_each_topic_is_spread_over_its_subscribers(void **state)
 {
     struct world *w = *state;
@@ -205,6 +226,7 @@ int main(void)
         TEST(test_pattern_shared_by_many_members_is_matched_once),
         TEST(test_matching_many_patterns_does_not_delay_other_groups),
         TEST(test_added_partitions_are_assigned_without_revocation),
+        TEST(test_change_recomputes_only_affected_groups),
         TEST(test_each_topic_is_spread_over_its_subscribers),
         TEST(test_partitions_of_deleted_topic_are_revoked),
         TEST(test_group_uses_assignor_of_oldest_member),
