@@ -17,7 +17,6 @@ const struct exemption exemptions[] = {
     {"elect_coordinator kill_leader", "groups", CPU, "a new coordinator resumes the sessions of its groups"},
     {"elect_queue kill_leader restart_leader", "unacknowledged", CPU | READS,
      "a new leader resumes every lease; the limit on open messages bounds them"},
-    {"queue_browse", "unacknowledged", CPU, "it lists the consumers' leases to name the holders"},
     {"queue_purge", "backlog", CPU, "it frees the memory and the files of the messages that it removes"},
     {"route_headers", "bindings", CPU,
      "each binding is a condition to evaluate; their total cost is limited"},

@@ -115,7 +115,7 @@ static void add_local(void *data, const struct consumer_view *v)
     if (v->is_active || (v->is_standby && json_object_get(item, "failover") == NULL))
         set_text(item, "failover", v->is_active ? "active" : "standby");
     if (offsets != NULL && json_array_size(offsets) == 0)
-        row_set_integer(ages, key, v->age_ms);
+        row_set_integer(ages, key, consumer_age_ms(l->call->service, v));
     for (size_t i = 0; i < json_array_size(offsets); i++) {
         int64_t offset = json_integer_value(json_array_get(offsets, i));
         row_set_integer(ages, message_key_of(message_key, key, offset),
@@ -135,12 +135,26 @@ static void parse_keys(const char *text, json_t *offsets)
     }
 }
 
+static int add_listed_keys(struct node_listing *l, uint64_t queue_id)
+{
+    int error = 0;
+    for (void *at = json_object_iter(l->offsets); at != NULL && error == 0;
+         at = json_object_iter_next(l->offsets, at)) {
+        const char *dash = strchr(json_object_iter_key(at), '-');
+        if (dash != NULL)
+            error = consumers_find(l->call->session, queue_id, strtoull(dash + 1, NULL, 16), add_local, l);
+    }
+    return error;
+}
+
 static void list_local(struct api_call *call)
 {
     struct node_listing l = {call, api_keep(call, json_object()), api_keep(call, json_object()),
                              .includes_waiting = api_boolean(call, "includes_waiting")};
     parse_keys(api_string(call, "keys", ""), l.offsets);
-    int error = consumers_each(call->session, (uint64_t)api_integer(call, "queue_id", 0), add_local, &l);
+    uint64_t queue_id = (uint64_t)api_integer(call, "queue_id", 0);
+    int error = l.includes_waiting ? consumers_each(call->session, queue_id, add_local, &l)
+                                   : add_listed_keys(&l, queue_id);
     if (error != 0) {
         api_fail(call, error, NULL);
         return;

@@ -44,7 +44,7 @@ static const char *shown_selector(const char *text)
     return text != NULL && strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : text;
 }
 
-static void report_receiver(const struct listing *l, struct receiver *r)
+static void report_holder(const struct listing *l, const struct receiver *r, struct receiver_holder *h)
 {
     const struct receiver_options *o = &r->options;
     bool is_consumer = o->is_consumer || o->polls_as_consumer;
@@ -66,15 +66,11 @@ static void report_receiver(const struct listing *l, struct receiver *r)
             LIST_ITEM(list_first(&r->owner.router->receivers), struct receiver, node)->session->client_id;
     if (!o->settles_on_delivery)
         view.prefetch = o->prefetch == 0 && r->pool != NULL ? r->pool->limit : o->prefetch;
-    for (uint32_t i = 0; i < r->logs.count; i++) {
-        struct receiver_holder *h = r->holders[i];
-        view.number = h->id;
-        view.age_ms = age_ms(l->now_ms, delivery_times_update(&h->times, &h->held, &h->buffered));
-        view.times = &h->times;
-        view.is_active = h->role == HOLDER_ACTIVE;
-        view.is_standby = h->role == HOLDER_STANDBY;
-        report(l, view, r->session->is_internal ? 0 : r->session->id);
-    }
+    view.number = h->id;
+    view.holder = h;
+    view.is_active = h->role == HOLDER_ACTIVE;
+    view.is_standby = h->role == HOLDER_STANDBY;
+    report(l, view, r->session->is_internal ? 0 : r->session->id);
 }
 
 /* It has no leases. */
@@ -112,8 +108,8 @@ int consumers_each(const struct session *session, uint64_t queue_id,
                         .sees_all = authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME)};
     LIST_FOR_EACH (node, id_lists_find(&router->receivers_by_queue, queue_id)) {
         struct receiver *r = LIST_ITEM(node, struct receiver, in_queue);
-        if (!r->is_closed && r->logs.count > 0)
-            report_receiver(&l, r);
+        for (uint32_t i = 0; !r->is_closed && i < r->logs.count; i++)
+            report_holder(&l, r, r->holders[i]);
     }
     LIST_FOR_EACH (node, id_lists_find(&router->stream_readers_by_source, queue_id)) {
         const struct stream_reader *r = LIST_ITEM(node, struct stream_reader, in_source);
@@ -127,8 +123,34 @@ int consumers_each(const struct session *session, uint64_t queue_id,
     return 0;
 }
 
+int consumers_find(const struct session *session, uint64_t queue_id, uint64_t number,
+                   void (*each)(void *data, const struct consumer_view *view), void *data)
+{
+    struct queue_router *router = session->service->queue_router;
+    if (view_queue(session, queue_id) == NULL)
+        return ERR_UNKNOWN_QUEUE;
+    struct listing l = {session, each, data, env_now_ms(router->env),
+                        .sees_all = authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME)};
+    struct receiver_holder *h;
+    HASH_FIND(hh, router->holders, &number, sizeof number, h);
+    const struct receiver *r = h != NULL ? container_of(h->owner, struct receiver, owner) : NULL;
+    if (r != NULL && !r->is_closed && r->owner.queue_id == queue_id)
+        report_holder(&l, r, h);
+    takers_find(router->takers, queue_id, number, report_taker, &l);
+    return 0;
+}
+
+int64_t consumer_age_ms(const struct service *s, const struct consumer_view *view)
+{
+    struct receiver_holder *h = view->holder;
+    return h != NULL ? age_ms(env_now_ms(s->env), delivery_times_update(&h->times, &h->held, &h->buffered))
+                     : view->take_age_ms;
+}
+
 int64_t consumer_message_age_ms(const struct service *s, const struct consumer_view *view, int64_t offset)
 {
-    return view->times != NULL ? age_ms(env_now_ms(s->env), delivery_times_find(view->times, offset))
-                               : view->age_ms;
+    struct receiver_holder *h = view->holder;
+    return h != NULL
+               ? age_ms(env_now_ms(s->env), delivery_times_find(&h->times, offset, &h->held, &h->buffered))
+               : view->take_age_ms;
 }

@@ -17,7 +17,7 @@ enum consumer_kind {
 struct consumer_view {
     enum consumer_kind kind;
     uint64_t boot, number; /* As in struct queue_hold. Both are 0 for a request that waits. */
-    int64_t age_ms;        /* The time since it got its oldest message, or -1 if it has none. */
+    int64_t take_age_ms;   /* Private. */
     /* Equal for the holders of one receiver. It is 0 for requests, and for the receivers of single
      * partitions, which count as one consumer for each connection. */
     uint64_t receiver_id;
@@ -35,7 +35,7 @@ struct consumer_view {
     const char *selector;   /* May be NULL. */
     const char *connection; /* The id of service/admin/clients.h, or empty if there is no open connection. */
 
-    const struct delivery_times *times; /* Private. */
+    struct receiver_holder *holder; /* Private. */
 };
 
 /* Needs the right to describe the queue. A client of another user is hidden unless the session may describe
@@ -43,6 +43,11 @@ struct consumer_view {
  * Returns 0 or ERR_UNKNOWN_QUEUE. */
 int consumers_each(const struct session *session, uint64_t queue_id,
                    void (*each)(void *data, const struct consumer_view *view), void *data);
+/* Does the same for only the holder and the takes that have this number, of any boot. */
+int consumers_find(const struct session *session, uint64_t queue_id, uint64_t number,
+                   void (*each)(void *data, const struct consumer_view *view), void *data);
+/* Returns the time since the client got its oldest message, or -1 if it has none. It visits all of them. */
+int64_t consumer_age_ms(const struct service *s, const struct consumer_view *view);
 /* Returns the time since the client got this message, or -1 if it does not have it. Every offset counts as a
  * message of a take. */
 int64_t consumer_message_age_ms(const struct service *s, const struct consumer_view *view, int64_t offset);

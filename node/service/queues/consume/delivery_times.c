@@ -3,7 +3,7 @@
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
-enum { PRECISION_MS = 100, CAPACITY_MIN = 4 };
+enum { PRECISION_MS = 100, CAPACITY_MIN = 4, UNSORTED_MAX = 256 };
 
 struct delivery_time {
     struct lease_range range;
@@ -25,6 +25,12 @@ static void append(struct delivery_times *t, struct lease_range range, uint64_t 
     t->entries[t->count++] = (struct delivery_time){range, time_ms};
 }
 
+static int compare_entries(const void *a, const void *b)
+{
+    const struct delivery_time *x = a, *y = b;
+    return (x->range.first > y->range.first) - (x->range.first < y->range.first);
+}
+
 /* The newest entry of a message counts, because an unsent message can come back with the same delivery
  * number. The remaining entries are disjoint, so their order no longer matters. */
 static void remove_settled(struct delivery_times *t, const struct lease_set *held,
@@ -41,11 +47,9 @@ static void remove_settled(struct delivery_times *t, const struct lease_set *hel
             append(&kept, taken, t->entries[i - 1].time_ms);
     lease_set_clear(&left);
     /* The next run takes them from the end of `left`, which moves no memory. */
-    for (size_t i = 0; i < kept.count / 2; i++) {
-        struct delivery_time first = kept.entries[i];
-        kept.entries[i] = kept.entries[kept.count - 1 - i];
-        kept.entries[kept.count - 1 - i] = first;
-    }
+    if (kept.count > 1)
+        qsort(kept.entries, kept.count, sizeof *kept.entries, compare_entries);
+    kept.sorted_count = kept.count;
     free(t->entries);
     *t = kept;
 }
@@ -54,7 +58,7 @@ void delivery_times_add(struct delivery_times *t, struct lease_range range, uint
                         const struct lease_set *held, const struct lease_set *buffered)
 {
     if (held->size + buffered->size == 0)
-        t->count = 0;
+        t->count = t->sorted_count = 0;
     struct delivery_time *last = t->count > 0 ? &t->entries[t->count - 1] : NULL;
     if (last != NULL && now_ms - last->time_ms < PRECISION_MS && last->range.delivery == range.delivery &&
         last->range.first + last->range.count == range.first &&
@@ -67,21 +71,16 @@ void delivery_times_add(struct delivery_times *t, struct lease_range range, uint
         t->capacity = 4 * (t->count + CAPACITY_MIN); /* Spreads the cost of the next run over many calls. */
         t->entries = memory_realloc(t->entries, t->capacity * sizeof *t->entries);
     }
+    last = t->count > 0 ? &t->entries[t->count - 1] : NULL;
+    if (t->sorted_count == t->count && (last == NULL || last->range.first + last->range.count <= range.first))
+        t->sorted_count++;
     append(t, range, now_ms);
-}
-
-static int compare_entries(const void *a, const void *b)
-{
-    const struct delivery_time *x = a, *y = b;
-    return (x->range.first > y->range.first) - (x->range.first < y->range.first);
 }
 
 uint64_t delivery_times_update(struct delivery_times *t, const struct lease_set *held,
                                const struct lease_set *buffered)
 {
     remove_settled(t, held, buffered);
-    if (t->count > 1)
-        qsort(t->entries, t->count, sizeof *t->entries, compare_entries);
     uint64_t earliest_ms = UINT64_MAX;
     for (size_t i = 0; i < t->count; i++)
         if (t->entries[i].time_ms < earliest_ms)
@@ -96,9 +95,20 @@ static int compare_offset(const void *key, const void *item)
     return (*offset >= range->first + range->count) - (*offset < range->first);
 }
 
-uint64_t delivery_times_find(const struct delivery_times *t, int64_t offset)
+uint64_t delivery_times_find(struct delivery_times *t, int64_t offset, const struct lease_set *held,
+                             const struct lease_set *buffered)
 {
+    struct lease_range found;
+    if (offset == INT64_MAX || !(lease_set_find(held, offset, offset + 1, &found) ||
+                                 lease_set_find(buffered, offset, offset + 1, &found)))
+        return UINT64_MAX;
+    if (t->count - t->sorted_count > UNSORTED_MAX)
+        remove_settled(t, held, buffered);
+    for (size_t i = t->count; i > t->sorted_count; i--)
+        if (compare_offset(&offset, &t->entries[i - 1]) == 0)
+            return t->entries[i - 1].time_ms;
     const struct delivery_time *entry =
-        t->count > 0 ? bsearch(&offset, t->entries, t->count, sizeof *t->entries, compare_offset) : NULL;
+        t->count > 0 ? bsearch(&offset, t->entries, t->sorted_count, sizeof *t->entries, compare_offset)
+                     : NULL;
     return entry != NULL ? entry->time_ms : UINT64_MAX;
 }

@@ -10,6 +10,7 @@
 struct delivery_times {
     struct delivery_time *entries;
     size_t count, capacity;
+    size_t sorted_count; /* This many entries at the start are in the order of their offsets. */
 };
 
 void delivery_times_close(struct delivery_times *t);
@@ -19,7 +20,8 @@ void delivery_times_add(struct delivery_times *t, struct lease_range range, uint
 /* Keeps only the unsettled messages, and sorts them. Returns the earliest time, or UINT64_MAX. */
 uint64_t delivery_times_update(struct delivery_times *t, const struct lease_set *held,
                                const struct lease_set *buffered);
-/* Returns the time of a message, or UINT64_MAX. It must follow delivery_times_update. */
-uint64_t delivery_times_find(const struct delivery_times *t, int64_t offset);
+/* Returns the time of an unsettled message, or UINT64_MAX. */
+uint64_t delivery_times_find(struct delivery_times *t, int64_t offset, const struct lease_set *held,
+                             const struct lease_set *buffered);
 
 #endif

@@ -1,6 +1,7 @@
 #include "node/service/queues/consume/takers.h"
 
 #include "node/base/hash.h"
+#include "node/base/id_lists.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -21,7 +22,7 @@ struct take_log {
 struct entry {
     struct taker taker;
     struct take_log *log;
-    struct list in_log, in_all;
+    struct list in_log, in_all, in_number;
     size_t size;
     /* The last list lacks it. It stays until the next one, because a listing may just have seen its leases.
      */
@@ -32,9 +33,16 @@ struct entry {
 struct takers {
     struct take_log *logs;
     struct list entries; /* The ended ones are first, and then the one that was confirmed longest ago. */
+    struct id_lists by_number;
     size_t bytes;
     size_t skipped_checks;
 };
+
+/* Returns the key in `by_number`. It is a secret hash, because clients choose the numbers of attempts. */
+static uint64_t key_of(uint64_t number)
+{
+    return 1 + (uint64_t)hash_bytes(&number, sizeof number);
+}
 
 static struct take_log *find_log(const struct takers *all, uint64_t queue_id, uint64_t log_id)
 {
@@ -50,6 +58,7 @@ static bool remove_entry(struct takers *all, struct entry *e)
     struct take_log *log = e->log;
     list_remove(&e->in_log);
     list_remove(&e->in_all);
+    id_lists_remove(&all->by_number, key_of(e->taker.number), &e->in_number);
     all->bytes -= e->size;
     free(e);
     if (!list_empty(&log->entries))
@@ -99,6 +108,7 @@ void takers_add(struct takers *all, uint64_t queue_id, uint64_t log_id, const st
     e->taker.client_id = client_id;
     list_push(&log->entries, &e->in_log);
     list_push(&all->entries, &e->in_all);
+    id_lists_push(&all->by_number, key_of(taker->number), &e->in_number);
     log->takes_until_list -= log->takes_until_list > 0;
     for (all->bytes += size; all->bytes > TAKERS_BYTES_MAX;)
         remove_entry(all, LIST_ITEM(list_first(&all->entries), struct entry, in_all));
@@ -161,6 +171,16 @@ void takers_check_queues(struct takers *all, const struct metadata *m)
     HASH_ITER (hh, all->logs, log, next)
         if (metadata_queue_by_id(m, log->key.queue_id) == NULL)
             remove_log(all, log);
+}
+
+void takers_find(struct takers *all, uint64_t queue_id, uint64_t number,
+                 void (*each)(void *data, const struct taker *taker), void *data)
+{
+    LIST_FOR_EACH (node, id_lists_find(&all->by_number, key_of(number))) {
+        const struct entry *e = LIST_ITEM(node, struct entry, in_number);
+        if (e->log->key.queue_id == queue_id && e->taker.number == number)
+            each(data, &e->taker);
+    }
 }
 
 void takers_each(struct takers *all, uint64_t queue_id, uint64_t log_id,

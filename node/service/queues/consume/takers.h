@@ -29,5 +29,8 @@ void takers_keep_listed(struct takers *all, uint64_t queue_id, uint64_t log_id,
 void takers_check_queues(struct takers *all, const struct metadata *m);
 void takers_each(struct takers *all, uint64_t queue_id, uint64_t log_id,
                  void (*each)(void *data, const struct taker *taker), void *data);
+/* Visits the queue's entries with this number, of any boot. */
+void takers_find(struct takers *all, uint64_t queue_id, uint64_t number,
+                 void (*each)(void *data, const struct taker *taker), void *data);
 
 #endif
