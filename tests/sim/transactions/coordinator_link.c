@@ -34,6 +34,11 @@ bool coordinator_link_must_retry(struct coordinator_link *l, int16_t api_key, in
     case KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION: /* The coordinator's metadata lags. */
     case KAFKA_ERR_OPERATION_NOT_ATTEMPTED:
         break;
+    case KAFKA_ERR_POLICY_VIOLATION: /* At the limit on ids, the application starts another producer. */
+        if (api_key != KAFKA_API_INIT_PRODUCER_ID)
+            return false;
+        model_fail_on_error(c, api_key, error);
+        break;
     default:
         return false;
     }

@@ -36,6 +36,8 @@ static void on_initialized(struct transaction_req *req, int status)
 {
     if (status == 0)
         respond(req->data, KAFKA_ERR_NONE, req->producer_id, req->producer_epoch);
+    else if (status == ERR_TOO_MANY_TRANSACTIONS) /* Ids take days to expire, so a retry cannot help. */
+        respond(req->data, KAFKA_ERR_POLICY_VIOLATION, -1, -1);
     else
         respond(req->data, kafka_transaction_error(req->data, status), -1, -1);
 }

@@ -1,5 +1,6 @@
 /* Tests Kafka's transaction APIs on one simulated node: both protocol versions, the error codes that clients
  * depend on, offsets in transactions, and the APIs of the tools. */
+#include "node/env/limit_usage.h"
 #include "node/env/work/pace.h"
 #include "proto/batch.h"
 #include "proto/kafka/errors.h"
@@ -150,6 +151,16 @@ static const struct kafka_offset_fetch_response_partition *fetch_offset(bool req
 }
 
 /* ---- tests ---- */
+
+static void test_new_id_at_the_limit_gets_a_permanent_error(void **state)
+{
+    (void)state;
+    limit_override(local_nodes_env(&cluster, 0), LIMIT_TRANSACTIONAL_IDS, 1);
+    int16_t error = 0;
+    for (int i = 0; i < 100 && error == 0; i++)
+        error = ERROR_OF(INIT_PRODUCER_ID, 5, "transactional_id=x%d transaction_timeout_ms=9000", i);
+    assert_int_equal(error, KAFKA_ERR_POLICY_VIOLATION);
+}
 
 static void test_version_1_transaction_is_invisible_until_it_ends(void **state)
 {
@@ -343,6 +354,7 @@ static void test_operator_can_force_only_an_abort(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_new_id_at_the_limit_gets_a_permanent_error),
         TEST(test_version_1_transaction_is_invisible_until_it_ends),
         TEST(test_version_2_end_starts_new_epoch),
         TEST(test_fenced_producer_gets_the_error_of_its_version),
