@@ -106,6 +106,12 @@ uint32_t cluster_self(const struct cluster *c)
     return NODE_ID;
 }
 
+unsigned cluster_peer_count(const struct cluster *c)
+{
+    (void)c;
+    return 1;
+}
+
 uint32_t cluster_leader(const struct cluster *c, uint64_t group_id, int32_t *leader_epoch)
 {
     uint64_t term;

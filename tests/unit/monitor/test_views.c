@@ -369,7 +369,7 @@ static void test_fullest_table_of_any_core_is_listed_and_alerted_until_it_shrink
     (void)state;
     struct env *env = cluster.cores[1][2]->env;
     struct node *other = cluster.cores[0][0];
-    char first, second;
+    char first = 0, second = 0;
     json_t *found;
     limit_report(env, LIMIT_STOMP_TRANSACTIONS, &first, 60);
     limit_report(env, LIMIT_STOMP_TRANSACTIONS, &second, 7);
