@@ -20,6 +20,7 @@ struct scan_job {
     struct log_scan *scan; /* NULL if the scan was stopped. */
     struct bytes out;      /* The batches without compression. */
     int64_t offset;
+    size_t skipped_bytes; /* Only the first batch of a step can have any, and then it is the only one. */
     unsigned count;
     struct slice slices[];
 };
@@ -66,15 +67,15 @@ static int append_decompressed(struct bytes *out, struct batch_header header, co
 }
 
 /* Reduces the uncompressed batch at `start` of `out` to a chunk of its records, from `offset` on. Malformed
- * records stay, as they are the receiver's to report. */
-static void keep_chunk(struct bytes *out, size_t start, int64_t offset)
+ * records stay, as they are the receiver's to report. Returns the size of the records before the chunk. */
+static size_t keep_chunk(struct bytes *out, size_t start, int64_t offset)
 {
     struct batch_header header;
     struct reader records;
     unsigned char *batch = out->data + start, *body = batch + BATCH_HEADER_SIZE;
     size_t size = out->size - start, from = 0, to = 0;
     if (batch_header_decode(batch, size, size, &header) != 0 || batch_codec_of(&header) != BATCH_NONE)
-        return;
+        return 0;
     const bool is_thinned = batch_is_thinned(&header);
     int32_t skipped = 0, seen = 0;
     int64_t delta = -1;
@@ -82,7 +83,7 @@ static void keep_chunk(struct bytes *out, size_t start, int64_t offset)
     reader_init(&records, body, size);
     for (; seen < header.record_count && to - from < CHUNK_BYTES; seen++) {
         if ((delta = next_offset_delta(&records)) < 0)
-            return;
+            return 0;
         delta = is_thinned ? delta : seen;
         to = size - reader_left(&records);
         if (delta < offset - header.base_offset && seen + 1 < header.record_count) {
@@ -101,6 +102,7 @@ static void keep_chunk(struct bytes *out, size_t start, int64_t offset)
     memmove(body, body + from, to - from);
     batch_seal(batch, &header);
     out->size = start + header.size;
+    return from;
 }
 
 static void decompress(struct decode_job *work)
@@ -123,7 +125,7 @@ static void decompress(struct decode_job *work)
         if (!is_compressed || status != 0)
             bytes_append(&job->out, batch.data, batch.size);
         if (job->out.size - start > CHUNK_BYTES) {
-            keep_chunk(&job->out, start, job->offset);
+            job->skipped_bytes = keep_chunk(&job->out, start, job->offset);
             return;
         }
     }
@@ -136,6 +138,7 @@ static void on_decompressed(struct decode_job *work)
         slice_unref(&job->slices[i]);
     if (job->scan != NULL) {
         job->scan->job = NULL;
+        job->scan->skipped_bytes = job->skipped_bytes;
         deliver(job->scan, &(struct slice){NULL, job->out.data, job->out.size}, 1);
     }
     bytes_close(&job->out);
@@ -176,6 +179,7 @@ void log_scan_step(struct log_scan *scan, int64_t offset, bool is_background)
     ASSERT(!scan->is_running);
     scan->is_running = scan->is_reading = true;
     scan->offset = offset;
+    scan->skipped_bytes = 0;
     scan->read = (struct queue_read){.cb = on_read};
     scan->log->ops->read(scan->log, &scan->read, offset, READ_BYTES, is_background);
 }

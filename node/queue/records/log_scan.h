@@ -15,6 +15,8 @@ struct log_scan {
      * because its offset was deleted, delivers no batch and ends after a delay. */
     void (*done)(struct log_scan *scan);
 
+    /* During `batch`: the size of the stored batch's records that precede the delivered ones. */
+    size_t skipped_bytes;
     bool is_running; /* Read-only. */
     bool is_reading; /* The remaining fields are private. */
     int64_t offset;

@@ -170,8 +170,8 @@ static void add_hole(struct side_index *index, int64_t end, size_t entries_max)
     }
 }
 
-/* Indexes a batch from the end of the open run on, if the batch contains that offset. */
-static void add_batch(struct side_index *index, const struct batch_header *header, const struct slice *batch)
+/* Indexes a batch from the end of the open run on, if the batch contains that offset. `skipped_bytes` is as in log_scan.h. */
+static void add_batch(struct side_index *index, const struct batch_header *header, const struct slice *batch, size_t skipped_bytes)
 {
     if (header->base_offset > index->open->end_offset)
         return;
@@ -200,6 +200,7 @@ static void add_batch(struct side_index *index, const struct batch_header *heade
             record = log_fragment_of(
                 &(struct record_run){offset, 1, run.base_timestamp_ms, run.is_log_append_time}, records,
                 (size_t)(before - records), record.size);
+        record.position += (uint32_t)skipped_bytes;
         side_run_add(index->open, is_valid ? &facts : NULL, &record);
         finish_addition(index, entries_max);
     }
@@ -209,7 +210,7 @@ static void add_batch(struct side_index *index, const struct batch_header *heade
 static void on_scanned_batch(struct log_scan *scan, const struct batch_header *header,
                              const struct slice *batch)
 {
-    add_batch(container_of(scan, struct side_index, scan), header, batch);
+    add_batch(container_of(scan, struct side_index, scan), header, batch, scan->skipped_bytes);
 }
 
 static void on_scanned(struct log_scan *scan)
@@ -538,7 +539,7 @@ void side_index_apply(struct side_index *index, const struct batch_header *heade
     const size_t marks = index->open->mark_count;
     if (batch_codec_of(header) == BATCH_NONE && !batch_is_transactional(header) &&
         batch->size <= INLINE_BYTES_MAX)
-        add_batch(index, header, batch);
+        add_batch(index, header, batch, 0);
     if (index->open->end_offset < batch_next_offset(header) || index->open->mark_count > marks)
         schedule(index);
 }

@@ -361,7 +361,9 @@ static void test_large_batch_is_indexed_in_several_steps(void **state)
         }
         struct due_entry entry = {.position = beginning};
         for (int64_t i = 0; i < RECORDS; i++) {
+            const uint32_t position = entry.fragment.position + entry.fragment.size;
             assert_int_equal(side_index_next_due(f->index, entry.position, &entry), 0);
+            assert_int_equal(entry.fragment.position, position);
             assert_true(entry.position.offset == i && entry.position.due_ms == 1 + i);
         }
         stop(f);
