@@ -64,13 +64,18 @@ static uint64_t blocked_usage(const struct served_queue *q)
                                                                : ready;
 }
 
+bool served_queue_is_at_blocked_limit(const struct served_queue *q)
+{
+    return blocked_usage(q) >= limit_value(q->leader->log->env, LIMIT_BLOCKED_MESSAGES);
+}
+
 uint64_t served_queue_capacity(const struct served_queue *q)
 {
     struct env *env = q->leader->log->env;
     const uint64_t open = q->state->open.messages;
     const uint64_t capacity = min_u64(max_u64(free_ranges(q, 1), left_of(assured_messages(env), open)),
                                       left_of(open_messages_limit(env), open));
-    if (capacity > 0 && blocked_usage(q) < limit_value(env, LIMIT_BLOCKED_MESSAGES))
+    if (capacity > 0 && !served_queue_is_at_blocked_limit(q))
         return capacity;
     env_limit_exceeded(env, SCALED_LIMIT_OPEN_MESSAGES);
     return 0;

@@ -238,6 +238,8 @@ void served_queue_reset_position(struct served_queue *q);
 
 /* Returns the number of further messages that the queue may open. It is 0 only if some are open. */
 uint64_t served_queue_capacity(const struct served_queue *q);
+/* Returns true if order by key has opened as many ready messages as it may. */
+bool served_queue_is_at_blocked_limit(const struct served_queue *q);
 /* Returns a number of open messages that no queue exceeds. */
 uint64_t open_messages_limit(const struct env *env);
 uint64_t skipped_ranges_limit(const struct served_queue *q);

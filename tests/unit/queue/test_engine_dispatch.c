@@ -1,5 +1,6 @@
 /* Consumers with selectors, key affinity and failover. */
 #include "node/base/prng.h"
+#include "node/env/limit_usage.h"
 #include "node/queue/leader/served_queue.h"
 #include "node/selector/selector.h"
 #include "proto/marker.h"
@@ -194,6 +195,23 @@ static void test_match_beyond_the_reach_of_order_by_key_fills_the_state(void **s
     consume(r, 2, BLUE, 0, 1000);
     assert_received_after(r, 100, 1, "66000");
     assert_false(rig_describe(r)->is_state_full);
+    rig_stop(r);
+}
+
+static void test_selector_that_a_half_full_pool_stops_gets_an_error(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("order=key");
+    limit_override(r->env, LIMIT_PARTITION_RANGES, 2000);
+    for (unsigned i = 0; i < 600; i++) {
+        rig_stage(r, MESSAGE(.key = "a", .color = "blue"));
+        rig_stage(r, MESSAGE(.key = "b", .color = "blue"));
+    }
+    rig_publish(r, 1, MESSAGE(.key = "k", .color = "red"));
+    consume(r, 1, RED, 0, 10);
+    assert_received_after(r, 200, 1, "");
+    rig_run(r, 61000);
+    assert_int_equal(r->detached_error, ERR_QUEUE_STATE_FULL);
     rig_stop(r);
 }
 
@@ -772,6 +790,7 @@ int main(void)
         cmocka_unit_test(test_selector_finds_a_due_message_beyond_the_window_of_the_timer),
         cmocka_unit_test(test_selector_keeps_order_by_key),
         cmocka_unit_test(test_match_beyond_the_reach_of_order_by_key_fills_the_state),
+        cmocka_unit_test(test_selector_that_a_half_full_pool_stops_gets_an_error),
         cmocka_unit_test(test_selector_that_unwanted_messages_stop_gets_an_error),
         cmocka_unit_test(test_selectors_share_one_limit_on_their_candidates),
         cmocka_unit_test(test_credit_of_a_selector_does_not_raise_the_length_limit),
