@@ -9,6 +9,7 @@
 enum {
     LOG_BYTES_MIN = 1 << 20, /* A smaller log is not worth a command, unless its segments are smaller. */
     INTERVAL_MAX_MS = 60 * 60 * 1000,
+    IDLE_INTERVAL_MS = 7 * 24 * INTERVAL_MAX_MS, /* Earlier passes may have spared segments. */
     COPIED_PER_FREED = 3, /* The most records that a rewrite copies for each one that it frees. */
 };
 
@@ -41,9 +42,12 @@ bool reclaim_is_wanted(const struct partition *p)
         return false;
     if (r->state.erased.runs > 0)
         return true;
-    return r->state.unreclaimed > 0 && p->cleaner.pass == NULL &&
-           (env_now_ns(p->broker->env) - r->reclaim_ns >= INTERVAL_MAX_MS * NS_PER_MS ||
-            is_mostly_removed(p));
+    if (p->cleaner.pass != NULL)
+        return false;
+    const uint64_t elapsed_ms = (env_now_ns(p->broker->env) - r->reclaim_ns) / NS_PER_MS;
+    if (r->state.unreclaimed == 0)
+        return r->state.removed.runs > 0 && elapsed_ms >= IDLE_INTERVAL_MS;
+    return elapsed_ms >= INTERVAL_MAX_MS || is_mostly_removed(p);
 }
 
 /* ---- a pass ---- */

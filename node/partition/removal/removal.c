@@ -416,6 +416,8 @@ void removals_note_restore(struct partition *p)
     offset_set_clear(&r->erasable);
     r->thorough_end = r->state.erased_end;
     offset_set_copy(&r->reclaimable, &r->state.removed);
+    /* The state has dropped the runs below the start, so any of those records may await its erasure. */
+    offset_set_add(&r->reclaimable, 0, min_i64(p->start_offset, r->state.erased_end));
     r->applied_index = r->reclaim_index = 0;
     r->reclaim_offset = 0;
     r->dropped_end = min_i64(r->dropped_end, p->start_offset);
