@@ -68,6 +68,7 @@ struct intake {
     int64_t end_offset; /* The records below it are in `records` or in the catalog. */
     int64_t last_timestamp_ms;
     int64_t delayed_end; /* The offset after the last record with a due time, or 0. */
+    struct offset_set unreadable; /* The records that cannot be parsed, which the catalog lacks. */
     struct bytes last_id;
     bool counts_as_memory; /* Applies to all sizes in `records` and in the catalog. */
     /* A batch below that offset with a higher term proves that the log has been replaced. */

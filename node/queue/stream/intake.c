@@ -83,6 +83,11 @@ bool stream_index_may_be_delayed(const struct stream_index *x, int64_t offset)
     return offset < x->intake.delayed_end || offset >= x->intake.end_offset;
 }
 
+struct offset_run stream_index_unreadable(const struct stream_index *x, int64_t first, int64_t end)
+{
+    return offset_set_within(&x->intake.unreadable, first, end);
+}
+
 /* Only a thinned batch is numbered by its deltas; see log_scan.c. */
 static void take_batch(struct stream_index *x, const struct batch_header *header, const struct slice *batch)
 {
@@ -97,10 +102,17 @@ static void take_batch(struct stream_index *x, const struct batch_header *header
         is_readable = batch_reader_init(&thinned, batch->data, batch->size, batch->size) == 0;
     else if (is_readable)
         run_reader_start(&complete, &run, batch->data + BATCH_HEADER_SIZE, batch->size - BATCH_HEADER_SIZE);
+    int64_t parsed = 0, parsed_end = max_i64(in->end_offset, header->base_offset);
     for (struct record record; is_readable && (is_thinned ? batch_reader_next(&thinned, &record)
-                                                          : run_reader_next(&complete, &record)) == 1;)
-        if (record.offset >= in->end_offset)
+                                                          : run_reader_next(&complete, &record)) == 1; parsed++)
+        if (record.offset >= in->end_offset) {
             take_record(x, &record, latest_ms);
+            parsed_end = record.offset + 1;
+        }
+    if (parsed < header->record_count) {
+        offset_set_remove(&in->unreadable, 0, partition_committed_start_offset(x->partition));
+        offset_set_add(&in->unreadable, parsed_end, batch_next_offset(header));
+    }
     batch_reader_close(&thinned);
     run_reader_close(&complete);
     in->end_offset = max_i64(in->end_offset, batch_next_offset(header));
@@ -299,6 +311,7 @@ static void begin_checkpoint(struct stream_index *x)
     bytes_put_u64(&root, (uint64_t)x->enforcement.checked_limit);
     bytes_put_u64(&root, (uint64_t)in->last_timestamp_ms);
     bytes_put_u64(&root, (uint64_t)in->delayed_end);
+    offset_set_encode(&in->unreadable, &root);
     offset_set_encode(&in->removals, &root);
     offset_set_encode(partition_removed_offsets(x->partition), &root);
     bytes_append(&root, in->last_id.data, in->last_id.size);
@@ -337,6 +350,7 @@ void intake_load(struct stream_index *x)
     x->enforcement.checked_limit = (int64_t)reader_u64(&r);
     in->last_timestamp_ms = (int64_t)reader_u64(&r);
     in->delayed_end = (int64_t)reader_u64(&r);
+    offset_set_decode(&in->unreadable, &r);
     offset_set_decode(&in->removals, &r);
     offset_set_add_difference(&in->removals, partition_removed_offsets(x->partition), &r);
     bytes_append(&in->last_id, r.at, reader_left(&r));
@@ -399,6 +413,7 @@ void intake_close(struct stream_index *x)
     log_scan_stop(&in->scan);
     x->shared->intake_bytes -= fifo_size(&in->records);
     bytes_close(&in->records.bytes);
+    offset_set_clear(&in->unreadable);
     offset_set_clear(&in->removals);
     bytes_close(&in->last_id);
 }

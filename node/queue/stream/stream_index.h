@@ -40,6 +40,8 @@ int stream_index_admit_move(struct stream_index *index, const struct slice *batc
 bool stream_index_may_expire(const struct stream_index *index, int64_t offset, int64_t age_ms);
 /* Returns false if the message is known to have no due time. */
 bool stream_index_may_be_delayed(const struct stream_index *index, int64_t offset);
+/* Returns the first run of unparsable records from `first` to before `end`, or an empty one at `end`. */
+struct offset_run stream_index_unreadable(const struct stream_index *index, int64_t first, int64_t end);
 /* Returns true while the log reports offsets that a purge, or a rollup of several messages, is removing. */
 bool stream_index_is_purging(const struct stream_index *index);
 

@@ -1,6 +1,7 @@
 #include "node/queue/leader/delivery/listing.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/stream/stream_index.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -18,6 +19,7 @@ struct listing {
     uint64_t overdue_ns, retry_ns, uses;
     struct page {
         int64_t first, end;
+        int64_t unreadable; /* The queue must read the records from here to `end`, to report them. */
         int64_t *offsets;
         size_t count;
         uint64_t last_use;
@@ -46,7 +48,11 @@ static void on_listed(struct queue_listing *listing, int status, const struct by
     for (struct page *other = l->pages; other < l->pages + PAGES; other++)
         page = other->last_use < page->last_use ? other : page;
     free(page->offsets);
-    *page = (struct page){listing->first, listed_end, memory_alloc(offsets->size + 1), offsets->size / 8,
+    const struct stream_index *index = l->queue->leader->log->index;
+    struct offset_run unreadable = {listed_end, listed_end};
+    if (index != NULL)
+        unreadable = stream_index_unreadable(index, listing->first, listed_end);
+    *page = (struct page){listing->first, unreadable.end, unreadable.first, memory_alloc(offsets->size + 1), offsets->size / 8,
                           ++l->uses};
     struct reader r;
     reader_init(&r, offsets->data, offsets->size);
@@ -162,8 +168,8 @@ enum read_result listing_check(struct served_queue *q, int64_t offset, int64_t *
     const struct page *page = find_page(q->listing, offset);
     if (page == NULL)
         return await_page(q, offset, is_latest);
-    int64_t next = next_in_page(page, offset);
-    if (next == offset)
+    int64_t next = min_i64(next_in_page(page, offset), page->unreadable);
+    if (next <= offset)
         return READ_DONE;
     *hole_end = max_i64(offset + 1, min_i64(next, open != NULL ? open->first : served_queue_end(q)));
     return served_queue_spend(q) ? READ_HOLE : READ_LATER;

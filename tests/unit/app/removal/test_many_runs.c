@@ -200,6 +200,75 @@ static void test_pending_erasure_survives_a_restore_and_a_trim(void **state)
     close_cluster();
 }
 
+static void test_pending_erasure_survives_a_trim_and_then_a_restore(void **state)
+{
+    (void)state;
+    open_topic(9, "'segment.bytes': '1000000'");
+    value_size = LARGE_VALUE;
+    write_batches(6);
+    struct partition *p = replica((leader() + 1) % NODES);
+    const uint64_t bytes = log_size_bytes(partition_storage(p));
+    remove_with(partition_erase, 0, 1);
+    WAIT_UNTIL(p->removals.erasable.runs > 0);
+    offset_set_clear(&p->removals.reclaimable); /* As if the cleaner were busy until the restart. */
+    CALL("trimTopic", "{'topic': 't', 'partition': 0, 'offset': 5}");
+    run(3000);
+    assert_true(!partition_has_removals(p) && log_size_bytes(partition_storage(p)) >= bytes);
+    removals_note_restore(p);
+    run(10000);
+    assert_in_range(bytes - log_size_bytes(partition_storage(p)), LARGE_VALUE / 2, LARGE_VALUE + 100);
+    close_cluster();
+}
+
+static void test_idle_topic_frees_spared_records_after_a_week(void **state)
+{
+    (void)state;
+    open_topic(9, "'segment.bytes': '1000000'");
+    value_size = LARGE_VALUE;
+    write_batches(6);
+    remove_range(1, 2);
+    remove_with(partition_erase, 31, 32);
+    run(5000);
+    assert_int_equal(count_differences(leader(), true), 1);
+    pass_a_week();
+    replica(leader())->removals.reclaim_ns -= UINT64_C(7) * 24 * 3600 * NS_PER_S;
+    run(5000);
+    for (unsigned node = 0; node < NODES; node++)
+        assert_int_equal(count_differences(node, true), 0);
+    close_cluster();
+}
+
+static void on_proposed(struct proposal *proposal, int status)
+{
+    (void)proposal;
+    assert_int_equal(status, 0);
+}
+
+static void test_queue_that_lists_its_subjects_counts_unreadable_records(void **state)
+{
+    (void)state;
+    open_topic(22, INDEXED);
+    write_batches(2);
+    unsigned char bytes[BATCH_HEADER_SIZE + 40];
+    memset(bytes, 0xff, sizeof bytes);
+    batch_seal(bytes, &(struct batch_header){.size = sizeof bytes, .magic = 2, .last_offset_delta = 2, .producer_id = -1, .record_count = 3});
+    struct slice batch = slice_copy(bytes, sizeof bytes);
+    struct proposal proposal = {0};
+    assert_int_equal(raft_group_propose(replica(leader())->group, &proposal, &batch, on_proposed), 0);
+    run(1000);
+    slice_unref(&batch);
+    write_batches(2);
+    attach("q", "'subjects': 'other'");
+    assert_int_equal(receive("q"), -1);
+    run(1000);
+    assert_int_equal(figure("q", "ready"), 0);
+    char *text = json_dumps(result, 0);
+    if (strstr(text, "\"unreadable\": 3") == NULL)
+        fail_msg("%s", text);
+    free(text);
+    close_cluster();
+}
+
 static void test_unused_queues_cost_a_removal_nothing_and_catch_up(void **state)
 {
     (void)state;
@@ -234,6 +303,9 @@ int main(void)
         cmocka_unit_test(test_full_set_delays_removals_for_lack_of_interest),
         cmocka_unit_test(test_reclaim_spares_segments_with_few_newly_removed_records),
         cmocka_unit_test(test_pending_erasure_survives_a_restore_and_a_trim),
+        cmocka_unit_test(test_pending_erasure_survives_a_trim_and_then_a_restore),
+        cmocka_unit_test(test_idle_topic_frees_spared_records_after_a_week),
+        cmocka_unit_test(test_queue_that_lists_its_subjects_counts_unreadable_records),
         cmocka_unit_test(test_unused_queues_cost_a_removal_nothing_and_catch_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
