@@ -109,6 +109,7 @@ static const char *const required_counters[] = {"elections",
                                                 "log corrupt WAL file",
 
                                                 "log replica is repaired",
+                                                "raft_patches_total",
                                                 "addresses_changed",
                                                 "balancer_pauses",
                                                 "changes_interrupted",

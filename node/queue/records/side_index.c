@@ -170,8 +170,10 @@ static void add_hole(struct side_index *index, int64_t end, size_t entries_max)
     }
 }
 
-/* Indexes a batch from the end of the open run on, if the batch contains that offset. `skipped_bytes` is as in log_scan.h. */
-static void add_batch(struct side_index *index, const struct batch_header *header, const struct slice *batch, size_t skipped_bytes)
+/* Indexes a batch from the end of the open run on, if the batch contains that offset. `skipped_bytes` is as
+ * in log_scan.h. */
+static void add_batch(struct side_index *index, const struct batch_header *header, const struct slice *batch,
+                      size_t skipped_bytes)
 {
     if (header->base_offset > index->open->end_offset)
         return;

@@ -104,7 +104,8 @@ static void take_batch(struct stream_index *x, const struct batch_header *header
         run_reader_start(&complete, &run, batch->data + BATCH_HEADER_SIZE, batch->size - BATCH_HEADER_SIZE);
     int64_t parsed = 0, parsed_end = max_i64(in->end_offset, header->base_offset);
     for (struct record record; is_readable && (is_thinned ? batch_reader_next(&thinned, &record)
-                                                          : run_reader_next(&complete, &record)) == 1; parsed++)
+                                                          : run_reader_next(&complete, &record)) == 1;
+         parsed++)
         if (record.offset >= in->end_offset) {
             take_record(x, &record, latest_ms);
             parsed_end = record.offset + 1;

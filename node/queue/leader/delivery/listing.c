@@ -52,8 +52,9 @@ static void on_listed(struct queue_listing *listing, int status, const struct by
     struct offset_run unreadable = {listed_end, listed_end};
     if (index != NULL)
         unreadable = stream_index_unreadable(index, listing->first, listed_end);
-    *page = (struct page){listing->first, unreadable.end, unreadable.first, memory_alloc(offsets->size + 1), offsets->size / 8,
-                          ++l->uses};
+    *page =
+        (struct page){listing->first,    unreadable.end, unreadable.first, memory_alloc(offsets->size + 1),
+                      offsets->size / 8, ++l->uses};
     struct reader r;
     reader_init(&r, offsets->data, offsets->size);
     for (size_t i = 0; i < page->count; i++)

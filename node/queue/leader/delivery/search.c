@@ -755,7 +755,8 @@ void searches_begin_pass(struct served_queue *q)
 static int64_t awaited_cursor(const struct served_queue *q, const struct search *s)
 {
     const struct queue_state *state = q->state;
-    bool is_at_limit = (state->open.messages_in[MESSAGE_READY] >= unwanted_limit(q) || served_queue_is_at_blocked_limit(q)) &&
+    bool is_at_limit = (state->open.messages_in[MESSAGE_READY] >= unwanted_limit(q) ||
+                        served_queue_is_at_blocked_limit(q)) &&
                        (q->settings.ordered_by_key || !backlog_may_skip(q));
     for (unsigned level = 0; is_at_limit && level < state->levels; level++)
         if (s->lanes[level] != NULL && s->lanes[level]->awaited_end > state->next[level])

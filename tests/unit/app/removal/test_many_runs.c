@@ -251,7 +251,10 @@ static void test_queue_that_lists_its_subjects_counts_unreadable_records(void **
     write_batches(2);
     unsigned char bytes[BATCH_HEADER_SIZE + 40];
     memset(bytes, 0xff, sizeof bytes);
-    batch_seal(bytes, &(struct batch_header){.size = sizeof bytes, .magic = 2, .last_offset_delta = 2, .producer_id = -1, .record_count = 3});
+    batch_seal(
+        bytes,
+        &(struct batch_header){
+            .size = sizeof bytes, .magic = 2, .last_offset_delta = 2, .producer_id = -1, .record_count = 3});
     struct slice batch = slice_copy(bytes, sizeof bytes);
     struct proposal proposal = {0};
     assert_int_equal(raft_group_propose(replica(leader())->group, &proposal, &batch, on_proposed), 0);
