@@ -1,5 +1,6 @@
 #include "node/frontend/nats/jetstream/publish.h"
 
+#include "node/base/id_map.h"
 #include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/message.h"
@@ -19,8 +20,6 @@ enum {
 
 /* A message that expects a PubAck. */
 struct pending_ack {
-    struct list node;
-    uint64_t sequence; /* The publisher's number, not the stream's. */
     size_t size;
     const char *stream; /* Follows `inbox`. */
     char inbox[];
@@ -29,7 +28,7 @@ struct pending_ack {
 struct js_publisher {
     struct jetstream_client *client;
     struct publisher *publisher;
-    struct list acks; /* In the order of their sequences. */
+    struct id_map acks; /* By the publisher's sequence number, not the stream's. */
     size_t ack_bytes;
 };
 
@@ -92,16 +91,10 @@ static void expect_ack(struct js_publisher *p, uint64_t sequence, const char *in
 {
     size_t size = sizeof(struct pending_ack) + strlen(inbox) + 1 + strlen(stream) + 1;
     struct pending_ack *ack = memory_alloc(size);
-    ack->sequence = sequence;
     ack->size = size;
     ack->stream = strcpy(stpcpy(ack->inbox, inbox) + 1, stream);
-    list_push(&p->acks, &ack->node);
+    id_map_add(&p->acks, sequence, ack);
     p->ack_bytes += size;
-}
-
-static struct pending_ack *first_ack(const struct js_publisher *p)
-{
-    return list_empty(&p->acks) ? NULL : LIST_ITEM(list_first(&p->acks), struct pending_ack, node);
 }
 
 static void on_completed(void *data, const struct publish_result *result)
@@ -109,8 +102,8 @@ static void on_completed(void *data, const struct publish_result *result)
     struct js_publisher *p = data;
     struct jetstream *js = p->client->js;
     js->counters[result->status != 0 ? JS_REJECTED : result->is_duplicate ? JS_DUPLICATES : JS_STORED]++;
-    struct pending_ack *ack = first_ack(p);
-    if (ack == NULL || ack->sequence != result->sequence) {
+    struct pending_ack *ack = id_map_find(&p->acks, result->sequence);
+    if (ack == NULL) {
         if (result->status != 0)
             log_unreported(p->client, "failed", result->message);
         return;
@@ -118,7 +111,7 @@ static void on_completed(void *data, const struct publish_result *result)
     if (p->ack_bytes >= ACK_BYTES_MAX)
         js_client_wake(p->client);
     p->ack_bytes -= ack->size;
-    list_remove(&ack->node);
+    id_map_remove(&p->acks, result->sequence);
     if (result->status == 0)
         send_ack(js->service, ack, result);
     else
@@ -140,12 +133,12 @@ static struct js_publisher *publisher_of(struct jetstream_client *client)
     const struct publisher_options options = {.vhost = VHOST_DEFAULT,
                                               .timeout_ms = PUBLISH_TIMEOUT_MS,
                                               .skips_quota = true,
+                                              .orders_by_topic = true,
                                               .data = p,
                                               .completed = on_completed,
                                               .writable = on_writable};
     p->client = client;
     p->publisher = publisher_create(client->session, &options);
-    list_init(&p->acks);
     return p;
 }
 
@@ -159,8 +152,10 @@ void js_publisher_destroy(struct js_publisher *p)
     if (p == NULL)
         return;
     publisher_destroy(p->publisher);
-    for (struct pending_ack *ack; (ack = first_ack(p)) != NULL; free(ack))
-        list_remove(&ack->node);
+    size_t cursor = 0;
+    for (struct pending_ack *ack; (ack = id_map_next(&p->acks, &cursor)) != NULL;)
+        free(ack);
+    id_map_close(&p->acks);
     free(p);
 }
 

@@ -9,6 +9,8 @@
 #include "node/service/queues/publish/events.h"
 
 #include "node/base/assert.h"
+#include "node/base/hash.h"
+#include "node/base/id_map.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role.h"
 #include "node/cluster/routing_lease.h"
@@ -66,6 +68,10 @@ struct publisher_message {
     struct verdict *verdict;  /* Of the last check, while the message is held. */
     bool is_claimed;          /* If true, `copy` is the original for its id, and these are its recipients. */
     struct bytes recipients;
+    /* With orders_by_topic, the unreported messages for one topic form a chain. */
+    unsigned topic_hash;
+    bool is_first_of_topic;
+    struct publisher_message *next_of_topic;
 };
 
 struct publisher {
@@ -80,7 +86,8 @@ struct publisher {
     struct env_task report;
     struct env_timer timeout, quota_delay;
 
-    struct list messages; /* Those that are not reported yet, in order. */
+    struct list messages;        /* Those that are not reported yet, in order, except after note_done. */
+    struct id_map last_of_topic; /* By topic_hash. A collision only joins two chains. */
     uint64_t sent, reported;
     size_t bytes;
     struct fair_hold user; /* Only names the user. The messages count their own memory. */
@@ -232,6 +239,37 @@ static bool is_done(const struct publisher_message *m)
     return m->open_appends == 0 && list_empty(&m->held_node);
 }
 
+static void chain_to_topic(struct publisher *p, struct publisher_message *m, const char *topic)
+{
+    HASH_VALUE(topic, strlen(topic), m->topic_hash);
+    struct publisher_message *last = id_map_find(&p->last_of_topic, m->topic_hash);
+    if (last != NULL)
+        last->next_of_topic = m;
+    m->is_first_of_topic = last == NULL;
+    id_map_set(&p->last_of_topic, m->topic_hash, m);
+}
+
+/* Schedules the report of a message. The first one of a chain overtakes the messages for other topics. */
+static void note_done(struct publisher_message *m)
+{
+    if (m->is_first_of_topic) {
+        list_remove(&m->node);
+        list_push_front(&m->publisher->messages, &m->node);
+    }
+    report_soon(m->publisher);
+}
+
+static void unchain_from_topic(struct publisher *p, const struct publisher_message *m)
+{
+    if (m->next_of_topic == NULL) {
+        id_map_remove(&p->last_of_topic, m->topic_hash);
+        return;
+    }
+    m->next_of_topic->is_first_of_topic = true;
+    if (is_done(m->next_of_topic))
+        note_done(m->next_of_topic);
+}
+
 /* The first error of a message is reported. */
 static void set_error(struct publisher_message *m, int status, const char *text)
 {
@@ -260,7 +298,7 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
         set_error(m, m->is_mandatory ? ERR_UNKNOWN_QUEUE : ERR_NO_ROUTE,
                   "the queue was deleted before it confirmed the message");
     if (m->publisher != NULL)
-        report_soon(m->publisher);
+        note_done(m);
     else
         free_message(m);
 }
@@ -307,7 +345,7 @@ static void report_unroutable(struct queue_router *r, const struct publisher_mes
                 logger_quote(quoted, sizeof quoted, r->unroutable.reason));
 }
 
-/* Reports the oldest message. If it has timed out, its appenders or its check free it later. */
+/* Reports the first message. If it has timed out, its appenders or its check free it later. */
 static void report_message(struct publisher *p, struct publisher_message *m)
 {
     struct router_counters *counters = &p->router->counters;
@@ -320,6 +358,8 @@ static void report_message(struct publisher *p, struct publisher_message *m)
     list_remove(&m->node);
     list_remove(&m->held_node);
     async_watch_end(p->router->env, m);
+    if (m->is_first_of_topic)
+        unchain_from_topic(p, m);
     p->reported++;
     p->bytes -= m->size;
     p->blocked_count -= m->is_blocked;
@@ -374,6 +414,7 @@ static void free_publisher(struct publisher *p)
     env_timer_stop(env, &p->timeout);
     env_timer_stop(env, &p->quota_delay);
     list_remove(&p->node);
+    id_map_close(&p->last_of_topic);
     write_rights_close(&p->rights);
     fair_hold_close(&p->user);
     free(p->session_copy);
@@ -601,6 +642,8 @@ static void place_held(struct publisher *p)
             return;
         list_remove(&m->held_node);
         set_verdict(m, NULL);
+        if (is_done(m))
+            note_done(m);
     }
 }
 
@@ -716,13 +759,17 @@ uint64_t publisher_send(struct publisher *p, const struct publication *publicati
         .sent_ns = env_now_ns(r->env)};
     list_init(&m->held_node);
     list_push(&p->messages, &m->node);
+    if (p->options.orders_by_topic && publication->topic.name != NULL)
+        chain_to_topic(p, m, publication->topic.name);
     fair_hold_copy(&m->hold, &p->user);
     charge(m, sizeof *m);
     r->counters.published++;
     async_watch_begin(r->env, m);
     if (must_hold(p) || !place(p, m, publication))
         hold(p, m, publication);
-    if (is_done(m) || check_deadline(p, m))
+    if (is_done(m))
+        note_done(m);
+    else if (check_deadline(p, m))
         report_soon(p);
 
     const struct record *record = &publication->record;

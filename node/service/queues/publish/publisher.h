@@ -92,6 +92,8 @@ struct publisher_options {
     /* If true, the messages after one that is invalid, denied or for an unknown exchange are discarded. */
     bool stops_at_error;
     bool skips_quota; /* Set if another call has already charged each message. */
+    /* If true, the report of a message for a topic waits only for earlier messages for that topic. */
+    bool orders_by_topic;
 
     void *data;
     /* Reports each message, in the order of publisher_send. The result is valid during the call. */

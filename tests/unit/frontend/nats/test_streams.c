@@ -546,6 +546,29 @@ static void test_pipelined_publishes_keep_their_order_when_the_leader_stops(void
     EXPECT(nats_client_request(c, "$JS.API.STREAM.INFO.S", NULL, ""), "'messages':200,");
 }
 
+static void test_stream_without_a_leader_delays_no_acknowledgement_of_another(void **state)
+{
+    (void)state;
+    uint8_t id[TOPIC_ID_SIZE];
+    start(3);
+    create_topic(&node.admin, "DOWN", 1, 1, id);
+    EXPECT(CREATE("DOWN", ",'max_age':604800000000000"), OK);
+    EXPECT(CREATE("S", ""), OK);
+    unsigned leader = find_leader(&node.admin, "DOWN", 0, 0) - 1;
+    struct nats_client *c = leader == 0 ? &b : &a;
+    local_nodes_stop_node(cluster, leader, false);
+    nats_client_send(c, "SUB r r\r\n");
+    nats_client_publish(c, "DOWN", "r", NULL, "");
+    nats_client_publish(c, "S", "r", NULL, "");
+    nats_client_publish(c, "S", "r", "Nats-Expected-Last-Sequence: 7\r\n", "");
+    nats_client_publish(c, "S", "r", NULL, "");
+    EXPECT(nats_client_message(c), "'S','seq':1}");
+    EXPECT(nats_client_message(c), "wrong last sequence");
+    EXPECT(nats_client_message(c), "'S','seq':2}");
+    sim_run_for(cluster->sim, 30000 * NS_PER_MS);
+    EXPECT(nats_client_message(c), "'DOWN','seq':0}");
+}
+
 static void test_connection_stops_reading_while_too_much_is_pending(void **state)
 {
     enum { JS_CLIENT_REQUESTS_MAX = 32 };
@@ -612,6 +635,8 @@ int main(void)
         cmocka_unit_test_teardown(test_publish_follows_its_headers, tear_down),
         cmocka_unit_test_teardown(test_messages_are_read_and_purged, tear_down),
         cmocka_unit_test_teardown(test_pipelined_publishes_keep_their_order_when_the_leader_stops, tear_down),
+        cmocka_unit_test_teardown(test_stream_without_a_leader_delays_no_acknowledgement_of_another,
+                                  tear_down),
         cmocka_unit_test_teardown(test_connection_stops_reading_while_too_much_is_pending, tear_down),
         cmocka_unit_test_teardown(test_update_follows_the_rules_of_nats, tear_down),
         cmocka_unit_test_teardown(test_subject_is_read_counted_and_removed_from_any_node, tear_down),
