@@ -2,6 +2,7 @@
 #include "node/cluster/controller/candidates.h"
 #include "node/cluster/controller/replica_counts.h"
 #include "node/cluster/metadata/archive/clone_job.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include <inttypes.h>
@@ -113,6 +114,8 @@ int candidates_check_factor(struct controller_request *r, const struct candidate
                              most, has_others ? "; joining and leaving nodes do not count" : "");
 }
 
+static const char node_is_full[] = "has as many replicas as its max-replicas allows";
+
 /* Returns the reason why the node cannot receive a replica, or NULL. */
 static const char *obstacle(const struct candidates *candidates, uint32_t id)
 {
@@ -129,7 +132,7 @@ static const char *obstacle(const struct candidates *candidates, uint32_t id)
                    : "is being decommissioned";
     const struct placement_node *candidate = candidates_find(candidates, id);
     bool is_full = candidate->capacity != 0 && candidate->replicas >= candidate->capacity;
-    return is_full ? "has as many replicas as its max-replicas allows" : NULL;
+    return is_full ? node_is_full : NULL;
 }
 
 /* Returns the core that a host id stands for, or that id if no core can take the replica. */
@@ -175,6 +178,8 @@ int candidates_parse_target(struct controller_request *r, const struct candidate
                                      "broker %" PRId32 " does not exist: node %" PRIu32
                                      " has no core %" PRIu32,
                                      (int32_t)id, host_of_node(id), core_of_node(id));
+        if (reason == node_is_full)
+            limit_reached(r->cluster->env, LIMIT_REPLICAS);
         if (reason != NULL) /* Kafka's node ids are signed. */
             return controller_reject(r, ERR_INVALID_ARGUMENT, "node %" PRId32 " %s", (int32_t)ids[i], reason);
         if (sibling != 0)

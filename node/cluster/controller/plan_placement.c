@@ -1,5 +1,6 @@
 /* Places the partitions that a request adds; see plan_internal.h. */
 #include "node/cluster/controller/plan_internal.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
@@ -74,6 +75,7 @@ static int reject_over_capacity(struct controller_request *r, const struct candi
             fullest = host;
         }
     }
+    limit_reached(r->cluster->env, LIMIT_REPLICAS);
     return controller_reject(
         r, ERR_INVALID_PARTITIONS,
         "%" PRIu32 " new partitions with %" PRIu32 " replicas do not fit, only %" PRIu32 " do: node %s"

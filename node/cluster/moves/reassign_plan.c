@@ -4,6 +4,7 @@
 #include "node/base/id_map.h"
 #include "node/cluster/controller/candidates.h"
 #include "node/cluster/moves/reassign.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -302,12 +303,14 @@ static int plan_factor(struct reassignment *a, const struct topic_meta *topic, c
         .nodes = partition_target(p), .reason = MOVE_REPLICATION_FACTOR, .is_pinned = p->is_pinned};
     if (target.nodes.count > replicas)
         reduce_target(a, p, &target.nodes, replicas);
-    if (!placement_extend(a->candidates.nodes, a->candidates.count, &target.nodes, replicas))
+    if (!placement_extend(a->candidates.nodes, a->candidates.count, &target.nodes, replicas)) {
+        limit_reached(a->request->cluster->env, LIMIT_REPLICAS);
         return controller_reject(a->request, ERR_INVALID_REPLICATION,
                                  "%" PRIu32
                                  " replicas do not fit: no node has capacity for partition %" PRIu32
                                  ". Delete topics, or raise the nodes' max-replicas",
                                  replicas, p->index);
+    }
     int rc = check_safety(a, topic, p, &target.nodes);
     if (rc == 0)
         add_target(a, p, &target);

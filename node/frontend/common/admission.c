@@ -41,11 +41,14 @@ static void set_admission(struct connection *c, enum admission admission)
 
 static void count_rejection(struct server *s, struct env_stream *stream)
 {
+    char quoted[2 * LIMIT_MESSAGE_SIZE];
     s->counters.rejected++;
     limit_reached(s->env, LIMIT_CONNECTIONS);
     LOG_LIMITED(&s->rejection_log, env_now_ms(s->env), env_stream_peer(stream), s->logger, LOG_WARN,
-                "rejected a client connection: max-connections reached", "peer=%s max_connections=%" PRIu32,
-                env_stream_peer(stream), s->config->max_connections);
+                "rejected a client connection: max-connections reached",
+                "peer=%s max_connections=%" PRIu32 " reason=%s", env_stream_peer(stream),
+                s->config->max_connections,
+                logger_quote(quoted, sizeof quoted, limit_message(s->env, LIMIT_CONNECTIONS)));
 }
 
 static void reject(struct connection *c)

@@ -112,6 +112,10 @@ static void add_topic(void *data, const struct topic_meta *topic)
 static int16_t missing_error(struct metadata_call *call, struct kafka_string name)
 {
     int error = name.size > 0 ? auto_create_error(&call->creation, name.data, (size_t)name.size) : 0;
+    /* The cluster has no room for the topic. librdkafka ignores these codes here, and would hold the records
+     * until they time out. */
+    if (error == ERR_INVALID_PARTITIONS || error == ERR_TOO_LARGE)
+        return KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION;
     return error != 0 ? kafka_error_from(error) : kafka_missing_topic(call->request, name);
 }
 

@@ -79,10 +79,23 @@ void auto_create_add(struct auto_create_req *req, const char *name, size_t size)
     req->count++;
 }
 
+/* Kafka's Metadata response has no field for the reason. */
+static void log_rejection(struct service *s, const struct missing_topic *topic)
+{
+    char quoted[512];
+    LOG_LIMITED(&s->sessions.quota_log, env_now_ms(s->env), "", s->logger, LOG_WARN,
+                "cannot create a topic automatically", "topic=%s reason=%s", topic->name,
+                logger_quote(quoted, sizeof quoted, topic->admin.message));
+}
+
 static void on_topic_done(struct admin_req *admin, int status)
 {
     struct auto_create_req *req = admin->data;
-    container_of(admin, struct missing_topic, admin)->status = status;
+    struct missing_topic *topic = container_of(admin, struct missing_topic, admin);
+    topic->status = status;
+    if (req->may_create && topic->denial == 0 &&
+        (status == ERR_INVALID_PARTITIONS || status == ERR_INVALID_REPLICATION || status == ERR_TOO_LARGE))
+        log_rejection(req->service, topic);
     if (--req->pending == 0)
         async_complete(&req->async, 0);
 }

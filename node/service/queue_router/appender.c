@@ -276,7 +276,9 @@ static void allocate_producer_id(struct appender *a)
 /* ---- results ---- */
 
 static const struct append_outcome queue_full = {
-    .status = ERR_QUEUE_FULL, .text = "the queue has reached its length limit", .offset = -1};
+    .status = ERR_QUEUE_FULL,
+    .text = "the queue has reached its length limit; consume messages, or raise its max-length or max-bytes",
+    .offset = -1};
 static const struct append_outcome id_undecided = {
     .status = ERR_OVERLOADED,
     .text = "the message was not stored, because an unfinished transaction has one with the same id; send it "

@@ -1,5 +1,6 @@
 /* Tests the file descriptor budget, and how simulated nodes behave when replicas or connections exceed it. */
 #include "node/app/node_internal.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
@@ -281,7 +282,12 @@ static void test_kafka_validate_only_and_auto_creation_respect_replica_capacity(
     assert_int_equal(kafka_validate_grow(&k, "t", CAPACITY), KAFKA_ERR_NONE);
     assert_int_equal(kafka_validate_grow(&k, "t", CAPACITY + 1), KAFKA_ERR_INVALID_PARTITIONS);
     assert_int_equal(grow("t", CAPACITY), 0);
-    assert_int_equal(kafka_auto_create(&k), KAFKA_ERR_INVALID_PARTITIONS);
+    assert_int_equal(kafka_auto_create(&k), KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
+    assert_true(local_nodes_has_logged(&cluster, 0, "topic=auto reason=\"6 new partitions"));
+    uint64_t hits = 0;
+    for (unsigned i = 0; i < cluster.count; i++)
+        hits += *limit_hits(cluster.nodes[i]->env, LIMIT_REPLICAS);
+    assert_true(hits >= 3);
     kafka_client_close(&k);
 }
 

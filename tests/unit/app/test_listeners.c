@@ -370,6 +370,7 @@ static void test_max_connections_applies_to_all_listeners_together(void **state)
     open_native(&second, 1, &outside);
     open_kafka(&rejected, 1, &outside);
     kafka_client_wait_end(&rejected);
+    assert_true(local_nodes_has_logged(&cluster, 0, "raise max-connections"));
     kafka_client_close(&rejected);
     client_close(&first);
     settle();

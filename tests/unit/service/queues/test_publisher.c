@@ -247,6 +247,7 @@ static void test_publish_to_full_queue_rejects_the_excess(void **state)
     router_fixture_declare(&f, "max-length=3 overflow=reject-publish");
     test_publish(p, "q", 5);
     test_publisher_await(p);
+    assert_non_null(strstr(p->error, "raise its max-length"));
     test_consume(r, &f.at[0], f.queue_id, 0);
     test_receiver_expect_in_order(r, 3);
     test_publish(p, "q", 1);
