@@ -9,6 +9,12 @@
 
 #define PRODUCER_ID_OWN (INT64_C(1) << 60)
 
+enum {
+    /* A producer that has been idle for less than this may still retry its last batch. The value is twice
+     * librdkafka's default delivery timeout, which is the longest among the common clients. */
+    PRODUCER_RETRY_WINDOW_MS = 10 * 60 * 1000,
+};
+
 static inline bool producer_is_own(int64_t id)
 {
     return id >= PRODUCER_ID_OWN && id < 2 * PRODUCER_ID_OWN;

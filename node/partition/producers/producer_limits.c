@@ -17,9 +17,6 @@
 
 enum {
     SPARE_OWN_PRODUCERS = 8, /* A partition keeps these, and two for each core of the cluster. */
-    /* A producer that has been idle for less than this may still retry its last batch. The value is twice
-     * librdkafka's default delivery timeout, which is the longest among the common clients. */
-    RETRY_WINDOW_MS = 10 * 60 * 1000,
 };
 
 static size_t partition_limit(const struct partition *p)
@@ -98,7 +95,7 @@ static uint64_t max_idle_ms(const struct partition *p)
     bool pressure = b->producer_count >= node_limit(b) / 2 ||
                     producer_table_count(p->producers) >= partition_limit(p) / 2;
     uint64_t configured_ms = b->options.producer_expiry_ms;
-    return pressure && configured_ms > RETRY_WINDOW_MS ? RETRY_WINDOW_MS : configured_ms;
+    return pressure && configured_ms > PRODUCER_RETRY_WINDOW_MS ? PRODUCER_RETRY_WINDOW_MS : configured_ms;
 }
 
 static void on_expiry_proposed(struct proposal *proposal, int status)
@@ -118,7 +115,7 @@ void producers_expire_idle(struct partition *p)
     /* Each start of a core leaves a producer behind, which need not stay for all of producer-expiry. */
     if (count_of(p, true) > SPARE_OWN_PRODUCERS + 2 * cluster_peer_count(p->broker->cluster))
         below = max_i64(below, producer_table_own_idle_below(p->producers, env_now_ns(p->broker->env),
-                                                             RETRY_WINDOW_MS * NS_PER_MS));
+                                                             PRODUCER_RETRY_WINDOW_MS * NS_PER_MS));
     /* In a partition with only one replica, the log may have lost batches that the snapshot still lists. */
     if (below > p->high_watermark)
         below = p->high_watermark;

@@ -4,7 +4,7 @@
  * A batch that fails or is abandoned may have been stored by an earlier attempt, and so may the batches
  * behind it. They therefore keep their sequence numbers. If the dropped batch was not stored, the leader
  * reports a gap for the next one. That proves that none of the remaining batches is stored, and they start a
- * new epoch. */
+ * new epoch. The proof holds only until the producer can expire; see may_be_stored_twice. */
 #include "node/service/queue_router/appender.h"
 
 #include "node/env/limit_usage.h"
@@ -14,6 +14,8 @@
 #include "node/partition/transactions/claim.h"
 #include "node/queue/records/original.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum { BATCH_TARGET_BYTES = 512 * 1024, BATCH_RECORDS_MAX = 4096 };
@@ -47,6 +49,7 @@ struct outgoing_batch {
     struct bytes conditions; /* Those of the first `condition_count` records. */
     size_t condition_count;
     int32_t sequence; /* -1 until one is assigned. */
+    uint64_t sent_ns; /* Of the first attempt that may have taken effect. */
     Flotilla__QueueAppend append;
     bool is_for_all_queues;
     bool may_block;
@@ -525,6 +528,8 @@ static void send_batch(struct appender *a, struct outgoing_batch *b)
         assign_sequence(a, b);
     if (b->was_sent)
         a->client.router->counters.resends++;
+    if (!b->request.may_have_effect)
+        b->sent_ns = env_now_ns(a->client.router->env);
     b->is_closed = b->was_sent = true;
     if (b->is_for_all_queues)
         note_all_queues(a);
@@ -536,9 +541,26 @@ static void send_batch(struct appender *a, struct outgoing_batch *b)
     log_client_request(&a->client, &b->request, &frame, &b->sealed, on_result);
 }
 
+/* A leader that has expired the producer accepts sequence 0 as new. For any other it reports a gap, after
+ * which the batch gets sequence 0. Half of the shortest expiry is left for the attempt to arrive. */
+static bool may_be_stored_twice(const struct appender *a, const struct outgoing_batch *b)
+{
+    const struct queue_router *r = a->client.router;
+    if (!b->request.may_have_effect || log_request_is_pending(&b->request) || a->transactional_id != NULL ||
+        (b->sequence >= 0 ? b->sequence : a->next_sequence) != 0)
+        return false;
+    uint64_t expiry_ms = min_u64(r->service->config->producer_expiry_ms, PRODUCER_RETRY_WINDOW_MS);
+    return env_now_ns(r->env) - b->sent_ns > expiry_ms / 2 * NS_PER_MS;
+}
+
 static void on_send(struct env_task *task)
 {
     struct appender *a = container_of(task, struct appender, send);
+    while (!list_empty(&a->batches) && may_be_stored_twice(a, batch_of(list_first(&a->batches))))
+        finish_batch(
+            batch_of(list_first(&a->batches)), ERR_TIMED_OUT,
+            "the message may have been stored, but was unconfirmed for too long to repeat it safely; "
+            "check the cluster's health");
     if (list_empty(&a->batches) || !log_client_is_connected(&a->client))
         return;
     if (a->producer_id < 0) {

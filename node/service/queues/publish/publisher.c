@@ -282,6 +282,11 @@ static void set_error(struct publisher_message *m, int status, const char *text)
 static void on_appended(struct append_req *req, const struct append_outcome *outcome)
 {
     struct publisher_message *m = container_of(req, struct publisher_message, append);
+    /* A frontend may drop a message for a full queue silently, so that error must not hide another. */
+    if (outcome->status != 0 && m->status == ERR_QUEUE_FULL) {
+        free(m->error);
+        m->status = 0;
+    }
     if (outcome->status != 0)
         set_error(m, outcome->status, outcome->text);
     if (outcome->is_log_deleted && m->is_for_topic)

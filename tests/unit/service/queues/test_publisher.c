@@ -506,6 +506,51 @@ static void test_publish_that_leader_keeps_rejecting_gets_the_reason(void **stat
     }
 }
 
+static void test_full_queue_does_not_hide_failure_of_another_queue(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "replicas=1 max-length=0 overflow=reject-publish");
+    unsigned stalled = visitor_find_leader(&f.at[0], visitor_declare(&f.at[0], "other", "replicas=1"));
+    assert_int_not_equal(stalled, f.leader);
+    cluster->nodes[stalled]->service.broker->options.admit = reject_batch;
+    rejection = ERR_OVERLOADED;
+    test_publish_one(p, (struct publication){.routing_key = "q",
+                                             .hidden_keys = (const char *[]){"other"},
+                                             .hidden_key_count = 1});
+    assert_int_equal(test_publisher_await(p), ERR_OVERLOADED);
+}
+
+static void test_batch_is_not_stored_again_after_its_producer_expired(void **state)
+{
+    enum { EXPIRY_MS = 4000 };
+    (void)state;
+    router_fixture_declare(&f, "replicas=1");
+    struct broker *leader = cluster->nodes[f.leader]->service.broker;
+    leader->options.producer_expiry_ms = cluster->nodes[f.follower]->config.producer_expiry_ms = EXPIRY_MS;
+    const struct metadata *m = cluster_metadata(leader->cluster);
+    struct partition *log = broker_partition(
+        leader,
+        metadata_topic_by_id(m, metadata_queue_by_id(m, f.queue_id)->topic_id)->partitions[0].raft_group_id);
+    local_nodes_disable_relays(cluster);
+    for (unsigned round = 0; round < 2; round++) { /* Only the first has sequence 0. */
+        int64_t end = log->high_watermark;
+        test_publish(p, "q", 1);
+        while (log->high_watermark == end)
+            sim_run_for(cluster->sim, 1000);
+        sim_link_cut(cluster->hosts[f.leader], cluster->hosts[f.follower]);
+        sim_link_reset(cluster->hosts[f.leader], cluster->hosts[f.follower]);
+        router_fixture_run(&f, EXPIRY_MS + SETTLE_MS);
+        producers_expire_idle(log);
+        AWAIT(producer_table_own_count(log->producers) == 0);
+        sim_heal_all(cluster->sim);
+        int status = test_publisher_await(p);
+        assert_int_equal(ready(f.queue_id), p->sent);
+        assert_int_equal(status, ERR_TIMED_OUT);
+        test_publish(p, "q", 1);
+        assert_int_equal(test_publisher_await(p), 0);
+    }
+}
+
 static void test_publisher_destroyed_still_stores_its_messages(void **state)
 {
     (void)state;
@@ -676,6 +721,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_inbox_at_limit_on_definitions_is_retried_with_pauses, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_after_timeout_continues_without_duplicates, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_full_queue_does_not_hide_failure_of_another_queue, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_batch_is_not_stored_again_after_its_producer_expired, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_after_lost_batch_starts_new_epoch, set_up,
                                         router_fixture_tear_down),
