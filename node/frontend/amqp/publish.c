@@ -1,18 +1,24 @@
 /* Assembles published messages from their frames, passes them to the service, and reports their outcomes as
  * confirms and returns. A body that fits into one frame is passed on from the input buffer. */
-#include "node/frontend/amqp/dispatch.h"
 #include "node/frontend/amqp/publish.h"
+#include "node/frontend/amqp/dispatch.h"
 #include "node/frontend/amqp/source.h"
 #include "node/service/queues/publish/publisher.h"
 #include "proto/amqp/arguments.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { KEPT_BUFFER_MAX_BYTES = 1024 };
+enum {
+    KEPT_BUFFER_MAX_BYTES = 1024,
+    SILENT_PAUSE_MS = 5000, /* Covers an election, because some clients fail their publishes while blocked. */
+};
 
 struct amqp_publishing {
+    struct amqp_connection *connection;
+
     /* The message that is being received. */
     enum { EXPECTS_METHOD, EXPECTS_HEADER, EXPECTS_BODY } expects;
     char exchange[QUEUE_NAME_MAX + 1], routing_key[QUEUE_NAME_MAX + 1];
@@ -21,7 +27,9 @@ struct amqp_publishing {
     struct amqp_content content;
 
     struct publisher *publisher; /* NULL before the first message, and after an error. */
-    bool is_full, is_blocked;
+    bool is_full;
+    struct env_timer pause;
+    bool is_blocked, is_in_long_pause; /* Each counts in the connection's `blocked_publishers`. */
     /* Numbers of messages since confirm.select: those with an outcome, and those that the client knows of. */
     uint64_t completed, confirmed;
 };
@@ -45,12 +53,41 @@ uint64_t amqp_publish_unconfirmed(const struct amqp_channel *ch)
 
 /* ---- backpressure ---- */
 
+/* Sets one cause for which the connection is blocked, or clears it if `reason` is NULL. */
+static void set_blocked(struct amqp_connection *c, bool *cause, const char *reason)
+{
+    bool is_blocked = reason != NULL;
+    if (*cause == is_blocked)
+        return;
+    *cause = is_blocked;
+    bool is_change = is_blocked ? c->blocked_publishers++ == 0 : --c->blocked_publishers == 0;
+    if (is_change && c->accepts_blocked)
+        amqp_send_method(
+            c, 0,
+            &(struct amqp_method){.kind = is_blocked ? AMQP_CONNECTION_BLOCKED : AMQP_CONNECTION_UNBLOCKED,
+                                  .text = {reason, is_blocked ? strnlen(reason, UINT8_MAX) : 0}});
+}
+
+static void on_long_pause(struct env_timer *timer)
+{
+    struct amqp_publishing *p = container_of(timer, struct amqp_publishing, pause);
+    set_blocked(p->connection, &p->is_in_long_pause,
+                "earlier messages wait for a queue's leader or a quota; check the cluster's health");
+}
+
 static void set_full(struct amqp_channel *ch, bool is_full)
 {
     struct amqp_connection *c = ch->connection;
     if (ch->publishing->is_full == is_full)
         return;
     ch->publishing->is_full = is_full;
+    if (is_full) {
+        env_timer_start(c->base.server->env, &ch->publishing->pause, SILENT_PAUSE_MS * NS_PER_MS,
+                        on_long_pause);
+    } else {
+        env_timer_stop(c->base.server->env, &ch->publishing->pause);
+        set_blocked(c, &ch->publishing->is_in_long_pause, NULL);
+    }
     if (is_full && c->full_publishers++ == 0)
         connection_hold(&c->base);
     else if (!is_full && --c->full_publishers == 0)
@@ -64,18 +101,8 @@ static void on_writable(void *data)
 
 static void on_blocked(void *data, const char *reason)
 {
-    bool is_blocked = reason != NULL;
     struct amqp_channel *ch = data;
-    struct amqp_connection *c = ch->connection;
-    if (ch->publishing->is_blocked == is_blocked)
-        return;
-    ch->publishing->is_blocked = is_blocked;
-    bool is_change = is_blocked ? c->blocked_publishers++ == 0 : --c->blocked_publishers == 0;
-    if (is_change && c->accepts_blocked)
-        amqp_send_method(
-            c, 0,
-            &(struct amqp_method){.kind = is_blocked ? AMQP_CONNECTION_BLOCKED : AMQP_CONNECTION_UNBLOCKED,
-                                  .text = {reason, is_blocked ? strnlen(reason, UINT8_MAX) : 0}});
+    set_blocked(ch->connection, &ch->publishing->is_blocked, reason);
 }
 
 static void destroy_publisher(struct amqp_channel *ch)
@@ -121,6 +148,18 @@ static void report_not_stored(struct amqp_channel *ch)
     }
 }
 
+/* Returns true if the channel stays open after a message has failed with `status`. */
+static bool fails_alone(const struct amqp_channel *ch, int status)
+{
+    /* The user has set the length limit or deleted the queue, and RabbitMQ drops these messages too. */
+    if (status == ERR_QUEUE_FULL || status == ERR_UNKNOWN_QUEUE)
+        return true;
+    /* Without confirms, only closing tells the client. */
+    if (ch->mode != AMQP_MODE_CONFIRM || status == ERR_READ_ONLY)
+        return false;
+    return error_class_of(status) != ERROR_BAD_ARGUMENT || status == ERR_INVALID_TRANSACTION_STATE;
+}
+
 static void on_completed(void *data, const struct publish_result *result)
 {
     struct amqp_channel *ch = data;
@@ -128,8 +167,7 @@ static void on_completed(void *data, const struct publish_result *result)
         amqp_publish_send_return(ch, result->returned);
     if (result->status == 0 || result->status == ERR_NO_ROUTE) {
         ch->publishing->completed += ch->mode == AMQP_MODE_CONFIRM;
-    } else if ((error_class_of(result->status) != ERROR_BAD_ARGUMENT && result->status != ERR_READ_ONLY) ||
-               result->status == ERR_UNKNOWN_QUEUE) {
+    } else if (fails_alone(ch, result->status)) {
         report_not_stored(ch);
     } else {
         /* The connection closes without another flush. */
@@ -272,6 +310,7 @@ void amqp_handle_publish(struct amqp_channel *ch, const struct amqp_method *m)
     if (ch->publishing == NULL)
         ch->publishing = memory_zalloc(sizeof(*ch->publishing));
     struct amqp_publishing *p = ch->publishing;
+    p->connection = ch->connection;
     p->expects = EXPECTS_HEADER;
     p->is_mandatory = m->mandatory;
     if (m->immediate)

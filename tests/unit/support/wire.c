@@ -20,6 +20,7 @@ void run_until(struct env *env, bool (*done)(void *data), void *data, uint64_t t
     struct env_timer tick = {0};
     uint64_t deadline_ns = env_clock_ns(env) + timeout_ms * 1000000;
     while (!done(data)) {
+        env_timer_stop(env, &tick); /* A failure leaves this stack frame. */
         if (env_clock_ns(env) > deadline_ns)
             fail_msg("timed out after %llu ms", (unsigned long long)timeout_ms);
         /* The timer rechecks the condition even if no I/O occurs. */

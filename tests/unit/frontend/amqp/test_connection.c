@@ -1,6 +1,8 @@
 /* Tests the handshake, the errors and the limits of AMQP connections and channels. */
+#include "node/app/node_internal.h"
 #include "node/env/limit_usage.h"
 #include "node/frontend/amqp/amqp_connection.h"
+#include "node/partition/internal.h"
 #include "tests/unit/support/protocols/amqp_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -451,6 +453,60 @@ static void test_full_disk_blocks_publisher_but_not_other_channels(void **state)
     amqp_client_expect(c, AMQP_BASIC_QOS_OK);
 }
 
+static int rejection;
+
+static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size, char *message,
+                        size_t message_size)
+{
+    (void)data, (void)log_id, (void)purpose, (void)size;
+    snprintf(message, message_size, "%s", rejection != 0 ? "the reason" : "");
+    return rejection;
+}
+
+static void publish_with_rejection(int status)
+{
+    node.cluster.nodes[0]->service.broker->options.admit = reject_batch;
+    rejection = status;
+    amqp_client_publish(c, "", "q", "m");
+}
+
+static void test_failure_without_confirms_is_reported_unless_queue_is_full(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "full", "x-max-length=0 x-overflow=reject-publish");
+    amqp_client_publish(c, "", "full", "m");
+    assert_int_equal(amqp_client_count(c, "full"), 0);
+    publish_with_rejection(ERR_IO);
+    expect_error(AMQP_INTERNAL_ERROR, AMQP_BASIC_PUBLISH, "the reason");
+    publish_with_rejection(ERR_INVALID_TRANSACTION_STATE);
+    expect_error(AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH, "the reason");
+}
+
+static void test_message_behind_open_transaction_gets_nack(void **state)
+{
+    (void)state;
+    amqp_client_call(c, METHOD(CONFIRM_SELECT));
+    publish_with_rejection(ERR_INVALID_TRANSACTION_STATE);
+    assert_int_equal(amqp_client_expect(c, AMQP_BASIC_NACK)->delivery_tag, 1);
+    publish_with_rejection(0);
+    assert_int_equal(amqp_client_expect(c, AMQP_BASIC_ACK)->delivery_tag, 2);
+}
+
+static void test_connection_that_stays_paused_is_reported_as_blocked(void **state)
+{
+    (void)state;
+    limit_override(node.cluster.nodes[0]->service.env, LIMIT_PUBLISHER_BYTES, 1);
+    publish_with_rejection(0);
+    amqp_client_expect_nothing(c, 6000);
+    publish_with_rejection(ERR_LEADER_NOT_AVAILABLE);
+    amqp_client_expect(c, AMQP_CONNECTION_BLOCKED);
+    rejection = 0;
+    amqp_client_expect(c, AMQP_CONNECTION_UNBLOCKED);
+    assert_int_equal(amqp_client_count(c, "q"), 2);
+    publish_with_rejection(ERR_LEADER_NOT_AVAILABLE); /* The node stops during a pause. */
+    amqp_client_expect(c, AMQP_CONNECTION_BLOCKED);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -474,6 +530,9 @@ int main(void)
         TEST(test_consumers_of_client_that_does_not_read_stay_within_node_memory),
         TEST(test_full_disk_is_reported_although_confirms_were_selected_late),
         TEST(test_full_disk_blocks_publisher_but_not_other_channels),
+        TEST(test_failure_without_confirms_is_reported_unless_queue_is_full),
+        TEST(test_message_behind_open_transaction_gets_nack),
+        TEST(test_connection_that_stays_paused_is_reported_as_blocked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
