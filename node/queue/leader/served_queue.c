@@ -102,7 +102,11 @@ void served_queue_reset_position(struct served_queue *q)
 static bool needs_index(const struct served_queue *q)
 {
     const struct queue_state *s = q->state;
-    return q->leader->log->is_private || !q->settings.counts_backlog || s->levels > 1 || s->span_count > 0 ||
+    if (q->leader->log->is_private || s->levels > 1 || s->span_count > 0)
+        return true;
+    if (served_queue_has(q, RULE_IGNORES_DELAYS))
+        return false;
+    return !q->settings.counts_backlog ||
            limits_counted_backlog(q) + s->open.messages_in[MESSAGE_READY] > limits_counted_ready(q);
 }
 

@@ -11,11 +11,10 @@ struct pulsar_client clients[2], *const a = &clients[0], *const b = &clients[1];
 unsigned leader;
 uint64_t ledger;
 
-int set_up(void **state)
+static int open_cluster(void (*configure)(struct node_config *))
 {
     uint8_t t_id[16], id[16];
-    (void)state;
-    local_nodes_open_simulated(cluster, 1, 3, pulsar_enable);
+    local_nodes_open_simulated(cluster, 1, 3, configure);
     local_nodes_connect(cluster, 0, &admin);
     create_topic(&admin, "t", 1, 3, t_id);
     create_topic(&admin, "wide", 2, 3, id);
@@ -28,6 +27,31 @@ int set_up(void **state)
     pulsar_client_open(a, cluster, (leader + 1) % 3);
     pulsar_client_open(b, cluster, (leader + 2) % 3);
     return 0;
+}
+
+int set_up(void **state)
+{
+    (void)state;
+    return open_cluster(pulsar_enable);
+}
+
+static void shrink_caches(struct node_config *c)
+{
+    pulsar_enable(c);
+    c->queue_cache_bytes = 1 << 20;
+    c->cache_bytes = 1;
+}
+
+int set_up_with_small_caches(void **state)
+{
+    (void)state;
+    return open_cluster(shrink_caches);
+}
+
+uint64_t settled_read_bytes(void)
+{
+    sim_run_for(cluster->sim, 2 * NS_PER_S);
+    return sim_disk_read_bytes(cluster->hosts[leader]);
 }
 
 int tear_down(void **state)

@@ -27,7 +27,10 @@ extern unsigned leader;
 extern uint64_t ledger; /* Of the last delivery, or at first that of "t". */
 
 int set_up(void **state);
+int set_up_with_small_caches(void **state);
 int tear_down(void **state);
+/* Waits for background work, and returns the bytes that the leader has read from its disk. */
+uint64_t settled_read_bytes(void);
 void publish(unsigned count);
 /* Skips the reports of a failover consumer's role. */
 const Pulsar__Command *receive(struct pulsar_client *c);

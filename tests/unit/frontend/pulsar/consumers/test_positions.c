@@ -377,6 +377,25 @@ static void test_repeated_subscribe_delivers_the_prefetched_messages_again(void 
     }
 }
 
+static void test_ordered_subscription_and_its_seek_do_not_read_the_backlog(void **state)
+{
+    enum { BATCHES = 100, BATCH_MESSAGES = 10, BODY_BYTES = 3000 };
+    (void)state;
+    publisher.padding = BODY_BYTES;
+    for (unsigned i = 0; i < BATCHES; i++)
+        publish(BATCH_MESSAGES);
+    const uint64_t before = settled_read_bytes();
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 1);
+    EXPECT(a, 0);
+    seek(a, NULL, env_wall_ms(cluster->env));
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 1);
+    expect_silence(a);
+    seek(a, NULL, 0);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 1);
+    EXPECT(a, 0);
+    assert_in_range(settled_read_bytes() - before, 1, BATCHES * BATCH_MESSAGES * BODY_BYTES / 4);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -395,6 +414,8 @@ int main(void)
         TEST(test_repeated_subscribe_delivers_the_prefetched_messages_again),
         TEST(test_entry_of_a_shared_consumer_covers_only_what_it_has_got),
         TEST(test_seek_with_an_index_gets_the_message_under_that_id),
+        cmocka_unit_test_setup_teardown(test_ordered_subscription_and_its_seek_do_not_read_the_backlog,
+                                        set_up_with_small_caches, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
