@@ -104,6 +104,7 @@ struct partition {
     int rejection_error; /* The error of the last rejection for overload or lost leadership. */
     struct produce_queue produce_queue;
     bool has_had_markers;
+    struct offset_set hidden; /* See partition_known_hidden. */
     struct producer_table *producers;
     struct verifications verifications;
     struct proposal expiry_proposal;

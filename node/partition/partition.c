@@ -203,6 +203,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
     }
     p->high_watermark = next_offset;
     offset_set_remove(&p->skips, next_offset, INT64_MAX);
+    offset_set_clear(&p->hidden);
     producer_table_truncate(p->producers, next_offset);
     if (p->start_offset > next_offset)
         /* In a partition with only one replica, recovery may have truncated the log to below the start offset
@@ -337,6 +338,7 @@ void partition_destroy(struct partition *p)
         p->extension->destroy(p->extension_state);
     removals_close(p);
     offset_set_clear(&p->skips);
+    offset_set_clear(&p->hidden);
     bytes_close(&p->skip_epochs);
     tiering_close(p);
     producer_table_reset(p->producers, -1);

@@ -139,6 +139,30 @@ static bool filter_slice(struct filter *f, const struct slice *slice)
     return true;
 }
 
+const struct offset_set *partition_known_hidden(const struct partition *p)
+{
+    return &p->hidden;
+}
+
+/* The list of aborted transactions cannot replace this, because other producers' records may lie within a
+ * transaction. The lowest run gives way, as backward searches mostly start at the end. */
+static void remember_hidden(const struct fetch_req *req)
+{
+    enum { RUNS_MAX = 16 };
+    struct offset_set *hidden = &req->partition->hidden;
+    struct batch_header header;
+    int64_t first = req->offset;
+    if (batch_at(&req->read.slices[0], 0, &header) && header.base_offset < first)
+        first = header.base_offset;
+    offset_set_add(hidden, first, req->read.next_offset);
+    if (hidden->runs <= RUNS_MAX)
+        return;
+    struct offset_run evicted = offset_set_from(hidden, 0);
+    if (evicted.end > first) /* It is the new one. */
+        evicted = offset_set_from(hidden, evicted.end);
+    offset_set_remove(hidden, evicted.first, evicted.end);
+}
+
 static int filter_result(struct fetch_req *req, bool hides_aborted)
 {
     struct log_read_req *read = &req->read;
@@ -155,6 +179,8 @@ static int filter_result(struct fetch_req *req, bool hides_aborted)
     for (unsigned i = 0; i < read->n && filter_slice(&f, &read->slices[i]);)
         i++;
     abort_set_close(&f.hidden);
+    if (hides_aborted && f.n == 0)
+        remember_hidden(req);
     for (unsigned i = 0; i < read->n; i++)
         slice_unref(&read->slices[i]);
     memcpy(read->slices, f.kept, f.n * sizeof f.kept[0]);

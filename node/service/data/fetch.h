@@ -32,6 +32,7 @@ struct fetch_partition {
     int32_t expected_epoch; /* A negative value accepts any leader epoch. */
     int64_t offset;
     size_t max_bytes; /* Must be at least 1. */
+    int64_t stop_offset; /* If not 0, the read that reaches this offset is the last one. */
 
     /* Results. A partition with records has no error. */
     /* 0, an error from partition_call.h, ERR_OFFSET_OUT_OF_RANGE, ERR_REMOTE_UNAVAILABLE, or a disk error. A

@@ -375,6 +375,8 @@ static void handle_read(struct fetch_read *read, int status)
         /* The new position is a result too. A fetch that waited would read the hidden batches again. */
         if (advanced && item->partition->size_bytes == 0 && read->req.isolation.is_filtered)
             item->fetch->full = true;
+        if (item->partition->stop_offset > 0 && result->next_offset >= item->partition->stop_offset)
+            return;
         if ((advanced || read->req.source.needs_bucket) &&
             !read_item(item, result->next_offset, estimate_next_batch(result)))
             item->fetch->full = true;

@@ -3,6 +3,7 @@
 #include "node/env/sabotage.h"
 #include "node/env/work/decode_pool.h"
 #include "node/partition/skips.h"
+#include "node/partition/transactions/transactions.h"
 #include "node/selector/selector.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/positions.h"
@@ -45,7 +46,7 @@ struct search_op {
     struct fetch_partition partition;
     struct fetch_call fetch;
     int64_t start_offset, end_offset; /* The partition's range. */
-    struct offset_set skips;          /* A window does not count them. */
+    struct offset_set skips;          /* Skipped or known to be hidden. A window does not count them. */
 
     /* While the job runs, it owns the remaining fields and the step. */
     struct decode_job job;
@@ -284,10 +285,21 @@ static void on_fetched(struct fetch_call *fetch, int status)
                          on_examined);
 }
 
+/* Limits a backward step's fetch to the last part of the window that may have records. Hidden batches do not
+ * fill a fetch, so it would otherwise read them again, even beyond the window. */
+static void avoid_hidden(struct search_op *op)
+{
+    op->partition.stop_offset = skips_move(&op->skips, op->to, -1) + 1;
+    OFFSET_SET_FOR_EACH (run, &op->skips, op->from, op->partition.stop_offset)
+        op->partition.offset = op->from = run.end;
+}
+
 static void read_from(struct search_op *op, int64_t position)
 {
     struct search_step *step = op->step;
     step->position = MIN(MAX(position, op->start_offset), op->end_offset);
+    if (step->is_backward && skips_distance(&op->skips, op->start_offset, step->position) == 0)
+        step->position = op->start_offset;
     step->is_complete = is_at_end(op);
     if (step->is_complete) {
         finish(op, 0);
@@ -300,6 +312,8 @@ static void read_from(struct search_op *op, int64_t position)
     op->to = step->is_backward ? step->position : op->end_offset;
     op->partition = (struct fetch_partition){
         .id = step->id, .expected_epoch = LEADER_EPOCH_ANY, .offset = op->from, .max_bytes = max_bytes};
+    if (step->is_backward)
+        avoid_hidden(op);
     op->fetch = (struct fetch_call){.limits = &fetch_no_limits,
                                     .partitions = &op->partition,
                                     .partition_count = 1,
@@ -331,8 +345,11 @@ static void on_range_found(struct list_offset_call *lookup, int status)
     struct search_op *op = lookup->data;
     const struct search_step *step = op->step;
     const struct partition *partition = status == 0 ? router_replica(&lookup->partition) : NULL;
-    if (partition != NULL)
+    if (partition != NULL) {
         offset_set_copy(&op->skips, partition_skips(partition));
+        OFFSET_SET_FOR_EACH (run, partition_known_hidden(partition), 0, INT64_MAX)
+            offset_set_add(&op->skips, run.first, run.end);
+    }
     op->start_offset = lookup->offset;
     op->end_offset = lookup->end_offset;
     if (status != 0 || op->step->async.is_canceled)

@@ -199,12 +199,57 @@ static void test_restarted_application_starts_at_the_new_end(void **state)
     EXPECT(a, 1);
 }
 
+static void test_last_id_reads_an_aborted_transaction_only_on_the_first_call(void **state)
+{
+    enum { RECORDS = 150, RECORD_BYTES = 30000, TOTAL_BYTES = RECORDS * RECORD_BYTES, COMMITTED = 10 };
+    static const unsigned char padding[RECORD_BYTES];
+    struct test_producer producer;
+    (void)state;
+    test_producer_open(&producer, cluster, "x", TRANSACTION_V1);
+    producer.header =
+        &(struct record_header){.key = "h", .key_size = 1, .value = padding, .value_size = sizeof padding};
+    assert_int_equal(test_producer_init(&producer, 60000), 0);
+    assert_int_equal(test_producer_add(&producer, "t", 0), 0);
+    for (unsigned i = 0; i < RECORDS; i++) {
+        if (i == COMMITTED)
+            publish(1);
+        assert_int_equal(test_producer_send(&producer, "t", 0), 0);
+    }
+    assert_int_equal(test_producer_end(&producer, false), 0);
+    AWAIT(partition_outcome(cluster, "t", 0).last_stable_offset == RECORDS + 2);
+    Pulsar__MessageId latest = id_of(INT64_MAX);
+    subscribe(a, reader_at(&latest), 0);
+    for (unsigned i = 0; i < 2; i++) {
+        const uint64_t before = settled_read_bytes();
+        assert_int_equal(last_id(a)->last->entry, ENTRY(COMMITTED));
+        assert_in_range(settled_read_bytes() - before, 1, i == 0 ? 2 * TOTAL_BYTES : TOTAL_BYTES / 3);
+    }
+    publish(1);
+    assert_int_equal(last_id(a)->last->entry, ENTRY(RECORDS + 2));
+}
+
+static void test_last_id_of_a_topic_with_only_aborted_records_is_none(void **state)
+{
+    struct test_producer producer;
+    (void)state;
+    test_producer_open(&producer, cluster, "x", TRANSACTION_V1);
+    assert_int_equal(test_producer_init(&producer, 60000), 0);
+    assert_int_equal(test_producer_add(&producer, "t", 0), 0);
+    assert_int_equal(test_producer_send(&producer, "t", 0), 0);
+    assert_int_equal(test_producer_end(&producer, false), 0);
+    AWAIT(partition_outcome(cluster, "t", 0).last_stable_offset == 2);
+    subscribe(a, reader_at(NULL), 0);
+    for (unsigned i = 0; i < 2; i++)
+        assert_int_equal(last_id(a)->last->entry, -1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_reader_continues_across_an_election_and_redelivers),
         TEST(test_reader_keeps_its_seek_and_the_id_of_a_batch),
         TEST(test_last_id_skips_markers_and_aborted_records),
+        TEST(test_last_id_of_a_topic_with_only_aborted_records_is_none),
         TEST(test_empty_value_in_a_compacted_topic_is_a_tombstone),
         TEST(test_seek_of_an_idle_reader_survives_its_node),
         TEST(test_seek_survives_a_timed_out_subscribe_but_not_a_restart_of_the_application),
@@ -212,6 +257,8 @@ int main(void)
         TEST(test_seek_lasts_until_the_reader_shows_progress),
         TEST(test_start_at_the_end_survives_the_node_and_a_late_subscribe),
         TEST(test_restarted_application_starts_at_the_new_end),
+        cmocka_unit_test_setup_teardown(test_last_id_reads_an_aborted_transaction_only_on_the_first_call,
+                                        set_up_with_small_caches, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
