@@ -94,12 +94,14 @@ int64_t partition_next_removed(const struct partition *p, enum removal_view view
     return offset_set_within(uncommitted(p, view), offset, next).first;
 }
 
-/* The margin is for the removals that the last admitted batches cause. */
+/* The margin is for the removals that the last admitted batches cause. Their number does not shrink with the
+ * limit, so the margin is a part of the usual value. */
 bool partition_may_remove(const struct partition *p, int64_t first, int64_t end)
 {
     uint64_t runs = p->removals.state.removed.runs + uncommitted(p, REMOVALS_AHEAD)->runs;
     uint64_t limit = limit_value(p->broker->env, LIMIT_REMOVED_RUNS);
-    return runs < limit + limit / 8 || partition_next_removed(p, REMOVALS_AHEAD, first - 1) <= end;
+    uint64_t margin = limit_spec(LIMIT_REMOVED_RUNS)->value / 8;
+    return runs < limit + margin || partition_next_removed(p, REMOVALS_AHEAD, first - 1) <= end;
 }
 
 uint64_t partition_count_removed(const struct partition *p, enum removal_view view, int64_t first,
