@@ -34,7 +34,10 @@ static void test_corrupt_metadata_log_is_repaired(void **state)
         if (ways[i] != corrupt_delete_indexes) {
             scenario_wait_log(s, node, from, "corrupt");
             scenario_wait_log(s, node, from, "group=metadata/0 ");
-            scenario_wait_log(s, node, from, "replica is repaired");
+            /* The read gets a patch only if a peer is connected by then. */
+            if (!scenario_log_has(s, node, from, "repaired in place")) {
+                scenario_wait_log(s, node, from, "replica is repaired");
+            }
         }
     }
     scenario_end_load(s);

@@ -169,13 +169,13 @@ def log_in_with_nats(stack, c, user):
 def test_small_limits():
     with secure_node("--node-option=--max-connections=32") as (c, admin, ann, ben), contextlib.ExitStack() as stack:
         lines = [log_in_with_nats(stack, c, "ann") for _ in range(32)]
-        assert lines.count(b"PONG\r\n") in (22, 23) and b"share" in lines[-1], lines
+        assert lines.count(b"PONG\r\n") in (22, 23) and b"the limit connections" in lines[-1], lines
         assert log_in_with_nats(stack, c, "ben") == b"PONG\r\n"
         c.tool("queue", "list")
 
         poll(stack, ann, 100)
         last = poll(stack, ann, 1)[0].getresponse()
-        assert last.status == 429 and "share" in json.load(last)["detail"]
+        assert last.status == 429 and re.search("the limit http_(waits|requests)", json.load(last)["detail"])
         waiting = used(admin, "http_waits")
         poll(stack, ben, 1)
         eventually(lambda: used(admin, "http_waits") == waiting + 1)
