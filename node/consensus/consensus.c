@@ -212,8 +212,8 @@ bool consensus_peer_is_loading(const struct consensus *c, uint32_t node_id, uint
     return (rpc_peer_status(c->rpc, node_id).loading_groups >> raft_group_id % 64 & 1) != 0;
 }
 
-/* Every ping asks, so while thousands of Raft groups are awake, a negative result is reused for a while. */
-/* Visits only the tick schedule, because a replica whose log waits for space is never quiescent. */
+/* Every ping asks, so while thousands of Raft groups are awake, a negative result is reused for a while.
+ * Visits only the tick schedule, because a replica whose log waits for space is never quiescent. */
 bool consensus_disk_is_full(struct consensus *c)
 {
     enum { GROUPS_PER_STEP = 1000, STEP_MS = 100 };

@@ -145,7 +145,7 @@ const struct offset_set *partition_known_hidden(const struct partition *p)
 }
 
 /* The list of aborted transactions cannot replace this, because other producers' records may lie within a
- * transaction. The lowest run gives way, as backward searches mostly start at the end. */
+ * transaction. The lowest run is evicted, as backward searches mostly start at the end. */
 static void remember_hidden(const struct fetch_req *req)
 {
     enum { RUNS_MAX = 16 };

@@ -61,8 +61,8 @@ static void on_read_index(struct read_index_req *req, int status)
     leader_wake(r->leader);
 }
 
-/* A scan may commit nothing, and a deposed leader would omit the messages that its successor has confirmed.
- */
+/* A scan may commit nothing, so it needs another proof of leadership. A deposed leader would omit the
+ * messages that its successor has confirmed. */
 static void confirm_leadership(struct leader_request *r)
 {
     struct queue_log *log = r->leader->log;

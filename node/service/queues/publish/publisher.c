@@ -86,7 +86,7 @@ struct publisher {
     struct env_task report;
     struct env_timer timeout, quota_delay;
 
-    struct list messages;        /* Those that are not reported yet, in order, except after note_done. */
+    struct list messages;        /* The unreported ones, oldest first. note_done moves some to the front. */
     struct id_map last_of_topic; /* By topic_hash. A collision only joins two chains. */
     uint64_t sent, reported;
     size_t bytes;
@@ -270,7 +270,7 @@ static void unchain_from_topic(struct publisher *p, const struct publisher_messa
         note_done(m->next_of_topic);
 }
 
-/* The first error of a message is reported. */
+/* Keeps the first error of a message. Only on_appended replaces one. */
 static void set_error(struct publisher_message *m, int status, const char *text)
 {
     if (m->status != 0)
