@@ -160,7 +160,7 @@ static void reject_sync(struct classic *c, void *request, int16_t error)
 }
 
 /* Checks the assignments against the memory limits. Like Kafka, returns only UNKNOWN_SERVER_ERROR if they
- * exceed the limit for one group. */
+ * are too large. With a retriable error, the group would rebalance without end. */
 static int16_t check_assignments(const struct classic_group *g, const struct classic_sync *sync)
 {
     size_t size = 0;
@@ -169,7 +169,7 @@ static int16_t check_assignments(const struct classic_group *g, const struct cla
     if (!limit_admits_up_to(g->classic->settings.env, LIMIT_CLASSIC_GROUP_BYTES,
                             g->classic->settings.bytes_max, classic_group_size(g) + size))
         return KAFKA_ERR_UNKNOWN_SERVER_ERROR;
-    return classic_node_has_capacity(g->classic, size) ? KAFKA_ERR_NONE : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
+    return classic_node_has_capacity(g->classic, size) ? KAFKA_ERR_NONE : KAFKA_ERR_UNKNOWN_SERVER_ERROR;
 }
 
 static void reject_assignments(struct classic_group *g, int16_t error, uint64_t now_ms)
@@ -191,7 +191,7 @@ static void take_assignments(struct classic_group *g, const struct classic_sync 
             classic_member_assign(m, sync->assignments[i].assignment);
     }
     if (!classic_group_fits(g)) {
-        reject_assignments(g, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE, now_ms);
+        reject_assignments(g, KAFKA_ERR_UNKNOWN_SERVER_ERROR, now_ms);
         return;
     }
     struct classic_transition *transition = classic_transition_create(g);

@@ -237,8 +237,14 @@ static int16_t check_capacity(const struct joining *j)
         !limit_admits_up_to(settings->env, LIMIT_CLASSIC_GROUP_BYTES, settings->bytes_max, others + now))
         return KAFKA_ERR_GROUP_MAX_SIZE_REACHED;
     bool node_has_capacity = now <= before || classic_node_has_capacity(j->classic, now - before);
-    return node_has_capacity && table_has_capacity(j, m) ? KAFKA_ERR_NONE
-                                                         : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
+    if (node_has_capacity && table_has_capacity(j, m))
+        return KAFKA_ERR_NONE;
+    /* The response has no text. The error is permanent, because live members never expire. */
+    j->classic->effects->log_event(
+        j->classic->data, join->group, join->member_id,
+        "join rejected: the Kafka groups of this node or partition are at their memory limit",
+        g != NULL ? g->generation : 0, g != NULL ? g->member_count : 0);
+    return KAFKA_ERR_GROUP_MAX_SIZE_REACHED;
 }
 
 bool classic_accepts_session_timeout(const struct classic *c, int32_t timeout_ms)
@@ -273,11 +279,6 @@ void classic_join(struct classic *c, const struct classic_join *join, uint64_t n
 {
     struct joining j = {c, classic_group_modify(c, join->group), join, now_ms};
     int16_t error = check(&j);
-    if (error == KAFKA_ERR_COORDINATOR_NOT_AVAILABLE)
-        c->effects->log_event(
-            c->data, join->group, join->member_id,
-            "join rejected: the Kafka groups of this node or partition are at their memory limit",
-            j.group != NULL ? j.group->generation : 0, j.group != NULL ? j.group->member_count : 0);
     if (error != KAFKA_ERR_NONE) {
         reject(&j, error);
         return;

@@ -54,7 +54,8 @@ struct model_producer {
     int16_t epoch;
     bool init_in_flight;
     uint64_t init_retry_ms;
-    bool bump_pending; /* If true, librdkafka sends nothing until all partitions are drained. */
+    bool bump_pending; /* If true, nothing is sent until all partitions are drained. */
+    bool has_gap;      /* True if a batch has failed permanently in this epoch. */
     bool is_broken;
     bool expires; /* True if the delivery timeout is shorter than a run. */
     /* Maximum delay between two batches of a partition. It models the time that a real client needs to write
@@ -170,13 +171,29 @@ static void request_epoch_bump(struct model_producer *p, struct producer_partiti
     restart_sequence(p, partition);
 }
 
+/* After a permanent error, the real libraries also renumber batches with an unknown outcome, and so may
+ * duplicate them. As in expire_batches, the model gives them up, so that any other duplicate is a violation.
+ */
+static void fail_uncertain_batches(struct model_producer *p, struct producer_partition *partition)
+{
+    struct model_batch *uncertain[MAX_QUEUED_BATCHES];
+    unsigned count = 0;
+    LIST_FOR_EACH (node, &partition->batches)
+        if (batch_of(node)->maybe_stored)
+            uncertain[count++] = batch_of(node);
+    for (unsigned i = 0; i < count; i++)
+        fail_batch(p, uncertain[i]);
+}
+
 static void bump_epoch_if_drained(struct model_producer *p)
 {
     for (unsigned i = 0; i < PARTITIONS; i++)
         if (p->partitions[i].in_flight > 0)
             return;
-    model_count(&p->client, "model_epoch_bumps librdkafka");
-    p->bump_pending = false;
+    model_count(&p->client, is_java(p) ? "model_epoch_bumps java" : "model_epoch_bumps librdkafka");
+    for (unsigned i = 0; i < PARTITIONS && p->has_gap; i++)
+        fail_uncertain_batches(p, &p->partitions[i]);
+    p->bump_pending = p->has_gap = false;
     p->epoch++;
     for (unsigned i = 0; i < PARTITIONS; i++)
         restart_sequence(p, &p->partitions[i]);
@@ -267,9 +284,10 @@ static void handle_result(struct model_producer *p, struct model_batch *b,
         handle_unknown_producer(p, b, result->log_start_offset);
         break;
     case REACTION_FAIL:
-        /* The model sends only valid batches, so the node has no reason to reject one permanently. */
+        /* The model sends only valid batches, so only a limit justifies a permanent error. */
         model_fail_on_error(&p->client, KAFKA_API_PRODUCE, error);
-        retry_batch(p, b);
+        fail_batch(p, b);
+        p->bump_pending = p->has_gap = true;
         break;
     }
 }

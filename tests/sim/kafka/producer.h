@@ -9,11 +9,12 @@
  *   a later batch succeeds reports the earlier ones as stored   retries the earlier ones
  *   OUT_OF_ORDER, oldest   fatal                                epoch bump
  *   OUT_OF_ORDER, later    epoch bump                           retry
+ *   a permanent error      fails the batch; epoch bump          the same (modeled with librdkafka's bump)
  *   an epoch bump          drains and renumbers all partitions  renumbers the one partition
  *
  * A renumbered batch that was stored without an acknowledgement is stored again (librdkafka issue 4953), so a
- * node must not provoke an epoch bump. A fatal error is a violation, unless a restore has lost an
- * acknowledged batch. */
+ * node must not provoke an epoch bump, except at a limit. A fatal error is a violation, unless a restore has
+ * lost an acknowledged batch. */
 #ifndef SIM_KAFKA_PRODUCER_H
 #define SIM_KAFKA_PRODUCER_H
 

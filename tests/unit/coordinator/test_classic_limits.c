@@ -72,7 +72,7 @@ static void test_join_beyond_group_metadata_limit_is_rejected(void **state)
     assert_false(join(w, "")->completed);
 }
 
-/* Existing members may rejoin, while new members get a retriable error. */
+/* Existing members may rejoin, while new members get a permanent error. */
 static void test_join_beyond_node_memory_limit_is_rejected(void **state)
 {
     struct classic_world *w = *state;
@@ -80,12 +80,12 @@ static void test_join_beyond_node_memory_limit_is_rejected(void **state)
     size_t others = NODE_BYTES_MAX - w->node_bytes;
     w->node_bytes += others;
     assert_int_equal(join_as(w, (struct member_options){.group = "other"})->error,
-                     KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+                     KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
     struct call *back = join_as(w, (struct member_options){.instance_id = "till-1"});
     pass(w, DELAY_MS);
     assert_int_equal(back->error, KAFKA_ERR_NONE);
     assert_int_equal(sync_with(w, back->member_id, 1, back->member_id, "all")->error,
-                     KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+                     KAFKA_ERR_UNKNOWN_SERVER_ERROR);
     w->node_bytes -= others;
     assert_false(join_as(w, (struct member_options){.group = "other"})->completed);
     assert_int_equal(join_as(w, (struct member_options){.group = "third", .needs_member_id = true})->error,
@@ -120,9 +120,9 @@ static void test_full_table_accepts_only_updates_that_do_not_grow_it(void **stat
     commit_transitions(w);
     limit_table(w, 1);
     assert_int_equal(join_as(w, (struct member_options){.group = "other"})->error,
-                     KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+                     KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
     assert_int_equal(assign_again(w, one->member_id, "any"), KAFKA_ERR_NONE);
-    assert_int_equal(assign_again(w, one->member_id, "all and more"), KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+    assert_int_equal(assign_again(w, one->member_id, "all and more"), KAFKA_ERR_UNKNOWN_SERVER_ERROR);
     assert_int_equal(assign_again(w, one->member_id, "all"), KAFKA_ERR_NONE);
 }
 
@@ -137,9 +137,9 @@ static void test_assignment_in_flight_counts_toward_table_limit(void **state)
     struct call *one = join(w, "");
     pass(w, DELAY_MS);
     sync_with(w, one->member_id, 1, one->member_id, large);
-    assert_int_equal(join_as(w, other)->error, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+    assert_int_equal(join_as(w, other)->error, KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
     commit_transitions(w);
-    assert_int_equal(join_as(w, other)->error, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+    assert_int_equal(join_as(w, other)->error, KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
     assert_int_equal(assign_again(w, one->member_id, "less"), KAFKA_ERR_NONE);
     assert_false(join_as(w, other)->completed);
 }

@@ -353,8 +353,11 @@ static void test_memory_limit_rejects_new_producers_and_keeps_the_active_ones(vo
     }
     assert_true(stored >= PRODUCER_LIMIT / 2);
     wait_ms(5 * MINUTE_MS);
-    assert_rejected(0, &last, 0, KAFKA_ERR_REQUEST_TIMED_OUT);
-    assert_rejected(0, &last, 1, RETRY_LATER);
+    assert_rejected(0, &last, 0, KAFKA_ERR_POLICY_VIOLATION);
+    /* The client resends a pipelined batch in a new epoch, and then gets the reason for that one too. */
+    assert_rejected(0, &last, 1, OUT_OF_ORDER);
+    last.epoch++;
+    assert_rejected(0, &last, 0, KAFKA_ERR_POLICY_VIOLATION);
     assert_stored(0, &first, 0, 0);
     assert_stored(0, &first, 1, stored);
     struct producer elsewhere = new_producer("other");
