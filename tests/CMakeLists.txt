@@ -231,12 +231,11 @@ add_executable(scale ${SCALE_SOURCES})
 target_link_libraries(scale PRIVATE test_support)
 target_link_options(scale PRIVATE -Wl,--wrap=dispatch_frame,--wrap=amqp_method_decode,--wrap=flotilla__queue_frame__pack)
 find_file(VALGRIND_HEADER valgrind/callgrind.h)
+target_compile_definitions(scale PRIVATE EXPLAIN_SCRIPT="${CMAKE_CURRENT_SOURCE_DIR}/scale/explain.py"
+                           $<$<BOOL:${VALGRIND_HEADER}>:HAS_VALGRIND>)
 if(FLOTILLA_SANITIZE)
-  target_compile_definitions(scale PRIVATE EXPLAIN_SCRIPT="${CMAKE_CURRENT_SOURCE_DIR}/scale/explain.py"
-else()
-  target_compile_definitions(scale PRIVATE EXPLAIN_SCRIPT="${CMAKE_CURRENT_SOURCE_DIR}/scale/explain.py"
+  target_compile_definitions(scale PRIVATE HAS_SANITIZER)
 endif()
-                           $<$<BOOL:${VALGRIND_HEADER}>:HAS_VALGRIND> $<$<BOOL:${FLOTILLA_SANITIZE}>:HAS_SANITIZER>)
 set_target_properties(scale PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS scale/dimensions.c)
 file(STRINGS scale/dimensions.c rows REGEX "^    {\"")
