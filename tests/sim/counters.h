@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-enum { COUNTER_NAME_SIZE = 56, COUNTERS_MAX = 1024, COUNTERS_RECENT = 64 };
+enum { COUNTER_NAME_SIZE = 56, COUNTERS_MAX = 2048, COUNTERS_RECENT = 64 };
 
 struct counter {
     char name[COUNTER_NAME_SIZE];
