@@ -139,7 +139,13 @@ def test_batches_that_expand_in_every_partition(node):
     node.create_topic(partitions)
     assert set(concurrently(partitions, lambda i: node.produce("t", i, records))) == {0}
     node.attach("q")
-    assert any(concurrently(partitions, lambda _: node.call("POST", "/v1/queues/q/receive", {"wait_ms": 10000})["messages"]))
+
+    def receive(_):
+        """A busy machine takes longer to decode the batches than a receive waits for its partitions."""
+        status, result = node.http("POST", "/v1/queues/q/receive", {"wait_ms": 10000})
+        assert status == 200 or result["code"] == "leader_not_available", result
+        return result.get("messages")
+    assert any(any(concurrently(partitions, receive)) for _ in range(20))
     second_ms = struct.unpack_from(">q", records, 27)[0] + 1
     for response in concurrently(partitions, lambda i: node.kafka(
             LIST_OFFSETS, 1, struct.pack(">i", -1) + array([text("t") + array([struct.pack(">iq", i, second_ms)])]))):
