@@ -211,6 +211,9 @@ static void check_snapshot(struct checks *c, const struct checked_group *k, cons
 
 /* A node always admits at least one batch, so it may exceed a memory limit by this many bytes. */
 enum { LARGEST_BATCH = 64 * 1024 };
+/* A peer's queue admits a whole chunk of a catch-up, and the frames of channels, which have their own window.
+ */
+enum { PEER_QUEUE_EXCESS = 1024 * 1024 };
 
 static void check_group_limits(struct checks *c, const struct checked_group *k, const struct sim_node *n,
                                const struct raft_group *g)
@@ -228,7 +231,7 @@ static void check_node_limits(struct checks *c, const struct sim_node *n)
     if (b->in_flight_bytes > n->config.produce_bytes + LARGEST_BATCH + c->queue_bytes)
         history_fail(c->history, "%zu bytes are in flight on node %u, the limit is %" PRIu64,
                      b->in_flight_bytes, n->id, n->config.produce_bytes);
-    if (queued > limit + LARGEST_BATCH + c->queue_bytes)
+    if (queued > limit + PEER_QUEUE_EXCESS + LARGEST_BATCH + c->queue_bytes)
         history_fail(c->history, "node %u has %zu bytes waiting for a peer, the limit is %zu", n->id, queued,
                      limit);
 }
