@@ -283,7 +283,9 @@ static bool may_die(struct queue_model *q, int64_t offset, enum death_reason rea
     case DEATH_REJECTED:
         return is_leased && replay_copy(q, offset)->is_rejected;
     case DEATH_DELIVERY_LIMIT:
-        return is_leased && s->max_attempts != QUEUE_NO_LIMIT && failures >= s->max_attempts;
+        /* Once a breaker is removed, this rule ends the ready messages that the breaker had spared. */
+        return (is_leased || (q->definition->rules & RULE_RECHECKS_ATTEMPTS) != 0) &&
+               s->max_attempts != QUEUE_NO_LIMIT && failures >= s->max_attempts;
     case DEATH_EXPIRED:
         return !is_leased && ((s->ttl_ms != QUEUE_NO_LIMIT && age_ms >= s->ttl_ms) ||
                               (f->ttl_ms != MESSAGE_NO_TTL && age_ms >= f->ttl_ms));
