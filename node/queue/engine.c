@@ -4,36 +4,15 @@
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/sabotage.h"
 #include "node/partition/transactions/transactions.h"
-#include "node/queue/dedup/dedup.h"
+#include "node/queue/engine_internal.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/fence.h"
-#include "node/queue/leader/leader.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
-#include "proto/util/minmax.h"
-#include <stdio.h>
 #include <stdlib.h>
-
-/* A router's append, from its arrival to the log's callback. */
-struct append {
-    struct produce_req req;
-    struct list node;
-    struct queue_engine *engine; /* NULL after the engine was destroyed. */
-    struct recipient from;
-    uint64_t number;
-    struct screening screening;
-    int64_t producer_id;       /* That of the screened batch. */
-    int64_t dedup_window_ms;   /* 0 unless the ids of the batch are checked. */
-    struct topic_append topic; /* A private log uses only its batch. */
-    struct stream_call confirmation;
-    struct dedup_check check;
-    bool is_checked;
-    struct list held_node;
-    char transactional_id[];
-};
 
 /* A router's request to prepare acknowledgements, while the coordinator adds the log to the transaction. */
 struct preparation {
@@ -42,25 +21,6 @@ struct preparation {
     struct queue_engine *engine; /* NULL after the engine was destroyed. */
     struct recipient from;
     Flotilla__QueuePrepare *request;
-};
-
-struct queue_engine {
-    struct queue_replica replica;
-    uint64_t applied_index;
-    struct bytes tied;   /* A tied entry that waits for its batch, or empty. */
-    uint64_t tied_index; /* The index of that entry. */
-    bool is_corrupt;     /* A tied entry was invalid. The next state entry reports it. */
-    struct env_task index_task;
-    struct dedup *dedup[ID_KINDS]; /* Each is NULL until the log needs it. */
-
-    bool leads;
-    uint64_t term;
-    struct leader *leader; /* NULL unless it leads and the log has had a queue or a move in this term. */
-    struct list appends, preparations;
-    struct append *screened;      /* An append that has passed screening, whose batch is proposed next. */
-    bool has_admitted_key;        /* The batch that is proposed next has a new idempotency key. */
-    struct list held; /* The appends that wait for their own check of ids, or for an earlier one. */
-    struct queue_table kept_plan; /* Only for SABOTAGE_PLAN_KEPT. */
 };
 
 /* ---- the mover's calls ---- */
@@ -103,7 +63,7 @@ static int record_tied(void *data, const void *operations, size_t size, const st
     return status != 0 ? status : leader_record_tied(leader_of(data), operations, size, batch);
 }
 
-static void wake(void *data)
+void engine_wake(void *data)
 {
     if (leader_of(data) != NULL)
         leader_wake(leader_of(data));
@@ -113,9 +73,10 @@ static struct mover *mover_of(struct queue_engine *e)
 {
     struct queue_replica *r = &e->replica;
     if (r->mover == NULL)
-        r->mover = mover_create(r->log, r->runtime,
-                                &(struct mover_engine){e, next_departure, finish_move, record_move,
-                                                       count_fitting, awaits_moves, record_tied, wake});
+        r->mover =
+            mover_create(r->log, r->runtime,
+                         &(struct mover_engine){e, next_departure, finish_move, record_move, count_fitting,
+                                                awaits_moves, record_tied, engine_wake});
     return r->mover;
 }
 
@@ -146,9 +107,9 @@ static void update_index(struct env_task *task)
     int64_t log_start = r->log->ops->start_offset(r->log);
     start = start > log_start ? start : log_start;
     if (r->index == NULL || start < r->index_start)
-        wake(e);
+        engine_wake(e);
     if (r->index == NULL)
-        r->index = side_index_create(r->log, r->runtime->logger, start, wake, e);
+        r->index = side_index_create(r->log, r->runtime->logger, start, engine_wake, e);
     else
         side_index_set_start(r->index, start);
     r->index_start = start;
@@ -162,7 +123,7 @@ static void update_index(struct env_task *task)
 
 static int64_t current_dedup_window_ms(void *data, enum id_kind kind);
 
-static struct dedup *dedup_of(struct queue_engine *e, enum id_kind kind)
+struct dedup *engine_dedup(struct queue_engine *e, enum id_kind kind)
 {
     if (e->dedup[kind] == NULL) {
         e->dedup[kind] =
@@ -174,19 +135,13 @@ static struct dedup *dedup_of(struct queue_engine *e, enum id_kind kind)
 
 static int restore_ids(struct queue_engine *e, enum id_kind kind, const void *state, size_t size)
 {
-    return size > 0 || e->dedup[kind] != NULL ? dedup_restore(dedup_of(e, kind), state, size) : 0;
+    return size > 0 || e->dedup[kind] != NULL ? dedup_restore(engine_dedup(e, kind), state, size) : 0;
 }
 
 static void on_add_kept(void *data, struct kept_entries *kept)
 {
     FOR_EACH_DEDUP (d, (struct queue_engine *)data)
         dedup_add_kept(*d, kept);
-}
-
-static int on_admit_key(void *data, struct produce_req *req, const struct batch_header *header,
-                        const struct slice *batch)
-{
-    return dedup_admit_key(dedup_of(data, ID_OF_REQUEST), req, header, batch);
 }
 
 /* ---- the replicated state ---- */
@@ -237,7 +192,7 @@ static int on_state_applied(void *data, uint64_t index, const void *bytes, size_
     e->applied_index = index;
     discard_tied(e);
     if (has_ids)
-        return dedup_apply_entry(dedup_of(e, kind), index, bytes, size);
+        return dedup_apply_entry(engine_dedup(e, kind), index, bytes, size);
     if (!entry.is_tied || env_sabotaged(e->replica.log->env, SABOTAGE_TIED_ENTRY_ALONE))
         return execute_entry(e, &entry);
     bytes_append(&e->tied, bytes, size);
@@ -383,12 +338,9 @@ static void start_leader(struct queue_engine *e)
     mover_start(mover_of(e), e->term, e->leader->records);
 }
 
-static void finish_append(struct append *a, int status);
-
 static void stop_leader(struct queue_engine *e)
 {
-    while (!list_empty(&e->held))
-        finish_append(LIST_ITEM(list_first(&e->held), struct append, held_node), ERR_NOT_LEADER);
+    appends_reject_held(e);
     FOR_EACH_DEDUP (d, e)
         dedup_set_leading(*d, false);
     if (e->leader == NULL)
@@ -457,202 +409,6 @@ static void on_leading(void *data, bool leads, uint64_t term)
     }
 }
 
-/* ---- appends ---- */
-
-static void send_result(struct queue_engine *e, const struct recipient *to, Flotilla__QueueResult *result)
-{
-    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
-    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_RESULT;
-    frame.result = result;
-    recipient_send(to, e->replica.runtime, e->replica.log->id, &frame, NULL, 0);
-}
-
-static void complete_append(struct queue_engine *e, struct append *a, int status)
-{
-    Flotilla__QueueResult result = FLOTILLA__QUEUE_RESULT__INIT;
-    result.error = status;
-    result.message = a->req.message;
-    result.base_offset = a->req.base_offset;
-    if (a->req.duplicate && env_sabotaged(e->replica.log->env, SABOTAGE_RESENT_OFFSET_WRONG))
-        result.base_offset = e->replica.proposed_end;
-    if (status == ERR_QUEUE_FULL && a->topic.is_rejected)
-        result.message = a->topic.screen.last_id;
-    if (status == 0 || status == ERR_QUEUE_FULL) {
-        const struct screening *s = &a->screening;
-        result.verdicts = (ProtobufCBinaryData){s->verdicts.size, s->verdicts.data};
-        result.originals = (int64_t *)s->originals.data;
-        result.n_originals = s->originals.size / sizeof *result.originals;
-    }
-    send_result(e, &a->from, &result);
-
-    list_remove(&a->node);
-    if (e->screened == a)
-        e->screened = NULL;
-    e->replica.appends_completed = list_empty(&e->appends)
-                                       ? e->replica.appends_received
-                                       : LIST_ITEM(list_first(&e->appends), struct append, node)->number - 1;
-    wake(e);
-}
-
-static void finish_append(struct append *a, int status)
-{
-    if (a->engine != NULL)
-        complete_append(a->engine, a, status);
-    list_remove(&a->held_node);
-    dedup_check_close(&a->check);
-    screening_close(&a->screening);
-    append_screen_close(&a->topic.screen);
-    slice_unref(&a->topic.batch);
-    free(a);
-}
-
-static void on_rejection_confirmed(struct stream_call *call, int status, const struct stream_result *result)
-{
-    (void)result;
-    finish_append(container_of(call, struct append, confirmation),
-                  status == 0 ? ERR_QUEUE_FULL : ERR_NOT_LEADER);
-}
-
-/* A rejection by an indexed topic reveals its state, so it waits like a query. */
-static void on_appended(struct produce_req *req, int status)
-{
-    struct append *a = container_of(req, struct append, req);
-    struct stream_index *index = a->engine != NULL ? a->engine->replica.log->index : NULL;
-    if (status == ERR_QUEUE_FULL && a->topic.is_rejected && index != NULL) {
-        int error =
-            stream_index_call(index, &a->confirmation, &(struct stream_request){.action = STREAM_STATE},
-                              on_rejection_confirmed);
-        if (error == 0)
-            return;
-        status = error == ERR_UNKNOWN_TOPIC ? status : ERR_NOT_LEADER;
-    }
-    finish_append(a, status);
-}
-
-/* Passes the appends to the log in the order of their arrival, on which their sequence numbers rely. */
-static void release_appends(struct queue_engine *e)
-{
-    while (!list_empty(&e->held)) {
-        struct append *a = LIST_ITEM(list_first(&e->held), struct append, held_node);
-        if (!a->is_checked)
-            return;
-        list_remove(&a->held_node);
-        e->replica.log->ops->append(e->replica.log, &a->req, &a->topic.batch, on_appended);
-    }
-}
-
-static void on_checked(struct id_search *search)
-{
-    struct append *a = container_of(search, struct append, check.search);
-    a->is_checked = true;
-    release_appends(a->engine);
-}
-
-static void append(struct queue_engine *e, const struct recipient *from, const Flotilla__QueueAppend *request,
-                   const struct slice *batch)
-{
-    size_t id_size = strlen(request->transactional_id) + 1;
-    struct append *a = memory_zalloc(sizeof(*a) + id_size);
-    if (id_size > 1) {
-        a->req.transactional_id = memcpy(a->transactional_id, request->transactional_id, id_size);
-        a->req.adds_partition = true;
-    }
-    a->topic.batch = slice_ref(*batch);
-    if (!e->replica.log->is_private) {
-        bytes_append(&a->topic.screen.conditions, request->conditions.data, request->conditions.len);
-        a->req.screen = &a->topic.screen;
-        a->req.chain_owner = (struct chain_owner){request->name_check, request->ticket};
-    }
-    /* Either node's metadata may be the newer one. */
-    a->dedup_window_ms =
-        max_i64(request->dedup_window_ms, e->leader != NULL ? leader_dedup_window_ms(e->leader) : 0);
-    a->req.data = e;
-    a->engine = e;
-    a->from = *from;
-    a->number = ++e->replica.appends_received;
-    list_push(&e->appends, &a->node);
-    list_push(&e->held, &a->held_node);
-    a->is_checked = a->dedup_window_ms <= 0 ||
-                    dedup_check_start(dedup_of(e, ID_OF_MESSAGE), &a->check, batch, on_checked);
-    release_appends(e);
-}
-
-/* The other rules apply when the router has removed the duplicates. The original of a duplicate could
- * otherwise be rejected in the same result, and the records to dead-letter could not be stored. */
-static int screen_append(struct queue_engine *e, struct append *a, const struct batch_header *header,
-                         const struct slice *batch)
-{
-    const struct queue_log *log = e->replica.log;
-    bool has_conditions = a->topic.screen.conditions.size > 0 || a->topic.screen.is_done;
-    if (a->dedup_window_ms > 0) {
-        int status =
-            dedup_admit(e->dedup[ID_OF_MESSAGE], a->dedup_window_ms, header, &a->check, &a->screening);
-        if (status == ERR_QUEUE_FULL && has_conditions)
-            screening_defer_repeated_ids(&a->screening);
-        if (status != 0)
-            return status;
-    }
-    if (!has_conditions)
-        return e->leader != NULL ? leader_admit(e->leader, header, batch, &a->screening) : 0;
-    a->topic.offset = max_i64(e->replica.proposed_end, log->ops->high_watermark(log));
-    a->topic.skips = queue_log_skips(log);
-    return screening_check_conditions(&a->screening, &a->topic);
-}
-
-static int on_admit(void *data, struct produce_req *req, const struct batch_header *header,
-                    const struct slice *batch)
-{
-    struct queue_engine *e = data;
-    e->screened = NULL;
-    e->has_admitted_key =
-        e->dedup[ID_OF_REQUEST] != NULL && header->producer_id >= PRODUCER_ID_FIRST_KEY && !req->is_copy;
-    if (e->leader != NULL && fence_stops_appends(e->leader)) {
-        snprintf(req->message, sizeof req->message,
-                 "a conditional deletion is checking the partition; try again");
-        return ERR_OVERLOADED; /* The service waits after this error, and keeps the order of the batches. */
-    }
-    if (req->data != e) /* Only a router's append is screened. */
-        return 0;
-    struct append *a = container_of(req, struct append, req);
-    screening_clear(&a->screening);
-    a->producer_id = header->producer_id;
-    int status = screen_append(e, a, header, batch);
-    if (status == 0)
-        e->screened = a;
-    return status;
-}
-
-static const struct bytes *on_tied_entry(void *data)
-{
-    const struct queue_engine *e = data;
-    if (e->has_admitted_key)
-        return dedup_entry(e->dedup[ID_OF_REQUEST]);
-    return e->screened != NULL && e->screened->dedup_window_ms > 0 ? dedup_entry(e->dedup[ID_OF_MESSAGE])
-                                                                   : NULL;
-}
-
-static void on_batch_proposed(void *data, const struct batch_header *header, const struct slice *batch)
-{
-    struct queue_engine *e = data;
-    struct queue_replica *r = &e->replica;
-    if (batch_is_transactional(header) || batch_is_thinned(header)) /* Only a read reveals its holes. */
-        r->undecided_end = batch_next_offset(header);
-    else if (header->base_offset > r->proposed_end) /* The term began with an open transaction. */
-        r->undecided_end = header->base_offset;
-    r->proposed_end = batch_next_offset(header);
-    /* If the screened append was rejected afterwards, this can be a tied batch or a marker. */
-    const struct append *a = e->screened;
-    bool is_screened = a != NULL && header->producer_id == a->producer_id && !batch_is_marker(header);
-    if (e->has_admitted_key && header->producer_id >= PRODUCER_ID_FIRST_KEY && !batch_is_marker(header))
-        dedup_proposed(e->dedup[ID_OF_REQUEST], header->base_offset);
-    else if (is_screened && a->dedup_window_ms > 0)
-        dedup_proposed(e->dedup[ID_OF_MESSAGE], header->base_offset);
-    bool has_verdicts = is_screened && a->screening.verdicts.size == (size_t)header->record_count;
-    if (e->leader != NULL)
-        leader_batch_proposed(e->leader, header, batch, has_verdicts ? &a->screening.verdicts : NULL);
-    e->screened = NULL;
-}
-
 static int on_before_marker(void *data, const struct marker *marker)
 {
     return leader_of(data) != NULL ? leader_before_marker(leader_of(data), marker) : 0;
@@ -688,12 +444,12 @@ static const struct queue_log_listener listener = {
     .compacted = on_compacted,
     .is_held = on_is_held,
     .leading = on_leading,
-    .admit = on_admit,
-    .admit_key = on_admit_key,
+    .admit = appends_admit,
+    .admit_key = appends_admit_key,
     .add_kept = on_add_kept,
-    .tied_entry = on_tied_entry,
+    .tied_entry = appends_tied_entry,
     .before_marker = on_before_marker,
-    .batch_proposed = on_batch_proposed,
+    .batch_proposed = appends_batch_proposed,
     .plan = on_plan,
     .removing = on_removing,
     .retention_changed = on_retention_changed,
@@ -716,11 +472,7 @@ void queue_engine_destroy(struct queue_engine *e)
 {
     struct queue_replica *r = &e->replica;
     stop_leader(e);
-    while (!list_empty(&e->appends)) {
-        struct append *a = LIST_ITEM(list_first(&e->appends), struct append, node);
-        complete_append(e, a, ERR_OUTCOME_UNKNOWN);
-        a->engine = NULL;
-    }
+    appends_abandon(e);
     while (!list_empty(&e->preparations)) {
         struct preparation *p = LIST_ITEM(list_first(&e->preparations), struct preparation, node);
         list_remove(&p->node);
@@ -737,6 +489,14 @@ void queue_engine_destroy(struct queue_engine *e)
         dedup_destroy(*d);
     bytes_close(&e->tied);
     free(e);
+}
+
+void engine_send_result(struct queue_engine *e, const struct recipient *to, Flotilla__QueueResult *result)
+{
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_RESULT;
+    frame.result = result;
+    recipient_send(to, e->replica.runtime, e->replica.log->id, &frame, NULL, 0);
 }
 
 /* Responds to a frame that this engine cannot execute, in the way that its sender expects. */
@@ -762,7 +522,7 @@ static void reject(struct queue_engine *e, struct queue_peer from, const Flotill
         Flotilla__QueueResult result = FLOTILLA__QUEUE_RESULT__INIT;
         result.error = error;
         result.base_offset = -1;
-        send_result(e, &to, &result);
+        engine_send_result(e, &to, &result);
     }
 }
 
@@ -844,7 +604,7 @@ static void on_joined(struct transaction_join_req *req, int status)
         if (status == 0)
             leader_prepare(e->leader, &p->from, p->request);
         else
-            send_result(e, &p->from, &result);
+            engine_send_result(e, &p->from, &result);
     }
     list_remove(&p->node);
     flotilla__queue_prepare__free_unpacked(p->request, NULL);
@@ -904,7 +664,7 @@ void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const 
     if (status != 0)
         reject(e, from, frame, status);
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND)
-        append(e, &sender, frame->append, payload);
+        appends_receive(e, &sender, frame->append, payload);
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SETTLE && frame->settle->prepare != NULL)
         prepare(e, from, frame);
     else if (checks_topic(frame))
