@@ -22,6 +22,7 @@ struct find {
     int64_t next_offset; /* Segments before this offset have been searched. */
     int64_t greatest_ms;
     struct log_position stopped;
+    bool seeks_from_offset; /* The index file may have an entry between the plan's start and `from_offset`. */
 };
 
 static void find_finish(struct find *f, int status)
@@ -145,6 +146,12 @@ static void find_work(struct decode_job *job)
 {
     struct find *f = container_of(job, struct find, job);
 
+    if (f->seeks_from_offset) {
+        struct index_span span = {.from = f->plan.from};
+        segment_search_index(f->plan.segment, f->plan.log->directory,
+                             (struct index_key){KEY_OFFSET, f->from_offset}, f->plan.end, &span);
+        f->plan.from = span.from;
+    }
     f->stopped = f->plan.from;
     log_run_read(&f->plan, find_in_segment, f);
 }
@@ -183,11 +190,16 @@ static void find_done(struct decode_job *job)
     }
 }
 
+/* Scans from the key or from `from_offset`, whichever is later. */
 static void find_run(struct find *f, struct segment *s, struct index_key key)
 {
     struct log *log = f->req->log;
 
     log_plan_read(log, &f->plan, s, key);
+    struct index_span span = {.from = f->plan.from};
+    f->seeks_from_offset = span.from.offset < f->from_offset &&
+                           !segment_index_narrow(&s->index, (struct index_key){KEY_OFFSET, f->from_offset}, &span);
+    f->plan.from = span.from;
     decode_job_start_reading(log->options.env, &f->job, find_work, find_done);
 }
 
@@ -219,7 +231,8 @@ static bool find_is_inside(const struct find *f, const struct segment *s)
 
 /* Determines the greatest timestamp. Segments entirely inside the range supply their stored maximum, and
  * those at its ends are scanned twice: first the last records, which are usually the newest, and then all
- * from the first one that is at least as new. */
+ * from the first one that is newer. The index has running maxima, so if that record is deleted, the second
+ * scan covers the rest of the segment. */
 static void find_measure(struct find *f)
 {
     LIST_FOR_EACH (node, &f->req->log->segments) {
@@ -230,7 +243,7 @@ static void find_measure(struct find *f)
             f->scans_tail = !f->scans_tail;
             find_run(f, s,
                      f->scans_tail ? (struct index_key){KEY_OFFSET, f->req->limit_offset - 1}
-                                   : (struct index_key){KEY_TIMESTAMP, f->greatest_ms});
+                                   : (struct index_key){KEY_TIMESTAMP, f->greatest_ms + (f->greatest_ms < INT64_MAX)});
             return;
         }
         find_note(f, s->end.max_timestamp_ms);

@@ -203,6 +203,31 @@ static void test_max_timestamp_lookup_ignores_deleted_records(void **state)
     assert_int_equal(timestamp_ms, 4400);
 }
 
+static void test_max_timestamp_lookup_after_deletion_reads_little(void **state)
+{
+    enum { BATCHES = 2000, BATCH_BYTES = 2000 };
+    static const struct {
+        int step_ms;
+        int64_t start, expected;
+    } cases[] = {{1, BATCHES / 2, BATCHES - 1}, {0, BATCHES / 2, BATCHES / 2}, {-1, BATCHES - 9, BATCHES - 9}};
+    struct fixture *f = *state;
+    int64_t timestamp_ms;
+
+    f->options.segment_bytes = 2 * BATCHES * BATCH_BYTES;
+    fixture_open(f);
+    for (size_t c = 0; c < sizeof cases / sizeof *cases; c++) {
+        fixture_reset(f, 1, 1, 0);
+        for (int i = 0; i < BATCHES; i++)
+            fixture_data_at(f, 1, BATCH_BYTES, 5000 + i * cases[c].step_ms);
+        fixture_sync(f);
+        fixture_reopen(f, true);
+        log_truncate_prefix(f->log, cases[c].start, UINT64_MAX);
+        f->faults.bytes_read = 0;
+        assert_int_equal(find(f, -3, BATCHES, &timestamp_ms), cases[c].expected);
+        assert_in_range(f->faults.bytes_read, 1, BATCHES * BATCH_BYTES / 4);
+    }
+}
+
 static void count_close(void *data)
 {
     ++*(unsigned *)data;
@@ -245,6 +270,7 @@ int main(void)
         TEST(test_timestamp_lookup_finds_nothing_in_empty_log),
         TEST(test_timestamp_lookup_finds_exact_record_inside_batch),
         TEST(test_max_timestamp_lookup_ignores_deleted_records),
+        TEST(test_max_timestamp_lookup_after_deletion_reads_little),
         TEST(test_closing_log_cancels_timestamp_lookup_on_full_disk),
         TEST(test_timestamp_lookup_returns_start_of_undecodable_batch),
     };
