@@ -105,6 +105,7 @@ struct partition {
     struct produce_queue produce_queue;
     bool has_had_markers;
     struct offset_set hidden; /* See partition_known_hidden. */
+    struct offset_run uncommitted_tail; /* The last applied batches, if transactional and without a commit. */
     struct producer_table *producers;
     struct verifications verifications;
     struct proposal expiry_proposal;
@@ -183,6 +184,8 @@ bool fetch_fail_throttled(struct partition *p, unsigned limit);
 /* Filters the result of a successful read, or lists its aborted transactions. Returns 0,
  * ERR_OFFSET_NOT_AVAILABLE, or an error of partition_read_each_abort. */
 int isolation_apply(struct fetch_req *req);
+/* Reports an applied batch, which the high watermark and the producer table must include. */
+void isolation_note_batch(struct partition *p, const struct batch_header *header, const struct slice *bytes);
 
 /* ---- gate.c ---- */
 

@@ -112,6 +112,7 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
     else if (p->machine != NULL)
         p->machine->apply(p->state, header, bytes);
     p->high_watermark = batch_next_offset(header);
+    isolation_note_batch(p, header, bytes);
     removals_apply_batch(p, header, bytes);
     tiering_apply_batch(p, header->size);
     if (p->extension != NULL)
@@ -204,6 +205,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
     p->high_watermark = next_offset;
     offset_set_remove(&p->skips, next_offset, INT64_MAX);
     offset_set_clear(&p->hidden);
+    p->uncommitted_tail = (struct offset_run){0};
     producer_table_truncate(p->producers, next_offset);
     if (p->start_offset > next_offset)
         /* In a partition with only one replica, recovery may have truncated the log to below the start offset

@@ -146,21 +146,40 @@ const struct offset_set *partition_known_hidden(const struct partition *p)
 
 /* The list of aborted transactions cannot replace this, because other producers' records may lie within a
  * transaction. The lowest run is evicted, as backward searches mostly start at the end. */
-static void remember_hidden(const struct fetch_req *req)
+static void add_hidden(struct offset_set *hidden, int64_t first, int64_t end)
 {
     enum { RUNS_MAX = 16 };
-    struct offset_set *hidden = &req->partition->hidden;
-    struct batch_header header;
-    int64_t first = req->offset;
-    if (batch_at(&req->read.slices[0], 0, &header) && header.base_offset < first)
-        first = header.base_offset;
-    offset_set_add(hidden, first, req->read.next_offset);
+    offset_set_add(hidden, first, end);
     if (hidden->runs <= RUNS_MAX)
         return;
     struct offset_run evicted = offset_set_from(hidden, 0);
     if (evicted.end > first) /* It is the new one. */
         evicted = offset_set_from(hidden, evicted.end);
     offset_set_remove(hidden, evicted.first, evicted.end);
+}
+
+static void remember_hidden(const struct fetch_req *req)
+{
+    struct batch_header header;
+    int64_t first = req->offset;
+    if (batch_at(&req->read.slices[0], 0, &header) && header.base_offset < first)
+        first = header.base_offset;
+    add_hidden(&req->partition->hidden, first, req->read.next_offset);
+}
+
+/* A transactional batch that is decided, and that no commit follows, is aborted. */
+void isolation_note_batch(struct partition *p, const struct batch_header *header, const struct slice *bytes)
+{
+    struct offset_run *tail = &p->uncommitted_tail;
+    struct marker marker;
+    if (!batch_is_transactional(header) ||
+        (batch_is_marker(header) && (marker_decode(bytes->data, bytes->size, &marker) != 0 || marker.commits)))
+        return;
+    if (tail->end != header->base_offset)
+        tail->first = header->base_offset;
+    tail->end = batch_next_offset(header);
+    if (batch_is_marker(header) && tail->first < partition_last_stable_offset(p))
+        add_hidden(&p->hidden, tail->first, partition_last_stable_offset(p));
 }
 
 static int filter_result(struct fetch_req *req, bool hides_aborted)

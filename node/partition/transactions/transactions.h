@@ -22,8 +22,8 @@
 int64_t partition_last_stable_offset(const struct partition *p);
 /* Returns true if a transaction has ever ended in the partition. */
 bool partition_has_had_markers(const struct partition *p);
-/* Returns a few runs of offsets in which this replica's reads have found only markers and aborted batches.
- * The set changes with the next read. */
+/* Returns a few runs of offsets in which this replica has applied or read only markers and aborted batches.
+ * The set changes with the next batch or read. */
 const struct offset_set *partition_known_hidden(const struct partition *p);
 /* Calls `each` for every producer that has a committed batch or marker. */
 void partition_each_producer(const struct partition *p,

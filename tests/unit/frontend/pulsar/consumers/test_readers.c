@@ -199,12 +199,11 @@ static void test_restarted_application_starts_at_the_new_end(void **state)
     EXPECT(a, 1);
 }
 
-static void test_last_id_reads_an_aborted_transaction_only_on_the_first_call(void **state)
+static void check_last_id_behind_abort(bool has_later_commit)
 {
     enum { RECORDS = 150, RECORD_BYTES = 30000, TOTAL_BYTES = RECORDS * RECORD_BYTES, COMMITTED = 10 };
     static const unsigned char padding[RECORD_BYTES];
     struct test_producer producer;
-    (void)state;
     test_producer_open(&producer, cluster, "x", TRANSACTION_V1);
     producer.header =
         &(struct record_header){.key = "h", .key_size = 1, .value = padding, .value_size = sizeof padding};
@@ -215,17 +214,42 @@ static void test_last_id_reads_an_aborted_transaction_only_on_the_first_call(voi
             publish(1);
         assert_int_equal(test_producer_send(&producer, "t", 0), 0);
     }
+    if (has_later_commit) {
+        struct test_producer other;
+        test_producer_open(&other, cluster, "y", TRANSACTION_V1);
+        assert_int_equal(test_producer_init(&other, 60000), 0);
+        assert_int_equal(test_producer_add(&other, "t", 0), 0);
+        assert_int_equal(test_producer_end(&other, true), 0);
+        AWAIT(partition_outcome(cluster, "t", 0).high_watermark == RECORDS + 2);
+    }
+    const int64_t next = RECORDS + 2 + has_later_commit;
     assert_int_equal(test_producer_end(&producer, false), 0);
-    AWAIT(partition_outcome(cluster, "t", 0).last_stable_offset == RECORDS + 2);
+    AWAIT(partition_outcome(cluster, "t", 0).last_stable_offset == next);
     Pulsar__MessageId latest = id_of(INT64_MAX);
     subscribe(a, reader_at(&latest), 0);
     for (unsigned i = 0; i < 2; i++) {
         const uint64_t before = settled_read_bytes();
         assert_int_equal(last_id(a)->last->entry, ENTRY(COMMITTED));
-        assert_in_range(settled_read_bytes() - before, 1, i == 0 ? 2 * TOTAL_BYTES : TOTAL_BYTES / 3);
+        assert_in_range(settled_read_bytes() - before, 1, i == 0 && has_later_commit ? 2 * TOTAL_BYTES : TOTAL_BYTES / 3);
     }
-    publish(1);
-    assert_int_equal(last_id(a)->last->entry, ENTRY(RECORDS + 2));
+    assert_int_equal(test_producer_add(&producer, "t", 0), 0);
+    assert_int_equal(test_producer_send(&producer, "t", 0), 0);
+    assert_int_equal(last_id(a)->last->entry, ENTRY(COMMITTED));
+    assert_int_equal(test_producer_end(&producer, true), 0);
+    AWAIT(partition_outcome(cluster, "t", 0).last_stable_offset == next + 2);
+    assert_int_equal(last_id(a)->last->entry, ENTRY(next));
+}
+
+static void test_last_id_does_not_read_a_trailing_aborted_transaction(void **state)
+{
+    (void)state;
+    check_last_id_behind_abort(false);
+}
+
+static void test_last_id_reads_an_abort_around_a_commit_only_on_the_first_call(void **state)
+{
+    (void)state;
+    check_last_id_behind_abort(true);
 }
 
 static void test_last_id_of_a_topic_with_only_aborted_records_is_none(void **state)
@@ -257,7 +281,9 @@ int main(void)
         TEST(test_seek_lasts_until_the_reader_shows_progress),
         TEST(test_start_at_the_end_survives_the_node_and_a_late_subscribe),
         TEST(test_restarted_application_starts_at_the_new_end),
-        cmocka_unit_test_setup_teardown(test_last_id_reads_an_aborted_transaction_only_on_the_first_call,
+        cmocka_unit_test_setup_teardown(test_last_id_does_not_read_a_trailing_aborted_transaction,
+                                        set_up_with_small_caches, tear_down),
+        cmocka_unit_test_setup_teardown(test_last_id_reads_an_abort_around_a_commit_only_on_the_first_call,
                                         set_up_with_small_caches, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
