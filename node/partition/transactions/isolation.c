@@ -173,7 +173,8 @@ void isolation_note_batch(struct partition *p, const struct batch_header *header
     struct offset_run *tail = &p->uncommitted_tail;
     struct marker marker;
     if (!batch_is_transactional(header) ||
-        (batch_is_marker(header) && (marker_decode(bytes->data, bytes->size, &marker) != 0 || marker.commits)))
+        (batch_is_marker(header) &&
+         (marker_decode(bytes->data, bytes->size, &marker) != 0 || marker.commits)))
         return;
     if (tail->end != header->base_offset)
         tail->first = header->base_offset;

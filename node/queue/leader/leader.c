@@ -460,6 +460,7 @@ void leader_destroy(struct leader *l)
     plan_close(&l->plan);
     offset_set_clear(&l->removed);
     offset_set_clear(&l->purged);
+    bytes_close(&l->removed_subjects);
     offset_set_clear(&l->unchecked);
     env_task_stop(l->log->env, &l->task);
     env_timer_stop(l->log->env, &l->timer);
@@ -700,6 +701,11 @@ void leader_removing(struct leader *l, int64_t first, int64_t end)
     if (l->queues.count == 0)
         return;
     offset_set_add(&l->removed, first, end);
+    const char *subject = l->log->index != NULL ? stream_index_removed_subject(l->log->index, end - 1) : NULL;
+    if (subject != NULL) {
+        bytes_put_u64(&l->removed_subjects, (uint64_t)(end - 1));
+        bytes_append(&l->removed_subjects, subject, strlen(subject) + 1);
+    }
     if (l->log->index != NULL && stream_index_is_purging(l->log->index)) {
         offset_set_add(&l->purged, first, end);
         l->log->ops->note_silent(l->log, first, end);

@@ -39,6 +39,7 @@ struct leader {
     uint64_t planned_removals;        /* Counts how often the awake queues have seen `removed`. */
     struct offset_set removed;        /* The offsets whose removal the queues have not seen yet. */
     struct offset_set purged;         /* The part of `removed` that causes no advisories. */
+    struct bytes removed_subjects;    /* For some of `removed`: a u64 offset, the subject and a zero byte. */
     struct offset_set unchecked;      /* Private to retention.c, like the next four fields. */
     int64_t checked_end;
     int64_t inherited_end;            /* The records below it stay until a queue has consumed them. */

@@ -124,11 +124,21 @@ static int64_t count_kept(const struct served_queue *q, int64_t end)
            (log->has_removals ? (int64_t)log->ops->count_removed(log, first, end) : 0);
 }
 
-/* A removal can take any record out of the count, which is exact only if it is known to have been in it. */
+/* Returns true if a count has exactly the records that match `subjects`. */
+static bool follows_subjects(const struct served_queue *q, int64_t messages, int64_t unpassed)
+{
+    return listing_covers_subjects(q) && !listing_is_for_latest(q) && filter_selector(q->filter) == NULL &&
+           messages == unpassed && q->state->skipped.count == 0;
+}
+
+/* A removal can take any record out of the count, which is exact only if it is known to have been in it.
+ * Under the other retention policies, the queues remove records without knowing their subjects. */
 static bool is_resumable(const struct served_queue *q, const struct backlog_count *count)
 {
+    const struct queue_log *log = q->leader->log;
     return q->state->next[0] >= q->settings.latest_before &&
-           (!q->leader->log->has_removals || count->messages == count_kept(q, count->end));
+           (!log->has_removals || count->messages == count_kept(q, count->end) ||
+            (log->retention == TOPIC_RETAIN_LIMITS && follows_subjects(q, count->messages, count->unpassed)));
 }
 
 void limits_store_count(struct served_queue *q)
@@ -227,7 +237,37 @@ static void track(struct served_queue *q, int64_t offset)
     offset_set_add(&limits->counted, joins ? end : offset, offset + 1);
 }
 
-uint64_t limits_note_removed(struct served_queue *q, const struct offset_set *removed)
+/* Raises `count` by the removed records that were counted but not tracked. Returns false if some are unknown.
+ */
+static bool count_untracked(struct served_queue *q, const struct offset_set *removed,
+                            const struct bytes *subjects, uint64_t *count)
+{
+    const struct limits *limits = q->limits;
+    const int64_t first = max_i64(queue_state_lowest_cursor(q->state), limits->untracked.first);
+    const int64_t end = max_i64(first, limits->untracked.end);
+    uint64_t unknown = offset_set_count(removed, first, end);
+    if (unknown == 0 || !follows_subjects(q, limits->backlog.messages, limits->unpassed))
+        return unknown == 0;
+    if (count_kept(q, limits->counted_end) == 0) {
+        *count = (uint64_t)max_i64(limits->backlog.messages, 0);
+        return true;
+    }
+    const struct queue_subjects *wanted = filter_subjects(q->filter);
+    for (size_t at = 0; at < subjects->size;) {
+        const int64_t offset = (int64_t)load_be64(subjects->data + at);
+        const char *subject = (const char *)subjects->data + at + sizeof offset;
+        at += sizeof offset + strlen(subject) + 1;
+        if (offset < first || offset >= end)
+            continue;
+        unknown--;
+        *count += !offset_set_has(&limits->counted, offset) && queue_subjects_match(wanted, subject);
+        pace_charge(q->leader->log->env, wanted->size);
+    }
+    return unknown == 0;
+}
+
+uint64_t limits_note_removed(struct served_queue *q, const struct offset_set *removed,
+                             const struct bytes *subjects)
 {
     struct limits *limits = q->limits;
     const struct queue_state *s = q->state;
@@ -238,15 +278,13 @@ uint64_t limits_note_removed(struct served_queue *q, const struct offset_set *re
     uint64_t count = 0;
     OFFSET_SET_FOR_EACH (run, removed, queue_state_highest_cursor(s), limits->counted_end)
         count += offset_set_count(&limits->counted, run.first, run.end);
+    const bool is_known = count_untracked(q, removed, subjects, &count);
     limits->backlog.messages -= (int64_t)count;
     limits->unpassed -= (int64_t)count;
-    struct offset_run untracked =
-        offset_set_within(removed, max_i64(cursor, limits->untracked.first), limits->untracked.end);
-    if (q->filter != NULL && (untracked.first < untracked.end || s->skipped.count > 0))
+    if (q->filter != NULL && (!is_known || s->skipped.count > 0))
         totals_note_estimate(q);
     /* The set has no sizes, and does not show which records were taken up out of order. */
-    if (untracked.first < untracked.end || q->settings.max_bytes != QUEUE_NO_LIMIT || s->levels > 1 ||
-        s->skipped.count > 0)
+    if (!is_known || q->settings.max_bytes != QUEUE_NO_LIMIT || s->levels > 1 || s->skipped.count > 0)
         limits_recount(q);
     return count;
 }

@@ -32,8 +32,10 @@ bool limits_count_backlog(struct served_queue *q);
 void limits_note_passed(struct served_queue *q, int64_t offset);
 /* Reports that a record has left the backlog. */
 void limits_note_taken(struct served_queue *q, int64_t offset, const struct message_facts *facts);
-/* Reports offsets that the log has just removed. Returns how many of them are known to have been counted. */
-uint64_t limits_note_removed(struct served_queue *q, const struct offset_set *removed);
+/* Reports offsets that the log has just removed, with leader.removed_subjects. Returns how many of them are
+ * known to have been counted. */
+uint64_t limits_note_removed(struct served_queue *q, const struct offset_set *removed,
+                             const struct bytes *subjects);
 /* Reports that an unknown part of the backlog is gone. */
 void limits_recount(struct served_queue *q);
 

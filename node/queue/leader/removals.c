@@ -113,7 +113,8 @@ static bool hits_unknown_records(const struct served_queue *q, const struct offs
             (q->filter != NULL && offset_set_end(removed) > limits_counted_end(q)));
 }
 
-static void count_backlog(struct served_queue *q, const struct offset_set *removed)
+static void count_backlog(struct served_queue *q, const struct offset_set *removed,
+                          const struct bytes *subjects)
 {
     const struct queue_state *s = q->state;
     if (offset_set_from(removed, queue_state_lowest_cursor(s)).first == INT64_MAX)
@@ -121,7 +122,7 @@ static void count_backlog(struct served_queue *q, const struct offset_set *remov
     if (hits_unknown_records(q, removed))
         totals_note_estimate(q);
     const int64_t cursor = queue_state_highest_cursor(s);
-    uint64_t count = limits_note_removed(q, removed);
+    uint64_t count = limits_note_removed(q, removed, subjects);
     if (q->filter == NULL)
         count = offset_set_count(removed, cursor, INT64_MAX);
     OFFSET_SET_FOR_EACH (run, removed, cursor, s->skipped.count > 0 ? INT64_MAX : cursor) {
@@ -143,15 +144,18 @@ void removals_plan(struct leader *l)
     struct offset_set removed = {0}, purged = {0};
     offset_set_move(&removed, &l->removed);
     offset_set_move(&purged, &l->purged);
+    struct bytes subjects = l->removed_subjects;
+    l->removed_subjects = (struct bytes){0};
     l->planned_removals++;
     for (size_t i = 0; i < l->awake.count; i++) {
         settle_open(l->awake.items[i], &purged, true);
         settle_open(l->awake.items[i], &removed, false);
-        count_backlog(l->awake.items[i], &removed);
+        count_backlog(l->awake.items[i], &removed, &subjects);
         retention_note_removed(l->awake.items[i], &removed);
     }
     offset_set_clear(&removed);
     offset_set_clear(&purged);
+    bytes_close(&subjects);
 }
 
 /* A queue that this leader does not serve yet has not inherited the earlier removals. */

@@ -172,10 +172,9 @@ uint64_t stream_catalog_add(struct stream_catalog *c, const struct indexed_messa
     return s.count + 1;
 }
 
-bool stream_catalog_remove(struct stream_catalog *c, int64_t offset)
+bool stream_catalog_remove(struct stream_catalog *c, int64_t offset, char name[SUBJECT_MAX + 1])
 {
     unsigned char key[8];
-    char name[SUBJECT_MAX + 1];
     struct cell own, subject, previous, next;
     struct indexed_message m;
     if (!pager_may_change(c->by_name.pager) || !find_linked(c, offset, &own))

@@ -50,7 +50,8 @@ void stream_catalog_prefetch(struct stream_catalog *c, const char *name);
 /* Adds a message above all others, and ignores its neighbors. Returns the number of its subject's messages,
  * or 0 if the step must be repeated. */
 uint64_t stream_catalog_add(struct stream_catalog *c, const struct indexed_message *m);
-/* Removes a message that exists. Returns false if the step must be repeated. */
-bool stream_catalog_remove(struct stream_catalog *c, int64_t offset);
+/* Removes a message that exists, and copies its subject to `name`. Returns false if the step must be
+ * repeated. */
+bool stream_catalog_remove(struct stream_catalog *c, int64_t offset, char name[SUBJECT_MAX + 1]);
 
 #endif

@@ -144,6 +144,7 @@ struct stream_index {
     uint64_t rebuilt_removals; /* A rebuilt catalog has the messages of these removals until they commit. */
     int64_t prefix_end;        /* If not 0, the steps are still removing the records below it from the log. */
     int64_t prefix_next;       /* They continue here, because a search from 0 visits each uncommitted run. */
+    const struct indexed_message *removing; /* Set only inside index_remove. */
     bool is_prefix_purged;
     bool needs_entry; /* The removals must be proposed now, or may cause no entry by themselves. */
     bool is_purging;  /* See stream_index_is_purging. */

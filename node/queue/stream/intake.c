@@ -219,7 +219,8 @@ static void clear_catalog(struct stream_index *x, size_t page_size)
 
 static enum step drop_message(struct stream_index *x, int64_t offset)
 {
-    if (!stream_catalog_remove(&x->catalog, offset))
+    char subject[SUBJECT_MAX + 1];
+    if (!stream_catalog_remove(&x->catalog, offset, subject))
         return STEP_BLOCKED;
     x->intake.work++;
     x->enforcement.awaits_removal = false;

@@ -117,11 +117,19 @@ bool index_remove(struct stream_index *x, int64_t offset)
 {
     /* A prefix includes the offsets without a message, which keeps the partition's set small. */
     bool is_first = x->catalog.knows_first && offset == x->catalog.first_offset;
-    if (!stream_catalog_remove(&x->catalog, offset))
+    char subject[SUBJECT_MAX + 1];
+    if (!stream_catalog_remove(&x->catalog, offset, subject))
         return false;
     x->intake.work++;
+    x->removing = &(struct indexed_message){.offset = offset, .subject = subject};
     index_remove_from_log(x, is_first ? 0 : offset, offset + 1);
+    x->removing = NULL;
     return true;
+}
+
+const char *stream_index_removed_subject(const struct stream_index *x, int64_t offset)
+{
+    return x->removing != NULL && x->removing->offset == offset ? x->removing->subject : NULL;
 }
 
 void index_remove_below(struct stream_index *x, int64_t offset)

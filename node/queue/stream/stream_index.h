@@ -44,5 +44,8 @@ bool stream_index_may_be_delayed(const struct stream_index *index, int64_t offse
 struct offset_run stream_index_unreadable(const struct stream_index *index, int64_t first, int64_t end);
 /* Returns true while the log reports offsets that a purge, or a rollup of several messages, is removing. */
 bool stream_index_is_purging(const struct stream_index *index);
+/* Returns the subject of a message whose removal the log is reporting, which is valid during that report.
+ * Returns NULL unless the index removes the message singly. */
+const char *stream_index_removed_subject(const struct stream_index *index, int64_t offset);
 
 #endif

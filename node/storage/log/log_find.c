@@ -197,8 +197,9 @@ static void find_run(struct find *f, struct segment *s, struct index_key key)
 
     log_plan_read(log, &f->plan, s, key);
     struct index_span span = {.from = f->plan.from};
-    f->seeks_from_offset = span.from.offset < f->from_offset &&
-                           !segment_index_narrow(&s->index, (struct index_key){KEY_OFFSET, f->from_offset}, &span);
+    f->seeks_from_offset =
+        span.from.offset < f->from_offset &&
+        !segment_index_narrow(&s->index, (struct index_key){KEY_OFFSET, f->from_offset}, &span);
     f->plan.from = span.from;
     decode_job_start_reading(log->options.env, &f->job, find_work, find_done);
 }
@@ -242,8 +243,9 @@ static void find_measure(struct find *f)
         if (!find_is_inside(f, s) && s->written > 0) {
             f->scans_tail = !f->scans_tail;
             find_run(f, s,
-                     f->scans_tail ? (struct index_key){KEY_OFFSET, f->req->limit_offset - 1}
-                                   : (struct index_key){KEY_TIMESTAMP, f->greatest_ms + (f->greatest_ms < INT64_MAX)});
+                     f->scans_tail
+                         ? (struct index_key){KEY_OFFSET, f->req->limit_offset - 1}
+                         : (struct index_key){KEY_TIMESTAMP, f->greatest_ms + (f->greatest_ms < INT64_MAX)});
             return;
         }
         find_note(f, s->end.max_timestamp_ms);

@@ -107,6 +107,11 @@ static bool applies(const struct served_queue *q)
     return q->state->next[0] < q->settings.latest_before && !q->leader->log->is_private;
 }
 
+bool listing_is_for_latest(const struct served_queue *q)
+{
+    return applies(q) || (q->listing != NULL && q->listing->is_for_latest);
+}
+
 /* Priorities, compaction and the markers in a work queue need to tell a hole from an excluded record. */
 bool listing_covers_subjects(const struct served_queue *q)
 {

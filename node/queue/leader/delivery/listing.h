@@ -12,6 +12,8 @@ enum read_result listing_check(struct served_queue *q, int64_t offset, int64_t *
 bool listing_covers_subjects(const struct served_queue *q);
 /* Returns true if that has shown the record to match `subjects`, and it still exists. */
 bool listing_has(struct served_queue *q, int64_t offset);
+/* Returns true until listing_finish has ended the effect of `latest-before`. */
+bool listing_is_for_latest(const struct served_queue *q);
 /* Frees the pages and cancels their request. Call it when the subjects change, and at the queue's end. */
 void listing_reset(struct served_queue *q);
 /* Does the same once the cursor has passed `latest-before`, or is at the end. */

@@ -424,6 +424,83 @@ static void test_change_of_the_storage_type_counts_the_bytes_again(void **state)
     assert_true(count_messages() == 1 && result.state.bytes < file_bytes);
 }
 
+static void put_keys(const char *prefix, unsigned first, unsigned end)
+{
+    for (unsigned i = first; i < end; i++) {
+        char subject[32];
+        snprintf(subject, sizeof subject, "%s.%u", prefix, i);
+        put(subject, false);
+    }
+    test_publisher_confirm(p);
+}
+
+static void expect_counts(uint64_t queue_id, uint64_t ready, uint64_t deleted)
+{
+    const struct queue_stats stats = visitor_describe(&f.at[0], queue_id);
+    assert_int_equal(stats.ready, ready);
+    assert_int_equal(stats.removed[QUEUE_RULE_DELETED], deleted);
+    assert_false(stats.is_estimate || stats.has_estimated_totals);
+}
+
+static void on_transferred(void *data, int status)
+{
+    (void)data;
+    outcome = (struct call_outcome){true, status};
+}
+
+static const struct queue_log_ops *real_ops;
+static unsigned examined; /* Counting a record checks that it still exists. */
+
+static int64_t count_examined(const struct queue_log *log, int64_t offset)
+{
+    examined++;
+    return real_ops->skip_removed(log, offset);
+}
+
+static void elect_observed_leader(void)
+{
+    static struct queue_log_ops ops;
+    const unsigned old = await_partition_leader(cluster, "t", 0), next = (old + 1) % LOCAL_NODES_MAX;
+    struct queue_log *log = index_of(replica(next))->log;
+    real_ops = log->ops;
+    ops = *real_ops;
+    ops.skip_removed = count_examined;
+    log->ops = &ops;
+    examined = 0;
+    assert_int_equal(raft_group_transfer(partition_group(replica(old)), next + 1, on_transferred, NULL), 0);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+}
+
+static void test_filtered_count_survives_elections_and_removals(void **state)
+{
+    enum { KEYS = 1000, UPDATES = 5 };
+    (void)state;
+    configure("retention.messages", "100000");
+    configure("retention.subject.messages", "1");
+    uint64_t id = visitor_declare(&f.at[0], "q", "topic=t subjects=a.* count-backlog=true");
+    put_keys("a", 0, KEYS);
+    put_keys("b", 0, KEYS);
+    expect_counts(id, KEYS, 0);
+    for (unsigned i = 0; i < 3; i++) {
+        put("b.500", false); /* It is in flight during the election. */
+        if (i > 0)
+            elect_observed_leader();
+        expect_counts(id, KEYS, i * UPDATES);
+        test_consume(r, &f.at[0], id, 2);
+        test_receiver_expect(r, 2);
+        test_receiver_close(r);
+        put_keys("a", i * UPDATES, (i + 1) * UPDATES);
+        put_keys("b", i * UPDATES, (i + 1) * UPDATES);
+        expect_counts(id, KEYS, (i + 1) * UPDATES);
+        assert_in_range(examined, i > 0, KEYS / 4);
+    }
+    put_keys("a", 0, 1); /* It replaces a record that an earlier leader has appended as an update. */
+    expect_counts(id, KEYS, 3 * UPDATES + 1);
+    start_call(stream_request_of(STREAM_PURGE, NULL));
+    assert_int_equal(await_call(cluster, &answer), 0);
+    expect_counts(id, 0, KEYS + 3 * UPDATES + 1);
+}
+
 static void test_consumer_gets_no_expired_message_while_index_is_behind(void **state)
 {
     (void)state;
@@ -568,6 +645,7 @@ int main(void)
         TEST(test_bucket_rejects_transactions),
         TEST(test_oversized_dead_letter_lets_others_pass),
         TEST(test_oversized_dead_letter_is_not_displaced),
+        TEST(test_filtered_count_survives_elections_and_removals),
         TEST(test_failing_file_stops_no_other_index),
         TEST(test_checkpoint_of_lost_records_stays_invalid),
     };

@@ -209,7 +209,8 @@ static void test_max_timestamp_lookup_after_deletion_reads_little(void **state)
     static const struct {
         int step_ms;
         int64_t start, expected;
-    } cases[] = {{1, BATCHES / 2, BATCHES - 1}, {0, BATCHES / 2, BATCHES / 2}, {-1, BATCHES - 9, BATCHES - 9}};
+    } cases[] = {
+        {1, BATCHES / 2, BATCHES - 1}, {0, BATCHES / 2, BATCHES / 2}, {-1, BATCHES - 9, BATCHES - 9}};
     struct fixture *f = *state;
     int64_t timestamp_ms;
 

@@ -230,7 +230,8 @@ static void check_last_id_behind_abort(bool has_later_commit)
     for (unsigned i = 0; i < 2; i++) {
         const uint64_t before = settled_read_bytes();
         assert_int_equal(last_id(a)->last->entry, ENTRY(COMMITTED));
-        assert_in_range(settled_read_bytes() - before, 1, i == 0 && has_later_commit ? 2 * TOTAL_BYTES : TOTAL_BYTES / 3);
+        assert_in_range(settled_read_bytes() - before, 1,
+                        i == 0 && has_later_commit ? 2 * TOTAL_BYTES : TOTAL_BYTES / 3);
     }
     assert_int_equal(test_producer_add(&producer, "t", 0), 0);
     assert_int_equal(test_producer_send(&producer, "t", 0), 0);
