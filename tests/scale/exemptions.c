@@ -18,6 +18,7 @@ const struct exemption exemptions[] = {
     {"elect_queue kill_leader restart_leader", "unacknowledged", CPU | READS,
      "a new leader resumes every lease; the limit on open messages bounds them"},
     {"queue_purge", "backlog", CPU, "it frees the memory and the files of the messages that it removes"},
+    {"queue_prioritize", "backlog", CPU | READS | SYNCS, "it builds the side index, because any record may have the highest priority"},
     {"route_headers", "bindings", CPU,
      "each binding is a condition to evaluate; their total cost is limited"},
     {0},

@@ -386,6 +386,22 @@ static void queue_attach(struct world *w)
     world_call(w, "deleteQueue", "{'queue': 'reader'}");
 }
 
+static void queue_replay(struct world *w)
+{
+    topic_produce(w);
+    world_call(w, "putQueue", "{'queue': 'reader', 'settings': {'topic': 't', 'start': 'earliest'}}");
+    AMQP_SEND(&w->amqp, BASIC_ACK, .delivery_tag = consume_one(w, "reader"));
+    world_call(w, "deleteQueue", "{'queue': 'reader'}");
+}
+
+static void queue_prioritize(struct world *w)
+{
+    topic_produce(w);
+    world_call(w, "putQueue", "{'queue': 'reader', 'settings': {'topic': 't', 'start': 'earliest', 'priorities': '2'}}");
+    AMQP_SEND(&w->amqp, BASIC_ACK, .delivery_tag = consume_one(w, "reader"));
+    world_call(w, "deleteQueue", "{'queue': 'reader'}");
+}
+
 static void reply_queue(struct world *w)
 {
     AMQP_CALL(&w->amqp, QUEUE_DECLARE, .queue = TEXT("reply"), .exclusive = true);
@@ -601,6 +617,7 @@ const struct operation operations[] = {
     REPEATED(queue_retry), REPEATED(queue_dead_letter), REPEATED(queue_transaction), REPEATED(native_queue),
     REPEATED(sqs_fifo), REPEATED(direct_reply), REPEATED(queue_describe), REPEATED(queue_browse),
     REPEATED(queue_purge), REPEATED(queue_alter), REPEATED(queue_create), REPEATED(queue_attach),
+    REPEATED(queue_replay), REPEATED(queue_prioritize),
     REPEATED(queue_count), REPEATED(reply_queue), REPEATED(queue_bind), REPEATED(exchange_create),
 
     REPEATED(nats_publish), REPEATED(stream_publish), REPEATED(stream_filter), REPEATED(stream_describe),

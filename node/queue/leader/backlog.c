@@ -217,6 +217,8 @@ int64_t backlog_skip_other_levels(struct served_queue *q, unsigned level, int64_
     /* The index lacks the priorities of aborted records. */
     struct side_index *index =
         q->state->levels > 1 && !q->settings.reads_uncommitted ? served_queue_index(q) : NULL;
+    if (index != NULL) /* The cursors of the other levels will follow. */
+        side_index_demand(index, offset);
     if (index == NULL || offset >= side_index_end(index))
         return offset;
     uint64_t priorities =

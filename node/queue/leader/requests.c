@@ -264,6 +264,8 @@ static struct output *seek(struct served_queue *q, const struct leader_request *
     if (r->unsubscribes && !r->evicts)
         served_queue_set_flag(q, QUEUE_UNSUBSCRIBED, false);
     served_queue_reset_position(q);
+    if (served_queue_index(q) == NULL)
+        served_queue_choose_index(q);
     leader_wake_in(q->leader, 0);
     return o;
 }

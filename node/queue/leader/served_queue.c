@@ -98,7 +98,8 @@ void served_queue_reset_position(struct served_queue *q)
     limits_recount(q);
 }
 
-/* The side index reads the whole backlog on every replica, including the records that a filter excludes. */
+/* The side index reads the whole backlog on every replica, including the records that a filter excludes.
+ * Until the queue meets a delayed record, only its statistics would gain from that. */
 static bool needs_index(const struct served_queue *q)
 {
     const struct queue_state *s = q->state;
@@ -106,8 +107,14 @@ static bool needs_index(const struct served_queue *q)
         return true;
     if (served_queue_has(q, RULE_IGNORES_DELAYS))
         return false;
-    return !q->settings.counts_backlog ||
-           limits_counted_backlog(q) + s->open.messages_in[MESSAGE_READY] > limits_counted_ready(q);
+    if (q->settings.counts_backlog)
+        return limits_counted_backlog(q) + s->open.messages_in[MESSAGE_READY] > limits_counted_ready(q);
+    return served_queue_index(q) != NULL || side_index_scan_is_short(q->leader->log, queue_state_backlog_offset(s));
+}
+
+void served_queue_choose_index(struct served_queue *q)
+{
+    served_queue_set_flag(q, QUEUE_UNINDEXED, !needs_index(q));
 }
 
 struct served_queue *served_queue_create(struct leader *l, const struct queue_meta *meta, uint32_t partitions)
@@ -153,7 +160,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     leases_limit_waits(q);
     apply_settings(q, meta);
     if (is_new)
-        served_queue_set_flag(q, QUEUE_UNINDEXED, !needs_index(q));
+        served_queue_choose_index(q);
     replay_start(q, meta);
     holders_inherit_trip(q);
     removals_inherit(q);

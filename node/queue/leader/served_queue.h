@@ -227,6 +227,8 @@ struct range served_queue_new_range(const struct served_queue *q, int64_t offset
                                     const struct message_facts *facts);
 /* Returns the side index, or NULL if it does not reach back to the queue's backlog yet. */
 struct side_index *served_queue_index(const struct served_queue *q);
+/* Decides whether the replicas index the backlog at which the queue has just been positioned. */
+void served_queue_choose_index(struct served_queue *q);
 
 void served_queue_set_flag(struct served_queue *q, enum queue_flag flag, bool value);
 /* Adds to TOTAL_LEASED or TOTAL_UNSENT. */

@@ -160,7 +160,7 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
         .in_flight = s->open.messages_in[MESSAGE_LEASED],
         .delayed = delayed_backlog + s->open.messages_in[MESSAGE_DELAYED],
         .moving = s->open.messages_in[MESSAGE_MOVING],
-        .is_estimate = backlog.is_estimate || omits_removals,
+        .is_estimate = backlog.is_estimate || omits_removals || timer_count_is_partial(q),
         .oldest_age_ms = age_ms,
         .consumers = q->holders->consumers,
         .published = queue_state_arrivals(s) + backlog.messages,

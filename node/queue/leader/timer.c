@@ -197,6 +197,8 @@ void timer_advance(struct served_queue *q)
         return;
     struct side_index *index = served_queue_index(q);
     int64_t index_end = index != NULL ? side_index_end(index) : -1;
+    if (index != NULL)
+        side_index_demand(index, max_i64(q->timer.indexed_end, max_i64(q->timer.older.end, q->timer.newer.end)));
     struct due_position unindexed = update_unindexed(q, index_end);
     if (index_end < q->timer.indexed_end) {
         q->is_waiting = true;
@@ -234,6 +236,17 @@ void timer_advance(struct served_queue *q)
         move_to(q, at, (uint64_t)count);
 }
 
+bool timer_count_is_partial(const struct served_queue *q)
+{
+    const struct queue_log *log = q->leader->log;
+    if (log->is_private || q->settings.counts_backlog || q->settings.ordered_by_key ||
+        served_queue_has(q, RULE_IGNORES_DELAYS) || served_queue_backlog(q) == 0)
+        return false;
+    struct side_index *index = served_queue_index(q);
+    return (q->state->flags & QUEUE_UNINDEXED) != 0 ||
+           !side_index_scan_is_short(log, index != NULL ? side_index_end(index) : queue_state_backlog_offset(q->state));
+}
+
 uint64_t timer_count_delayed(struct served_queue *q)
 {
     const struct queue_state *s = q->state;
@@ -249,8 +262,10 @@ uint64_t timer_count_delayed(struct served_queue *q)
         q->is_waiting = true;
         return s->deferred < backlog ? s->deferred : backlog;
     }
-    if (side_index_end(index) < l->log->ops->stable_offset(l->log))
+    if (side_index_end(index) < l->log->ops->stable_offset(l->log) && !timer_count_is_partial(q)) {
+        side_index_demand(index, l->log->ops->stable_offset(l->log));
         q->is_waiting = true;
+    }
     /* A relocation can leave thousands of skipped records, of which few are due. */
     uint64_t skipped = s->skipped.messages_in[MESSAGE_DELAYED];
     for (const struct range *r = range_set_first(&s->skipped, RANGES_BY_TIME);

@@ -25,7 +25,9 @@ void timer_advance(struct served_queue *q);
 /* Returns true if records were deferred since timer_advance, and it need not wait for the index to see them.
  */
 bool timer_has_work(const struct served_queue *q);
-/* Counts the records that are not taken up and not due. Sets `is_waiting` if the count may be too low. */
+/* Returns true if an exact count of the delayed records would have to wait for a long scan. */
+bool timer_count_is_partial(const struct served_queue *q);
+/* Counts the records that are not taken up and not due. Sets `is_waiting` if a better count follows soon. */
 uint64_t timer_count_delayed(struct served_queue *q);
 
 #endif

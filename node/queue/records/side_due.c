@@ -23,6 +23,7 @@ static int loading(struct side_index *index)
 static bool is_incomplete(struct side_index *index)
 {
     index->is_queried = true;
+    side_index_demand(index, index->end_offset);
     return index->open->end_offset < index->end_offset;
 }
 

@@ -8,7 +8,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { WRITE_RETRY_S = 5 };
+enum { WRITE_RETRY_S = 5, SHORT_SCAN_RECORDS = 2048 };
 /* A checkpoint follows 256 KiB of backlog after a delay, in which most records are consumed, and 8 MiB
  * immediately. */
 enum { CHECKPOINT_MARKS = 4, CHECKPOINT_DELAY_MS = 1000, CHECKPOINT_URGENT_MARKS = 128 };
@@ -131,7 +131,7 @@ static void lower_start(struct side_index *index, int64_t offset)
     side_due_invalidate(index);
     if (index->active > 0 && index->runs[0]->first_offset <= offset)
         return;
-    index->end_offset = offset;
+    index->end_offset = index->demanded_end = offset;
     rewind_to(index, 0, offset);
 }
 
@@ -483,6 +483,24 @@ static void on_files_loaded(struct side_index *index, struct side_job *job)
 
 /* ---- the interface ---- */
 
+bool side_index_scan_is_short(const struct queue_log *log, int64_t offset)
+{
+    const int64_t end = log->ops->stable_offset(log);
+    return offset >= end || (uint64_t)queue_log_distance(log, offset, end) <= env_limit(log->env, SCALED_LIMIT_SIDE_RUN, SHORT_SCAN_RECORDS, 4);
+}
+
+void side_index_demand(struct side_index *index, int64_t end)
+{
+    if (index->demanded_end < end)
+        index->demanded_end = end;
+}
+
+static bool is_urgent(const struct side_index *index)
+{
+    const int64_t offset = index->open->end_offset;
+    return offset < index->demanded_end || (index->is_queried && side_index_scan_is_short(index->log, offset));
+}
+
 /* Follows the log's start, reads what the applied batches did not provide, and updates the files. */
 static void on_task(struct env_task *task)
 {
@@ -493,7 +511,7 @@ static void on_task(struct env_task *task)
         raise_start(index, log->ops->start_offset(log));
     if (!index->is_loading_files && !index->scan.is_running &&
         index->open->end_offset < log->ops->stable_offset(log))
-        log_scan_step(&index->scan, index->open->end_offset, !index->is_queried);
+        log_scan_step(&index->scan, index->open->end_offset, !is_urgent(index));
     update_files(index);
     if (index->open->end_offset > end_before)
         index->progress(index->data);

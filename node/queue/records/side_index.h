@@ -27,6 +27,10 @@ void side_index_set_start(struct side_index *index, int64_t offset);
 /* Returns the offset below which all records are indexed. If that is below the stable offset, `progress`
  * follows. */
 int64_t side_index_end(struct side_index *index);
+/* Reports that a client waits for the records below `end`, so that their reads are not background I/O. */
+void side_index_demand(struct side_index *index, int64_t end);
+/* Returns true if so few stable records follow `offset` that a request may wait until they are indexed. */
+bool side_index_scan_is_short(const struct queue_log *log, int64_t offset);
 
 /* ---- delayed records ---- */
 

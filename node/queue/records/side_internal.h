@@ -73,13 +73,14 @@ struct side_index {
     } checkpoint;
 
     struct log_scan scan;
+    int64_t demanded_end;
     struct side_job *job;
     struct bytes obsolete; /* The first offsets of the files that the next job removes. */
     struct env_task task;
     struct env_timer write_retry;
     bool is_loading_files;
     bool write_failed;
-    bool is_queried; /* A leader uses the index, so its reads are not background I/O. */
+    bool is_queried; /* A leader uses the index, so a short scan is not background I/O. */
     bool is_awaited; /* `progress` is due. */
 
     /* ---- side_due.c ---- */

@@ -26,7 +26,7 @@ enum queue_flag {
     QUEUE_HAS_MARKERS = 32,  /* The private log has had a transaction, so offsets do not count messages. */
     QUEUE_UNSUBSCRIBED = 64, /* A client has given up this partition, and no consumer has come since. */
     QUEUE_REDECLARED = 128,  /* `auto-delete` waits for the consumer of a client that has just declared it. */
-    /* The queue needs no side index: it ignores delays, or counts its backlog and has met none. */
+    /* The queue needs no side index: it ignores delays, or has met none in a long or counted backlog. */
     QUEUE_UNINDEXED = 256,
     QUEUE_FLAGS_ALL = 511,
 };

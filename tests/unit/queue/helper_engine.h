@@ -88,7 +88,7 @@ struct rig {
     Flotilla__QueueMoved moved;   /* The last of these frames. */
     unsigned available, leases_lost, breaker_trips, deletions;
     uint64_t reported[QUEUE_RULES]; /* The removed messages that the leaders have reported. */
-    unsigned log_reads;
+    unsigned log_reads, background_reads;
     int detached_error;
     char text[4096];
 };

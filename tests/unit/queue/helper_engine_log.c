@@ -289,6 +289,7 @@ static void op_read(struct queue_log *log, struct queue_read *read, int64_t offs
                     bool is_background)
 {
     container_of(log, struct rig_replica, log)->rig->log_reads += !is_background;
+    rig_of(log)->background_reads += is_background;
     int64_t end = (read->is_uncommitted ? log->ops->high_watermark : log->ops->stable_offset)(log);
     assert_true(offset < end);
     struct rig_read *job = read->private_ = memory_alloc(sizeof(*job));

@@ -208,6 +208,63 @@ static void test_dead_letter_on_failed_drops_expired_and_excess_messages(void **
     rig_stop(r);
 }
 
+enum { LONG_BACKLOG = 10000, FEW_READS = 8 };
+
+/* The second message is the given one, and the last one has a long delay. */
+static struct rig *start_with_long_backlog(struct rig_message second)
+{
+    struct rig *r = rig_start(NULL);
+    rig_stage(r, MESSAGE(0));
+    rig_publish(r, 1, second);
+    for (unsigned i = 0; i < LONG_BACKLOG / 100; i++) {
+        rig_publish(r, 100, MESSAGE(.color = "red", .body_size = 500));
+        rig_await(r);
+    }
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 1000000));
+    rig_await(r);
+    return r;
+}
+
+static void test_start_or_seek_before_a_long_backlog_does_not_read_it(void **state)
+{
+    (void)state;
+    for (int seeks = 0; seeks < 2; seeks++) {
+        struct rig *r = start_with_long_backlog(MESSAGE(0));
+        rig_define(r, 1, seeks ? "topic=t" : "topic=t;start=earliest");
+        rig_run(r, 100);
+        if (seeks)
+            assert_int_equal(seek(r, 0)->error, 0);
+        rig_consume(r, 1, 2);
+        assert_received_after(r, 1000, 1, "0-1");
+        assert_in_range(r->log_reads + r->background_reads, 1, FEW_READS);
+        assert_true(rig_describe(r)->is_estimate);
+        rig_credit(r, 1, LONG_BACKLOG - 100);
+        rig_run(r, 1000);
+        assert_false(rig_describe(r)->is_estimate);
+        assert_int_equal(rig_describe(r)->delayed, 1);
+        rig_stop(r);
+    }
+}
+
+static void test_delayed_record_starts_the_index_in_the_background(void **state)
+{
+    (void)state;
+    for (int selects = 0; selects < 2; selects++) {
+        struct rig *r = start_with_long_backlog(MESSAGE(.color = "red", .due_in_ms = 5000));
+        rig_define(r, 1, "topic=t;start=earliest");
+        rig_attach(r, 1, ATTACH(.selector = selects ? "color = 'red'" : ""));
+        rig_credit(r, 1, 2);
+        assert_received_after(r, 1000, 1, selects ? "2-3" : "0 2");
+        assert_in_range(r->log_reads, 1, FEW_READS);
+        assert_false(rig_describe(r)->is_estimate);
+        assert_int_equal(rig_describe(r)->delayed, 2);
+        rig_run(r, 5000);
+        rig_credit(r, 1, 1);
+        assert_received(r, 1, "1");
+        rig_stop(r);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -220,6 +277,8 @@ int main(void)
         cmocka_unit_test(test_deliveries_are_counted_and_survive_an_election),
         cmocka_unit_test(test_max_in_flight_limits_all_holders_across_an_election),
         cmocka_unit_test(test_dead_letter_on_failed_drops_expired_and_excess_messages),
+        cmocka_unit_test(test_start_or_seek_before_a_long_backlog_does_not_read_it),
+        cmocka_unit_test(test_delayed_record_starts_the_index_in_the_background),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -432,6 +432,8 @@ static void offer_due(struct served_queue *q, struct search *s)
     if (s->due.due_ms > now_ms)
         s->due = (struct due_position){now_ms, 0};
     s->full = NULL;
+    if (index != NULL)
+        side_index_demand(index, s->indexed_end);
     if (index == NULL || side_index_end(index) < s->indexed_end) {
         s->must_return = s->indexed_end > 0; /* The index wakes the leader. */
         return;
@@ -532,6 +534,9 @@ static enum verdict await_due(struct served_queue *q, const struct cached_record
 {
     struct side_index *index = served_queue_index(q);
     leader_wake_at(q->leader, record->facts.due_ms);
+    served_queue_set_flag(q, QUEUE_UNINDEXED, false);
+    if (index != NULL)
+        side_index_demand(index, record->run.first_offset + 1);
     if (index != NULL && record->run.first_offset < side_index_end(index))
         return PASSED;
     q->is_waiting = true;
