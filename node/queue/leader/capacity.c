@@ -49,9 +49,14 @@ uint64_t open_messages_limit(const struct env *env)
     return env_limit(env, SCALED_LIMIT_OPEN_MESSAGES, MESSAGES_PER_RANGE * ranges, 32);
 }
 
-static uint64_t assured_messages(const struct env *env)
+uint64_t assured_messages(const struct env *env)
 {
     return min_u64(ASSURED_MESSAGES, max_u64(open_messages_limit(env) / 2, 32));
+}
+
+bool served_queue_pool_is_half_full(const struct served_queue *q)
+{
+    return free_ranges(q, 2) == 0;
 }
 
 /* The search for a free key opens the blocked messages on its way, so any backlog with few keys would fill
@@ -60,7 +65,7 @@ static uint64_t blocked_usage(const struct served_queue *q)
 {
     const struct env *env = q->leader->log->env;
     const uint64_t ready = q->settings.ordered_by_key ? q->state->open.messages_in[MESSAGE_READY] : 0;
-    return ready >= ASSURED_MESSAGES && free_ranges(q, 2) == 0 ? limit_value(env, LIMIT_BLOCKED_MESSAGES)
+    return ready >= ASSURED_MESSAGES && served_queue_pool_is_half_full(q) ? limit_value(env, LIMIT_BLOCKED_MESSAGES)
                                                                : ready;
 }
 
@@ -121,6 +126,6 @@ void served_queue_report_usage(struct served_queue *q)
     report(q, LIMIT_PARTITION_RANGES, usage_of(q).log);
     report(q, LIMIT_BLOCKED_MESSAGES, blocked_usage(q));
     report(q, LIMIT_SKIPPED_RANGES, q->state->skipped.count);
-    if (is_full || free_ranges(q, 2) == 0) /* Other logs free their ranges without an event here. */
+    if (is_full || served_queue_pool_is_half_full(q)) /* Other logs free their ranges without an event here. */
         leader_wake_in(q->leader, NS_PER_S);
 }

@@ -244,6 +244,9 @@ uint64_t served_queue_capacity(const struct served_queue *q);
 bool served_queue_is_at_blocked_limit(const struct served_queue *q);
 /* Returns a number of open messages that no queue exceeds. */
 uint64_t open_messages_limit(const struct env *env);
+/* Returns the number of messages that a queue may open, however full the pools of ranges are. */
+uint64_t assured_messages(const struct env *env);
+bool served_queue_pool_is_half_full(const struct served_queue *q);
 uint64_t skipped_ranges_limit(const struct served_queue *q);
 /* Returns true if the log's queues should add no state that they can do without. */
 bool served_queue_table_is_full(const struct served_queue *q);

@@ -778,6 +778,38 @@ static void test_acknowledgement_of_any_delivery_spares_a_prepared_lease(void **
     rig_stop(r);
 }
 
+static void test_selector_in_a_full_pool_keeps_capacity_for_its_matches(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    r->ranges += limit_configure(r->env, LIMIT_OPEN_RANGES, 100000); /* Other logs have them. */
+    publish_blue(r, 2, 0);
+    rig_publish(r, 3, MESSAGE(.color = "red"));
+    consume(r, 1, RED, 0, 10);
+    assert_received_after(r, 200, 1, "2000-2002");
+    r->ranges -= 100000;
+    rig_stop(r);
+}
+
+static void test_selector_whose_capacity_unwanted_messages_hold_gets_an_error(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    publish_blue(r, 2, 0);
+    rig_publish(r, 1, MESSAGE(.color = "red"));
+    consume(r, 1, RED, 0, 10);
+    consume(r, 2, "color = 'green'", 0, 1);
+    assert_received_after(r, 200, 1, "2000");
+    rig_settle(r, 1, OUTCOME_DONE, 2000, 1, 1);
+    r->ranges += limit_configure(r->env, LIMIT_OPEN_RANGES, 100000);
+    rig_publish(r, 1, MESSAGE(.color = "red"));
+    assert_received_after(r, 61000, 1, "");
+    assert_int_equal(r->detached_error, ERR_QUEUE_STATE_FULL);
+    assert_int_equal(rig_describe(r)->consumers, 1);
+    r->ranges -= 100000;
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -808,6 +840,8 @@ int main(void)
         cmocka_unit_test(test_failover_has_one_active_consumer_also_after_an_election),
         cmocka_unit_test(test_random_histories_agree_with_the_model),
         cmocka_unit_test(test_acknowledgement_of_any_delivery_spares_a_prepared_lease),
+        cmocka_unit_test(test_selector_in_a_full_pool_keeps_capacity_for_its_matches),
+        cmocka_unit_test(test_selector_whose_capacity_unwanted_messages_hold_gets_an_error),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -38,6 +38,7 @@ struct lane {
      * and leave a skipped range for each later message. */
     int64_t open_end;
     int64_t awaited_end; /* A match before this offset has had to wait for the cursor. */
+    bool lacks_capacity; /* It has stopped at a match that the queue could not open. */
     struct offset_set offered;
     /* Ranges of one message, with its key hash. The first of a key is leased to the holder that it waits for.
      * It is ready if it waits for a lease or a back-off to end, as are the later ones. */
@@ -477,12 +478,14 @@ static bool accepts(const struct quest *u, const struct holder *target)
            (target != NULL && u->may_redirect && target->search == u->s && holder_is_eligible(u->q, target));
 }
 
-/* Order by key can lease only the open messages. */
+/* Order by key can lease only the open messages. Other queues leave capacity for the matches. */
 static uint64_t unwanted_limit(const struct served_queue *q)
 {
     const struct env *env = q->leader->log->env;
-    return min_u64(open_messages_limit(env) / 4, limit_value(env, LIMIT_BLOCKED_MESSAGES)) /
-           (q->settings.ordered_by_key ? 1 : 8);
+    const uint64_t limit = min_u64(open_messages_limit(env) / 4, limit_value(env, LIMIT_BLOCKED_MESSAGES));
+    if (q->settings.ordered_by_key)
+        return limit;
+    return served_queue_pool_is_half_full(q) ? min_u64(limit / 8, assured_messages(env) / 2) : limit / 8;
 }
 
 static void open_passed(struct served_queue *q, struct lane *lane, unsigned level)
@@ -518,6 +521,7 @@ static enum verdict claim(struct quest *u, int64_t offset, const struct range *o
                     q->state->open.messages <= open_messages_limit(q->leader->log->env);
     if (open == NULL && !unblocks && !backlog_may_open(q, u->level, offset)) {
         lane->open_end = max_i64(lane->open_end, offset);
+        lane->lacks_capacity = served_queue_capacity(q) == 0;
         lane->awaited_end = backlog_may_skip(q) ? lane->awaited_end : max_i64(lane->awaited_end, offset);
         return STOPPED;
     }
@@ -645,6 +649,7 @@ static enum verdict find_in_lane(struct quest *u)
         if (verdict == PASSED)
             verdict = find_in_backlog(u, lane);
     } while (verdict != FOUND && !q->is_waiting && lane->open_end != open_end);
+    lane->lacks_capacity &= verdict == STOPPED;
     return verdict;
 }
 
@@ -763,9 +768,13 @@ static int64_t awaited_cursor(const struct served_queue *q, const struct search 
     bool is_at_limit = (state->open.messages_in[MESSAGE_READY] >= unwanted_limit(q) ||
                         served_queue_is_at_blocked_limit(q)) &&
                        (q->settings.ordered_by_key || !backlog_may_skip(q));
-    for (unsigned level = 0; is_at_limit && level < state->levels; level++)
-        if (s->lanes[level] != NULL && s->lanes[level]->awaited_end > state->next[level])
+    /* With fewer ready messages, the end of the leases and delays frees capacity. */
+    bool is_full = state->open.messages_in[MESSAGE_READY] >= assured_messages(q->leader->log->env) && served_queue_capacity(q) == 0;
+    for (unsigned level = 0; (is_at_limit || is_full) && level < state->levels; level++) {
+        const struct lane *lane = s->lanes[level];
+        if (lane != NULL && ((is_at_limit && lane->awaited_end > state->next[level]) || (is_full && lane->lacks_capacity)))
             return state->next[level];
+    }
     return -1;
 }
 
