@@ -128,6 +128,8 @@ static const struct limit_spec table[LIMIT_IDS] = {
           32768, 0, 0, "consume, redrive or purge the oldest messages"),
     FIXED(PARKED_MESSAGES, "parked_messages", "messages that wait for their key's consumer",
           "partition of a queue", WAITS, 32768, 1, 32, "speed up or cancel the slowest consumer"),
+    FIXED(QUEUE_WORKING_SET, "queue_working_set", "bytes of batches in use that a full queue cache keeps",
+          "core", DEGRADES, 256 * MIB, 0, 0, "raise memory-bytes, or publish smaller batches"),
 
     /* Consumer groups. */
     CONFIGURED(GROUPS, "groups", "consumer groups", "coordinator", REJECTS, "`max-groups`", 1, 2,

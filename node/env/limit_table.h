@@ -72,6 +72,7 @@ enum limit_id {
     LIMIT_BLOCKED_MESSAGES,
     LIMIT_SKIPPED_RANGES,
     LIMIT_PARKED_MESSAGES,
+    LIMIT_QUEUE_WORKING_SET,
 
     /* Consumer groups. */
     LIMIT_GROUPS, /* The first that coordinator/space.c watches. */

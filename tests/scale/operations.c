@@ -397,7 +397,8 @@ static void queue_replay(struct world *w)
 static void queue_prioritize(struct world *w)
 {
     topic_produce(w);
-    world_call(w, "putQueue", "{'queue': 'reader', 'settings': {'topic': 't', 'start': 'earliest', 'priorities': '2'}}");
+    world_call(w, "putQueue",
+               "{'queue': 'reader', 'settings': {'topic': 't', 'start': 'earliest', 'priorities': '2'}}");
     AMQP_SEND(&w->amqp, BASIC_ACK, .delivery_tag = consume_one(w, "reader"));
     world_call(w, "deleteQueue", "{'queue': 'reader'}");
 }

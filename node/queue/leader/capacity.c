@@ -65,8 +65,9 @@ static uint64_t blocked_usage(const struct served_queue *q)
 {
     const struct env *env = q->leader->log->env;
     const uint64_t ready = q->settings.ordered_by_key ? q->state->open.messages_in[MESSAGE_READY] : 0;
-    return ready >= ASSURED_MESSAGES && served_queue_pool_is_half_full(q) ? limit_value(env, LIMIT_BLOCKED_MESSAGES)
-                                                               : ready;
+    return ready >= ASSURED_MESSAGES && served_queue_pool_is_half_full(q)
+               ? limit_value(env, LIMIT_BLOCKED_MESSAGES)
+               : ready;
 }
 
 bool served_queue_is_at_blocked_limit(const struct served_queue *q)
@@ -126,6 +127,7 @@ void served_queue_report_usage(struct served_queue *q)
     report(q, LIMIT_PARTITION_RANGES, usage_of(q).log);
     report(q, LIMIT_BLOCKED_MESSAGES, blocked_usage(q));
     report(q, LIMIT_SKIPPED_RANGES, q->state->skipped.count);
-    if (is_full || served_queue_pool_is_half_full(q)) /* Other logs free their ranges without an event here. */
+    if (is_full ||
+        served_queue_pool_is_half_full(q)) /* Other logs free their ranges without an event here. */
         leader_wake_in(q->leader, NS_PER_S);
 }

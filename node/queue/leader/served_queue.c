@@ -109,7 +109,8 @@ static bool needs_index(const struct served_queue *q)
         return false;
     if (q->settings.counts_backlog)
         return limits_counted_backlog(q) + s->open.messages_in[MESSAGE_READY] > limits_counted_ready(q);
-    return served_queue_index(q) != NULL || side_index_scan_is_short(q->leader->log, queue_state_backlog_offset(s));
+    return served_queue_index(q) != NULL ||
+           side_index_scan_is_short(q->leader->log, queue_state_backlog_offset(s));
 }
 
 void served_queue_choose_index(struct served_queue *q)

@@ -198,7 +198,8 @@ void timer_advance(struct served_queue *q)
     struct side_index *index = served_queue_index(q);
     int64_t index_end = index != NULL ? side_index_end(index) : -1;
     if (index != NULL)
-        side_index_demand(index, max_i64(q->timer.indexed_end, max_i64(q->timer.older.end, q->timer.newer.end)));
+        side_index_demand(index,
+                          max_i64(q->timer.indexed_end, max_i64(q->timer.older.end, q->timer.newer.end)));
     struct due_position unindexed = update_unindexed(q, index_end);
     if (index_end < q->timer.indexed_end) {
         q->is_waiting = true;
@@ -244,7 +245,8 @@ bool timer_count_is_partial(const struct served_queue *q)
         return false;
     struct side_index *index = served_queue_index(q);
     return (q->state->flags & QUEUE_UNINDEXED) != 0 ||
-           !side_index_scan_is_short(log, index != NULL ? side_index_end(index) : queue_state_backlog_offset(q->state));
+           !side_index_scan_is_short(log, index != NULL ? side_index_end(index)
+                                                        : queue_state_backlog_offset(q->state));
 }
 
 uint64_t timer_count_delayed(struct served_queue *q)

@@ -10,12 +10,13 @@
  * the budget evicts while they are in use (decision 187).
  *
  * A caller starts again after each miss, and may need the same records each time. If they exceed the budget,
- * each read would evict another one forever. A batch that is read repeatedly for the same offset is therefore
- * *pinned*: the budget does not evict it until it has been unused for a while. */
+ * each read would evict another one forever. Eviction therefore skips the *working set*, up to
+ * LIMIT_QUEUE_WORKING_SET: the batches that were read in such a cycle and are still in use. */
 #include "node/queue/records/record_cache.h"
 
 #include "node/base/assert.h"
 #include "node/base/buf_take.h"
+#include "node/env/limit_usage.h"
 #include "node/env/limits.h"
 #include "node/env/work/decode_pool.h"
 #include "node/queue/log/batch_walk.h"
@@ -41,8 +42,8 @@ enum {
     RETRY_MS = 100,
     SAMPLES = 4,
     SAMPLE_AGE_BITS = 4, /* The samples last for 16, 256, 4,096 and 65,536 reads. */
-    PIN_REPEATS = 3,
-    UNPIN_MS = 500,
+    CYCLE_REPEATS = 3,
+    WORKING_SET_MS = 1000,
     KEPT_HEADERS_MAX = 256,    /* A larger array of decoded headers is freed after its use. */
     BATCH_OVERHEAD_BYTES = 96, /* The tree node and the heap's own headers. */
 };
@@ -50,7 +51,7 @@ enum {
 struct record_budget {
     size_t limit_bytes;
     size_t used_bytes;
-    struct list batches; /* Least recently used first. A batch is absent while it is decompressed. */
+    struct list batches;   /* Least recently used first. A batch is absent while it is decompressed. */
     struct list locations; /* Oldest first. */
     size_t location_bytes; /* A part of `used_bytes`. */
 };
@@ -70,7 +71,7 @@ struct prefetch {
 
 struct cached_batch {
     struct batch_view view; /* Its bytes are compressed until `codec` is BATCH_NONE. */
-    struct list node;       /* Link in record_budget.batches or record_cache.pinned. */
+    struct list node;       /* Link in record_budget.batches. */
     struct record_cache *cache;
     struct decompression *decompression;
     size_t charged_bytes;
@@ -78,8 +79,8 @@ struct cached_batch {
     enum batch_codec codec;
     bool is_corrupt;
     bool was_compressed;
-    bool is_pinned;
-    bool was_used; /* Since the last `unpin`. */
+    bool is_in_cycle;
+    uint64_t used_ns;
 };
 
 struct decompression {
@@ -93,8 +94,8 @@ struct decompression {
 
 struct stream {
     struct queue_read read;
-    int64_t offset; /* The start of the pending read, or else the end of the last one. */
-    size_t size;    /* The size of that read; 0 if there was none. */
+    int64_t offset;         /* The start of the pending read, or else the end of the last one. */
+    size_t size;            /* The size of that read; 0 if there was none. */
     unsigned continuations; /* The number of reads in a row that began where the one before ended. */
     bool is_sequential;
     bool is_pending;
@@ -116,7 +117,7 @@ struct record_cache {
     struct record_budget *budget;
     void (*loaded)(void *data);
     void *data;
-    void *batches; /* A tsearch tree, ordered by offset. */
+    void *batches;   /* A tsearch tree, ordered by offset. */
     void *locations; /* Likewise. */
     struct list prefetches;
     size_t prefetch_bytes; /* A decaying maximum of what one random read has added to the cache. */
@@ -127,9 +128,8 @@ struct record_cache {
     struct env_task evict;
     struct env_timer retry;
     struct read_sample samples[SAMPLES];
-    struct list pinned;
-    struct env_timer unpin;
-    bool has_notified; /* Since the last `unpin`. */
+    struct env_timer evict_again;
+    uint64_t notified_ns;
     struct run_reader reader;
     bool is_awaited; /* A call has returned RECORD_LOADING since the last `loaded`. */
     bool awaits_commit;
@@ -309,50 +309,58 @@ static void notify(struct record_cache *cache)
     if (!cache->is_awaited)
         return;
     cache->is_awaited = false;
-    cache->has_notified = true;
+    cache->notified_ns = env_now_ns(cache->log->env);
     cache->loaded(cache->data);
+}
+
+static bool is_in_working_set(const struct cached_batch *batch)
+{
+    const struct record_cache *cache = batch->cache;
+    /* A caller that awaits a slow read will need the batches of its last attempt again. */
+    const uint64_t now_ns = cache->is_awaited ? cache->notified_ns : env_now_ns(cache->log->env);
+    return batch->is_in_cycle && now_ns < batch->used_ns + WORKING_SET_MS * NS_PER_MS;
+}
+
+static void on_evict_again(struct env_timer *timer);
+
+/* The most recently used batch stays. If it exceeds the budget, each record would otherwise load it again. */
+static void enforce_budget(struct record_budget *budget, struct env *env)
+{
+    size_t kept_bytes = 0;
+    for (struct list *node = list_first(&budget->batches);
+         budget->used_bytes > budget->limit_bytes && node != list_last(&budget->batches);) {
+        struct cached_batch *batch = LIST_ITEM(node, struct cached_batch, node);
+        node = node->next;
+        if (is_in_working_set(batch) &&
+            limit_admits(env, LIMIT_QUEUE_WORKING_SET, kept_bytes + batch->charged_bytes)) {
+            kept_bytes += batch->charged_bytes;
+            if (!env_timer_running(&batch->cache->evict_again))
+                env_timer_start(env, &batch->cache->evict_again, WORKING_SET_MS * NS_PER_MS, on_evict_again);
+        } else {
+            locate_records(batch);
+            evict(batch);
+        }
+    }
+    limit_report(env, LIMIT_QUEUE_WORKING_SET, budget, kept_bytes);
+}
+
+static void on_evict_again(struct env_timer *timer)
+{
+    struct record_cache *cache = container_of(timer, struct record_cache, evict_again);
+    enforce_budget(cache->budget, cache->log->env);
 }
 
 static void on_evict(struct env_task *task)
 {
     struct record_cache *cache = container_of(task, struct record_cache, evict);
-    struct record_budget *budget = cache->budget;
     unsigned decompressions = cache->decompressions;
     evict_ending_in(cache, cache->released);
     remove_locations_ending_in(cache, cache->released);
     cache->released.first = cache->released.end;
     run_reader_close(&cache->reader);
-    /* The most recently used batch stays. If it exceeds the budget, each record would otherwise load it
-     * again. */
-    while (budget->used_bytes > budget->limit_bytes &&
-           list_first(&budget->batches) != list_last(&budget->batches)) {
-        struct cached_batch *oldest = LIST_ITEM(list_first(&budget->batches), struct cached_batch, node);
-        locate_records(oldest);
-        evict(oldest);
-    }
+    enforce_budget(cache->budget, cache->log->env);
     if (cache->decompressions < decompressions)
         notify(cache);
-}
-
-static void on_unpin(struct env_timer *timer)
-{
-    struct record_cache *cache = container_of(timer, struct record_cache, unpin);
-    const bool is_blocked = cache->is_awaited && !cache->has_notified; /* The caller could use nothing. */
-    for (struct list *node = cache->pinned.next; !is_blocked && node != &cache->pinned;) {
-        struct cached_batch *batch = LIST_ITEM(node, struct cached_batch, node);
-        node = node->next;
-        batch->is_pinned = batch->was_used;
-        batch->was_used = false;
-        if (!batch->is_pinned) {
-            list_remove(&batch->node);
-            list_push(&cache->budget->batches, &batch->node);
-            env_defer(cache->log->env, &cache->evict, on_evict);
-        }
-    }
-    cache->has_notified = false;
-    cache->current = NULL; /* Its next use must be noticed. */
-    if (!list_empty(&cache->pinned))
-        env_timer_start(cache->log->env, timer, UNPIN_MS * NS_PER_MS, on_unpin);
 }
 
 /* Marks the batch as the most recently used one, and updates its share of the budget. */
@@ -365,10 +373,8 @@ static void touch(struct cached_batch *batch)
     batch->charged_bytes = sizeof *batch + BATCH_OVERHEAD_BYTES + batch->view.parsed_bytes + buffer->capacity;
     budget->used_bytes += batch->charged_bytes;
     list_remove(&batch->node);
-    list_push(batch->is_pinned ? &cache->pinned : &budget->batches, &batch->node);
-    batch->was_used = true;
-    if (batch->is_pinned && !env_timer_running(&cache->unpin))
-        env_timer_start(cache->log->env, &cache->unpin, UNPIN_MS * NS_PER_MS, on_unpin);
+    list_push(&budget->batches, &batch->node);
+    batch->used_ns = env_now_ns(cache->log->env);
     if (budget->used_bytes > budget->limit_bytes)
         env_defer(cache->log->env, &cache->evict, on_evict);
 }
@@ -453,10 +459,10 @@ static bool detect_cycle(struct record_cache *cache, int64_t offset)
     bool is_cycle = false;
     for (unsigned i = 0; i < SAMPLES; i++) {
         struct read_sample *s = &cache->samples[i];
-        if (s->age % (1u << SAMPLE_AGE_BITS * (i + 1)) == 0 || s->repeats == PIN_REPEATS)
+        if (s->age % (1u << SAMPLE_AGE_BITS * (i + 1)) == 0 || s->repeats == CYCLE_REPEATS)
             *s = (struct read_sample){.offset = offset};
         else if (s->offset == offset)
-            is_cycle |= ++s->repeats == PIN_REPEATS;
+            is_cycle |= ++s->repeats == CYCLE_REPEATS;
         s->age++;
     }
     return is_cycle;
@@ -464,7 +470,7 @@ static bool detect_cycle(struct record_cache *cache, int64_t offset)
 
 static void note_read(struct cached_batch *batch, int64_t offset)
 {
-    batch->is_pinned |= detect_cycle(batch->cache, offset);
+    batch->is_in_cycle |= detect_cycle(batch->cache, offset);
     if (batch->decompression == NULL)
         touch(batch);
 }
@@ -713,7 +719,8 @@ static int get_slowly(struct record_cache *cache, int64_t offset, struct cached_
     int status = batch_view_load(&batch->view, offset, record);
     batch->is_corrupt = status == ERR_CORRUPT;
     touch(batch);
-    cache->current = batch->is_corrupt ? NULL : batch;
+    /* A use of `current` does not update `used_ns`. */
+    cache->current = batch->is_corrupt || batch->is_in_cycle ? NULL : batch;
     return status;
 }
 
@@ -797,7 +804,6 @@ struct record_cache *record_cache_create(struct queue_log *log, struct record_bu
     struct record_cache *cache = memory_alloc(sizeof *cache);
     *cache = (struct record_cache){.log = log, .budget = budget, .loaded = loaded, .data = data};
     list_init(&cache->prefetches);
-    list_init(&cache->pinned);
     return cache;
 }
 
@@ -811,7 +817,9 @@ void record_cache_destroy(struct record_cache *cache)
     clear(cache);
     env_task_stop(cache->log->env, &cache->evict);
     env_timer_stop(cache->log->env, &cache->retry);
-    env_timer_stop(cache->log->env, &cache->unpin);
+    if (env_timer_running(&cache->evict_again)) /* The timer of another cache reports what remains. */
+        limit_report(cache->log->env, LIMIT_QUEUE_WORKING_SET, cache->budget, 0);
+    env_timer_stop(cache->log->env, &cache->evict_again);
     run_reader_close(&cache->reader);
     free(cache);
 }

@@ -486,7 +486,8 @@ static void on_files_loaded(struct side_index *index, struct side_job *job)
 bool side_index_scan_is_short(const struct queue_log *log, int64_t offset)
 {
     const int64_t end = log->ops->stable_offset(log);
-    return offset >= end || (uint64_t)queue_log_distance(log, offset, end) <= env_limit(log->env, SCALED_LIMIT_SIDE_RUN, SHORT_SCAN_RECORDS, 4);
+    return offset >= end || (uint64_t)queue_log_distance(log, offset, end) <=
+                                env_limit(log->env, SCALED_LIMIT_SIDE_RUN, SHORT_SCAN_RECORDS, 4);
 }
 
 void side_index_demand(struct side_index *index, int64_t end)
@@ -498,7 +499,8 @@ void side_index_demand(struct side_index *index, int64_t end)
 static bool is_urgent(const struct side_index *index)
 {
     const int64_t offset = index->open->end_offset;
-    return offset < index->demanded_end || (index->is_queried && side_index_scan_is_short(index->log, offset));
+    return offset < index->demanded_end ||
+           (index->is_queried && side_index_scan_is_short(index->log, offset));
 }
 
 /* Follows the log's start, reads what the applied batches did not provide, and updates the files. */

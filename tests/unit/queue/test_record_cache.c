@@ -1,4 +1,5 @@
 /* Tests the record cache over a log in an array. */
+#include "node/env/limit_usage.h"
 #include "node/env/work/decode_pool.h"
 #include "node/queue/records/record_cache.h"
 #include "tests/unit/queue/helper_array_log.h"
@@ -279,6 +280,24 @@ static void test_get_highly_compressed_batches_take_turns_in_decode_pool(void **
     stop(&f);
 }
 
+static void test_working_set_beyond_its_limit_is_evicted_and_reported(void **state)
+{
+    (void)state;
+    enum { BATCHES = 10, BODY_BYTES = 10000, LIMIT_BYTES = 4 * BODY_BYTES };
+    struct fixture f;
+    start(&f, 1);
+    limit_override(f.log.log.env, LIMIT_QUEUE_WORKING_SET, LIMIT_BYTES);
+    for (int i = 0; i < 2 * BATCHES; i++)
+        append(&f, 1, BODY_BYTES, BATCH_NONE);
+    for (int i = 0; i < 100 * BATCHES; i++) {
+        assert_int_equal(get(&f, i % BATCHES * 2), 0);
+        array_log_run(&f.log, 1);
+        assert_in_range(record_budget_used_bytes(f.budget), 0, LIMIT_BYTES + 2 * BODY_BYTES);
+    }
+    assert_true(*limit_hits(f.log.log.env, LIMIT_QUEUE_WORKING_SET) > 0);
+    stop(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -293,6 +312,7 @@ int main(void)
         cmocka_unit_test(test_get_deleted_or_malformed_record_returns_error),
         cmocka_unit_test(test_destroy_during_read_and_decompression_reports_nothing),
         cmocka_unit_test(test_get_highly_compressed_batches_take_turns_in_decode_pool),
+        cmocka_unit_test(test_working_set_beyond_its_limit_is_evicted_and_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

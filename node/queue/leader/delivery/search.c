@@ -769,10 +769,12 @@ static int64_t awaited_cursor(const struct served_queue *q, const struct search 
                         served_queue_is_at_blocked_limit(q)) &&
                        (q->settings.ordered_by_key || !backlog_may_skip(q));
     /* With fewer ready messages, the end of the leases and delays frees capacity. */
-    bool is_full = state->open.messages_in[MESSAGE_READY] >= assured_messages(q->leader->log->env) && served_queue_capacity(q) == 0;
+    bool is_full = state->open.messages_in[MESSAGE_READY] >= assured_messages(q->leader->log->env) &&
+                   served_queue_capacity(q) == 0;
     for (unsigned level = 0; (is_at_limit || is_full) && level < state->levels; level++) {
         const struct lane *lane = s->lanes[level];
-        if (lane != NULL && ((is_at_limit && lane->awaited_end > state->next[level]) || (is_full && lane->lacks_capacity)))
+        if (lane != NULL &&
+            ((is_at_limit && lane->awaited_end > state->next[level]) || (is_full && lane->lacks_capacity)))
             return state->next[level];
     }
     return -1;
