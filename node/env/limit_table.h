@@ -200,7 +200,7 @@ enum limit_effect {
 struct limit_spec {
     const char *name;  /* The id in lower case. */
     const char *unit;  /* A plural that follows the value: "queues", "bytes of pending publishes". */
-    const char *scope; /* What has one such table: "cluster", "node", "core", "partition", "connection". */
+    const char *scope; /* The limit applies per "cluster", "node", "core", "partition" and so on. */
     enum limit_effect effect;
     uint64_t value; /* 0 if limit_configure supplies it. */
     /* The range from which the simulator draws. {0, 0} if the simulator must keep the value. */

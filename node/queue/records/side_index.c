@@ -460,9 +460,10 @@ static void keep_usable_runs(struct side_index *index, struct side_job *job)
 
 static void on_files_loaded(struct side_index *index, struct side_job *job)
 {
+    /* The files are not synced, so this is expected after a power loss and does not indicate a bad disk. */
     if (job->unreadable_files > 0)
-        LOG(index->logger, LOG_WARN, "rebuilding part of a side index", "log=%s files=%zu error=%s",
-            index->log->name, job->unreadable_files, error_name(ERR_CORRUPT));
+        LOG(index->logger, LOG_INFO, "discarding incomplete files of a side index", "log=%s files=%zu",
+            index->log->name, job->unreadable_files);
     index->is_loading_files = false;
     schedule(index);
     keep_usable_runs(index, job);
