@@ -233,9 +233,8 @@ static int judge_repetition(const struct dedup *d, const struct facts *c, const 
     if (open == NULL ||
         (open->producer_id == c->header->producer_id && open->producer_epoch == c->header->producer_epoch))
         return FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE;
-    bool is_recent = llabs(c->window.now_ms - original->time_ms) < DEDUP_UNDECIDED_WAIT_MS;
-    return is_recent || batch_is_transactional(c->header) ? ERR_QUEUE_LOADING
-                                                          : FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNDECIDED;
+    return batch_is_transactional(c->header) ? ERR_QUEUE_LOADING
+                                             : FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNDECIDED;
 }
 
 /* Judges the record at `position`, whose search had the result `id`. Returns an AppendVerdict or

@@ -3,8 +3,8 @@
  * and writes the id entries and the chunk entries.
  *
  * A router sends the messages of all its publishers in one sequence of batches, so a batch that waits delays
- * them all. Such a wait lasts for one search, one commit or DEDUP_UNDECIDED_WAIT_MS. Any longer obstacle is a
- * verdict on the single record. */
+ * them all. Such a wait lasts for one search or one Raft commit. Any longer obstacle, such as an open
+ * transaction, is a verdict on the single record. */
 #ifndef QUEUE_DEDUP_DEDUP_H
 #define QUEUE_DEDUP_DEDUP_H
 
@@ -12,8 +12,7 @@
 #include "node/queue/screening.h"
 
 enum {
-    DEDUP_UNDECIDED_WAIT_MS = 250, /* From the append of a transaction's id. Most commits take less. */
-    DEDUP_SWEEP_MS = 10000,        /* The interval at which a log without appends checks for expired ids. */
+    DEDUP_SWEEP_MS = 10000, /* The interval at which a log without appends checks for expired ids. */
     DEDUP_KEY_WINDOW_MS = 10 * 60 * 1000,
 };
 

@@ -115,8 +115,6 @@ static void test_open_transaction_holds_up_only_repetitions_of_its_ids(void **st
     elect_from_snapshot(1);
     assert_publish("c", "stored");
     assert_publish("c", "d");
-    assert_publish("a", "wait");
-    rig_run(r, DEDUP_UNDECIDED_WAIT_MS);
     assert_publish("a cd", "u.d.");
     assert_string_equal(publish_in(0, "a"), "d");
     assert_string_equal(publish_in(0, "b"), "wait");
