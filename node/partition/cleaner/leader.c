@@ -88,8 +88,9 @@ static bool leads_compacted(const struct partition *p)
 /* An erased record can stay on disk after the log start offset has passed it, such as beside a kept entry. */
 static bool leads_with_removals(const struct partition *p)
 {
-    return (partition_has_removals(p) || p->removals.state.erased.runs > 0) &&
-           remote_log_is_empty(&p->tiering.log) && raft_group_is_ready_leader(p->group);
+    return ((partition_has_removals(p) && remote_log_is_empty(&p->tiering.log)) ||
+            p->removals.state.erased.runs > 0) &&
+           raft_group_is_ready_leader(p->group);
 }
 
 static void merge_report(struct cleaner_report *least, struct cleaner_report report)

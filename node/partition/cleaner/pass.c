@@ -29,7 +29,7 @@ static bool may_clean(const struct partition *p, int64_t target_offset)
 static bool compaction_is_due(const struct partition *p)
 {
     int64_t target = p->cleaner.state.target_offset;
-    if (target == 0)
+    if (target == 0 || !remote_log_is_empty(&p->tiering.log)) /* The bucket's copy cannot be rewritten. */
         return false;
     struct log_cleaning progress = log_cleaning(raft_group_log(p->group));
     /* Progress above the target comes from a catch-up. The commands that explain it are still to come. */
@@ -40,8 +40,7 @@ static bool compaction_is_due(const struct partition *p)
 
 bool pass_is_due(const struct partition *p)
 {
-    /* The bucket's copy cannot be rewritten. */
-    return remote_log_is_empty(&p->tiering.log) && (compaction_is_due(p) || reclaim_is_due(p));
+    return compaction_is_due(p) || reclaim_is_due(p);
 }
 
 static struct env *env_of(const struct pass *pass)

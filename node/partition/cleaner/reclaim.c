@@ -52,10 +52,28 @@ bool reclaim_is_wanted(const struct partition *p)
 
 /* ---- a pass ---- */
 
+/* The readable segments of a tiered partition are not rewritten, because the bucket's copy cannot be. Returns
+ * the end of the evicted ones that a kept entry holds on the disk and that may have an erased record, or 0.
+ */
+static int64_t evicted_erasures_end(const struct partition *p)
+{
+    const struct log *log = raft_group_log(p->group);
+    int64_t end = 0;
+    size_t count;
+    struct log_segment_summary *segments = log_summarize(log, &count);
+    for (size_t i = 0; i < count && segments[i].end_offset <= log_start_offset(log) &&
+                       segments[i].base_offset < p->removals.state.erased_end;
+         i++)
+        end = segments[i].end_offset;
+    free(segments);
+    return end;
+}
+
 static int64_t below_offset(const struct partition *p)
 {
-    return min_i64(p->high_watermark, log_rewritable_offset(raft_group_log(p->group),
-                                                            raft_group_durable_snapshot_index(p->group)));
+    int64_t end = remote_log_is_empty(&p->tiering.log) ? p->high_watermark : evicted_erasures_end(p);
+    return min_i64(
+        end, log_rewritable_offset(raft_group_log(p->group), raft_group_durable_snapshot_index(p->group)));
 }
 
 /* The snapshot must have the removals. A backup could otherwise lack both a record and its removal. */

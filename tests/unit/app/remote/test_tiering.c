@@ -96,6 +96,63 @@ static void test_records_within_half_of_local_retention_are_not_uploaded(void **
     assert_int_equal(partition_local_start_offset(leading()), 0);
 }
 
+static void on_range_read(struct log_range_req *req, int status)
+{
+    *(int *)req->data = status;
+}
+
+/* Counts the records of the first data batch on the disk, even below the log start offset. */
+static int32_t first_batch_records(unsigned node)
+{
+    int status = PENDING;
+    struct log_range_req req = {.data = &status};
+    struct log *log = partition_storage(replica(node));
+    assert_int_equal(
+        log_read_range(log, &req, log_first_index(log), log_last_index(log), 1 << 20, on_range_read), 0);
+    WAIT_UNTIL(status != PENDING);
+    assert_int_equal(status, 0);
+    struct batch_header h;
+    for (size_t at = 0; at == 0 || batch_is_control(&h); at += h.size)
+        assert_int_equal(batch_header_decode(req.bytes.data + at, req.bytes.size - at, BATCH_MAX_SIZE, &h),
+                         0);
+    slice_unref(&req.bytes);
+    return h.record_count;
+}
+
+static void hold_all_entries(void *state, struct kept_entries *kept)
+{
+    (void)state;
+    kept->first_index = 1;
+}
+
+/* The follower misses the erasure until the topic is tiered. Its segments then stay like those with a chunk
+ * of ids that the leader, whose segments end elsewhere, has no reason to carry. */
+static void test_follower_reclaims_erased_record_that_a_kept_entry_holds(void **state)
+{
+    (void)state;
+    static struct partition_extension holding;
+    open_with_history("", 10);
+    unsigned late = (leader() + 1) % NODES;
+    run(1000);
+    assert_int_equal(first_batch_records(late), BATCH_RECORDS);
+    crash(late);
+    assert_int_equal(partition_erase(leading(), 1, 2), 0);
+    ALTER(TIERED);
+    write_batches(20);
+    WAIT_UNTIL(!remote_log_is_empty(remote()));
+    start_again(late, false);
+    WAIT_UNTIL(replica(late) != NULL);
+    holding = *replica(late)->extension;
+    holding.add_kept = hold_all_entries;
+    replica(late)->extension = &holding;
+    write_batches(60);
+    settle();
+    run(60000);
+    assert_int_equal(log_first_index(partition_storage(replica(late))), 1);
+    assert_int_equal(first_batch_records(late), BATCH_RECORDS - 1);
+    assert_records_from(BATCH_RECORDS);
+}
+
 static void check_rarely(struct node_config *config)
 {
     config->retention_check_ms = HOUR_MS;
@@ -618,6 +675,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         TEST(test_old_records_leave_the_disks_and_stay_in_the_partition),
         TEST(test_records_within_half_of_local_retention_are_not_uploaded),
+        TEST(test_follower_reclaims_erased_record_that_a_kept_entry_holds),
         TEST(test_appends_drive_eviction_without_the_periodic_check),
         TEST(test_idle_partition_evicts_everything_and_then_rests),
         TEST(test_record_from_the_future_does_not_hold_back_eviction),
