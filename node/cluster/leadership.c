@@ -4,6 +4,7 @@
  * The current leader transfers leadership to that replica once the replica has been connected and in sync for
  * some time. Only a few transfers run concurrently, so a restarted node with thousands of partitions does not
  * cause a burst of elections. */
+#include "node/cluster/leadership.h"
 #include "node/cluster/internal.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
@@ -135,21 +136,39 @@ static bool can_serve(const struct cluster *c, const struct raft_group *group, u
            !consensus_peer_is_loading(c->options.consensus, node_id, raft_group_id(group));
 }
 
-bool leadership_avoids_returned(const struct cluster *c, const struct raft_group *group, uint32_t node_id)
+/* Returns the first other voter that is healthy, is in sync and can serve, or 0. */
+static uint32_t find_successor(const struct cluster *c, const struct raft_group *group)
 {
-    if (can_serve(c, group, node_id)) {
-        return false;
-    }
     unsigned count;
     const uint32_t *voters = raft_group_voters(group, &count);
     for (unsigned i = 0; i < count; i++) {
         if (voters[i] != c->self.id && can_serve(c, group, voters[i]) &&
             raft_group_replica_in_sync(group, voters[i]) && !cluster_node_draining(c, voters[i]) &&
             !cluster_node_disk_is_slow(c, voters[i])) {
-            return true;
+            return voters[i];
         }
     }
-    return false;
+    return 0;
+}
+
+bool leadership_avoids_returned(const struct cluster *c, const struct raft_group *group, uint32_t node_id)
+{
+    return !can_serve(c, group, node_id) && find_successor(c, group) != 0;
+}
+
+void cluster_yield_leadership(struct cluster *c, uint64_t raft_group_id)
+{
+    struct leader_state *led = find_leader_state(c, raft_group_id);
+    if (c->phase == CLUSTER_CLOSING || led == NULL || led->is_moving ||
+        env_now_ns(c->env) < led->not_before_ns || c->leadership.transfer_count >= SLOW_DISK_MOVES_MAX ||
+        c->leadership.transfer_all.is_active) {
+        return;
+    }
+    struct raft_group *group = c->options.replicas->group(c->options.replicas_data, raft_group_id);
+    uint32_t target = group != NULL && raft_group_is_ready_leader(group) ? find_successor(c, group) : 0;
+    if (target != 0 && is_connected_for(c, target, link_up_ns)) {
+        (void)leadership_move(c, group, led, target);
+    }
 }
 
 static bool must_step_down(const struct cluster *c, const struct raft_group *group)

@@ -56,7 +56,7 @@ const struct topic_config *partition_config(const struct partition *p)
     return &p->config;
 }
 
-const struct cluster *partition_cluster(const struct partition *p)
+struct cluster *partition_cluster(const struct partition *p)
 {
     return p->broker->cluster;
 }

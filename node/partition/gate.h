@@ -32,6 +32,6 @@ void partition_ref(struct partition *p);
 void partition_unref(struct partition *p);
 const struct topic_config *partition_config(const struct partition *p);
 struct consensus *partition_consensus(const struct partition *p);
-const struct cluster *partition_cluster(const struct partition *p);
+struct cluster *partition_cluster(const struct partition *p);
 
 #endif

@@ -50,7 +50,7 @@ struct id_index {
     bool is_busy, is_listed, has_listing_failed, leads, may_carry, searched_last, is_rebuilding;
     uint64_t carried_index; /* The entry whose copy was last proposed in this term. */
     uint64_t carry_from;    /* The chunks whose entries are below this index are missing in this term. */
-    bool lacks_entry;       /* The log lacked the entry of a chunk, and the index is still incomplete. */
+    bool has_build_failed;  /* A chunk could not be indexed, and the index is still incomplete. */
     bool has_logged_lack;   /* In this term. */
 };
 
@@ -64,6 +64,8 @@ static void step_soon(struct id_index *x)
 static void on_tick(struct env_timer *timer)
 {
     struct id_index *x = container_of(timer, struct id_index, tick);
+    if (x->leads && x->has_build_failed)
+        x->log->ops->yield_leadership(x->log);
     id_index_update(x, x->leads);
 }
 
@@ -278,6 +280,7 @@ static void on_built(struct id_index *x, int status)
     if (status == 0) {
         add_runs(x, &x->job.chunk_run, sizeof(struct id_run));
     } else {
+        x->has_build_failed = true;
         x->build_from = status == ERR_NOT_FOUND ? x->job.chunk_run.first + 1 : UINT64_MAX;
         tick_later(x);
     }
@@ -290,7 +293,6 @@ static void note_missing_entry(struct id_index *x, const struct id_chunk *c)
         LOG(x->logger, LOG_ERROR, "recent ids are missing; messages with ids are rejected",
             "group=%s from=%" PRId64 " to=%" PRId64, x->log->name, c->first_offset, c->end_offset);
     x->has_logged_lack = x->leads;
-    x->lacks_entry = true;
 }
 
 static void on_read_for_run(void *data, int status, const void *entry, size_t size)
@@ -572,9 +574,9 @@ static void on_step(struct env_task *task)
     if (x->is_busy)
         return;
     unsigned missing = count_missing(x);
-    x->lacks_entry &= missing > 0;
-    x->has_logged_lack &= x->lacks_entry && x->leads;
-    report_rebuilding(x, missing > AWAITED_CHUNKS_MAX || x->lacks_entry);
+    x->has_build_failed &= missing > 0;
+    x->has_logged_lack &= x->has_build_failed && x->leads;
+    report_rebuilding(x, missing > AWAITED_CHUNKS_MAX || x->has_build_failed);
     if (!x->log->ops->ref(x->log))
         tick_later(x);
     else if (!x->is_listed && !x->has_listing_failed)

@@ -5,6 +5,7 @@
 #include "node/queue/log/partition_log.h"
 
 #include "node/base/assert.h"
+#include "node/cluster/leadership.h"
 #include "node/env/sabotage.h"
 #include "node/partition/cleaner/cleaner.h"
 #include "node/partition/extension.h"
@@ -227,6 +228,11 @@ static void op_unref(struct queue_log *log)
 static void op_count_loading(struct queue_log *log, int change)
 {
     consensus_count_loading(partition_consensus(partition_of(log)), log->id, change);
+}
+
+static void op_yield_leadership(struct queue_log *log)
+{
+    cluster_yield_leadership(partition_cluster(partition_of(log)), log->id);
 }
 
 struct entry_read {
@@ -471,6 +477,7 @@ static const struct queue_log_ops ops = {
     .ref = op_ref,
     .unref = op_unref,
     .count_loading = op_count_loading,
+    .yield_leadership = op_yield_leadership,
     .read_entry = op_read_entry,
     .carry_below = op_carry_below,
     .read_index = op_read_index,

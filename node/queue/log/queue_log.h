@@ -146,7 +146,7 @@ struct queue_log_ops {
     int64_t (*paused_ms)(const struct queue_log *log);     /* Returns cluster_paused_ms. May be NULL. */
     int64_t (*age_margin_ms)(const struct queue_log *log); /* See partition_age_margin_ms. May be NULL. */
 
-    /* Only a log with files has these seven. */
+    /* Only a log with files has these eight. */
     /* Works like raft_group_read_index. */
     int (*read_index)(struct queue_log *log, struct read_index_req *req,
                       void (*cb)(struct read_index_req *req, int status));
@@ -154,6 +154,7 @@ struct queue_log_ops {
     bool (*ref)(struct queue_log *log);
     void (*unref)(struct queue_log *log);
     void (*count_loading)(struct queue_log *log, int change); /* Works like consensus_count_loading. */
+    void (*yield_leadership)(struct queue_log *log);          /* Works like cluster_yield_leadership. */
     /* Reads a kept entry. `cb` runs exactly once, possibly inside this call. */
     void (*read_entry)(struct queue_log *log, uint64_t index, queue_entry_cb *cb, void *data);
     uint64_t (*carry_below)(struct queue_log *log); /* Works like partition_carry_below. */

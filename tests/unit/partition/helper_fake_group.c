@@ -1,4 +1,5 @@
 /* Implements the fake Raft group and the fake cluster, data directory and journal functions. */
+#include "node/cluster/leadership.h"
 #include "node/consensus/recovery/full_follower.h"
 #include "tests/unit/partition/helper_partition.h"
 
@@ -458,6 +459,11 @@ const char *cluster_write_rejection(const struct cluster *c)
 {
     (void)c;
     return NULL;
+}
+
+void cluster_yield_leadership(struct cluster *c, uint64_t raft_group_id)
+{
+    (void)c, (void)raft_group_id;
 }
 
 bool cluster_is_active(const struct cluster *c)

@@ -282,9 +282,16 @@ static void test_backup_waits_until_deleted_entries_are_restored(void **state)
     AWAIT(offers_image(replica(f->leader)));
 }
 
-/* Leaves the leader like a replica that has copied a log without the chunks. */
+static void count_loading(unsigned node, int change)
+{
+    consensus_count_loading(partition_consensus(replica(node)), partition_group_id(replica(node)), change);
+}
+
+/* Leaves the leader like a replica that has copied a log without the chunks, and without a successor. */
 static void lose_ids_on_leader(void)
 {
+    count_loading(f->follower, 1);
+    count_loading(f->other_follower, 1);
     store_and_consume();
     delete_chunk_entries(f->leader);
     count_runs(f->leader, true);
@@ -309,13 +316,14 @@ static void test_leader_without_ids_rejects_messages_with_ids_until_they_expire(
     publish_all(false);
 }
 
-static void test_replica_without_ids_gets_them_from_the_next_leader(void **state)
+static void test_leader_without_ids_yields_until_it_has_them_again(void **state)
 {
     (void)state;
     lose_ids_on_leader();
-    elect(f->follower);
-    router_fixture_run(f, 5000);
-    elect(f->leader);
+    count_loading(f->other_follower, -1);
+    AWAIT(partition_leader_term(replica(f->other_follower)) != 0);
+    publish_all(true);
+    AWAIT(partition_leader_term(replica(f->leader)) != 0);
     publish_all(true);
 }
 
@@ -452,7 +460,7 @@ int main(void)
         TEST(test_full_replica_frees_its_segments_but_still_keeps_chunks_from_compaction),
         TEST(test_backup_waits_until_deleted_entries_are_restored),
         TEST(test_leader_without_ids_rejects_messages_with_ids_until_they_expire),
-        TEST(test_replica_without_ids_gets_them_from_the_next_leader),
+        TEST(test_leader_without_ids_yields_until_it_has_them_again),
         TEST(test_erasure_removes_deleted_record_that_a_chunk_holds_on_disk),
         TEST(test_idempotency_keys_exceed_the_memory_and_have_their_own_window),
     };
