@@ -14,6 +14,8 @@
     X(DIRECTORY_NOT_SYNCED, "new files are not made durable in their directory")                             \
     X(TORN_TAIL_ACCEPTED, "recovery accepts batches without verifying their checksums")                      \
     X(CORRUPTION_TRUNCATED, "corruption in the middle of a log is silently truncated")                       \
+    X(PATCH_DIFFERS, "a patch writes valid batches that differ from the lost ones")                          \
+    X(SNAPSHOT_CHUNK_REPEATED, "each request for a chunk of a snapshot returns the first one")               \
     X(SHORT_LOG_SERVED, "a log that has lost its last entries is treated as complete")                       \
     X(ACK_BEFORE_QUORUM, "acks=all is acknowledged before a quorum has it")                                  \
     X(VOTE_FORGOTTEN, "a vote is lost at a restart")                                                         \
@@ -70,6 +72,7 @@
     X(RELOCATION_RENUMBERS,                                                                                  \
       "a relocation gives every delayed message a new offset, which browsers then miss")                     \
     X(DELIVERED_EARLY, "a delayed message is leased before it is due")                                       \
+    X(FRAGMENT_MISPLACED, "a fragment is read from the start of its batch, and is not verified")             \
     X(RESENT_OFFSET_WRONG, "a resent publish is confirmed with the offset of the log's end")                 \
     X(PUBLISH_REPEATED, "a resent publish is appended twice")                                                \
     X(ABORTED_QUEUED, "an attached queue takes aborted records for messages")                                \

@@ -3,6 +3,7 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/limit_usage.h"
 #include "node/env/limits.h"
+#include "node/env/sabotage.h"
 #include "proto/crc32c.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -81,6 +82,8 @@ struct slice large_snapshot_read(struct raft_group *g, uint32_t peer, const Flot
     size_t size = min_size(pin->record.size - position, chunk_bytes(g));
     env_timer_start(pin->env, &pin->timer, position + size < pin->record.size ? TIMEOUT_MS * NS_PER_MS : 0,
                     unpin);
+    if (env_sabotaged(pin->env, SABOTAGE_SNAPSHOT_CHUNK_REPEATED))
+        position = 0;
     return slice_copy(pin->record.data + position, size);
 }
 

@@ -1,6 +1,7 @@
 /* Implements the repair of a corrupt range in place. */
 #include "node/storage/log/log_patch.h"
 #include "node/env/limit_usage.h"
+#include "node/env/sabotage.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -145,6 +146,20 @@ static bool fills_span(const struct log_patch *p, const unsigned char *batches, 
     return memcmp(&at, &p->span.to, sizeof(at)) == 0;
 }
 
+/* Changes the last value of each data batch. */
+static void falsify(const struct slice *batches)
+{
+    struct batch_header h;
+
+    for (size_t at = 0; at < batches->size; at += h.size) {
+        batch_header_decode(batches->data + at, batches->size - at, BATCH_MAX_SIZE, &h);
+        if (!batch_is_control(&h)) {
+            batches->data[at + h.size - 2] ^= 1;
+            batch_seal(batches->data + at, &h);
+        }
+    }
+}
+
 bool log_patch_offer(struct log *log, const void *batches, size_t size)
 {
     struct log_patch *p = log->patch;
@@ -156,6 +171,8 @@ bool log_patch_offer(struct log *log, const void *batches, size_t size)
         return true;
     }
     p->batches = slice_copy(batches, size);
+    if (env_sabotaged(log->options.env, SABOTAGE_PATCH_DIFFERS))
+        falsify(&p->batches);
     log_patch_resume(log);
     return true;
 }

@@ -1,6 +1,7 @@
 /* Reads data batches by offset, from the tail cache or a segment file. */
 #include "node/base/assert.h"
 #include "node/env/limit_usage.h"
+#include "node/env/sabotage.h"
 #include "node/env/work/decode_pool.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/fragment.h"
@@ -242,6 +243,17 @@ static int file_read_batches(struct file_read *f)
     return 0;
 }
 
+/* Replaces the records of `batch` with the first bytes of the stored batch's records. [worker] */
+static void misplace_fragment(const struct file_read *f, unsigned char *batch)
+{
+    struct batch_header h;
+
+    batch_header_decode(batch, BATCH_HEADER_SIZE, BATCH_MAX_SIZE, &h);
+    (void)env_file_read(f->plan.file, batch + BATCH_HEADER_SIZE, f->fragment.size,
+                        f->stopped.position + BATCH_HEADER_SIZE);
+    batch_seal(batch, &h);
+}
+
 /* Returns true if the result is the requested fragment. [worker] */
 static bool file_read_fragment(struct file_read *f)
 {
@@ -252,6 +264,8 @@ static bool file_read_fragment(struct file_read *f)
         f->fragment.count = 0;
         return false;
     }
+    if (env_sabotaged(f->plan.segment->env, SABOTAGE_FRAGMENT_MISPLACED))
+        misplace_fragment(f, buf->data);
     buf_unref(f->buf);
     f->buf = buf;
     f->from = 0;

@@ -298,6 +298,8 @@ unsigned run_small_limits(const struct run_options *o)
         (1u << SCALED_LIMIT_SEGMENT_INDEX | 1u << SCALED_LIMIT_ID_CHUNK |
          (run_has_queues(o) ? all & ~others & ~key_map & ~trace : 0) |
          (run_has_compaction(o) ? key_map | chunk | trace | 1u << SCALED_LIMIT_DECODE_JOB : 0));
+    if (o->sabotage == SABOTAGE_SNAPSHOT_CHUNK_REPEATED || o->sabotage == SABOTAGE_FRAGMENT_MISPLACED)
+        return of_workloads | chunk | 1u << SCALED_LIMIT_SIDE_RUN;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0 || o->judges_pauses)
         return of_workloads;
     return of_workloads | (mixed % 8 == 0  ? all
