@@ -143,7 +143,7 @@ void appends_reject_held(struct queue_engine *e)
         finish_append(LIST_ITEM(list_first(&e->held), struct append, held_node), ERR_NOT_LEADER);
 }
 
-void appends_abandon(struct queue_engine *e)
+void appends_stop(struct queue_engine *e)
 {
     while (!list_empty(&e->appends)) {
         struct append *a = LIST_ITEM(list_first(&e->appends), struct append, node);

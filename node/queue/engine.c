@@ -472,7 +472,7 @@ void queue_engine_destroy(struct queue_engine *e)
 {
     struct queue_replica *r = &e->replica;
     stop_leader(e);
-    appends_abandon(e);
+    appends_stop(e);
     while (!list_empty(&e->preparations)) {
         struct preparation *p = LIST_ITEM(list_first(&e->preparations), struct preparation, node);
         list_remove(&p->node);

@@ -38,7 +38,7 @@ void appends_receive(struct queue_engine *e, const struct recipient *from,
 /* Fails the appends that have not reached the log with ERR_NOT_LEADER. */
 void appends_reject_held(struct queue_engine *e);
 /* Reports an unknown outcome for the appends in the log, whose callbacks free them later. */
-void appends_abandon(struct queue_engine *e);
+void appends_stop(struct queue_engine *e);
 
 /* These implement the functions of struct queue_log_listener. `data` is the engine. */
 int appends_admit(void *data, struct produce_req *req, const struct batch_header *header,
