@@ -218,7 +218,7 @@ void produce_report_proposed(struct partition *p, const struct slice *batch);
 
 /* ---- producer_limits.c ---- */
 
-/* Returns 0 if the leader may add a producer to this partition's table, else ERR_TOO_MANY_PRODUCERS with the
+/* Returns 0 if the leader may add a producer to this partition's table, else ERR_LIMIT_REACHED with the
  * reason in `message`. */
 int producers_admit(struct partition *p, int64_t id, char *message, size_t message_size);
 /* Returns true if the leader may add a producer for a marker. */

@@ -127,7 +127,7 @@ bool partition_is_readable_follower(const struct partition *p);
  * - ERR_EARLIER_BATCH_MISSING (retriable): the sequence has a gap, which an unacknowledged batch (`earlier`)
  *   or a leader change explains.
  * - ERR_OUT_OF_ORDER_SEQUENCE: the sequence has any other gap.
- * - ERR_TOO_MANY_PRODUCERS (retriable): the producer is new and the producer limit is reached.
+ * - ERR_LIMIT_REACHED: the producer is new and the producer limit is reached.
  * - ERR_DUPLICATE_SEQUENCE: the batch is already committed, but its offset is no longer known.
  * - ERR_INVALID_TRANSACTION_STATE: the producer has an open transaction, and the batch is not part of it.
  *

@@ -601,6 +601,8 @@ static void on_joined(struct transaction_join_req *req, int status)
             status = ERR_QUEUE_LOADING;
         Flotilla__QueueResult result = FLOTILLA__QUEUE_RESULT__INIT;
         result.error = status;
+        if (req->message != NULL)
+            result.message = (char *)req->message;
         if (status == 0)
             leader_prepare(e->leader, &p->from, p->request);
         else

@@ -40,7 +40,7 @@
     X(OUT_OF_ORDER_SEQUENCE, OUT_OF_ORDER_SEQUENCE_NUMBER)                                                   \
     X(DUPLICATE_SEQUENCE, DUPLICATE_SEQUENCE_NUMBER)                                                         \
     X(EARLIER_BATCH_MISSING, NOT_LEADER_OR_FOLLOWER)                                                         \
-    X(TOO_MANY_PRODUCERS, POLICY_VIOLATION)                                                                  \
+    X(TOO_MANY_PRODUCERS, REQUEST_TIMED_OUT)                                                                 \
     X(FENCED_PRODUCER, INVALID_PRODUCER_EPOCH)                                                               \
     X(FENCED_EPOCH, FENCED_LEADER_EPOCH)                                                                     \
     X(READ_ONLY, KAFKA_STORAGE_ERROR)                                                                        \

@@ -74,7 +74,7 @@ int producers_admit(struct partition *p, int64_t id, char *message, size_t messa
                 "rejected a new idempotent producer: too many producers",
                 "group=%s partition_producers=%zu node_producers=%zu node_limit=%zu", p->name, count,
                 b->producer_count, node_limit(b));
-    return ERR_TOO_MANY_PRODUCERS;
+    return ERR_LIMIT_REACHED;
 }
 
 /* Markers may exceed the limits by a quarter, so a producer whose batch was rejected can still abort. */

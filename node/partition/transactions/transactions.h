@@ -49,6 +49,7 @@ void broker_set_verifier(struct broker *b, void (*verify)(void *data, struct tra
 struct transaction_join_req {
     void *data;
     struct transaction_claim claim; /* Set by the caller, and valid until the callback. */
+    const char *message;            /* Result: NULL, or a limit_message. */
 
     void (*cb)(struct transaction_join_req *req, int status); /* private from here */
     struct list node;
@@ -57,7 +58,7 @@ struct transaction_join_req {
     uint64_t term;
 };
 /* Verifies a claim ahead of its batch; partition_produce does this by itself where necessary. `cb` receives
- * 0, an error of the question or of partition_check_leader, or ERR_TOO_MANY_PRODUCERS.
+ * 0, an error of the question or of partition_check_leader, or ERR_LIMIT_REACHED.
  *
  * The batch, which has `is_joined` set, is then ordered like a batch without a transaction. The confirmation
  * lasts only for the callback, so a later batch fails with ERR_TRANSACTION_UNVERIFIED unless the transaction

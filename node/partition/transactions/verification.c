@@ -347,8 +347,10 @@ static int check_join(struct transaction_join_req *req)
         return VERIFICATION_NEEDED;
     char reason[1];
     if (producer_table_position(p->producers, req->claim.producer_id).epoch < 0 &&
-        producers_admit(p, req->claim.producer_id, reason, sizeof reason) != 0)
-        return ERR_TOO_MANY_PRODUCERS;
+        producers_admit(p, req->claim.producer_id, reason, sizeof reason) != 0) {
+        req->message = limit_last_message(p->broker->env);
+        return ERR_LIMIT_REACHED;
+    }
     return check_claim(p, req->claim.producer_id, req->claim.producer_epoch);
 }
 
@@ -374,6 +376,7 @@ void partition_join_transaction(struct partition *p, struct transaction_join_req
     req->cb = cb;
     req->partition = p;
     req->term = partition_leader_term(p);
+    req->message = NULL;
     req->task = (struct env_task){0};
     partition_ref(p);
     env_defer(p->broker->env, &req->task, on_join_task);

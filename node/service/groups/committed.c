@@ -140,6 +140,8 @@ static void on_transaction_joined(struct transaction_join_req *join, int status)
 {
     struct group_req *base = join->data;
     struct partition *partition = group_req_partition(base);
+    if (join->message != NULL)
+        base->message = join->message;
     free(join);
     if (status == 0)
         status = partition != NULL ? group_req_authorize(base) : ERR_NOT_LEADER;

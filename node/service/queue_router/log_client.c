@@ -33,7 +33,7 @@ static struct known_log *find_log(struct queue_router *r, uint64_t log_id)
 
 static bool is_full_table(int status)
 {
-    return status == ERR_LIMIT_REACHED || status == ERR_TOO_MANY_PRODUCERS || status == ERR_QUEUE_STATE_FULL;
+    return status == ERR_LIMIT_REACHED || status == ERR_QUEUE_STATE_FULL;
 }
 
 bool log_error_is_temporary(int status)

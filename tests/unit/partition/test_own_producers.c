@@ -4,6 +4,7 @@
 #include "tests/unit/partition/helper_partition.h"
 #include <setjmp.h>
 #include <stdarg.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -22,6 +23,19 @@ static void expire_after(struct fixture *f, uint64_t minutes)
     commit_all(f);
 }
 
+static void test_new_producer_at_the_limit_gets_a_permanent_error_with_the_remedy(void **state)
+{
+    struct fixture *f = *state;
+    struct produce p;
+    f->broker->options.producer_state_bytes = PRODUCER_ENTRY_BYTES;
+    assert_write(f, 1, 0, 0, 0);
+    produce(f, &p, &(struct batch_spec){.producer_id = 2}, ACKS_ALL);
+    commit_all(f);
+    assert_int_equal(error_class_of(p.status), ERROR_BAD_ARGUMENT);
+    assert_non_null(strstr(p.req.message, "the limit producers is reached"));
+    assert_non_null(strstr(p.req.message, "raise memory-bytes"));
+}
+
 static void test_own_producers_and_those_of_clients_do_not_limit_each_other(void **state)
 {
     enum { OWN = 20 };
@@ -31,7 +45,7 @@ static void test_own_producers_and_those_of_clients_do_not_limit_each_other(void
         assert_write(f, PRODUCER_ID_OWN + i, 0, 0, i);
     fixture_snapshot_and_restore(f);
     assert_write(f, 1, 0, 0, OWN);
-    assert_write(f, 2, 0, ERR_TOO_MANY_PRODUCERS, -1);
+    assert_write(f, 2, 0, ERR_LIMIT_REACHED, -1);
     assert_write(f, PRODUCER_ID_OWN + OWN, 0, 0, OWN + 1);
 
     f->broker->options.producer_state_bytes = 100 * PRODUCER_ENTRY_BYTES;
@@ -45,6 +59,8 @@ static void test_own_producers_and_those_of_clients_do_not_limit_each_other(void
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_new_producer_at_the_limit_gets_a_permanent_error_with_the_remedy,
+                                        fixture_setup, fixture_teardown),
         cmocka_unit_test_setup_teardown(test_own_producers_and_those_of_clients_do_not_limit_each_other,
                                         fixture_setup, fixture_teardown),
     };

@@ -342,6 +342,19 @@ static void on_joined(struct transaction_join_req *req, int status)
     *(int *)req->data = status;
 }
 
+static void test_join_at_the_producer_limit_names_the_limit(void **state)
+{
+    struct fixture *f = *state;
+    int status = 1;
+    struct transaction_join_req req = {.data = &status, .claim = {"payments", OTHER, 0, false}};
+    f->broker->options.producer_state_bytes = PRODUCER_ENTRY_BYTES;
+    assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
+    partition_join_transaction(f->partition, &req, on_joined);
+    fixture_run(f);
+    assert_int_equal(status, ERR_LIMIT_REACHED);
+    assert_non_null(strstr(req.message, "the limit producers"));
+}
+
 static void test_rejected_join_of_another_id_does_not_fail_the_producer(void **state)
 {
     struct fixture *f = *state;
@@ -619,6 +632,7 @@ int main(void)
         TEST(test_rejected_claim_of_another_id_does_not_fail_the_producer),
         TEST(test_batch_in_the_produce_queue_is_verified_after_an_overtaking_marker),
         TEST(test_join_lets_its_callback_propose_without_another_question),
+        TEST(test_join_at_the_producer_limit_names_the_limit),
         TEST(test_rejected_join_of_another_id_does_not_fail_the_producer),
         TEST(test_joined_batch_after_its_callback_is_rejected_instead_of_held),
         TEST(test_markers_of_unknown_producers_stop_above_the_limit),

@@ -474,7 +474,6 @@ static void test_publish_that_leader_keeps_rejecting_gets_the_reason(void **stat
         int rejection, reported;
         bool is_repeated, blocks;
     } cases[] = {{ERR_LIMIT_REACHED, ERR_LIMIT_REACHED, false, false},
-                 {ERR_TOO_MANY_PRODUCERS, ERR_LIMIT_REACHED, false, false},
                  {ERR_QUEUE_STATE_FULL, ERR_LIMIT_REACHED, false, false},
                  {ERR_NO_SPACE, ERR_READ_ONLY, false, true},
                  {ERR_OVERLOADED, ERR_OVERLOADED, true, true},
