@@ -171,7 +171,7 @@ static void request_epoch_bump(struct model_producer *p, struct producer_partiti
     restart_sequence(p, partition);
 }
 
-/* After a permanent error, the real libraries also renumber batches with an unknown outcome, and so may
+/* After a permanent error, librdkafka also renumbers batches with an unknown outcome, and so may
  * duplicate them. As in expire_batches, the model gives them up, so that any other duplicate is a violation.
  */
 static void fail_uncertain_batches(struct model_producer *p, struct producer_partition *partition)
