@@ -12,7 +12,9 @@
 #include "proto/util/minmax.h"
 #include "schema/json_text.h"
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     MIB = 1024 * 1024,
@@ -21,9 +23,12 @@ enum {
     OUTPUT_AWAITED_MS = 1000,
 };
 
+#define SHARE_PREFIX "the user's share of "
+
 struct pools {
     struct fair_pool items[POOLS_MAX];
     bool drops_holds[POOLS_MAX];
+    char share_messages[POOLS_MAX][sizeof(SHARE_PREFIX) + LIMIT_MESSAGE_SIZE];
     unsigned count;
     struct log_limit log;
     struct fair_pool *output;
@@ -144,7 +149,13 @@ bool session_take(const struct session *session, enum pool_kind kind, uint64_t a
 
 const char *session_pool_message(const struct session *session, enum pool_kind kind)
 {
-    return limit_message(session->sessions->env, sessions_pool(session->sessions, kind)->limit);
+    struct pools *p = session->sessions->pools;
+    const struct fair_pool *pool = &p->items[kind];
+    const char *message = limit_message(session->sessions->env, pool->limit);
+    if (strcmp(session_pool_user(session), FAIR_EVERYONE) == 0 || pool->used >= fair_pool_capacity(pool))
+        return message;
+    snprintf(p->share_messages[kind], sizeof(p->share_messages[kind]), SHARE_PREFIX "%s", message);
+    return p->share_messages[kind];
 }
 
 bool session_take_connection(const struct session *session, struct fair_hold *hold, struct host_slot *slot)

@@ -91,6 +91,12 @@ static uint64_t take_all(const char *user, enum pool_kind kind, struct prng *prn
     return all->amount;
 }
 
+static bool denial_names_share(const char *user, enum pool_kind kind)
+{
+    const struct session session = access_node_session(&node, user, "10.0.0.7:1");
+    return strstr(session_pool_message(&session, kind), "the user's share of the limit") != NULL;
+}
+
 static bool every_pool_leaves_room(void)
 {
     enum { USERS = 20 };
@@ -103,6 +109,7 @@ static bool every_pool_leaves_room(void)
         if (capacity == 0) /* The node has no webhooks. */
             continue;
         holds &= take_all("alice", kind, &prng, &taken[0]) >= capacity * 2 / 3 && may_take("bob", kind);
+        assert_int_equal(denial_names_share("alice", kind), may_take("bob", kind));
         for (unsigned i = 1; i < USERS; i++) {
             char user[16];
             snprintf(user, sizeof(user), "user%u", i);
