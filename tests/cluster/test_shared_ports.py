@@ -101,7 +101,7 @@ class Nats:
             self.socket = c.tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
             self.input = self.socket.makefile("rb")
         if self.is_open:
-            self.flush('CONNECT {"verbose": false}\r\n')
+            self.is_open = not any(line.startswith(b"-ERR") for line in self.flush('CONNECT {"verbose": false}\r\n'))
 
     def flush(self, text):
         self.socket.sendall(text.encode() + b"PING\r\n")

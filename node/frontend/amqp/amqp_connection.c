@@ -356,6 +356,7 @@ static void open(struct connection *base)
 const struct connection_protocol amqp_protocol = {
     .name = "AMQP",
     .size = sizeof(struct amqp_connection),
+    .has_handshake = true,
     .needs_routing = true,
     .unrequested_bytes = DELIVERY_PAUSE_BYTES + MESSAGE_BODY_MAX,
     .start = amqp_frontend_start,

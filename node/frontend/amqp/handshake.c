@@ -2,6 +2,7 @@
  *
  *      protocol header -> start -> start-ok (sasl.c) -> tune -> tune-ok -> open -> open-ok */
 #include "node/frontend/amqp/call.h"
+#include "node/frontend/common/admission.h"
 #include "proto/error.h"
 
 static void put_server_properties(struct bytes *out)
@@ -136,13 +137,10 @@ static void complete_open(struct amqp_connection *c, const struct definition_req
         enum amqp_reply code = amqp_reply_of(status);
         amqp_connection_fail(c, amqp_reply_closes_connection(code) ? code : AMQP_NOT_ALLOWED,
                              AMQP_CONNECTION_OPEN, "%s", req->message);
-    } else if (connection_is_open(&c->base)) {
+    } else if (admission_establish(&c->base)) {
         c->phase = AMQP_RUNNING;
         c->base.entry.describe = amqp_describe;
         c->frontend->opened_connections++;
-        c->base.state = CONNECTION_OPEN;
-        if (!connection_is_leaving(&c->base))
-            env_timer_stop(c->base.server->env, &c->base.timer);
         amqp_connection_update_flow(c);
         amqp_send_method(c, 0, &(struct amqp_method){.kind = AMQP_CONNECTION_OPEN_OK});
     }

@@ -487,6 +487,7 @@ static bool adopt(void *state, struct connection *base, const void *header)
 const struct connection_protocol amqp1_protocol = {
     .name = "AMQP 1.0",
     .size = sizeof(struct amqp1_connection),
+    .has_handshake = true,
     .needs_routing = true,
     .unrequested_bytes = DELIVERY_PAUSE_BYTES + AMQP1_MESSAGE_MAX,
     .start = amqp1_frontend_start,

@@ -1,5 +1,6 @@
 /* Opens and closes the connection and its sessions, and passes each frame to its handler. */
 #include "node/frontend/amqp1/connection.h"
+#include "node/frontend/common/admission.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -36,12 +37,9 @@ static void on_client_id(struct destination_req *req, int status)
         amqp1_fail(c, "amqp:invalid-field", "%s", req->message);
     } else if (status != 0) {
         amqp1_fail(c, amqp1_condition_of(status), "%s", req->message);
-    } else if (connection_is_open(&c->base)) {
+    } else if (admission_establish(&c->base)) {
         c->phase = AMQP1_RUNNING;
-        c->base.state = CONNECTION_OPEN;
         c->base.entry.describe = amqp1_describe;
-        if (!connection_is_leaving(&c->base))
-            env_timer_stop(c->base.server->env, &c->base.timer);
         amqp1_put_symbols(pn_connection_offered_capabilities(pn), offered,
                           sizeof(offered) / sizeof(offered[0]));
         pn_data_fill(pn_connection_properties(pn), "{sS}", "product", "Flotilla");

@@ -57,9 +57,33 @@ static void reject(struct connection *c)
     connection_fail(c, ERR_OVERLOADED, limit_message(c->server->env, LIMIT_CONNECTIONS));
 }
 
+static void reject_for_share(struct connection *c)
+{
+    c->server->counters.rejected++;
+    connection_fail(c, ERR_OVERLOADED, session_pool_message(&c->session, POOL_CONNECTIONS));
+}
+
 static void on_overflow_timeout(struct env_timer *timer)
 {
-    reject(container_of(timer, struct connection, timer));
+    struct connection *c = container_of(timer, struct connection, timer);
+    if (c->session.is_authenticated && has_client_slot(c->server))
+        reject_for_share(c);
+    else
+        reject(c);
+}
+
+static bool may_overflow(const struct server *s, const struct connection_protocol *protocol)
+{
+    return protocol->has_admin_clients ||
+           (protocol->has_handshake && 2 * s->admitted[ADMISSION_OVERFLOW] < s->overflow_max);
+}
+
+static void begin_overflow(struct connection *c)
+{
+    struct server *s = c->server;
+    host_limits_release(host_limits_of(s->config), &c->host_slot);
+    set_admission(c, ADMISSION_OVERFLOW);
+    env_timer_start(s->env, &c->timer, OVERFLOW_HANDSHAKE_TIMEOUT_MS * NS_PER_MS, on_overflow_timeout);
 }
 
 static void close_oldest_overflow(struct server *s)
@@ -77,8 +101,8 @@ static void accept_overflow(struct listener *listener, struct env_stream *stream
         close_oldest_overflow(s);
     s->connection_count++;
     struct connection *c = connection_create(listener, stream);
-    set_admission(c, ADMISSION_OVERFLOW);
-    env_timer_start(s->env, &c->timer, OVERFLOW_HANDSHAKE_TIMEOUT_MS * NS_PER_MS, on_overflow_timeout);
+    if (c->state != CONNECTION_CLOSED)
+        begin_overflow(c);
 }
 
 void admission_accept(struct listener *listener, struct env_stream *stream)
@@ -96,18 +120,12 @@ void admission_accept(struct listener *listener, struct env_stream *stream)
         if (c->state == CONNECTION_CLOSED)
             host_limits_release(host_limits_of(s->config), &slot);
         c->host_slot.is_taken = slot.is_taken;
-    } else if (listener->protocol->has_admin_clients) {
+    } else if (may_overflow(s, listener->protocol)) {
         accept_overflow(listener, stream);
     } else {
         count_rejection(s, stream);
         env_stream_close(stream, NULL, NULL);
     }
-}
-
-static void reject_for_share(struct connection *c)
-{
-    c->server->counters.rejected++;
-    connection_fail(c, ERR_OVERLOADED, session_pool_message(&c->session, POOL_CONNECTIONS));
 }
 
 static bool has_share(struct connection *c)
@@ -116,17 +134,16 @@ static bool has_share(struct connection *c)
            session_take_connection(&c->session, &c->slot, &c->host_slot);
 }
 
-bool admission_confirm(struct connection *c, bool is_admin)
+static bool confirm(struct connection *c)
 {
     struct server *s = c->server;
     bool is_overflow = c->admission == ADMISSION_OVERFLOW;
-    c->is_admin = is_admin;
-    if (c->admission == ADMISSION_ADMIN || (is_overflow && is_admin && login_is_required(&c->login)))
+    if (c->admission == ADMISSION_ADMIN || (is_overflow && c->is_admin && login_is_required(&c->login)))
         return true;
     bool has_slot = !is_overflow || take_client_slot(s, &c->host_slot);
     if (has_slot && has_share(c)) {
         set_admission(c, ADMISSION_CLIENT);
-    } else if (is_admin && s->admitted[ADMISSION_ADMIN] < s->admin_max && session_is_admin(&c->session)) {
+    } else if (c->is_admin && s->admitted[ADMISSION_ADMIN] < s->admin_max && session_is_admin(&c->session)) {
         host_limits_release(host_limits_of(s->config), &c->host_slot);
         set_admission(c, ADMISSION_ADMIN);
     } else {
@@ -138,4 +155,28 @@ bool admission_confirm(struct connection *c, bool is_admin)
     }
     s->counters.accepted += is_overflow;
     return true;
+}
+
+bool admission_establish(struct connection *c)
+{
+    if (!connection_is_open(c) || !confirm(c))
+        return false;
+    c->state = CONNECTION_OPEN;
+    if (!connection_is_leaving(c)) /* Otherwise the timer detects a stall. */
+        env_timer_stop(c->server->env, &c->timer);
+    return true;
+}
+
+bool admission_confirm_login(struct connection *c)
+{
+    if (c->state != CONNECTION_NEW)
+        return confirm(c);
+    /* The rest of the handshake follows, and admission_establish decides. */
+    if (c->protocol->has_admin_clients || c->admission == ADMISSION_OVERFLOW || has_share(c))
+        return true;
+    if (may_overflow(c->server, c->protocol))
+        begin_overflow(c); /* A user above its share must not keep a slot meanwhile. */
+    else
+        reject_for_share(c);
+    return connection_is_open(c);
 }

@@ -55,7 +55,9 @@ struct request;
 struct connection_protocol {
     const char *name; /* Protocol name for messages: "native" or "Kafka". */
     size_t size;      /* Size of the struct that embeds struct connection. */
-    /* True if the handshake identifies administrative clients. The frontend then calls admission_confirm. */
+    /* True if the protocol has a handshake that can fail with an error. It ends with admission_establish. */
+    bool has_handshake;
+    /* True if the handshake identifies administrative clients. The frontend then sets `is_admin`. */
     bool has_admin_clients;
     /* True if every connection is for queues or subjects. None is accepted while view_dismisses_clients. */
     bool needs_routing;

@@ -93,7 +93,7 @@ static void on_step_done(struct login *login, const struct login_result *result)
     if (result->is_done)
         lift_limits(c);
     /* If the connection is closing, the request is canceled with it. */
-    if (!connection_is_open(c) || (result->is_done && !admission_confirm(c, c->is_admin)))
+    if (!connection_is_open(c) || (result->is_done && !admission_confirm_login(c)))
         return;
     c->protocol->send_login_result(c, r, result);
     if (result->status != 0)
@@ -157,7 +157,6 @@ void connection_login_start(struct connection *c)
         connection_finish(c);
     } else if (c->session.is_authenticated) {
         lift_limits(c);
-        if (!c->protocol->has_admin_clients) /* Otherwise its handshake follows. */
-            (void)admission_confirm(c, false);
+        (void)admission_confirm_login(c);
     }
 }

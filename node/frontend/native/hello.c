@@ -73,13 +73,12 @@ void native_hello(struct request *r, const ProtobufCMessage *message)
         connection_finish(c);
         return;
     }
-    if (!admission_confirm(c, strcmp(m->client_id, FRAME_ADMIN_CLIENT_ID) == 0)) {
-        /* This only ends the request. admission_confirm has already sent the error. */
+    c->is_admin = strcmp(m->client_id, FRAME_ADMIN_CLIENT_ID) == 0;
+    if (!admission_establish(c)) {
+        /* This only ends the request. admission_establish has already sent the error. */
         request_fail(r, ERR_OVERLOADED, NULL);
         return;
     }
-    env_timer_stop(s->env, &c->timer);
-    c->state = CONNECTION_OPEN;
     connection_set_max_frame_size(c, FRAME_MAX_SIZE);
     c->input.max_header_size = NATIVE_HEADER_MAX_SIZE;
     native_connection_of(c)->keepalive_ms = m->keepalive_ms;

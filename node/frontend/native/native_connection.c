@@ -140,6 +140,7 @@ static void detach(struct connection *base)
 const struct connection_protocol native_protocol = {
     .name = "native",
     .size = sizeof(struct native_connection),
+    .has_handshake = true,
     .has_admin_clients = true,
     .start = native_frontend_start,
     .stop = native_frontend_stop,

@@ -1,5 +1,6 @@
 /* CONNECT: the client's options and its login. Clients stop reconnecting after an authorization error, so
  * only wrong credentials may cause one. */
+#include "node/frontend/common/admission.h"
 #include "node/frontend/common/json_count.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "node/service/metadata_view.h"
@@ -20,7 +21,7 @@ void nats_handshake_complete(struct nats_connection *c)
         nats_connection_fail(c, NATS_FAILURE_LOGIN, AUTHORIZATION_VIOLATION);
     } else if (!view_is_loaded(s)) {
         nats_connection_fail(c, NATS_FAILURE_UNAVAILABLE, STARTING);
-    } else if (connection_is_open(&c->base)) {
+    } else if (admission_establish(&c->base)) {
         nats_connection_establish(c);
     }
 }

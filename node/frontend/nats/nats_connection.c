@@ -207,11 +207,8 @@ static void on_jetstream_writable(void *data)
 void nats_connection_establish(struct nats_connection *c)
 {
     struct env *env = c->base.server->env;
-    c->base.state = CONNECTION_OPEN;
     c->jetstream =
         jetstream_client_create(c->frontend->jetstream, &c->base.session, on_jetstream_writable, c);
-    if (!connection_is_leaving(&c->base))
-        env_timer_stop(env, &c->base.timer);
     env_timer_start(env, &c->ping, NATS_PING_INTERVAL_MS * NS_PER_MS, on_ping_timer);
 }
 
@@ -237,6 +234,7 @@ static void open(struct connection *base)
 const struct connection_protocol nats_protocol = {
     .name = "NATS",
     .size = sizeof(struct nats_connection),
+    .has_handshake = true,
     .needs_routing = true,
     .unrequested_bytes = NATS_UNSENT_MAX_BYTES,
     .start = nats_frontend_start,

@@ -1,5 +1,6 @@
 /* CONNECT, the login and its renewal. Clients give up after AUTHENTICATION, so only wrong credentials may
  * cause it. */
+#include "node/frontend/common/admission.h"
 #include "node/frontend/pulsar/pulsar_connection.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
@@ -24,7 +25,7 @@ static void establish(struct pulsar_connection *c)
                "the node requires a login; use a token, a user and password (basic), or a certificate");
     } else if (!view_is_loaded(c->base.server->service)) {
         reject(c, PULSAR__CODE__NOT_READY, STARTING);
-    } else if (connection_is_open(&c->base)) {
+    } else if (admission_establish(&c->base)) {
         Pulsar__Features features = PULSAR__FEATURES__INIT;
         Pulsar__Connected connected = PULSAR__CONNECTED__INIT;
         features.has_looks_up_without_creating = features.looks_up_without_creating = true;
@@ -34,9 +35,6 @@ static void establish(struct pulsar_connection *c)
         connected.max_message_size = PULSAR_MESSAGE_MAX_BYTES;
         connected.features = &features;
         pulsar_send(c, PULSAR__COMMAND__TYPE__CONNECTED, &connected);
-        c->base.state = CONNECTION_OPEN;
-        if (!connection_is_leaving(&c->base))
-            env_timer_stop(c->base.server->env, &c->base.timer);
     }
 }
 

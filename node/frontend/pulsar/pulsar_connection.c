@@ -300,6 +300,7 @@ static void stop(struct server *s, void *state)
 const struct connection_protocol pulsar_protocol = {
     .name = "Pulsar",
     .size = sizeof(struct pulsar_connection),
+    .has_handshake = true,
     .needs_routing = true,
     .start = start,
     .stop = stop,

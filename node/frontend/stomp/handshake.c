@@ -1,4 +1,5 @@
 /* CONNECT: the version, the login, the virtual host, the client id and heartbeats. */
+#include "node/frontend/common/admission.h"
 #include "node/frontend/stomp/stomp_connection.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
@@ -193,7 +194,6 @@ static int negotiate(const struct stomp_frame *f)
 
 static void respond(struct stomp_connection *c, enum stomp_version version)
 {
-    struct env *env = c->base.server->env;
     char heartbeats[32], id[CLIENTS_ID_SIZE];
     snprintf(heartbeats, sizeof heartbeats, "%u,%u", c->send_interval_ms, c->receive_interval_ms);
     clients_format_id(c->base.server->service, c->base.session.id, id);
@@ -204,10 +204,7 @@ static void respond(struct stomp_connection *c, enum stomp_version version)
     stomp_put(c, "heart-beat", heartbeats);
     stomp_end_frame(c, slice_none());
     c->version = version;
-    c->base.state = CONNECTION_OPEN;
     c->base.entry.describe = stomp_describe;
-    if (!connection_is_leaving(&c->base))
-        env_timer_stop(env, &c->base.timer);
     c->has_input = true;
     if (c->send_interval_ms > 0)
         on_send_timer(&c->send_timer);
@@ -235,6 +232,8 @@ bool stomp_handle_connect(struct stomp_connection *c, const struct stomp_frame *
                                    client_id != NULL ? client_id : "", true, stomp_on_destination);
         return stomp_suspend(c, RESPONDS);
     }
+    if (!admission_establish(&c->base))
+        return false;
     respond(c, (enum stomp_version)version);
     return true;
 }

@@ -348,6 +348,7 @@ static void stop(struct server *s, void *state)
 const struct connection_protocol stomp_protocol = {
     .name = "STOMP",
     .size = sizeof(struct stomp_connection),
+    .has_handshake = true,
     .needs_routing = true,
     .unrequested_bytes = DELIVERY_PAUSE_BYTES + STOMP_FRAME_MAX,
     .start = start,
