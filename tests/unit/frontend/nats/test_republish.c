@@ -1,4 +1,5 @@
 /* Tests the field `republish` of streams on simulated nodes. JSON is written with single quotes. */
+#include "node/env/limit_usage.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
@@ -58,6 +59,23 @@ static int tear_down(void **state)
     nats_client_close(&subscriber);
     access_node_close(&node);
     return 0;
+}
+
+static void test_copy_dropped_at_the_limit_is_counted_and_its_message_is_stored(void **state)
+{
+    (void)state;
+    enum { BURST = 20 };
+    unsigned leader = start(), received = 0;
+    limit_override(local_nodes_env(cluster, leader), LIMIT_REPUBLISH_BYTES, 1);
+    for (unsigned i = 0; i < BURST; i++)
+        nats_client_publish(&client, "s.a", NULL, NULL, "burst");
+    run_loop_for(cluster->env, 2000);
+    EXPECT(nats_client_request(&client, "s.a", NULL, "last"), "\"seq\":21");
+    while (strcmp(nats_client_message(&subscriber), "last") != 0)
+        received++;
+    assert_in_range(received, 1, BURST - 1);
+    assert_int_equal(local_nodes_metric(cluster, leader, "flotilla_stream_republish_drops_total"),
+                     BURST - received);
 }
 
 static void test_matching_message_is_republished_with_its_position(void **state)
@@ -163,6 +181,8 @@ static void test_republishing_needs_the_rights_to_read_and_to_write(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(test_copy_dropped_at_the_limit_is_counted_and_its_message_is_stored,
+                                  tear_down),
         cmocka_unit_test_teardown(test_matching_message_is_republished_with_its_position, tear_down),
         cmocka_unit_test_teardown(test_no_stream_may_capture_a_destination, tear_down),
         cmocka_unit_test_teardown(test_only_committed_messages_are_republished_and_none_twice, tear_down),

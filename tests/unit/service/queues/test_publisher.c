@@ -590,6 +590,22 @@ static void test_reply_reaches_address_on_another_node_until_it_closes(void **st
     assert_true(count == 40 && metric("flotilla_queue_replies_dropped_total") == 1);
 }
 
+static void test_reply_dropped_at_the_limit_is_counted(void **state)
+{
+    (void)state;
+    enum { BURST = 5 };
+    router_fixture_declare(&f, "");
+    unsigned count = 0;
+    struct reply_address *address = reply_address_open(&f.at[f.leader].session, count_reply, &count);
+    for (unsigned i = 0; i < cluster->count; i++)
+        limit_override(local_nodes_env(cluster, i), LIMIT_REPLY_BYTES, 1);
+    test_publish(p, reply_address_name(address), BURST);
+    test_publisher_confirm(p);
+    AWAIT(count == 1);
+    assert_int_equal(metric("flotilla_queue_replies_dropped_total"), BURST - 1);
+    reply_address_close(address);
+}
+
 static void test_publish_without_route_on_cut_off_node_is_not_confirmed(void **state)
 {
     (void)state;
@@ -734,6 +750,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_publisher_destroyed_still_stores_its_messages, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_reply_reaches_address_on_another_node_until_it_closes, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_reply_dropped_at_the_limit_is_counted, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_without_route_on_cut_off_node_is_not_confirmed, set_up,
                                         router_fixture_tear_down),
