@@ -1,6 +1,6 @@
 /* Implements conversion.h. */
 #include "node/api/conversion.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/env/work/costly_job.h"
 #include "node/env/work/pace.h"
 #include "proto/util/memory.h"
@@ -54,7 +54,7 @@ static void on_converted(struct costly_job *job)
 void conversion_run(struct env *env, uint32_t owner, uint64_t cost, void (*work)(void *data),
                     void (*done)(void *data), void *data)
 {
-    if (cost <= env_limit(env, SCALED_LIMIT_LOOP_WORK, CONVERSION_INLINE_COST_MAX, SCALED_INLINE_COST_MAX) &&
+    if (cost <= env_threshold(env, THRESHOLD_LOOP_WORK, CONVERSION_INLINE_COST_MAX, SCALED_INLINE_COST_MAX) &&
         (cost <= TRIVIAL_COST || !pace_is_used_up(env))) {
         pace_charge(env, cost / WORST_CASE_FACTOR);
         work(data);

@@ -3,7 +3,7 @@
 #include "node/cluster/metadata/metadata.h"
 #include "node/config/core_budget.h"
 #include "node/config/identify.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/rpc/join.h"
 #include "node/storage/data_dir.h"
 #include "proto/error.h"

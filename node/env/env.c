@@ -25,9 +25,9 @@ void env_init(struct env *env, const struct env_ops *ops)
     env->activity = NULL;
     env->is_simulated = false;
     env->sabotage = SABOTAGE_NONE;
-    env->small_limits = 0;
+    env->small_thresholds = 0;
     env->watcher.notify = NULL;
-    memset(env->limits_exceeded, 0, sizeof(env->limits_exceeded));
+    memset(env->thresholds_exceeded, 0, sizeof(env->thresholds_exceeded));
     limit_usage_init(env);
 }
 
@@ -53,14 +53,14 @@ __attribute__((used)) bool env_sabotaged(const struct env *env, enum sabotage sa
 }
 #endif
 
-size_t env_limit(const struct env *env, enum scaled_limit scaled_limit, size_t usual, size_t small)
+size_t env_threshold(const struct env *env, enum threshold threshold, size_t usual, size_t small)
 {
-    return (env->small_limits >> scaled_limit & 1) != 0 ? small : usual;
+    return (env->small_thresholds >> threshold & 1) != 0 ? small : usual;
 }
 
-void env_limit_exceeded(struct env *env, enum scaled_limit scaled_limit)
+void env_threshold_exceeded(struct env *env, enum threshold threshold)
 {
-    env->limits_exceeded[scaled_limit]++;
+    env->thresholds_exceeded[threshold]++;
 }
 
 /* The watchdog reads the activities in a signal handler, so the compiler must keep the order of the stores.

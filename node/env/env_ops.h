@@ -6,8 +6,8 @@
 
 #include "node/env/cores/socket.h"
 #include "node/env/env.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/env/work/costly_job.h"
 #include "node/env/work/decode_pool.h"
 #include "node/env/work/pace.h"
@@ -66,14 +66,14 @@ struct env {
     const struct activity *activity; /* The innermost one, or NULL; see activity.h. */
     bool is_simulated;
     enum sabotage sabotage; /* SABOTAGE_NONE outside the simulator. */
-    /* Bit mask of the limits (limits.h) that are reduced; 0 outside the simulator. */
-    unsigned small_limits;
+    /* Bit mask of the thresholds (thresholds.h) that are reduced; 0 outside the simulator. */
+    unsigned small_thresholds;
     struct {
         void (*notify)(void *data, const void *request, const char *file); /* NULL outside the simulator. */
         void *data;
     } watcher;                     /* See async_watch. */
     unsigned extra_feature_levels; /* Lets a test imitate a newer binary; otherwise 0. */
-    uint64_t limits_exceeded[SCALED_LIMITS];
+    uint64_t thresholds_exceeded[THRESHOLDS];
     struct limit_usage *limits; /* One for each row of limit_table.h. */
     unsigned last_limit_hit;
     struct decode_pool decode_pool;

@@ -1,7 +1,7 @@
 /* Trims the logs of internal topics behind their snapshots (see internal_topic.h). */
 #include "node/partition/internal_topic.h"
 
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/partition/internal.h"
 #include "node/partition/trim_delay.h"
 #include <stdint.h>
@@ -17,7 +17,7 @@ enum {
 
 void internal_topic_configure(const struct env *env, struct topic_config *config)
 {
-    uint64_t limit = env_limit(env, SCALED_LIMIT_INTERNAL_LOG, SEGMENT_BYTES, SMALL_SEGMENT_BYTES);
+    uint64_t limit = env_threshold(env, THRESHOLD_INTERNAL_LOG, SEGMENT_BYTES, SMALL_SEGMENT_BYTES);
     if (config->segment_bytes > limit)
         config->segment_bytes = limit;
     config->max_message_bytes = MESSAGE_BYTES;
@@ -39,12 +39,12 @@ void internal_topic_trim(struct partition *p)
     struct env *env = p->broker->env;
     struct raft_group *group = p->group;
     const struct log *log = raft_group_log(group);
-    uint64_t limit = env_limit(env, SCALED_LIMIT_INTERNAL_LOG, LOG_BYTES, SMALL_LOG_BYTES);
+    uint64_t limit = env_threshold(env, THRESHOLD_INTERNAL_LOG, LOG_BYTES, SMALL_LOG_BYTES);
     if (log_size_bytes(log) <= limit || raft_group_snapshot_index(group) <= log_first_index(log))
         return;
     if (env_now_ms(env) < p->trim_delayed_until_ms && !raft_group_disk_is_full(group))
         return;
-    env_limit_exceeded(env, SCALED_LIMIT_INTERNAL_LOG);
+    env_threshold_exceeded(env, THRESHOLD_INTERNAL_LOG);
     /* Trimming stops at the durable snapshot. The newest records stay for the clients that follow the log. */
     (void)raft_group_trim_to_size(group, limit / 8);
 }

@@ -5,8 +5,8 @@
 #include "node/base/assert.h"
 #include "node/cluster/recovery/loss.h"
 #include "node/cluster/role.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/partition/internal_topic.h"
 #include "node/partition/producers/chain.h"
 #include "proto/kafka/migration.h"
@@ -320,7 +320,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
 static uint64_t segment_bytes(const struct partition *p)
 {
     uint64_t usual = tiering_segment_bytes(p);
-    return p->is_private ? env_limit(p->broker->env, SCALED_LIMIT_PRIVATE_LOG, usual, 16 * 1024) : usual;
+    return p->is_private ? env_threshold(p->broker->env, THRESHOLD_PRIVATE_LOG, usual, 16 * 1024) : usual;
 }
 
 /* As in Kafka, a segment of a compacted topic rolls in time for max.compaction.lag.ms. */

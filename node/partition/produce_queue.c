@@ -1,7 +1,7 @@
 /* Validates produced batches in order, on the event loop or on worker threads (see produce_queue.h). */
 #include "node/partition/internal.h"
 
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/env/work/decode_pool.h"
 #include "node/partition/record_check.h"
 #include "proto/util/memory.h"
@@ -198,7 +198,7 @@ static bool fits_inline(struct broker *b, const struct slice *batch)
     struct produce_workers *w = &b->workers;
     struct batch_header header;
     if (batch->size >
-        env_limit(b->env, SCALED_LIMIT_INLINE_VALIDATION, INLINE_BATCH_BYTES, SMALL_INLINE_BATCH_BYTES))
+        env_threshold(b->env, THRESHOLD_INLINE_VALIDATION, INLINE_BATCH_BYTES, SMALL_INLINE_BATCH_BYTES))
         return false;
     if (batch_header_decode(batch->data, batch->size, batch->size, &header) != 0 ||
         batch_codec_of(&header) == BATCH_NONE)
@@ -362,7 +362,7 @@ static void start_job(struct partition *p)
     p->produce_queue.state = PRODUCE_QUEUE_WORKING;
     list_push(&b->workers.running, &p->produce_queue.node);
     b->workers.busy++;
-    env_limit_exceeded(b->env, SCALED_LIMIT_INLINE_VALIDATION);
+    env_threshold_exceeded(b->env, THRESHOLD_INLINE_VALIDATION);
     decode_job_start_for(b->env, &job->work, req->owner, job_work, job_done);
 }
 

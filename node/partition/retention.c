@@ -17,8 +17,8 @@
 #include "proto/util/units.h"
 
 #include "node/cluster/role.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/partition/internal_topic.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -216,7 +216,7 @@ static bool is_worth_trimming(const struct partition *p, int64_t offset, bool is
     if (raft_group_lacks_space(p->group, DISK_SPACE_LOW))
         return log_bytes_below(log, offset, true) >= held + LOG_ROLL_MIN_BYTES;
     return log_bytes_below(log, offset, is_idle) >=
-           held + env_limit(p->broker->env, SCALED_LIMIT_PRIVATE_LOG, PRIVATE_TRIM_MIN_BYTES, 4096);
+           held + env_threshold(p->broker->env, THRESHOLD_PRIVATE_LOG, PRIVATE_TRIM_MIN_BYTES, 4096);
 }
 
 static void check_private(struct partition *p)
@@ -231,7 +231,7 @@ static void check_private(struct partition *p)
     bool is_full = raft_group_disk_is_full(p->group);
     trim(p, is_full ? to : start);
     if (!is_full && raft_group_is_ready_leader(p->group) && is_worth_trimming(p, to, is_idle)) {
-        env_limit_exceeded(p->broker->env, SCALED_LIMIT_PRIVATE_LOG);
+        env_threshold_exceeded(p->broker->env, THRESHOLD_PRIVATE_LOG);
         retention_propose_start(p, to);
     }
 }

@@ -7,7 +7,7 @@
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role.h"
 #include "node/cluster/routing_lease.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/queue/records/record_cache.h"
 #include "node/queue/stream/stream_index.h"
 #include "proto/util/memory.h"
@@ -510,7 +510,7 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
                                                            .admit_data = options->admit_data};
     memory_log_budget_init(&runtime->transient_budget);
     const size_t cache_bytes =
-        env_limit(options->env, SCALED_LIMIT_SIDE_RUN, options->cache_bytes, 64 * 1024);
+        env_threshold(options->env, THRESHOLD_SIDE_RUN, options->cache_bytes, 64 * 1024);
     runtime->services =
         (struct queue_engine_runtime){.data = runtime,
                                       .logger = options->logger,

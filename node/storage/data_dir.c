@@ -1,7 +1,7 @@
 /* Opens, locks and validates the data directory, and manages its replica directories. */
 #include "node/storage/data_dir.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/storage/identity.h"
 #include "node/storage/journal/journal_format.h"
 #include "proto/util/memory.h"

@@ -1,6 +1,6 @@
 /* Reads and writes the identity file. */
 #include "node/storage/identity.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/storage/text_file.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"

@@ -4,7 +4,7 @@
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/consensus/image.h"
 #include "node/env/env_ops.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/frontend/native/dispatch.h"
 #include "tests/scale/coverage.h"
 
@@ -146,7 +146,7 @@ void world_elect_all(struct world *w, unsigned node)
 static void set_small_limits(struct world *w, unsigned limits)
 {
     for (unsigned i = 0; i < w->cluster.count; i++)
-        local_nodes_env(&w->cluster, i)->small_limits = limits;
+        local_nodes_env(&w->cluster, i)->small_thresholds = limits;
 }
 
 /* A start reads what follows the last checkpoint of an index by subject. Both sizes are below the usual
@@ -154,7 +154,7 @@ static void set_small_limits(struct world *w, unsigned limits)
 static void checkpoint_streams(struct world *w)
 {
     sim_run_for(w->cluster.sim, NS_PER_S);
-    set_small_limits(w, 1u << SCALED_LIMIT_SIDE_RUN);
+    set_small_limits(w, 1u << THRESHOLD_SIDE_RUN);
     world_nats(w, "s.last", NULL, "last");
     world_nats(w, "$KV.B.last", NULL, "last");
     sim_run_for(w->cluster.sim, NS_PER_S);

@@ -166,7 +166,7 @@ static void prepare_process(struct sim_node *n)
     if (env == NULL)
         env = sim_host_restart(n->host);
     env->sabotage = n->cluster->sabotage;
-    env->small_limits = n->cluster->small_limits;
+    env->small_thresholds = n->cluster->small_thresholds;
     prepare_loop(n, env);
     n->incarnation++;
     if (n->config.security.access_control == ACCESS_ENFORCE)
@@ -390,7 +390,7 @@ static void init_without_nodes(struct sim_cluster *c, struct sim *sim,
     c->founders = options->count;
     c->counters = counters;
     c->sabotage = options->sabotage;
-    c->small_limits = options->small_limits;
+    c->small_thresholds = options->small_thresholds;
     c->open_segments = options->storage.open_segments;
 }
 
@@ -449,9 +449,9 @@ void cluster_change_peer_port(struct sim_node *n, uint16_t port)
 
 /* ---- stopping ---- */
 
-static const char *const limit_names[SCALED_LIMITS] = {
+static const char *const limit_names[THRESHOLDS] = {
 #define X(name, text) text,
-    SCALED_LIMIT_TABLE(X)
+    THRESHOLD_TABLE(X)
 #undef X
 };
 
@@ -477,8 +477,8 @@ static void count(struct sim_node *n)
     for (const struct metric_family *f = n->node->metrics.families; f != NULL; f = f->hh.next)
         LIST_FOR_EACH (q, &f->metrics)
             count_metric(n->cluster->counters, f->name, LIST_ITEM(q, struct metric, node));
-    for (unsigned i = 0; i < SCALED_LIMITS; i++)
-        counters_add(n->cluster->counters, limit_names[i], n->node->env->limits_exceeded[i]);
+    for (unsigned i = 0; i < THRESHOLDS; i++)
+        counters_add(n->cluster->counters, limit_names[i], n->node->env->thresholds_exceeded[i]);
     tiny_limits_count(n->node->env, n->cluster->counters);
     wal_coverage_count_totals(n->node, n->cluster->counters);
 }

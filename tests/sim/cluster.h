@@ -106,8 +106,8 @@ struct sim_cluster_options {
     enum log_level log_level;
     unsigned guards_off;
     enum sabotage sabotage; /* The enabled sabotage. */
-    /* A mask of the limits in node/env/limits.h that are lowered, so a short run reaches them. */
-    unsigned small_limits;
+    /* A mask of the thresholds in node/env/thresholds.h that are lowered, so a short run reaches them. */
+    unsigned small_thresholds;
     struct tiny_limits *tiny_limits; /* NULL unless the run has them; see faults/tiny_limits.h. */
     bool has_protocols; /* If true, the nodes listen for AMQP, NATS, STOMP and Pulsar, and transient queues
                            have little memory. */
@@ -133,7 +133,7 @@ struct sim_cluster {
     struct sim_node nodes[CLUSTER_MAX_NODES]; /* Indexed by slot. */
     struct counters *counters;
     enum sabotage sabotage;
-    unsigned small_limits;
+    unsigned small_thresholds;
     unsigned open_segments;
     struct cluster_observer observer;
     bool is_successor;                     /* True after cluster_bootstrap_again. */

@@ -7,7 +7,7 @@
 #include "node/config/memory_budget.h"
 #include "node/consensus/leader/learner_rate.h"
 #include "node/env/limit_usage.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/queue/runtime.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/storage_quota.h"

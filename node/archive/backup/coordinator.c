@@ -6,8 +6,8 @@
 #include "node/archive/remote/sweep.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/clone_job.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/remote/spare.h"
 #include "proto/node_id.h"
 #include "proto/util/backoff.h"
@@ -322,7 +322,7 @@ static void note_response_time(struct backup_coordinator *c, uint32_t node_id)
         r->first_peer = node_id;
     r->has_second_host |= host_of_node(node_id) != host_of_node(r->first_peer);
     r->has_prompt_peer |=
-        env_now_ms(c->env) - r->collected_ms < env_limit(c->env, SCALED_LIMIT_ARCHIVE, PROMPT_MS, 1);
+        env_now_ms(c->env) - r->collected_ms < env_threshold(c->env, THRESHOLD_ARCHIVE, PROMPT_MS, 1);
 }
 
 static void on_reported(void *data, uint32_t node_id, int status, Flotilla__Archive__Response *response)
@@ -453,8 +453,9 @@ struct backup_coordinator *coordinator_create(struct backup *b, uint64_t term)
     c->is_claimed = backup_status(b)->is_claimed;
     c->scrubber = archive_scrubber_create(c);
     c->policy.final_bytes =
-        env_limit(c->env, SCALED_LIMIT_ARCHIVE, FINAL_EXTENT_BYTES, SMALL_FINAL_EXTENT_BYTES);
-    c->policy.merge_count = (unsigned)env_limit(c->env, SCALED_LIMIT_ARCHIVE, MERGE_COUNT, SMALL_MERGE_COUNT);
+        env_threshold(c->env, THRESHOLD_ARCHIVE, FINAL_EXTENT_BYTES, SMALL_FINAL_EXTENT_BYTES);
+    c->policy.merge_count =
+        (unsigned)env_threshold(c->env, THRESHOLD_ARCHIVE, MERGE_COUNT, SMALL_MERGE_COUNT);
     catalog_init(&c->catalog);
     sweeper_init(&c->sweeper, b);
     env_timer_start(c->env, &c->timer, 0, begin_round);

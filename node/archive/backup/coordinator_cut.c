@@ -7,8 +7,8 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -433,7 +433,7 @@ void coordinator_finish_cut(struct backup_coordinator *c)
         make_restore_point(c, &h, gaps, &gap);
     /* Only a later full cut lets the earlier ones leave the bucket, so an idle cluster writes one too. */
     bool is_full =
-        h.number - h.full_cut >= env_limit(c->env, SCALED_LIMIT_ARCHIVE, CHAIN_CUTS, SMALL_CHAIN_CUTS) ||
+        h.number - h.full_cut >= env_threshold(c->env, THRESHOLD_ARCHIVE, CHAIN_CUTS, SMALL_CHAIN_CUTS) ||
         (previous->number != h.full_cut && h.time_ms - h.full_cut_ms >= (int64_t)period_ms(c));
     /* A stale cut that only repeated the restore point would make a restore ask for no reason. */
     bool has_news = (is_restore_point || (is_stale && previous->restore_point != previous->number)) &&

@@ -3,7 +3,7 @@
 #include "node/archive/backup/internal.h"
 #include "node/base/assert.h"
 #include "node/cluster/cluster.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -65,7 +65,7 @@ static void advance(struct upload *u);
 
 static size_t object_bytes(const struct upload *u)
 {
-    return env_limit(u->backup->options.env, SCALED_LIMIT_ARCHIVE, OBJECT_BYTES, SMALL_OBJECT_BYTES);
+    return env_threshold(u->backup->options.env, THRESHOLD_ARCHIVE, OBJECT_BYTES, SMALL_OBJECT_BYTES);
 }
 
 void backup_upload_stop(struct upload *u)
@@ -149,7 +149,7 @@ static bool is_metadata(const struct upload *u, size_t range)
 static Flotilla__Archive__Extent *add_bytes(struct upload *u, struct slice bytes)
 {
     if (u->object.owner != NULL && u->object.size + bytes.size > u->object.owner->capacity) {
-        env_limit_exceeded(u->backup->options.env, SCALED_LIMIT_ARCHIVE);
+        env_threshold_exceeded(u->backup->options.env, THRESHOLD_ARCHIVE);
         put_object(u);
     }
     /* A restore can leave out any group except the metadata, which therefore shares no object's fate. */

@@ -1,5 +1,5 @@
 #include "node/archive/catalog/sections.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "proto/util/memory.h"
 
 enum { SECTION_EXTENTS = 16384 /* About 1 MiB. */, SMALL_SECTION_EXTENTS = 32 };
@@ -7,7 +7,7 @@ enum { SECTION_EXTENTS = 16384 /* About 1 MiB. */, SMALL_SECTION_EXTENTS = 32 };
 static void write_next(struct bucket_req *req, int status)
 {
     struct section_writer *w = container_of(req, struct section_writer, request);
-    const size_t limit = env_limit(w->env, SCALED_LIMIT_ARCHIVE, SECTION_EXTENTS, SMALL_SECTION_EXTENTS);
+    const size_t limit = env_threshold(w->env, THRESHOLD_ARCHIVE, SECTION_EXTENTS, SMALL_SECTION_EXTENTS);
     char name[BUCKET_NAME_SIZE];
     struct slice content =
         status == 0 ? catalog_pack_part(w->catalog, w->header, &w->at, limit) : slice_none();

@@ -10,8 +10,8 @@
  * remote logs are walked to exclude the objects in use, and the rest is deleted. */
 #include "node/archive/remote/sweep.h"
 #include "node/archive/catalog/history.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/remote/walk.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -237,7 +237,7 @@ static void on_listed(struct bucket_req *req, int status);
 
 static void collect(struct remote_sweep *s)
 {
-    size_t limit = env_limit(s->options.env, SCALED_LIMIT_REMOTE, CANDIDATES_MAX, SMALL_CANDIDATES_MAX);
+    size_t limit = env_threshold(s->options.env, THRESHOLD_REMOTE, CANDIDATES_MAX, SMALL_CANDIDATES_MAX);
     for (; s->next_name < s->name_count; s->next_name++) {
         uint64_t group_id;
         struct remote_object object;

@@ -3,7 +3,7 @@
 #include "node/archive/restore/reader.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/recovery/restored_metadata.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/schema/storage.pb-c.h"

@@ -5,8 +5,8 @@
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/consensus/wire/message.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -274,9 +274,9 @@ static int open_group(struct metadata_log *g, struct raft_group **group,
         .replica_count = g->options.voter_count,
         .joins = g->options.joins,
         .segment_bytes =
-            env_limit(g->options.env, SCALED_LIMIT_METADATA_LOG, SEGMENT_BYTES, SMALL_SEGMENT_BYTES),
+            env_threshold(g->options.env, THRESHOLD_METADATA_LOG, SEGMENT_BYTES, SMALL_SEGMENT_BYTES),
         .entry_memory_bytes =
-            env_limit(g->options.env, SCALED_LIMIT_METADATA_LOG, 0, SMALL_ENTRY_MEMORY_BYTES),
+            env_threshold(g->options.env, THRESHOLD_METADATA_LOG, 0, SMALL_ENTRY_MEMORY_BYTES),
         .segment_ms = segment_ms,
         .cache_bytes = CACHE_BYTES,
         .bypasses_wal = true,
@@ -359,8 +359,8 @@ void metadata_log_trim(struct metadata_log *g)
     }
     struct env *env = g->options.env;
     if (raft_group_trim_to_size(
-            g->group, env_limit(env, SCALED_LIMIT_METADATA_LOG, RETAINED_BYTES, SMALL_RETAINED_BYTES))) {
-        env_limit_exceeded(env, SCALED_LIMIT_METADATA_LOG);
+            g->group, env_threshold(env, THRESHOLD_METADATA_LOG, RETAINED_BYTES, SMALL_RETAINED_BYTES))) {
+        env_threshold_exceeded(env, THRESHOLD_METADATA_LOG);
     }
 }
 

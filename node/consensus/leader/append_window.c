@@ -1,6 +1,6 @@
-#include "node/base/assert.h"
 #include "node/consensus/leader/append_window.h"
-#include "node/env/limits.h"
+#include "node/base/assert.h"
+#include "node/env/thresholds.h"
 #include "proto/util/memory.h"
 
 void append_window_init(struct append_window *w, struct env *env, void (*due)(struct append_ticket *ticket))
@@ -58,12 +58,12 @@ static void count_group(struct append_window *w, struct append_ticket *ticket)
 bool append_window_delays(struct append_window *w, struct append_ticket *ticket, size_t size)
 {
     count_group(w, ticket);
-    size_t min_groups = env_limit(w->env, SCALED_LIMIT_APPEND_WINDOW, APPEND_WINDOW_MIN_GROUPS, 1);
+    size_t min_groups = env_threshold(w->env, THRESHOLD_APPEND_WINDOW, APPEND_WINDOW_MIN_GROUPS, 1);
     bool may_wait = size <= APPEND_WINDOW_MAX_BYTES && w->previous_groups >= min_groups;
     if (may_wait && env_timer_running(&w->timer)) {
         if (!append_ticket_is_waiting(ticket))
             list_push(&w->waiting, &ticket->node);
-        env_limit_exceeded(w->env, SCALED_LIMIT_APPEND_WINDOW);
+        env_threshold_exceeded(w->env, THRESHOLD_APPEND_WINDOW);
         return true;
     }
     if (may_wait)

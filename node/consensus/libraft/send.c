@@ -3,8 +3,8 @@
  * A send never fails and never calls back from inside the call. The outbox takes its own references to the
  * entries, so every send can be reported as complete as soon as libraft has returned. */
 #include "node/consensus/libraft/instance.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include <stdlib.h>
 
 /* libraft does not limit the size of an AppendEntries, so it is split into chunks. */
@@ -40,7 +40,7 @@ static int send_chunk(struct libraft *lr, struct message *message, const struct 
     ASSERT(n == 0 || prev >= lr->stripped_index);
     struct log_entry *entries = message_encoder_scratch(&lr->consensus->encoder, n);
     if (from + n < a->n_entries)
-        env_limit_exceeded(lr->env, SCALED_LIMIT_APPEND_CHUNK);
+        env_threshold_exceeded(lr->env, THRESHOLD_APPEND_CHUNK);
     for (unsigned i = 0; i < n; i++)
         entries[i] = entry_view(&a->entries[from + i], prev + 1 + i);
     message->append_entries = (struct append_entries){
@@ -113,7 +113,7 @@ static int send_append(struct libraft *lr, uint32_t to, const struct raft_append
     if (probes && a->n_entries > 0 && !is_probe_due(lr, to, a->prev_log_index + 1))
         return send_chunk(lr, &message, a, 0, 0);
     size_t max_bytes =
-        env_limit(lr->env, SCALED_LIMIT_APPEND_CHUNK, probes ? PROBE_BYTES : CHUNK_BYTES, SMALL_CHUNK_BYTES);
+        env_threshold(lr->env, THRESHOLD_APPEND_CHUNK, probes ? PROBE_BYTES : CHUNK_BYTES, SMALL_CHUNK_BYTES);
     unsigned from = 0;
     int rv;
     do {

@@ -3,8 +3,8 @@
 #include "node/consensus/libraft/guards.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/full_follower.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
@@ -231,7 +231,7 @@ static void append_range(struct catchup *u, const struct log_entry *entries, uns
     u->next = log_entry_end_index(&entries[n - 1]);
     u->bytes += bytes;
     if (u->next <= target_index(u))
-        env_limit_exceeded(raft_group_env(u->group), SCALED_LIMIT_CATCHUP_CHUNK);
+        env_threshold_exceeded(raft_group_env(u->group), THRESHOLD_CATCHUP_CHUNK);
     u->group->consensus->counts.catchup_bytes += bytes;
     append->is_first = !log_has_records(u->group->log);
     raft_group_await_record(u->group, log_prepare_copy(u->group->log, u->source));

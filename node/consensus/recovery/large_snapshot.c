@@ -2,8 +2,8 @@
 #include "node/consensus/recovery/large_snapshot.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/limit_usage.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "proto/crc32c.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -13,7 +13,7 @@ enum { CHUNK_BYTES = 1 << 20, SMALL_CHUNK_BYTES = 1 << 10, TIMEOUT_MS = 5000 };
 
 static size_t chunk_bytes(const struct raft_group *g)
 {
-    return env_limit(raft_group_env(g), SCALED_LIMIT_CATCHUP_CHUNK, CHUNK_BYTES, SMALL_CHUNK_BYTES);
+    return env_threshold(raft_group_env(g), THRESHOLD_CATCHUP_CHUNK, CHUNK_BYTES, SMALL_CHUNK_BYTES);
 }
 
 /* ---- the sender ---- */

@@ -1,6 +1,6 @@
 /* Matches the responses to CatchupRequests, and times them out. */
 #include "node/consensus/recovery/pull.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "proto/util/units.h"
 
 /* Each chunk is synced in one operation that delays all other writes to the disk, so chunks are small. */
@@ -8,7 +8,7 @@ enum { CHUNK_BYTES = 1 << 20, SMALL_CHUNK_BYTES = 1 << 12 };
 
 size_t pull_chunk_bytes(const struct consensus *c)
 {
-    return env_limit(c->options.env, SCALED_LIMIT_CATCHUP_CHUNK, CHUNK_BYTES, SMALL_CHUNK_BYTES);
+    return env_threshold(c->options.env, THRESHOLD_CATCHUP_CHUNK, CHUNK_BYTES, SMALL_CHUNK_BYTES);
 }
 
 static void on_timeout(struct env_timer *timer)

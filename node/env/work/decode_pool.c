@@ -45,8 +45,8 @@ static unsigned small_places(const struct env *env)
 
 static size_t small_bytes(const struct env *env)
 {
-    return env_limit(env, SCALED_LIMIT_DECODE_JOB, env->decode_pool.share_bytes / small_places(env),
-                     SCALED_SMALL_BYTES);
+    return env_threshold(env, THRESHOLD_DECODE_JOB, env->decode_pool.share_bytes / small_places(env),
+                         SCALED_SMALL_BYTES);
 }
 
 static uint64_t places(const struct env *env, enum decode_size size)
@@ -112,7 +112,7 @@ static void enqueue(struct decode_job *job, enum decode_size size)
     struct decode_pool *pool = &job->env->decode_pool;
     if (size == DECODE_LARGE) {
         pool->large_jobs++;
-        env_limit_exceeded(job->env, SCALED_LIMIT_DECODE_JOB);
+        env_threshold_exceeded(job->env, THRESHOLD_DECODE_JOB);
     }
     job->size = size;
     job->max_bytes = size == DECODE_SMALL ? small_bytes(job->env) : SIZE_MAX;

@@ -9,7 +9,7 @@ enum { QUANTUM_MIN = 20 * 1000, QUANTUM_MAX = 1000 * 1000, TURN_COST = 2000 };
 
 static uint64_t iteration_cost(const struct env *env)
 {
-    return env_limit(env, SCALED_LIMIT_LOOP_WORK, PACE_ITERATION_COST, 1000);
+    return env_threshold(env, THRESHOLD_LOOP_WORK, PACE_ITERATION_COST, 1000);
 }
 
 static struct pacer *pacer_now(struct env *env)
@@ -65,7 +65,7 @@ static void await_turn(struct env *env, struct pace *pace, uint64_t cost)
     pace->credit = 0;
     turn_queue_push(&p->waiting, &pace->turn, pace->owner, start + quantum, quantum);
     p->env = env;
-    env_limit_exceeded(env, SCALED_LIMIT_LOOP_WORK);
+    env_threshold_exceeded(env, THRESHOLD_LOOP_WORK);
     if (!env_timer_running(&p->timer))
         env_timer_start(env, &p->timer, 0, on_timer);
 }

@@ -2,8 +2,8 @@
 #include "node/partition/cleaner/pass.h"
 
 #include "node/base/assert.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/partition/cleaner/reclaim.h"
 #include "node/partition/internal.h"
 #include "proto/util/memory.h"
@@ -80,7 +80,7 @@ static void on_rewritten(struct log_rewrite_req *req, int status)
     if (fails(pass, status))
         return;
     if (pass->filter.end_offset < pass->filter.options.target_offset)
-        env_limit_exceeded(env_of(pass), SCALED_LIMIT_KEY_MAP);
+        env_threshold_exceeded(env_of(pass), THRESHOLD_KEY_MAP);
     struct partition *p = pass->partition;
     pass->progress.cleaned_offset = pass->filter.end_offset;
     pass->progress.purged_offset = pass->filter.options.horizon_offset;
@@ -204,7 +204,7 @@ static void on_read(struct log_read_req *read, int status)
 
 static size_t scan_bytes(const struct pass *pass)
 {
-    return env_limit(env_of(pass), SCALED_LIMIT_KEY_MAP, SCAN_BYTES, SMALL_SCAN_BYTES);
+    return env_threshold(env_of(pass), THRESHOLD_KEY_MAP, SCAN_BYTES, SMALL_SCAN_BYTES);
 }
 
 static void on_admitted(struct throttle_req *permit)
@@ -280,7 +280,7 @@ void pass_start(struct pass *pass, struct partition *p, size_t map_limit_bytes,
         .dirty_offset = pass->progress.cleaned_offset,
         .target_offset = p->cleaner.state.target_offset,
         .horizon_offset = local_horizon(p, &pass->progress),
-        .map_limit_bytes = env_limit(env, SCALED_LIMIT_KEY_MAP, map_limit_bytes, SMALL_MAP_BYTES),
+        .map_limit_bytes = env_threshold(env, THRESHOLD_KEY_MAP, map_limit_bytes, SMALL_MAP_BYTES),
         .compression = p->config.compression,
         .compression_level = topic_config_compression_level(&p->config),
         .aborted_supersede = env_sabotaged(env, SABOTAGE_ABORTED_SUPERSEDES),

@@ -1,8 +1,8 @@
 /* The leader's decisions: what to upload, to evict and to trim. Each step decides anew from the replicated
  * state, so a failed or forgotten operation needs no cleanup except by the sweep. */
 #include "node/cluster/role.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/partition/tiering/work.h"
 #include "node/remote/chunk.h"
 #include "node/storage/log/log_cleaning.h"
@@ -134,7 +134,7 @@ static void evict(struct tiering_work *w)
 
 static size_t chunk_bytes_max(const struct partition *p)
 {
-    return env_limit(p->broker->env, SCALED_LIMIT_REMOTE, REMOTE_CHUNK_BYTES, 4096);
+    return env_threshold(p->broker->env, THRESHOLD_REMOTE, REMOTE_CHUNK_BYTES, 4096);
 }
 
 size_t leader_full_chunk_bytes(const struct partition *p)
@@ -166,7 +166,7 @@ void leader_note_uploaded(struct tiering_work *w, const struct remote_change *ch
 static bool start_page(struct tiering_work *w)
 {
     const struct remote_log *remote = remote_of(w);
-    size_t fanout = env_limit(w->partition->broker->env, SCALED_LIMIT_REMOTE, REMOTE_PAGE_PARTS, 3);
+    size_t fanout = env_threshold(w->partition->broker->env, THRESHOLD_REMOTE, REMOTE_PAGE_PARTS, 3);
     size_t first = remote_log_full_run(remote, fanout);
     if (first < remote->count)
         upload_page(w, &remote->parts[first], fanout);

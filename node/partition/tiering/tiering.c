@@ -1,7 +1,7 @@
 /* The views of a partition that span both places, and the events that drive tiering. */
 #include "node/cluster/metadata/archive/metadata_archive.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/partition/tiering/work.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/util/memory.h"
@@ -59,13 +59,13 @@ static uint64_t capped(const struct partition *p, uint64_t setting, int64_t loca
 uint64_t tiering_segment_bytes(const struct partition *p)
 {
     return capped(p, p->config.segment_bytes, p->config.local_retention_bytes,
-                  env_limit(p->broker->env, SCALED_LIMIT_REMOTE, SEGMENT_BYTES_MIN, 4096));
+                  env_threshold(p->broker->env, THRESHOLD_REMOTE, SEGMENT_BYTES_MIN, 4096));
 }
 
 uint64_t tiering_segment_ms(const struct partition *p)
 {
     return capped(p, p->config.segment_ms, p->config.local_retention_ms,
-                  env_limit(p->broker->env, SCALED_LIMIT_REMOTE, SEGMENT_MS_MIN, 100));
+                  env_threshold(p->broker->env, THRESHOLD_REMOTE, SEGMENT_MS_MIN, 100));
 }
 
 /* ---- views ---- */

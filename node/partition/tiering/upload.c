@@ -2,8 +2,8 @@
  *
  * A chunk alternates between reading a block from the log and copying it on a worker. Neither can be
  * canceled, so a canceled upload loses its owner and ends at the next callback. */
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/env/work/decode_pool.h"
 #include "node/partition/tiering/work.h"
 #include "node/remote/chunk.h"
@@ -174,7 +174,7 @@ void upload_page(struct tiering_work *w, const struct remote_part *parts, size_t
 
 static size_t block_bytes(const struct upload *u)
 {
-    return env_limit(env_of(u), SCALED_LIMIT_REMOTE, REMOTE_BLOCK_BYTES, 1024);
+    return env_threshold(env_of(u), THRESHOLD_REMOTE, REMOTE_BLOCK_BYTES, 1024);
 }
 
 /* A chunk with too many ids for a useful filter, or with too much to decompress, gets none. A trace then
@@ -240,7 +240,7 @@ static void on_block_added(struct decode_job *job)
         finish(u, "this replica divides the records into other blocks");
     } else {
         if (u->next_offset < u->limit_offset)
-            env_limit_exceeded(env_of(u), SCALED_LIMIT_REMOTE);
+            env_threshold_exceeded(env_of(u), THRESHOLD_REMOTE);
         store(u);
     }
 }

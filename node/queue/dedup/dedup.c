@@ -1,8 +1,8 @@
 #include "node/queue/dedup/dedup.h"
 
 #include "node/env/limit_usage.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/queue/records/original.h"
 #include "proto/error.h"
 #include "proto/queue/message.h"
@@ -106,7 +106,7 @@ static void on_sweep(struct env_timer *timer)
 static void seal_if_due(struct dedup *d)
 {
     struct env *env = d->log->env;
-    uint32_t count = (uint32_t)env_limit(env, SCALED_LIMIT_ID_CHUNK, ID_CHUNK_IDS, SMALL_CHUNK_IDS);
+    uint32_t count = (uint32_t)env_threshold(env, THRESHOLD_ID_CHUNK, ID_CHUNK_IDS, SMALL_CHUNK_IDS);
     if (d->is_sealing || d->log->ops->read_entry == NULL ||
         recent_ids_count_decided(&d->ids) < count + count / 2)
         return;
@@ -118,7 +118,7 @@ static void seal_if_due(struct dedup *d)
     chunk_entry_begin(&head, &entry);
     id_ring_encode(&d->ids.stored, count, &entry);
     d->is_sealing = d->log->ops->propose(d->log, entry.data, entry.size) == 0;
-    env_limit_exceeded(env, SCALED_LIMIT_ID_CHUNK);
+    env_threshold_exceeded(env, THRESHOLD_ID_CHUNK);
     bytes_close(&entry);
 }
 

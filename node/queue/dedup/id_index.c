@@ -3,8 +3,8 @@
 #include "node/queue/dedup/id_index.h"
 
 #include "node/base/assert.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/queue/dedup/id_run.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -71,7 +71,7 @@ static void on_tick(struct env_timer *timer)
 
 static void tick_later(struct id_index *x)
 {
-    uint64_t ms = env_limit(x->log->env, SCALED_LIMIT_ID_CHUNK, TICK_MS, SMALL_TICK_MS);
+    uint64_t ms = env_threshold(x->log->env, THRESHOLD_ID_CHUNK, TICK_MS, SMALL_TICK_MS);
     if (!env_timer_running(&x->tick))
         env_timer_start(x->log->env, &x->tick, ms * NS_PER_MS, on_tick);
 }
@@ -603,7 +603,7 @@ struct id_index *id_index_create(struct queue_log *log, const struct recent_ids 
     x->directory = (struct id_directory){
         log->env, memory_dup(log->directory, strlen(log->directory) + 1),
         ids->kind == ID_OF_MESSAGE ? ".ids" : ".keys",
-        (uint32_t)env_limit(log->env, SCALED_LIMIT_ID_CHUNK, ID_CHUNK_IDS / IDS_PER_BUCKET, ID_RUN_FAN_IN)};
+        (uint32_t)env_threshold(log->env, THRESHOLD_ID_CHUNK, ID_CHUNK_IDS / IDS_PER_BUCKET, ID_RUN_FAN_IN)};
     list_init(&x->waiting);
     list_init(&x->searching);
     return x;

@@ -6,7 +6,7 @@
  * the limits. A successor with less memory keeps the state, and opens no messages until enough are settled.
  */
 #include "node/env/limit_usage.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/queue/leader/served_queue.h"
 #include "proto/util/units.h"
 
@@ -46,7 +46,7 @@ uint64_t open_messages_limit(const struct env *env)
 {
     const uint64_t ranges =
         min_u64(limit_value(env, LIMIT_OPEN_RANGES), limit_value(env, LIMIT_PARTITION_RANGES));
-    return env_limit(env, SCALED_LIMIT_OPEN_MESSAGES, MESSAGES_PER_RANGE * ranges, 32);
+    return env_threshold(env, THRESHOLD_OPEN_MESSAGES, MESSAGES_PER_RANGE * ranges, 32);
 }
 
 uint64_t assured_messages(const struct env *env)
@@ -83,7 +83,7 @@ uint64_t served_queue_capacity(const struct served_queue *q)
                                       left_of(open_messages_limit(env), open));
     if (capacity > 0 && !served_queue_is_at_blocked_limit(q))
         return capacity;
-    env_limit_exceeded(env, SCALED_LIMIT_OPEN_MESSAGES);
+    env_threshold_exceeded(env, THRESHOLD_OPEN_MESSAGES);
     return 0;
 }
 

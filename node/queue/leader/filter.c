@@ -1,8 +1,8 @@
 /* Implements the filters of queues and scans. */
-#include "node/env/limits.h"
-#include "node/env/sabotage.h"
-#include "node/env/work/costly_job.h"
 #include "node/queue/leader/filter.h"
+#include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
+#include "node/env/work/costly_job.h"
 #include "node/selector/selector.h"
 #include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"
@@ -152,7 +152,7 @@ static uint64_t cost_of(const struct filter *f, const struct cached_record *reco
 
 static uint64_t remembered_cost_min(const struct env *env)
 {
-    return env_limit(env, SCALED_LIMIT_LOOP_WORK, REMEMBERED_COST_MIN, 0);
+    return env_threshold(env, THRESHOLD_LOOP_WORK, REMEMBERED_COST_MIN, 0);
 }
 
 bool filter_prepare(struct filter *f, struct leader *l, uint32_t owner, const struct cached_record *record,
@@ -166,8 +166,8 @@ bool filter_prepare(struct filter *f, struct leader *l, uint32_t owner, const st
     if (filter_selector(f) == NULL || (needed > remembered_cost_min(env) && find_verdict(f, record) != NULL))
         return true;
     /* The simulator sends some of its records, which are all cheap, to the workers. */
-    if (needed <= env_limit(env, SCALED_LIMIT_LOOP_WORK, INLINE_COST_MAX,
-                            record->run.first_offset % 8 != 0 ? INLINE_COST_MAX : 0) ||
+    if (needed <= env_threshold(env, THRESHOLD_LOOP_WORK, INLINE_COST_MAX,
+                                record->run.first_offset % 8 != 0 ? INLINE_COST_MAX : 0) ||
         env_sabotaged(env, SABOTAGE_WORK_UNLIMITED)) {
         *cost += needed;
         return true;

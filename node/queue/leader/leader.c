@@ -2,7 +2,7 @@
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/activity.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/prepared.h"
@@ -160,7 +160,7 @@ static bool may_be_dormant(const struct served_queue *q)
 {
     const struct leader *l = q->leader;
     const struct queue_state *s = q->state;
-    return l->queues.count > env_limit(l->log->env, SCALED_LIMIT_LOOP_WORK, FEW_QUEUES, 1) &&
+    return l->queues.count > env_threshold(l->log->env, THRESHOLD_LOOP_WORK, FEW_QUEUES, 1) &&
            inactivity_only_awaits_expiry(q, DORMANT_CHECK_MS) && l->log->retention == TOPIC_RETAIN_LIMITS &&
            q->request_count + q->holders->all.count + s->open.count + s->skipped.count + s->deferred +
                    s->retained.runs ==
@@ -366,7 +366,7 @@ static void run_pass(struct leader *l, const struct served_queue *only)
 
 static bool has_many_queues(const struct leader *l)
 {
-    return l->awake.count > env_limit(l->log->env, SCALED_LIMIT_LOOP_WORK, FEW_QUEUES, 1);
+    return l->awake.count > env_threshold(l->log->env, THRESHOLD_LOOP_WORK, FEW_QUEUES, 1);
 }
 
 static void on_turn(struct pace *pace)

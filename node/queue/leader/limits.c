@@ -1,6 +1,6 @@
 #include "node/queue/leader/limits.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
@@ -152,7 +152,7 @@ void limits_store_count(struct served_queue *q)
                                   max_i64(limits->backlog.bytes, 0), limits->unpassed, 0};
     const int64_t offsets = count.end - max_i64(stored->end, queue_state_lowest_cursor(q->state));
     if (offsets <= 0 || count.messages < 0 || count.unpassed < 0 ||
-        ((size_t)offsets < env_limit(q->leader->log->env, SCALED_LIMIT_SIDE_RUN, UNSTORED_OFFSETS, 2) &&
+        ((size_t)offsets < env_threshold(q->leader->log->env, THRESHOLD_SIDE_RUN, UNSTORED_OFFSETS, 2) &&
          count.bytes - stored->bytes < UNSTORED_BYTES) ||
         !is_resumable(q, &count))
         return;

@@ -1,6 +1,6 @@
 #include "node/queue/leader/served_queue.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/holders.h"
@@ -221,7 +221,7 @@ void served_queue_count_deliveries(struct served_queue *q, enum queue_total tota
 void served_queue_begin_step(struct served_queue *q, unsigned records)
 {
     q->reads_left = records;
-    q->free_cost = env_limit(q->leader->log->env, SCALED_LIMIT_LOOP_WORK, FREE_COST_PER_RECORD * records, 0);
+    q->free_cost = env_threshold(q->leader->log->env, THRESHOLD_LOOP_WORK, FREE_COST_PER_RECORD * records, 0);
     q->is_waiting = false;
 }
 

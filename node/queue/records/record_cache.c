@@ -17,7 +17,7 @@
 #include "node/base/assert.h"
 #include "node/base/buf_take.h"
 #include "node/env/limit_usage.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/env/work/decode_pool.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/queue/records/batch_view.h"
@@ -217,7 +217,7 @@ void record_cache_locate(struct record_cache *cache, const struct log_fragment *
 static void locate_records(const struct cached_batch *batch)
 {
     const struct batch_view *view = &batch->view;
-    const size_t limit = env_limit(batch->cache->log->env, SCALED_LIMIT_SIDE_RUN, FRAGMENT_BYTES, 128);
+    const size_t limit = env_threshold(batch->cache->log->env, THRESHOLD_SIDE_RUN, FRAGMENT_BYTES, 128);
     struct record_run run = view->run;
     if (view->parsed_bytes == 0 || batch->was_compressed || run.count != view->offset_count ||
         run.count < 2 || view->bytes.size <= limit)

@@ -2,7 +2,7 @@
 #include "node/queue/records/side_internal.h"
 
 #include "node/base/assert.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/queue/log/batch_walk.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -154,7 +154,7 @@ static void rebuild(struct side_index *index, const struct side_run *run, int st
 static void finish_addition(struct side_index *index, size_t entries_max)
 {
     if (side_run_is_full(index->open, entries_max)) {
-        env_limit_exceeded(index->log->env, SCALED_LIMIT_SIDE_RUN);
+        env_threshold_exceeded(index->log->env, THRESHOLD_SIDE_RUN);
         seal(index);
     }
     extend(index);
@@ -185,7 +185,7 @@ static void add_batch(struct side_index *index, const struct batch_header *heade
     run_reader_start(&reader, &run, records, size);
     reader_init(&deltas, records, size);
     int64_t offset = header->base_offset, end = batch_next_offset(header);
-    size_t entries_max = env_limit(index->log->env, SCALED_LIMIT_SIDE_RUN, SIDE_RUN_ENTRIES_MAX, 4);
+    size_t entries_max = env_threshold(index->log->env, THRESHOLD_SIDE_RUN, SIDE_RUN_ENTRIES_MAX, 4);
     for (uint32_t i = 0; i < run.count && index->open->end_offset < end; i++, offset++) {
         int64_t delta = batch_is_thinned(header) ? next_offset_delta(&deltas) : -1;
         if (delta > offset - header->base_offset && delta <= header->last_offset_delta) {
@@ -362,7 +362,7 @@ static bool plan_checkpoint_file(struct side_index *index)
     struct env *env = index->log->env;
     const bool is_due = index->checkpoint.is_due;
     index->checkpoint.is_due = false;
-    if (!has_unsaved_marks(index, env_limit(env, SCALED_LIMIT_SIDE_RUN, CHECKPOINT_MARKS, 1)))
+    if (!has_unsaved_marks(index, env_threshold(env, THRESHOLD_SIDE_RUN, CHECKPOINT_MARKS, 1)))
         return false;
     if (is_due || has_unsaved_marks(index, CHECKPOINT_URGENT_MARKS))
         return true;
@@ -488,7 +488,7 @@ bool side_index_scan_is_short(const struct queue_log *log, int64_t offset)
 {
     const int64_t end = log->ops->stable_offset(log);
     return offset >= end || (uint64_t)queue_log_distance(log, offset, end) <=
-                                env_limit(log->env, SCALED_LIMIT_SIDE_RUN, SHORT_SCAN_RECORDS, 4);
+                                env_threshold(log->env, THRESHOLD_SIDE_RUN, SHORT_SCAN_RECORDS, 4);
 }
 
 void side_index_demand(struct side_index *index, int64_t end)

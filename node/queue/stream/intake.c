@@ -2,7 +2,7 @@
  * behind, and a batch that is compressed or transactional, take the way through a log scan instead. */
 #include "node/queue/stream/index_internal.h"
 
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/queue/message.h"
@@ -292,7 +292,7 @@ bool intake_is_far_behind(const struct stream_index *x)
     const int64_t records =
         queue_log_distance(x->log, x->end_offset, partition_last_stable_offset(x->partition));
     return (uint64_t)records + x->intake.removals.runs >
-               env_limit(x->log->env, SCALED_LIMIT_SIDE_RUN, FAR_BEHIND_CHANGES, 256) ||
+               env_threshold(x->log->env, THRESHOLD_SIDE_RUN, FAR_BEHIND_CHANGES, 256) ||
            (x->intake.scan.is_running && log_bytes_from(log, x->end_offset) > FAR_BEHIND_BYTES);
 }
 
@@ -382,7 +382,7 @@ void intake_continue(struct stream_index *x)
     bool is_drained = fifo_size(&in->records) == 0 && x->end_offset == in->end_offset;
     /* A checkpoint lists all pages and writes the dirty ones, so a large index takes fewer. */
     size_t due =
-        max_size(env_limit(x->log->env, SCALED_LIMIT_SIDE_RUN, CHECKPOINT_WORK, SMALL_CHECKPOINT_WORK),
+        max_size(env_threshold(x->log->env, THRESHOLD_SIDE_RUN, CHECKPOINT_WORK, SMALL_CHECKPOINT_WORK),
                  max_size(pager_page_count(&x->pager), WORK_PER_DIRTY_PAGE * x->pager.dirty_pages));
     if (!in->has_checkpoint && is_drained && in->work >= due && !x->pager.is_damaged &&
         pager_prepare_checkpoint(&x->pager))

@@ -2,7 +2,7 @@
 #include "node/queue/stream/pager_file.h"
 
 #include "node/base/assert.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/env/work/pace.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -424,7 +424,7 @@ static void start_wanted_job(struct pager *p)
 /* Changes may undo only a quarter of each job, so the flush ends. */
 static void continue_flush(struct pager *p)
 {
-    const size_t few_pages = env_limit(p->cache->env, SCALED_LIMIT_SIDE_RUN, CHECKPOINT_PAGES, OWN_PAGES);
+    const size_t few_pages = env_threshold(p->cache->env, THRESHOLD_SIDE_RUN, CHECKPOINT_PAGES, OWN_PAGES);
     p->flush = is_busy(p) || p->dirty_pages <= few_pages ? FLUSH_DONE : FLUSH_RUNNING;
     if (p->flush == FLUSH_DONE)
         return;

@@ -4,7 +4,7 @@
 #include "node/queue/stream/index_internal.h"
 
 #include "node/base/assert.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/partition/transactions/transactions.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -536,7 +536,7 @@ struct stream_indexes *stream_indexes_create(struct env *env, struct logger *log
     s->logger = logger;
     s->republish = republish;
     s->republish_data = republish_data;
-    page_cache_init(&s->cache, env, env_limit(env, SCALED_LIMIT_SIDE_RUN, memory_bytes, SMALL_CACHE_BYTES));
+    page_cache_init(&s->cache, env, env_threshold(env, THRESHOLD_SIDE_RUN, memory_bytes, SMALL_CACHE_BYTES));
     metrics_add_gauge(metrics, m++, "flotilla_subject_index_bytes", "Memory of the indexes by subject.", NULL,
                       read_memory_bytes, s);
     metrics_add_counter(metrics, m++, "flotilla_subject_index_page_reads_total",

@@ -1,7 +1,7 @@
 /* Implements the journal's flushes and compaction. */
-#include "node/base/assert.h"
-#include "node/env/limits.h"
 #include "node/storage/journal/journal.h"
+#include "node/base/assert.h"
+#include "node/env/thresholds.h"
 #include "node/storage/journal/journal_internal.h"
 #include "node/storage/journal/stagger.h"
 #include "node/storage/transient.h"
@@ -75,7 +75,7 @@ static void journal_flush_task(struct env_task *task);
 static bool journal_needs_compaction(const struct journal *j)
 {
     uint64_t min_bytes =
-        env_limit(j->options.env, SCALED_LIMIT_JOURNAL, COMPACT_MIN_BYTES, SMALL_COMPACT_MIN_BYTES);
+        env_threshold(j->options.env, THRESHOLD_JOURNAL, COMPACT_MIN_BYTES, SMALL_COMPACT_MIN_BYTES);
     uint64_t obsolete = j->live_bytes * (COMPACT_FACTOR - 1);
     uint64_t max_bytes = j->live_bytes + (obsolete < OBSOLETE_MAX_BYTES ? obsolete : OBSOLETE_MAX_BYTES);
     uint64_t size = j->position + j->flushing.size;
@@ -231,7 +231,7 @@ static void journal_flush_succeeded(struct journal *j)
         j->outdated = false;
         j->position = j->flush.image.size;
         j->compact_after = 0;
-        env_limit_exceeded(j->options.env, SCALED_LIMIT_JOURNAL);
+        env_threshold_exceeded(j->options.env, THRESHOLD_JOURNAL);
     } else {
         j->position += j->flush.image.size;
     }

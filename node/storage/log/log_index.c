@@ -1,7 +1,7 @@
 /* Adds checkpoints to the index file of the active segment as it is synced, which limits both the scan after
  * a crash and the entries in memory (decision 184). */
 #include "node/base/assert.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -52,7 +52,7 @@ void log_index_begin_flush(struct log *log)
     if (!r->syncs || log->flushed.at.position < s->index.stored_position + distance)
         return;
     segment_checkpoint_index(s, log->flushed, &r->index_records);
-    env_limit_exceeded(r->env, SCALED_LIMIT_SEGMENT_INDEX);
+    env_threshold_exceeded(r->env, THRESHOLD_SEGMENT_INDEX);
 }
 
 void log_index_end_flush(struct log *log)

@@ -1,6 +1,6 @@
 /* Loads a log's entries synchronously at start-up. */
 #include "node/base/assert.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
 #include "proto/util/memory.h"
@@ -82,7 +82,7 @@ static int load_chunk(struct load *l, struct log_position *at, struct buf *chunk
 static int load_from_file(struct load *l, struct env_file *file, struct log_position *at, uint64_t end)
 {
     const size_t usual =
-        env_limit(l->log->options.env, SCALED_LIMIT_LOAD_CHUNK, LOAD_CHUNK, SMALL_LOAD_CHUNK);
+        env_threshold(l->log->options.env, THRESHOLD_LOAD_CHUNK, LOAD_CHUNK, SMALL_LOAD_CHUNK);
     size_t need = usual;
     int result = 1;
 
@@ -102,7 +102,7 @@ static int load_from_file(struct load *l, struct env_file *file, struct log_posi
         if (need < usual)
             need = usual;
         if (result == 1 && at->position < end)
-            env_limit_exceeded(l->log->options.env, SCALED_LIMIT_LOAD_CHUNK);
+            env_threshold_exceeded(l->log->options.env, THRESHOLD_LOAD_CHUNK);
     }
     return result < 0 ? result : 0;
 }

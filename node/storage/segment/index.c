@@ -1,6 +1,6 @@
 /* Implements the in-memory part of the sparse segment index. */
 #include "node/storage/segment/index.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -10,7 +10,7 @@ enum { INDEX_GAP = 16 * 1024, SMALL_INDEX_GAP = 256, INDEX_FIRST_CAPACITY = 8 };
 
 uint64_t segment_index_gap(const struct env *env)
 {
-    return env_limit(env, SCALED_LIMIT_SEGMENT_INDEX, INDEX_GAP, SMALL_INDEX_GAP);
+    return env_threshold(env, THRESHOLD_SEGMENT_INDEX, INDEX_GAP, SMALL_INDEX_GAP);
 }
 
 void segment_index_close(struct segment_index *ix)

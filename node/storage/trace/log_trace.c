@@ -1,16 +1,16 @@
 /* Runs the jobs that extend and read a log's trace index; see log_trace.h. */
-#include "node/env/limits.h"
+#include "node/storage/trace/log_trace.h"
+#include "node/env/thresholds.h"
 #include "node/env/work/decode_pool.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_internal.h"
-#include "node/storage/trace/log_trace.h"
 #include "node/storage/trace/trace_file.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
 static size_t block_bytes(const struct log *log)
 {
-    return env_limit(log->options.env, SCALED_LIMIT_TRACE_BLOCK, 1024 * 1024, 2048);
+    return env_threshold(log->options.env, THRESHOLD_TRACE_BLOCK, 1024 * 1024, 2048);
 }
 
 /* Reading a smaller run costs no more than opening an index. Nearly empty partitions thus have no file. */
@@ -117,7 +117,7 @@ static void extension_done(struct decode_job *job)
     if (e->plan.generation == e->plan.log->generation && s->trace.file_bytes == e->known_file_bytes)
         s->trace = e->extent;
     if (e->indexed_bytes > e->block_bytes)
-        env_limit_exceeded(env, SCALED_LIMIT_TRACE_BLOCK);
+        env_threshold_exceeded(env, THRESHOLD_TRACE_BLOCK);
     extension_finish(&e->discard);
 }
 

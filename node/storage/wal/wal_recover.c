@@ -1,7 +1,7 @@
 /* Runs the replay, at startup for all logs and later for a log that has failed, and records its results in
  * the journal. All puts of one replay become durable together. */
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/storage/wal/wal_internal.h"
 #include "node/storage/wal/wal_replay.h"
 #include "proto/util/memory.h"
@@ -98,10 +98,10 @@ static int compare_replicas(const void *a, const void *b)
 static int replay_in_passes(struct startup *s, char *message, size_t message_size)
 {
     struct wal *w = s->wal;
-    size_t files = env_limit(w->options.env, SCALED_LIMIT_REPLAY_FILES, w->options.replay_files, 2);
+    size_t files = env_threshold(w->options.env, THRESHOLD_REPLAY_FILES, w->options.replay_files, 2);
 
     if (s->count > files)
-        env_limit_exceeded(w->options.env, SCALED_LIMIT_REPLAY_FILES);
+        env_threshold_exceeded(w->options.env, THRESHOLD_REPLAY_FILES);
     for (size_t from = 0; from < s->count; from += files) {
         size_t count = s->count - from < files ? s->count - from : files;
         struct wal_replay replay = replay_of(w, s->replicas + from, count);

@@ -1,6 +1,6 @@
 /* Crashes and corrupts replicas of the compacted topic at chosen moments; see faults.h. */
 #include "tests/sim/compaction/faults.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/storage/log/log_cleaning.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/units.h"
@@ -79,7 +79,7 @@ static bool needs_several_chunks(const struct nemesis *nemesis, const struct par
 {
     const struct log *log = raft_group_log(partition_group(p));
     const struct segment *first = log_oldest(log);
-    if ((nemesis->cluster->small_limits >> SCALED_LIMIT_CATCHUP_CHUNK & 1) == 0 || first == NULL)
+    if ((nemesis->cluster->small_thresholds >> THRESHOLD_CATCHUP_CHUNK & 1) == 0 || first == NULL)
         return false;
     return first->end.position > 2 * SMALL_CHUNK_BYTES &&
            log_cleaning(log).purged_offset > first->end.offset / 2;

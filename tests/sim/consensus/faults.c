@@ -1,6 +1,6 @@
 /* The random faults, their profiles, and the loop that injects them. */
 #include "tests/sim/consensus/faults.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "tests/sim/consensus/changes.h"
 #include <string.h>
 
@@ -297,8 +297,8 @@ void faults_prepare(struct one_group *r, unsigned profile)
     r->cluster.entry_memory_bytes = sim_random(r->sim, 2) ? 64 << 10 : 1 << 20;
     r->cluster.segment_bytes = sim_random(r->sim, 2) ? 64 << 10 : 1 << 20;
     if (r->cluster.segment_bytes == 64 << 10)
-        r->small_limits = 1u << SCALED_LIMIT_APPEND_CHUNK | 1u << SCALED_LIMIT_CATCHUP_CHUNK |
-                          1u << SCALED_LIMIT_LOAD_CHUNK | 1u << SCALED_LIMIT_SEGMENT_INDEX;
+        r->small_thresholds = 1u << THRESHOLD_APPEND_CHUNK | 1u << THRESHOLD_CATCHUP_CHUNK |
+                              1u << THRESHOLD_LOAD_CHUNK | 1u << THRESHOLD_SEGMENT_INDEX;
     for (unsigned i = 0; i < r->cluster.n; i++)
         if (p->disk_ms && (!p->uneven || sim_random(r->sim, 2) == 0))
             sim_disk_latency(r->hosts[i], 200000, p->disk_ms * (uint64_t)MS);

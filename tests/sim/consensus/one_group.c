@@ -21,7 +21,7 @@ void one_group_start(struct one_group *r, unsigned i)
     node->env = sim_host_env(r->hosts[i]);
     if (!node->env)
         node->env = sim_host_restart(r->hosts[i]);
-    node->env->small_limits = r->small_limits;
+    node->env->small_thresholds = r->small_thresholds;
     node->env->sabotage = r->sabotage;
     node_start(node);
 }

@@ -19,7 +19,7 @@ struct one_group {
     uint64_t restart_at_ms[MAX_NODES];
     bool frozen[MAX_NODES];
     uint64_t acked_before;
-    unsigned small_limits;  /* Lowered limits, as a mask of 1 << enum scaled_limit. */
+    unsigned small_thresholds; /* Lowered limits, as a mask of 1 << enum threshold. */
     enum sabotage sabotage; /* The enabled sabotage. */
     struct verifier verifier;
 };

@@ -612,7 +612,7 @@ struct env *sim_host_add_loop(struct sim_host *host)
     ASSERT(host->process != NULL);
     struct env *env = &process_create(host)->env;
     env->sabotage = host->process->env.sabotage;
-    env->small_limits = host->process->env.small_limits;
+    env->small_thresholds = host->process->env.small_thresholds;
     return env;
 }
 

@@ -3,7 +3,7 @@
 #include "node/cluster/controller/replica_counts.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/changes.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/served_queue.h"
@@ -386,8 +386,8 @@ static struct log_model *model_of(struct queue_verifier *v, const struct queue_l
                             .partition = log->partition,
                             .is_private = log->is_private,
                             .has_size_limit = strncmp(log->name, retained, strlen(retained)) == 0,
-                            .open_limit = env_limit(log->env, SCALED_LIMIT_OPEN_MESSAGES, UINT32_MAX,
-                                                    open_messages_limit(log->env))};
+                            .open_limit = env_threshold(log->env, THRESHOLD_OPEN_MESSAGES, UINT32_MAX,
+                                                        open_messages_limit(log->env))};
     snprintf(m->name, sizeof(m->name), "%s", log->name);
     replay_add(v, m);
     return m;

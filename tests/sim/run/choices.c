@@ -1,6 +1,6 @@
 /* Derives the workloads of a run from its seed and its options; see choices.h. */
 #include "tests/sim/run/choices.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 
 /* Returns true if `sabotage` is in the range from `first` to `last` of SABOTAGE_TABLE. */
 static bool is_between(enum sabotage sabotage, enum sabotage first, enum sabotage last)
@@ -290,20 +290,20 @@ bool run_has_protocols(const struct run_options *o)
 unsigned run_small_limits(const struct run_options *o)
 {
     const uint64_t mixed = o->seed * UINT64_C(0x9E3779B97F4A7C15) >> 32;
-    const unsigned all = (1u << SCALED_LIMITS) - 1, others = (1u << SCALED_LIMIT_PRIVATE_LOG) - 1;
-    const unsigned key_map = 1u << SCALED_LIMIT_KEY_MAP, chunk = 1u << SCALED_LIMIT_CATCHUP_CHUNK;
-    const unsigned trace = 1u << SCALED_LIMIT_TRACE_BLOCK;
+    const unsigned all = (1u << THRESHOLDS) - 1, others = (1u << THRESHOLD_PRIVATE_LOG) - 1;
+    const unsigned key_map = 1u << THRESHOLD_KEY_MAP, chunk = 1u << THRESHOLD_CATCHUP_CHUNK;
+    const unsigned trace = 1u << THRESHOLD_TRACE_BLOCK;
     const unsigned of_workloads =
         (unsigned)(mixed >> 8) &
-        (1u << SCALED_LIMIT_SEGMENT_INDEX | 1u << SCALED_LIMIT_ID_CHUNK |
+        (1u << THRESHOLD_SEGMENT_INDEX | 1u << THRESHOLD_ID_CHUNK |
          (run_has_queues(o) ? all & ~others & ~key_map & ~trace : 0) |
-         (run_has_compaction(o) ? key_map | chunk | trace | 1u << SCALED_LIMIT_DECODE_JOB : 0));
+         (run_has_compaction(o) ? key_map | chunk | trace | 1u << THRESHOLD_DECODE_JOB : 0));
     if (o->sabotage == SABOTAGE_SNAPSHOT_CHUNK_REPEATED || o->sabotage == SABOTAGE_FRAGMENT_MISPLACED)
-        return of_workloads | chunk | 1u << SCALED_LIMIT_SIDE_RUN;
+        return of_workloads | chunk | 1u << THRESHOLD_SIDE_RUN;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0 || o->judges_pauses)
         return of_workloads;
     return of_workloads | (mixed % 8 == 0  ? all
-                           : mixed % 8 < 4 ? 1u << (mixed >> 3) % SCALED_LIMIT_PRIVATE_LOG
+                           : mixed % 8 < 4 ? 1u << (mixed >> 3) % THRESHOLD_PRIVATE_LOG
                                            : 0);
 }
 

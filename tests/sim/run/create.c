@@ -1,5 +1,5 @@
 /* Draws the settings of a run, and creates its cluster and its workloads. */
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "proto/util/memory.h"
 #include "tests/sim/api/api_workload.h"
 #include "tests/sim/backup/new_site.h"
@@ -68,9 +68,9 @@ static void draw_archive(struct run *r, struct sim_cluster_options *o)
     o->archive_interval_ms = 100 + sim_random(r->sim, run_is_disaster(r->options) ? 200 : 900);
     o->archive_window_ms = 500 + sim_random(r->sim, 2000);
     if (sim_random(r->sim, 4) != 0)
-        o->small_limits |= 1u << SCALED_LIMIT_ARCHIVE;
+        o->small_thresholds |= 1u << THRESHOLD_ARCHIVE;
     if (run_has_remote(r->options)) {
-        o->small_limits |= 1u << SCALED_LIMIT_REMOTE;
+        o->small_thresholds |= 1u << THRESHOLD_REMOTE;
         o->remote_cache_bytes = sim_random(r->sim, 2) == 0 ? (16 * 1024u) << sim_random(r->sim, 4) : 0;
     }
 }
@@ -107,7 +107,7 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
                                           .log_level = r->options->verbose ? LOG_DEBUG : LOG_INFO,
                                           .guards_off = r->options->guards_off,
                                           .sabotage = r->options->sabotage,
-                                          .small_limits = run_small_limits(r->options),
+                                          .small_thresholds = run_small_limits(r->options),
                                           .has_protocols = run_has_protocols(r->options),
                                           .has_default_throttle = r->options->judges_pauses,
                                           .stores_access = r->changes_access,

@@ -1,6 +1,6 @@
 /* The second phase of a run: starts the clients, and injects random faults or a single long one. */
 #include "node/cluster/cluster.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/backup/relay.h"
@@ -48,7 +48,7 @@ static void on_command_done(struct cluster_op *op)
 static void grow_metadata_log(struct run *r)
 {
     enum { GAP_MS = 25, TIMEOUT_MS = 1000 };
-    if ((r->cluster.small_limits >> SCALED_LIMIT_METADATA_LOG & 1) == 0 ||
+    if ((r->cluster.small_thresholds >> THRESHOLD_METADATA_LOG & 1) == 0 ||
         run_now_ms(r) < r->next_metadata_command_ms)
         return;
     r->next_metadata_command_ms = run_now_ms(r) + GAP_MS;

@@ -368,7 +368,7 @@ static void test_wiped_replica_inherits_progress_of_its_source(void **state)
     unsigned wiped = (leader() + 1) % NODES;
     crash(wiped);
     wipe_and_restart(wiped);
-    local_nodes_env(&cluster, wiped)->small_limits = 1u << SCALED_LIMIT_CATCHUP_CHUNK;
+    local_nodes_env(&cluster, wiped)->small_thresholds = 1u << THRESHOLD_CATCHUP_CHUNK;
     WAIT_UNTIL(is_caught_up(wiped));
     assert_true(view(wiped).cleaned_offset > 0);
     assert_converges();
@@ -551,8 +551,8 @@ static void inject_fault(void)
         wipe_and_restart(node);
     else
         restart(node);
-    local_nodes_env(&cluster, node)->small_limits =
-        1u << SCALED_LIMIT_KEY_MAP | 1u << SCALED_LIMIT_CATCHUP_CHUNK;
+    local_nodes_env(&cluster, node)->small_thresholds =
+        1u << THRESHOLD_KEY_MAP | 1u << THRESHOLD_CATCHUP_CHUNK;
     write_random_keys();
     assert_memory_equal(read_replica(node).table, model, sizeof model);
     char reason[256];

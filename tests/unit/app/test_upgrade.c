@@ -4,7 +4,7 @@
 #include "node/app/node_internal.h"
 #include "node/cluster/internal.h"
 #include "node/env/env_ops.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/router_clients.h"
@@ -327,7 +327,7 @@ static void propose_unknown_command(struct local_nodes *cluster)
 static void use_small_limits(struct local_nodes *cluster)
 {
     for (unsigned i = 0; i < NODES; i++) {
-        local_nodes_env(cluster, i)->small_limits = 1u << SCALED_LIMIT_METADATA_LOG;
+        local_nodes_env(cluster, i)->small_thresholds = 1u << THRESHOLD_METADATA_LOG;
         restart_with_max_level(cluster, i, CURRENT);
     }
     sim_run_for(cluster->sim, 10 * NS_PER_S); /* Wait until leadership is stable. */

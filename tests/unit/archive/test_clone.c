@@ -5,7 +5,7 @@
 #include "node/cluster/recovery/loss.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/env/env_ops.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/partition/internal.h"
 #include "node/partition/producers/chain.h"
 #include "node/partition/removal/removal.h"
@@ -506,7 +506,7 @@ static void test_copy_detects_the_duplicates_of_removed_messages(void **state)
     test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
     assert_false(is_duplicate("q", "a") || is_duplicate("t", "in the snapshot"));
     for (unsigned i = 0; i < cluster->count; i++)
-        local_nodes_env(cluster, i)->small_limits |= 1u << SCALED_LIMIT_ID_CHUNK;
+        local_nodes_env(cluster, i)->small_thresholds |= 1u << THRESHOLD_ID_CHUNK;
     for (char id[] = "b"; id[0] < 'k'; id[0]++) /* The queue's first id moves into a chunk. */
         assert_false(is_duplicate("q", id));
     assert_int_equal(begin_chain("t", 1), 0);

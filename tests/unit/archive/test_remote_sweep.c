@@ -8,8 +8,8 @@
 
 #include "node/archive/remote/sweep.h"
 #include "node/env/env_ops.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "proto/util/units.h"
 #include "tests/unit/archive/helper_model.h"
 #include "tests/unit/seed.h"
@@ -302,7 +302,7 @@ static void test_unreadable_page_protects_only_its_group(void **state)
 static void test_long_log_is_swept_in_several_passes_and_can_be_abandoned(void **state)
 {
     (void)state;
-    m.env->small_limits = 1u << SCALED_LIMIT_REMOTE;
+    m.env->small_thresholds = 1u << THRESHOLD_REMOTE;
     add_chunks(1100);
     add_page();
     trim(1030);

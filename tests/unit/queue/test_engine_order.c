@@ -1,7 +1,7 @@
 /* The choice of the next message: delays, priorities, keys, filters and the rate. */
 #include "node/env/env_ops.h"
 #include "node/env/limit_usage.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/queue/leader/served_queue.h"
 #include "tests/unit/queue/helper_engine.h"
 
@@ -127,7 +127,7 @@ static void test_waiting_ranges_before_a_lease_count_against_the_open_limit(void
 {
     (void)state;
     struct rig *r = rig_start("topic=t;order=key");
-    r->env->small_limits = 1u << SCALED_LIMIT_OPEN_MESSAGES;
+    r->env->small_thresholds = 1u << THRESHOLD_OPEN_MESSAGES;
     uint64_t limit = open_messages_limit(r->env);
     rig_consume(r, 1, 100);
     for (uint64_t i = 0; i < 2 * limit; i++)
@@ -142,7 +142,7 @@ static void test_keyed_messages_that_are_not_due_count_against_the_open_limit(vo
 {
     (void)state;
     struct rig *r = rig_start("topic=t;order=key");
-    r->env->small_limits = 1u << SCALED_LIMIT_OPEN_MESSAGES;
+    r->env->small_thresholds = 1u << THRESHOLD_OPEN_MESSAGES;
     uint64_t limit = open_messages_limit(r->env);
     rig_consume(r, 1, 100);
     for (uint64_t i = 0; i < 2 * limit; i++)
@@ -473,14 +473,14 @@ static void test_queues_that_take_turns_become_idle(void **state)
 {
     (void)state;
     struct rig *r = rig_start(NULL);
-    r->env->small_limits = 1u << SCALED_LIMIT_LOOP_WORK;
+    r->env->small_thresholds = 1u << THRESHOLD_LOOP_WORK;
     for (uint64_t id = 1; id < RIG_QUEUES; id++)
         rig_define(r, id, "topic=t;start=earliest;filter=color = 'red'");
     rig_publish(r, 3, MESSAGE(.color = "red"));
     rig_run(r, 100);
-    uint64_t turns = r->env->limits_exceeded[SCALED_LIMIT_LOOP_WORK];
+    uint64_t turns = r->env->thresholds_exceeded[THRESHOLD_LOOP_WORK];
     rig_run(r, 100);
-    assert_true(turns > 0 && r->env->limits_exceeded[SCALED_LIMIT_LOOP_WORK] == turns);
+    assert_true(turns > 0 && r->env->thresholds_exceeded[THRESHOLD_LOOP_WORK] == turns);
     r->queue_id = RIG_QUEUES - 1;
     rig_consume(r, 1, 10);
     assert_received(r, 1, "0-2");

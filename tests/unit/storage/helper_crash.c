@@ -145,7 +145,7 @@ void crash_open_journal(struct crash_test *t, struct env *env)
     char message[256];
 
     t->process.env = env;
-    env->small_limits |= (unsigned)(prng_below(&t->prng, 4) != 0) << SCALED_LIMIT_SEGMENT_INDEX;
+    env->small_thresholds |= (unsigned)(prng_below(&t->prng, 4) != 0) << THRESHOLD_SEGMENT_INDEX;
     if (t->has_wal) {
         open_data_dir(t);
         journal_options.path = data_dir_journal_path(t->process.data_dir);

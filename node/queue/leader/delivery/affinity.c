@@ -8,9 +8,9 @@
  * members. Sticky keys use it too once half of their entries are taken. The entries before that are pinned,
  * and the later ones are a cache, which keeps the recent keys in place when the members change.
  */
-#include "node/env/limits.h"
-#include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/affinity.h"
+#include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/queue/leader/delivery/search.h"
 #include <inttypes.h>
 

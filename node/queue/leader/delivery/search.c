@@ -8,8 +8,8 @@
  * checked against the queue's state, and dropped when its message has been taken. */
 #include "node/queue/leader/delivery/search.h"
 #include "node/env/limit_usage.h"
-#include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/thresholds.h"
 #include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/correlations.h"
 #include "node/queue/leader/filter.h"
@@ -315,7 +315,7 @@ static enum verdict park(struct quest *u, uint64_t key, int64_t offset, const st
     struct range_set *parked = &lane_of(u->q, u->s, u->level)->parked;
     if (range_set_at(parked, offset) == NULL) {
         struct env *env = u->q->leader->log->env;
-        const bool is_reduced = env_limit(env, SCALED_LIMIT_OPEN_MESSAGES, false, true);
+        const bool is_reduced = env_threshold(env, THRESHOLD_OPEN_MESSAGES, false, true);
         if (u->s->parked >= PARKED_ASSURED &&
             (is_reduced || !limit_admits(env, LIMIT_PARKED_MESSAGES, all->parked + 1))) {
             all->has_refused_parking = true;

@@ -1,6 +1,6 @@
 #include "tests/unit/app/remote/fixture.h"
 #include "node/env/env_ops.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/queue/log/batch_walk.h"
 #include "tests/sim/env/env_sim.h"
 #include <inttypes.h>
@@ -45,7 +45,7 @@ struct partition *leading(void)
 static void start_node(unsigned node)
 {
     struct env *env = local_nodes_env(&cluster, node);
-    env->small_limits = has_usual_limits ? 0 : 1u << SCALED_LIMIT_REMOTE;
+    env->small_thresholds = has_usual_limits ? 0 : 1u << THRESHOLD_REMOTE;
     env->sabotage = sabotage;
     local_nodes_start_node(&cluster, node);
 }

@@ -1,7 +1,7 @@
 /* Tests how a backup finds and handles lost or corrupt cuts. */
 #include "node/archive/backup/damage.h"
 #include "node/env/env_ops.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "tests/unit/archive/backup/fixture.h"
 
 static void test_damaged_earlier_cut_makes_next_controller_start_over(void **state)
@@ -210,7 +210,7 @@ static void test_lost_section_is_reported_and_replaced_by_a_full_cut(void **stat
     (void)state;
     lengthen_window();
     for (unsigned i = 0; i < NODES; i++)
-        cluster->nodes[i]->env->small_limits = 1u << SCALED_LIMIT_ARCHIVE;
+        cluster->nodes[i]->env->small_thresholds = 1u << THRESHOLD_ARCHIVE;
     create_topic(&client, "wide", 20, 1, (uint8_t[16]){0});
     produce_to("t", topic_id, 0);
     run_ms(2 * LONG_WINDOW_MS); /* The sweep reaches the newest cut. */

@@ -1,7 +1,7 @@
 #include "tests/unit/archive/remote/fixture.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/env/env_ops.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/partition/partition.h"
 #include "node/partition/tiering/tiering.h"
 #include "tests/unit/seed.h"
@@ -33,7 +33,7 @@ void open_cluster(struct local_nodes *c, unsigned count, const char *url)
         config->archive.window_ms = 10 * SETTLE_MS;
         config->retention_check_ms = 200;
         config->cores = cores;
-        local_nodes_env(c, i)->small_limits = 1u << SCALED_LIMIT_REMOTE;
+        local_nodes_env(c, i)->small_thresholds = 1u << THRESHOLD_REMOTE;
         local_nodes_start_node(c, i);
     }
     if (cores > 1)
@@ -50,7 +50,7 @@ unsigned kill_controller(struct local_nodes *c)
 
 void revive(struct local_nodes *c, unsigned index)
 {
-    sim_host_restart(c->hosts[index])->small_limits = 1u << SCALED_LIMIT_REMOTE;
+    sim_host_restart(c->hosts[index])->small_thresholds = 1u << THRESHOLD_REMOTE;
     c->env = local_nodes_env(c, 0);
     local_nodes_start_node(c, index);
     run_ms(c, 2 * SETTLE_MS);

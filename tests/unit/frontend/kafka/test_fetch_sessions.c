@@ -27,7 +27,7 @@ struct consumer {
     struct kafka_fetch_response response;
 };
 
-static void small_limits(struct node_config *config)
+static void small_thresholds(struct node_config *config)
 {
     config->max_fetch_sessions = SESSIONS;
     config->fetch_sessions_bytes = 64 * 1024;
@@ -36,7 +36,7 @@ static void small_limits(struct node_config *config)
 static int set_up(void **state)
 {
     (void)state;
-    access_node_open(&node, SEED, small_limits);
+    access_node_open(&node, SEED, small_thresholds);
     create_topic(&node.admin, "orders", PARTITIONS, 1, topic_id);
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
     access_node_connect_kafka(&node, &alice, "alice");

@@ -2,7 +2,7 @@
 #include "tests/unit/queue/move/world.h"
 
 #include "node/env/env_ops.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/queue/leader/served_queue.h"
 #include "node/queue/move/move_table.h"
 #include "proto/partitioner.h"
@@ -258,7 +258,7 @@ static void test_returned_messages_at_the_open_limit_do_not_stop_the_cursor(void
     world_create_queue(*state, "target", "");
     world_create_queue(*state, "q", "order=key");
     struct rig *r = world_rig(*state, "q");
-    r->env->small_limits = 1u << SCALED_LIMIT_OPEN_MESSAGES;
+    r->env->small_thresholds = 1u << THRESHOLD_OPEN_MESSAGES;
     return_ahead_of_cursor(*state, r, (unsigned)open_messages_limit(r->env));
 }
 

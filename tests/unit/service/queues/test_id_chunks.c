@@ -4,7 +4,7 @@
 #include "node/consensus/image.h"
 #include "node/env/env_ops.h"
 #include "node/env/limit_usage.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/partition/internal.h"
 #include "node/queue/dedup/dedup.h"
 #include "proto/queue/message.h"
@@ -25,7 +25,7 @@ static const char *topic; /* The target instead of the queue, or NULL. */
 
 static void scale_down(unsigned node)
 {
-    local_nodes_env(cluster, node)->small_limits |= 1u << SCALED_LIMIT_ID_CHUNK;
+    local_nodes_env(cluster, node)->small_thresholds |= 1u << THRESHOLD_ID_CHUNK;
     limit_override(local_nodes_env(cluster, node), LIMIT_IDS_IN_MEMORY, IDS_IN_MEMORY);
 }
 

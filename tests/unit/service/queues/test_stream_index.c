@@ -68,7 +68,7 @@ static void shrink(unsigned node)
 {
     AWAIT(replica(node) != NULL);
     index_at(node)->shared->cache.limit_bytes = CACHE_BYTES;
-    local_nodes_env(cluster, node)->small_limits |= 1u << SCALED_LIMIT_SIDE_RUN;
+    local_nodes_env(cluster, node)->small_thresholds |= 1u << THRESHOLD_SIDE_RUN;
 }
 
 static bool find_newest_leader(void)

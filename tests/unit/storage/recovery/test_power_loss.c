@@ -6,7 +6,7 @@
 #include <cmocka.h>
 // clang-format on
 #include "node/env/env_ops.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/journal/journal.h"
 #include "proto/error.h"
@@ -135,7 +135,7 @@ static void test_no_vote_is_lost_if_journal_copy_is_corrupted_after_power_loss(v
         struct process l;
         uint64_t durable = 0;
         for (unsigned process = 0; process < 8; process++) {
-            env->small_limits = 1u << SCALED_LIMIT_JOURNAL; /* Force frequent compactions. */
+            env->small_thresholds = 1u << THRESHOLD_JOURNAL; /* Force frequent compactions. */
             begin(&l, env, seed);
             if (term_of(&l) < durable)
                 fail_msg("seed %llu, restart %u: a vote was lost", (unsigned long long)seed, process);

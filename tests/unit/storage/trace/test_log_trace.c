@@ -2,7 +2,7 @@
 #include "tests/unit/storage/helper_log.h"
 
 #include "node/env/env_ops.h"
-#include "node/env/limits.h"
+#include "node/env/thresholds.h"
 #include "node/storage/trace/log_trace.h"
 #include "proto/trace_id.h"
 #include "proto/util/memory.h"
@@ -49,7 +49,7 @@ static void fill(struct fixture *f, char prefix, enum batch_codec codec)
 
 static void open_filled(struct fixture *f, uint64_t segment_bytes, enum batch_codec codec)
 {
-    f->options.env->small_limits = 1u << SCALED_LIMIT_TRACE_BLOCK;
+    f->options.env->small_thresholds = 1u << THRESHOLD_TRACE_BLOCK;
     f->options.segment_bytes = segment_bytes;
     fixture_open(f);
     fixture_barrier(f, 1);

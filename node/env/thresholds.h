@@ -3,15 +3,15 @@
  * instead.
  *
  * A run of a few seconds never exceeds the production values. The simulator reduces some of them in some
- * runs, so that path runs often and in combination with every fault. env_limit returns `small` if the
+ * runs, so that path runs often and in combination with every fault. env_threshold returns `small` if the
  * threshold is reduced and `usual` otherwise. */
-#ifndef ENV_LIMITS_H
-#define ENV_LIMITS_H
+#ifndef ENV_THRESHOLDS_H
+#define ENV_THRESHOLDS_H
 
 #include "node/env/env.h"
 
-/* X(NAME, "name of the counter of times that the limit was exceeded") */
-#define SCALED_LIMIT_TABLE(X)                                                                                \
+/* X(NAME, "name of the counter of times that the threshold was exceeded") */
+#define THRESHOLD_TABLE(X)                                                                                   \
     X(APPEND_CHUNK, "append_chunks")                                                                         \
     X(CATCHUP_CHUNK, "catchup_chunks")                                                                       \
     X(LOAD_CHUNK, "load_chunks")                                                                             \
@@ -33,17 +33,17 @@
     X(DECODE_JOB, "large_decode_jobs")                                                                       \
     X(ID_CHUNK, "id_chunks_sealed")
 
-enum scaled_limit {
-#define X(name, text) SCALED_LIMIT_##name,
-    SCALED_LIMIT_TABLE(X)
+enum threshold {
+#define X(name, text) THRESHOLD_##name,
+    THRESHOLD_TABLE(X)
 #undef X
-        SCALED_LIMITS
+        THRESHOLDS
 };
 
-size_t env_limit(const struct env *env, enum scaled_limit scaled_limit, size_t usual, size_t small);
-/* Counts an event that exceeded the limit, so the simulator can verify its coverage. Call it on the loop
+size_t env_threshold(const struct env *env, enum threshold threshold, size_t usual, size_t small);
+/* Counts an event that exceeded the threshold, so the simulator can verify its coverage. Call it on the loop
  * only. */
-void env_limit_exceeded(struct env *env, enum scaled_limit scaled_limit);
+void env_threshold_exceeded(struct env *env, enum threshold threshold);
 /* Returns FEATURE_LEVEL_MAX, unless a test imitates a newer binary. */
 uint32_t env_max_feature_level(const struct env *env);
 
