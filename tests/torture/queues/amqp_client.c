@@ -71,6 +71,21 @@ static bool call_succeeded(struct amqp_client *client)
 
 /* ---- connections ---- */
 
+/* Without the capability connection.blocked, a full disk would close the connection with an error. */
+static bool log_in(struct amqp_client *client)
+{
+    const struct amqp_workload *w = client->workload;
+    amqp_table_entry_t blocked = {amqp_cstring_bytes("connection.blocked"),
+                                  {.kind = AMQP_FIELD_KIND_BOOLEAN, .value.boolean = true}};
+    amqp_table_entry_t capabilities = {amqp_cstring_bytes("capabilities"),
+                                       {.kind = AMQP_FIELD_KIND_TABLE, .value.table = {1, &blocked}}};
+    return check_reply(client, amqp_login_with_properties(client->connection, "/", 0, AMQP_DEFAULT_FRAME_SIZE,
+                                                          HEARTBEAT_S, &(amqp_table_t){1, &capabilities},
+                                                          AMQP_SASL_METHOD_PLAIN,
+                                                          w->cluster->secure ? w->user.user : "guest",
+                                                          w->cluster->secure ? w->password : "guest"));
+}
+
 /* Opens a connection with one channel. The caller destroys the connection, also after a failure. */
 static bool open_channel(struct amqp_client *client)
 {
@@ -88,9 +103,7 @@ static bool open_channel(struct amqp_client *client)
     amqp_set_handshake_timeout(connection, &timeout);
     amqp_set_rpc_timeout(connection, &timeout);
     if (amqp_socket_open_noblock(socket, node->host, local_port(node, "amqp"), &timeout) != AMQP_STATUS_OK ||
-        !check_reply(client, amqp_login(connection, "/", 0, AMQP_DEFAULT_FRAME_SIZE, HEARTBEAT_S,
-                                        AMQP_SASL_METHOD_PLAIN, w->cluster->secure ? w->user.user : "guest",
-                                        w->cluster->secure ? w->password : "guest"))) {
+        !log_in(client)) {
         return false;
     }
     amqp_channel_open(connection, CHANNEL);
