@@ -123,7 +123,8 @@ static size_t add_header(struct record_header *header, const char *name, const c
 
 void rig_stage(struct rig *r, struct rig_message m)
 {
-    static const unsigned char body[4096];
+    static unsigned char body[1024 * 1024];
+    assert_true(m.body_size <= sizeof body);
     struct record_header headers[7];
     char due[24];
     snprintf(due, sizeof(due), "%" PRId64, rig_now_ms(r) + m.due_in_ms);
