@@ -246,6 +246,30 @@ endforeach()
 test(scale/sabotage LONG SIMULATED COMMAND scale --sabotage backlog idle)
 test(scale/backlog_sample SIMULATED COMMAND scale --quick backlog queue_consume queue_alter stream_filter kill_leader restart_leader)
 
+# A hostile user attacks with every request type: see docs/internals/testing.md. The test replaces malloc, as sanitizers do.
+if(NOT FLOTILLA_SANITIZE)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS hostile/*.c)
+  add_executable(hostile ${sources} fuzz/support/request_generator.c)
+  target_link_libraries(hostile PRIVATE test_support)
+  set_target_properties(hostile PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  set(attacked ${ALL_PROTOCOLS}) # The test of a frontend without attacks fails.
+  foreach(source ${sources})
+    file(READ ${source} text)
+    string(REGEX MATCHALL "__wrap_[a-zA-Z0-9_]+" wraps "${text}")
+    list(TRANSFORM wraps REPLACE __wrap_ -Wl,--wrap=)
+    target_link_options(hostile PRIVATE ${wraps})
+    if(source MATCHES "/protocols/([a-z0-9_]+)\\.c$")
+      list(APPEND attacked ${CMAKE_MATCH_1})
+      string(APPEND hostile_protocols " X(${CMAKE_MATCH_1})")
+    endif()
+  endforeach()
+  file(GENERATE OUTPUT ${GENERATED}/tests/hostile_protocols.h CONTENT "#define HOSTILE_PROTOCOLS${hostile_protocols}\n")
+  list(REMOVE_DUPLICATES attacked)
+  foreach(name ${attacked})
+    test(hostile/${name} LONG SIMULATED COMMAND hostile --only ${name}/*)
+  endforeach()
+endif()
+
 # tests/cluster runs real processes. The test_*.c files are cmocka programs that use harness.c; the scripts use
 # the command-line tool.
 add_library(cluster_harness OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c cluster/support/users.c cluster/support/membership.c)

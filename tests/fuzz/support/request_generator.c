@@ -63,7 +63,7 @@ static int64_t unusual_number(struct generator *g)
     return PICK(g, numbers);
 }
 
-static int64_t generate_number(struct generator *g, const char *name, int64_t by_default)
+static int64_t draw_number(struct generator *g, const char *name, int64_t by_default)
 {
     uint8_t choice = reader_u8(&g->input);
     if (choice >= UNUSUAL_THRESHOLD)
@@ -99,6 +99,12 @@ static int64_t generate_number(struct generator *g, const char *name, int64_t by
     return by_default;
 }
 
+static int64_t generate_number(struct generator *g, const char *name, int64_t by_default)
+{
+    int64_t number = draw_number(g, name, by_default);
+    return g->choices != NULL ? g->choices->number(g, name, number) : number;
+}
+
 static const char *number_text(struct generator *g)
 {
     char *text = allocate(g, NUMBER_TEXT_SIZE);
@@ -124,8 +130,8 @@ static struct kafka_string unusual_text(struct generator *g)
 
 /* Returns a value for the string field `name` of the message `type`. The string is null or
  * zero-terminated. */
-static struct kafka_string generate_text(struct generator *g, const char *type, const char *name,
-                                         struct kafka_string by_default)
+static struct kafka_string draw_text(struct generator *g, const char *type, const char *name,
+                                     struct kafka_string by_default)
 {
     static const char *const settings[] = {"retention.ms",  "retention.bytes",   "segment.ms",
                                            "segment.bytes", "max.message.bytes", "cleanup.policy"};
@@ -176,24 +182,44 @@ static struct kafka_string generate_text(struct generator *g, const char *type, 
     return matches(name, "@(*name?(s)|topic?(s)|group?(s|_id))") ? kafka_string_of(FUZZED_TOPIC) : by_default;
 }
 
+static struct kafka_string generate_text(struct generator *g, const char *type, const char *name,
+                                         struct kafka_string by_default)
+{
+    struct kafka_string text = draw_text(g, type, name, by_default);
+    return g->choices != NULL ? g->choices->text(g, type, name, text) : text;
+}
+
 static struct kafka_bytes generate_bytes(struct generator *g)
 {
-    if (!is_unusual(g))
-        return (struct kafka_bytes){g->topic_id, sizeof(g->topic_id)};
-    struct kafka_string text = unusual_text(g);
+    struct kafka_string text = {(const char *)g->topic_id, sizeof(g->topic_id)};
+    if (g->choices != NULL)
+        text = g->choices->text(g, "", "", text);
+    else if (is_unusual(g))
+        text = unusual_text(g);
     return (struct kafka_bytes){(const unsigned char *)text.data, text.size};
 }
 
 /* Returns an array length, or -1 for a null array. */
-static int32_t generate_count(struct generator *g)
+static int32_t generate_count(struct generator *g, const char *name, size_t element_bytes, bool is_nullable)
 {
     static const int32_t counts[] = {1, 1, 1, 1, 0, KAFKA_NULL, 2, 3};
-    return PICK(g, counts);
+    return g->choices != NULL ? g->choices->count(g, name, element_bytes, is_nullable) : PICK(g, counts);
+}
+
+/* Returns true if it has filled an element of an array with a copy of the first. */
+static bool repeat_first(const struct generator *g, char *items, size_t index, size_t size)
+{
+    if (g->choices == NULL || index == 0)
+        return false;
+    memcpy(items + index * size, items, size);
+    return true;
 }
 
 struct kafka_bytes generate_batch(struct generator *g)
 {
     static const char value[30000];
+    if (g->choices != NULL)
+        return g->choices->batch(g);
     struct batch_options options = {.codec = BATCH_NONE};
     struct batch_builder builder;
     struct bytes batch;
@@ -256,14 +282,17 @@ ProtobufCMessage *generate_native(struct generator *g, const ProtobufCMessageDes
         char *values = (char *)message + f->offset;
         size_t count = 1;
         if (f->label == PROTOBUF_C_LABEL_REPEATED) {
-            int32_t generated = generate_count(g);
+            const ProtobufCMessageDescriptor *of = f->type == PROTOBUF_C_TYPE_MESSAGE ? f->descriptor : NULL;
+            int32_t generated =
+                generate_count(g, f->name, of != NULL ? of->sizeof_message : native_size(f->type), false);
             count = generated > 0 ? (size_t)generated : 0;
             values = allocate(g, count * native_size(f->type));
             memcpy((char *)message + f->offset, &values, sizeof(values));
             memcpy((char *)message + f->quantifier_offset, &count, sizeof(count));
         }
         for (size_t k = 0; k < count; k++)
-            fill_native(g, descriptor->short_name, f, values + k * native_size(f->type));
+            if (!repeat_first(g, values, k, native_size(f->type)))
+                fill_native(g, descriptor->short_name, f, values + k * native_size(f->type));
     }
     return message;
 }
@@ -276,10 +305,12 @@ static void fill_kafka(struct generator *g, const char *type, const struct kafka
 static void fill_kafka_array(struct generator *g, const char *type, const struct kafka_field *f, void *value)
 {
     size_t size = kafka_element_size(f);
-    struct kafka_items array = {.count = generate_count(g)};
+    struct kafka_items array = {.count =
+                                    generate_count(g, f->name, size, kafka_field_is_nullable(f, g->version))};
     array.items = allocate(g, array.count > 0 ? (size_t)array.count * size : 0);
     for (int32_t i = 0; i < array.count; i++)
-        fill_kafka(g, type, f, f->element_kind, (char *)array.items + (size_t)i * size);
+        if (!repeat_first(g, array.items, (size_t)i, size))
+            fill_kafka(g, type, f, f->element_kind, (char *)array.items + (size_t)i * size);
     memcpy(value, &array, sizeof(array));
 }
 
@@ -331,7 +362,8 @@ void *generate_kafka(struct generator *g, const struct kafka_type *type)
     char *message = memcpy(allocate(g, type->size), type->defaults, type->size);
     for (size_t i = 0; i < type->field_count; i++) {
         const struct kafka_field *f = &type->fields[i];
-        fill_kafka(g, type->name, f, f->kind, message + f->offset);
+        if (g->choices == NULL || kafka_field_in_version(f, g->version))
+            fill_kafka(g, type->name, f, f->kind, message + f->offset);
     }
     return message;
 }

@@ -10,6 +10,18 @@
 /* A topic that no generated request refers to. */
 #define UNRELATED_TOPIC "an-unrelated-topic-name"
 
+struct generator;
+
+/* Lets a test choose the values by the names of their fields. An array then repeats one element. */
+struct generator_choices {
+    int64_t (*number)(struct generator *g, const char *name, int64_t usual);
+    /* `type` names the message. It is empty for a byte string. */
+    struct kafka_string (*text)(struct generator *g, const char *type, const char *name,
+                                struct kafka_string usual);
+    int32_t (*count)(struct generator *g, const char *name, size_t element_bytes, bool is_nullable);
+    struct kafka_bytes (*batch)(struct generator *g);
+};
+
 struct generator {
     struct reader input; /* Fuzzer input. Once it is exhausted, every field gets its usual value. */
     struct arena arena;  /* Memory of all generated data. */
@@ -20,6 +32,9 @@ struct generator {
     int64_t member_epoch;
     int32_t share_session_epoch; /* The next one. */
     bool resource_is_group;      /* Describes the last generated resource type. */
+
+    const struct generator_choices *choices; /* NULL in a fuzzer. */
+    int16_t version; /* With `choices`, only the fields of this Kafka version are generated. */
 };
 
 ProtobufCMessage *generate_native(struct generator *g, const ProtobufCMessageDescriptor *descriptor);

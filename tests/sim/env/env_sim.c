@@ -16,6 +16,17 @@ static const uint64_t WALL_START_MS = UINT64_C(1767225600000); /* 2026-01-01 */
 
 static const struct env_ops process_ops;
 
+const struct sim_host *volatile sim_heap_owner;
+
+void *sim_kernel_realloc(void *block, size_t size)
+{
+    const struct sim_host *owner = sim_heap_owner;
+    sim_heap_owner = NULL;
+    block = memory_realloc(block, size);
+    sim_heap_owner = owner;
+    return block;
+}
+
 /* ---- hash and randomness ---- */
 
 void sim_hash_add(struct sim *sim, uint64_t value)
@@ -87,8 +98,10 @@ static void iteration_end(struct sim_process *p)
 {
     p->host->sim->now_ns += ITERATION_NS;
     p->host->iterations++;
+    sim_heap_owner = p->host;
     if (!p->dead)
         env_run_deferred(&p->env);
+    sim_heap_owner = NULL;
     if (p->end_request.cb != NULL && !p->dead && !is_busy(p))
         loop_end(p, false);
 }
@@ -186,6 +199,7 @@ static struct sim_host *event_fire(struct sim *sim, struct sim_event *event)
     }
     sim_hash_add(sim, sim->now_ns);
     sim_hash_add(sim, p == NULL ? SIM_MAX_HOSTS : p->host->index);
+    sim_heap_owner = p != NULL ? p->host : NULL;
     event->fire(event);
     if (p == NULL)
         return NULL;
@@ -197,6 +211,7 @@ static void timers_fire(struct sim_process *p)
 {
     sim_hash_add(p->host->sim, p->host->sim->now_ns);
     sim_hash_add(p->host->sim, p->host->index);
+    sim_heap_owner = p->host;
     env_run_timers(&p->env.timers, local_ns(p));
     iteration_end(p);
 }

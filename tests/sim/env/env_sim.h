@@ -25,6 +25,12 @@ struct sim *sim_create(uint64_t seed);
 /* Kills all processes and frees everything. */
 void sim_destroy(struct sim *sim);
 
+/* The host whose code is running, for a test that measures its heap. It is NULL in the test's own code, in
+ * the callbacks of a connection that a client on that host has opened, and for the contents of disk and
+ * network.
+ */
+extern const struct sim_host *volatile sim_heap_owner;
+
 /* ---- the clock ---- */
 
 /* Returns the virtual time since sim_create. Each process's env_now_ns has its own offset from it. May be
@@ -118,6 +124,9 @@ void sim_link_reset(struct sim_host *a, struct sim_host *b);
 /* Makes the existing connections between two hosts permanently half-open. No data gets through, and neither
  * end learns that the other has closed. */
 void sim_link_mute(struct sim_host *a, struct sim_host *b);
+
+/* Returns true if the peer has reset a stream without TLS, which a client that does not read cannot see. */
+bool sim_stream_is_broken(const struct env_stream *stream);
 
 /* ---- the disk ---- */
 

@@ -1,6 +1,6 @@
 /* Implements sparse file contents with copy-on-write pages. */
 #include "tests/sim/env/env_sim_content.h"
-#include "proto/util/memory.h"
+#include "tests/sim/env/env_sim_internal.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -53,7 +53,7 @@ static unsigned char *page_make_private(struct content_page **at, size_t from, s
     struct content_page *before = *at;
     if (before != NULL && before->references == 1)
         return before->bytes;
-    struct content_page *page = memory_alloc(sizeof(*page));
+    struct content_page *page = sim_kernel_realloc(NULL, sizeof(*page));
     page->references = 1;
     if (before == NULL) {
         clear(page->bytes, from);
@@ -78,7 +78,7 @@ static void reserve(struct content *c, uint64_t size)
     size_t count = pages_of(size);
     if (count <= c->page_count)
         return;
-    c->pages = memory_realloc(c->pages, count * sizeof(*c->pages));
+    c->pages = sim_kernel_realloc(c->pages, count * sizeof(*c->pages));
     memset(c->pages + c->page_count, 0, (count - c->page_count) * sizeof(*c->pages));
     c->page_count = count;
 }

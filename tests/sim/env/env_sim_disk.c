@@ -97,7 +97,7 @@ static void entries_close(struct sim_entries *entries)
 
 struct sim_inode *sim_inode_create(struct sim_disk *disk, bool directory)
 {
-    struct sim_inode *inode = memory_zalloc(sizeof(*inode));
+    struct sim_inode *inode = memset(sim_kernel_realloc(NULL, sizeof(*inode)), 0, sizeof(*inode));
     inode->disk = disk;
     inode->references = 1;
     inode->directory = directory;
@@ -148,7 +148,7 @@ void sim_inode_unref(struct sim_inode *inode)
 
 static void dirty_add(struct sim_inode *inode, enum dirty_kind kind, uint64_t position, uint64_t size)
 {
-    struct dirty *d = memory_alloc(sizeof(*d));
+    struct dirty *d = sim_kernel_realloc(NULL, sizeof(*d));
     d->number = ++inode->disk->last_change;
     d->kind = kind;
     d->position = position;
@@ -169,7 +169,7 @@ static void dirty_detach(struct sim_inode *inode, uint64_t begin, uint64_t end)
         struct dirty *d = LIST_ITEM(node, struct dirty, node);
         if (d->kind != WRITE || d->data != NULL || d->position >= end || d->position + d->size <= begin)
             continue;
-        d->data = memory_alloc((size_t)d->size);
+        d->data = sim_kernel_realloc(NULL, (size_t)d->size);
         content_read(&inode->live, d->data, (size_t)d->size, d->position);
     }
 }

@@ -68,6 +68,8 @@ struct sim {
     struct list connections; /* List of struct sim_connection. */
 };
 
+/* Works like memory_realloc, for memory that a real process would not have on its heap. */
+void *sim_kernel_realloc(void *block, size_t size);
 /* These mix a value or a byte range into the event hash. */
 void sim_hash_add(struct sim *sim, uint64_t value);
 void sim_hash_add_bytes(struct sim *sim, const void *data, size_t size);

@@ -23,7 +23,7 @@ static bool is_cut(const struct sim_host *from, const struct sim_host *to)
 
 struct sim_segment *sim_segment_create(enum sim_segment_kind kind, size_t size)
 {
-    struct sim_segment *segment = memory_alloc(sizeof(*segment) + size);
+    struct sim_segment *segment = sim_kernel_realloc(NULL, sizeof(*segment) + size);
     *segment = (struct sim_segment){.kind = kind, .size = size};
     return segment;
 }

@@ -157,6 +157,11 @@ static size_t stream_pending(const struct env_stream *stream)
     return ((const struct sim_stream *)stream)->pending;
 }
 
+bool sim_stream_is_broken(const struct env_stream *stream)
+{
+    return stream->ops == &stream_ops && ((const struct sim_stream *)stream)->broken;
+}
+
 void sim_stream_break(struct sim_stream *s)
 {
     s->broken = true;
@@ -279,6 +284,8 @@ static void activity(struct sim_event *event)
 {
     struct sim_stream *s = container_of(event, struct sim_stream, activity);
     s->activity_scheduled = false;
+    if (s->loopback && s->connect_cb != NULL)
+        sim_heap_owner = NULL;
     call_connect(s);
     call_accept(s);
     call_finished(s);
