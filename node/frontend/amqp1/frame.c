@@ -173,15 +173,33 @@ struct amqp1_field amqp1_field_find(const struct amqp1_field *map, const char *k
 
 /* ---- frames ---- */
 
+/* In the order of their descriptors. */
+static const struct {
+    const char *name, *signature;
+} performatives[AMQP1_CLOSE - AMQP1_OPEN + 1] = {
+    {"open", "Ssihi"},
+    {"begin", "hIII"},
+    {"attach", "SIBccdd"},
+    {"flow", "iIIIiiiibb"},
+    {"transfer", "Iizibbcdbbb"},
+    {"disposition", "BIibd"},
+    {"detach", "Ibd"},
+    {"end", "d"},
+    {"close", "d"},
+};
+
+const char *amqp1_performative_name(size_t index)
+{
+    return index < sizeof performatives / sizeof *performatives ? performatives[index].name : NULL;
+}
+
 /* Returns the types of a performative's first fields, or NULL if no client sends it. The letters stand for
  * boolean, ubyte (c), ushort (h), uint (i), string, symbol (y), binary (z) and a described list. A capital
  * one is mandatory. Proton reads a value of another type as 0, so it would disagree with the frontend. */
 static const char *signature_of(uint64_t kind)
 {
-    static const char *const performatives[] = {"Ssihi", "hIII", "SIBccdd", "iIIIiiiibb", "Iizibbcdbbb",
-                                                "BIibd", "Ibd",  "d",       "d"};
     if (kind >= AMQP1_OPEN && kind <= AMQP1_CLOSE)
-        return performatives[kind - AMQP1_OPEN];
+        return performatives[kind - AMQP1_OPEN].signature;
     return kind == AMQP1_SASL_INIT ? "Yzs" : kind == AMQP1_SASL_RESPONSE ? "z" : NULL;
 }
 

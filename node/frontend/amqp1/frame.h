@@ -85,6 +85,9 @@ struct amqp1_frame {
     struct amqp_text payload; /* Only a transfer has one. */
 };
 
+/* Returns the name of the performative AMQP1_OPEN + `index`, or NULL after the last one. */
+const char *amqp1_performative_name(size_t index);
+
 /* Decodes a frame of at least AMQP1_HEADER_SIZE bytes. Returns false if it is malformed, exceeds the limits,
  * lacks a mandatory field or has a field of the wrong type. */
 bool amqp1_frame_decode(const void *data, size_t size, struct amqp1_frame *frame);

@@ -188,8 +188,6 @@ const char *stomp_first_header(const struct stomp_frame *f, const char *const *n
     return value;
 }
 
-static bool dispatch(struct stomp_connection *c, const struct stomp_frame *f)
-{
     static const struct {
         const char *command;
         stomp_handler *handler;
@@ -200,17 +198,26 @@ static bool dispatch(struct stomp_connection *c, const struct stomp_frame *f)
         {"SUBSCRIBE", stomp_handle_subscribe}, {"UNSUBSCRIBE", stomp_handle_unsubscribe},
         {"DISCONNECT", handle_disconnect},
     };
-    if (f->command[0] == '\0')
-        return true;
-    if (c->base.state == CONNECTION_NEW)
-        return strcmp(f->command, "CONNECT") == 0 || strcmp(f->command, "STOMP") == 0
-                   ? stomp_handle_connect(c, f)
-                   : stomp_reject(c, "the first frame must be CONNECT or STOMP");
-    for (size_t i = 0; i < sizeof handlers / sizeof handlers[0]; i++)
-        if (strcmp(f->command, handlers[i].command) == 0)
-            return handlers[i].handler(c, f);
-    return stomp_reject(c, "'%.40s' is not a command of a connected STOMP client", f->command);
-}
+
+    const char *stomp_command_name(size_t index)
+    {
+        return index < sizeof handlers / sizeof handlers[0] ? handlers[index].command : NULL;
+    }
+
+    static bool dispatch(struct stomp_connection *c, const struct stomp_frame *f)
+    {
+
+        if (f->command[0] == '\0')
+            return true;
+        if (c->base.state == CONNECTION_NEW)
+            return strcmp(f->command, "CONNECT") == 0 || strcmp(f->command, "STOMP") == 0
+                       ? stomp_handle_connect(c, f)
+                       : stomp_reject(c, "the first frame must be CONNECT or STOMP");
+        for (size_t i = 0; i < sizeof handlers / sizeof handlers[0]; i++)
+            if (strcmp(f->command, handlers[i].command) == 0)
+                return handlers[i].handler(c, f);
+        return stomp_reject(c, "'%.40s' is not a command of a connected STOMP client", f->command);
+    }
 
 static void execute(struct stomp_connection *c, int status, const char *message)
 {

@@ -6,4 +6,7 @@
 
 extern const struct connection_protocol stomp_protocol;
 
+/* Returns the commands of a connected client, for the tests that cover them all, and then NULL. */
+const char *stomp_command_name(size_t index);
+
 #endif

@@ -62,19 +62,44 @@ bool jetstream_owns_subject(const char *subject)
     return strncmp(subject, "$JS.", strlen("$JS.")) == 0 && after_tokens(subject, "$JS.EVENT") == NULL;
 }
 
+#define PULL_PREFIX "$JS.API.CONSUMER.MSG.NEXT."
+
+static void start_pull(struct jetstream_client *client, const struct subject_message *message)
+{
+    js_pull_start(client, message->subject + strlen(PULL_PREFIX), message->reply,
+                  message->data + message->headers_size, message->size - message->headers_size);
+}
+
+static void confirm_push(struct jetstream_client *client, const struct subject_message *message)
+{
+    js_push_confirm(client->js->service, message->subject);
+}
+
+/* The subjects that have no JSON response. */
+static const struct {
+    const char *name, *prefix;
+    void (*handle)(struct jetstream_client *client, const struct subject_message *message);
+} subjects[] = {
+    {"ACK", JS_ACK_PREFIX, js_ack_execute},
+    {"CONSUMER.MSG.NEXT", PULL_PREFIX, start_pull},
+    {"FC", JS_FLOW_PREFIX, confirm_push},
+};
+
+const char *jetstream_subject_name(size_t index)
+{
+    return index < sizeof subjects / sizeof *subjects ? subjects[index].name : NULL;
+}
+
 bool jetstream_execute(struct jetstream_client *client, const struct subject_message *message)
 {
     if (!jetstream_owns_subject(message->subject))
         return false;
-    const char *target = after_tokens(message->subject, "$JS.API.CONSUMER.MSG.NEXT");
-    if (target != NULL)
-        js_pull_start(client, target, message->reply, message->data + message->headers_size,
-                      message->size - message->headers_size);
-    else if (strncmp(message->subject, JS_ACK_PREFIX, strlen(JS_ACK_PREFIX)) == 0)
-        js_ack_execute(client, message);
-    else if (strncmp(message->subject, JS_FLOW_PREFIX, strlen(JS_FLOW_PREFIX)) == 0)
-        js_push_confirm(client->js->service, message->subject);
-    else
-        dispatch_request(client, message);
+    for (size_t i = 0; i < sizeof subjects / sizeof *subjects; i++) {
+        if (strncmp(message->subject, subjects[i].prefix, strlen(subjects[i].prefix)) == 0) {
+            subjects[i].handle(client, message);
+            return true;
+        }
+    }
+    dispatch_request(client, message);
     return true;
 }

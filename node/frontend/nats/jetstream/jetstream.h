@@ -47,5 +47,7 @@ bool jetstream_is_unconfirmed_write(struct jetstream_client *client, const struc
 
 /* Returns the name of a request under $JS.API, or NULL after the last. Tests use it to cover all of them. */
 const char *jetstream_operation_name(size_t index);
+/* Does the same for the other subjects that jetstream_execute handles. */
+const char *jetstream_subject_name(size_t index);
 
 #endif
