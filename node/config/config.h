@@ -80,6 +80,7 @@ struct security_config {
     enum access_control access_control;
     char super_users[2048]; /* User names, separated by semicolons. */
     char initial_users_file[CONFIG_PATH_SIZE];
+    uint32_t min_password_length; /* In characters. */
     uint64_t session_lifetime_ms; /* 0 means that only the credential limits a session. */
 
     char oauth_issuer[512], oauth_audience[256];

@@ -127,6 +127,9 @@ static const struct setting table[] = {
     {"initial-users-file", SETTING_PATH, FIELD(security.initial_users_file), 0, 0, "", "not set",
      "Users to create: lines of a name and a SCRAM verifier, as flotilla init writes them. Each name is "
      "created at most once per cluster, and an existing user is never changed."},
+    {"min-password-length", SETTING_NUMBER, FIELD(security.min_password_length), 1, 32, "8", NULL,
+     "Fewest characters of a new password. Existing passwords, imported hashes and the credentials that "
+     "Kafka's clients compute are not checked."},
     {"session-lifetime", SETTING_DURATION, FIELD(security.session_lifetime_ms), 0, 365 * DAY, "0ms", NULL,
      "Time after which a client must log in again. With 0ms, only the expiry of its token or certificate "
      "ends a session. A session of the console lasts at most 12 hours."},

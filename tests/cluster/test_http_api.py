@@ -787,7 +787,7 @@ def check_every_operation_needs_a_right(anonymous, nobody):
             body = example_of(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else None
             if body is not None:  # A schema cannot express that these operations need more.
                 body |= {"resetGroup": {"to": "end"}, "startClone": {"topic": "secret"}, "revokeAcl": {"name": "secret"},
-                         "alterSchemaSettings": {"mode": "default"}, "createUser": {"password": "p"}, "setPassword": {"password": "p"},
+                         "alterSchemaSettings": {"mode": "default"}, "createUser": {"password": "any-horse"}, "setPassword": {"password": "any-horse"},
                          "setPermission": {"tags": []}}.get(operation["operationId"], {})
             anonymous(method.upper(), path, body, 401)
             assert "Basic" in anonymous.response_headers["WWW-Authenticate"]
@@ -818,6 +818,7 @@ def check_users_and_acls(c, tls, admin):
     assert "horse" not in admin("POST", "/users", b'{"password": "other-horse', 400)["detail"]
     assert {"name": "ann", "super_user": False, "sha256_iterations": 5000, "sha512_iterations": 5000} in admin("GET", "/users")["items"]
     assert login("first-horse")("GET", "/whoami")["authenticated"]
+    assert "at least 8" in admin("PUT", "/users/ann/password", {"password": "é" * 7}, 400)["detail"]
     admin("PUT", "/users/ann/password", {"password": "second-horse"})
     verdict = admin("POST", "/users/ann/password/check", {})
     assert (verdict["matches"], len(verdict["salts"])) == (False, 2)

@@ -87,6 +87,9 @@ expect 2 'no terminal' flotilla user create bob </dev/null
 expect 2 'iterations' flotilla user create bob --generate --iterations 100
 printf 'two\nlines\n' >bob.password
 expect 1 'one line' flotilla user create bob --new-password-file bob.password
+echo seven77 >bob.password
+expect 1 'at least 8 characters' flotilla user create bob --new-password-file bob.password
+expect 1 'at least 8 characters' flotilla user verifier bob --new-password-file bob.password
 expect 1 'differ' on_terminal 'typed secret' 'mistyped' -- flotilla user create bob
 expect 0 'created user bob' on_terminal 'typed secret' 'typed secret' -- flotilla user create bob --iterations 5000
 lacks 'typed secret'

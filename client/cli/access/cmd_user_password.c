@@ -4,6 +4,7 @@
 #include "client/cli/commands/commands.h"
 
 #include "proto/security/acl.h"
+#include "proto/security/password_length.h"
 #include <openssl/crypto.h>
 #include <string.h>
 
@@ -26,9 +27,10 @@ static int store_password(const struct cli_command *self, struct cli_session *s,
         new_password_discard_file(p);
         return status;
     }
-    int rc = access_change(
-        s, is_new ? "createUser" : "setPassword",
-        json_pack("{ss so}", is_new ? "name" : "user", s->rest[0], "credentials", credentials), result);
+    int rc = access_change(s, is_new ? "createUser" : "setPassword",
+                           json_pack("{ss so sI}", is_new ? "name" : "user", s->rest[0], "credentials",
+                                     credentials, "password_length", (json_int_t)password_length(p->text)),
+                           result);
     if (rc == FLOTILLA_ERR_EXISTS && if_not_exists) {
         new_password_discard_file(p);
         cli_end(self, s, 0);
@@ -143,7 +145,10 @@ static int print_verifiers(const struct cli_command *self, const char *name, con
 static int verifier(const struct cli_command *self, int argc, char **argv)
 {
     struct new_password p = NEW_PASSWORD;
-    struct cli_option options[] = {NEW_PASSWORD_OPTIONS(p)};
+    int64_t minimum = 8;
+    struct cli_option options[] = {NEW_PASSWORD_OPTIONS(p),
+                                   {"min-password-length", 0, CLI_NUMBER, &minimum, "N",
+                                    "reject a password with fewer characters", 1, 32}};
     char **rest;
     int count;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, 1);
@@ -156,6 +161,10 @@ static int verifier(const struct cli_command *self, int argc, char **argv)
     }
     if (status < 0) {
         status = new_password_obtain(self, &p);
+    }
+    if (status < 0 && password_length(p.text) < (size_t)minimum) {
+        cli_error(self, PASSWORD_TOO_SHORT_FORMAT, (unsigned)minimum);
+        status = CLI_FAILED;
     }
     if (status < 0) {
         status = print_verifiers(self, rest[0], &p);

@@ -9,6 +9,7 @@
 #include "node/api/values.h"
 #include "node/config/config.h"
 #include "proto/security/base64.h"
+#include "proto/security/password_length.h"
 #include "proto/util/memory.h"
 #include <sodium.h>
 #include <stdlib.h>
@@ -116,13 +117,27 @@ static void warn_of_missing_exchange(struct apply_job *job, const struct step *s
                                            definition_title(d, title), setting, key.name));
 }
 
+/* The step itself would fail too, but only after the earlier ones have run. */
+static void check_new_password(struct apply_job *job, const struct step *step)
+{
+    const struct definition *d = step->definition;
+    unsigned minimum = job->call->service->config->security.min_password_length;
+    char title[DEFINITION_TEXT_SIZE];
+    if (d->kind == KIND_USER && apply_step_changes(step, "password") &&
+        password_length(definition_get(d, "password")) < minimum)
+        mistake(&job->mistakes, definition_line(d, "password"), "%s: " PASSWORD_TOO_SHORT_FORMAT,
+                definition_title(d, title), minimum);
+}
+
 static void make_plan(struct apply_job *job)
 {
     complete_current(job);
     apply_plan_make(&job->plan, &job->wanted, &job->current, &job->mistakes);
     apply_plan_check(&job->plan, job->node_count, job->call->service->config->webhook_hosts, &job->mistakes);
-    for (size_t i = 0; i < job->plan.count; i++)
+    for (size_t i = 0; i < job->plan.count; i++) {
         warn_of_missing_exchange(job, &job->plan.steps[i]);
+        check_new_password(job, &job->plan.steps[i]);
+    }
     if (job->prunes)
         apply_plan_prune(&job->plan, &job->wanted, &job->current, &job->hidden);
     apply_job_plan_shared_rules(job);

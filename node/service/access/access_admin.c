@@ -1,17 +1,18 @@
 /* Authorizes and validates changes of users, ACLs and quotas, submits them to the controller, and writes
  * their outcome to the audit log. The checks that depend on the metadata are in access_apply.c. */
+#include "node/service/access/access_admin.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/access_records.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/record.h"
 #include "node/cluster/secrets.h"
-#include "node/service/access/access_admin.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
 #include "node/session/access.h"
 #include "node/session/authorize.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
+#include "proto/security/password_length.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -250,6 +251,19 @@ void admin_alter_user(const struct session *session, struct admin_req *req, cons
     if (count == 1 && !changes[0].remove && condition != USER_MUST_BE_NEW)
         note_kept_credential(c, changes[0].mechanism);
     submit_user(c, &body);
+}
+
+void admin_reject_password(const struct session *session, struct admin_req *req,
+                           const struct password_change *change, admin_cb cb)
+{
+    struct change *c =
+        begin(session, req, ACL_ALTER, change->condition == USER_MUST_BE_NEW ? "create-user" : "alter-user",
+              "user", cb);
+    if (c == NULL)
+        return;
+    append(c->name, "%s", change->user);
+    reject(c, ERR_INVALID_CREDENTIAL, PASSWORD_TOO_SHORT_FORMAT,
+           session->service->config->security.min_password_length);
 }
 
 void admin_store_imported(const struct session *session, struct admin_req *req, const char *user,

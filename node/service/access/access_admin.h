@@ -45,12 +45,19 @@ struct password_change {
     uint32_t iterations;                         /* At most SCRAM_ITERATIONS_MAX. */
     const struct credential_change *credentials; /* Salted by the client. Used if `password` is NULL. */
     size_t credential_count;
+    int64_t
+        length; /* Of the password behind `credentials`, in characters; -1 if the client has not stated it. */
 };
 /* Calls admin_alter_user with credentials for all mechanisms, or with the given ones. A mechanism that gets
  * none is removed, because it would still accept the old password. Unlike in the other calls, the session and
- * the strings must stay valid until the callback. */
+ * the strings must stay valid until the callback. Fails with ERR_INVALID_CREDENTIAL below
+ * min-password-length. */
 void admin_set_password(const struct session *session, struct admin_req *req,
                         const struct password_change *change, admin_cb cb);
+
+/* The part of that call that reports and audits a short password. */
+void admin_reject_password(const struct session *session, struct admin_req *req,
+                           const struct password_change *change, admin_cb cb);
 
 struct password_verdict {
     bool matches; /* True if each of the user's verifiers derives from one of the credentials. */

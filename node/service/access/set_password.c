@@ -1,10 +1,12 @@
 /* Derives a user's credentials from a password on a worker thread, because that takes milliseconds. */
+#include "node/config/config.h"
 #include "node/env/work/compute.h"
 #include "node/security/scram_server.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
 #include "node/session/authorize.h"
+#include "proto/security/password_length.h"
 #include "proto/util/memory.h"
 #include <openssl/crypto.h>
 #include <stdlib.h>
@@ -69,6 +71,11 @@ static void store_credentials(const struct session *session, struct admin_req *r
 void admin_set_password(const struct session *session, struct admin_req *req,
                         const struct password_change *change, admin_cb cb)
 {
+    int64_t length = change->password != NULL ? (int64_t)password_length(change->password) : change->length;
+    if (length >= 0 && length < session->service->config->security.min_password_length) {
+        admin_reject_password(session, req, change, cb);
+        return;
+    }
     if (change->password == NULL) {
         store_credentials(session, req, change, cb);
         return;

@@ -158,7 +158,7 @@ static void test_standby_manages_its_users(void **state)
     local_nodes_open_with_users(cluster, unit_seed(), NODES, (const char *const[]){NULL}, NULL);
     local_nodes_connect(cluster, 0, &client);
     set_state(ROLE_STANDBY, false);
-    assert_int_equal(client_run(&client, NULL, "createUser", "{'name': 'u', 'password': 'horse'}"), 0);
+    assert_int_equal(client_run(&client, NULL, "createUser", "{'name': 'u', 'password': 'any horse'}"), 0);
 }
 
 static void test_restarted_nodes_stay_fenced_and_serve_reads(void **state)

@@ -146,8 +146,11 @@ static void get_session(struct api_call *call)
         OBJECT("credentials", OPTIONAL | LIST, credential_fields,                                            \
                "Replaces those two, so that no node receives the password. The user can log in only with "   \
                "the listed mechanisms."),                                                                    \
+        INTEGER_IN("password_length", OPTIONAL, 0, SCRAM_PASSWORD_MAX,                                       \
+                   "With credentials: the password's characters, which the node checks against "             \
+                   "min-password-length."),                                                                  \
         STRING("password_hash", OPTIONAL,                                                                    \
-               "Replaces all three: RabbitMQ's hash after md5:, sha256: or sha512:, or none.")
+               "Replaces all others: RabbitMQ's hash after md5:, sha256: or sha512:, or none.")
 
 static const struct field credential_fields[] = {
     STRING("mechanism", REQUIRED, "SCRAM-SHA-256 or SCRAM-SHA-512."),
@@ -274,9 +277,13 @@ static void store_password(struct api_call *call, const char *user, enum user_co
     }
     size_t count;
     const struct credential_change *credentials = decode_credentials(call, &count);
-    const struct password_change change = {
-        user,        password, condition, (uint32_t)api_integer(call, "iterations", SCRAM_ITERATIONS_MIN),
-        credentials, count};
+    const struct password_change change = {user,
+                                           password,
+                                           condition,
+                                           (uint32_t)api_integer(call, "iterations", SCRAM_ITERATIONS_MIN),
+                                           credentials,
+                                           count,
+                                           api_integer(call, "password_length", -1)};
     admin_set_password(call->session, api_admin_req(call), &change, on_changed);
 }
 

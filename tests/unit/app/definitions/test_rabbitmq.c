@@ -83,6 +83,21 @@ static void test_default_queue_types_survive_both_exports_and_pruning(void **sta
     assert_int_not_equal(call(&admin, "applyDefinitions", document("default-queue-type: lazy", false)), 0);
 }
 
+static void test_short_password_fails_the_plan_unless_it_is_unchanged(void **state)
+{
+    const char *text =
+        quoted("{'users': [{'name': 'app', 'password': 'seven77'}], 'queues': [{'name': 'q'}]}");
+    struct node_config *config = (struct node_config *)admin.service->config;
+    (void)state;
+    assert_int_not_equal(call(&admin, "applyDefinitions", document(text, false)), 0);
+    assert_true(result_has("at least 8 characters") && !result_has("seven77"));
+    assert_null(metadata_queue(metadata(), "/", "q"));
+    config->security.min_password_length = 7;
+    apply(&admin, text, false);
+    config->security.min_password_length = 8;
+    apply(&admin, text, false);
+}
+
 static void test_rabbitmq_policy_with_five_replicas_keeps_its_other_keys(void **state)
 {
     (void)state;
@@ -125,7 +140,8 @@ static void test_changed_rabbitmq_file_revokes_rights_and_keeps_manual_changes(v
     apply(&admin, quoted(RABBITMQ_FILE(".*", "q")), false);
     assert_true(app_may(ACL_READ, ACL_QUEUE, "other") && app_may(ACL_WRITE, ACL_EXCHANGE, "f"));
     assert_false(app_may(ACL_READ, ACL_QUEUE, "@shop/typed") || app_may(ACL_WRITE, ACL_EXCHANGE, "e"));
-    assert_int_equal(call(&admin, "setPassword", json_pack("{ss ss}", "user", "app", "password", "new")), 0);
+    assert_int_equal(
+        call(&admin, "setPassword", json_pack("{ss ss}", "user", "app", "password", "new horse")), 0);
     assert_int_equal(
         call(&admin, "alterQueue", json_pack("{ss s{ss}}", "queue", "q", "settings", "ttl", "1h")), 0);
     apply(&admin, quoted(RABBITMQ_FILE("^q$", "q")), false);
@@ -392,8 +408,8 @@ static void test_import_never_changes_the_password_of_a_super_user(void **state)
 {
     (void)state;
     apply(&admin, "users: {admin: {password-hash: 'md5:AAAAAAAAAAAAAAAAAAAAAAAAAAA='}}", false);
-    assert_int_equal(call(&admin, "setPassword", json_pack("{ss ss}", "user", "admin", "password", "new")),
-                     0);
+    assert_int_equal(
+        call(&admin, "setPassword", json_pack("{ss ss}", "user", "admin", "password", "new horse")), 0);
     assert_int_equal(user_imported(metadata_user(metadata(), "admin")).algorithm, PASSWORD_MD5);
     apply(&admin, quoted(RABBITMQ_FILE(".*", "q")), false);
     assert_true(result_has("keeps its password"));
@@ -492,6 +508,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_imported_default_queue_type_selects_policies_and_ends_with_its_vhost),
         TEST(test_default_queue_types_survive_both_exports_and_pruning),
+        TEST(test_short_password_fails_the_plan_unless_it_is_unchanged),
         TEST(test_rabbitmq_policy_with_five_replicas_keeps_its_other_keys),
         TEST(test_rabbitmq_file_is_equivalent_to_declarations_and_reports_the_rest),
         TEST(test_changed_rabbitmq_file_revokes_rights_and_keeps_manual_changes),

@@ -139,7 +139,7 @@ static const struct rule_row native_rows[] = {
     {CALL("getTrace", "{'id': 'none'}"), LOGIN_ONLY}, /* cluster/trace checks what the result omits. */
     {CALL("upgradeCluster", "{'dry_run': true}"), {CLUSTER(ALTER)}},
     {FRAME_NODE_CONTROL, "log_level=error", {CLUSTER(ALTER)}},
-    {CALL("createUser", "{'name': '$GROUP', 'password': 'horse'}"), {CLUSTER(ALTER)}},
+    {CALL("createUser", "{'name': '$GROUP', 'password': 'any horse'}"), {CLUSTER(ALTER)}},
     {CALL("setPassword", "{'user': 'nobody', 'credentials': []}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_CREDENTIAL},
     {CALL("deleteUser", "{'user': 'nobody'}"), {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
     {CALL("listUsers", "{}"), {CLUSTER(DESCRIBE)}},

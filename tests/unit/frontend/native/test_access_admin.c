@@ -216,7 +216,7 @@ static void test_user_is_rejected_with_malformed_credentials(void **state)
 static void test_user_is_created_once_and_loses_the_mechanism_without_new_password(void **state)
 {
     struct client *c = client_of(state);
-    assert_int_equal(client_run(c, NULL, "createUser", "{'name': 'alice', 'password': 'old'}"), 0);
+    assert_int_equal(client_run(c, NULL, "createUser", "{'name': 'alice', 'password': 'old horse'}"), 0);
     assert_int_equal(create_alice(c, SHA_256), ERR_EXISTS);
     for (int i = 0; i < 2; i++)
         assert_int_equal(
