@@ -65,6 +65,7 @@ static const struct limit_spec table[LIMIT_IDS] = {
           1 * KIB, 8 * KIB, "delete unused permissions"),
     FIXED(USER_PERMISSIONS, "user_permissions", "permissions", "user", REJECTS, 1024, 1, 4,
           "delete unused permissions"),
+    FIXED(USER_ROLES, "user_roles", "roles", "user", REJECTS, 32, 1, 4, "unassign unused roles, or merge roles"),
     FIXED(QUOTAS, "quotas", "quotas", "cluster", REJECTS, 10000, 1, 8,
           "delete quotas, or use a default quota"),
     FIXED(REGISTRY_BYTES, "registry_bytes", "bytes of schemas", "cluster", REJECTS, 16 * MIB,

@@ -558,7 +558,7 @@ void monitor_add_problems(const struct monitor *m, struct problem_list *list)
 
 static int authorize_query(const struct session *session)
 {
-    return authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    return authorize(session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
 }
 
 void monitor_health(struct monitor *m, struct cluster_status *status)

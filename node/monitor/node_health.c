@@ -78,7 +78,7 @@ void node_health_measure(const struct monitoring *monitoring, struct cluster_sta
 int node_health_describe(const struct monitoring *monitoring, const struct session *session,
                          struct cluster_status *status, struct node_view *nodes, size_t node_count)
 {
-    int denial = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int denial = authorize(session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial == 0)
         node_health_measure(monitoring, status, nodes, node_count);
     return denial;

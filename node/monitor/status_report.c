@@ -120,7 +120,7 @@ void status_report_prepare(const struct monitoring *monitoring, const struct ses
                            enum status_report_kind kind, host_health_cb cb, void *data)
 {
     /* status_report_build records a denial. */
-    if (!authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME))
+    if (!authorize_permits(session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME))
         cb(data, NULL);
     else
         host_health_query(monitoring, kind == STATUS_REPORT_NATIVE ? HEALTH_STATUS : HEALTH_POLLED_STATUS, cb,

@@ -3,17 +3,21 @@
 #include "node/base/assert.h"
 #include "node/base/sorted_set.h"
 #include "node/security/names.h"
+#include "node/security/roles.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <arpa/inet.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum { PREFIX_SIZE = sizeof(ACL_USER_PREFIX) - 1 };
+_Static_assert(sizeof(ACL_ROLE_PREFIX) - 1 == PREFIX_SIZE, "all names begin at the same offset");
 
 /* The rules of one principal. It exists while it has a rule. */
 struct principal {
     struct sorted_set rules; /* Of struct entry, in the order of compare_rule. */
-    char name[];             /* Includes ACL_USER_PREFIX. */
+    size_t membership_count; /* Its rules with ACL_ASSUME. */
+    char name[]; /* Includes the prefix. */
 };
 
 struct entry {
@@ -24,6 +28,7 @@ struct entry {
 struct acl_table {
     struct sorted_set principals;
     size_t count, text_bytes;
+    struct acl_table *builtin; /* The built-in roles, or NULL. */
 };
 
 /* ---- validation ---- */
@@ -54,12 +59,34 @@ static bool is_wildcard(const struct acl *rule)
     return rule->pattern == ACL_LITERAL && strcmp(rule->name, ACL_WILDCARD) == 0;
 }
 
+static const char *check_principal(const char *principal)
+{
+    const char *role = principal != NULL ? acl_role_of(principal) : NULL;
+    if (role == NULL)
+        return principal != NULL && access_name_is_valid(acl_user_of(principal))
+                   ? NULL
+                   : "the principal must be " ACL_USER_PREFIX " followed by * or by " NAME_RULE ", or " ACL_ROLE_PREFIX "NAME";
+    if (role_is_builtin(role))
+        return "the roles viewer, operator and admin cannot be changed; put the rule into another role";
+    return role_name_is_valid(role) ? NULL : "the name of a role must be " ROLE_NAME_RULE;
+}
+
+static const char *check_membership(const struct acl *rule)
+{
+    if (rule->resource != ACL_ROLE || rule->operation != ACL_ASSUME || rule->permission != ACL_ALLOW ||
+        rule->pattern != ACL_LITERAL)
+        return "a rule that assigns a role must allow the operation assume on one role with a literal name";
+    if (acl_role_of(rule->principal) != NULL)
+        return "a role cannot have another role; assign both to the user";
+    return role_name_is_valid(rule->name) ? NULL : "the name of a role must be " ROLE_NAME_RULE;
+}
+
 const char *acl_check(const struct acl *rule)
 {
     char buffer[ACL_ADDRESS_SIZE];
     if (rule->resource == ACL_RESOURCE_ANY || acl_resource_name(rule->resource) == NULL)
-        return "the resource type must be topic, group, cluster, transactional-id, queue, exchange or "
-               "subject";
+        return "the resource type must be topic, group, cluster, transactional-id, queue, exchange, subject, "
+ "schema or role";
     if (rule->pattern != ACL_LITERAL && rule->pattern != ACL_PREFIXED)
         return "the pattern type must be literal or prefixed";
     if (!access_name_is_valid(rule->name))
@@ -70,16 +97,18 @@ const char *acl_check(const struct acl *rule)
     if (rule->resource == ACL_SUBJECT && !is_wildcard(rule) && strpbrk(rule->name, "*>") != NULL)
         return "a rule for subjects cannot contain * or >; use a prefix such as \"orders.\", or * alone for "
                "all";
-    if (rule->principal == NULL || strncmp(rule->principal, ACL_USER_PREFIX, PREFIX_SIZE) != 0 ||
-        !access_name_is_valid(rule->principal + PREFIX_SIZE))
-        return "the principal must be " ACL_USER_PREFIX " followed by * or by " NAME_RULE;
+    const char *fault = check_principal(rule->principal);
+    if (fault != NULL)
+        return fault;
     if (rule->host == NULL || normalize_host(rule->host, buffer) == NULL)
         return "the host must be an IPv4 address, an IPv6 address or *; names and ranges are not supported";
     if (rule->operation == ACL_OPERATION_ANY || acl_operation_name(rule->operation) == NULL)
         return "the operation must be a specific one, or all";
     if (rule->permission != ACL_ALLOW && rule->permission != ACL_DENY)
         return "the permission must be allow or deny";
-    return NULL;
+    if ((rule->operation == ACL_MONITOR || rule->operation == ACL_OPERATE) && rule->resource != ACL_CLUSTER)
+        return "the operations monitor and operate apply only to the cluster";
+    return rule->resource == ACL_ROLE || rule->operation == ACL_ASSUME ? check_membership(rule) : NULL;
 }
 
 const char *acl_check_filter(const struct acl *filter)
@@ -88,7 +117,7 @@ const char *acl_check_filter(const struct acl *filter)
         return "the filter has an unknown resource type";
     if (acl_pattern_name(filter->pattern) == NULL)
         return "the filter has an unknown pattern type";
-    if (acl_operation_name(filter->operation) == NULL)
+    if (acl_operation_name(filter->operation) == NULL && filter->operation != ACL_KAFKA_OPERATION_ANY)
         return "the filter has an unknown operation";
     if (acl_permission_name(filter->permission) == NULL)
         return "the filter has an unknown permission";
@@ -102,9 +131,25 @@ size_t acl_text_bytes(const struct acl *rule)
 
 /* ---- order ---- */
 
+static int compare_principal(const void *principal, const void *item)
+{
+    return strcmp(principal, ((const struct principal *)item)->name);
+}
+
+/* Compares like compare_principal. The first letter identifies a prefix. */
+static int compare_parts(const char *prefix, const char *name, const struct principal *p)
+{
+    return prefix[0] != p->name[0] ? prefix[0] - p->name[0] : strcmp(name, p->name + PREFIX_SIZE);
+}
+
 static int compare_user(const void *user, const void *item)
 {
-    return strcmp(user, ((const struct principal *)item)->name + PREFIX_SIZE);
+    return compare_parts(ACL_USER_PREFIX, user, item);
+}
+
+static int compare_role(const void *role, const void *item)
+{
+    return compare_parts(ACL_ROLE_PREFIX, role, item);
 }
 
 /* Selects the rules of a principal for one resource pattern and host. Searching with an empty host finds the
@@ -144,7 +189,7 @@ static int compare_rule(const void *data, const void *item)
     return order != 0 ? order : (int)a->permission - (int)b->permission;
 }
 
-static struct principal *find_principal(const struct acl_table *t, const char *user)
+static struct principal *find_user(const struct acl_table *t, const char *user)
 {
     return sorted_set_find(&t->principals, user, compare_user);
 }
@@ -168,6 +213,7 @@ void acl_table_destroy(struct acl_table *t)
     if (t == NULL)
         return;
     sorted_set_clear(&t->principals, principal_destroy);
+    acl_table_destroy(t->builtin);
     free(t);
 }
 
@@ -183,7 +229,7 @@ bool acl_table_contains(const struct acl_table *t, const struct acl *rule)
 {
     char host[ACL_ADDRESS_SIZE];
     const struct acl key = normalize(rule, host);
-    const struct principal *p = find_principal(t, rule->principal + PREFIX_SIZE);
+    const struct principal *p = sorted_set_find(&t->principals, rule->principal, compare_principal);
     return p != NULL && sorted_set_find(&p->rules, &key, compare_rule) != NULL;
 }
 
@@ -204,14 +250,15 @@ bool acl_table_add(struct acl_table *t, const struct acl *rule)
         return false;
     char host[ACL_ADDRESS_SIZE];
     const struct acl key = normalize(rule, host);
-    struct principal *p = find_principal(t, rule->principal + PREFIX_SIZE);
+    struct principal *p = sorted_set_find(&t->principals, rule->principal, compare_principal);
     if (p == NULL) {
         p = memory_zalloc(sizeof(*p) + strlen(rule->principal) + 1);
         strcpy(p->name, rule->principal);
-        sorted_set_insert(&t->principals, p->name + PREFIX_SIZE, compare_user, p);
+        sorted_set_insert(&t->principals, p->name, compare_principal, p);
     }
     sorted_set_insert(&p->rules, &key, compare_rule, entry_create(p, &key));
-    t->count++;
+    p->membership_count += key.operation == ACL_ASSUME;
+t->count++;
     t->text_bytes += acl_text_bytes(&key);
     return true;
 }
@@ -220,15 +267,16 @@ bool acl_table_remove(struct acl_table *t, const struct acl *rule)
 {
     char host[ACL_ADDRESS_SIZE];
     const struct acl key = normalize(rule, host);
-    struct principal *p = find_principal(t, rule->principal + PREFIX_SIZE);
+    struct principal *p = sorted_set_find(&t->principals, rule->principal, compare_principal);
     struct entry *e = p != NULL ? sorted_set_remove(&p->rules, &key, compare_rule) : NULL;
     if (e == NULL)
         return false;
-    t->count--;
+    p->membership_count -= key.operation == ACL_ASSUME;
+t->count--;
     t->text_bytes -= acl_text_bytes(&e->rule);
     free(e);
     if (p->rules.count == 0)
-        principal_destroy(sorted_set_remove(&t->principals, p->name + PREFIX_SIZE, compare_user));
+        principal_destroy(sorted_set_remove(&t->principals, p->name, compare_principal));
     return true;
 }
 
@@ -242,12 +290,127 @@ size_t acl_table_text_bytes(const struct acl_table *t)
     return t->text_bytes;
 }
 
+/* ---- roles ---- */
+
+static void add_builtin_rule(void *table, const struct acl *rule)
+{
+    (void)acl_table_add(table, rule);
+}
+
+void acl_table_add_builtin_roles(struct acl_table *t)
+{
+    t->builtin = acl_table_create();
+    role_each_builtin_rule(add_builtin_rule, t->builtin);
+}
+
+static const struct principal *find_role(const struct acl_table *t, const char *role)
+{
+    const struct principal *p = sorted_set_find(&t->principals, role, compare_role);
+    return p != NULL || t->builtin == NULL ? p : find_role(t->builtin, role);
+}
+
+bool acl_table_has_role(const struct acl_table *t, const char *role)
+{
+    return find_role(t, role) != NULL;
+}
+
+/* Returns the first of the user's memberships, which are adjacent. */
+static void *const *memberships_of(const struct principal *user)
+{
+    const struct key first = {ACL_ROLE, ACL_LITERAL, "", 0, ""};
+    return user->rules.items + sorted_set_position(&user->rules, &first, compare_key);
+}
+
+size_t acl_table_membership_count(const struct acl_table *t, const char *user)
+{
+    const struct principal *p = user != NULL ? find_user(t, user) : NULL;
+    size_t most = p != NULL ? p->membership_count : 0;
+    for (size_t i = 0; user == NULL && i < t->principals.count; i++)
+        most = max_u64(most, ((const struct principal *)t->principals.items[i])->membership_count);
+    return most;
+}
+
+void acl_table_remove_memberships(struct acl_table *t, const char *user)
+{
+    while (acl_table_membership_count(t, user) > 0)
+        (void)acl_table_remove(t, memberships_of(find_user(t, user))[0]);
+}
+
+static bool applies_to_host(const struct acl *rule, const char *host)
+{
+    return host == NULL || strcmp(rule->host, ACL_WILDCARD) == 0 || strcmp(rule->host, host) == 0;
+}
+
+/* Visits the principals whose rules apply to a request: the user, the wildcard, and their roles. */
+static void each_principal(const struct acl_table *t, const struct access_request *request,
+                           void (*visit)(void *data, const struct principal *p), void *data)
+{
+    const struct principal *users[] = {find_user(t, request->user), find_user(t, ACL_WILDCARD)}, *role;
+    for (unsigned i = 0; i < 2; i++) {
+        if (users[i] == NULL)
+            continue;
+        visit(data, users[i]);
+        for (size_t k = 0; k < users[i]->membership_count; k++) {
+            const struct acl *rule = memberships_of(users[i])[k];
+            if (applies_to_host(rule, request->host) && (role = find_role(t, rule->name)) != NULL)
+                visit(data, role);
+        }
+    }
+    char name[ROLE_NAME_MAX + 1];
+    for (const char *list = request->roles; role_list_next(&list, name);)
+        if ((role = find_role(t, name)) != NULL)
+            visit(data, role);
+}
+
+struct listing {
+    void (*each_rule)(void *data, const struct acl *rule);
+    void (*each_role)(void *data, const char *role);
+    void *data;
+};
+
+static void list_rules(void *data, const struct principal *p)
+{
+    const struct listing *l = data;
+    for (size_t i = 0; p != NULL && i < p->rules.count; i++)
+        l->each_rule(l->data, p->rules.items[i]);
+}
+
+static void list_role(void *data, const struct principal *p)
+{
+    const struct listing *l = data;
+    if (acl_role_of(p->name) != NULL)
+        l->each_role(l->data, p->name + PREFIX_SIZE);
+}
+
+void acl_table_each_of_user(const struct acl_table *t, const struct access_request *request,
+                            void (*each)(void *data, const struct acl *rule), void *data)
+{
+    each_principal(t, request, list_rules, &(struct listing){.each_rule = each, .data = data});
+}
+
+void acl_table_each_of_role(const struct acl_table *t, const char *role,
+                            void (*each)(void *data, const struct acl *rule), void *data)
+{
+    list_rules(&(struct listing){.each_rule = each, .data = data}, find_role(t, role));
+}
+
+void acl_table_each_role(const struct acl_table *t, const struct access_request *request,
+                         void (*each)(void *data, const char *role), void *data)
+{
+    each_principal(t, request, list_role, &(struct listing){.each_role = each, .data = data});
+}
+
 /* ---- decisions ---- */
 
 static bool covers_operation(const struct acl *rule, enum acl_operation operation)
 {
     if (rule->operation == operation || rule->operation == ACL_ALL)
         return true;
+    /* These two are parts of other operations, so a deny rule for those covers them too. */
+    if (operation == ACL_OPERATE)
+        return rule->operation == ACL_ALTER;
+    if (operation == ACL_MONITOR)
+        return covers_operation(rule, ACL_DESCRIBE) || (rule->permission == ACL_ALLOW && rule->operation == ACL_OPERATE);
     if (rule->permission == ACL_DENY)
         return false;
     if (operation == ACL_DESCRIBE)
@@ -258,6 +421,8 @@ static bool covers_operation(const struct acl *rule, enum acl_operation operatio
 
 struct decision {
     const struct access_request *request;
+    enum acl_pattern pattern; /* See decide, also for the name. */
+    const char *name;
     const struct acl *rule; /* The first deny rule that matched; without one, the first allow rule. */
 };
 
@@ -308,42 +473,31 @@ static void match_prefixes(struct decision *d, const struct sorted_set *rules, c
     }
 }
 
-/* The principals whose rules apply to a user: the user itself and the wildcard. Either may be NULL. */
-struct principals {
-    const struct principal *items[2];
-};
-
-static struct principals principals_of(const struct acl_table *t, const char *user)
+static void match_principal(void *data, const struct principal *p)
 {
-    return (struct principals){{find_principal(t, user), find_principal(t, ACL_WILDCARD)}};
+    struct decision *d = data;
+    if (d->pattern == ACL_LITERAL)
+        match_pattern(d, &p->rules, ACL_LITERAL, d->name, strlen(d->name));
+    match_prefixes(d, &p->rules, d->name);
+    if (acl_resource_is_scoped(d->request->resource) && d->name[0] != '@')
+        match_pattern(d, &p->rules, ACL_PREFIXED, ACL_DEFAULT_VHOST_PREFIX, strlen(ACL_DEFAULT_VHOST_PREFIX));
+    match_pattern(d, &p->rules, ACL_LITERAL, ACL_WILDCARD, strlen(ACL_WILDCARD));
 }
 
 /* Returns the rule that decides about the resource `name`, or NULL. If `pattern` is ACL_PREFIXED, only the
  * rules that apply to every name with that prefix count. */
-static const struct acl *decide(const struct principals *principals, const struct access_request *request,
+static const struct acl *decide(const struct acl_table *t, const struct access_request *request,
                                 enum acl_pattern pattern, const char *name)
 {
-    struct decision d = {.request = request};
-    for (unsigned i = 0; i < 2; i++) {
-        if (principals->items[i] == NULL)
-            continue;
-        const struct sorted_set *rules = &principals->items[i]->rules;
-        if (pattern == ACL_LITERAL)
-            match_pattern(&d, rules, ACL_LITERAL, name, strlen(name));
-        match_prefixes(&d, rules, name);
-        if (acl_resource_is_scoped(request->resource) && name[0] != '@')
-            match_pattern(&d, rules, ACL_PREFIXED, ACL_DEFAULT_VHOST_PREFIX,
-                          strlen(ACL_DEFAULT_VHOST_PREFIX));
-        match_pattern(&d, rules, ACL_LITERAL, ACL_WILDCARD, strlen(ACL_WILDCARD));
-    }
+    struct decision d = {request, pattern, name, NULL};
+    each_principal(t, request, match_principal, &d);
     return d.rule;
 }
 
 bool acl_table_allows(const struct acl_table *t, const struct access_request *request,
                       const struct acl **rule)
 {
-    const struct principals principals = principals_of(t, request->user);
-    const struct acl *decided = decide(&principals, request, ACL_LITERAL, request->name);
+    const struct acl *decided = decide(t, request, ACL_LITERAL, request->name);
     if (rule != NULL)
         *rule = decided;
     return decided != NULL && decided->permission == ACL_ALLOW;
@@ -355,32 +509,40 @@ static bool starts_with(const char *text, const char *prefix)
 }
 
 /* Returns true if `rule` allows the request for a resource that no deny rule covers. */
-static bool allows_some(const struct principals *principals, const struct access_request *request,
+static bool allows_some(const struct acl_table *t, const struct access_request *request,
                         const struct acl *rule)
 {
     if (rule->resource != request->resource || rule->permission != ACL_ALLOW ||
         !covers_operation(rule, request->operation) ||
-        (strcmp(rule->host, ACL_WILDCARD) != 0 && strcmp(rule->host, request->host) != 0))
+        !applies_to_host(rule, request->host))
         return false;
     bool covers_prefix =
         is_wildcard(rule) || (rule->pattern == ACL_PREFIXED && starts_with(request->name, rule->name));
     if (!covers_prefix && !starts_with(rule->name, request->name))
         return false;
-    const struct acl *decided = covers_prefix ? decide(principals, request, ACL_PREFIXED, request->name)
-                                              : decide(principals, request, rule->pattern, rule->name);
+    const struct acl *decided = covers_prefix ? decide(t, request, ACL_PREFIXED, request->name)
+                                              : decide(t, request, rule->pattern, rule->name);
     return decided->permission == ACL_ALLOW;
+}
+
+struct search {
+    const struct acl_table *table;
+    const struct access_request *request;
+    bool is_found;
+};
+
+static void search_principal(void *data, const struct principal *p)
+{
+    struct search *s = data;
+    for (size_t i = 0; !s->is_found && i < p->rules.count; i++)
+        s->is_found = allows_some(s->table, s->request, p->rules.items[i]);
 }
 
 bool acl_table_allows_some(const struct acl_table *t, const struct access_request *request)
 {
-    const struct principals principals = principals_of(t, request->user);
-    for (unsigned i = 0; i < 2; i++) {
-        const struct principal *p = principals.items[i];
-        for (size_t k = 0; p != NULL && k < p->rules.count; k++)
-            if (allows_some(&principals, request, p->rules.items[k]))
-                return true;
-    }
-    return false;
+    struct search search = {t, request, false};
+    each_principal(t, request, search_principal, &search);
+    return search.is_found;
 }
 
 /* ---- filters ---- */
@@ -407,10 +569,16 @@ static bool selects_resource(enum acl_resource filter, enum acl_resource resourc
            (filter == ACL_KAFKA_ANY && acl_resource_is_in_kafka(resource));
 }
 
+static bool selects_operation(enum acl_operation filter, enum acl_operation operation)
+{
+    return filter == ACL_OPERATION_ANY || filter == operation ||
+           (filter == ACL_KAFKA_OPERATION_ANY && acl_operation_is_in_kafka(operation));
+}
+
 static bool selects(const struct acl *filter, const struct acl *rule)
 {
     return selects_resource(filter->resource, rule->resource) &&
-           (filter->operation == ACL_OPERATION_ANY || filter->operation == rule->operation) &&
+           selects_operation(filter->operation, rule->operation) &&
            (filter->permission == ACL_PERMISSION_ANY || filter->permission == rule->permission) &&
            (filter->host == NULL || strcmp(filter->host, rule->host) == 0) && selects_pattern(filter, rule);
 }

@@ -5,8 +5,11 @@
  * rule permits, and no match denies. An allow rule for read, write, delete or alter also allows describe, and
  * one for alter-configs also allows describe-configs. Super users are handled by the caller.
  *
+ * A role is the rules of the principal Role:NAME. They apply to a request that lists the role, and to the users
+ * that a rule allows to assume it. A role exists while it has a rule, and cannot assume another one.
+ *
  * The table is a sorted set of principals, each with a sorted set of its rules. A decision allocates nothing:
- * it runs a few binary searches in the rules of the user and in those of User:*. Hosts are stored in the form
+ * it runs a few binary searches in the rules of the user, of User:* and of each role. Hosts are stored in the form
  * of access_request.host, so all spellings of an address are the same rule. */
 #ifndef SECURITY_ACL_TABLE_H
 #define SECURITY_ACL_TABLE_H
@@ -21,6 +24,8 @@ struct acl_table;
 
 struct acl_table *acl_table_create(void);
 void acl_table_destroy(struct acl_table *t); /* Accepts NULL. */
+/* Makes the built-in roles exist. Their rules are constant, and are neither counted nor selected by filters. */
+void acl_table_add_builtin_roles(struct acl_table *t);
 
 /* Return NULL if the rule or the filter is valid, and otherwise a constant text that states the fault. */
 const char *acl_check(const struct acl *rule);
@@ -49,6 +54,7 @@ struct access_request {
     enum acl_operation operation;
     enum acl_resource resource;
     const char *name;
+    const char *roles; /* The list of roles (roles.h) in the client's token, or NULL. */
 };
 
 /* Returns true if the request is allowed. Unless `rule` is NULL, it receives the rule that decided, or NULL
@@ -62,5 +68,23 @@ bool acl_table_allows_some(const struct acl_table *t, const struct access_reques
 /* Calls `each` for the rules that `filter` selects, in a deterministic order. NULL selects all rules. */
 void acl_table_each(const struct acl_table *t, const struct acl *filter,
                     void (*each)(void *data, const struct acl *rule), void *data);
+
+/* Calls `each` for the rules of the request's user, of User:* and of their roles, whatever a rule's own host is.
+ * It uses only the user, the host and the roles of `request`. A rule may be reported twice. */
+void acl_table_each_of_user(const struct acl_table *t, const struct access_request *request,
+                            void (*each)(void *data, const struct acl *rule), void *data);
+
+/* ---- roles ---- */
+
+bool acl_table_has_role(const struct acl_table *t, const char *role);
+void acl_table_each_of_role(const struct acl_table *t, const char *role,
+                            void (*each)(void *data, const struct acl *rule), void *data);
+/* Calls `each`, possibly twice, for the existing roles that apply to `request`. If its host is NULL, the
+ * memberships of all hosts count. */
+void acl_table_each_role(const struct acl_table *t, const struct access_request *request,
+                         void (*each)(void *data, const char *role), void *data);
+/* Returns the number of rules that give `user` a role, or the highest such number if `user` is NULL. */
+size_t acl_table_membership_count(const struct acl_table *t, const char *user);
+void acl_table_remove_memberships(struct acl_table *t, const char *user);
 
 #endif

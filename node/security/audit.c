@@ -175,6 +175,8 @@ static void encode_event(struct audit *a, const struct audit_event *e)
     json_t *line = begin_line(a, kinds[e->kind]);
     add_text(line, "verdict", verdicts[e->kind][e->allowed]);
     add_text(line, "user", e->user);
+    add_text(line, "roles", e->roles);
+    add_text(line, "deciding_role", e->deciding_role);
     add_text(line, "address", e->address);
     add_text(line, "frontend", e->frontend);
     add_text(line, "listener", e->listener);

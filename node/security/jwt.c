@@ -1,5 +1,6 @@
 /* Selects the key for a token, has cjose verify the signature, and checks the claims. */
 #include "node/security/jwt.h"
+#include "node/security/roles.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <cjose/cjose.h>
@@ -209,6 +210,64 @@ static const char *check_id_token(const json_t *claims, const struct jwt_policy 
     return NULL;
 }
 
+/* A name may itself contain dots, as in Auth0's "https://example.com/roles", so each dot is tried in turn. */
+static const json_t *find_claim(const json_t *object, const char *path)
+{
+    const json_t *found = json_object_get(object, path);
+    for (const char *dot = path; object != NULL && found == NULL && (dot = strchr(dot, '.')) != NULL; dot++)
+        found = find_claim(json_object_getn(object, path, (size_t)(dot - path)), dot + 1);
+    return found;
+}
+
+/* Adds the role in `size` bytes of a claim's value. Returns false if the list is full. */
+static bool add_role(const struct jwt_roles_policy *policy, const char *value, size_t size, bool must_exist,
+                     char roles[ROLE_LIST_SIZE])
+{
+    char name[ROLE_NAME_MAX + 1];
+    size_t skipped = strlen(policy->prefix);
+    if (size <= skipped || size - skipped > ROLE_NAME_MAX || memcmp(value, policy->prefix, skipped) != 0)
+        return true;
+    snprintf(name, sizeof(name), "%.*s", (int)(size - skipped), value + skipped);
+    if (!role_name_is_valid(name) ||
+        (must_exist && policy->filter.exists != NULL && !policy->filter.exists(policy->filter.data, name)))
+        return true;
+    return role_list_add(roles, name);
+}
+
+/* Returns false if the list is full. Spaces separate only scopes (RFC 8693, section 4.2): some issuers send a
+ * single group as a string, and "billing admin" must not give the role admin. */
+static bool add_roles(const struct jwt_roles_policy *policy, const json_t *claim, bool must_exist,
+                      char roles[ROLE_LIST_SIZE])
+{
+    const char *separator = strcmp(policy->claim, "scope") == 0 || strcmp(policy->claim, "scp") == 0 ? " " : ",";
+    bool fits = true;
+    for (const char *at = json_string_value(claim); fits && at != NULL && *at != '\0'; at += strspn(at, ", ")) {
+        size_t size = strcspn(at, separator);
+        fits = add_role(policy, at, size, must_exist, roles);
+        at += size;
+    }
+    for (size_t i = 0; fits && i < json_array_size(claim); i++) {
+        const json_t *item = json_array_get(claim, i);
+        fits = add_role(policy, json_string_value(item), json_string_length(item), must_exist, roles);
+    }
+    return fits;
+}
+
+/* An existing role is never dropped, because it may deny something. Other names are kept while they fit, so
+ * that a role which is created later applies without a new login. */
+static int read_roles(const json_t *claims, const struct jwt_roles_policy *policy, struct jwt_result *result)
+{
+    if (policy->claim == NULL || policy->claim[0] == '\0')
+        return 0;
+    const json_t *claim = find_claim(claims, policy->claim);
+    if (claim != NULL && !json_is_null(claim) && !json_is_string(claim) && !json_is_array(claim))
+        return reject(result, "the claim that oauth-roles-claim names is neither a string nor an array");
+    if (!add_roles(policy, claim, true, result->roles))
+        return reject(result, "the token has more than 32 roles, or their names exceed 511 bytes; merge roles");
+    (void)add_roles(policy, claim, false, result->roles);
+    return 0;
+}
+
 static int check_claims(const json_t *claims, const struct jwt_policy *policy, int64_t now_ms,
                         struct jwt_result *result)
 {
@@ -237,7 +296,7 @@ static int check_claims(const json_t *claims, const struct jwt_policy *policy, i
         return reject(result, "the token's user name is too long");
     snprintf(result->user, sizeof(result->user), "%s%s", policy->user_prefix, json_string_value(user));
     result->lifetime_ms = (uint64_t)(lifetime_ms < LIFETIME_MAX_MS ? lifetime_ms : LIFETIME_MAX_MS);
-    return 0;
+    return read_roles(claims, &policy->roles, result);
 }
 
 /* The claims are parsed only after the signature has been verified. */

@@ -23,16 +23,28 @@ struct jwk_set *jwk_set_parse(const char *text, size_t size);
 void jwk_set_destroy(struct jwk_set *set); /* Accepts NULL. */
 size_t jwk_set_count(const struct jwk_set *set);
 
+/* Decides which roles are kept if a token names more than a list can hold. */
+struct role_filter {
+    bool (*exists)(const void *data, const char *role); /* NULL means that all roles exist. */
+    const void *data;
+};
+
 struct jwt_policy {
     const char *issuer;      /* Must equal the claim iss. */
     const char *audience;    /* Must equal the claim aud, or one of its elements. */
     const char *user_claim;  /* The claim that names the user. */
     const char *user_prefix; /* Put in front of that name. */
     const char *nonce; /* If not NULL, the token must be an ID token of OpenID Connect with this nonce. */
+    struct jwt_roles_policy {
+        const char *claim; /* A claim's name, or a path of names with dots. NULL or empty gives no roles. */
+        const char *prefix; /* Is removed from each value. A value without it is ignored. */
+        struct role_filter filter;
+    } roles;
 };
 
 struct jwt_result {
     char user[USER_NAME_MAX + 1];
+    char roles[ROLE_LIST_SIZE];
     uint64_t lifetime_ms; /* Time until the token expires; greater than 0. */
     const char *reason;   /* Why the token was rejected; a static string. */
 };

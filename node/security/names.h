@@ -13,7 +13,7 @@
 
 /* The two rules in words, for error messages. */
 #define NAME_RULE      "1 to 255 bytes of UTF-8 without control characters"
-#define USER_NAME_RULE NAME_RULE ", and neither * nor " ANONYMOUS_USER ", nor begin with User:"
+#define USER_NAME_RULE NAME_RULE ", and neither * nor " ANONYMOUS_USER ", nor begin with User: or Role:"
 
 /* Returns true if `name` satisfies NAME_RULE. */
 bool access_name_is_valid(const char *name);

@@ -245,6 +245,7 @@ static void validate(struct oauth *o, struct pending_token *p)
 {
     struct jwt_result result;
     struct jwt_policy policy = o->policy;
+    policy.roles.filter = p->check->role_filter;
     if (p->nonce[0] != '\0') {
         policy.audience = o->client->config->oauth_client_id;
         policy.nonce = p->nonce;
@@ -260,6 +261,7 @@ static void validate(struct oauth *o, struct pending_token *p)
     if (status == ERR_NOT_FOUND)
         status = o->failing ? ERR_NOT_READY : ERR_AUTHENTICATION_FAILED;
     memcpy(p->check->user, result.user, sizeof(result.user));
+    memcpy(p->check->roles, result.roles, sizeof(result.roles));
     p->check->lifetime_ms = result.lifetime_ms;
     complete(p, status,
              status == ERR_NOT_READY ? "the keys of the OAuth issuer cannot be fetched" : result.reason);
@@ -439,7 +441,7 @@ int oauth_open(struct env *env, struct logger *logger, struct metrics *metrics,
     o->env = env;
     o->logger = logger;
     o->policy = (struct jwt_policy){c->oauth_issuer, c->oauth_audience, c->oauth_user_claim,
-                                    c->oauth_user_prefix, NULL};
+                                    c->oauth_user_prefix, NULL, {c->oauth_roles_claim, c->oauth_roles_prefix, {0}}};
     o->download.url = o->jwks_url = c->oauth_jwks_url;
     o->download.ca_file = o->redemption.ca_file = c->oauth_ca_file;
     list_init(&o->to_validate);

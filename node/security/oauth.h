@@ -11,7 +11,7 @@
 #include "node/config/config.h"
 #include "node/env/env.h"
 #include "node/security/browser/oidc.h"
-#include "proto/security/acl.h"
+#include "node/security/jwt.h"
 
 /* Limits a token from a client. An ID token comes from the provider, and may list many groups. */
 enum { OAUTH_TOKEN_MAX = 32 * 1024 };
@@ -26,8 +26,11 @@ int oauth_open(struct env *env, struct logger *logger, struct metrics *metrics,
 void oauth_close(struct oauth *oauth, void (*closed)(void *data), void *data);
 
 struct oauth_check {
+    struct role_filter role_filter; /* Set by the caller. */
+
     /* Results. */
     char user[USER_NAME_MAX + 1]; /* oauth-user-prefix followed by the value of oauth-user-claim. */
+    char roles[ROLE_LIST_SIZE]; /* From oauth-roles-claim. */
     uint64_t lifetime_ms;         /* Time until the token expires; greater than 0. */
     const char *reason; /* Why the token was rejected. A static string for the log, not for clients. */
 

@@ -85,6 +85,7 @@ int relay_send(const struct session *session, enum relay_channel channel, uint32
     }
     if (session->is_authenticated)
         client.user = (char *)(uintptr_t)session->user;
+    client.roles = (char *)(uintptr_t)session->roles;
     client.is_encrypted = !session->is_plaintext;
     client.peer = (char *)(uintptr_t)session->peer;
     env_random_bytes(session->service->env, &client.request_id, sizeof(client.request_id));
@@ -164,6 +165,7 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
         r->session.is_plaintext = !client->is_encrypted;
         if (client->user[0] != '\0')
             session_set_user(&r->session, client->user);
+        session_set_roles(&r->session, client->roles);
         server->handler(server->data, r, &r->session, request->payload);
     }
     flotilla__relay__client__free_unpacked(client, NULL);

@@ -1,10 +1,13 @@
 /* Notifies the observers of users, ACLs and quotas, and adds a session's identity to audit events. */
 #include "node/cluster/cluster.h"
+#include "node/security/roles.h"
 #include "node/session/access.h"
+#include "node/session/authorize.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 bool access_is_ready(const struct sessions *s)
 {
@@ -38,6 +41,10 @@ bool access_audit(const struct session *session, struct audit_event event)
 {
     if (event.user == NULL)
         event.user = session->user;
+    char roles[ROLE_LIST_SIZE] = "";
+    if (session->sessions->audit != NULL && strcmp(event.user, session->user) == 0)
+        authorize_each_role(session, role_list_collect, roles);
+    event.roles = roles;
     event.address = session->peer;
     event.frontend = session->frontend;
     event.listener = session->listener;

@@ -3,6 +3,7 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/env/sabotage.h"
+#include "node/security/roles.h"
 #include "node/session/access.h"
 #include "node/session/authorize.h"
 #include "node/session/sessions.h"
@@ -115,13 +116,13 @@ static struct verdict ask_table(const struct acl_table *acls, const struct acces
 {
     const struct acl *rule;
     if (r->resource == ACL_TOPIC && r->operation == ACL_CREATE) {
-        const struct access_request any = {r->user, r->host, ACL_CREATE, ACL_CLUSTER, ACL_CLUSTER_NAME};
+        const struct access_request any = {r->user, r->host, ACL_CREATE, ACL_CLUSTER, ACL_CLUSTER_NAME, r->roles};
         if (acl_table_allows(acls, &any, &rule))
             return (struct verdict){true, CAUSE_RULE, rule};
     }
     bool allowed = acl_table_allows(acls, r, &rule);
     if (!allowed && r->resource == ACL_CLUSTER && r->operation == ACL_IDEMPOTENT_WRITE) {
-        const struct access_request some = {r->user, r->host, ACL_WRITE, ACL_TOPIC, ""};
+        const struct access_request some = {r->user, r->host, ACL_WRITE, ACL_TOPIC, "", r->roles};
         if (acl_table_allows_some(acls, &some))
             return (struct verdict){true, CAUSE_WRITES_A_TOPIC, NULL};
     }
@@ -160,7 +161,7 @@ static void vhost_of(const char *scoped, char vhost[ACL_NAME_MAX + 1])
 static bool monitors_vhost(const struct sessions *s, const struct access_request *r)
 {
     char vhost[ACL_NAME_MAX + 1];
-    const struct access_request cluster = {r->user, r->host, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME};
+    const struct access_request cluster = {r->user, r->host, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME, r->roles};
     if (r->operation != ACL_DESCRIBE || !acl_resource_is_scoped(r->resource) ||
         !metadata_user_has_tag(cluster_metadata(s->cluster), r->user, "monitoring"))
         return false;
@@ -213,7 +214,7 @@ static struct verdict decide_for_session(const struct session *session, enum acl
     char peer_host[SESSION_PEER_SIZE], buffer[SESSION_PEER_SIZE];
     session_peer_host(session, peer_host);
     const struct access_request request = {session->is_authenticated ? session->user : "",
-                                           rule_host(peer_host, buffer), operation, resource, name};
+                                           rule_host(peer_host, buffer), operation, resource, name, session->roles};
     return decide(session->sessions, &request);
 }
 
@@ -230,17 +231,17 @@ bool authorize_permits_some_subject(const struct session *session, enum acl_oper
     const struct sessions *s = session->sessions;
     char host[SESSION_PEER_SIZE];
     authorize_host(session, host);
-    const struct access_request request = {session->user, host, operation, ACL_SUBJECT, prefix};
+    const struct access_request request = {session->user, host, operation, ACL_SUBJECT, prefix, session->roles};
     return authorize_permits(session, operation, ACL_SUBJECT, prefix) ||
            (session->is_authenticated && access_is_ready(s) &&
             acl_table_allows_some(metadata_acls(cluster_metadata(s->cluster)), &request));
 }
 
-bool authorize_permits_user(const struct sessions *s, const char *user, const char *host,
+bool authorize_permits_user(const struct sessions *s, const char *user, const char *roles, const char *host,
                             enum acl_operation operation, enum acl_resource resource, const char *name)
 {
     char buffer[SESSION_PEER_SIZE];
-    const struct access_request request = {user, rule_host(host, buffer), operation, resource, name};
+    const struct access_request request = {user, rule_host(host, buffer), operation, resource, name, roles};
     return !authorize_is_enforced(s) || decide(s, &request).allowed;
 }
 
@@ -263,6 +264,16 @@ uint32_t authorize_operations(const struct session *session, enum acl_resource r
     return operations;
 }
 
+void authorize_each_role(const struct session *session, void (*each)(void *data, const char *role), void *data)
+{
+    char host[SESSION_PEER_SIZE];
+    if (!session->is_authenticated || is_off(session->sessions) || session->sessions->cluster == NULL)
+        return;
+    authorize_host(session, host);
+    const struct access_request request = {.user = session->user, .host = host, .roles = session->roles};
+    acl_table_each_role(metadata_acls(cluster_metadata(session->sessions->cluster)), &request, each, data);
+}
+
 /* ---- recording ---- */
 
 /* Returns NULL if this allowed request of the session is known to be in the audit log. Otherwise adds it to
@@ -270,7 +281,7 @@ uint32_t authorize_operations(const struct session *session, enum acl_resource r
 static uint64_t *note_first_use(struct authorizer *a, const struct session *session,
                                 enum acl_operation operation, enum acl_resource resource, const char *name)
 {
-    enum { RESOURCE_SHIFT = 4, SESSION_SHIFT = 11 };
+    enum { RESOURCE_SHIFT = 5, SESSION_SHIFT = 12 };
     uint32_t action = (uint32_t)session->id << SESSION_SHIFT | resource << RESOURCE_SHIFT | operation;
     uint64_t key = (uint64_t)action << 32 | hash_bytes(name, strlen(name));
     uint64_t *set = a->audited[hash_bytes(&key, sizeof(key)) % AUDITED_SETS];
@@ -343,6 +354,7 @@ static int decide_and_record(const struct session *session, enum acl_operation o
                                       .resource = acl_resource_name(resource),
                                       .name = name,
                                       .allowed = verdict.allowed,
+ .deciding_role = verdict.rule != NULL ? acl_role_of(verdict.rule->principal) : NULL,
                                       .detail = detail};
     /* The next use must be recorded instead. Otherwise one flood would hide all further uses of a session. */
     if (!access_audit(session, event) && first_use != NULL)
@@ -358,7 +370,7 @@ int authorize(const struct session *session, enum acl_operation operation, enum 
 
 static uint64_t decision_version(const struct session *session)
 {
-    return 1 + metadata_access_version(cluster_metadata(session->sessions->cluster));
+    return 1 + session->role_changes + metadata_access_version(cluster_metadata(session->sessions->cluster));
 }
 
 bool authorize_is_current(const struct session *session, const struct access_decision *last)
@@ -449,7 +461,7 @@ static bool is_empty(const char *text)
 
 static bool request_is_valid(const struct access_request *r)
 {
-    return r->operation >= ACL_READ && r->operation <= ACL_IDEMPOTENT_WRITE && r->resource >= ACL_TOPIC &&
+    return r->operation >= ACL_READ && r->operation < ACL_OPERATION_END && r->resource >= ACL_TOPIC &&
            acl_resource_name(r->resource) != NULL && r->host != NULL && !is_empty(r->name) &&
            strlen(r->name) <= ACL_NAME_MAX && strlen(r->user) <= USER_NAME_MAX;
 }
@@ -462,8 +474,8 @@ int authorize_explain(const struct session *session, const struct access_request
     struct access_request r = *request;
     bool is_own = is_empty(r.user) || strcmp(r.user, session->user) == 0;
     *explanation = (struct access_explanation){.allowed = false};
-    /* A client that has not logged in has no user of its own to ask about. */
-    if (!is_own || !session->is_authenticated) {
+    /* A client that has not logged in has no user of its own to ask about. Other roles would reveal their rules. */
+    if (!is_own || !session->is_authenticated || r.roles != NULL) {
         int denial = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
         if (denial != 0)
             return denial;
@@ -472,6 +484,8 @@ int authorize_explain(const struct session *session, const struct access_request
     session_peer_host(session, peer_host);
     if (is_own)
         r.user = session->is_authenticated ? session->user : "";
+    if (is_own && r.roles == NULL)
+        r.roles = session->roles;
     r.host = is_empty(r.host) ? rule_host(peer_host, buffer) : acl_normalize_address(r.host, buffer);
     if (r.resource == ACL_CLUSTER)
         r.name = ACL_CLUSTER_NAME;
@@ -488,5 +502,10 @@ int authorize_explain(const struct session *session, const struct access_request
     if (explanation->allowed != verdict.allowed)
         append(explanation, "access-control is permissive; enforce would deny the request, because ");
     append_cause(explanation, &r, verdict);
+    char roles[ROLE_LIST_SIZE] = "";
+    if (verdict.cause == CAUSE_NO_RULE)
+        acl_table_each_role(metadata_acls(cluster_metadata(s->cluster)), &r, role_list_collect, roles);
+    if (roles[0] != '\0')
+        append(explanation, ", or to its roles (%s)", roles);
     return 0;
 }

@@ -32,7 +32,7 @@ int authorize(const struct session *session, enum acl_operation operation, enum 
 
 /* The last decision for one call or stream. It starts out zeroed. */
 struct access_decision {
-    uint64_t version; /* One more than the metadata_access_version of the decision. */
+    uint64_t version; /* Increases with the metadata_access_version and the session's role_changes. */
     int status;
 };
 /* Works like authorize, but returns the result in `last` while the ACLs have not changed. The other arguments
@@ -49,11 +49,14 @@ bool authorize_permits(const struct session *session, enum acl_operation operati
 bool authorize_permits_some_subject(const struct session *session, enum acl_operation operation,
                                     const char *prefix);
 /* Works like authorize_permits for a client that has no session on this node. `user` is empty if the client
- * has not logged in, and `host` has the form of session_peer_host. */
-bool authorize_permits_user(const struct sessions *s, const char *user, const char *host,
+ * has not logged in, `roles` are those of its session, and `host` has the form of session_peer_host. */
+bool authorize_permits_user(const struct sessions *s, const char *user, const char *roles, const char *host,
                             enum acl_operation operation, enum acl_resource resource, const char *name);
 /* Returns the operations that the session may perform on the resource, as the bits `1 << operation`. */
 uint32_t authorize_operations(const struct session *session, enum acl_resource resource, const char *name);
+
+/* Calls `each`, possibly twice, for the existing roles that the session has by name or by its token. */
+void authorize_each_role(const struct session *session, void (*each)(void *data, const char *role), void *data);
 
 /* Writes the session's IP address in the form that the host of a rule is compared with. */
 void authorize_host(const struct session *session, char host[SESSION_PEER_SIZE]);
@@ -72,7 +75,7 @@ struct access_explanation {
     char reason[1280];   /* One sentence that names the deciding rule, or the rule that is missing. */
 };
 /* Explains the decision for `request` without performing it. A session may ask about its own user; any other
- * user requires the right to describe the cluster. A user or host that is NULL or empty is the session's own.
+ * user requires the right to describe the cluster. A user or host that is NULL or empty is the session's own, and so are NULL roles of its own user.
  * Returns 0, ERR_CLUSTER_DENIED or ERR_INVALID_ARGUMENT. */
 int authorize_explain(const struct session *session, const struct access_request *request,
                       struct access_explanation *explanation);

@@ -116,7 +116,7 @@ const char *session_pool_user(const struct session *session)
 
 bool session_is_admin(const struct session *session)
 {
-    return !is_charged(session) && authorize_permits(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    return !is_charged(session) && authorize_permits(session, ACL_OPERATE, ACL_CLUSTER, ACL_CLUSTER_NAME);
 }
 
 static void log_denial(const struct session *session, const char *user, const struct fair_pool *pool)

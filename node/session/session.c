@@ -35,8 +35,7 @@ void session_init_internal(struct session *session, struct sessions *sessions)
                                 .listener = "internal"};
 }
 
-void session_init_delegated(struct session *session, struct sessions *sessions, const char *user,
-                            const char *peer)
+void session_init_delegated(struct session *session, struct sessions *sessions, const char *user, const char *roles, const char *peer)
 {
     *session = (struct session){.sessions = sessions,
                                 .service = sessions->service,
@@ -47,6 +46,7 @@ void session_init_delegated(struct session *session, struct sessions *sessions, 
     snprintf(session->peer, sizeof(session->peer), "%s", peer);
     if (user[0] != '\0')
         session_set_user(session, user);
+    session_set_roles(session, roles);
 }
 
 void session_init_charged(struct session *session, const struct session *client)
@@ -60,6 +60,14 @@ void session_set_user(struct session *session, const char *user)
 {
     snprintf(session->user, sizeof(session->user), "%s", user);
     session->is_authenticated = true;
+}
+
+void session_set_roles(struct session *session, const char *roles)
+{
+    if (strcmp(session->roles, roles) == 0)
+        return;
+    snprintf(session->roles, sizeof(session->roles), "%s", roles);
+    session->role_changes++;
 }
 
 void session_set_local(struct session *session)

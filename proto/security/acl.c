@@ -8,7 +8,7 @@ const char *acl_resource_name(enum acl_resource resource)
 {
     static const char *const names[] = {
         NULL,       "any",     "topic", "group", "cluster", "transactional-id", [ACL_QUEUE] = "queue",
-        "exchange", "subject", "schema"};
+        "exchange", "subject", "schema", "role"};
     return NAME_OF(names, resource);
 }
 
@@ -32,7 +32,7 @@ const char *acl_operation_name(enum acl_operation operation)
                                         "cluster-action",
                                         "describe-configs",
                                         "alter-configs",
-                                        "idempotent-write"};
+                                        "idempotent-write", "monitor", "operate", "assume"};
     return NAME_OF(names, operation);
 }
 
@@ -40,6 +40,26 @@ const char *acl_permission_name(enum acl_permission permission)
 {
     static const char *const names[] = {NULL, "any", "deny", "allow"};
     return NAME_OF(names, permission);
+}
+
+static const char *after_prefix(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : NULL;
+}
+
+const char *acl_user_of(const char *principal)
+{
+    return after_prefix(principal, ACL_USER_PREFIX);
+}
+
+const char *acl_role_of(const char *principal)
+{
+    return after_prefix(principal, ACL_ROLE_PREFIX);
+}
+
+struct acl acl_membership(const char *principal, const char *role)
+{
+    return (struct acl){ACL_ROLE, ACL_LITERAL, role, principal, ACL_WILDCARD, ACL_ASSUME, ACL_ALLOW};
 }
 
 void acl_scoped_name(const char *vhost, const char *name, char scoped[ACL_SCOPED_NAME_SIZE])

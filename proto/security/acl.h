@@ -9,11 +9,14 @@
 
 #define ACL_WILDCARD     "*"
 #define ACL_USER_PREFIX  "User:"
+#define ACL_ROLE_PREFIX  "Role:"
 #define ACL_CLUSTER_NAME "kafka-cluster" /* The name of the only resource of type ACL_CLUSTER. */
 
 enum {
     USER_NAME_MAX = 255, /* Limit in bytes on the name of a principal, without ACL_USER_PREFIX. */
     ACL_NAME_MAX = 255,  /* Limit in bytes on a resource name. */
+    ROLE_NAME_MAX = 128,
+    ROLE_LIST_SIZE = 512, /* Holds the names of a token's roles, separated by commas, and a zero byte. */
 };
 
 /* In each enum, the values that end in _ANY or _MATCH are valid only in filters. */
@@ -29,6 +32,7 @@ enum acl_resource {
     ACL_EXCHANGE,
     ACL_SUBJECT,
     ACL_SCHEMA, /* A subject of the schema registry. */
+    ACL_ROLE,
 };
 enum acl_pattern {
     ACL_PATTERN_ANY = 1,
@@ -50,6 +54,12 @@ enum acl_operation {
     ACL_DESCRIBE_CONFIGS,
     ACL_ALTER_CONFIGS,
     ACL_IDEMPOTENT_WRITE,
+    /* Kafka has other operations with the following values, which Flotilla does not support. */
+    ACL_MONITOR, /* The part of describe on the cluster that lists neither users nor their rights. */
+    ACL_OPERATE, /* The part of alter on the cluster that cannot lead to further rights. */
+    ACL_ASSUME,  /* An allow rule for a role makes its principal a member. */
+    ACL_OPERATION_END,
+    ACL_KAFKA_OPERATION_ANY = 63, /* Selects Kafka's operations. It has no name. */
 };
 enum acl_permission { ACL_PERMISSION_ANY = 1, ACL_DENY, ACL_ALLOW };
 
@@ -59,7 +69,7 @@ struct acl {
     enum acl_resource resource;
     enum acl_pattern pattern;
     const char *name;      /* A resource name, a prefix, or the literal ACL_WILDCARD for all names. */
-    const char *principal; /* "User:NAME", or "User:*" for all users. */
+    const char *principal; /* "User:NAME", "User:*" for all users, or "Role:NAME". */
     const char *host;      /* The client's IP address, or ACL_WILDCARD. */
     enum acl_operation operation;
     enum acl_permission permission;
@@ -75,6 +85,17 @@ static inline bool acl_resource_is_in_kafka(enum acl_resource resource)
 {
     return resource < ACL_KAFKA_ANY;
 }
+
+static inline bool acl_operation_is_in_kafka(enum acl_operation operation)
+{
+    return operation <= ACL_IDEMPOTENT_WRITE;
+}
+
+/* Return the name in the principal of a user or of a role, or NULL for any other text. */
+const char *acl_user_of(const char *principal);
+const char *acl_role_of(const char *principal);
+/* Returns the rule that gives a role to the principal of a user. It points to the arguments. */
+struct acl acl_membership(const char *principal, const char *role);
 
 /* Returns true if resources of the type belong to a virtual host. */
 static inline bool acl_resource_is_scoped(enum acl_resource resource)

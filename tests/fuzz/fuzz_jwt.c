@@ -25,7 +25,7 @@ static void create_keys(void)
 
 static bool is_accepted(const char *token, size_t size)
 {
-    static const struct jwt_policy policy = {"issuer", "flotilla", "sub", "", NULL};
+    static const struct jwt_policy policy = {"issuer", "flotilla", "sub", "", NULL, {0}};
     struct jwt_result result;
     bool accepted = jwt_validate(keys, &policy, token, size, 1000000, &result) == 0;
     ASSERT(accepted ? result.user[0] != '\0' && result.lifetime_ms > 0 : result.reason != NULL);

@@ -112,7 +112,7 @@ static bool fits_in_file(const char *name)
         }
     }
     return name[0] != 0 && name[0] != '#' && strlen(name) <= USER_NAME_MAX &&
-           strncmp(name, ACL_USER_PREFIX, strlen(ACL_USER_PREFIX)) != 0;
+           acl_user_of(name) == NULL && acl_role_of(name) == NULL;
 }
 
 static bool print_verifier(const char *name, const struct new_password *p, enum scram_mechanism mechanism)

@@ -553,7 +553,7 @@ const struct api_operation group_leader_operations[] = {
 
 const struct api_operation group_operations[] = {
     {"listGroups", "GET", "/v1/groups", "List the consumer groups, by name",
-     "describe on the cluster, or on each listed group",
+     "monitor on the cluster, or on each listed group",
      .parameters = (const struct field[]){SEARCH_PARAMETER, FIGURES_PARAMETER, PAGE_PARAMETERS, {0}},
      .result = list_fields, .relay_timeout_ms = 2 * FIGURES_TIMEOUT_MS, .run = list_groups},
     {"getGroup", "GET", "/v1/groups/{group}", "Describe a group's members, offsets and lag",

@@ -236,7 +236,7 @@ static const struct field policy_parameters[] = {
     BOOLEAN("operator", OPTIONAL, "True for an operator policy, which caps the limits of queues."),
     {0}};
 
-#define RIGHT_TO_SEE "describe on the cluster, or on all queues of the virtual host"
+#define RIGHT_TO_SEE "monitor on the cluster, or on all queues of the virtual host"
 #define RIGHT_TO_CHANGE                                                                                      \
     "alter on the cluster; except for an operator policy, alter, read, write and delete on all queues and "  \
     "exchanges of the virtual host suffice"

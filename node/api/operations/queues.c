@@ -562,7 +562,7 @@ static const struct field delete_parameters[] = {
 
 const struct api_operation queue_operations[] = {
     {"listVhosts", "GET", "/v1/vhosts", "List the virtual hosts",
-     "describe on the cluster, or on all queues of each listed one",
+     "monitor on the cluster, or on all queues of each listed one",
      .parameters = (const struct field[]){PAGE_PARAMETERS, {0}},
      .result = (const struct field[]){PAGE_RESULT(vhost_fields), {0}}, .run = list_vhosts},
     {"putVhost", "PUT", "/v1/vhosts/{vhost}", "Create a virtual host, unless it exists",

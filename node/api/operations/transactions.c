@@ -257,7 +257,7 @@ const struct api_operation transaction_operations[] = {
      .result = (const struct field[]){PAGE_RESULT(open_fields), {0}}, .run = list_open},
     {"forceAbortTransaction", "POST", "/v1/topics/{topic}/partitions/{partition}/transactions/abort",
      "Abort a transaction in one partition without its coordinator, as a last resort",
-     "alter on the cluster, and describe on the topic",
+     "operate on the cluster, and describe on the topic",
      .parameters = (const struct field[]){PARTITION_PARAMETERS, {0}},
      .body = (const struct field[]){PRODUCER_FIELDS, {0}}, .is_idempotent = true, .gate = API_GATE_PARTITION,
      .run = force_abort},

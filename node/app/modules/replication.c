@@ -156,7 +156,7 @@ static int create_broker(struct module_start *s)
 
 static void stop_broker(struct node *n)
 {
-    n->cluster = NULL;
+    n->cluster = n->service.sessions.cluster = NULL;
     broker_destroy(n->broker);
     coordinators_destroy(n->service.coordinators);
     n->service.coordinators = NULL;

@@ -86,6 +86,8 @@ uint64_t metadata_usage(const struct metadata *m, enum limit_id id, int64_t now_
     case LIMIT_SAVED_CURSORS:
     case LIMIT_USER_SAVED_CURSORS:
         return live_cursors(&t->saved_cursors, id == LIMIT_USER_SAVED_CURSORS, now_ms);
+    case LIMIT_USER_ROLES:
+        return acl_table_membership_count(m->access.acls, NULL);
     case LIMIT_USER_PERMISSIONS:
         return most_permissions(&m->access.permissions);
     default:

@@ -141,7 +141,9 @@ static void put_password(struct metadata *m, const Flotilla__UserRecord *of_host
 static void add_rule(void *data, const struct acl *rule)
 {
     const struct access_merge *a = data;
-    if (keeps_rights_of(a, rule->principal + strlen(ACL_USER_PREFIX)))
+    /* A role that the archive lacks may have been deleted, and would apply to tokens again. */
+    const char *user = acl_user_of(rule->principal);
+    if (keeps_rights_of(a, user != NULL ? user : ""))
         (void)acl_table_add(a->result->access.acls, rule); /* Both clusters may have it. */
 }
 

@@ -24,6 +24,7 @@ struct classic_join {
     const char *instance_id; /* NULL for a dynamic member. */
     const char *client_id, *client_host;
     const char *user; /* NULL or empty if the client has not logged in. */
+    const char *roles; /* Those of the client's token, or NULL. */
     uint64_t creator; /* A user_tag, or 0. */
     const char *protocol_type;
     const struct classic_protocol *protocols;

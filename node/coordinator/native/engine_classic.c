@@ -64,6 +64,7 @@ Flotilla__MemberValue *classic_member_value(const struct classic_join *join)
     value.client_id = client_id;
     value.host = text(join->client_host + (join->client_host[0] == '/'));
     value.user = text(join->user != NULL ? join->user : "");
+    value.roles = text(join->roles != NULL ? join->roles : "");
     value.rack = rack_name;
     value.session_timeout_ms = (uint32_t)join->session_timeout_ms;
     value.revocation_timeout_ms =

@@ -187,6 +187,7 @@ static Flotilla__MemberValue updated(Flotilla__MemberValue value, const struct e
     update_text(&value.client_id, poll->client_id);
     update_text(&value.host, poll->host);
     update_text(&value.user, poll->user);
+    update_text(&value.roles, poll->roles);
     update_text(&value.rack, poll->rack);
     update_text(&value.regex, poll->regex);
     update_text(&value.assignor, poll->assignor);
@@ -205,7 +206,7 @@ static bool may_update(const Flotilla__MemberValue *value, const struct engine_p
 {
     return poll->rack != NULL || poll->regex != NULL || poll->assignor != NULL || poll->has_topics ||
            poll->revocation_timeout_ms != 0 || poll->epoch == POLL_STEP_AWAY ||
-           strcmp(poll->user, value->user) != 0 || strcmp(poll->host, value->host) != 0;
+           strcmp(poll->user, value->user) != 0 || strcmp(poll->roles, value->roles) != 0 || strcmp(poll->host, value->host) != 0;
 }
 
 static Flotilla__MemberValue value_of_join(const struct engine_settings *settings,

@@ -18,7 +18,7 @@ struct engine_poll {
     const char *member_id;
     int32_t epoch;                       /* The last epoch that the member received, or a command. */
     const char *instance_id;             /* NULL for a dynamic member. A heartbeat may omit it. */
-    const char *client_id, *host, *user; /* Needed only until engine_poll returns. */
+    const char *client_id, *host, *user, *roles; /* Needed only until engine_poll returns. */
     bool interval_is_timeout; /* True if the client may wait only `interval_ms` for the next response. */
     /* In the following fields, NULL, 0 and false mean that the value has not changed. */
     const char *rack, *regex, *assignor;

@@ -91,7 +91,7 @@ size_t member_value_bytes(const Flotilla__MemberValue *value)
     if (value == NULL)
         return 0;
     size_t bytes = MEMBER_BYTES + strlen(value->instance_id) + strlen(value->rack) + strlen(value->pattern) +
-                   strlen(value->regex) + strlen(value->user);
+                   strlen(value->regex) + strlen(value->user) + strlen(value->roles);
     for (size_t i = 0; i < value->n_topics; i++)
         bytes += TOPIC_NAME_BYTES + strlen(value->topics[i]);
     if (value->classic == NULL)

@@ -316,7 +316,7 @@ static enum verdict admit(struct endpoints *e, const struct http_request *reques
     }
     int rv = http_login_status(login);
     if (rv == 0)
-        rv = authorize(http_login_session(login), ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+        rv = authorize(http_login_session(login), ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (rv == 0)
         http_set_user(request, response, http_login_session(login)->user,
                       session_is_admin(http_login_session(login)));

@@ -129,7 +129,7 @@ static void get_overview(struct api_call *call)
                                   describe_exchange_types(), "object_totals", "queues", totals.queues,
                                   "exchanges", totals.exchanges));
     /* A denial would be an event in the audit log. */
-    if (authorize_permits(call->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME))
+    if (authorize_permits(call->session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME))
         management_try(call, "getCluster", NULL, on_cluster_for_overview);
     else
         on_clients_counted(call, NULL);
@@ -217,7 +217,7 @@ static void whoami(struct api_call *call)
 {
     const char *tag =
         authorize_permits(call->session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME)      ? "administrator"
-        : authorize_permits(call->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME) ? "monitoring"
+        : authorize_permits(call->session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME) ? "monitoring"
                                                                                         : "management";
     management_respond_item(call,
                             json_pack("{so s[s]}", "name", value_of_text(call->session->user), "tags", tag));

@@ -1,4 +1,4 @@
-/* A token consists of the claims as six big-endian numbers, the user's name, and the signature of both. */
+/* A token consists of the claims as six big-endian numbers, the user's name, a zero byte and the roles if there are any, and the signature of all that. */
 #include "node/security/browser/session_token.h"
 #include "node/base/assert.h"
 #include "proto/bytes.h"
@@ -21,7 +21,7 @@ uint64_t session_key_id(const uint8_t public_key[SESSION_KEY_SIZE])
     return load_be64(public_key);
 }
 
-void session_token_sign(const struct session_claims *claims, const char *user,
+void session_token_sign(const struct session_claims *claims, const char *user, const char *roles,
                         const uint8_t private_key[SESSION_KEY_SIZE], char text[SESSION_TOKEN_SIZE])
 {
     const uint64_t numbers[] = {claims->key_id,
@@ -36,6 +36,12 @@ void session_token_sign(const struct session_claims *claims, const char *user,
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
         store_be64(bytes + 8 * i, numbers[i]);
     memcpy(bytes + CLAIMS_SIZE, user, size - CLAIMS_SIZE);
+    if (roles[0] != '\0') {
+        ASSERT(strlen(roles) < ROLE_LIST_SIZE);
+        bytes[size++] = 0;
+        memcpy(bytes + size, roles, strlen(roles));
+        size += strlen(roles);
+    }
     EVP_PKEY *key = EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, NULL, private_key, SESSION_KEY_SIZE);
     EVP_MD_CTX *context = EVP_MD_CTX_new();
     bool ok = key != NULL && context != NULL && EVP_DigestSignInit(context, NULL, NULL, NULL, key) == 1 &&
@@ -59,8 +65,15 @@ bool session_token_parse(struct session_token *token, const char *text, size_t s
                                             .password_changed = load_be64(at + 24),
                                             .started_ms = (int64_t)load_be64(at + 32),
                                             .expires_ms = (int64_t)load_be64(at + 40)};
-    memcpy(token->user, at + CLAIMS_SIZE, token->size - CLAIMS_SIZE);
-    token->user[token->size - CLAIMS_SIZE] = '\0';
+    const char *names = (const char *)at + CLAIMS_SIZE;
+    size_t names_size = token->size - CLAIMS_SIZE, user_size = strnlen(names, names_size);
+    size_t roles_size = names_size > user_size ? names_size - user_size - 1 : 0;
+    if (user_size > USER_NAME_MAX || roles_size >= ROLE_LIST_SIZE)
+        return false;
+    memcpy(token->user, names, user_size);
+    token->user[user_size] = '\0';
+    memcpy(token->roles, names + user_size + 1, roles_size);
+    token->roles[roles_size] = '\0';
     return true;
 }
 

@@ -13,7 +13,7 @@
 enum {
     SESSION_KEY_SIZE = 32, /* Of a private and of a public key. */
     SESSION_SIGNATURE_SIZE = 64,
-    SESSION_TOKEN_BYTES_MAX = 6 * 8 + USER_NAME_MAX + SESSION_SIGNATURE_SIZE,
+    SESSION_TOKEN_BYTES_MAX = 6 * 8 + USER_NAME_MAX + ROLE_LIST_SIZE + SESSION_SIGNATURE_SIZE,
     SESSION_TOKEN_SIZE = BASE64_TEXT_SIZE(SESSION_TOKEN_BYTES_MAX),
 };
 
@@ -28,6 +28,7 @@ struct session_claims {
 struct session_token {
     struct session_claims claims;
     char user[USER_NAME_MAX + 1];
+    char roles[ROLE_LIST_SIZE];
 
     /* Private. */
     unsigned char bytes[SESSION_TOKEN_BYTES_MAX];
@@ -38,8 +39,8 @@ struct session_token {
 void session_key_derive(const uint8_t private_key[SESSION_KEY_SIZE], uint8_t public_key[SESSION_KEY_SIZE]);
 uint64_t session_key_id(const uint8_t public_key[SESSION_KEY_SIZE]);
 
-/* `user` has 1 to USER_NAME_MAX bytes. The text is base64. */
-void session_token_sign(const struct session_claims *claims, const char *user,
+/* `user` has 1 to USER_NAME_MAX bytes, and `roles` are those of its OAuth token. The text is base64. */
+void session_token_sign(const struct session_claims *claims, const char *user, const char *roles,
                         const uint8_t private_key[SESSION_KEY_SIZE], char text[SESSION_TOKEN_SIZE]);
 /* Returns false if the text is malformed. The result proves nothing until session_token_verify accepts it. */
 bool session_token_parse(struct session_token *token, const char *text, size_t size);

@@ -438,7 +438,7 @@ static void on_moved(struct cluster_op *op)
 void admin_move_partitions(const struct session *session, struct admin_req *req,
                            const struct partition_changes *changes, admin_cb cb)
 {
-    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+    if (!begin(session, req, ACL_OPERATE, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         return;
     audit_moves(session, req, changes);
     req->scratch = memcpy(memory_alloc(sizeof(*changes)), changes, sizeof(*changes));
@@ -448,7 +448,7 @@ void admin_move_partitions(const struct session *session, struct admin_req *req,
 void admin_set_replication_factor(const struct session *session, struct admin_req *req,
                                   const struct topic_meta *topic, uint32_t replicas, admin_cb cb)
 {
-    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+    if (!begin(session, req, ACL_OPERATE, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         return;
     audit_spec(session, req, "set-replication-factor", "topic",
                &(struct topic_spec){.name = topic->name, .replicas = replicas});
@@ -469,7 +469,7 @@ void admin_drain_node(const struct session *session, struct admin_req *req, uint
                       admin_cb cb)
 {
     struct service *s = session->service;
-    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+    if (!begin(session, req, ACL_OPERATE, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         return;
     audit_node(session, req, drain ? "drain-node" : "undrain-node", node_id, "");
     req->op.timeout_ms = req->timeout_ms > 0 ? req->timeout_ms : TIMEOUT_DEFAULT_MS;
@@ -495,7 +495,7 @@ void admin_remove_node(const struct session *session, struct node_removal *remov
     removal->departure = (struct node_departure){0};
     removal->service = session->service;
     removal->node_id = node_id;
-    if (!begin(session, req, action == REMOVAL_DESCRIBE ? ACL_DESCRIBE : ACL_ALTER, ACL_CLUSTER,
+    if (!begin(session, req, action == REMOVAL_DESCRIBE ? ACL_MONITOR : ACL_OPERATE, ACL_CLUSTER,
                ACL_CLUSTER_NAME, cb))
         return;
     if (action == REMOVAL_DESCRIBE) {
@@ -517,7 +517,7 @@ void admin_remove_node(const struct session *session, struct node_removal *remov
 void admin_upgrade_cluster(const struct session *session, struct admin_req *req, admin_cb cb)
 {
     struct service *s = session->service;
-    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+    if (!begin(session, req, ACL_OPERATE, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         return;
     audit_change(session, req, "upgrade-cluster", "cluster", "", "");
     if (view_is_loaded(s))
@@ -529,13 +529,13 @@ void admin_upgrade_cluster(const struct session *session, struct admin_req *req,
 void admin_describe_balance(const struct session *session, struct admin_req *req, uint32_t view,
                             struct bytes *report, admin_cb cb)
 {
-    if (begin(session, req, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+    if (begin(session, req, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         cluster_describe_balance(session->service->cluster, &req->op, view, report, on_done);
 }
 
 void admin_pause_balancer(const struct session *session, struct admin_req *req, bool paused, admin_cb cb)
 {
-    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+    if (!begin(session, req, ACL_OPERATE, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         return;
     audit_change(session, req, paused ? "pause-balancer" : "resume-balancer", "cluster", "", "");
     Flotilla__PauseBalancer body = FLOTILLA__PAUSE_BALANCER__INIT;
@@ -590,7 +590,7 @@ void admin_command_backup(const struct session *session, struct admin_req *req, 
                                         [BACKUP_TAKE_OVER] = "take-over-backup",
                                         [BACKUP_RELEASE] = "release-backup"};
     struct service *s = session->service;
-    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+    if (!begin(session, req, command == BACKUP_RESTART ? ACL_OPERATE : ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         return;
     audit_change(session, req, names[command], "cluster", "",
                  command == BACKUP_RESTART_WITH_LOSS ? "accept_data_loss=true" : "");
@@ -634,7 +634,7 @@ void admin_control_node(const struct session *session, struct admin_req *req,
                         const struct node_control *control, admin_cb cb)
 {
     struct service *s = session->service;
-    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+    if (!begin(session, req, ACL_OPERATE, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         return;
     char detail[96];
     snprintf(detail, sizeof(detail), "log_level=%.16s%s", control->log_level,

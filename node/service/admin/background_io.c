@@ -29,7 +29,7 @@ static void audit_limits(const struct session *session, const struct throttle_li
 static int check(const struct session *session, uint64_t min, uint64_t max, const char **message)
 {
     int denial =
-        authorize(session, min != 0 || max != 0 ? ACL_ALTER : ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+        authorize(session, min != 0 || max != 0 ? ACL_OPERATE : ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0) {
         *message = error_text(denial);
         return denial;

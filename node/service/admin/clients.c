@@ -305,7 +305,7 @@ void clients_disconnect(const struct session *session, struct clients_req *req, 
 {
     struct service *s = session->service;
     req->cb = cb;
-    int status = authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int status = authorize(session, ACL_OPERATE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (status != 0) {
         reject(s, req, status);
         return;

@@ -72,7 +72,7 @@ int admin_elect_leaders(const struct session *session, struct election_req *req,
                         void (*cb)(struct election_req *req))
 {
     struct service *s = session->service;
-    int denial = authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int denial = authorize(session, ACL_OPERATE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0)
         return denial;
     req->service = s;

@@ -7,7 +7,7 @@
 
 int stopping_check(const struct session *session, uint32_t node_id, struct stop_check *check)
 {
-    int denial = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int denial = authorize(session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
     return denial != 0 ? denial : cluster_check_stop(session->service->cluster, node_id, check);
 }
 

@@ -32,7 +32,7 @@ static enum backup_state state_of(const struct service *s)
 int backup_describe(const struct session *session, struct backup_report *report)
 {
     const struct service *s = session->service;
-    int denial = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int denial = authorize(session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0)
         return denial;
     if (!view_is_loaded(s))

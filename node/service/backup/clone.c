@@ -138,7 +138,7 @@ void admin_abort_clone(const struct session *session, struct clone_req *req, clo
 
 int admin_describe_clone(const struct session *session, const Flotilla__CloneJob **job)
 {
-    int denial = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int denial = authorize(session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0)
         return denial;
     if (!view_is_loaded(session->service))

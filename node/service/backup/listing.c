@@ -183,7 +183,7 @@ static int start(const struct session *session, struct listing_req *req, const s
     char *message = req->text;
     struct service *s = session->service;
     struct bucket *bucket;
-    int status = inspector_authorize(session, query->url != NULL ? ACL_ALTER : ACL_DESCRIBE, message);
+    int status = inspector_authorize(session, query->url != NULL ? ACL_ALTER : ACL_MONITOR, message);
     if (status != 0)
         return status;
     if (!limit_admits(s->env, LIMIT_ARCHIVE_LISTINGS, s->inspector->listings + 1)) {

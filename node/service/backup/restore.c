@@ -66,7 +66,7 @@ int admin_restore(const struct session *session, struct admin_restore_req *req, 
 
 int admin_restore_status(const struct session *session, struct restore_status *status)
 {
-    int rv = admit(session, ACL_DESCRIBE);
+    int rv = admit(session, ACL_MONITOR);
     if (rv == 0 && !view_is_loaded(session->service))
         rv = ERR_LEADER_NOT_AVAILABLE;
     if (rv == 0)

@@ -128,7 +128,7 @@ static int start(struct service *s, const char *url, char message[INSPECTOR_MESS
 int verification_start(const struct session *session, const char *url, struct verification_view *view,
                        char message[INSPECTOR_MESSAGE_SIZE])
 {
-    int status = inspector_authorize(session, ACL_ALTER, message);
+    int status = inspector_authorize(session, url != NULL ? ACL_ALTER : ACL_OPERATE, message);
     if (status != 0)
         return status;
     status = start(session->service, url, message);
@@ -141,13 +141,13 @@ int verification_start(const struct session *session, const char *url, struct ve
 int verification_describe(const struct session *session, struct verification_view *view,
                           char message[INSPECTOR_MESSAGE_SIZE])
 {
-    int status = inspector_authorize(session, ACL_DESCRIBE, message);
+    int status = inspector_authorize(session, ACL_MONITOR, message);
     return status != 0 ? status : describe(session->service->inspector->verification, view, message);
 }
 
 int verification_abort(const struct session *session, char message[INSPECTOR_MESSAGE_SIZE])
 {
-    int status = inspector_authorize(session, ACL_ALTER, message);
+    int status = inspector_authorize(session, ACL_OPERATE, message);
     if (status == 0 && session->service->inspector->verification != NULL)
         end_check(session->service->inspector->verification);
     return status;

@@ -37,6 +37,7 @@ static void run_join(struct group_req *base, struct partition *partition,
     size_t bytes = 0;
     for (size_t i = 0; i < join.protocol_count; i++)
         bytes += strlen(join.protocols[i].name) + join.protocols[i].metadata.size;
+    join.roles = base->session->roles;
     join.user = base->session->is_authenticated ? base->session->user : "";
     bool is_forwarded = classic_coordinator_forwards(coordinator_classic(coordinator), base->group);
     if (group_req_may_grow(base, coordinator, is_forwarded ? SPACE_NATIVE_MEMBERS : SPACE_CLASSIC_MEMORY,

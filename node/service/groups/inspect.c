@@ -161,7 +161,7 @@ static int check_coordinators(const struct service *s)
 int group_list_available(const struct session *session,
                          void (*each)(void *data, const struct group_summary *group), void *data)
 {
-    bool sees_all = authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    bool sees_all = authorize_permits(session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
     group_each_local(session->service, list_if_visible, &(struct listing){session, sees_all, each, data});
     return check_coordinators(session->service);
 }

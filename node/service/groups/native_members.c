@@ -105,6 +105,7 @@ static Flotilla__MemberValue *create_member_value(const struct session *session,
     value.host = host;
     if (session->is_authenticated)
         value.user = (char *)(uintptr_t)session->user;
+    value.roles = (char *)(uintptr_t)session->roles;
     value.rack = (char *)(uintptr_t)spec->rack;
     value.topics = spec->topics;
     value.n_topics = spec->topic_count;

@@ -105,7 +105,8 @@ static void run_poll(struct group_req *base, struct partition *partition,
         session_peer_host(session, req->host);
         req->poll.host = req->host;
         req->poll.client_id = session->client_id;
-        req->poll.user = session->is_authenticated ? session->user : "";
+        req->poll.roles = session->roles;
+    req->poll.user = session->is_authenticated ? session->user : "";
         coordinator_poll(coordinator, base->group, &req->poll);
     }
 }

@@ -230,7 +230,7 @@ int transaction_each_replica_producer(const struct session *session, const struc
 static int authorize_forced_abort(struct partition_call *call)
 {
     struct transaction_op *op = container_of(call, struct transaction_op, call);
-    int denial = authorize_again(op->session, &op->decision, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int denial = authorize_again(op->session, &op->decision, ACL_OPERATE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     return denial == 0 && call->id.is_denied ? ERR_TOPIC_DENIED : denial;
 }
 

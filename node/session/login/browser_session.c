@@ -51,7 +51,7 @@ int browser_session_start(const struct login *l, char token[SESSION_TOKEN_SIZE],
                                     .started_ms = cluster_time_ms(s->cluster)};
     claims.expires_ms = claims.started_ms + (int64_t)*lifetime_ms;
     env_random_bytes(s->env, &claims.id, sizeof(claims.id));
-    cluster_sign_session(s->cluster, &claims, l->session->user, token);
+    cluster_sign_session(s->cluster, &claims, l->session->user, l->session->roles, token);
     audit_session(l, "start-session", claims.id, 0);
     return 0;
 }

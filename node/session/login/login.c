@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
+#include "node/security/roles.h"
 #include "node/session/authorize.h"
 #include "node/session/login/login_internal.h"
 #include "proto/util/memory.h"
@@ -78,6 +79,40 @@ static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
     return a_ms == 0 || (b_ms != 0 && b_ms < a_ms) ? b_ms : a_ms;
 }
 
+static const struct acl_table *acls_of(const struct sessions *s)
+{
+    return metadata_acls(cluster_metadata(s->cluster));
+}
+
+static bool role_exists(const void *sessions, const char *role)
+{
+    return acl_table_has_role(acls_of(sessions), role);
+}
+
+static void note_denial(void *has_denial, const struct acl *rule)
+{
+    *(bool *)has_denial |= rule->permission == ACL_DENY;
+}
+
+/* Returns true if the session may have fewer rights with `roles` than it has now. */
+static bool narrows_rights(const struct session *session, const char *roles)
+{
+    char name[ROLE_NAME_MAX + 1];
+    bool narrows = false;
+    for (const char *list = session->roles; role_list_next(&list, name);)
+        narrows |= !role_list_contains(roles, name);
+    for (const char *list = roles; role_list_next(&list, name);)
+        if (!role_list_contains(session->roles, name))
+            acl_table_each_of_role(acls_of(session->sessions), name, note_denial, &narrows);
+    return narrows;
+}
+
+static void on_rights_narrowed(struct env_timer *timer)
+{
+    end_session(container_of(timer, struct login, expiry), SESSION_EXPIRED,
+                "the new token has other roles; connect again");
+}
+
 /* Authenticates or renews the session. Returns its lifetime, or 0 if it has no limit. */
 static uint64_t start_session(struct login *l, unsigned method, const char *user, uint64_t token_deadline_ms)
 {
@@ -125,7 +160,13 @@ static void on_result(struct env_timer *timer)
     if (result.status != 0) {
         login_close(l);
     } else if (result.is_done) {
+        bool narrows = l->is_final && narrows_rights(l->session, x->oauth.roles);
+        session_set_roles(l->session, x->oauth.roles);
         result.lifetime_ms = start_session(l, x->mechanism, x->user, x->token_deadline_ms);
+        /* Open subscriptions hold copies of the former roles, also on other nodes. The login still succeeds,
+         * because clients retry a closed connection, but not a rejected token. */
+        if (narrows)
+            env_timer_start(x->sessions->env, &l->expiry, 0, on_rights_narrowed);
         l->user_created = x->user_created;
         l->claims.password_changed = x->password_changed;
         l->is_final = true;
@@ -287,6 +328,7 @@ static void open_exchange(struct login *l, unsigned mechanism)
     x->login = l;
     x->sessions = sessions_of(l);
     x->mechanism = mechanism;
+    x->oauth.role_filter = (struct role_filter){role_exists, x->sessions};
     list_init(&x->password_node);
     l->state = LOGIN_EXCHANGING;
     if (!l->is_final)
@@ -357,6 +399,7 @@ int login_with_session(struct login *l, struct sasl_text text)
     const struct session_verdict verdict = browser_session_check(l, text, &token);
     if (verdict.status == 0) {
         l->claims = token.claims;
+        session_set_roles(l->session, s->config->security.oauth_roles_claim[0] != '\0' ? token.roles : "");
         (void)start_session(l, LOGIN_SESSION, token.user, env_now_ms(s->env) + verdict.lifetime_ms);
         l->is_final = true;
         access_add_observer(s, &l->observer);

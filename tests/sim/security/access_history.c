@@ -110,7 +110,7 @@ static unsigned stored_value(const struct metadata *m, const struct target *t, e
     }
     const struct acl *rule;
     const struct access_request request = {t->name, "::1", attribute == ATTRIBUTE_READ ? ACL_READ : ACL_WRITE,
-                                           ACL_TOPIC, TARGET_TOPIC};
+                                           ACL_TOPIC, TARGET_TOPIC, NULL};
     return acl_table_allows(metadata_acls(m), &request, &rule);
 }
 

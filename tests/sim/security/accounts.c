@@ -38,7 +38,7 @@ void accounts_prepare(void)
     char text[SESSION_TOKEN_SIZE];
     struct session_token token;
     session_key_derive(private_key, public_key);
-    session_token_sign(&(struct session_claims){0}, ACCOUNTS_SUPER_USER, private_key, text);
+    session_token_sign(&(struct session_claims){0}, ACCOUNTS_SUPER_USER, "", private_key, text);
     bool is_valid =
         session_token_parse(&token, text, strlen(text)) && session_token_verify(&token, public_key);
     ASSERT(is_valid);

@@ -95,8 +95,8 @@ static int set_up(void **state)
     *state = &nodes;
     local_nodes_open_with_users(&nodes, 1, 1, users, NULL);
     sim_run_for(nodes.sim, 3000 * NS_PER_MS);
-    session_init_delegated(&admin, &nodes.nodes[0]->service.sessions, LOCAL_NODES_ADMIN, "127.0.0.1:1");
-    session_init_delegated(&bob, &nodes.nodes[0]->service.sessions, "bob", "127.0.0.1:1");
+    session_init_delegated(&admin, &nodes.nodes[0]->service.sessions, LOCAL_NODES_ADMIN, "", "127.0.0.1:1");
+    session_init_delegated(&bob, &nodes.nodes[0]->service.sessions, "bob", "", "127.0.0.1:1");
     return 0;
 }
 

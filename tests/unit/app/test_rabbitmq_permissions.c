@@ -56,7 +56,7 @@ static bool allows(enum acl_operation operation, enum acl_resource resource, con
 {
     char scoped[ACL_SCOPED_NAME_SIZE];
     acl_scoped_name(vhost, name, scoped);
-    return acl_table_allows(rules, &(struct access_request){"u", "10.0.0.1", operation, resource, scoped},
+    return acl_table_allows(rules, &(struct access_request){"u", "10.0.0.1", operation, resource, scoped, NULL},
                             NULL);
 }
 
@@ -168,7 +168,7 @@ static void test_guest_has_rights_only_on_loopback(void **state)
 {
     (void)state;
     translate("guest", json_pack("{ss}", "tags", "administrator"));
-    struct access_request request = {"guest", "10.0.0.1", ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME};
+    struct access_request request = {"guest", "10.0.0.1", ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, NULL};
     assert_false(acl_table_allows(rules, &request, NULL));
     request.host = "::1";
     assert_true(acl_table_allows(rules, &request, NULL));

@@ -37,7 +37,7 @@ static void add(struct acl_table *t, struct acl rule)
 
 static bool allows(const struct acl_table *t, enum acl_operation operation, const char *topic)
 {
-    return acl_table_allows(t, &(struct access_request){"alice", "10.0.0.1", operation, ACL_TOPIC, topic},
+    return acl_table_allows(t, &(struct access_request){"alice", "10.0.0.1", operation, ACL_TOPIC, topic, NULL},
                             NULL);
 }
 
@@ -72,7 +72,7 @@ static void test_deny_on_short_prefix_overrides_allow_on_longer_one(void **state
     add(t, topic_rule(ACL_ALLOW, ACL_ALL, ACL_PREFIXED, "payments.eu"));
     add(t, topic_rule(ACL_ALLOW, ACL_ALL, ACL_PREFIXED, "payments.eu-1"));
     const struct acl *rule;
-    const struct access_request request = {"alice", "::1", ACL_READ, ACL_TOPIC, "payments.eu-2"};
+    const struct access_request request = {"alice", "::1", ACL_READ, ACL_TOPIC, "payments.eu-2", NULL};
     assert_false(acl_table_allows(t, &request, &rule));
     assert_string_equal(rule->name, "pay");
     assert_true(allows(t, ACL_WRITE, "payments.eu-2"));
@@ -94,7 +94,7 @@ static void test_spellings_of_one_address_are_one_rule(void **state)
     rule.host = "2001:DB8:0:0:0:0:0:1";
     add(t, rule);
     assert_true(acl_table_allows(
-        t, &(struct access_request){"alice", "2001:db8::1", ACL_READ, ACL_TOPIC, "orders"}, NULL));
+        t, &(struct access_request){"alice", "2001:db8::1", ACL_READ, ACL_TOPIC, "orders", NULL}, NULL));
     rule.host = "2001:0db8::0001";
     assert_false(acl_table_add(t, &rule));
     size_t selected = 0;

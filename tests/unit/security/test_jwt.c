@@ -12,7 +12,7 @@
 #define CLAIMS    "{" SCOPE ",'sub':'alice','exp':1060}"
 #define EC_HEADER "{'alg':'ES256','kid':'ec'}"
 
-static const struct jwt_policy policy = {"https://issuer.test", "flotilla", "sub", "sso:", NULL};
+static const struct jwt_policy policy = {"https://issuer.test", "flotilla", "sub", "sso:", NULL, {0}};
 static cjose_jwk_t *ec, *rsa;
 static struct jwk_set *keys;
 static char token[ISSUER_TEXT_SIZE], key_set[ISSUER_TEXT_SIZE];

@@ -57,7 +57,7 @@ static void test_token_request_encodes_the_code_and_sends_the_secret_once(void *
 
 static void test_id_token_needs_the_nonce_the_client_and_a_verified_address(void **state)
 {
-    static const struct jwt_policy policy = {"i", "console", "email", "", "n"};
+    static const struct jwt_policy policy = {"i", "console", "email", "", "n", {0}};
     static const char *const claims[] = {
         "'aud':'console','nonce':'n','azp':'console','email_verified':true", /* Only this one is valid. */
         "'aud':'console'",

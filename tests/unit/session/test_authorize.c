@@ -260,7 +260,7 @@ static void expect_explanation(struct access_request request, bool allowed, cons
 
 static void test_explanation_names_the_cause(void **state)
 {
-    const struct access_request read = {"alice", NULL, ACL_READ, ACL_TOPIC, "orders"};
+    const struct access_request read = {"alice", NULL, ACL_READ, ACL_TOPIC, "orders", NULL};
     (void)state;
     access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_TOPIC, "orders"));
     access_node_add_rule(&node,
@@ -268,17 +268,17 @@ static void test_explanation_names_the_cause(void **state)
     expect_explanation(read, false,
                        "no rule allows read on topic \"orders\" to User:alice from host 10.0.0.7");
     expect_explanation(
-        (struct access_request){"alice", "", ACL_DESCRIBE, ACL_TOPIC, "orders"}, true,
+        (struct access_request){"alice", "", ACL_DESCRIBE, ACL_TOPIC, "orders", NULL}, true,
         "a rule allows write on topic \"orders\" to User:alice from host *, which includes describe");
-    expect_explanation((struct access_request){"alice", "::FFFF:10.0.0.9", ACL_READ, ACL_GROUP, "g1"}, false,
+    expect_explanation((struct access_request){"alice", "::FFFF:10.0.0.9", ACL_READ, ACL_GROUP, "g1", NULL}, false,
                        "a rule denies all on group prefix \"g\" to User:* from host 10.0.0.9, and a deny "
                        "rule overrides every allow rule");
-    expect_explanation((struct access_request){"alice", NULL, ACL_IDEMPOTENT_WRITE, ACL_CLUSTER, NULL}, true,
+    expect_explanation((struct access_request){"alice", NULL, ACL_IDEMPOTENT_WRITE, ACL_CLUSTER, NULL, NULL}, true,
                        "alice may write to at least one topic, which includes idempotent-write");
-    expect_explanation((struct access_request){"alice", NULL, ACL_READ, ACL_TOPIC, OFFSETS_TOPIC}, false,
+    expect_explanation((struct access_request){"alice", NULL, ACL_READ, ACL_TOPIC, OFFSETS_TOPIC, NULL}, false,
                        "only super users may read or change the internal topic " OFFSETS_TOPIC
                        ", unless a rule that names it allows reading");
-    expect_explanation((struct access_request){NULL, NULL, ACL_ALTER, ACL_CLUSTER, NULL}, true,
+    expect_explanation((struct access_request){NULL, NULL, ACL_ALTER, ACL_CLUSTER, NULL, NULL}, true,
                        "admin is listed in the super-users setting");
     set_mode(ACCESS_PERMISSIVE);
     expect_explanation(read, true,
@@ -290,10 +290,10 @@ static void test_explanation_names_the_cause(void **state)
 
 static void test_explanation_rejects_invalid_requests(void **state)
 {
-    static const struct access_request requests[] = {{NULL, NULL, ACL_ALL, ACL_TOPIC, "orders"},
-                                                     {NULL, NULL, ACL_READ, ACL_RESOURCE_ANY, "orders"},
-                                                     {NULL, NULL, ACL_READ, ACL_TOPIC, ""},
-                                                     {NULL, "example.org", ACL_READ, ACL_TOPIC, "orders"}};
+    static const struct access_request requests[] = {{NULL, NULL, ACL_ALL, ACL_TOPIC, "orders", NULL},
+                                                     {NULL, NULL, ACL_READ, ACL_RESOURCE_ANY, "orders", NULL},
+                                                     {NULL, NULL, ACL_READ, ACL_TOPIC, "", NULL},
+                                                     {NULL, "example.org", ACL_READ, ACL_TOPIC, "orders", NULL}};
     struct access_explanation explanation;
     (void)state;
     for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++)

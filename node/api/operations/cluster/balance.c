@@ -211,15 +211,15 @@ static void resume_balancer(struct api_call *call)
 
 const struct api_operation balance_operations[] = {
     {"getBalance", "GET", "/v1/balance", "Describe the balancer and the load of each node",
-     "describe on the cluster",
+     "monitor on the cluster",
      .parameters =
          (const struct field[]){BOOLEAN("plan", OPTIONAL, "Adds the moves that it would make."), {0}},
      .result = balance_fields, .run = get_balance},
     {"getMoves", "GET", "/v1/balance/moves", "Describe the moves, without measuring the nodes",
-     "describe on the cluster", .result = (const struct field[]){PROGRESS_FIELDS, {0}}, .run = get_moves},
+     "monitor on the cluster", .result = (const struct field[]){PROGRESS_FIELDS, {0}}, .run = get_moves},
     {"pauseBalancer", "POST", "/v1/balance/pause", "Pause optional balancing; repairs and moves continue",
-     "alter on the cluster", .is_idempotent = true, .run = pause_balancer},
-    {"resumeBalancer", "POST", "/v1/balance/resume", "Resume optional balancing", "alter on the cluster",
+     "operate on the cluster", .is_idempotent = true, .run = pause_balancer},
+    {"resumeBalancer", "POST", "/v1/balance/resume", "Resume optional balancing", "operate on the cluster",
      .is_idempotent = true, .run = resume_balancer},
     {0},
 };

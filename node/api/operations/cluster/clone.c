@@ -127,7 +127,7 @@ const struct api_operation clone_operations[] = {
     {"startClone", "POST", "/v1/cluster/clone", "Start to restore one topic or queue under a new name",
      "alter on the cluster", .body = start_fields, .result = clone_fields, .status = 202, .run = start_clone},
     {"getClone", "GET", "/v1/cluster/clone", "Describe the most recent restore of a topic or queue",
-     "describe on the cluster", .result = clone_fields, .run = get_clone},
+     "monitor on the cluster", .result = clone_fields, .run = get_clone},
     {"cancelClone", "DELETE", "/v1/cluster/clone", "Cancel that restore, and delete what it has downloaded",
      "alter on the cluster", .result = clone_fields, .run = cancel_clone},
     {0},

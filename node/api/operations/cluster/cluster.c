@@ -186,7 +186,7 @@ static void query_others(struct api_call *call)
 static void get_cluster(struct api_call *call)
 {
     struct survey *s = call->state = api_allocate(call, sizeof(*s));
-    int denial = authorize(call->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int denial = authorize(call->session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0) {
         api_fail(call, denial, NULL);
         return;
@@ -197,7 +197,7 @@ static void get_cluster(struct api_call *call)
 }
 
 const struct api_operation cluster_operations[] = {
-    {"getCluster", "GET", "/v1/cluster", "Describe the nodes and their health", "describe on the cluster",
+    {"getCluster", "GET", "/v1/cluster", "Describe the nodes and their health", "monitor on the cluster",
      .result = cluster_fields, .gate = API_GATE_NONE, .run = get_cluster},
     {0},
 };

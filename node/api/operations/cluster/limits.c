@@ -30,7 +30,7 @@ static const struct field limits_result[] = {
 
 static bool check_right(struct api_call *call)
 {
-    int denial = authorize(call->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int denial = authorize(call->session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0)
         api_fail(call, denial, NULL);
     return denial == 0;
@@ -120,6 +120,6 @@ static void list_limits(struct api_call *call)
 
 const struct api_operation limit_operations[] = {
     {"listLimits", "GET", "/v1/limits", "List the limits on tables and pools, with their usage",
-     "describe on the cluster", .result = limits_result, .gate = API_GATE_NONE, .run = list_limits},
+     "monitor on the cluster", .result = limits_result, .gate = API_GATE_NONE, .run = list_limits},
     {0},
 };

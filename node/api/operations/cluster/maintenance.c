@@ -146,7 +146,7 @@ static const struct field throttle_fields[] = {
 static void forward_to_node(struct api_call *call)
 {
     char text[64];
-    int denial = authorize(call->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int denial = authorize(call->session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0) {
         api_fail(call, denial, NULL);
     } else if (view_live_core(call->service, node_of(call)) != 0) {
@@ -251,37 +251,37 @@ const struct api_operation maintenance_operations[] = {
     {"alterDefaults", "PATCH", "/v1/cluster/defaults", "Change the defaults of topics",
      "alter-configs on the cluster", .body = alter_defaults_fields, .run = alter_defaults},
     {"upgradeCluster", "POST", "/v1/cluster/upgrade", "Raise the feature level, which cannot be undone",
-     "alter on the cluster",
+     "operate on the cluster",
      .body = (const struct field[]){BOOLEAN("dry_run", OPTIONAL, "Changes nothing."), {0}},
      .result = upgrade_fields, .is_idempotent = true, .run = upgrade_cluster},
     {"drainNode", "PUT", "/v1/nodes/{node}/drain", "Move the leaderships away from a node, and wait for that",
-     "alter on the cluster", .parameters = node_parameter,
+     "operate on the cluster", .parameters = node_parameter,
      .result =
          (const struct field[]){INTEGER("leaders", REQUIRED, "The leaderships that could not move."), {0}},
      .run = drain_node},
     {"undrainNode", "DELETE", "/v1/nodes/{node}/drain", "Allow the leaderships to return",
-     "alter on the cluster", .parameters = node_parameter, .run = undrain_node},
+     "operate on the cluster", .parameters = node_parameter, .run = undrain_node},
     {"checkStop", "GET", "/v1/nodes/{node}/stop-check", "Check whether stopping a node would cost a majority",
-     "describe on the cluster", .parameters = node_parameter, .result = stop_check_fields,
+     "monitor on the cluster", .parameters = node_parameter, .result = stop_check_fields,
      .gate = API_GATE_NONE, .run = check_stop},
     {"getThrottle", "GET", "/v1/nodes/{node}/throttle", "Read a node's limits for background I/O",
-     "describe on the cluster", .parameters = node_parameter, .result = throttle_fields,
+     "monitor on the cluster", .parameters = node_parameter, .result = throttle_fields,
      .gate = API_GATE_NONE, .run = throttle_node},
     {"alterThrottle", "PATCH", "/v1/nodes/{node}/throttle", "Change those limits until the node restarts",
-     "alter on the cluster", .parameters = node_parameter, .body = limit_fields, .result = throttle_fields,
+     "operate on the cluster", .parameters = node_parameter, .body = limit_fields, .result = throttle_fields,
      .gate = API_GATE_NONE, .run = throttle_node},
     {"getDecommission", "GET", "/v1/nodes/{node}/decommission", "Describe the progress of a node's removal",
-     "describe on the cluster", .parameters = node_parameter, .result = departure_fields,
+     "monitor on the cluster", .parameters = node_parameter, .result = departure_fields,
      .gate = API_GATE_NONE, .run = get_decommission},
     {"decommissionNode", "PUT", "/v1/nodes/{node}/decommission",
-     "Start to move a node's replicas away, and then retire it", "alter on the cluster",
+     "Start to move a node's replicas away, and then retire it", "operate on the cluster",
      .parameters = node_parameter, .body = decommission_fields, .result = departure_fields, .status = 202,
      .run = decommission_node},
     {"cancelDecommission", "DELETE", "/v1/nodes/{node}/decommission", "Keep a node that is leaving",
-     "alter on the cluster", .parameters = node_parameter, .result = departure_fields,
+     "operate on the cluster", .parameters = node_parameter, .result = departure_fields,
      .run = cancel_decommission},
     {"removeDeadNode", "POST", "/v1/nodes/{node}/remove-dead",
-     "Retire a node whose data will never return, which cannot be undone", "alter on the cluster",
+     "Retire a node whose data will never return, which cannot be undone", "operate on the cluster",
      .parameters = node_parameter, .result = departure_fields, .is_idempotent = true, .gate = API_GATE_NONE,
      .run = remove_dead_node},
     {0},

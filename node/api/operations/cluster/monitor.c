@@ -237,16 +237,16 @@ static void close_connection(struct api_call *call)
 
 const struct api_operation monitor_operations[] = {
     {"listNodes", "GET", "/v1/nodes", "List the disk, memory and connections of each node",
-     "describe on the cluster", .result = nodes_result, .gate = API_GATE_NONE, .run = list_nodes},
+     "monitor on the cluster", .result = nodes_result, .gate = API_GATE_NONE, .run = list_nodes},
     {"getHistory", "GET", "/v1/history", "Get the cluster's rates, latency and lag over the last hour",
-     "describe on the cluster", history_parameters, .result = history_result, .gate = API_GATE_NONE,
+     "monitor on the cluster", history_parameters, .result = history_result, .gate = API_GATE_NONE,
      .run = get_history},
-    {"listAlerts", "GET", "/v1/alerts", "List the alerts that fire", "describe on the cluster",
+    {"listAlerts", "GET", "/v1/alerts", "List the alerts that fire", "monitor on the cluster",
      .result = alerts_result, .gate = API_GATE_NONE, .run = list_alerts},
     {"listConnections", "GET", "/v1/connections", "List the client connections of all nodes",
      "describe on the cluster", connections_parameters, .result = connections_result, .gate = API_GATE_NONE,
      .run = list_connections},
-    {"closeConnection", "DELETE", "/v1/connections/{id}", "Close a client connection", "alter on the cluster",
+    {"closeConnection", "DELETE", "/v1/connections/{id}", "Close a client connection", "operate on the cluster",
      connection_parameters, .error_if_done = ERR_NOT_FOUND, .gate = API_GATE_NONE, .run = close_connection},
     {0},
 };

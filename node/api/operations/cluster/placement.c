@@ -56,7 +56,7 @@ static const struct topic_meta *find_storage(struct api_call *call, enum acl_ope
 
 static void get_placement(struct api_call *call)
 {
-    const struct topic_meta *topic = find_storage(call, ACL_DESCRIBE);
+    const struct topic_meta *topic = find_storage(call, ACL_MONITOR);
     if (topic != NULL && (int64_t)view_metadata_version(call->service) < api_integer(call, "version", 0))
         api_fail(call, ERR_LEADER_NOT_AVAILABLE, "the node has not applied the change yet");
     else if (topic != NULL)
@@ -77,7 +77,7 @@ static void on_changed(struct admin_req *req, int status)
 
 static void set_replication_factor(struct api_call *call)
 {
-    const struct topic_meta *topic = find_storage(call, ACL_ALTER);
+    const struct topic_meta *topic = find_storage(call, ACL_OPERATE);
     if (topic != NULL)
         admin_set_replication_factor(call->session, api_admin_req(call), topic,
                                      (uint32_t)api_integer(call, "replicas", 0), on_changed);
@@ -85,7 +85,7 @@ static void set_replication_factor(struct api_call *call)
 
 static void change_partition(struct api_call *call, enum partition_action action)
 {
-    const struct topic_meta *topic = find_storage(call, ACL_ALTER);
+    const struct topic_meta *topic = find_storage(call, ACL_OPERATE);
     if (topic == NULL)
         return;
     json_t *replicas = json_object_get(call->arguments, "replicas");
@@ -118,18 +118,18 @@ static void unpin_partition(struct api_call *call)
 
 const struct api_operation placement_operations[] = {
     {"getPlacement", "GET", "/v1/placement", "List the replicas and moves of a topic or a queue",
-     "describe on the cluster", .parameters = placement_parameters, .result = partition_page_fields,
+     "monitor on the cluster", .parameters = placement_parameters, .result = partition_page_fields,
      .run = get_placement},
     {"setReplicationFactor", "POST", "/v1/placement/replication-factor",
-     "Start to change the replication factor", "alter on the cluster", .body = factor_fields,
+     "Start to change the replication factor", "operate on the cluster", .body = factor_fields,
      .result = version_fields, .status = 202, .is_idempotent = true, .run = set_replication_factor},
     {"movePartition", "POST", "/v1/placement/move", "Start to move a partition, and pin it to its new nodes",
-     "alter on the cluster", .body = move_fields, .result = version_fields, .status = 202,
+     "operate on the cluster", .body = move_fields, .result = version_fields, .status = 202,
      .is_idempotent = true, .run = move_partition},
     {"cancelMove", "POST", "/v1/placement/cancel", "Start to undo a move that is in progress",
-     "alter on the cluster", .body = one_partition_fields, .result = version_fields, .status = 202,
+     "operate on the cluster", .body = one_partition_fields, .result = version_fields, .status = 202,
      .is_idempotent = true, .run = cancel_move},
     {"unpinPartition", "POST", "/v1/placement/unpin", "Allow the balancer to move a partition",
-     "alter on the cluster", .body = one_partition_fields, .is_idempotent = true, .run = unpin_partition},
+     "operate on the cluster", .body = one_partition_fields, .is_idempotent = true, .run = unpin_partition},
     {0},
 };

@@ -237,7 +237,7 @@ static const struct field promotion_fields[] = {
 
 const struct api_operation restore_operations[] = {
     {"getRestore", "GET", "/v1/restore", "Describe the cluster's restore, standby or switchover",
-     "describe on the cluster", .result = status_fields, .gate = API_GATE_NONE, .run = get_restore},
+     "monitor on the cluster", .result = status_fields, .gate = API_GATE_NONE, .run = get_restore},
     {"startRestore", "PUT", "/v1/restore", "Start to restore a point into this empty cluster",
      "alter on the cluster", .body = restore_fields, .result = status_fields, .status = 202,
      .gate = API_GATE_NONE, .run = start_restore},

@@ -235,6 +235,23 @@ static int check_rules(const struct command_check *c, const Flotilla__AclList *l
     return 0;
 }
 
+static bool exceeds_user_roles(const struct metadata *m, const Flotilla__AclList *list)
+{
+    struct acl_table *added = acl_table_create();
+    bool exceeds = false;
+    for (size_t i = 0; i < list->n_rules && !exceeds; i++) {
+        const struct acl rule = acl_decode(list->rules[i]);
+        if (rule.operation != ACL_ASSUME || acl_table_contains(m->access.acls, &rule))
+            continue;
+        const char *user = acl_user_of(rule.principal);
+        (void)acl_table_add(added, &rule);
+        exceeds = acl_table_membership_count(m->access.acls, user) + acl_table_membership_count(added, user) >
+                  metadata_limit(m, LIMIT_USER_ROLES);
+    }
+    acl_table_destroy(added);
+    return exceeds;
+}
+
 int command_check_create_acls(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__AclList *list = command->create_acls;
@@ -254,7 +271,7 @@ int command_check_create_acls(const struct command_check *c, const Flotilla__Met
         return command_reject_at_limit(c, LIMIT_ACLS);
     if (added > 0 && acl_table_text_bytes(acls) + added_bytes > metadata_limit(c->m, LIMIT_ACL_BYTES))
         return command_reject_at_limit(c, LIMIT_ACL_BYTES);
-    return 0;
+    return exceeds_user_roles(c->m, list) ? command_reject_at_limit(c, LIMIT_USER_ROLES) : 0;
 }
 
 static void apply_acls(struct metadata *m, const Flotilla__AclList *list,

@@ -17,6 +17,7 @@ static void quota_destroy(void *item)
 void access_tables_init(struct access_tables *t)
 {
     *t = (struct access_tables){.acls = acl_table_create()};
+    acl_table_add_builtin_roles(t->acls);
 }
 
 void access_tables_close(struct access_tables *t)
@@ -66,6 +67,7 @@ void access_tables_put_user(struct access_tables *t, const Flotilla__UserRecord 
         free(sorted_set_remove(&t->keys, former->keys[i]->id, compare_key));
     if (user->n_verifiers == 0 && user->imported == NULL) {
         permissions_remove_user(t, user->name);
+        acl_table_remove_memberships(t->acls, user->name);
         if (former != NULL && t->seeded.count < SEEDED_NAMES_MAX)
             access_tables_mark_seeded(t, user->name);
     } else {

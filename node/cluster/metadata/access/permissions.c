@@ -196,9 +196,9 @@ void permissions_mark_explicit(struct access_tables *t, const Flotilla__AclList 
     struct sorted_set users = {0};
     for (size_t i = 0; i < created->n_rules; i++) {
         const struct acl rule = acl_decode(created->rules[i]);
-        const char *user = rule.principal + strlen(ACL_USER_PREFIX);
+        const char *user = acl_user_of(rule.principal);
         (void)acl_table_add(rules, &rule);
-        if (sorted_set_find(&users, user, compare_name) == NULL)
+        if (user != NULL && sorted_set_find(&users, user, compare_name) == NULL)
             sorted_set_insert(&users, user, compare_name, (char *)user);
     }
     for (size_t k = 0; k < users.count; k++) {

@@ -20,7 +20,7 @@ enum {
     HTTP_PATH_SIZE = 2048,
     HTTP_PEER_SIZE = 64,
     HTTP_ALLOW_SIZE = 48,
-    HTTP_HEADERS_SIZE = 1536,
+    HTTP_HEADERS_SIZE = 2304,
     /* A body up to this size needs no admission, because a connection may buffer as much for its headers. */
     HTTP_SMALL_BODY_BYTES = 16 * 1024,
     HTTP_QUERY_MAX = 128, /* Limit on the number of query parameters. */

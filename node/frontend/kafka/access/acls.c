@@ -23,11 +23,18 @@ static enum acl_resource read_resource(int8_t type)
     return type <= ACL_TRANSACTIONAL_ID ? (enum acl_resource)type : 0;
 }
 
+static enum acl_operation read_operation(int8_t operation)
+{
+    if (operation == ACL_OPERATION_ANY)
+        return ACL_KAFKA_OPERATION_ANY;
+    return acl_operation_is_in_kafka((enum acl_operation)operation) ? (enum acl_operation)operation : 0;
+}
+
 static bool read_filter(struct request *r, const struct kafka_describe_acls_request *m, struct acl *filter)
 {
     *filter = (struct acl){.resource = read_resource(m->resource_type_filter),
                            .pattern = (enum acl_pattern)m->pattern_type_filter,
-                           .operation = (enum acl_operation)m->operation,
+                           .operation = read_operation(m->operation),
                            .permission = (enum acl_permission)m->permission_type};
     return read_text(r, m->resource_name_filter, &filter->name) &&
            read_text(r, m->principal_filter, &filter->principal) &&
@@ -129,7 +136,7 @@ static void add_rule(struct request *r, struct creation *c,
     char message[256] = BAD_TEXT;
     struct acl rule = {.resource = read_resource(m->resource_type),
                        .pattern = (enum acl_pattern)m->resource_pattern_type,
-                       .operation = (enum acl_operation)m->operation,
+                       .operation = read_operation(m->operation),
                        .permission = (enum acl_permission)m->permission_type};
     if (read_text(r, m->resource_name, &rule.name) && read_text(r, m->principal, &rule.principal) &&
         read_text(r, m->host, &rule.host) && admin_check_acl(&rule, message, sizeof(message)) == 0)

@@ -137,7 +137,7 @@ void kafka_describe_log_dirs(struct request *r)
     struct kafka_describe_log_dirs_response response = kafka_describe_log_dirs_response_default;
     struct listing listing = {.request = r};
     response.error_code =
-        kafka_error_from(view_whole_cluster(request_session(r), ACL_DESCRIBE, &listing.metadata));
+        kafka_error_from(view_whole_cluster(request_session(r), ACL_MONITOR, &listing.metadata));
     if (response.error_code != KAFKA_ERR_NONE) {
         kafka_respond(r, &response);
         return;

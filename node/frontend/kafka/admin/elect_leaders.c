@@ -50,7 +50,7 @@ static bool decode(struct election_call *call, const struct kafka_elect_leaders_
     const struct metadata *metadata = NULL;
     if (call->all) {
         call->response.error_code =
-            kafka_error_from(view_whole_cluster(request_session(call->request), ACL_ALTER, &metadata));
+            kafka_error_from(view_whole_cluster(request_session(call->request), ACL_OPERATE, &metadata));
         if (metadata == NULL)
             return true;
     }

@@ -102,7 +102,7 @@ void kafka_alter_reassignments(struct request *r)
 {
     const struct kafka_alter_reassignments_request *m = r->message;
     const struct metadata *metadata;
-    int status = view_whole_cluster(request_session(r), ACL_ALTER, &metadata);
+    int status = view_whole_cluster(request_session(r), ACL_OPERATE, &metadata);
     size_t count = 0;
     for (int32_t i = 0; i < m->topics.count; i++)
         count += (size_t)m->topics.items[i].partitions.count;
@@ -210,7 +210,7 @@ static void list_moves(struct listing *l)
 void kafka_list_reassignments(struct request *r)
 {
     struct listing l = {.request = r, .response = kafka_list_reassignments_response_default};
-    int status = view_whole_cluster(request_session(r), ACL_DESCRIBE, &l.metadata);
+    int status = view_whole_cluster(request_session(r), ACL_MONITOR, &l.metadata);
     /* Tools take a partition that is missing from the list as done, so outdated metadata must not be used. */
     if (status == 0)
         status = view_missing_error(r->server->service, 0);

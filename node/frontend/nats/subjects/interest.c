@@ -3,18 +3,18 @@
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
-enum { TEXT_SIZE_MAX = 2 * (SUBJECT_MAX + 1) + USER_NAME_MAX + 1 + SESSION_PEER_SIZE };
+enum { TEXT_SIZE_MAX = 2 * (SUBJECT_MAX + 1) + USER_NAME_MAX + 1 + ROLE_LIST_SIZE + SESSION_PEER_SIZE };
 
 bool interest_key_is_valid(const struct interest_key *key)
 {
     return subject_pattern_is_valid(key->pattern) && strlen(key->group) <= SUBJECT_MAX &&
-           strlen(key->user) <= USER_NAME_MAX && strlen(key->host) < SESSION_PEER_SIZE;
+           strlen(key->user) <= USER_NAME_MAX && strlen(key->roles) < ROLE_LIST_SIZE && strlen(key->host) < SESSION_PEER_SIZE;
 }
 
 /* Copies the strings to `text`, points the key to the copies, and returns their total size. */
 static unsigned move_key(struct interest_key *key, char *text)
 {
-    const char **fields[] = {&key->pattern, &key->group, &key->user, &key->host};
+    const char **fields[] = {&key->pattern, &key->group, &key->user, &key->roles, &key->host};
     char *at = text;
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         const char *original = *fields[i];

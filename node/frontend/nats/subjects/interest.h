@@ -14,8 +14,8 @@ enum { INTEREST_BYTES_MAX = 64 << 20 };
 struct interest_key {
     const char *pattern;
     const char *group; /* Empty outside a queue group. */
-    /* The reader, as for authorize_permits_user. Both are empty if its rights need no check. */
-    const char *user, *host;
+    /* The reader, as for authorize_permits_user. All are empty if its rights need no check. */
+    const char *user, *roles, *host;
 };
 
 struct interest {

@@ -57,7 +57,7 @@ static void list_vhost(void *data, const char *vhost)
 {
     const struct listing *l = data;
     if (strcmp(vhost, VHOST_DEFAULT) == 0 || is_visible(l->session, ACL_QUEUE, vhost, ACL_WILDCARD) ||
-        authorize_permits(l->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME))
+        authorize_permits(l->session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME))
         l->each.vhost(l->data, vhost);
 }
 

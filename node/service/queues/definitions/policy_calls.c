@@ -28,7 +28,7 @@ static bool has_right(const struct policy_author *s, enum acl_operation operatio
                       const char *name)
 {
     struct access_explanation explanation;
-    const struct access_request request = {NULL, NULL, operation, resource, name};
+    const struct access_request request = {NULL, NULL, operation, resource, name, NULL};
     return authorize_permits(s->session, operation, resource, name) ||
            (operation == ACL_ALTER && s->is_policymaker &&
             authorize_explain(s->session, &request, &explanation) == 0 && !explanation.denied_by_rule);
@@ -120,7 +120,7 @@ static int require_readable_queues(struct definition_op *op)
 bool view_shows_policies(const struct session *session, const char *vhost)
 {
     return permits_in_vhost(session, ACL_DESCRIBE, ACL_QUEUE, vhost, ACL_WILDCARD) ||
-           authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+           authorize_permits(session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
 }
 
 /* ---- calls ---- */
@@ -216,7 +216,7 @@ static int evaluate_find(struct definition_op *op)
 {
     int rc = view_shows_policies(op->session, op->vhost)
                  ? 0
-                 : op_require(op, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+                 : op_require(op, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
     return rc != 0 ? rc : check_exists(op);
 }
 

@@ -97,6 +97,7 @@ static void store_new_task(struct call *c)
     task.id = c->req->task_id;
     task.queue_id = c->req->queue_id;
     task.state = MOVE_TASK_RUNNING;
+    task.roles = (char *)c->session->roles;
     task.user = (char *)(c->session->is_authenticated ? c->session->user : "");
     task.peer = (char *)c->session->peer;
     task.target = text_of(spec->target);

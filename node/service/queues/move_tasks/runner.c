@@ -390,7 +390,7 @@ static void start_if_missing(void *data, const struct queue_meta *q)
                            .is_counting = task->is_counting};
     snprintf(r->selector, sizeof(r->selector), "%s", task->selector);
     snprintf(r->source, sizeof(r->source), "%s", task->source);
-    session_init_delegated(&r->session, &runner->service->sessions, task->user, task->peer);
+    session_init_delegated(&r->session, &runner->service->sessions, task->user, task->roles, task->peer);
     HASH_ADD(hh, runner->runs, queue_id, sizeof(r->queue_id), r);
     continue_in(r, 0);
 }

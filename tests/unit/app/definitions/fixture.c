@@ -75,8 +75,8 @@ int set_up(void **state)
     sim_run_for(cluster->sim, 3000 * NS_PER_MS);
     controller = cluster_controller(nodes.nodes[0]->cluster) - 1;
     at = (controller + 1) % NODES;
-    session_init_delegated(&admin, &nodes.nodes[at]->service.sessions, LOCAL_NODES_ADMIN, "127.0.0.1:1");
-    session_init_delegated(&bob, &nodes.nodes[at]->service.sessions, "bob", "127.0.0.1:1");
+    session_init_delegated(&admin, &nodes.nodes[at]->service.sessions, LOCAL_NODES_ADMIN, "", "127.0.0.1:1");
+    session_init_delegated(&bob, &nodes.nodes[at]->service.sessions, "bob", "", "127.0.0.1:1");
     return 0;
 }
 
@@ -97,5 +97,5 @@ const char *quoted(const char *text)
 
 bool app_may(enum acl_operation operation, enum acl_resource resource, const char *name)
 {
-    return authorize_permits_user(&admin.service->sessions, "app", "10.0.0.1", operation, resource, name);
+    return authorize_permits_user(&admin.service->sessions, "app", "", "10.0.0.1", operation, resource, name);
 }

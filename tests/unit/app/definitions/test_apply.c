@@ -304,7 +304,7 @@ static unsigned apply_concurrently(const char *const texts[2], bool prunes, uint
     struct pending calls[CALLS] = {0};
     unsigned failures = 0;
     for (unsigned i = 0; i < CALLS; i++) {
-        session_init_delegated(&sessions[i], &nodes.nodes[i % NODES]->service.sessions, LOCAL_NODES_ADMIN,
+        session_init_delegated(&sessions[i], &nodes.nodes[i % NODES]->service.sessions, LOCAL_NODES_ADMIN, "",
                                "127.0.0.1:1");
         start(&calls[i], &sessions[i], "applyDefinitions", document(texts[i % 2], prunes));
         sim_run_for(cluster->sim, gap_us * 1000);

@@ -350,7 +350,7 @@ static void test_abandoned_read_of_stream_counts_for_its_user(void **state)
         const struct fair_pool *pool = sessions_pool(&service->sessions, POOL_RELAYED_BYTES);
         struct session alice;
         bool is_open = false;
-        session_init_delegated(&alice, &service->sessions, "alice", "127.0.0.1:1");
+        session_init_delegated(&alice, &service->sessions, "alice", "", "127.0.0.1:1");
         uint64_t id = metadata_queue(cluster_metadata(service->cluster), VHOST_DEFAULT, "s")->id;
         struct message_source *reader = stream_reader_open(
             &alice,
