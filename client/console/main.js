@@ -9,7 +9,7 @@ import { resource } from './core/resource.js';
 import { link, route } from './core/route.js';
 import { theme, toggleTheme } from './core/theme.js';
 import { component, html, mount, watch } from './core/view.js';
-import { Access } from './pages/access.js';
+import { Access, Role } from './pages/access.js';
 import { Backup, modeBanner } from './pages/backup.js';
 import { Connections } from './pages/connections.js';
 import { Definitions } from './pages/definitions.js';
@@ -41,7 +41,7 @@ const SECTIONS = Object.freeze([
   { id: 'limits', title: 'Limits', index: Limits },
   { id: 'definitions', title: 'Definitions', index: Definitions },
   { id: 'backup', title: 'Backup', index: Backup },
-  { id: 'access', title: 'Access', index: Access },
+  { id: 'access', title: 'Access', index: Access, item: Role },
   { id: 'docs', title: 'Manual', index: Docs, item: Docs },
 ]);
 
@@ -73,7 +73,7 @@ const Shell = component(() => {
         <nav aria-label="Pages">
           ${SECTIONS.map(s => html`<a href=${link(s.id)} aria-current=${s === section() && 'page'}>${icon(s.id || 'overview')}${s.title}</a>`)}
           <button onclick=${toggleTheme}>${icon('theme')}${theme.name === 'dark' ? 'Light' : 'Dark'} theme</button>
-          ${me.data && session.user && html`<button onclick=${logOut}>${icon('exit')}Log out ${me.data.user}</button>`}
+          ${me.data && session.user && html`<button onclick=${logOut} title=${`Roles: ${me.data.roles.join(', ') || 'none'}`}>${icon('exit')}Log out ${me.data.user}</button>`}
         </nav>
       </aside>
       <main ref=${node => { main = node; }} tabindex="-1" class="stack">

@@ -26,6 +26,7 @@ static const struct {
     {"Users", user_operations},
     {"ACLs", acl_operations},
     {"ACLs", permission_operations},
+    {"Roles", role_operations},
     {"Quotas", quota_operations},
     {"Maintenance", maintenance_operations},
     {"Placement", placement_operations},

@@ -43,8 +43,8 @@ static Flotilla__SessionKeyRecord session_key_record(struct cluster *c)
     return record;
 }
 
-void cluster_sign_session(const struct cluster *c, struct session_claims *claims, const char *user, const char *roles,
-                          char text[SESSION_TOKEN_SIZE])
+void cluster_sign_session(const struct cluster *c, struct session_claims *claims, const char *user,
+                          const char *roles, char text[SESSION_TOKEN_SIZE])
 {
     claims->key_id = session_key_id(c->access.public_key);
     session_token_sign(claims, user, roles, c->access.private_key, text);

@@ -8,7 +8,7 @@ struct cluster;
 
 /* Sets `claims->key_id` and signs the claims. Requires access control and cluster_access_ready, by which time
  * the metadata has the public key. */
-void cluster_sign_session(const struct cluster *c, struct session_claims *claims, const char *user, const char *roles,
-                          char text[SESSION_TOKEN_SIZE]);
+void cluster_sign_session(const struct cluster *c, struct session_claims *claims, const char *user,
+                          const char *roles, char text[SESSION_TOKEN_SIZE]);
 
 #endif

@@ -95,8 +95,8 @@ static const char *oauth_problem(const struct security_config *s)
         return "oauth-roles-prefix has no effect without oauth-roles-claim";
     if (!is_set(s->oauth_issuer)) {
         bool has_other = is_set(s->oauth_audience) || is_set(s->oauth_jwks_url) || is_set(s->oauth_ca_file) ||
-                         is_set(s->oauth_user_prefix) || is_set(s->oauth_roles_claim) || is_set(s->oauth_client_id) ||
-                         is_set(s->oauth_client_secret_file) ||
+                         is_set(s->oauth_user_prefix) || is_set(s->oauth_roles_claim) ||
+                         is_set(s->oauth_client_id) || is_set(s->oauth_client_secret_file) ||
                          (is_set(s->oauth_user_claim) && strcmp(s->oauth_user_claim, "sub") != 0);
         return has_other ? "the other oauth settings have no effect without oauth-issuer" : NULL;
     }

@@ -150,7 +150,8 @@ static const struct setting table[] = {
     {"oauth-roles-claim", SETTING_TEXT, FIELD(security.oauth_roles_claim), 0, 0, "", "tokens give no roles",
      "Claim of a token that names the user's roles, such as groups or realm_access.roles."},
     {"oauth-roles-prefix", SETTING_TEXT, FIELD(security.oauth_roles_prefix), 0, 0, "", "no prefix",
-     "Only the values of oauth-roles-claim that begin with this text count, and the rest of each is the role."},
+     "Only the values of oauth-roles-claim that begin with this text count, and the rest of each is the "
+     "role."},
     {"oauth-client-id", SETTING_TEXT, FIELD(security.oauth_client_id), 0, 0, "", "not set",
      "Id under which the console is registered with oauth-issuer. It enables the login through OpenID "
      "Connect."},

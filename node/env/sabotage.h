@@ -56,7 +56,7 @@
     X(SESSION_NEVER_EXPIRES, "a session continues after its lifetime")                                       \
     X(LOGOUT_IGNORED, "a session cookie works after its logout")                                             \
     X(WRITE_UNCHECKED, "a user without the right to write may produce")                                      \
-    X(ROLE_KEPT, "a user keeps a role that was unassigned") \
+    X(ROLE_KEPT, "a user keeps a role that was unassigned")                                                  \
     X(REVOCATION_IGNORED, "an open subscription is not authorized again")                                    \
     X(ACLS_FORGOTTEN, "restoring a snapshot drops the ACLs")                                                 \
     X(USERS_SEEDED_AGAIN, "a deleted initial user is created again at a restart")                            \

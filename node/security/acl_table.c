@@ -17,7 +17,7 @@ _Static_assert(sizeof(ACL_ROLE_PREFIX) - 1 == PREFIX_SIZE, "all names begin at t
 struct principal {
     struct sorted_set rules; /* Of struct entry, in the order of compare_rule. */
     size_t membership_count; /* Its rules with ACL_ASSUME. */
-    char name[]; /* Includes the prefix. */
+    char name[];             /* Includes the prefix. */
 };
 
 struct entry {
@@ -65,7 +65,8 @@ static const char *check_principal(const char *principal)
     if (role == NULL)
         return principal != NULL && access_name_is_valid(acl_user_of(principal))
                    ? NULL
-                   : "the principal must be " ACL_USER_PREFIX " followed by * or by " NAME_RULE ", or " ACL_ROLE_PREFIX "NAME";
+                   : "the principal must be " ACL_USER_PREFIX " followed by * or by " NAME_RULE
+                     ", or " ACL_ROLE_PREFIX "NAME";
     if (role_is_builtin(role))
         return "the roles viewer, operator and admin cannot be changed; put the rule into another role";
     return role_name_is_valid(role) ? NULL : "the name of a role must be " ROLE_NAME_RULE;
@@ -86,7 +87,7 @@ const char *acl_check(const struct acl *rule)
     char buffer[ACL_ADDRESS_SIZE];
     if (rule->resource == ACL_RESOURCE_ANY || acl_resource_name(rule->resource) == NULL)
         return "the resource type must be topic, group, cluster, transactional-id, queue, exchange, subject, "
- "schema or role";
+               "schema or role";
     if (rule->pattern != ACL_LITERAL && rule->pattern != ACL_PREFIXED)
         return "the pattern type must be literal or prefixed";
     if (!access_name_is_valid(rule->name))
@@ -258,7 +259,7 @@ bool acl_table_add(struct acl_table *t, const struct acl *rule)
     }
     sorted_set_insert(&p->rules, &key, compare_rule, entry_create(p, &key));
     p->membership_count += key.operation == ACL_ASSUME;
-t->count++;
+    t->count++;
     t->text_bytes += acl_text_bytes(&key);
     return true;
 }
@@ -272,7 +273,7 @@ bool acl_table_remove(struct acl_table *t, const struct acl *rule)
     if (e == NULL)
         return false;
     p->membership_count -= key.operation == ACL_ASSUME;
-t->count--;
+    t->count--;
     t->text_bytes -= acl_text_bytes(&e->rule);
     free(e);
     if (p->rules.count == 0)
@@ -410,7 +411,8 @@ static bool covers_operation(const struct acl *rule, enum acl_operation operatio
     if (operation == ACL_OPERATE)
         return rule->operation == ACL_ALTER;
     if (operation == ACL_MONITOR)
-        return covers_operation(rule, ACL_DESCRIBE) || (rule->permission == ACL_ALLOW && rule->operation == ACL_OPERATE);
+        return covers_operation(rule, ACL_DESCRIBE) ||
+               (rule->permission == ACL_ALLOW && rule->operation == ACL_OPERATE);
     if (rule->permission == ACL_DENY)
         return false;
     if (operation == ACL_DESCRIBE)
@@ -513,8 +515,7 @@ static bool allows_some(const struct acl_table *t, const struct access_request *
                         const struct acl *rule)
 {
     if (rule->resource != request->resource || rule->permission != ACL_ALLOW ||
-        !covers_operation(rule, request->operation) ||
-        !applies_to_host(rule, request->host))
+        !covers_operation(rule, request->operation) || !applies_to_host(rule, request->host))
         return false;
     bool covers_prefix =
         is_wildcard(rule) || (rule->pattern == ACL_PREFIXED && starts_with(request->name, rule->name));

@@ -5,12 +5,12 @@
  * rule permits, and no match denies. An allow rule for read, write, delete or alter also allows describe, and
  * one for alter-configs also allows describe-configs. Super users are handled by the caller.
  *
- * A role is the rules of the principal Role:NAME. They apply to a request that lists the role, and to the users
- * that a rule allows to assume it. A role exists while it has a rule, and cannot assume another one.
+ * A role is the rules of the principal Role:NAME. They apply to a request that lists the role, and to the
+ * users that a rule allows to assume it. A role exists while it has a rule, and cannot assume another one.
  *
  * The table is a sorted set of principals, each with a sorted set of its rules. A decision allocates nothing:
- * it runs a few binary searches in the rules of the user, of User:* and of each role. Hosts are stored in the form
- * of access_request.host, so all spellings of an address are the same rule. */
+ * it runs a few binary searches in the rules of the user, of User:* and of each role. Hosts are stored in the
+ * form of access_request.host, so all spellings of an address are the same rule. */
 #ifndef SECURITY_ACL_TABLE_H
 #define SECURITY_ACL_TABLE_H
 
@@ -24,7 +24,8 @@ struct acl_table;
 
 struct acl_table *acl_table_create(void);
 void acl_table_destroy(struct acl_table *t); /* Accepts NULL. */
-/* Makes the built-in roles exist. Their rules are constant, and are neither counted nor selected by filters. */
+/* Makes the built-in roles exist. Their rules are constant, and are neither counted nor selected by filters.
+ */
 void acl_table_add_builtin_roles(struct acl_table *t);
 
 /* Return NULL if the rule or the filter is valid, and otherwise a constant text that states the fault. */
@@ -69,8 +70,8 @@ bool acl_table_allows_some(const struct acl_table *t, const struct access_reques
 void acl_table_each(const struct acl_table *t, const struct acl *filter,
                     void (*each)(void *data, const struct acl *rule), void *data);
 
-/* Calls `each` for the rules of the request's user, of User:* and of their roles, whatever a rule's own host is.
- * It uses only the user, the host and the roles of `request`. A rule may be reported twice. */
+/* Calls `each` for the rules of the request's user, of User:* and of their roles, whatever a rule's own host
+ * is. It uses only the user, the host and the roles of `request`. A rule may be reported twice. */
 void acl_table_each_of_user(const struct acl_table *t, const struct access_request *request,
                             void (*each)(void *data, const struct acl *rule), void *data);
 

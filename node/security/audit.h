@@ -23,7 +23,7 @@ enum audit_kind {
 struct audit_event {
     enum audit_kind kind;
     const char *user;
-    const char *roles; /* The user's roles, separated by commas. */
+    const char *roles;         /* The user's roles, separated by commas. */
     const char *deciding_role; /* The role whose rule has allowed or denied an access. */
     const char *address;  /* The client's host:port. */
     const char *frontend; /* "native", "kafka" or "http". */

@@ -239,9 +239,11 @@ static bool add_role(const struct jwt_roles_policy *policy, const char *value, s
 static bool add_roles(const struct jwt_roles_policy *policy, const json_t *claim, bool must_exist,
                       char roles[ROLE_LIST_SIZE])
 {
-    const char *separator = strcmp(policy->claim, "scope") == 0 || strcmp(policy->claim, "scp") == 0 ? " " : ",";
+    const char *separator =
+        strcmp(policy->claim, "scope") == 0 || strcmp(policy->claim, "scp") == 0 ? " " : ",";
     bool fits = true;
-    for (const char *at = json_string_value(claim); fits && at != NULL && *at != '\0'; at += strspn(at, ", ")) {
+    for (const char *at = json_string_value(claim); fits && at != NULL && *at != '\0';
+         at += strspn(at, ", ")) {
         size_t size = strcspn(at, separator);
         fits = add_role(policy, at, size, must_exist, roles);
         at += size;
@@ -263,7 +265,8 @@ static int read_roles(const json_t *claims, const struct jwt_roles_policy *polic
     if (claim != NULL && !json_is_null(claim) && !json_is_string(claim) && !json_is_array(claim))
         return reject(result, "the claim that oauth-roles-claim names is neither a string nor an array");
     if (!add_roles(policy, claim, true, result->roles))
-        return reject(result, "the token has more than 32 roles, or their names exceed 511 bytes; merge roles");
+        return reject(result,
+                      "the token has more than 32 roles, or their names exceed 511 bytes; merge roles");
     (void)add_roles(policy, claim, false, result->roles);
     return 0;
 }

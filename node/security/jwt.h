@@ -36,7 +36,7 @@ struct jwt_policy {
     const char *user_prefix; /* Put in front of that name. */
     const char *nonce; /* If not NULL, the token must be an ID token of OpenID Connect with this nonce. */
     struct jwt_roles_policy {
-        const char *claim; /* A claim's name, or a path of names with dots. NULL or empty gives no roles. */
+        const char *claim;  /* A claim's name, or a path of names with dots. NULL or empty gives no roles. */
         const char *prefix; /* Is removed from each value. A value without it is ignored. */
         struct role_filter filter;
     } roles;

@@ -30,7 +30,7 @@ struct oauth_check {
 
     /* Results. */
     char user[USER_NAME_MAX + 1]; /* oauth-user-prefix followed by the value of oauth-user-claim. */
-    char roles[ROLE_LIST_SIZE]; /* From oauth-roles-claim. */
+    char roles[ROLE_LIST_SIZE];   /* From oauth-roles-claim. */
     uint64_t lifetime_ms;         /* Time until the token expires; greater than 0. */
     const char *reason; /* Why the token was rejected. A static string for the log, not for clients. */
 

@@ -35,14 +35,20 @@ void role_each_builtin_rule(void (*each)(void *data, const struct acl *rule), vo
         for (unsigned role = 0; role < BUILTIN_ROLES; role++)
             for (enum acl_operation op = ACL_ALL; op < ACL_OPERATION_END; op++)
                 if ((builtin_rights[i].operations[role] & 1u << op) != 0)
-                    each(data, &(struct acl){resource, ACL_LITERAL, name, principals[role], ACL_WILDCARD, op, ACL_ALLOW});
+                    each(data, &(struct acl){resource, ACL_LITERAL, name, principals[role], ACL_WILDCARD, op,
+                                             ACL_ALLOW});
     }
+}
+
+const char *role_builtin_name(unsigned index)
+{
+    return index < BUILTIN_ROLES ? acl_role_of(principals[index]) : NULL;
 }
 
 bool role_is_builtin(const char *name)
 {
     for (unsigned role = 0; role < BUILTIN_ROLES; role++)
-        if (strcmp(name, acl_role_of(principals[role])) == 0)
+        if (strcmp(name, role_builtin_name(role)) == 0)
             return true;
     return false;
 }

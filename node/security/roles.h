@@ -12,6 +12,7 @@ enum { ROLE_LIST_NAMES_MAX = 32 }; /* Each role adds to the cost of every decisi
 /* Returns true if `name` satisfies ROLE_NAME_RULE. */
 bool role_name_is_valid(const char *name);
 bool role_is_builtin(const char *name);
+const char *role_builtin_name(unsigned index); /* NULL after the last one. */
 /* Calls `each` for the rules of all built-in roles. A rule is valid only during its call. */
 void role_each_builtin_rule(void (*each)(void *data, const struct acl *rule), void *data);
 

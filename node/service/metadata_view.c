@@ -408,7 +408,12 @@ const char *view_queue_topic_name(const struct session *session, const struct qu
 const char *view_queue_setting(const struct session *session, const struct queue_meta *q, const char *name,
                                char out[SECRET_TEXT_SIZE])
 {
-    return cluster_queue_setting(session->service->cluster, q, name, out);
+    char scoped[ACL_SCOPED_NAME_SIZE];
+    const char *value = cluster_queue_setting(session->service->cluster, q, name, out);
+    if (value == NULL || queue_setting_is_secret(name) || !queue_setting_needs_encryption(name, value))
+        return value;
+    acl_scoped_name(q->vhost, q->name, scoped);
+    return authorize_permits(session, ACL_READ, ACL_QUEUE, scoped) ? value : NULL;
 }
 
 const char *view_write_rejection(const struct service *s)

@@ -200,7 +200,7 @@ bool view_topic_is_implied(const struct session *session, const struct topic_met
 /* Returns the name of the topic of a stream or an attached queue that the session may describe. */
 const char *view_queue_topic_name(const struct session *session, const struct queue_meta *q);
 /* Returns the clear value of a queue's setting, which may be in `out`, or NULL if it is not set or this node
- * cannot decrypt it. */
+ * cannot decrypt it. A URL that may hold a token is also NULL, unless the session may read the queue. */
 const char *view_queue_setting(const struct session *session, const struct queue_meta *q, const char *name,
                                char out[SECRET_TEXT_SIZE]);
 /* Returns NULL on a primary, and otherwise the static message for ERR_NOT_PRIMARY. */

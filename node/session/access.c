@@ -1,7 +1,7 @@
 /* Notifies the observers of users, ACLs and quotas, and adds a session's identity to audit events. */
+#include "node/session/access.h"
 #include "node/cluster/cluster.h"
 #include "node/security/roles.h"
-#include "node/session/access.h"
 #include "node/session/authorize.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

@@ -1,11 +1,11 @@
 /* Decides, records and explains access; see authorize.h. */
+#include "node/session/authorize.h"
 #include "node/base/hash.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/env/sabotage.h"
 #include "node/security/roles.h"
 #include "node/session/access.h"
-#include "node/session/authorize.h"
 #include "node/session/sessions.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -116,7 +116,8 @@ static struct verdict ask_table(const struct acl_table *acls, const struct acces
 {
     const struct acl *rule;
     if (r->resource == ACL_TOPIC && r->operation == ACL_CREATE) {
-        const struct access_request any = {r->user, r->host, ACL_CREATE, ACL_CLUSTER, ACL_CLUSTER_NAME, r->roles};
+        const struct access_request any = {r->user,     r->host,          ACL_CREATE,
+                                           ACL_CLUSTER, ACL_CLUSTER_NAME, r->roles};
         if (acl_table_allows(acls, &any, &rule))
             return (struct verdict){true, CAUSE_RULE, rule};
     }
@@ -161,7 +162,8 @@ static void vhost_of(const char *scoped, char vhost[ACL_NAME_MAX + 1])
 static bool monitors_vhost(const struct sessions *s, const struct access_request *r)
 {
     char vhost[ACL_NAME_MAX + 1];
-    const struct access_request cluster = {r->user, r->host, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME, r->roles};
+    const struct access_request cluster = {r->user,     r->host,          ACL_DESCRIBE,
+                                           ACL_CLUSTER, ACL_CLUSTER_NAME, r->roles};
     if (r->operation != ACL_DESCRIBE || !acl_resource_is_scoped(r->resource) ||
         !metadata_user_has_tag(cluster_metadata(s->cluster), r->user, "monitoring"))
         return false;
@@ -214,7 +216,11 @@ static struct verdict decide_for_session(const struct session *session, enum acl
     char peer_host[SESSION_PEER_SIZE], buffer[SESSION_PEER_SIZE];
     session_peer_host(session, peer_host);
     const struct access_request request = {session->is_authenticated ? session->user : "",
-                                           rule_host(peer_host, buffer), operation, resource, name, session->roles};
+                                           rule_host(peer_host, buffer),
+                                           operation,
+                                           resource,
+                                           name,
+                                           session->roles};
     return decide(session->sessions, &request);
 }
 
@@ -231,7 +237,8 @@ bool authorize_permits_some_subject(const struct session *session, enum acl_oper
     const struct sessions *s = session->sessions;
     char host[SESSION_PEER_SIZE];
     authorize_host(session, host);
-    const struct access_request request = {session->user, host, operation, ACL_SUBJECT, prefix, session->roles};
+    const struct access_request request = {session->user, host,   operation,
+                                           ACL_SUBJECT,   prefix, session->roles};
     return authorize_permits(session, operation, ACL_SUBJECT, prefix) ||
            (session->is_authenticated && access_is_ready(s) &&
             acl_table_allows_some(metadata_acls(cluster_metadata(s->cluster)), &request));
@@ -264,7 +271,8 @@ uint32_t authorize_operations(const struct session *session, enum acl_resource r
     return operations;
 }
 
-void authorize_each_role(const struct session *session, void (*each)(void *data, const char *role), void *data)
+void authorize_each_role(const struct session *session, void (*each)(void *data, const char *role),
+                         void *data)
 {
     char host[SESSION_PEER_SIZE];
     if (!session->is_authenticated || is_off(session->sessions) || session->sessions->cluster == NULL)
@@ -354,7 +362,8 @@ static int decide_and_record(const struct session *session, enum acl_operation o
                                       .resource = acl_resource_name(resource),
                                       .name = name,
                                       .allowed = verdict.allowed,
- .deciding_role = verdict.rule != NULL ? acl_role_of(verdict.rule->principal) : NULL,
+                                      .deciding_role =
+                                          verdict.rule != NULL ? acl_role_of(verdict.rule->principal) : NULL,
                                       .detail = detail};
     /* The next use must be recorded instead. Otherwise one flood would hide all further uses of a session. */
     if (!access_audit(session, event) && first_use != NULL)
@@ -474,7 +483,8 @@ int authorize_explain(const struct session *session, const struct access_request
     struct access_request r = *request;
     bool is_own = is_empty(r.user) || strcmp(r.user, session->user) == 0;
     *explanation = (struct access_explanation){.allowed = false};
-    /* A client that has not logged in has no user of its own to ask about. Other roles would reveal their rules. */
+    /* A client that has not logged in has no user of its own to ask about. Other roles would reveal their
+     * rules. */
     if (!is_own || !session->is_authenticated || r.roles != NULL) {
         int denial = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
         if (denial != 0)

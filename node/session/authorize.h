@@ -56,7 +56,8 @@ bool authorize_permits_user(const struct sessions *s, const char *user, const ch
 uint32_t authorize_operations(const struct session *session, enum acl_resource resource, const char *name);
 
 /* Calls `each`, possibly twice, for the existing roles that the session has by name or by its token. */
-void authorize_each_role(const struct session *session, void (*each)(void *data, const char *role), void *data);
+void authorize_each_role(const struct session *session, void (*each)(void *data, const char *role),
+                         void *data);
 
 /* Writes the session's IP address in the form that the host of a rule is compared with. */
 void authorize_host(const struct session *session, char host[SESSION_PEER_SIZE]);
@@ -75,8 +76,8 @@ struct access_explanation {
     char reason[1280];   /* One sentence that names the deciding rule, or the rule that is missing. */
 };
 /* Explains the decision for `request` without performing it. A session may ask about its own user; any other
- * user requires the right to describe the cluster. A user or host that is NULL or empty is the session's own, and so are NULL roles of its own user.
- * Returns 0, ERR_CLUSTER_DENIED or ERR_INVALID_ARGUMENT. */
+ * user requires the right to describe the cluster. A user or host that is NULL or empty is the session's own,
+ * and so are NULL roles of its own user. Returns 0, ERR_CLUSTER_DENIED or ERR_INVALID_ARGUMENT. */
 int authorize_explain(const struct session *session, const struct access_request *request,
                       struct access_explanation *explanation);
 

@@ -35,7 +35,8 @@ void session_init_internal(struct session *session, struct sessions *sessions)
                                 .listener = "internal"};
 }
 
-void session_init_delegated(struct session *session, struct sessions *sessions, const char *user, const char *roles, const char *peer)
+void session_init_delegated(struct session *session, struct sessions *sessions, const char *user,
+                            const char *roles, const char *peer)
 {
     *session = (struct session){.sessions = sessions,
                                 .service = sessions->service,

@@ -27,10 +27,10 @@ struct session {
     struct service *service;      /* Executes the calls. It is opaque in this layer. */
     uint64_t id;                  /* Unique among the sessions of this process. */
     char user[USER_NAME_MAX + 1]; /* The authenticated user, or SESSION_ANONYMOUS. */
-    /* The roles that the user's token names (security/roles.h). Work that is stored or sent elsewhere must carry
-     * them with `user` and `peer`. The roles that are assigned to the user are not listed. */
+    /* The roles that the user's token names (security/roles.h). Work that is stored or sent elsewhere must
+     * carry them with `user` and `peer`. The roles that are assigned to the user are not listed. */
     char roles[ROLE_LIST_SIZE];
-    uint32_t role_changes; /* Counts the changes of `roles`. */
+    uint32_t role_changes;        /* Counts the changes of `roles`. */
     bool is_authenticated;        /* Set together with `user`, only by a successful login. */
     bool is_internal;             /* See session_init_internal. */
     bool is_lost;    /* Set by the frontend if the connection ends without the client's request. */
@@ -58,7 +58,8 @@ void session_init_internal(struct session *session, struct sessions *sessions);
 void session_init_charged(struct session *session, const struct session *client);
 /* Starts a session for work that continues after a client's request, with that client's rights. `user` is
  * empty if the client had not logged in. */
-void session_init_delegated(struct session *session, struct sessions *sessions, const char *user, const char *roles, const char *peer);
+void session_init_delegated(struct session *session, struct sessions *sessions, const char *user,
+                            const char *roles, const char *peer);
 /* Marks the session as authenticated. Only login/login.h and tests call this. */
 void session_set_user(struct session *session, const char *user);
 /* Replaces the roles of the token, which invalidates the session's cached decisions. */

@@ -239,7 +239,7 @@ int queue_setting_logged_length(const char *name, const char *shown)
 const char *queue_setting_shown(const char *name, const char *value)
 {
     return value != NULL && (queue_setting_is_secret(name) || queue_setting_is_encrypted(name, value))
-               ? "(hidden)"
+               ? QUEUE_SETTING_HIDDEN
                : value;
 }
 

@@ -161,6 +161,7 @@ bool queue_setting_is_encrypted(const char *name, const char *value);
 /* Returns `value`, which may be NULL, or a placeholder for a secret. Every value that is sent to a client,
  * printed or logged must pass through this function. */
 const char *queue_setting_shown(const char *name, const char *value);
+#define QUEUE_SETTING_HIDDEN "(hidden)"
 /* Returns how much of such a result may be logged. A URL that may hold a token ends after its host. */
 int queue_setting_logged_length(const char *name, const char *shown);
 

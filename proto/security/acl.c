@@ -7,7 +7,7 @@
 const char *acl_resource_name(enum acl_resource resource)
 {
     static const char *const names[] = {
-        NULL,       "any",     "topic", "group", "cluster", "transactional-id", [ACL_QUEUE] = "queue",
+        NULL,       "any",     "topic",  "group", "cluster", "transactional-id", [ACL_QUEUE] = "queue",
         "exchange", "subject", "schema", "role"};
     return NAME_OF(names, resource);
 }
@@ -32,7 +32,10 @@ const char *acl_operation_name(enum acl_operation operation)
                                         "cluster-action",
                                         "describe-configs",
                                         "alter-configs",
-                                        "idempotent-write", "monitor", "operate", "assume"};
+                                        "idempotent-write",
+                                        "monitor",
+                                        "operate",
+                                        "assume"};
     return NAME_OF(names, operation);
 }
 

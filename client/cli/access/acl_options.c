@@ -40,10 +40,10 @@ static bool parse_operations(struct expansion *e, const char *text)
     do {
         size_t size = strcspn(text, ",");
         enum acl_operation op = ACL_ALL;
-        while (op <= ACL_IDEMPOTENT_WRITE && !is_spelling_of(text, size, acl_operation_name(op))) {
+        while (op < ACL_OPERATION_END && !is_spelling_of(text, size, acl_operation_name(op))) {
             op++;
         }
-        if (op > ACL_IDEMPOTENT_WRITE) {
+        if (op == ACL_OPERATION_END) {
             cli_error(e->command, "unknown operation \"%.*s\"; `flotilla %s --help` lists the operations",
                       (int)size, text, e->command->name);
             return false;
@@ -72,7 +72,8 @@ static unsigned operations_of(enum acl_resource resource)
     case ACL_GROUP:
         return common | configs | OP(READ) | OP(DELETE);
     case ACL_CLUSTER:
-        return common | configs | OP(CREATE) | OP(ALTER) | OP(CLUSTER_ACTION) | OP(IDEMPOTENT_WRITE);
+        return common | configs | OP(CREATE) | OP(ALTER) | OP(CLUSTER_ACTION) | OP(IDEMPOTENT_WRITE) |
+               OP(MONITOR) | OP(OPERATE);
     default:
         return common | OP(WRITE);
     }
@@ -80,7 +81,7 @@ static unsigned operations_of(enum acl_resource resource)
 
 /* Returns the operations that --producer and --consumer stand for; for Kafka's resources, they are those of
  * kafka-acls. A client may create its topics, queues and exchanges, but works without that right. */
-static unsigned role_operations(const struct expansion *e, enum acl_resource resource)
+static unsigned preset_operations(const struct expansion *e, enum acl_resource resource)
 {
     unsigned producer = 0, consumer = 0;
     unsigned create = e->purpose != ACL_TO_EXPLAIN ? OP(CREATE) : 0;
@@ -109,7 +110,7 @@ static unsigned role_operations(const struct expansion *e, enum acl_resource res
 static unsigned select_operations(const struct expansion *e, enum acl_resource resource)
 {
     if (e->options->producer || e->options->consumer) {
-        unsigned operations = role_operations(e, resource);
+        unsigned operations = preset_operations(e, resource);
         if (operations == 0) {
             cli_error(e->command, "--%s does not go with --%s", acl_resource_name(resource),
                       e->options->producer ? "producer" : "consumer");
@@ -170,7 +171,7 @@ static void add_rules(const struct expansion *e, struct acl rule)
 static void add_operations(const struct expansion *e, unsigned operations, enum acl_resource resource,
                            enum acl_pattern pattern, const char *name)
 {
-    for (enum acl_operation op = ACL_OPERATION_ANY; op <= ACL_IDEMPOTENT_WRITE; op++) {
+    for (enum acl_operation op = ACL_OPERATION_ANY; op < ACL_OPERATION_END; op++) {
         if (operations & (1u << op)) {
             add_rules(e, (struct acl){.resource = resource,
                                       .pattern = pattern,
@@ -274,11 +275,11 @@ bool acl_options_have_resource(const struct acl_options *o)
 /* Returns NULL if the options go together, and otherwise the problem. */
 static const char *check_combination(const struct acl_options *o, enum acl_purpose purpose)
 {
-    bool has_role = o->producer || o->consumer;
-    if (has_role && o->operations.count > 0) {
+    bool has_preset = o->producer || o->consumer;
+    if (has_preset && o->operations.count > 0) {
         return "--operation does not go with --producer or --consumer";
     }
-    if (has_role && o->topics.count + o->subjects.count + o->schemas.count + count_scoped(o) == 0) {
+    if (has_preset && o->topics.count + o->subjects.count + o->schemas.count + count_scoped(o) == 0) {
         return "--producer and --consumer need --topic, --queue, --exchange, --subject or --schema";
     }
     if (o->vhost != NULL && count_scoped(o) == 0) {
@@ -295,7 +296,7 @@ static const char *check_combination(const struct acl_options *o, enum acl_purpo
         return "name a resource with --topic, --group, --transactional-id, --queue, --exchange, --subject, "
                "--schema or --cluster";
     }
-    if (purpose != ACL_TO_SELECT && !has_role && o->operations.count == 0) {
+    if (purpose != ACL_TO_SELECT && !has_preset && o->operations.count == 0) {
         return "name an operation, such as --operation read";
     }
     return NULL;
@@ -307,7 +308,7 @@ bool acl_principal(const struct cli_command *command, const char *user, char pri
         cli_error(command, "a user name has 1 to %d bytes", USER_NAME_MAX);
         return false;
     }
-    snprintf(principal, ACL_PRINCIPAL_SIZE, ACL_USER_PREFIX "%s", user);
+    snprintf(principal, ACL_PRINCIPAL_SIZE, "%s%s", acl_role_of(user) != NULL ? "" : ACL_USER_PREFIX, user);
     return true;
 }
 
@@ -354,6 +355,7 @@ void acl_options_close(struct acl_options *o)
     cli_list_free(&o->schemas);
     cli_list_free(&o->operations);
     cli_list_free(&o->hosts);
+    cli_list_free(&o->roles);
     free(o->rules);
     free(o->scoped_names);
 }

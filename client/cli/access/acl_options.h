@@ -12,7 +12,7 @@ enum { ACL_PRINCIPAL_SIZE = sizeof(ACL_USER_PREFIX) + USER_NAME_MAX };
 struct acl_options {
     /* Set by cli_parse. */
     struct cli_list topics, groups, transactional_ids, queues, exchanges, subjects, schemas, operations,
-        hosts;
+        hosts, roles;
     const char *vhost;
     bool cluster, prefix, producer, consumer;
 
@@ -39,7 +39,7 @@ struct acl_options {
      "a subject of the schema registry, or '*' for all; repeatable", 0, 0},                                  \
     {"cluster", 0, CLI_FLAG, &(o).cluster, NULL, "the cluster itself", 0, 0},                                \
     {"operation", 'o', CLI_LIST, &(o).operations, "NAME,...",                                                \
-     "read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write or all", 0, 0}
+     "read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write, monitor, operate or all", 0, 0}
 #define ACL_PREFIX_OPTION(o)                                                                                 \
     {"prefix", 0, CLI_FLAG, &(o).prefix, NULL, "the names are prefixes", 0, 0}
 /* clang-format on */
@@ -57,7 +57,8 @@ bool acl_options_expand(const struct cli_command *command, struct acl_options *o
 bool acl_options_have_resource(const struct acl_options *o);
 void acl_options_close(struct acl_options *o);
 
-/* Writes the principal of `user`. Returns false after printing an error if the name is empty or too long. */
+/* Writes the principal of `user`, which may be Role:NAME. Returns false after printing an error if the name
+ * is empty or too long. */
 bool acl_principal(const struct cli_command *command, const char *user, char principal[ACL_PRINCIPAL_SIZE]);
 
 #endif

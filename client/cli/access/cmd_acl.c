@@ -233,13 +233,14 @@ const struct cli_command acl_commands[] = {
     {
         .name = "acl grant",
         .arguments = "USER",
-        .summary = "Allow a user, or '*' for all users, to perform operations",
+        .summary = "Allow a user, Role:NAME, or '*' for all users to perform operations",
         .examples =
             "  flotilla acl grant checkout --producer --topic order.created\n"
             "  flotilla acl grant billing --consumer --topic order. --group billing --prefix\n"
             "  flotilla acl grant mailer --consumer --queue email.welcome --exchange email --vhost shop\n"
             "  flotilla acl grant pricing --consumer --subject quotes. --prefix\n"
-            "  flotilla acl grant monitor --cluster --operation describe --host 10.0.0.7",
+            "  flotilla acl grant Role:support --consumer --queue email. --prefix\n"
+            "  flotilla acl grant prometheus --cluster --operation monitor --host 10.0.0.7",
         .run = grant,
     },
     {

@@ -122,14 +122,26 @@ static void print_text(const struct check *checks, size_t count, bool allowed)
 
 /* ---- the command ---- */
 
+/* Returns NULL if the command line has no role. No user has a name with the prefix of roles, so such a name
+ * stands for a user who has only that role. */
+static json_t *roles_of(const struct acl_options *o)
+{
+    const char *role = o->user != NULL ? acl_role_of(o->user) : NULL;
+    json_t *roles = role != NULL || o->roles.count > 0 ? json_pack("[s*]", role) : NULL;
+    for (size_t i = 0; i < o->roles.count; i++) {
+        json_array_append_new(roles, json_string(o->roles.items[i]));
+    }
+    return roles;
+}
+
 /* Fills one check for each of the expanded requests. Returns 0 or a library error. */
 static int run_checks(struct cli_session *s, const struct acl_options *o, struct check *checks)
 {
     for (size_t i = 0; i < o->count; i++) {
         const struct acl *r = checks[i].request = &o->rules[i];
-        json_t *question =
-            json_pack("{ss* ss* ss ss ss}", "user", o->user, "host", r->host, "operation",
-                      operation_of(&checks[i]), "resource", resource_of(&checks[i]), "name", r->name);
+        json_t *question = json_pack("{ss* so* ss* ss ss ss}", "user", o->user, "roles", roles_of(o), "host",
+                                     r->host, "operation", operation_of(&checks[i]), "resource",
+                                     resource_of(&checks[i]), "name", r->name);
         int rc = cli_call(s, "explainAccess", question, &checks[i].result);
         if (rc != 0) {
             return rc;
@@ -139,7 +151,7 @@ static int run_checks(struct cli_session *s, const struct acl_options *o, struct
             checks[i].fix = grant_command(&checks[i]);
         }
     }
-    if (o->user != NULL) {
+    if (o->user != NULL && o->roles.count == 0) {
         report_unknown_user(s, o->user);
     }
     return 0;
@@ -192,6 +204,7 @@ static int explain(const struct cli_command *self, int argc, char **argv)
         {"producer", 0, CLI_FLAG, &o.producer, NULL, "check everything that a producer needs", 0, 0},
         {"consumer", 0, CLI_FLAG, &o.consumer, NULL, "check everything that a consumer needs", 0, 0},
         ACL_OPTIONS(o),
+        {"role", 0, CLI_LIST, &o.roles, "NAME", "a role in the user's token; repeatable", 0, 0},
         {"host", 0, CLI_LIST, &o.hosts, "ADDRESS", "the client's IP address (default: this machine's)", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
@@ -211,6 +224,7 @@ const struct cli_command acl_explain_commands[] = {
         .examples =
             "  flotilla acl explain billing --consumer --topic order.created --group billing\n"
             "  flotilla acl explain checkout --operation write --topic order.created --host 10.0.0.7\n"
+            "  flotilla acl explain sso:ada --role support --operation read --queue email.welcome\n"
             "  flotilla acl explain --operation alter --cluster    # for your own user",
         .run = explain,
     },

@@ -40,12 +40,18 @@ static const struct cli_column user_columns[] = {
     {"SUPER USER", .cell = super_user_cell},
     {"SCRAM-SHA-256", .cell = sha256_cell},
     {"SCRAM-SHA-512", .cell = sha512_cell},
+    {"ROLES", .path = "roles", .format = COLUMN_OPTIONAL},
     {0},
 };
 
 static const struct cli_column session_columns[] = {
-    {"USER", .path = "user"}, {"LOGGED IN", .cell = logged_in_cell}, {"SUPER USER", .cell = super_user_cell},
-    {"HOST", .path = "host"}, {"LISTENER", .path = "listener"},      {0},
+    {"USER", .path = "user"},
+    {"LOGGED IN", .cell = logged_in_cell},
+    {"SUPER USER", .cell = super_user_cell},
+    {"HOST", .path = "host"},
+    {"LISTENER", .path = "listener"},
+    {"ROLES", .path = "roles", .format = COLUMN_OPTIONAL},
+    {0},
 };
 
 static void print_row(const json_t *item, const struct cli_column *columns)
@@ -112,10 +118,10 @@ static int delete_with_rules(struct cli_session *s, const char *principal, bool 
     json_t *rules = NULL;
     int rc = check_not_self(s);
     if (rc == 0) {
-        rc = cli_call(s, "listAcls", acl_to_json(&filter), &rules);
-    }
-    if (rc == 0) {
         rc = access_change(s, "deleteUser", json_pack("{ss}", "user", s->rest[0]), result);
+    }
+    if (rc == 0) { /* The user's memberships and permissions have been deleted with it. */
+        rc = cli_call(s, "listAcls", acl_to_json(&filter), &rules);
     }
     json_int_t count = cli_member_integer(rules, "total");
     json_decref(rules);

@@ -111,8 +111,8 @@ static bool fits_in_file(const char *name)
             return false;
         }
     }
-    return name[0] != 0 && name[0] != '#' && strlen(name) <= USER_NAME_MAX &&
-           acl_user_of(name) == NULL && acl_role_of(name) == NULL;
+    return name[0] != 0 && name[0] != '#' && strlen(name) <= USER_NAME_MAX && acl_user_of(name) == NULL &&
+           acl_role_of(name) == NULL;
 }
 
 static bool print_verifier(const char *name, const struct new_password *p, enum scram_mechanism mechanism)

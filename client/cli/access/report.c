@@ -164,14 +164,21 @@ const struct cli_column quota_columns[] = {
 
 /* ---- warnings ---- */
 
+void report_late_nodes(const json_t *outcome)
+{
+    if (cli_member(outcome, "warning") != NULL) {
+        cli_line(stderr, "warning: %s", cli_member_text(outcome, "warning"));
+    } else if (cli_member(outcome, "metadata_version") == NULL) { /* A repeated deletion. */
+        cli_line(stderr, "warning: the change is stored, but not every node has confirmed it");
+    }
+}
+
 int access_change(struct cli_session *s, const char *operation, json_t *arguments, json_t **result)
 {
     json_t *outcome;
     int rc = cli_call(s, operation, arguments, &outcome);
-    if (cli_member(outcome, "warning") != NULL) {
-        cli_line(stderr, "warning: %s", cli_member_text(outcome, "warning"));
-    } else if (rc == 0 && cli_member(outcome, "metadata_version") == NULL) { /* A repeated deletion. */
-        cli_line(stderr, "warning: the change is stored, but not every node has confirmed it");
+    if (rc == 0) {
+        report_late_nodes(outcome);
     }
     if (result != NULL) {
         *result = json_incref(outcome);
@@ -182,7 +189,7 @@ int access_change(struct cli_session *s, const char *operation, json_t *argument
 
 void report_unknown_user(const struct cli_session *s, const char *user)
 {
-    if (strcmp(user, ACL_WILDCARD) != 0 && strcmp(user, "ANONYMOUS") != 0 &&
+    if (strcmp(user, ACL_WILDCARD) != 0 && strcmp(user, "ANONYMOUS") != 0 && acl_role_of(user) == NULL &&
         cli_client_call(s->client, "getUser", json_pack("{ss}", "user", user), false,
                         (int)s->target.timeout_ms, NULL, NULL, 0) == FLOTILLA_ERR_NOT_FOUND) {
         cli_line(stderr,

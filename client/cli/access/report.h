@@ -12,7 +12,9 @@ void rules_deduplicate(json_t *rules);
  * `total` rules it omits. */
 void report_rules(const json_t *rules, int64_t total);
 
-/* Works like cli_call for a change, and warns about the nodes that have not confirmed it. */
+/* Warns about the nodes that have not confirmed a successful change. */
+void report_late_nodes(const json_t *outcome);
+/* Works like cli_call for a change, followed by report_late_nodes. */
 int access_change(struct cli_session *s, const char *operation, json_t *arguments, json_t **result);
 /* Warns if the cluster has no user of this name with a password, because the name may be mistyped. */
 void report_unknown_user(const struct cli_session *s, const char *user);

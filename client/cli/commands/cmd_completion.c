@@ -25,6 +25,7 @@ static void print_lists(const char *open, const char *between, const char *call,
                                            {"VHOST", "vhost list --timeout 500ms"},
                                            {"SUBJECT", "schema list --timeout 500ms"},
                                            {"USER", "user list --timeout 500ms"},
+                                           {"ROLE", "role list --timeout 500ms"},
                                            {"CONTEXT", "context list"}};
     for (size_t k = 0; k < CLI_COUNT(kinds); k++) {
         const char *before = open;

@@ -43,6 +43,7 @@ static const struct synonym word_synonyms[] = {
     {"exchanges", "exchange"},
     {"policies", "policy"},
     {"topics", "topic"},
+    {"roles", "role"},
     {"users", "user"},
     {"vhosts", "vhost"},
     {"schemas", "schema"},

@@ -8,7 +8,7 @@ import { link, manualLink, page, route } from '../core/route.js';
 import { component, html } from '../core/view.js';
 
 const RESOURCES = ['topic', 'queue', 'exchange', 'subject', 'schema', 'group', 'transactional-id', 'cluster'];
-const OPERATIONS = ['read', 'write', 'describe', 'create', 'delete', 'alter', 'describe-configs', 'alter-configs', 'idempotent-write', 'all'];
+const OPERATIONS = ['read', 'write', 'describe', 'create', 'delete', 'alter', 'describe-configs', 'alter-configs', 'idempotent-write', 'monitor', 'operate', 'all'];
 const PASSWORD = { name: 'password', label: 'Password', type: 'password', required: true };
 
 const isNamed = ({ resource }) => resource !== 'cluster';
@@ -35,10 +35,11 @@ const limitStorage = () => ask({
   submit: ({ user, mib }) => change('PATCH', 'quotas', { user, storage_bytes: mib * 2 ** 20 }).then(() => 'Changed the quota.'),
 });
 
-const addRule = () => ask({
-  title: 'Add a rule', action: 'Add',
+// `principal` makes the rule's principal from the value of `holder`, the optional first field.
+const askForRule = (title, holder, principal) => ask({
+  title, action: 'Add',
   fields: [
-    { name: 'user', label: 'User', required: true, hint: '* means every user.' },
+    ...(holder ? [{ name: 'holder', required: true, ...holder }] : []),
     { name: 'permission', label: 'Permission', options: ['allow', 'deny'] },
     { name: 'operation', label: 'Operation', options: OPERATIONS },
     { name: 'resource', label: 'Resource', options: RESOURCES },
@@ -46,7 +47,27 @@ const addRule = () => ask({
     { name: 'pattern', label: 'Match', options: { literal: 'This name', prefixed: 'Every name with this prefix' }, when: isNamed },
     { name: 'host', label: 'Only from this IP address' },
   ],
-  submit: ({ user, ...rule }) => change('POST', 'acls', { rules: [{ principal: `User:${user}`, ...rule }] }).then(() => 'Added the rule.'),
+  submit: ({ holder: name, ...rule }) => change('POST', 'acls', { rules: [{ principal: principal(name), ...rule }] }).then(() => 'Added the rule.'),
+});
+
+const addRule = () => askForRule('Add a rule', { label: 'User', hint: '* means every user.' }, user => `User:${user}`);
+const createRole = () => askForRule('Create a role with its first rule', { label: 'Role' }, role => `Role:${role}`);
+const extendRole = role => askForRule(`Add a rule to ${role}`, null, () => `Role:${role}`);
+
+const assignRole = role => ask({
+  title: `Assign the role ${role}`, action: 'Assign',
+  fields: [{ name: 'user', label: 'User', required: true, hint: 'It may have a password, a certificate or a token. * means every user.' }],
+  submit: ({ user }) => change('PUT', path`roles/${role}/users/${user}`).then(() => `Assigned ${role} to ${user}.`),
+});
+
+const unassignRole = (role, user) => ask({
+  title: `Take the role ${role} from ${user}?`, action: 'Unassign', danger: true,
+  submit: () => change('DELETE', path`roles/${role}/users/${user}`).then(() => `Took ${role} from ${user}.`),
+});
+
+const deleteRole = role => ask({
+  title: `Delete the role ${role}?`, action: 'Delete', danger: true, text: 'Its rules no longer apply to any user or token.',
+  submit: () => change('DELETE', path`roles/${role}`).then(() => `Deleted ${role}.`),
 });
 
 const deleteRule = rule => ask({
@@ -56,15 +77,28 @@ const deleteRule = rule => ask({
 });
 
 const USERS = {
-  url: 'users', action: 'Create user', act: createUser, columns: 'Name, Rights, Actions',
+  url: 'users', action: 'Create user', act: createUser, columns: 'Name, Roles, Rights, Actions',
   empty: ['No users', 'Clients with certificates or tokens need no entry here.'],
   cells: row => html`
     <td class="name">${row.name}</td>
+    <td>${row.roles.join(', ')}</td>
     <td>${row.super_user ? html`<span class="badge info">super user</span>`
       : html`<a href=${link('access', '', { tab: 'acls', principal: `User:${row.name}` })}>Show rules</a>`}</td>
     <td class="number">
       <button onclick=${() => setPassword(row)}>Change password</button>
       <button class="danger" onclick=${() => deleteUser(row)}>Delete</button>
+    </td>`,
+};
+
+const ROLES = {
+  url: 'roles', action: 'Create role', act: createRole, columns: 'Name, Users, #Rules, Actions', empty: ['No roles', ''],
+  cells: row => html`
+    <td class="name"><a href=${link('access', row.name)}>${row.name}</a> ${row.builtin && html`<span class="badge">built in</span>`}</td>
+    <td class="long">${row.users.join(', ')} ${row.user_count > row.users.length && `and ${row.user_count - row.users.length} more`}</td>
+    <td class="number">${row.rule_count}</td>
+    <td class="number">
+      ${!row.builtin && html`<button class="danger" onclick=${() => deleteRole(row.name)}>Delete</button>`}
+      <button onclick=${() => assignRole(row.name)}>Assign</button>
     </td>`,
 };
 
@@ -78,7 +112,7 @@ const RULES = {
     <td>${row.resource}</td>
     <td class="long">${row.name} ${row.pattern === 'prefixed' && html`<span class="badge">prefix</span>`}</td>
     <td>${row.host}</td>
-    <td class="number"><button class="danger" onclick=${() => deleteRule(row)}>Delete</button></td>`,
+    <td class="number">${!row.builtin && html`<button class="danger" onclick=${() => deleteRule(row)}>Delete</button>`}</td>`,
 };
 
 const QUOTAS = {
@@ -92,7 +126,7 @@ const QUOTAS = {
 };
 
 export const Access = component(() => {
-  const tab = () => [RULES, QUOTAS].find(({ url }) => url === route.query.tab) ?? USERS;
+  const tab = () => [ROLES, RULES, QUOTAS].find(({ url }) => url === route.query.tab) ?? USERS;
   const list = resource(() => withQuery(tab().url, { ...page(), principal: route.query.principal }), { everyMs: 5000 });
   return () => {
     const { action, act, columns, cells, empty } = tab();
@@ -101,8 +135,22 @@ export const Access = component(() => {
       ${list.error?.code === 'security_disabled' ? emptyState('Access control is off', html`
         Every client that reaches this cluster may do anything.
         <a href=${manualLink('how-to/secure-a-cluster.md')}>Secure it</a>, or try a secure local cluster.`, 'flotilla local start --secure') : html`
-        ${pageTabs({ '': 'Users', acls: 'ACLs', quotas: 'Quotas' })}
+        ${pageTabs({ '': 'Users', roles: 'Roles', acls: 'ACLs', quotas: 'Quotas' })}
         ${route.query.principal && html`<p class="muted">Only the rules that name ${route.query.principal} are shown.</p>`}
         ${whenLoaded(list, ({ items, total }) => dataTable({ columns, rows: items, total, cells, empty: emptyState(...empty) }))}`}`;
   };
+});
+
+export const Role = component(({ name }) => {
+  const role = resource(() => path`roles/${name}`, { everyMs: 5000 });
+  const userCells = ({ user }) => html`
+    <td class="name">${user}</td>
+    <td class="number"><button class="danger" onclick=${() => unassignRole(name, user)}>Unassign</button></td>`;
+  return () => html`
+    ${pageHeader({ title: `Role ${name}` }, role.data && html`
+      ${!role.data.builtin && html`<button onclick=${() => extendRole(name)}>Add rule</button>`}
+      <button class="primary" onclick=${() => assignRole(name)}>Assign</button>`)}
+    ${whenLoaded(role, ({ builtin, rules, users }) => html`
+      ${dataTable({ columns: 'User, Actions', rows: users.map(user => ({ user })), cells: userCells, empty: emptyState('No users', 'Tokens may still name this role.') })}
+      ${dataTable({ columns: RULES.columns, rows: rules.map(rule => ({ ...rule, builtin })), cells: RULES.cells, empty: emptyState('No rules', 'This role has no effect.') })}`)}`;
 });

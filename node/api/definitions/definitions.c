@@ -326,9 +326,9 @@ static void append_binding(char out[DEFINITION_TEXT_SIZE], const struct definiti
 
 static void append_rule(char out[DEFINITION_TEXT_SIZE], const struct acl *rule)
 {
-    append(out, "%s %s to %s %s", acl_permission_name(rule->permission),
-           rule->principal + strlen(ACL_USER_PREFIX), acl_operation_name(rule->operation),
-           acl_resource_name(rule->resource));
+    append(out, "%s %s%s to %s %s", acl_permission_name(rule->permission),
+           acl_role_of(rule->principal) != NULL ? "role " : "", rule->principal + strlen(ACL_USER_PREFIX),
+           acl_operation_name(rule->operation), acl_resource_name(rule->resource));
     if (rule->resource != ACL_CLUSTER)
         append(out, " %s%s", rule->pattern == ACL_PREFIXED ? "prefix " : "", rule->name);
     if (strcmp(rule->host, ACL_WILDCARD) != 0)

@@ -96,6 +96,7 @@ struct definitions {
     size_t capacity;
     struct arena arena;
     unsigned sections;         /* Of a file: a bit for the kind of each top-level section that it has. */
+    bool has_acls, has_roles;  /* The two sections for KIND_ACL. */
     size_t blank_section_line; /* Of a file: the line of a section that has no value, not even {}, or 0. */
     /* Of a file in RabbitMQ's format. The caller may set the first; see rabbitmq_translate. The second is an
      * array of texts about what differs or is not supported, and NULL for any other file. */

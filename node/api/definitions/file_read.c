@@ -135,6 +135,9 @@ static void read_user_key(struct file_reader *r, struct definition *d, const str
                 json_object_set_new(object, m.key, json_string(document_value(&r->file, &m)));
             add_permission(r, d, object, document_line(item));
         }
+    } else if (strcmp(e->key, "roles") == 0) {
+        mistake(r->file.mistakes, e->line,
+                "a role lists its users; write \"roles: {ROLE: {users: [NAME]}}\" at the top level");
     } else if (takes_variables(d, e->key)) {
         read_property(r, d, e);
     } else {
@@ -341,7 +344,7 @@ static void read_schema(struct file_reader *r, const struct document_entry *name
 static size_t read_operations(struct file_reader *r, const struct document_entry *list, struct acl rule,
                               enum acl_permission permission)
 {
-    const char *names[ACL_IDEMPOTENT_WRITE - ACL_ALL + 1];
+    const char *names[ACL_OPERATION_END - ACL_ALL];
     for (size_t i = 0; i < COUNT_OF(names); i++)
         names[i] = acl_operation_name((enum acl_operation)(ACL_ALL + i));
     const yaml_node_t *item;
@@ -359,13 +362,21 @@ static size_t read_operations(struct file_reader *r, const struct document_entry
     return count;
 }
 
-static void read_acl(struct file_reader *r, const yaml_node_t *node)
+static const char *principal_of(struct file_reader *r, const char *user)
 {
-    enum { CLUSTER = 7, USER, PREFIX, HOST, ALLOW, DENY, COUNT };
-    static const enum acl_resource resources[CLUSTER] = {
-        ACL_TOPIC, ACL_GROUP, ACL_TRANSACTIONAL_ID, ACL_QUEUE, ACL_EXCHANGE, ACL_SUBJECT, ACL_SCHEMA};
+    bool has_prefix = acl_user_of(user) != NULL || acl_role_of(user) != NULL;
+    return has_prefix ? user : definitions_format(r->set, ACL_USER_PREFIX "%s", user);
+}
+
+/* `role` is the principal of the enclosing role, or NULL. */
+static void read_acl(struct file_reader *r, const yaml_node_t *node, const char *role)
+{
+    enum { CLUSTER = 8, USER, PREFIX, HOST, ALLOW, DENY, COUNT };
+    static const enum acl_resource resources[CLUSTER] = {ACL_TOPIC, ACL_GROUP,    ACL_TRANSACTIONAL_ID,
+                                                         ACL_QUEUE, ACL_EXCHANGE, ACL_SUBJECT,
+                                                         ACL_ROLE,  ACL_SCHEMA};
     static const char *const keys[COUNT] = {
-        "topic",   "group", "transactional-id", "queue", "exchange", "subject", "schema",
+        "topic",   "group", "transactional-id", "queue", "exchange", "subject", "role", "schema",
         "cluster", "user",  "prefix",           "host",  "allow",    "deny"};
     struct document_entry fields[COUNT] = {{0}};
     size_t before = r->file.mistakes->count;
@@ -381,22 +392,42 @@ static void read_acl(struct file_reader *r, const yaml_node_t *node)
     }
     rule.pattern = field_is_true(r, &fields[PREFIX]) ? ACL_PREFIXED : ACL_LITERAL;
     rule.host = document_field_text(&r->file, &fields[HOST], ACL_WILDCARD);
-    const char *user = document_field_text(&r->file, &fields[USER], NULL);
-    if (resource_count != 1 || fields[USER].key == NULL)
+    const char *user = document_field_text(&r->file, &fields[USER], role);
+    if (role != NULL && fields[USER].key != NULL)
+        mistake(r->file.mistakes, fields[USER].line, "a role's ACL has no user; list it in the role's users");
+    if (resource_count != 1 || (fields[USER].key == NULL && role == NULL))
         mistake(r->file.mistakes, document_line(node),
                 "an ACL needs user, and exactly one of topic, group, transactional-id, queue, exchange, "
                 "subject, schema and \"cluster: true\"");
     if (r->file.mistakes->count > before)
         return;
-    char principal[sizeof(ACL_USER_PREFIX) + TEXT_BYTES_MAX];
-    bool has_prefix = strncmp(user, ACL_USER_PREFIX, strlen(ACL_USER_PREFIX)) == 0;
-    snprintf(principal, sizeof(principal), "%s%s", has_prefix ? "" : ACL_USER_PREFIX, user);
-    rule.principal = principal;
+    rule.principal = principal_of(r, user);
     size_t count = read_operations(r, &fields[ALLOW], rule, ACL_ALLOW);
     count += read_operations(r, &fields[DENY], rule, ACL_DENY);
     if (count == 0 && r->file.mistakes->count == before)
         mistake(r->file.mistakes, document_line(node),
                 "an ACL needs operations; add a line such as \"allow: [read]\"");
+}
+
+static void read_role(struct file_reader *r, const struct document_entry *named)
+{
+    enum { ACLS, USERS, COUNT };
+    static const char *const keys[COUNT] = {"acls", "users"};
+    struct document_entry fields[COUNT] = {{0}};
+    if (!document_read_fields(&r->file, named->value, named->key, keys, COUNT, fields))
+        return;
+    const char *principal = definitions_format(r->set, ACL_ROLE_PREFIX "%s", named->key), *user;
+    const yaml_node_t *item;
+    for (size_t i = 0; fields[ACLS].key != NULL && (item = document_item(&r->file, &fields[ACLS], i)) != NULL;
+         i++)
+        read_acl(r, item, principal);
+    for (size_t i = 0;
+         fields[USERS].key != NULL && (item = document_item(&r->file, &fields[USERS], i)) != NULL; i++) {
+        if ((user = document_text(&r->file, item, "a user")) == NULL)
+            continue;
+        const struct acl rule = acl_membership(principal_of(r, user), named->key);
+        definitions_add_rule(r->set, &rule, document_line(item));
+    }
 }
 
 /* ---- the document ---- */
@@ -413,6 +444,7 @@ static void read_root(struct file_reader *r, const yaml_node_t *root)
         SCHEMAS,
         POLICIES,
         OPERATOR_POLICIES,
+        ROLES,
         QUEUE_TYPE,
         COUNT
     };
@@ -425,10 +457,11 @@ static void read_root(struct file_reader *r, const yaml_node_t *root)
                                             "schemas",
                                             "policies",
                                             "operator-policies",
+                                            "roles",
                                             "default-queue-type"};
-    static const enum definition_kind kinds[] = {KIND_TOPIC,  KIND_EXCHANGE, KIND_QUEUE,
-                                                 KIND_VHOST,  KIND_ACL,      KIND_USER,
-                                                 KIND_SCHEMA, KIND_POLICY,   KIND_OPERATOR_POLICY};
+    static const enum definition_kind kinds[] = {
+        KIND_TOPIC, KIND_EXCHANGE, KIND_QUEUE,  KIND_VHOST,           KIND_ACL,
+        KIND_USER,  KIND_SCHEMA,   KIND_POLICY, KIND_OPERATOR_POLICY, KIND_ACL};
     struct document_entry fields[COUNT] = {{0}};
     document_read_fields(&r->file, root, "the file", keys, COUNT, fields);
     for (size_t i = 0; i < COUNT_OF(kinds); i++) {
@@ -455,7 +488,12 @@ static void read_root(struct file_reader *r, const yaml_node_t *root)
     const yaml_node_t *item;
     for (size_t i = 0; fields[ACLS].key != NULL && (item = document_item(&r->file, &fields[ACLS], i)) != NULL;
          i++)
-        read_acl(r, item);
+        read_acl(r, item, NULL);
+    for (struct document_entry e = {0};
+         fields[ROLES].key != NULL && document_next_entry(&r->file, fields[ROLES].value, "roles", &e);)
+        read_role(r, &e);
+    r->set->has_acls = fields[ACLS].key != NULL;
+    r->set->has_roles = fields[ROLES].key != NULL;
     if (document_is_too_large(&r->file))
         mistake(r->file.mistakes, 1, "the definitions need more than %d MiB; split the file",
                 DOCUMENT_RESULT_BYTES_MAX >> 20);

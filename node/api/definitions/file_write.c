@@ -74,9 +74,9 @@ static void put_schema(json_t *object, const struct definition *d)
 /* Returns the entry for a rule, without its operation. */
 static json_t *rule_entry(const struct acl *rule)
 {
-    json_t *entry = json_pack("{s:s, s:o}", "user", rule->principal + strlen(ACL_USER_PREFIX),
-                              acl_resource_name(rule->resource),
-                              rule->resource == ACL_CLUSTER ? json_true() : json_string(rule->name));
+    json_t *entry =
+        json_pack("{s:s*, s:o}", "user", acl_user_of(rule->principal), acl_resource_name(rule->resource),
+                  rule->resource == ACL_CLUSTER ? json_true() : json_string(rule->name));
     if (rule->pattern == ACL_PREFIXED)
         json_object_set_new(entry, "prefix", json_true());
     if (strcmp(rule->host, ACL_WILDCARD) != 0)
@@ -96,7 +96,14 @@ static bool shares_entry(const struct definition *d, const struct definition *pr
 
 static void put_rule(json_t *root, const struct definition *d, const struct definition *previous)
 {
-    json_t *entries = member(root, "acls", json_array);
+    const bool is_membership = d->rule.resource == ACL_ROLE && strcmp(d->rule.host, ACL_WILDCARD) == 0;
+    const char *role = is_membership ? d->rule.name : acl_role_of(d->rule.principal);
+    json_t *parent = role != NULL ? member(member(root, "roles", json_object), role, json_object) : root;
+    json_t *entries = member(parent, is_membership ? "users" : "acls", json_array);
+    if (is_membership) {
+        json_array_append_new(entries, json_string(acl_user_of(d->rule.principal)));
+        return;
+    }
     if (!shares_entry(d, previous))
         json_array_append_new(entries, rule_entry(&d->rule));
     json_t *entry = json_array_get(entries, json_array_size(entries) - 1);

@@ -24,6 +24,11 @@ struct pruner {
 /* Returns true if the file lacks the definition, although it has the section for it. */
 static bool is_candidate(const struct pruner *p, const struct definition *d)
 {
+    if (d->kind == KIND_ACL) {
+        bool is_of_role = d->rule.resource == ACL_ROLE || acl_role_of(d->rule.principal) != NULL;
+        if (!(is_of_role ? p->wanted->has_roles : p->wanted->has_acls))
+            return false;
+    }
     if (d->kind == KIND_VHOST && strcmp(d->name, DEFAULT_VHOST) == 0)
         return false;
     enum definition_kind section = strcmp(d->vhost, DEFAULT_VHOST) != 0 ? KIND_VHOST
@@ -174,7 +179,7 @@ static unsigned rank_of(const struct definition *d)
 {
     if (d->kind == KIND_USER)
         return 0;
-    if (d->kind == KIND_ACL)
+    if (d->kind == KIND_ACL && d->rule.resource != ACL_ROLE) /* A role may both allow and deny. */
         return d->rule.permission == ACL_ALLOW ? 1 : 3;
     return d->kind == KIND_SCHEMA ? RANKS - 1 - d->schema.depth : 2;
 }

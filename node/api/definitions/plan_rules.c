@@ -83,9 +83,39 @@ static bool correct_step(struct apply_job *job, struct step *step, const struct 
     return !lasts;
 }
 
+static void add_role_rules(const struct definitions *set, struct acl_table *rules)
+{
+    for (size_t i = 0; i < set->count; i++) {
+        const struct definition *d = set->items[i];
+        if (d->kind == KIND_ACL && !d->is_pruned && acl_role_of(d->rule.principal) != NULL)
+            (void)acl_table_add(rules, &d->rule);
+    }
+}
+
+/* The name may be mistyped. It is no mistake, because an export contains a role that has lost its last rule.
+ */
+static void warn_about_empty_role(struct apply_job *job)
+{
+    struct acl_table *rules = acl_table_create();
+    acl_table_add_builtin_roles(rules);
+    add_role_rules(&job->current, rules);
+    add_role_rules(&job->wanted, rules);
+    for (size_t i = 0; i < job->wanted.count; i++) {
+        const struct definition *d = job->wanted.items[i];
+        if (d->kind == KIND_ACL && d->rule.resource == ACL_ROLE && !acl_table_has_role(rules, d->rule.name)) {
+            apply_job_warn(job, definitions_format(&job->current,
+                                                   "the role %s has users but no rules; check its name",
+                                                   d->rule.name));
+            break;
+        }
+    }
+    acl_table_destroy(rules);
+}
+
 void apply_job_plan_shared_rules(struct apply_job *job)
 {
     struct apply_plan *plan = &job->plan;
+    warn_about_empty_role(job);
     if (!definitions_cover(&job->current, KIND_ACL, false))
         return;
     struct acl_table *lasting = lasting_rules(job);

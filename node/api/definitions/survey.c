@@ -143,11 +143,27 @@ static bool is_own_access(const struct apply_job *job, const char *user)
            (strcmp(user, job->session->user) == 0 || strcmp(user, ACL_WILDCARD) == 0);
 }
 
+static void clear_if_equal(void *data, const char *role)
+{
+    const char **wanted = data;
+    if (*wanted != NULL && strcmp(*wanted, role) == 0)
+        *wanted = NULL;
+}
+
+static bool is_own_rule(const struct apply_job *job, const struct acl *rule)
+{
+    const char *role = acl_role_of(rule->principal);
+    if (role == NULL)
+        return is_own_access(job, acl_user_of(rule->principal));
+    authorize_each_role(job->session, clear_if_equal, &role);
+    return role == NULL && is_own_access(job, job->session->user);
+}
+
 static void read_rule(void *data, const struct acl *rule)
 {
     struct apply_job *job = data;
     struct definition *d = definitions_add_rule(&job->current, rule, 0);
-    if (rule->permission == ACL_ALLOW && is_own_access(job, rule->principal + strlen(ACL_USER_PREFIX)))
+    if (rule->permission == ACL_ALLOW && is_own_rule(job, rule))
         d->kept_because = "it is your own access";
 }
 
@@ -298,9 +314,7 @@ static void read_setting(struct survey *v, struct definitions *set, struct defin
                          const struct queue_meta *q, const struct queue_setting *s)
 {
     char decrypted[SECRET_TEXT_SIZE];
-    const char *value = queue_setting_is_encrypted(s->name, s->value)
-                            ? view_queue_setting(v->job->session, q, s->name, decrypted)
-                            : s->value;
+    const char *value = view_queue_setting(v->job->session, q, s->name, decrypted);
     if (queue_setting_is_secret(s->name)) {
         const struct definition *wanted = definitions_find(&v->job->wanted, d);
         const char *given = wanted != NULL ? definition_get(wanted, s->name) : NULL;
@@ -310,7 +324,7 @@ static void read_setting(struct survey *v, struct definitions *set, struct defin
     } else if (strcmp(s->name, "replicas") == 0) {
         d->has_default_replicas = is_default(s->name, s->value);
     } else if (strcmp(s->name, "paused") != 0 && !is_default(s->name, s->value)) {
-        add_text(set, d, s->name, value != NULL ? value : queue_setting_shown(s->name, s->value));
+        add_text(set, d, s->name, value != NULL ? value : QUEUE_SETTING_HIDDEN);
     }
 }
 

@@ -212,10 +212,9 @@ static json_t *summarize(const struct session *session, const struct queue_meta 
     json_t *settings = json_object();
     for (const struct queue_setting *s = q->set; s < q->set + q->set_count; s++) {
         char decrypted[SECRET_TEXT_SIZE];
-        bool is_url = queue_setting_is_encrypted(s->name, s->value) && !queue_setting_is_secret(s->name);
-        const char *url = is_url ? view_queue_setting(session, q, s->name, decrypted) : NULL;
-        json_object_set_new(settings, s->name,
-                            value_of_text(url != NULL ? url : queue_setting_shown(s->name, s->value)));
+        const char *value =
+            queue_setting_is_secret(s->name) ? NULL : view_queue_setting(session, q, s->name, decrypted);
+        json_object_set_new(settings, s->name, value_of_text(value != NULL ? value : QUEUE_SETTING_HIDDEN));
     }
     json_t *result = json_pack("{so sb so}", "name", value_of_text(q->name), "transient",
                                q->storage == QUEUE_TRANSIENT, "settings", settings);

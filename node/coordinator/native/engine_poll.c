@@ -206,7 +206,8 @@ static bool may_update(const Flotilla__MemberValue *value, const struct engine_p
 {
     return poll->rack != NULL || poll->regex != NULL || poll->assignor != NULL || poll->has_topics ||
            poll->revocation_timeout_ms != 0 || poll->epoch == POLL_STEP_AWAY ||
-           strcmp(poll->user, value->user) != 0 || strcmp(poll->roles, value->roles) != 0 || strcmp(poll->host, value->host) != 0;
+           strcmp(poll->user, value->user) != 0 || strcmp(poll->roles, value->roles) != 0 ||
+           strcmp(poll->host, value->host) != 0;
 }
 
 static Flotilla__MemberValue value_of_join(const struct engine_settings *settings,

@@ -84,7 +84,8 @@ static bool same_rights(const struct engine_topics *topics, const Flotilla__Memb
                         const Flotilla__MemberValue *b)
 {
     return topics->may_describe_topic == NULL ||
-           (strcmp(a->user, b->user) == 0 && strcmp(a->roles, b->roles) == 0 && strcmp(a->host, b->host) == 0);
+           (strcmp(a->user, b->user) == 0 && strcmp(a->roles, b->roles) == 0 &&
+            strcmp(a->host, b->host) == 0);
 }
 
 static bool same_subscriptions(const Flotilla__MemberValue *a, const Flotilla__MemberValue *b)

@@ -216,9 +216,9 @@ static void put_cluster_name(struct api_call *call)
 static void whoami(struct api_call *call)
 {
     const char *tag =
-        authorize_permits(call->session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME)      ? "administrator"
+        authorize_permits(call->session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME)     ? "administrator"
         : authorize_permits(call->session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME) ? "monitoring"
-                                                                                        : "management";
+                                                                                       : "management";
     management_respond_item(call,
                             json_pack("{so s[s]}", "name", value_of_text(call->session->user), "tags", tag));
 }

@@ -1,4 +1,5 @@
-/* A token consists of the claims as six big-endian numbers, the user's name, a zero byte and the roles if there are any, and the signature of all that. */
+/* A token consists of the claims as six big-endian numbers, the user's name, a zero byte and the roles if
+ * there are any, and the signature of all that. */
 #include "node/security/browser/session_token.h"
 #include "node/base/assert.h"
 #include "proto/bytes.h"

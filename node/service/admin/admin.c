@@ -590,7 +590,8 @@ void admin_command_backup(const struct session *session, struct admin_req *req, 
                                         [BACKUP_TAKE_OVER] = "take-over-backup",
                                         [BACKUP_RELEASE] = "release-backup"};
     struct service *s = session->service;
-    if (!begin(session, req, command == BACKUP_RESTART ? ACL_OPERATE : ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+    if (!begin(session, req, command == BACKUP_RESTART ? ACL_OPERATE : ACL_ALTER, ACL_CLUSTER,
+               ACL_CLUSTER_NAME, cb))
         return;
     audit_change(session, req, names[command], "cluster", "",
                  command == BACKUP_RESTART_WITH_LOSS ? "accept_data_loss=true" : "");

@@ -194,15 +194,15 @@ static bool is_converted(const Flotilla__MemberValue *member)
 static bool may_read_group(void *data, const Flotilla__MemberValue *member, const char *group)
 {
     const struct coordinators *c = data;
-    return is_converted(member) || authorize_permits_user(&c->service->sessions, member->user, member->roles, member->host,
-                                                          ACL_READ, ACL_GROUP, group);
+    return is_converted(member) || authorize_permits_user(&c->service->sessions, member->user, member->roles,
+                                                          member->host, ACL_READ, ACL_GROUP, group);
 }
 
 static bool may_describe_topic(void *data, const Flotilla__MemberValue *member, const char *topic)
 {
     const struct coordinators *c = data;
-    return is_converted(member) || authorize_permits_user(&c->service->sessions, member->user, member->roles, member->host,
-                                                          ACL_DESCRIBE, ACL_TOPIC, topic);
+    return is_converted(member) || authorize_permits_user(&c->service->sessions, member->user, member->roles,
+                                                          member->host, ACL_DESCRIBE, ACL_TOPIC, topic);
 }
 
 /* ---- create, destroy ---- */

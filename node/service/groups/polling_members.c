@@ -106,7 +106,7 @@ static void run_poll(struct group_req *base, struct partition *partition,
         req->poll.host = req->host;
         req->poll.client_id = session->client_id;
         req->poll.roles = session->roles;
-    req->poll.user = session->is_authenticated ? session->user : "";
+        req->poll.user = session->is_authenticated ? session->user : "";
         coordinator_poll(coordinator, base->group, &req->poll);
     }
 }

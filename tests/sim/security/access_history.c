@@ -109,8 +109,8 @@ static unsigned stored_value(const struct metadata *m, const struct target *t, e
         return quota != NULL ? (unsigned)(quota->bytes_per_s[QUOTA_PRODUCE] / QUOTA_STEP_BYTES_PER_S) : 0;
     }
     const struct acl *rule;
-    const struct access_request request = {t->name, "::1", attribute == ATTRIBUTE_READ ? ACL_READ : ACL_WRITE,
-                                           ACL_TOPIC, TARGET_TOPIC, NULL};
+    const struct access_request request = {
+        t->name, "::1", attribute == ATTRIBUTE_READ ? ACL_READ : ACL_WRITE, ACL_TOPIC, TARGET_TOPIC, NULL};
     return acl_table_allows(metadata_acls(m), &request, &rule);
 }
 

@@ -6,6 +6,8 @@
 #include "proto/util/units.h"
 #include <stdio.h>
 
+#define READER_ROLE "reader"
+
 /* A call must outlast the wait for a late node. */
 enum { CALL_MS = 3000, GAP_MAX_MS = 120, CHANGES_PER_TARGET = 16, QUOTA_STEPS = 4 };
 
@@ -45,7 +47,9 @@ static void on_response(void *data, int status, const uint8_t *result, size_t si
         return;
     a->change->version = version;
     a->change->may_recur = maybe_applied;
-    a->change = NULL;
+    if (a->membership_change != NULL)
+        *a->membership_change = *a->change;
+    a->change = a->membership_change = NULL;
     counters_add(a->history->history->counters,
                  version == UINT64_MAX ? "target_changes_failed"
                  : maybe_applied       ? "target_changes_repeated"
@@ -68,13 +72,22 @@ static void create_rules(struct administrator *a, const struct acl *rules, size_
     send_operation(a, "createAcls", json_pack("{so}", "rules", list));
 }
 
+/* Every second target gets its right to read from READER_ROLE. */
+static bool reads_by_role(const struct administrator *a, const struct target *t)
+{
+    return (t - a->history->targets) % 2 == 1;
+}
+
 static void send_right(struct administrator *a, struct target *t, enum acl_operation operation, bool grants)
 {
     char principal[32];
     snprintf(principal, sizeof(principal), ACL_USER_PREFIX "%s", t->name);
     const struct acl rule = {ACL_TOPIC,    ACL_LITERAL, TARGET_TOPIC, principal,
                              ACL_WILDCARD, operation,   ACL_ALLOW};
-    if (grants)
+    if (operation == ACL_READ && reads_by_role(a, t))
+        send_operation(a, grants ? "assignRole" : "unassignRole",
+                       json_pack("{ss ss}", "role", READER_ROLE, "user", t->name));
+    else if (grants)
         create_rules(a, &rule, 1);
     else
         send_operation(a, "deleteAcls", acl_to_json(&rule));
@@ -115,9 +128,14 @@ static void create_topic(struct administrator *a)
 static void change(struct administrator *a, struct target *t, enum attribute attribute, unsigned value)
 {
     unsigned previous = target_latest(t, attribute);
+    bool ends_membership = attribute == ATTRIBUTE_PASSWORD && value == 0 && reads_by_role(a, t);
+    if (ends_membership && t->attributes[ATTRIBUTE_READ].count == ATTRIBUTE_CHANGES_MAX)
+        return;
     a->change = target_change(t, attribute, value);
     if (a->change == NULL)
         return;
+    if (ends_membership)
+        a->membership_change = target_change(t, ATTRIBUTE_READ, 0);
     if (attribute == ATTRIBUTE_QUOTA)
         send_quota(a, t, value);
     else if (attribute == ATTRIBUTE_KEY)
@@ -134,13 +152,18 @@ static void change(struct administrator *a, struct target *t, enum attribute att
 
 bool administrator_set_up(struct administrator *a)
 {
-    enum { RULES, GRANT_WRITE, GRANT_READ, STRANGER, TOPIC, DONE };
+    enum { RULES, READER, GRANT_WRITE, GRANT_READ, STRANGER, TOPIC, DONE };
     size_t count;
     const struct acl *rules = accounts_rules(&count);
     if (a->is_busy)
         return false;
     if (a->setup_steps == RULES)
         create_rules(a, rules, count);
+    else if (a->setup_steps == READER)
+        create_rules(a,
+                     &(struct acl){ACL_TOPIC, ACL_LITERAL, TARGET_TOPIC, ACL_ROLE_PREFIX READER_ROLE,
+                                   ACL_WILDCARD, ACL_READ, ACL_ALLOW},
+                     1);
     else if (a->setup_steps == GRANT_WRITE)
         change(a, a->targets[ROLE_GRANTED], ATTRIBUTE_WRITE, 1);
     else if (a->setup_steps == GRANT_READ)

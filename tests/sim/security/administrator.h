@@ -24,6 +24,7 @@ struct administrator {
     unsigned change_counts[ROLES];
     unsigned setup_steps; /* Number of completed steps. */
     bool is_busy;
+    struct access_change *membership_change; /* A side effect of `change`, or NULL. */
     struct access_change *change; /* The change in flight, if it concerns a target. */
     uint64_t next_ns;
 };

@@ -56,8 +56,8 @@ static bool allows(enum acl_operation operation, enum acl_resource resource, con
 {
     char scoped[ACL_SCOPED_NAME_SIZE];
     acl_scoped_name(vhost, name, scoped);
-    return acl_table_allows(rules, &(struct access_request){"u", "10.0.0.1", operation, resource, scoped, NULL},
-                            NULL);
+    return acl_table_allows(
+        rules, &(struct access_request){"u", "10.0.0.1", operation, resource, scoped, NULL}, NULL);
 }
 
 static void append_random(char *text, const char *const *choices, size_t count, unsigned length)

@@ -350,7 +350,8 @@ static void test_full_tables_reject_additions_and_fit_in_snapshot(void **state)
     bytes_close(&snapshot);
     assert_int_equal(metadata_user_count(m), limit_value(NULL, LIMIT_USERS) + 1);
     assert_int_equal(metadata_quota_count(m), limit_value(NULL, LIMIT_QUOTAS));
-    const struct access_request request = {"a", "::1", ACL_READ, ACL_TOPIC, numbered(name, acl_width, 54321), NULL};
+    const struct access_request request = {"a", "::1", ACL_READ, ACL_TOPIC, numbered(name, acl_width, 54321),
+                                           NULL};
     assert_true(acl_table_allows(metadata_acls(m), &request, NULL));
 }
 

@@ -31,8 +31,12 @@ void polling_send(struct polling_client *c, int32_t epoch)
     struct engine_poll *poll = &c->call.poll;
     bool is_full = epoch == POLL_JOIN || c->needs_full;
     assert_false(c->in_flight);
-    c->call = (struct world_poll){
-        .poll = {.member_id = c->id, .epoch = epoch, .instance_id = c->instance_id, .host = "h", .user = "", .roles = ""}};
+    c->call = (struct world_poll){.poll = {.member_id = c->id,
+                                           .epoch = epoch,
+                                           .instance_id = c->instance_id,
+                                           .host = "h",
+                                           .user = "",
+                                           .roles = ""}};
     if (epoch <= POLL_JOIN)
         drop_partitions(c);
     if (is_full) {

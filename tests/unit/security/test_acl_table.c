@@ -37,8 +37,8 @@ static void add(struct acl_table *t, struct acl rule)
 
 static bool allows(const struct acl_table *t, enum acl_operation operation, const char *topic)
 {
-    return acl_table_allows(t, &(struct access_request){"alice", "10.0.0.1", operation, ACL_TOPIC, topic, NULL},
-                            NULL);
+    return acl_table_allows(
+        t, &(struct access_request){"alice", "10.0.0.1", operation, ACL_TOPIC, topic, NULL}, NULL);
 }
 
 static void count_rule(void *data, const struct acl *rule)

@@ -270,12 +270,14 @@ static void test_explanation_names_the_cause(void **state)
     expect_explanation(
         (struct access_request){"alice", "", ACL_DESCRIBE, ACL_TOPIC, "orders", NULL}, true,
         "a rule allows write on topic \"orders\" to User:alice from host *, which includes describe");
-    expect_explanation((struct access_request){"alice", "::FFFF:10.0.0.9", ACL_READ, ACL_GROUP, "g1", NULL}, false,
+    expect_explanation((struct access_request){"alice", "::FFFF:10.0.0.9", ACL_READ, ACL_GROUP, "g1", NULL},
+                       false,
                        "a rule denies all on group prefix \"g\" to User:* from host 10.0.0.9, and a deny "
                        "rule overrides every allow rule");
-    expect_explanation((struct access_request){"alice", NULL, ACL_IDEMPOTENT_WRITE, ACL_CLUSTER, NULL, NULL}, true,
-                       "alice may write to at least one topic, which includes idempotent-write");
-    expect_explanation((struct access_request){"alice", NULL, ACL_READ, ACL_TOPIC, OFFSETS_TOPIC, NULL}, false,
+    expect_explanation((struct access_request){"alice", NULL, ACL_IDEMPOTENT_WRITE, ACL_CLUSTER, NULL, NULL},
+                       true, "alice may write to at least one topic, which includes idempotent-write");
+    expect_explanation((struct access_request){"alice", NULL, ACL_READ, ACL_TOPIC, OFFSETS_TOPIC, NULL},
+                       false,
                        "only super users may read or change the internal topic " OFFSETS_TOPIC
                        ", unless a rule that names it allows reading");
     expect_explanation((struct access_request){NULL, NULL, ACL_ALTER, ACL_CLUSTER, NULL, NULL}, true,
@@ -290,10 +292,11 @@ static void test_explanation_names_the_cause(void **state)
 
 static void test_explanation_rejects_invalid_requests(void **state)
 {
-    static const struct access_request requests[] = {{NULL, NULL, ACL_ALL, ACL_TOPIC, "orders", NULL},
-                                                     {NULL, NULL, ACL_READ, ACL_RESOURCE_ANY, "orders", NULL},
-                                                     {NULL, NULL, ACL_READ, ACL_TOPIC, "", NULL},
-                                                     {NULL, "example.org", ACL_READ, ACL_TOPIC, "orders", NULL}};
+    static const struct access_request requests[] = {
+        {NULL, NULL, ACL_ALL, ACL_TOPIC, "orders", NULL},
+        {NULL, NULL, ACL_READ, ACL_RESOURCE_ANY, "orders", NULL},
+        {NULL, NULL, ACL_READ, ACL_TOPIC, "", NULL},
+        {NULL, "example.org", ACL_READ, ACL_TOPIC, "orders", NULL}};
     struct access_explanation explanation;
     (void)state;
     for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++)

@@ -1,17 +1,19 @@
 /* The operations that list, create, delete and explain ACLs. */
 #include "node/api/operations/access/access.h"
 #include "node/api/values.h"
+#include "node/security/roles.h"
 #include "node/session/authorize.h"
 #include "proto/security/access_json.h"
 
-#define RESOURCES "topic, group, cluster, transactional-id, queue, exchange, subject or schema"
+#define RESOURCES "topic, group, cluster, transactional-id, queue, exchange, role, subject or schema"
 #define OPERATIONS                                                                                           \
-    "read, write, create, delete, alter, describe, describe-configs, alter-configs or idempotent-write"
+    "read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write, "      \
+    "monitor, operate or assume"
 
 /* ---- rules as JSON ---- */
 
 const struct field acl_fields[] = {
-    STRING("principal", REQUIRED, "User:NAME, or User:* for every user."),
+    STRING("principal", REQUIRED, "User:NAME, User:* for every user, or Role:NAME."),
     STRING("permission", OPTIONAL, "allow, which is the default, or deny."),
     STRING("operation", REQUIRED, "all, " OPERATIONS "."),
     STRING("resource", REQUIRED, RESOURCES "."),
@@ -55,6 +57,9 @@ static const struct field question_fields[] = {
     STRING("resource", REQUIRED, RESOURCES "."),
     STRING("name", OPTIONAL, "The resource's name. Only the cluster needs none."),
     STRING_IN("host", OPTIONAL, 1, 1024, "The user's IP address. The default is the client's own."),
+    STRING_IN("roles", OPTIONAL | LIST, 1, ROLE_NAME_MAX,
+              "The roles in the user's token. The default is those of the client's token for its own user, "
+              "and otherwise none."),
     {0},
 };
 
@@ -87,11 +92,22 @@ static void explain_access(struct api_call *call)
     const struct acl rule = decode_rule(call->arguments);
     char own_host[SESSION_PEER_SIZE];
     authorize_host(call->session, own_host);
+    char roles[ROLE_LIST_SIZE] = "";
+    const json_t *listed = json_object_get(call->arguments, "roles");
+    for (size_t i = 0; i < json_array_size(listed); i++) {
+        const char *role = json_string_value(json_array_get(listed, i));
+        if (!role_name_is_valid(role) || !role_list_add(roles, role)) {
+            api_fail(call, ERR_INVALID_ARGUMENT,
+                     "a role's name is invalid, or no token can have so many roles");
+            return;
+        }
+    }
     const struct access_request question = {.user = api_string(call, "user", call->session->user),
                                             .host = api_string(call, "host", NULL),
                                             .operation = rule.operation,
                                             .resource = rule.resource,
-                                            .name = rule.name};
+                                            .name = rule.name,
+                                            .roles = listed != NULL ? roles : NULL};
     struct access_explanation e;
     int rv = authorize_explain(call->session, &question, &e);
     if (rv == ERR_INVALID_ARGUMENT)

@@ -1,7 +1,9 @@
 /* The operations on users, their passwords and their access keys. */
 #include "node/api/operations/access/access.h"
 #include "node/api/values.h"
+#include "node/security/roles.h"
 #include "node/service/access/imported_users.h"
+#include "node/service/access/role_view.h"
 #include "node/service/backup/backup_state.h"
 #include "node/service/metadata_view.h"
 #include "node/session/authorize.h"
@@ -14,6 +16,7 @@
 #define USER_FIELDS                                                                                          \
     STRING("name", REQUIRED, "The user's name."),                                                            \
         BOOLEAN("super_user", REQUIRED, "True if the setting super-users names the user."),                  \
+        STRING("roles", REQUIRED | LIST, "The roles that are assigned to it or to all users."),              \
         INTEGER("sha256_iterations", REQUIRED, "The iterations of its SCRAM-SHA-256 credential, or 0."),     \
         INTEGER("sha512_iterations", REQUIRED, "The iterations of its SCRAM-SHA-512 credential, or 0."),     \
         STRING("imported", OPTIONAL,                                                                         \
@@ -41,6 +44,8 @@ static const struct field session_fields[] = {
     STRING("user", REQUIRED, "The client's user."),
     BOOLEAN("authenticated", REQUIRED, "True if the client has logged in."),
     BOOLEAN("super_user", REQUIRED, "True if the setting super-users names the user."),
+    STRING("roles", REQUIRED | LIST, "The roles that apply, by name or from the token."),
+    STRING("token_roles", REQUIRED | LIST, "The roles that the token names, which need not exist."),
     STRING("host", REQUIRED, "The client's address, as ACLs see it."),
     STRING("listener", REQUIRED, "The listener that has accepted the request."),
     STRING("cluster_mode", OPTIONAL,
@@ -49,22 +54,40 @@ static const struct field session_fields[] = {
     {0},
 };
 
+static void add_role(void *roles, const char *role)
+{
+    for (size_t i = 0; i < json_array_size(roles); i++)
+        if (strcmp(json_string_value(json_array_get(roles, i)), role) == 0)
+            return;
+    json_array_append_new(roles, value_of_text(role));
+}
+
+struct user_page {
+    const struct session *session;
+    struct api_page *page;
+};
+
 static void add_user(void *data, const struct user_view *user)
 {
-    struct api_page *page = data;
-    if (api_page_includes_next(page))
-        json_array_append_new(page->items,
-                              json_pack("{so sb sI sI ss*}", "name", value_of_text(user->name), "super_user",
-                                        user->is_super_user, "sha256_iterations",
-                                        (json_int_t)user->iterations[SCRAM_SHA_256 - 1], "sha512_iterations",
-                                        (json_int_t)user->iterations[SCRAM_SHA_512 - 1], "imported",
-                                        password_algorithm_name(user->imported)));
+    const struct user_page *users = data;
+    if (!api_page_includes_next(users->page))
+        return;
+    json_t *roles = json_array();
+    admin_each_role_of(users->session, user, add_role, roles);
+    json_array_append_new(users->page->items,
+                          json_pack("{so so sb sI sI ss*}", "name", value_of_text(user->name), "roles", roles,
+                                    "super_user", user->is_super_user, "sha256_iterations",
+                                    (json_int_t)user->iterations[SCRAM_SHA_256 - 1], "sha512_iterations",
+                                    (json_int_t)user->iterations[SCRAM_SHA_512 - 1], "imported",
+                                    password_algorithm_name(user->imported)));
 }
 
 static void list_users(struct api_call *call)
 {
     struct api_page page = api_page_start(call);
-    api_finish_page(call, &page, admin_describe_users(call->session, NULL, add_user, &page), NULL);
+    api_finish_page(
+        call, &page,
+        admin_describe_users(call->session, NULL, add_user, &(struct user_page){call->session, &page}), NULL);
 }
 
 static void finish_for_user(struct api_call *call, struct api_page *page, int status)
@@ -87,7 +110,7 @@ static void get_user(struct api_call *call)
 {
     const char *name = api_string(call, "user", NULL);
     struct api_page users = api_page_start(call);
-    int rv = admin_describe_users(call->session, name, add_user, &users);
+    int rv = admin_describe_users(call->session, name, add_user, &(struct user_page){call->session, &users});
     if (rv != 0) {
         finish_for_user(call, &users, rv);
         return;
@@ -127,11 +150,17 @@ static void get_session(struct api_call *call)
     const struct session *session = call->session;
     char host[SESSION_PEER_SIZE];
     authorize_host(session, host);
-    api_respond(call, json_pack("{so sb sb so so ss*}", "user", value_of_text(session->user), "authenticated",
-                                session->is_authenticated, "super_user",
-                                authorize_is_super_user(&call->service->sessions, session->user), "host",
-                                value_of_text(host), "listener", value_of_text(session->listener),
-                                "cluster_mode", backup_cluster_mode(call->service)));
+    json_t *roles = json_array(), *token_roles = json_array();
+    authorize_each_role(session, add_role, roles);
+    char role[ROLE_NAME_MAX + 1];
+    for (const char *list = session->roles; role_list_next(&list, role);)
+        add_role(token_roles, role);
+    api_respond(call,
+                json_pack("{so so so sb sb so so ss*}", "user", value_of_text(session->user), "roles", roles,
+                          "token_roles", token_roles, "authenticated", session->is_authenticated,
+                          "super_user", authorize_is_super_user(&call->service->sessions, session->user),
+                          "host", value_of_text(host), "listener", value_of_text(session->listener),
+                          "cluster_mode", backup_cluster_mode(call->service)));
 }
 
 /* ---- changing ---- */
@@ -339,7 +368,7 @@ const struct api_operation user_operations[] = {
                                            "The salted password. Omit it to get the salts."),
                                     {0}},
      .result = verdict_fields, .is_read = true, .run = check_password},
-    {"deleteUser", "DELETE", "/v1/users/{user}", "Delete a user, but not its ACLs and quotas",
+    {"deleteUser", "DELETE", "/v1/users/{user}", "Delete a user with its roles, but not its ACLs and quotas",
      "alter on the cluster", .parameters = user_parameter, .result = change_fields,
      .error_if_done = ERR_NOT_FOUND, .run = delete_user},
     {"listAccessKeys", "GET", "/v1/access-keys", "List the access keys, without their secrets",

@@ -246,7 +246,8 @@ const struct api_operation monitor_operations[] = {
     {"listConnections", "GET", "/v1/connections", "List the client connections of all nodes",
      "describe on the cluster", connections_parameters, .result = connections_result, .gate = API_GATE_NONE,
      .run = list_connections},
-    {"closeConnection", "DELETE", "/v1/connections/{id}", "Close a client connection", "operate on the cluster",
-     connection_parameters, .error_if_done = ERR_NOT_FOUND, .gate = API_GATE_NONE, .run = close_connection},
+    {"closeConnection", "DELETE", "/v1/connections/{id}", "Close a client connection",
+     "operate on the cluster", connection_parameters, .error_if_done = ERR_NOT_FOUND, .gate = API_GATE_NONE,
+     .run = close_connection},
     {0},
 };

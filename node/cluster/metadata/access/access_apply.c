@@ -2,6 +2,7 @@
 #include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/env/sabotage.h"
 #include "node/security/names.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -279,7 +280,9 @@ static void apply_acls(struct metadata *m, const Flotilla__AclList *list,
 {
     for (size_t i = 0; i < list->n_rules; i++) {
         const struct acl rule = acl_decode(list->rules[i]);
-        (void)change(m->access.acls, &rule);
+        if (rule.resource != ACL_ROLE || change == acl_table_add || m->env == NULL ||
+            !env_sabotaged(m->env, SABOTAGE_ROLE_KEPT))
+            (void)change(m->access.acls, &rule);
     }
 }
 

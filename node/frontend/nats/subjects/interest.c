@@ -8,7 +8,8 @@ enum { TEXT_SIZE_MAX = 2 * (SUBJECT_MAX + 1) + USER_NAME_MAX + 1 + ROLE_LIST_SIZ
 bool interest_key_is_valid(const struct interest_key *key)
 {
     return subject_pattern_is_valid(key->pattern) && strlen(key->group) <= SUBJECT_MAX &&
-           strlen(key->user) <= USER_NAME_MAX && strlen(key->roles) < ROLE_LIST_SIZE && strlen(key->host) < SESSION_PEER_SIZE;
+           strlen(key->user) <= USER_NAME_MAX && strlen(key->roles) < ROLE_LIST_SIZE &&
+           strlen(key->host) < SESSION_PEER_SIZE;
 }
 
 /* Copies the strings to `text`, points the key to the copies, and returns their total size. */

@@ -46,7 +46,7 @@ void subject_item_encode(struct bytes *out, const struct subject_item *item)
         put_string(out, item->interest.key.pattern);
         put_string(out, item->interest.key.group);
         put_string(out, item->interest.key.user);
-put_string(out, item->interest.key.roles);
+        put_string(out, item->interest.key.roles);
         put_string(out, item->interest.key.host);
         bytes_put_u32(out, item->interest.count);
         break;
@@ -99,7 +99,7 @@ bool subject_item_decode(struct reader *r, struct subject_item *item)
         item->interest.key.pattern = read_string(r, "");
         item->interest.key.group = read_string(r, "");
         item->interest.key.user = read_string(r, "");
-item->interest.key.roles = read_string(r, "");
+        item->interest.key.roles = read_string(r, "");
         item->interest.key.host = read_string(r, "");
         item->interest.count = reader_u32(r);
         return !r->failed && interest_key_is_valid(&item->interest.key);

@@ -83,7 +83,7 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
     struct interest_key key = {options->pattern, options->group != NULL ? options->group : "", "", "", host};
     if (authorize_is_enforced(session->sessions) && !session->is_internal) {
         key.user = session->user;
-key.roles = session->roles;
+        key.roles = session->roles;
         session_peer_host(session, host);
     }
     if (!interest_key_is_valid(&key))

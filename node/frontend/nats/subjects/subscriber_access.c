@@ -31,8 +31,8 @@ int subject_authorize_subscribe(const struct session *session, const struct inte
 
 static bool may_read(const struct service *s, const struct interest_key *key, const char *name)
 {
-    return key->user[0] == '\0' ||
-           authorize_permits_user(&s->sessions, key->user, key->roles, key->host, ACL_READ, ACL_SUBJECT, name);
+    return key->user[0] == '\0' || authorize_permits_user(&s->sessions, key->user, key->roles, key->host,
+                                                          ACL_READ, ACL_SUBJECT, name);
 }
 
 bool subject_is_readable(const struct service *s, const struct interest_key *key, const char *subject)
