@@ -239,8 +239,9 @@ void api_respond(struct api_call *call, json_t *result)
 void api_respond_with(struct api_call *call, unsigned status, json_t *result)
 {
     if (call->operation->method != NULL && operation_is_read(call->operation) &&
-        conversion_is_congested(call->service->env, result))
-        report_error(end, call, ERR_OVERLOADED, "too many large responses are in progress on this node");
+        conversion_is_congested(call->service->env, turn_owner_of(call->session->user), result))
+        report_error(end, call, ERR_OVERLOADED,
+                     "too many large responses of the user are in progress on this node");
     else
         end(call, status, result);
     json_decref(result);

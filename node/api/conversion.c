@@ -33,9 +33,9 @@ uint64_t conversion_cost(json_t *value)
     return cost;
 }
 
-bool conversion_is_congested(struct env *env, json_t *value)
+bool conversion_is_congested(struct env *env, uint32_t owner, json_t *value)
 {
-    return costly_jobs_backlog(env) > BACKLOG_MAX && conversion_cost(value) > LARGE_COST;
+    return costly_jobs_backlog(env, owner) > BACKLOG_MAX && conversion_cost(value) > LARGE_COST;
 }
 
 static void convert(struct costly_job *job)

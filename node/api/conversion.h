@@ -11,9 +11,9 @@ enum { CONVERSION_INLINE_COST_MAX = 10 * 1000 * 1000, CONVERSION_BYTE_COST = 40 
 
 /* Returns the cost of writing the value, which may be NULL, as text. */
 uint64_t conversion_cost(json_t *value);
-/* Returns true if the value is large, and would hold its memory behind many other jobs. */
-bool conversion_is_congested(struct env *env, json_t *value);
-/* Calls `work` and then `done`: immediately if the cost is low, and otherwise as env_compute does. The loop
+/* Returns true if the value is large, and would hold its memory behind many other jobs of its owner. */
+bool conversion_is_congested(struct env *env, uint32_t owner, json_t *value);
+/* Calls `work` and then `done`: immediately if the cost is low, and otherwise as a costly job. The loop
  * must not change what `work` accesses until `done`. */
 void conversion_run(struct env *env, uint32_t owner, uint64_t cost, void (*work)(void *data),
                     void (*done)(void *data), void *data);

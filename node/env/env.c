@@ -20,7 +20,8 @@ void env_init(struct env *env, const struct env_ops *ops)
     list_init(&env->deferred);
     list_init(&env->flushes);
     env->pacer = (struct pacer){0};
-    memset(env->costly_jobs, 0, sizeof(env->costly_jobs));
+    job_queue_init(&env->costly_jobs[0]);
+    job_queue_init(&env->costly_jobs[1]);
     decode_pool_init(&env->decode_pool);
     env->activity = NULL;
     env->is_simulated = false;
@@ -36,8 +37,9 @@ void env_close(struct env *env)
     limit_usage_close(env);
     timer_heap_close(&env->timers);
     turn_queue_close(&env->pacer.waiting);
-    turn_queue_close(&env->costly_jobs[0].waiting);
-    turn_queue_close(&env->costly_jobs[1].waiting);
+    job_queue_close(&env->costly_jobs[0]);
+    job_queue_close(&env->costly_jobs[1]);
+    decode_pool_close(&env->decode_pool);
 }
 
 bool env_is_simulated(const struct env *env)

@@ -62,7 +62,7 @@ struct env {
     struct list deferred; /* Queue of struct env_task. */
     struct list flushes;  /* The same for env_defer_flush. */
     struct pacer pacer;
-    struct costly_jobs costly_jobs[2];
+    struct job_queue costly_jobs[2]; /* The short and the long ones. */
     const struct activity *activity; /* The innermost one, or NULL; see activity.h. */
     bool is_simulated;
     enum sabotage sabotage; /* SABOTAGE_NONE outside the simulator. */

@@ -10,7 +10,9 @@
 #include <semaphore.h>
 #include <stdlib.h>
 
-enum { MAX_THREADS = 16 };
+/* Threads start on demand. Those for computations exceed the places of all job queues (work/job_queue.h), so
+ * a job that has a place never waits for another. */
+enum { FILE_THREADS = 16, MAX_THREADS = 32 };
 
 /* A first-in-first-out list linked by env_work.private_. */
 struct job_list {
@@ -130,12 +132,13 @@ static bool start_worker(struct work_pool *pool)
     return true;
 }
 
-/* The cores of a host divide half of the threads. Each keeps the other half, so that its slow jobs leave some
- * to the urgent ones. */
+/* The cores of a host divide half of the threads for files. Each keeps the other half, so that its slow jobs
+ * leave some to the urgent ones. */
 static unsigned threads_max(const struct work_pool *pool)
 {
     const struct env_uv *e = container_of(pool->wake.poll.loop, struct env_uv, loop);
-    return MAX_THREADS / 2 + MAX_THREADS / 2 / env_core_count(&e->base);
+    return pool == e->compute_pool ? MAX_THREADS
+                                   : FILE_THREADS / 2 + FILE_THREADS / 2 / env_core_count(&e->base);
 }
 
 void work_pool_submit(struct work_pool *pool, struct env_work *job)

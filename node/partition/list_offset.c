@@ -134,8 +134,10 @@ static void search_bucket(struct list_offset_req *req, struct offset_run range)
     uint32_t wait_ms = req->bucket_wait_ms > 0 ? req->bucket_wait_ms : BUCKET_WAIT_MS;
     s->req = req;
     s->range = range;
-    remote_find_timestamp(remote_call_begin(req->partition, &s->call, wait_ms, on_found_remotely),
-                          &s->call.req, req->target_ms, range.first, range.end, remote_call_end);
+    const struct remote_source source =
+        remote_call_begin(req->partition, &s->call, wait_ms, on_found_remotely);
+    s->call.req.owner = req->find.owner;
+    remote_find_timestamp(source, &s->call.req, req->target_ms, range.first, range.end, remote_call_end);
 }
 
 /* ---- searching the disk ---- */

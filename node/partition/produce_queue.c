@@ -363,7 +363,7 @@ static void start_job(struct partition *p)
     list_push(&b->workers.running, &p->produce_queue.node);
     b->workers.busy++;
     env_threshold_exceeded(b->env, THRESHOLD_INLINE_VALIDATION);
-    decode_job_start_for(b->env, &job->work, req->owner, job_work, job_done);
+    decode_job_start(b->env, &job->work, req->owner, job_work, job_done);
 }
 
 static bool topic_has_worker(struct produce_workers *w, const char *topic)

@@ -289,7 +289,8 @@ static void enter_block(struct remote_operation *op)
         return;
     }
     op->has_job = true;
-    decode_job_start(op->store->env, &op->job, scan_records, on_scanned);
+    decode_job_start(op->store->env, &op->job, op->req != NULL ? op->req->owner : 0, scan_records,
+                     on_scanned);
 }
 
 /* ---- the descent ---- */

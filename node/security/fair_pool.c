@@ -114,6 +114,11 @@ void fair_hold_open(struct fair_hold *hold, struct fair_pool *pool, const char *
     fair_hold_copy(hold, &(struct fair_hold){.account = account});
 }
 
+const char *fair_hold_user(const struct fair_hold *hold)
+{
+    return hold->account->user;
+}
+
 void fair_hold_copy(struct fair_hold *hold, const struct fair_hold *other)
 {
     ASSERT(hold->account == NULL);

@@ -72,6 +72,8 @@ bool fair_pool_take(struct fair_pool *pool, const char *user, bool is_admin, uin
 /* These two open a closed hold with the amount 0. A copy belongs to the user of `other`, or stays closed. */
 void fair_hold_open(struct fair_hold *hold, struct fair_pool *pool, const char *user);
 void fair_hold_copy(struct fair_hold *hold, const struct fair_hold *other);
+/* Returns the name of an open hold's user. */
+const char *fair_hold_user(const struct fair_hold *hold);
 /* Changes the amount, regardless of the limits. These two have no effect on a closed hold. */
 void fair_hold_set(struct fair_hold *hold, uint64_t amount);
 void fair_hold_close(struct fair_hold *hold);

@@ -19,7 +19,7 @@
 #include <openssl/crypto.h>
 #include <string.h>
 
-enum { READ_COST = 1500, SCRAM_ITERATION_COST = 600, PASSWORDS_IN_FLIGHT = 4 };
+enum { READ_COST = 1500, PASSWORDS_IN_FLIGHT = 4 };
 
 struct survey {
     struct apply_job *job;

@@ -290,7 +290,7 @@ static void on_fetched(struct fetch_call *fetch, int status)
     if (r->selects)
         prepare_selection(call, r);
     if (is_compressed || (r->selects && fetch->chunk_count > 0))
-        decode_job_start_for(call->service->env, &r->job, owner, decompress, on_decompressed);
+        decode_job_start(call->service->env, &r->job, owner, decompress, on_decompressed);
     else
         conversion_run(call->service->env, owner, cost, convert_partitions, on_converted, r);
 }

@@ -1,16 +1,14 @@
 /* Worker jobs of which clients can cause any number, and whose cost (pace.h) is known beforehand. Only a few
- * run concurrently. The owners take turns (turn_queue.h). An owner's cheap jobs overtake its costly ones,
+ * run concurrently. The owners share them (job_queue.h). An owner's cheap jobs overtake its costly ones,
  * and jobs that take long never occupy all places. */
 #ifndef ENV_WORK_COSTLY_JOB_H
 #define ENV_WORK_COSTLY_JOB_H
 
-#include "node/env/env.h"
-#include "node/env/work/turn_queue.h"
+#include "node/env/work/job_queue.h"
 
 /* All fields are private. */
 struct costly_job {
-    struct env_work base;
-    struct turn turn;
+    struct queued_job queued;
     struct env *env;
     bool is_long;
     void (*work)(struct costly_job *job);
@@ -20,17 +18,10 @@ struct costly_job {
 /* Works like env_compute. */
 void costly_job_start(struct env *env, struct costly_job *job, uint32_t owner, uint64_t cost,
                       void (*work)(struct costly_job *job), void (*done)(struct costly_job *job));
-/* Returns true if the job had not begun. Its callbacks then never run. */
+/* Returns true if the job was waiting. Its callbacks then never run. It may be zeroed. */
 bool costly_job_try_stop(struct costly_job *job);
 
-/* Returns the total cost of the jobs that have not begun. */
-uint64_t costly_jobs_backlog(const struct env *env);
-
-/* The part of `struct env`, for short and for long jobs. A zeroed struct is ready for use. */
-struct costly_jobs {
-    struct turn_queue waiting;
-    uint64_t waiting_cost;
-    unsigned running;
-};
+/* Returns the total cost of the owner's jobs that have not begun. */
+uint64_t costly_jobs_backlog(const struct env *env, uint32_t owner);
 
 #endif

@@ -9,16 +9,25 @@
 #include "proto/util/minmax.h"
 #include <sys/param.h>
 
-enum { DEFAULT_SHARE_BYTES = 16 * 1024 * 1024, SCALED_SMALL_BYTES = 256, RESERVED_SMALL_JOBS = 2 };
+enum {
+    DEFAULT_SHARE_BYTES = 16 * 1024 * 1024,
+    SCALED_SMALL_BYTES = 256,
+    RESERVED_SMALL_JOBS = 2,
+    LARGE_JOBS_MAX = 8
+};
 
 void decode_pool_init(struct decode_pool *pool)
 {
     *pool = (struct decode_pool){
         .share_bytes = DEFAULT_SHARE_BYTES, .large_bytes = DECODE_LARGE_BYTES, .large_places = 1};
-    for (enum decode_size size = 0; size < DECODE_SIZES; size++) {
-        list_init(&pool->waiting[size]);
-        list_init(&pool->working[size]);
-    }
+    for (enum decode_size size = 0; size < DECODE_SIZES; size++)
+        job_queue_init(&pool->queues[size]);
+}
+
+void decode_pool_close(struct decode_pool *pool)
+{
+    for (enum decode_size size = 0; size < DECODE_SIZES; size++)
+        job_queue_close(&pool->queues[size]);
 }
 
 void decode_pool_set_share(struct env *env, uint64_t share_bytes)
@@ -28,7 +37,7 @@ void decode_pool_set_share(struct env *env, uint64_t share_bytes)
 
 void decode_pool_set_large(struct env *env, unsigned places, size_t bytes)
 {
-    env->decode_pool.large_places = places;
+    env->decode_pool.large_places = MIN(places, LARGE_JOBS_MAX);
     env->decode_pool.large_bytes = bytes;
 }
 
@@ -49,15 +58,24 @@ static size_t small_bytes(const struct env *env)
                          SCALED_SMALL_BYTES);
 }
 
-static uint64_t places(const struct env *env, enum decode_size size)
+static size_t reserved_large_bytes(const struct env *env)
 {
-    return size == DECODE_SMALL ? small_places(env) : env->decode_pool.large_places;
+    return env_threshold(env, THRESHOLD_DECODE_JOB, env->decode_pool.large_bytes / 4, 4 * SCALED_SMALL_BYTES);
+}
+
+static struct job_places places(const struct env *env, enum decode_size size)
+{
+    if (size == DECODE_SMALL)
+        return (struct job_places){small_places(env) - RESERVED_SMALL_JOBS, RESERVED_SMALL_JOBS};
+    return (struct job_places){env->decode_pool.large_places, 1};
 }
 
 uint64_t decode_pool_reserved_bytes(const struct env *env)
 {
     const struct decode_pool *pool = &env->decode_pool;
-    return pool->running[DECODE_SMALL] * small_bytes(env) + pool->running[DECODE_LARGE] * pool->large_bytes;
+    const struct job_places small = pool->queues[DECODE_SMALL].used, large = pool->queues[DECODE_LARGE].used;
+    return (small.common + small.reserved) * small_bytes(env) + large.common * pool->large_bytes +
+           large.reserved * reserved_large_bytes(env);
 }
 
 const uint64_t *decode_pool_large_jobs(const struct env *env)
@@ -67,118 +85,88 @@ const uint64_t *decode_pool_large_jobs(const struct env *env)
 
 static void run(struct env_work *base)
 {
-    struct decode_job *job = container_of(base, struct decode_job, base);
+    struct decode_job *job = container_of(base, struct decode_job, queued.base);
     job->needs_more = false;
     job->work(job);
 }
 
 static void on_run(struct env_work *base);
 
-static bool is_served(const struct decode_pool *pool, const struct decode_job *job)
+static struct job_queue *queue_of(const struct decode_job *job)
 {
-    bool is_served = false;
-    LIST_FOR_EACH (node, &pool->working[job->size])
-        is_served |= LIST_ITEM(node, struct decode_job, node)->owner == job->owner;
-    return is_served && job->owner != 0 && !job->keeps_turn;
+    return &job->env->decode_pool.queues[job->size];
 }
 
-/* Returns the job that gets a free place, or NULL. */
-static struct decode_job *next_waiting(const struct env *env, enum decode_size size)
-{
-    const struct decode_pool *pool = &env->decode_pool;
-    if (list_empty(&pool->waiting[size]) || pool->running[size] >= places(env, size))
-        return NULL;
-    LIST_FOR_EACH (node, &pool->waiting[size]) {
-        if (!is_served(pool, LIST_ITEM(node, struct decode_job, node)))
-            return LIST_ITEM(node, struct decode_job, node);
-    }
-    bool is_reserved = size == DECODE_SMALL && pool->running[size] >= small_places(env) - RESERVED_SMALL_JOBS;
-    return is_reserved ? NULL : LIST_ITEM(list_first(&pool->waiting[size]), struct decode_job, node);
-}
-
-static void start_waiting(struct env *env, enum decode_size size)
+static void start_waiting(struct env *env)
 {
     struct decode_pool *pool = &env->decode_pool;
-    for (struct decode_job *job; (job = next_waiting(env, size)) != NULL;) {
-        list_remove(&job->node);
-        list_push(&pool->working[size], &job->node);
-        pool->running[size]++;
-        (job->reads_files ? env_work : env_compute)(env, &job->base, run, on_run);
-    }
-}
-
-static void enqueue(struct decode_job *job, enum decode_size size)
-{
-    struct decode_pool *pool = &job->env->decode_pool;
-    if (size == DECODE_LARGE) {
-        pool->large_jobs++;
-        env_threshold_exceeded(job->env, THRESHOLD_DECODE_JOB);
-    }
-    job->size = size;
-    job->max_bytes = size == DECODE_SMALL ? small_bytes(job->env) : SIZE_MAX;
-    list_push(&pool->waiting[size], &job->node);
-    start_waiting(job->env, size);
-}
-
-/* Moves the owner's waiting jobs behind all others. */
-static void end_turn(struct list *waiting, uint32_t owner)
-{
-    struct list own;
-    list_init(&own);
-    for (struct list *node = waiting->next, *next; node != waiting; node = next) {
-        next = node->next;
-        if (LIST_ITEM(node, struct decode_job, node)->owner == owner) {
-            list_remove(node);
-            list_push(&own, node);
+    for (enum decode_size size = 0; size < DECODE_SIZES && !pool->is_completing; size++) {
+        for (struct queued_job *next;
+             (next = job_queue_take(&pool->queues[size], places(env, size))) != NULL;) {
+            struct decode_job *job = container_of(next, struct decode_job, queued);
+            job->max_bytes = size == DECODE_SMALL  ? small_bytes(env)
+                             : next->is_in_reserve ? reserved_large_bytes(env)
+                                                   : SIZE_MAX;
+            (job->reads_files ? env_work : env_compute)(env, &next->base, run, on_run);
         }
     }
-    while (!list_empty(&own)) {
-        struct list *node = list_first(&own);
-        list_remove(node);
-        list_push(waiting, node);
-    }
+}
+
+/* The costs are unknown, so the owners take turns in a round robin. */
+static void enqueue(struct decode_job *job)
+{
+    turn_queue_push(&queue_of(job)->waiting, &job->queued.turn, job->owner, 0, 1);
+    start_waiting(job->env);
+}
+
+static void repeat_with_more(struct decode_job *job)
+{
+    ASSERT(job->max_bytes != SIZE_MAX);
+    job->env->decode_pool.large_jobs += job->size == DECODE_SMALL;
+    env_threshold_exceeded(job->env, THRESHOLD_DECODE_JOB);
+    job->queued.avoids_reserve = job->size == DECODE_LARGE;
+    job->size = DECODE_LARGE;
+    enqueue(job);
 }
 
 static void on_run(struct env_work *base)
 {
-    struct decode_job *job = container_of(base, struct decode_job, base);
+    struct decode_job *job = container_of(base, struct decode_job, queued.base);
     struct env *env = job->env;
-    const enum decode_size size = job->size;
-    const bool had_place = size == DECODE_LARGE || !job->reads_files;
-    ASSERT(!job->needs_more || size == DECODE_SMALL);
-    if (had_place) {
-        list_remove(&job->node);
-        end_turn(&env->decode_pool.waiting[size], job->owner);
+    if (job->size == DECODE_LARGE || !job->reads_files)
+        job_queue_release(queue_of(job), &job->queued);
+    if (job->needs_more) {
+        repeat_with_more(job);
+        return;
     }
-    if (job->needs_more)
-        enqueue(job, DECODE_LARGE);
-    else
-        job->done(job); /* This may free the job. */
-    if (had_place) {
-        env->decode_pool.running[size]--;
-        start_waiting(env, size);
-    }
+    env->decode_pool.is_completing = true;
+    job->done(job); /* This may free the job. */
+    env->decode_pool.is_completing = false;
+    start_waiting(env);
 }
 
-void decode_job_start(struct env *env, struct decode_job *job, void (*work)(struct decode_job *job),
-                      void (*done)(struct decode_job *job))
-{
-    decode_job_start_for(env, job, 0, work, done);
-}
-
-void decode_job_start_for(struct env *env, struct decode_job *job, uint32_t owner,
-                          void (*work)(struct decode_job *job), void (*done)(struct decode_job *job))
+void decode_job_start(struct env *env, struct decode_job *job, uint32_t owner,
+                      void (*work)(struct decode_job *job), void (*done)(struct decode_job *job))
 {
     *job = (struct decode_job){.env = env, .owner = owner, .work = work, .done = done};
-    enqueue(job, DECODE_SMALL);
+    enqueue(job);
 }
 
-void decode_job_start_reading(struct env *env, struct decode_job *job, void (*work)(struct decode_job *job),
-                              void (*done)(struct decode_job *job))
+void decode_job_start_reading(struct env *env, struct decode_job *job, uint32_t owner,
+                              void (*work)(struct decode_job *job), void (*done)(struct decode_job *job))
 {
-    *job = (struct decode_job){
-        .max_bytes = small_bytes(env), .reads_files = true, .env = env, .work = work, .done = done};
-    env_work(env, &job->base, run, on_run);
+    *job = (struct decode_job){.max_bytes = small_bytes(env),
+                               .reads_files = true,
+                               .env = env,
+                               .owner = owner,
+                               .work = work,
+                               .done = done};
+    env_work(env, &job->queued.base, run, on_run);
+}
+
+bool decode_job_try_stop(struct decode_job *job)
+{
+    return job->env != NULL && job_queue_try_stop(queue_of(job), &job->queued);
 }
 
 void decode_job_continue(struct decode_job *job, void (*work)(struct decode_job *job),
@@ -187,11 +175,12 @@ void decode_job_continue(struct decode_job *job, void (*work)(struct decode_job 
     ASSERT(!job->reads_files);
     job->work = work;
     job->done = done;
-    job->keeps_turn = job->size == DECODE_LARGE;
-    if (job->keeps_turn) /* on_run gives the place to the first one. */
-        list_push_front(&job->env->decode_pool.waiting[DECODE_LARGE], &job->node);
-    else
-        enqueue(job, DECODE_SMALL);
+    if (job->size == DECODE_LARGE && job->env->decode_pool.is_completing) {
+        job_queue_occupy(queue_of(job), &job->queued);
+        env_compute(job->env, &job->queued.base, run, on_run);
+    } else {
+        enqueue(job);
+    }
 }
 
 size_t decode_job_limit(const struct decode_job *job, size_t max_bytes)
@@ -201,7 +190,7 @@ size_t decode_job_limit(const struct decode_job *job, size_t max_bytes)
 
 bool decode_job_exceeded(struct decode_job *job, int status)
 {
-    bool is_exceeded = status == ERR_TOO_LARGE && job->size == DECODE_SMALL;
+    bool is_exceeded = status == ERR_TOO_LARGE && job->max_bytes != SIZE_MAX;
     job->needs_more |= is_exceeded;
     return is_exceeded;
 }

@@ -6,13 +6,12 @@
  * one. Small and large jobs wait separately, so large ones do not delay ordinary ones. A job keeps its
  * place until its `done` has returned, which covers the memory of its result. Each `env` has one pool.
  *
- * A job can take seconds. The owners (env/work/turn_queue.h) therefore take turns in a round robin, and each
- * leaves the others the last small places. */
+ * A job can take seconds, so the owners share the places (job_queue.h). The reserved place for large jobs has
+ * a quarter of their memory. Only a job that exceeds this too waits for that of another owner. */
 #ifndef ENV_WORK_DECODE_POOL_H
 #define ENV_WORK_DECODE_POOL_H
 
-#include "node/env/env.h"
-#include "node/env/work/turn_queue.h"
+#include "node/env/work/job_queue.h"
 
 enum {
     DECODE_SMALL_JOBS = 8,
@@ -25,12 +24,11 @@ struct decode_job {
     size_t max_bytes; /* Read-only: what `work` may expand its data to, or SIZE_MAX. */
     bool needs_more;  /* Set by `work` to run again. It must then leave nothing large allocated. */
 
-    struct env_work base; /* The remaining fields are private. */
+    struct queued_job queued; /* The remaining fields are private. */
     struct env *env;
-    struct list node;
     uint32_t owner;
     enum decode_size size;
-    bool reads_files, keeps_turn;
+    bool reads_files;
     void (*work)(struct decode_job *job);
     void (*done)(struct decode_job *job);
 };
@@ -40,22 +38,21 @@ struct decode_pool {
     uint64_t share_bytes;
     size_t large_bytes;
     unsigned large_places;
-    unsigned running[DECODE_SIZES];
-    struct list waiting[DECODE_SIZES];
-    struct list working[DECODE_SIZES];
+    struct job_queue queues[DECODE_SIZES];
+    bool is_completing; /* A job's `done` is running, and its memory is still in use. */
     uint64_t large_jobs;
 };
 
 /* Works like env_compute, except that `work` runs again after it has set `needs_more`. */
-void decode_job_start(struct env *env, struct decode_job *job, void (*work)(struct decode_job *job),
-                      void (*done)(struct decode_job *job));
-/* Works like decode_job_start, whose owner is 0 and may take all places. */
-void decode_job_start_for(struct env *env, struct decode_job *job, uint32_t owner,
-                          void (*work)(struct decode_job *job), void (*done)(struct decode_job *job));
+void decode_job_start(struct env *env, struct decode_job *job, uint32_t owner,
+                      void (*work)(struct decode_job *job), void (*done)(struct decode_job *job));
 /* Does the same, like env_work, for a job that reads files and frees what it expands before `work` returns.
  * Its first run takes no place, so that a slow disk cannot delay the small jobs. */
-void decode_job_start_reading(struct env *env, struct decode_job *job, void (*work)(struct decode_job *job),
-                              void (*done)(struct decode_job *job));
+void decode_job_start_reading(struct env *env, struct decode_job *job, uint32_t owner,
+                              void (*work)(struct decode_job *job), void (*done)(struct decode_job *job));
+
+/* Returns true if the job was waiting. Its callbacks then do not run again. It may be zeroed. */
+bool decode_job_try_stop(struct decode_job *job);
 
 /* Starts further work from the job's `done`. A large job keeps its turn, which thus covers the results that
  * it still holds. */
@@ -69,6 +66,7 @@ size_t decode_job_limit(const struct decode_job *job, size_t max_bytes);
 bool decode_job_exceeded(struct decode_job *job, int status);
 
 void decode_pool_init(struct decode_pool *pool);
+void decode_pool_close(struct decode_pool *pool);
 /* Sets the memory that the small jobs share. */
 void decode_pool_set_share(struct env *env, uint64_t share_bytes);
 /* Sets the number of concurrent large jobs, and the memory of each. */

@@ -9,7 +9,7 @@ struct turn_lane {
     struct timer_heap turns;
     struct heap_timer finish;
     uint64_t start; /* The virtual time at which the lane was created, or its last turn ended. */
-    uint64_t clock;
+    uint64_t clock, backlog;
     UT_hash_handle hh;
 };
 
@@ -69,18 +69,48 @@ void turn_queue_push(struct turn_queue *q, struct turn *turn, uint32_t owner, ui
     turn->owner = owner;
     turn->cost = cost;
     timer_heap_start(&lane->turns, &turn->slot, rank);
+    lane->backlog += cost;
     q->size++;
     update_lane(q, lane);
 }
 
-struct turn *turn_queue_pop(struct turn_queue *q)
+static struct turn *pop_lane(struct turn_queue *q, struct turn_lane *lane)
 {
-    struct turn_lane *lane = container_of(first_of(&q->finish), struct turn_lane, finish);
     struct turn *turn = first_turn(lane);
     lane->start = lane->finish.deadline_ns;
     q->virtual_time = MAX(q->virtual_time, lane->start);
     turn_queue_remove(q, turn);
     return turn;
+}
+
+struct turn *turn_queue_pop(struct turn_queue *q)
+{
+    return pop_lane(q, container_of(first_of(&q->finish), struct turn_lane, finish));
+}
+
+static bool precedes(const struct heap_timer *a, const struct heap_timer *b)
+{
+    return a->deadline_ns != b->deadline_ns ? a->deadline_ns < b->deadline_ns : a->sequence < b->sequence;
+}
+
+struct turn *turn_queue_pop_if(struct turn_queue *q,
+                               bool (*accepts)(const struct turn *turn, const void *data), const void *data)
+{
+    struct turn_lane *next = NULL;
+    for (struct turn_lane *lane = q->lanes; lane != NULL; lane = lane->hh.next)
+        if ((next == NULL || precedes(&lane->finish, &next->finish)) && accepts(first_turn(lane), data))
+            next = lane;
+    if (next == NULL)
+        return NULL;
+    /* An owner that was passed over gets one turn for that, and not a series. */
+    timer_heap_start(&q->finish, &next->finish, MAX(next->finish.deadline_ns, q->virtual_time));
+    return pop_lane(q, next);
+}
+
+uint64_t turn_queue_backlog(const struct turn_queue *q, uint32_t owner)
+{
+    const struct turn_lane *lane = find_lane(q, owner);
+    return lane != NULL ? lane->backlog : 0;
 }
 
 void turn_queue_remove(struct turn_queue *q, struct turn *turn)
@@ -89,6 +119,7 @@ void turn_queue_remove(struct turn_queue *q, struct turn *turn)
         return;
     struct turn_lane *lane = find_lane(q, turn->owner);
     timer_heap_stop(&lane->turns, &turn->slot);
+    lane->backlog -= turn->cost;
     q->size--;
     update_lane(q, lane);
 }

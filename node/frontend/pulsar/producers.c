@@ -89,14 +89,20 @@ static void destroy(struct pulsar_producer *p)
         request_finish(LIST_ITEM(list_first(&sends), struct request, node));
 }
 
+static void on_expanded(struct decode_job *job);
+
 void pulsar_producers_detach(struct pulsar_connection *c)
 {
     if (c->producers == NULL)
         return;
     while (c->producers->by_id != NULL)
         destroy(c->producers->by_id);
-    if (c->producers->expansion != NULL)
-        c->producers->expansion->connection = NULL;
+    struct expansion *e = c->producers->expansion;
+    if (e != NULL) {
+        e->connection = NULL;
+        if (decode_job_try_stop(&e->job))
+            on_expanded(&e->job);
+    }
     free(c->producers);
     c->producers = NULL;
 }
@@ -272,8 +278,8 @@ static void start_expansion(struct pulsar_connection *c, const Pulsar__Send *sen
         on_expanded(&e->job);
     } else {
         pulsar_begin_wait(c, PULSAR_WAIT_EXPANSION);
-        decode_job_start_for(c->base.server->env, &e->job, turn_owner_of(c->base.session.user), expand,
-                             on_expanded);
+        decode_job_start(c->base.server->env, &e->job, turn_owner_of(c->base.session.user), expand,
+                         on_expanded);
     }
 }
 

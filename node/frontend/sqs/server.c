@@ -99,12 +99,20 @@ static size_t text_bytes(json_t *value)
     return bytes;
 }
 
+/* Until its signature is verified, a request belongs to the claimant for whom take_body has counted it. */
+static uint32_t owner_of(const struct sqs_request *r)
+{
+    const struct http_connection *c = r->call.request->connection;
+    bool is_claimed = !r->session.is_authenticated && c != NULL && c->body.amount > 0;
+    return turn_owner_of(is_claimed ? fair_hold_user(&c->body) : r->session.user);
+}
+
 static void run_conversion(struct sqs_request *r, size_t bytes, void (*convert)(struct costly_job *work),
                            void (*done)(struct costly_job *work))
 {
     if (bytes > INLINE_JSON_MAX_BYTES) {
-        costly_job_start(r->server->service->env, &r->work, turn_owner_of(r->session.user),
-                         bytes * JSON_BYTE_COST, convert, done);
+        costly_job_start(r->server->service->env, &r->work, owner_of(r), bytes * JSON_BYTE_COST, convert,
+                         done);
     } else {
         convert(&r->work);
         done(&r->work);
@@ -430,6 +438,8 @@ static void cancel(struct sqs_request *r)
     r->call.cancel = NULL;
     if (cancel_action != NULL)
         cancel_action(&r->call);
+    else if (r->output == NULL && costly_job_try_stop(&r->work))
+        fail_with_status(r, ERR_CANCELED, NULL);
 }
 
 static void on_abandoned(struct http_response *response)

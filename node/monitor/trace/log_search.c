@@ -226,7 +226,7 @@ static void on_read(struct partition_read *source, int status)
     } else {
         for (unsigned i = 0; i < read->n; i++)
             s->tracer->read_bytes += read->slices[i].size;
-        decode_job_start(s->service->env, &s->job, match_batches, on_matched);
+        decode_job_start(s->service->env, &s->job, s->read.owner, match_batches, on_matched);
     }
 }
 
@@ -361,7 +361,7 @@ static void advance(struct log_search *s)
         advance_in_memory(s, queue_runtime_transient_log(s->service->queue_runtime, s->log_id));
 }
 
-int log_search_start(struct service *service, struct tracer *tracer, uint64_t log_id,
+int log_search_start(struct service *service, struct tracer *tracer, uint32_t owner, uint64_t log_id,
                      const struct trace_id *id, const struct log_search_callbacks *callbacks, void *data,
                      struct log_search **search)
 {
@@ -375,6 +375,7 @@ int log_search_start(struct service *service, struct tracer *tracer, uint64_t lo
     struct log_search *s = *search = memory_alloc(sizeof(*s));
     *s = (struct log_search){.service = service,
                              .tracer = tracer,
+                             .read.owner = owner,
                              .callbacks = callbacks,
                              .data = data,
                              .log_id = log_id,

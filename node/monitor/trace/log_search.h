@@ -24,8 +24,9 @@ struct log_search_callbacks {
 
 /* Returns 0 and sets `*search`, which is NULL if the log is empty, or returns ERR_NOT_LEADER. No callback
  * runs from inside this call. */
-int log_search_start(struct service *s, struct tracer *tracer, uint64_t log_id, const struct trace_id *id,
-                     const struct log_search_callbacks *callbacks, void *data, struct log_search **search);
+int log_search_start(struct service *s, struct tracer *tracer, uint32_t owner, uint64_t log_id,
+                     const struct trace_id *id, const struct log_search_callbacks *callbacks, void *data,
+                     struct log_search **search);
 /* Prevents further callbacks and uses of the service. It must not be called from `found`. */
 void log_search_stop(struct log_search *search);
 

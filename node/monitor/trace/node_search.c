@@ -3,6 +3,7 @@
 #include "node/config/config.h"
 #include "node/coordinator/coordinator.h"
 #include "node/env/limit_usage.h"
+#include "node/env/work/turn_queue.h"
 #include "node/monitor/trace/log_search.h"
 #include "node/monitor/trace/traced_log.h"
 #include "node/monitor/trace/tracer.h"
@@ -120,8 +121,9 @@ static void start_lanes(struct node_search *n)
     for (struct lane *lane = n->lanes; lane < n->lanes + LANES; lane++) {
         while (lane->search == NULL && n->next_log < end && n->next_log < n->request->n_log_ids) {
             *lane = (struct lane){.owner = n, .log_id = n->request->log_ids[n->next_log++]};
-            report_status(lane, log_search_start(n->session.service, n->tracer, lane->log_id, &n->id,
-                                                 &callbacks, lane, &lane->search));
+            report_status(lane,
+                          log_search_start(n->session.service, n->tracer, turn_owner_of(n->session.user),
+                                           lane->log_id, &n->id, &callbacks, lane, &lane->search));
         }
     }
 }

@@ -177,7 +177,7 @@ static void on_learned(struct decode_job *job)
 {
     struct pass *pass = container_of(job, struct pass, job);
     if (pass->learned_slices < pass->read.n && !pass->is_canceled) {
-        decode_job_start(env_of(pass), job, learn, on_learned);
+        decode_job_start(env_of(pass), job, TURN_OWNER_NODE, learn, on_learned);
         return;
     }
     for (unsigned i = 0; i < pass->read.n; i++)
@@ -199,7 +199,7 @@ static void on_read(struct log_read_req *read, int status)
     /* A read makes no progress if only gaps remain. */
     pass->next_offset = read->next_offset > pass->next_offset ? read->next_offset : INT64_MAX;
     pass->learned_slices = 0;
-    decode_job_start(env_of(pass), &pass->job, learn, on_learned);
+    decode_job_start(env_of(pass), &pass->job, TURN_OWNER_NODE, learn, on_learned);
 }
 
 static size_t scan_bytes(const struct pass *pass)

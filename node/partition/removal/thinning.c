@@ -122,6 +122,6 @@ bool thinning_start(struct fetch_req *req, void (*done)(struct fetch_req *req, i
     t->done = done;
     OFFSET_SET_FOR_EACH (run, removed, first.base_offset, read->next_offset)
         offset_set_add(&t->removed, run.first, run.end);
-    decode_job_start(req->broker->env, &t->job, thin, on_thinned);
+    decode_job_start(req->broker->env, &t->job, read->owner, thin, on_thinned);
     return true;
 }

@@ -312,7 +312,7 @@ static void on_read(struct log_range_req *req, int status)
     u->block.slice_count = u->batches.size > 0;
     u->next_offset = u->block.end_offset;
     u->is_complete = u->next_offset >= u->limit_offset || ++u->blocks == BLOCKS_MAX;
-    decode_job_start_reading(env_of(u), &u->job, add_block, on_block_added);
+    decode_job_start_reading(env_of(u), &u->job, TURN_OWNER_NODE, add_block, on_block_added);
 }
 
 /* This fails if the start offset has overtaken the upload, or the replica has failed. */

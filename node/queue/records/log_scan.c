@@ -171,7 +171,7 @@ static void on_read(struct queue_read *read, int status, const struct slice *sli
     for (unsigned i = 0; i < count; i++)
         job->slices[i] = slice_ref(slices[i]);
     scan->job = job;
-    decode_job_start_for(scan->log->env, &job->work, scan->log->turn_owner, decompress, on_decompressed);
+    decode_job_start(scan->log->env, &job->work, scan->log->turn_owner, decompress, on_decompressed);
 }
 
 void log_scan_step(struct log_scan *scan, int64_t offset, bool is_background)
@@ -188,8 +188,11 @@ void log_scan_stop(struct log_scan *scan)
 {
     if (scan->is_reading)
         scan->log->ops->stop_read(scan->log, &scan->read);
-    if (scan->job != NULL)
+    if (scan->job != NULL) {
         scan->job->scan = NULL;
+        if (decode_job_try_stop(&scan->job->work))
+            on_decompressed(&scan->job->work);
+    }
     env_timer_stop(scan->log->env, &scan->retry);
     scan->job = NULL;
     scan->is_running = scan->is_reading = false;

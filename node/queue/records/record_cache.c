@@ -282,11 +282,15 @@ static struct cached_batch *find_ending_in(const struct record_cache *cache, str
     return found != NULL ? *found : NULL;
 }
 
+static void on_decompressed(struct decode_job *job);
+
 static void evict(struct cached_batch *batch)
 {
     struct record_cache *cache = batch->cache;
     if (batch->decompression != NULL) {
         batch->decompression->batch = NULL;
+        if (decode_job_try_stop(&batch->decompression->job))
+            on_decompressed(&batch->decompression->job);
         cache->decompressions--;
     }
     if (cache->current == batch)
@@ -595,7 +599,7 @@ static void start_decompression(struct cached_batch *batch)
     batch->decompression = d;
     cache->decompressions++;
     list_remove(&batch->node);
-    decode_job_start_for(cache->log->env, &d->job, cache->log->turn_owner, decompress, on_decompressed);
+    decode_job_start(cache->log->env, &d->job, cache->log->turn_owner, decompress, on_decompressed);
 }
 
 static int64_t readable_end(const struct record_cache *cache)

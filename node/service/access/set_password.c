@@ -1,6 +1,6 @@
 /* Derives a user's credentials from a password on a worker thread, because that takes milliseconds. */
 #include "node/config/config.h"
-#include "node/env/work/compute.h"
+#include "node/env/work/costly_job.h"
 #include "node/security/scram_server.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/access/imported_users.h"
@@ -13,7 +13,7 @@
 #include <string.h>
 
 struct password_job {
-    struct env_work work;
+    struct costly_job work;
     const struct session *session;
     struct admin_req *req;
     admin_cb cb;
@@ -22,7 +22,7 @@ struct password_job {
     uint8_t salts[SCRAM_MECHANISMS][SCRAM_SALT_SIZE], salted_passwords[SCRAM_MECHANISMS][SCRAM_KEY_MAX];
 };
 
-static void salt_password(struct env_work *work)
+static void salt_password(struct costly_job *work)
 {
     struct password_job *job = container_of(work, struct password_job, work);
     const char *password = job->request.password;
@@ -39,7 +39,7 @@ static void fail_at_stop(const struct session *session, struct admin_req *req, a
     async_complete(&req->async, ERR_SHUTTING_DOWN);
 }
 
-static void on_password_salted(struct env_work *work)
+static void on_password_salted(struct costly_job *work)
 {
     struct password_job *job = container_of(work, struct password_job, work);
     if (job->session->service->is_stopped)
@@ -97,7 +97,9 @@ void admin_set_password(const struct session *session, struct admin_req *req,
                                        .salt_size = SCRAM_SALT_SIZE,
                                        .salted_password = job->salted_passwords[i],
                                        .salted_password_size = scram_key_size(SCRAM_SHA_256 + i)};
-    env_compute(session->service->env, &job->work, salt_password, on_password_salted);
+    costly_job_start(session->service->env, &job->work, turn_owner_of(session->user),
+                     (uint64_t)change->iterations * SCRAM_MECHANISMS * SCRAM_ITERATION_COST, salt_password,
+                     on_password_salted);
 }
 
 static bool derives_from(const struct scram_verifier *stored, const struct credential_change *c)
@@ -135,7 +137,7 @@ int admin_check_password(const struct session *session, const char *name,
 /* ---- imported passwords ---- */
 
 struct import_job {
-    struct env_work work;
+    struct costly_job work;
     const struct session *session;
     struct admin_req *req;
     admin_cb cb;
@@ -145,14 +147,14 @@ struct import_job {
     struct imported_password imported;
 };
 
-static void salt_hash(struct env_work *work)
+static void salt_hash(struct costly_job *work)
 {
     struct import_job *job = container_of(work, struct import_job, work);
     scram_derive_keys(&job->imported.verifier, job->hash.digest, password_digest_size(job->hash.algorithm));
     explicit_bzero(&job->hash, sizeof(job->hash));
 }
 
-static void on_hash_salted(struct env_work *work)
+static void on_hash_salted(struct costly_job *work)
 {
     struct import_job *job = container_of(work, struct import_job, work);
     if (job->session->service->is_stopped)
@@ -176,7 +178,8 @@ void admin_import_password(const struct session *session, struct admin_req *req,
     env_random_bytes(session->service->env, imported.verifier.salt, SCRAM_SALT_SIZE);
     struct import_job *job = memory_alloc(sizeof(*job));
     *job = (struct import_job){.session = session, req, cb, user, condition, *hash, imported};
-    env_compute(session->service->env, &job->work, salt_hash, on_hash_salted);
+    costly_job_start(session->service->env, &job->work, turn_owner_of(session->user),
+                     SCRAM_ITERATIONS_MIN * SCRAM_ITERATION_COST, salt_hash, on_hash_salted);
 }
 
 int admin_read_imported(const struct session *session, const char *name, struct imported_password *imported)

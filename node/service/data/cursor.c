@@ -2,6 +2,7 @@
 #include "node/service/data/cursor.h"
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
+#include "node/env/work/turn_queue.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
 #include "node/service/router.h"
@@ -218,5 +219,6 @@ void cursor_read(struct cursor *c, size_t max_bytes)
 {
     ASSERT(c->partition != NULL && !c->reading);
     c->reading = true;
+    c->fetch.read.owner = turn_owner_of(c->call.session->user);
     partition_fetch(c->partition, &c->fetch, c->position.next_offset, max_bytes, limit_read, on_read);
 }

@@ -8,6 +8,7 @@
  * A pass never waits for the bucket. It starts the download and skips the partition, and a later pass, or the
  * client's next fetch, finds the records. */
 #include "node/env/sabotage.h"
+#include "node/env/work/turn_queue.h"
 #include "node/partition/skips.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/queue/log/batch_walk.h"
@@ -259,6 +260,7 @@ static void start_read(struct fetch_item *item, struct partition *partition, int
     f->reserved_bytes += max_bytes;
     f->read_count++;
     list_push(&f->reads, &read->node);
+    read->req.read.owner = turn_owner_of(f->session->user);
     read->is_translated = fetch_translates(f, partition);
     if (read->is_translated)
         max_bytes = min_size(max_bytes, TRANSLATED_READ_MAX_BYTES);

@@ -1,5 +1,6 @@
 /* Looks up offsets by timestamp and by leader epoch. */
 #include "node/service/data/positions.h"
+#include "node/env/work/turn_queue.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
 #include "node/partition/tiering/remote_call.h"
@@ -42,6 +43,7 @@ static void run_list(struct partition_call *base, struct partition *partition)
     struct list_offset_req *req = memory_zalloc(sizeof(*req));
     req->data = call;
     req->isolation = call->isolation;
+    req->find.owner = turn_owner_of(base->session->user);
     req->bucket_wait_ms = call->bucket_wait_ms;
     partition_list_offset(partition, req, call->target_ms, on_listed);
 }

@@ -281,8 +281,8 @@ static void on_fetched(struct fetch_call *fetch, int status)
     for (unsigned i = 0; i < fetch->chunk_count; i++)
         op->chunks[i] = fetch->chunks[i];
     op->text = text_search_create(op->step->text);
-    decode_job_start_for(op->session->service->env, &op->job, turn_owner_of(op->session->user), examine,
-                         on_examined);
+    decode_job_start(op->session->service->env, &op->job, turn_owner_of(op->session->user), examine,
+                     on_examined);
 }
 
 /* Limits a backward step's fetch to the last part of the window that may have records. Hidden batches do not
@@ -369,6 +369,8 @@ static void cancel(struct async *a)
     struct search_step *step = container_of(a, struct search_step, async);
     async_cancel(&step->op->lookup.async);
     async_cancel(&step->op->fetch.async);
+    if (decode_job_try_stop(&step->op->job))
+        on_examined(&step->op->job);
 }
 
 static const struct async_type search_type = {.deliver = deliver, .cancel = cancel};

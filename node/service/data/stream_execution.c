@@ -112,8 +112,8 @@ static void take_message(struct stream_execution *e, struct slice batch)
     } else {
         e->stage = DECODING;
         e->batch = slice_ref(batch);
-        decode_job_start_for(e->session->service->env, &e->job, turn_owner_of(e->session->user), decode,
-                             on_decoded);
+        decode_job_start(e->session->service->env, &e->job, turn_owner_of(e->session->user), decode,
+                         on_decoded);
     }
 }
 

@@ -454,8 +454,8 @@ static void start_jobs(struct contracts *c)
         list_push(&c->running, &group->node);
         c->jobs++;
         begin_pass(&group->check.hook, true);
-        decode_job_start_for(c->service->env, &group->job, turn_owner_of(group->check.session.user), run_job,
-                             on_job_done);
+        decode_job_start(c->service->env, &group->job, turn_owner_of(group->check.session.user), run_job,
+                         on_job_done);
     }
 }
 

@@ -259,8 +259,8 @@ static void take_turn(struct env_task *task)
         fail_run(p, reason);
         schedule(d);
     } else {
-        decode_job_start_for(d->service->env, &p->job, turn_owner_of(p->session->user), convert_run,
-                             on_run_converted);
+        decode_job_start(d->service->env, &p->job, turn_owner_of(p->session->user), convert_run,
+                         on_run_converted);
     }
 }
 

@@ -217,6 +217,7 @@ enum { LOG_READ_MAX_SLICES = 64 };
 
 struct log_read_req {
     void *data;
+    uint32_t owner; /* Set by the caller: the owner of any decompression (env/work/turn_queue.h). */
     uint64_t size; /* Result: total size of the slices. */
     /* Result: number of slices. They hold only complete data batches, without control batches. */
     unsigned n;
@@ -260,6 +261,7 @@ bool log_is_cached(const struct log *log, int64_t offset);
 
 struct log_find_req {
     void *data;
+    uint32_t owner; /* Set by the caller: the owner of any decompression (env/work/turn_queue.h). */
     int64_t offset; /* Result, like timestamp_ms; -1 if no record matches. */
     int64_t timestamp_ms;
     void (*cb)(struct log_find_req *req, int status); /* private from here */

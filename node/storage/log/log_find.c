@@ -201,7 +201,7 @@ static void find_run(struct find *f, struct segment *s, struct index_key key)
         span.from.offset < f->from_offset &&
         !segment_index_narrow(&s->index, (struct index_key){KEY_OFFSET, f->from_offset}, &span);
     f->plan.from = span.from;
-    decode_job_start_reading(log->options.env, &f->job, find_work, find_done);
+    decode_job_start_reading(log->options.env, &f->job, f->req->owner, find_work, find_done);
 }
 
 static bool find_candidate(const struct find *f, const struct segment *s)

@@ -466,7 +466,7 @@ static void file_read_start(struct file_read *f)
     f->size = 0;
     buf_unref(f->buf);
     f->buf = buf_create(file_read_at_most(f, &f->plan.from, file_read_size(f->req)));
-    decode_job_start_reading(log->options.env, &f->job, file_read_work, file_read_done);
+    decode_job_start_reading(log->options.env, &f->job, f->req->owner, file_read_work, file_read_done);
 }
 
 bool log_is_cached(const struct log *log, int64_t offset)

@@ -260,7 +260,7 @@ static void on_admitted(struct throttle_req *permit)
 {
     struct rewrite *r = container_of(permit, struct rewrite, permit);
 
-    decode_job_start_reading(r->log->options.env, &r->step, step_work, step_done);
+    decode_job_start_reading(r->log->options.env, &r->step, TURN_OWNER_NODE, step_work, step_done);
 }
 
 static bool has_space(const struct rewrite *r)

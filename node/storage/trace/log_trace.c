@@ -154,7 +154,7 @@ int log_trace_extend(struct log *log, uint64_t last_index, log_trace_extend_cb c
     log->extends_trace = true;
     log_read_begun(log);
     log_plan_read(log, &e->plan, s, (struct index_key){0});
-    decode_job_start_reading(log->options.env, &e->job, extension_work, extension_done);
+    decode_job_start_reading(log->options.env, &e->job, TURN_OWNER_NODE, extension_work, extension_done);
     return 0;
 }
 

@@ -78,21 +78,15 @@ static void test_costly_jobs_that_take_long_leave_a_place_for_a_short_one(void *
     RUN_UNTIL(env, finished == 7);
 }
 
-static void note_position(struct costly_job *job)
-{
-    (void)job;
-    done_items = ++finished;
-}
-
-static void test_costly_job_precedes_the_backlog_of_another_owner(void **state)
+static void test_costly_job_starts_beside_long_jobs_of_another_owner(void **state)
 {
     struct env *env = *state;
     finished = 0;
     for (unsigned i = 0; i < 8; i++)
-        costly_job_start(env, &jobs[i], i < 7 ? 1 : 2, 1000 * MS, do_nothing,
-                         i < 7 ? count_job : note_position);
+        costly_job_start(env, &jobs[i], i < 7 ? 1 : 2, 1000 * MS, do_nothing, count_job);
+    assert_int_equal(costly_jobs_backlog(env, 1), UINT64_C(6000) * MS);
+    assert_false(costly_job_try_stop(&jobs[7]));
     RUN_UNTIL(env, finished == 8);
-    assert_in_range(done_items, 2, 3);
 }
 
 /* Returns the items that all activities complete while one more, of this owner, completes its own. */
@@ -157,7 +151,7 @@ int main(void)
                                         helper_env_create, helper_env_destroy),
         cmocka_unit_test_setup_teardown(test_pace_completes_a_costly_step_that_follows_a_repeated_one,
                                         helper_env_create, helper_env_destroy),
-        cmocka_unit_test_setup_teardown(test_costly_job_precedes_the_backlog_of_another_owner,
+        cmocka_unit_test_setup_teardown(test_costly_job_starts_beside_long_jobs_of_another_owner,
                                         helper_env_create, helper_env_destroy),
         cmocka_unit_test_setup_teardown(test_pace_gives_an_owner_with_one_activity_as_much_as_one_with_many,
                                         helper_env_create, helper_env_destroy),

@@ -24,8 +24,8 @@ static void expand(struct decode_job *job)
     e->runs++;
     (void)decode_job_exceeded(job, e->bytes > job->max_bytes ? ERR_TOO_LARGE : 0);
     /* The fake environment has removed this job from its list. */
-    assert_in_range(e->env->job_count, 0, DECODE_SMALL_JOBS);
-    assert_in_range(decode_pool_reserved_bytes(&e->env->env), 0, SHARE + DECODE_LARGE_BYTES);
+    assert_in_range(e->env->job_count, 0, DECODE_SMALL_JOBS + 1);
+    assert_in_range(decode_pool_reserved_bytes(&e->env->env), 0, SHARE + DECODE_LARGE_BYTES / 4 * 5);
 }
 
 static void on_expanded(struct decode_job *job)
@@ -46,7 +46,7 @@ static void test_large_jobs_take_turns_without_delaying_small_ones(void **state)
     for (unsigned i = 0; i < JOBS; i++) {
         jobs[i] =
             (struct expansion){.env = &env, .bytes = i < JOBS - 1 ? 60 * MIB : MIB, .finished = &finished};
-        decode_job_start(&env.env, &jobs[i].job, expand, on_expanded);
+        decode_job_start(&env.env, &jobs[i].job, 1, expand, on_expanded);
     }
     fake_env_run(&env);
     assert_int_equal(finished, JOBS);
@@ -67,7 +67,7 @@ static void test_reading_job_takes_a_place_only_when_its_data_expands(void **sta
     fake_env_init(&env);
     for (unsigned i = 0; i < 2; i++) {
         struct expansion e = {.env = &env, .bytes = sizes[i], .finished = &finished};
-        decode_job_start_reading(&env.env, &e.job, expand, on_expanded);
+        decode_job_start_reading(&env.env, &e.job, 1, expand, on_expanded);
         assert_int_equal(decode_pool_reserved_bytes(&env.env), 0);
         fake_env_run(&env);
         assert_int_equal(e.runs, i + 1);
@@ -92,7 +92,7 @@ static void test_continued_large_job_keeps_its_turn(void **state)
     fake_env_init(&env);
     for (unsigned i = 0; i < 3; i++) {
         jobs[i] = (struct expansion){.env = &env, .bytes = 60 * MIB, .finished = &finished};
-        decode_job_start_for(&env.env, &jobs[i].job, 1 + i, expand, i == 0 ? continue_once : on_expanded);
+        decode_job_start(&env.env, &jobs[i].job, 1 + i, expand, i == 0 ? continue_once : on_expanded);
     }
     fake_env_run(&env);
     assert_int_equal(finished, 3);
@@ -111,7 +111,7 @@ static void test_jobs_of_one_owner_do_not_delay_another(void **state)
         fake_env_init(&env);
         for (unsigned i = 0; i < JOBS; i++) {
             jobs[i] = (struct expansion){.env = &env, .bytes = bytes, .finished = &finished};
-            decode_job_start_for(&env.env, &jobs[i].job, i < JOBS - 1 ? 1 : 2, expand, on_expanded);
+            decode_job_start(&env.env, &jobs[i].job, i < JOBS - 1 ? 1 : 2, expand, on_expanded);
         }
         assert_int_equal(env.job_count, DECODE_SMALL_JOBS - 1);
         fake_env_run(&env);
@@ -131,7 +131,7 @@ static void test_large_job_waits_for_one_job_of_each_other_owner(void **state)
         fake_env_init(&env);
         for (unsigned i = 0; i < JOBS; i++) {
             jobs[i] = (struct expansion){.env = &env, .bytes = 60 * MIB, .finished = &finished};
-            decode_job_start_for(&env.env, &jobs[i].job, i < JOBS - 1 ? i % owners : 9, expand, on_expanded);
+            decode_job_start(&env.env, &jobs[i].job, i < JOBS - 1 ? i % owners : 9, expand, on_expanded);
         }
         fake_env_run(&env);
         assert_int_equal(finished, JOBS);
@@ -140,11 +140,59 @@ static void test_large_job_waits_for_one_job_of_each_other_owner(void **state)
     }
 }
 
+static struct expansion *bystander;
+
+static void continue_until_bystander_ends(struct decode_job *job)
+{
+    assert_in_range(container_of(job, struct expansion, job)->runs, 1, 10);
+    if (bystander->position == 0)
+        decode_job_continue(job, expand, continue_until_bystander_ends);
+}
+
+static void test_large_job_ends_while_another_owner_keeps_the_large_place(void **state)
+{
+    (void)state;
+    struct fake_env env;
+    struct expansion jobs[3];
+    unsigned finished = 0;
+    fake_env_init(&env);
+    bystander = &jobs[2];
+    for (unsigned i = 0; i < 3; i++) {
+        jobs[i] = (struct expansion){.env = &env, .bytes = 16 * MIB, .finished = &finished};
+        decode_job_start(&env.env, &jobs[i].job, 1 + i / 2, expand,
+                         i < 2 ? continue_until_bystander_ends : on_expanded);
+    }
+    fake_env_run(&env);
+    assert_int_equal(finished, 1);
+    fake_env_close(&env);
+}
+
+static void test_stopped_job_never_runs(void **state)
+{
+    (void)state;
+    struct fake_env env;
+    struct expansion jobs[JOBS];
+    unsigned finished = 0;
+    fake_env_init(&env);
+    for (unsigned i = 0; i < JOBS; i++) {
+        jobs[i] = (struct expansion){.env = &env, .finished = &finished};
+        decode_job_start(&env.env, &jobs[i].job, 1, expand, on_expanded);
+    }
+    assert_false(decode_job_try_stop(&jobs[0].job));
+    assert_true(decode_job_try_stop(&jobs[JOBS / 2].job));
+    fake_env_run(&env);
+    assert_int_equal(finished, JOBS - 1);
+    assert_int_equal(jobs[JOBS / 2].runs, 0);
+    fake_env_close(&env);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_large_jobs_take_turns_without_delaying_small_ones),
         cmocka_unit_test(test_reading_job_takes_a_place_only_when_its_data_expands),
+        cmocka_unit_test(test_large_job_ends_while_another_owner_keeps_the_large_place),
+        cmocka_unit_test(test_stopped_job_never_runs),
         cmocka_unit_test(test_continued_large_job_keeps_its_turn),
         cmocka_unit_test(test_jobs_of_one_owner_do_not_delay_another),
         cmocka_unit_test(test_large_job_waits_for_one_job_of_each_other_owner),

@@ -70,8 +70,8 @@ static void on_listed(struct inspect_req *req, int status)
         return;
     }
     s->search = text_search_create(api_string(s->call, "search", NULL));
-    decode_job_start_for(s->call->service->env, &s->job, turn_owner_of(s->call->session->user), test_messages,
-                         on_tested);
+    decode_job_start(s->call->service->env, &s->job, turn_owner_of(s->call->session->user), test_messages,
+                     on_tested);
 }
 
 void message_search_scan(struct message_search *s, struct api_call *call, struct inspect_req *req,

@@ -2,6 +2,7 @@
 #include "node/api/operations.h"
 #include "node/app/node_internal.h"
 #include "node/env/work/costly_job.h"
+#include "node/security/names.h"
 #include "proto/error.h"
 #include "proto/record.h"
 #include "proto/util/units.h"
@@ -158,7 +159,8 @@ static void do_nothing(struct costly_job *job)
 static void repeat_job(struct costly_job *job)
 {
     if (is_congested)
-        costly_job_start(local_nodes_env(&cluster, 0), job, 0, NS_PER_S, do_nothing, repeat_job);
+        costly_job_start(local_nodes_env(&cluster, 0), job, turn_owner_of(ANONYMOUS_USER), NS_PER_S,
+                         do_nothing, repeat_job);
 }
 
 static void produce_large_record(const uint8_t id[16])

@@ -1,0 +1,18 @@
+#!/usr/bin/env bash
+# Checks that a computation runs on a worker without an owner only where no client can multiply it
+# (docs/decisions/0193-jobs-have-owners-and-allowances.md).
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+
+allowed=(
+    'env/.*'
+    'cluster/balancer/planning' 'storage/disk_probe' # One job at a time.
+    'session/login/login_mechanisms'                 # Likewise. There is no user yet, so addresses take turns.
+    'bucket/(bucket|credentials)' 'remote/(cache|copier|put)' # The transfers in flight limit these.
+    # Background work under the throttle.
+    'partition/(cleaner/pass|tiering/upload)' 'storage/(log/log_rewrite|trace/log_trace)'
+)
+unowned='\b(env_compute|TURN_OWNER_NODE)\b|turn_owner_of\(NULL|(_job_start\w*\([^,]+,|conversion_run\()[^,]+, [0-9]+,'
+found=$({ grep -RnE "$unowned" --include='*.c' node; grep -RnE '\benv_work\(' node/{api,frontend,service,session}; } |
+    grep -vE "^node/($(IFS='|' && echo "${allowed[*]}"))\.c:" || true)
+[ -z "$found" ] || { printf "start a costly_job or a decode_job for the client's user instead:\n%s\n" "$found" >&2; exit 1; }
