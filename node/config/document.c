@@ -46,7 +46,8 @@ bool document_is_too_large(const struct document *d)
 
 static bool must_stop(const struct document *d)
 {
-    return d->mistakes->count > MISTAKES_REPORTED_MAX || document_is_too_large(d);
+    return d->mistakes->count > MISTAKES_REPORTED_MAX || document_is_too_large(d) ||
+           allowance_has_ended(d->allowance);
 }
 
 const char *document_text(struct document *d, const yaml_node_t *node, const char *subject)
@@ -193,6 +194,40 @@ static bool check_cost(struct document *d, const char *text, size_t size)
     return excess == NULL;
 }
 
+/* Returns an upper estimate of the memory of libyaml's nodes, without their text. Their table doubles. */
+static size_t node_memory(const char *text, size_t size)
+{
+    enum { SCALAR_BYTES = 80, COLLECTION_BYTES = 192, ALIAS_BYTES = 16 };
+    yaml_parser_t parser;
+    yaml_event_t event;
+    size_t bytes = 0, nodes = 0, capacity = 0;
+    open_parser(&parser, text, size);
+    while (yaml_parser_parse(&parser, &event) && event.type != YAML_NO_EVENT) {
+        bool is_scalar = event.type == YAML_SCALAR_EVENT;
+        bool is_collection =
+            event.type == YAML_SEQUENCE_START_EVENT || event.type == YAML_MAPPING_START_EVENT;
+        if (event.type == YAML_DOCUMENT_START_EVENT) {
+            nodes = 0;
+            capacity = 1;
+        }
+        bytes += is_scalar ? SCALAR_BYTES : is_collection ? COLLECTION_BYTES : ALIAS_BYTES;
+        nodes += is_scalar || is_collection;
+        if (nodes > capacity) {
+            bytes += capacity * sizeof(yaml_node_t);
+            capacity *= 2;
+        }
+        yaml_event_delete(&event);
+    }
+    yaml_parser_delete(&parser);
+    return bytes;
+}
+
+static bool take_memory(struct document *d, size_t bytes)
+{
+    d->yaml_bytes += bytes;
+    return allowance_take(d->allowance, bytes);
+}
+
 /* Loads the next document, which the caller deletes. Returns false after reporting a mistake. */
 static bool load(struct document *d, yaml_parser_t *parser)
 {
@@ -213,7 +248,9 @@ static bool load(struct document *d, yaml_parser_t *parser)
 
 const yaml_node_t *document_load(struct document *d, const char *text, size_t size, const char *advice)
 {
-    if (!check_cost(d, text, size))
+    enum { TEXT_FACTOR = 4 }; /* The buffer of a scalar doubles, and so does that of the spaces in it. */
+    if (!take_memory(d, TEXT_FACTOR * size) || !check_cost(d, text, size) ||
+        (d->allowance != NULL && !take_memory(d, node_memory(text, size))))
         return NULL;
     struct document second = {.mistakes = d->mistakes};
     const yaml_node_t *root = NULL, *extra;
@@ -232,4 +269,5 @@ const yaml_node_t *document_load(struct document *d, const char *text, size_t si
 void document_close(struct document *d)
 {
     yaml_document_delete(&d->yaml);
+    allowance_release(d->allowance, d->yaml_bytes);
 }

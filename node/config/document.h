@@ -4,6 +4,7 @@
 #define CONFIG_DOCUMENT_H
 
 #include "proto/arena.h"
+#include "proto/util/allowance.h"
 #include <yaml.h>
 
 /* Counts the mistakes in a file. */
@@ -23,11 +24,13 @@ enum { DOCUMENT_BYTES_MAX = 16 << 20, DOCUMENT_RESULT_BYTES_MAX = 64 << 20 };
 struct document {
     struct mistakes *mistakes;
     size_t text_bytes_max; /* Limit on one scalar. */
+    struct allowance *allowance; /* May be NULL. At its end, reading stops without a mistake. */
     /* Holds what the caller builds. Aliases let a small file expand to any size, so mappings and lists end
      * early once this or `read_bytes` exceeds DOCUMENT_RESULT_BYTES_MAX. */
     const struct arena *result;
     size_t read_bytes; /* The cost of the nodes that were visited, each as often as an alias repeats it. */
     yaml_document_t yaml;
+    size_t yaml_bytes; /* Its part of the allowance. */
 };
 
 /* One pair of a mapping. Starts zeroed; see document_next_entry. */

@@ -279,6 +279,7 @@ static const struct limit_spec table[LIMIT_IDS] = {
           SHARED_CORE, WAITS, 32 * MIB, 1 * KIB, 16 * KIB, RETRY),
     FIXED(DEFINITION_JOBS, "definition_jobs", "running plans, applications and exports of definitions",
           SHARED_CORE, WAITS, 4, 1, 2, RETRY),
+    CONFIGURED(PLAN_BYTES, "plan_bytes", "bytes of documents, plans and exports of definitions", SHARED_CORE, WAITS, "half of memory-bytes", 0, 0, RETRY),
     FIXED(TRACES, "traces", "running traces", SHARED_CORE, WAITS, 4, 1, 2, RETRY),
 
     /* Protocols. */

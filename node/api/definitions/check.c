@@ -369,8 +369,10 @@ static void check_one(struct mistakes *m, struct definitions *set, struct defini
 
 void definitions_check(struct definitions *set, struct mistakes *m)
 {
-    for (size_t i = 0; i < set->count; i++)
+    for (size_t i = 0; i < set->count && !allowance_has_ended(set->allowance); i++)
         check_one(m, set, set->items[i]);
+    if (allowance_has_ended(set->allowance))
+        return;
     definitions_sort(set);
     const struct definition *circular = schemas_order(set);
     if (circular != NULL)

@@ -7,6 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* The memory outside the arena: the lists of a set, and the steps and changes of a plan. */
+enum { DEFINITION_BYTES = 256, PROPERTY_BYTES = 64 };
+
 /* ---- building a set ---- */
 
 void definitions_init(struct definitions *set)
@@ -30,15 +33,24 @@ void definitions_close(struct definitions *set)
     arena_close(&set->arena);
 }
 
+static void *allocate(struct definitions *set, size_t size)
+{
+    const size_t before = set->arena.allocated_bytes;
+    void *memory = memory_checked(arena_alloc(&set->arena, size));
+    (void)allowance_take(set->allowance, set->arena.allocated_bytes - before);
+    return memory;
+}
+
 const char *definitions_copy(struct definitions *set, const char *text, size_t size)
 {
-    return memory_checked(arena_strndup(&set->arena, text, size));
+    char *result = allocate(set, size + 1);
+    result[size] = 0;
+    return size > 0 ? memcpy(result, text, size) : result;
 }
 
 struct amqp_text definitions_copy_bytes(struct definitions *set, const void *data, size_t size)
 {
-    return (struct amqp_text){
-        size > 0 ? memcpy(memory_checked(arena_alloc(&set->arena, size)), data, size) : NULL, size};
+    return (struct amqp_text){size > 0 ? memcpy(allocate(set, size), data, size) : NULL, size};
 }
 
 static const char *copy(struct definitions *set, const char *text)
@@ -53,13 +65,15 @@ struct definition *definitions_add(struct definitions *set, enum definition_kind
         set->capacity = 2 * set->capacity + 16;
         set->items = memory_checked(reallocarray(set->items, set->capacity, sizeof(*set->items)));
     }
-    struct definition *d = memory_checked(arena_alloc(&set->arena, sizeof(*d)));
+    struct definition *d = allocate(set, sizeof(*d));
+    (void)allowance_take(set->allowance, DEFINITION_BYTES);
     *d = (struct definition){.kind = kind, .vhost = copy(set, vhost), .name = copy(set, name), .line = line};
     return set->items[set->count++] = d;
 }
 
 static void add_to_list(struct definitions *set, struct property **list, size_t *count, struct property p)
 {
+    (void)allowance_take(set->allowance, PROPERTY_BYTES);
     *list = memory_checked(reallocarray(*list, *count + 1, sizeof(**list)));
     (*list)[(*count)++] = (struct property){copy(set, p.name), copy(set, p.value), p.line, p.is_secret};
 }

@@ -95,6 +95,8 @@ struct definitions {
     size_t count;
     size_t capacity;
     struct arena arena;
+    /* May be NULL. It counts each addition and its part of a plan. The caller stops adding at its end. */
+    struct allowance *allowance;
     unsigned sections;         /* Of a file: a bit for the kind of each top-level section that it has. */
     bool has_acls, has_roles;  /* The two sections for KIND_ACL. */
     size_t blank_section_line; /* Of a file: the line of a section that has no value, not even {}, or 0. */

@@ -40,7 +40,8 @@ static bool takes_variables(const struct definition *d, const char *key)
 static const char *expand(struct file_reader *r, const struct document_entry *e, const char *text)
 {
     const char *result = "";
-    for (const char *start; (start = strstr(text, "${")) != NULL;) {
+    for (const char *start;
+         (start = strstr(text, "${")) != NULL && !allowance_has_ended(r->set->allowance);) {
         const char *name = start + 2, *end = name;
         while (isalnum((unsigned char)*end) || *end == '_')
             end++;
@@ -125,13 +126,15 @@ static void read_user_key(struct file_reader *r, struct definition *d, const str
     const yaml_node_t *item;
     if (strcmp(e->key, "tags") == 0) {
         json_t *tags = json_array();
-        for (size_t i = 0; (item = document_item(&r->file, e, i)) != NULL; i++)
+        /* One excess entry makes a permission invalid. Aliases could add any number. */
+        for (size_t i = 0; i <= PERMISSION_TAGS_MAX && (item = document_item(&r->file, e, i)) != NULL; i++)
             json_array_append_new(tags, json_string(document_text(&r->file, item, "a tag")));
         add_permission(r, d, json_pack("{so}", "tags", tags), e->line);
     } else if (strcmp(e->key, "permissions") == 0) {
         for (size_t i = 0; (item = document_item(&r->file, e, i)) != NULL; i++) {
             json_t *object = json_object();
-            for (struct document_entry m = {0}; document_next_entry(&r->file, item, "a permission", &m);)
+            for (struct document_entry m = {0}; json_object_size(object) <= PERMISSION_TAGS_MAX &&
+                                                document_next_entry(&r->file, item, "a permission", &m);)
                 json_object_set_new(object, m.key, json_string(document_value(&r->file, &m)));
             add_permission(r, d, object, document_line(item));
         }
@@ -536,19 +539,26 @@ static size_t join_surrogates(char *text, size_t size)
 void definitions_read(struct definitions *set, const char *text, size_t size,
                       const struct definition_sources *sources, struct mistakes *mistakes)
 {
-    struct file_reader r = {
-        {.mistakes = mistakes, .text_bytes_max = TEXT_BYTES_MAX, .result = &set->arena}, set, sources};
+    struct file_reader r = {{.mistakes = mistakes,
+                             .text_bytes_max = TEXT_BYTES_MAX,
+                             .allowance = set->allowance,
+                             .result = &set->arena},
+                            set,
+                            sources};
     char *copy = rabbitmq_convert(set, text, size, mistakes);
     if (copy != NULL)
         size = strlen(copy);
-    else
+    else if (allowance_take(set->allowance, size))
         copy = memcpy(memory_alloc(size + 1), text, size);
+    else
+        return;
     if (set->findings == NULL && set->only_vhost != NULL)
         mistake(mistakes, 1, "a virtual host can be chosen only for a file in RabbitMQ's format");
     size = size > 0 && copy[0] == '{' ? join_surrogates(copy, size) : size;
     const yaml_node_t *root =
         document_load(&r.file, copy, size, "`flotilla export` prints one to start from");
     free(copy);
+    allowance_release(set->allowance, size);
     if (root != NULL)
         read_root(&r, root);
     document_close(&r.file);

@@ -190,67 +190,64 @@ static json_t *content_of(const struct definitions *set)
 
 /* ---- YAML ---- */
 
-static int add_scalar(yaml_document_t *document, const char *text, bool is_string)
+/* Emits the event, whose initialization has returned `is_initialized`. */
+static void emit(yaml_emitter_t *emitter, yaml_event_t *event, int is_initialized)
+{
+    if (!is_initialized || !yaml_emitter_emit(emitter, event))
+        abort();
+}
+
+static void emit_scalar(yaml_emitter_t *emitter, const char *text, bool is_string)
 {
     bool needs_quotes = (is_string && document_spells_null(text)) || strcmp(text, "<<") == 0;
-    return yaml_document_add_scalar(document, NULL, (yaml_char_t *)text, -1,
-                                    needs_quotes                 ? YAML_DOUBLE_QUOTED_SCALAR_STYLE
-                                    : strchr(text, '\n') != NULL ? YAML_LITERAL_SCALAR_STYLE
-                                                                 : YAML_ANY_SCALAR_STYLE);
+    yaml_scalar_style_t style = needs_quotes                 ? YAML_DOUBLE_QUOTED_SCALAR_STYLE
+                                : strchr(text, '\n') != NULL ? YAML_LITERAL_SCALAR_STYLE
+                                                             : YAML_ANY_SCALAR_STYLE;
+    yaml_event_t e;
+    emit(emitter, &e, yaml_scalar_event_initialize(&e, NULL, NULL, (yaml_char_t *)text, -1, 1, 1, style));
 }
 
-static int add_node(yaml_document_t *document, json_t *value);
-
-static int add_mapping(yaml_document_t *document, json_t *object)
+static void emit_value(yaml_emitter_t *emitter, json_t *value)
 {
-    int node = yaml_document_add_mapping(document, NULL, YAML_BLOCK_MAPPING_STYLE);
-    for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
-        int key = add_scalar(document, json_object_iter_key(at), true);
-        int value = add_node(document, json_object_iter_value(at));
-        if (!yaml_document_append_mapping_pair(document, node, key, value))
-            abort();
+    yaml_event_t e;
+    if (json_is_object(value)) {
+        emit(emitter, &e, yaml_mapping_start_event_initialize(&e, NULL, NULL, 1, YAML_BLOCK_MAPPING_STYLE));
+        for (void *at = json_object_iter(value); at != NULL; at = json_object_iter_next(value, at)) {
+            emit_scalar(emitter, json_object_iter_key(at), true);
+            emit_value(emitter, json_object_iter_value(at));
+        }
+        emit(emitter, &e, yaml_mapping_end_event_initialize(&e));
+    } else if (json_is_array(value)) {
+        yaml_sequence_style_t style =
+            json_is_string(json_array_get(value, 0)) ? YAML_FLOW_SEQUENCE_STYLE : YAML_BLOCK_SEQUENCE_STYLE;
+        emit(emitter, &e, yaml_sequence_start_event_initialize(&e, NULL, NULL, 1, style));
+        for (size_t i = 0; i < json_array_size(value); i++)
+            emit_value(emitter, json_array_get(value, i));
+        emit(emitter, &e, yaml_sequence_end_event_initialize(&e));
+    } else if (json_is_string(value)) {
+        emit_scalar(emitter, json_string_value(value), true);
+    } else {
+        emit_scalar(emitter, json_is_true(value) ? "true" : "null", false);
     }
-    return node;
 }
 
-static int add_sequence(yaml_document_t *document, json_t *array)
-{
-    bool is_short = json_is_string(json_array_get(array, 0));
-    int node = yaml_document_add_sequence(document, NULL,
-                                          is_short ? YAML_FLOW_SEQUENCE_STYLE : YAML_BLOCK_SEQUENCE_STYLE);
-    for (size_t i = 0; i < json_array_size(array); i++)
-        if (!yaml_document_append_sequence_item(document, node, add_node(document, json_array_get(array, i))))
-            abort();
-    return node;
-}
-
-/* Returns the id of the new node. The first node is the document's root. */
-static int add_node(yaml_document_t *document, json_t *value)
-{
-    if (json_is_object(value))
-        return add_mapping(document, value);
-    if (json_is_array(value))
-        return add_sequence(document, value);
-    if (json_is_string(value))
-        return add_scalar(document, json_string_value(value), true);
-    return add_scalar(document, json_is_true(value) ? "true" : "null", false);
-}
-
+/* A yaml_document_t would need three times the memory of the content. */
 static char *yaml_of(json_t *content)
 {
     char *text;
     size_t size;
     FILE *out = memory_checked(open_memstream(&text, &size));
-    yaml_document_t document;
     yaml_emitter_t emitter;
-    if (!yaml_document_initialize(&document, NULL, NULL, NULL, 1, 1) || !yaml_emitter_initialize(&emitter))
+    yaml_event_t e;
+    if (!yaml_emitter_initialize(&emitter))
         abort();
-    add_node(&document, content);
     yaml_emitter_set_output_file(&emitter, out);
     yaml_emitter_set_unicode(&emitter, 1);
     yaml_emitter_set_width(&emitter, -1);
-    if (!yaml_emitter_dump(&emitter, &document)) /* This also deletes the document. */
-        abort();
+    emit(&emitter, &e, yaml_stream_start_event_initialize(&e, YAML_UTF8_ENCODING));
+    emit(&emitter, &e, yaml_document_start_event_initialize(&e, NULL, NULL, NULL, 1));
+    emit_value(&emitter, content);
+    emit(&emitter, &e, yaml_document_end_event_initialize(&e, 1));
     yaml_emitter_delete(&emitter);
     fclose(out);
     return text;

@@ -3,6 +3,7 @@
 #include "node/api/operations.h"
 #include "node/api/problem.h"
 #include "node/api/values.h"
+#include "node/env/limit_usage.h"
 #include "node/service/access/imported_users.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -13,11 +14,12 @@
 
 enum {
     RETRY_DELAY_MS = 100,
-    WARNINGS_MAX = 1000,
+    /* What a job needs apart from its counted memory, mostly for the definition that it is reading. */
+    BASE_BYTES = 1024 * 1024,
+    SPARE_BYTES = 512 * 1024,
     /* Costs as in pace.h. */
     TASK_COST = 40 * 1000,
-    DEFINITION_COST = 5 * 1000,
-    DOCUMENT_BYTE_COST = 200,
+    ALLOWANCE_BYTE_COST = 50,
 };
 
 static void advance(struct apply_job *job);
@@ -41,9 +43,51 @@ void apply_job_fail(struct apply_job *job, int error, const char *format, ...)
 void apply_job_warn(struct apply_job *job, const char *text)
 {
     size_t count = json_array_size(job->warnings);
-    if (count < WARNINGS_MAX &&
+    if (count < APPLY_WARNINGS_MAX &&
         (count == 0 || strcmp(json_string_value(json_array_get(job->warnings, count - 1)), text) != 0))
         json_array_append_new(job->warnings, value_of_text(text));
+}
+
+/* ---- memory ---- */
+
+/* Sets the allowance to what it has counted, plus as much of `spare_bytes` as the user's share has left. */
+static void resize_allowance(struct apply_job *job, size_t spare_bytes)
+{
+    struct fair_pool *pool = sessions_pool(job->session->sessions, POOL_PLAN_BYTES);
+    const bool is_admin = session_is_admin(job->session);
+    const size_t max_bytes = fair_share(fair_pool_capacity(pool), 0, is_admin),
+                 needed_bytes = job->allowance.used_bytes;
+    if (needed_bytes > max_bytes) {
+        limit_reached(job->env, LIMIT_PLAN_BYTES);
+        apply_job_fail(job, ERR_TOO_LARGE,
+                       "the definitions need more than %zu MiB of memory, which is a user's share of the "
+                       "limit plan_bytes; split the document, raise memory-bytes, or lower cores",
+                       max_bytes >> 20);
+        return;
+    }
+    size_t bytes = MIN(needed_bytes + spare_bytes, max_bytes);
+    if (bytes <= job->memory.amount) {
+        fair_hold_set(&job->memory, bytes);
+    } else {
+        const size_t held_bytes = job->memory.amount;
+        fair_hold_close(&job->memory);
+        const uint64_t room = fair_pool_room(pool, session_pool_user(job->session), is_admin);
+        if (!session_take(job->session, POOL_PLAN_BYTES, MAX(needed_bytes, MIN(bytes, room)), &job->memory)) {
+            fair_hold_open(&job->memory, pool, session_pool_user(job->session));
+            fair_hold_set(&job->memory, held_bytes);
+            if (needed_bytes > held_bytes)
+                apply_job_fail(job, ERR_OVERLOADED, "%s",
+                               session_pool_message(job->session, POOL_PLAN_BYTES));
+        }
+    }
+    job->allowance.limit_bytes = job->memory.amount;
+}
+
+bool apply_job_cover_memory(struct apply_job *job)
+{
+    if (job->error == 0 && job->allowance.used_bytes > job->allowance.limit_bytes)
+        resize_allowance(job, SPARE_BYTES);
+    return job->error == 0;
 }
 
 /* ---- tasks ---- */
@@ -135,9 +179,9 @@ static void on_turn(struct pace *pace)
     advance(container_of(pace, struct apply_job, pace));
 }
 
-static bool must_stop(const struct apply_job *job)
+static bool must_stop(struct apply_job *job)
 {
-    return job->error != 0 || is_interrupted(job);
+    return !apply_job_cover_memory(job) || is_interrupted(job);
 }
 
 /* Starts as many tasks as may run now. Returns true if no more will start in this stage. */
@@ -184,24 +228,23 @@ static void on_computed(struct costly_job *computation)
 {
     struct apply_job *job = container_of(computation, struct apply_job, computation);
     job->is_computing = false;
-    next_stage(job);
+    if ((*job->stage)->undo != NULL && allowance_has_ended(&job->allowance)) {
+        /* Tripling keeps the attempts few. */
+        resize_allowance(job, 2 * job->allowance.used_bytes);
+        (*job->stage)->undo(job);
+        job->allowance.used_bytes = BASE_BYTES;
+    } else {
+        resize_allowance(job, SPARE_BYTES);
+        next_stage(job);
+    }
     advance(job);
-}
-
-static uint64_t computation_cost(const struct apply_job *job)
-{
-    enum { COMPRESSION_RATIO = 10 };
-    size_t bytes =
-        json_string_length(json_object_get(job->call->arguments, "document")) +
-        json_string_length(json_object_get(job->call->arguments, "document_gzip_base64")) * COMPRESSION_RATIO;
-    return TASK_COST + bytes * DOCUMENT_BYTE_COST +
-           (job->current.count + job->hidden.count) * DEFINITION_COST;
 }
 
 static void finish(struct apply_job *job)
 {
     pace_stop(job->env, &job->pace);
     fair_hold_close(&job->hold);
+    fair_hold_close(&job->memory);
     apply_plan_close(&job->plan);
     definitions_close(&job->wanted);
     definitions_close(&job->current);
@@ -233,14 +276,15 @@ static void advance(struct apply_job *job)
         finish(job);
     } else if (job->task_count == 0 && (*job->stage)->compute != NULL) {
         job->is_computing = true;
-        costly_job_start(job->env, &job->computation, job->pace.owner, computation_cost(job), compute,
-                         on_computed);
+        costly_job_start(job->env, &job->computation, job->pace.owner,
+                         job->allowance.limit_bytes * ALLOWANCE_BYTE_COST, compute, on_computed);
     }
 }
 
 static void cancel(struct api_call *call)
 {
     struct apply_job *job = call->state;
+    atomic_store(&job->allowance.is_revoked, true);
     if (job->is_computing && costly_job_try_stop(&job->computation))
         job->is_computing = false;
     job->is_advancing = true;
@@ -287,6 +331,8 @@ struct apply_job *apply_job_create(struct api_call *call)
     definitions_init(&job->wanted);
     definitions_init(&job->current);
     definitions_init(&job->hidden);
+    job->allowance.used_bytes = BASE_BYTES;
+    job->wanted.allowance = job->current.allowance = job->hidden.allowance = &job->allowance;
     list_init(&job->tasks);
     return job;
 }

@@ -15,13 +15,17 @@
 #include "node/session/pools.h"
 
 enum { APPLY_DIGEST_SIZE = 33 }; /* Hexadecimal digits and a zero byte. */
+enum { APPLY_WARNINGS_MAX = 1000 };
 
 struct apply_job;
 struct apply_task;
 
 struct apply_stage {
-    /* Runs on a worker, and may use the job but not the service. If it is set, the others are not. */
+    /* Runs on a worker, and may use the job but not the service. It excludes tasks. */
     void (*compute)(struct apply_job *job);
+    /* Undoes a computation that has exceeded the allowance, so that it can run again with more. Without this,
+     * a computation may only count memory for the later stages. */
+    void (*undo)(struct apply_job *job);
     size_t (*count)(const struct apply_job *job); /* The number of items; 1 if it is NULL. */
     /* Returns how many tasks may be in flight with that of the item, or 0 to skip it; 1 if it is NULL. */
     size_t (*window)(const struct apply_job *job, size_t index);
@@ -39,6 +43,7 @@ struct apply_job {
     /* Set by the operation. */
     bool is_export, is_dry_run, prunes, deletes_data;
 
+    struct allowance allowance; /* Its limit is what the job holds of POOL_PLAN_BYTES. */
     struct definitions wanted, current;
     struct definitions hidden; /* For pruning: those that the user may not see. They only protect others. */
     struct bytes permissions;  /* See admin_copy_permissions. They are read with the ACLs. */
@@ -61,7 +66,7 @@ struct apply_job {
     struct list tasks;
     size_t task_count;
     bool is_advancing, is_computing;
-    struct fair_hold hold;
+    struct fair_hold hold, memory;
     struct pace pace;
     struct costly_job computation;
 };
@@ -100,9 +105,13 @@ void apply_job_run(struct apply_job *job, const struct apply_stage *const *stage
 /* Makes the call fail. The first error counts. */
 void apply_job_fail(struct apply_job *job, int error, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Extends the allowance to what it has counted. Returns false if the job has failed, also for that reason. */
+bool apply_job_cover_memory(struct apply_job *job);
 void apply_job_warn(struct apply_job *job, const char *text);
 /* Adapts the plan's steps for ACLs to the permissions that exist after it. It follows the pruning. */
 void apply_job_plan_shared_rules(struct apply_job *job);
+/* Counts the memory that this will need for the document. */
+void apply_job_count_shared_rules(struct apply_job *job);
 
 /* Runs an operation as the job's user, and repeats it after a transient error. Takes over `arguments`. */
 void apply_task_call(struct apply_task *task, const char *operation, json_t *arguments, apply_task_cb cb);
@@ -140,6 +149,7 @@ json_t *apply_schema_arguments(const struct definition *d);
 /* execute.c sets the contents of what the plan deletes, and runs the steps. */
 extern const struct apply_stage stage_count_contents, stage_execute;
 /* report.c converts from the call's arguments, and to its result. */
-extern const struct apply_stage stage_read_document, stage_plan, stage_confirm, stage_report, stage_export;
+extern const struct apply_stage stage_read_document, stage_plan, stage_confirm, stage_report,
+    stage_measure_export, stage_export;
 
 #endif

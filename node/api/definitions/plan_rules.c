@@ -29,13 +29,17 @@ static bool is_left_alone(const void *data, const Flotilla__PermissionRecord *re
            !is_pruned(job, KIND_USER, record->user) && !is_pruned(job, KIND_VHOST, record->vhost);
 }
 
-static void add_rules_of_user(const struct definition *user, struct acl_table *rules)
+static void add_rules_of_user(const struct definition *user, struct acl_table *rules,
+                              struct allowance *allowance)
 {
-    for (size_t i = 0; i < user->property_count; i++) {
+    enum { RULE_BYTES = 1536 }; /* With the longest names. */
+    for (size_t i = 0; i < user->property_count && !allowance_has_ended(allowance); i++) {
         if (!permission_is_name(user->properties[i].name))
             continue;
         json_t *permission = json_loads(user->properties[i].value, 0, NULL), *differences = json_array();
+        const size_t before = acl_table_count(rules);
         (void)permission_translate(user->name, permission, rules, differences);
+        (void)allowance_take(allowance, RULE_BYTES * (acl_table_count(rules) - before));
         json_decref(differences);
         json_decref(permission);
     }
@@ -48,8 +52,19 @@ static struct acl_table *lasting_rules(const struct apply_job *job)
     permission_copies_add_rules(&job->permissions, is_left_alone, job, rules);
     for (size_t i = 0; i < job->wanted.count; i++)
         if (job->wanted.items[i]->kind == KIND_USER)
-            add_rules_of_user(job->wanted.items[i], rules);
+            add_rules_of_user(job->wanted.items[i], rules, NULL);
     return rules;
+}
+
+void apply_job_count_shared_rules(struct apply_job *job)
+{
+    if (job->mistakes.count > 0 || !definitions_cover(&job->wanted, KIND_ACL, job->prunes))
+        return;
+    struct acl_table *rules = acl_table_create();
+    for (size_t i = 0; i < job->wanted.count; i++)
+        if (job->wanted.items[i]->kind == KIND_USER)
+            add_rules_of_user(job->wanted.items[i], rules, &job->allowance);
+    acl_table_destroy(rules);
 }
 
 static void set_action(struct apply_plan *plan, struct step *step, enum step_action action)

@@ -38,25 +38,46 @@ static const char *find_file(void *arguments, const char *path, const char **for
     return NULL;
 }
 
-/* Returns new text, or NULL if the data is invalid or too large. */
-static char *decompress(const char *base64, size_t *size)
+/* Returns the size of the text, or -1 if the data is invalid or too large. `text` may be NULL. */
+static ssize_t inflate_text(unsigned char *packed, size_t packed_size, char *text)
 {
     enum { GZIP_OR_ZLIB = MAX_WBITS + 32 };
-    size_t length = strlen(base64);
-    unsigned char *packed = memory_alloc(length + 1), *text = memory_alloc(DOCUMENT_BYTES_MAX);
-    ssize_t packed_size = base64_decode(base64, length, packed, length);
-    z_stream z = {packed, packed_size > 0 ? (uInt)packed_size : 0, .next_out = text,
-                  .avail_out = DOCUMENT_BYTES_MAX};
-    if (inflateInit2(&z, GZIP_OR_ZLIB) != Z_OK)
-        abort();
-    bool is_valid = inflate(&z, Z_FINISH) == Z_STREAM_END && z.avail_in == 0;
-    *size = z.total_out;
+    unsigned char chunk[16 * 1024];
+    z_stream z = {.next_in = packed, .avail_in = (uInt)packed_size};
+    int rc = inflateInit2(&z, GZIP_OR_ZLIB);
+    for (size_t at = 0; rc == Z_OK && at <= DOCUMENT_BYTES_MAX; at = z.total_out) {
+        z.next_out = chunk;
+        z.avail_out = sizeof(chunk);
+        rc = inflate(&z, Z_NO_FLUSH);
+        if (text != NULL)
+            memcpy(text + at, chunk, z.total_out - at);
+    }
     inflateEnd(&z);
+    return rc == Z_STREAM_END && z.avail_in == 0 && z.total_out <= DOCUMENT_BYTES_MAX ? (ssize_t)z.total_out
+                                                                                      : -1;
+}
+
+/* Returns new text, or NULL if the job has failed or its allowance has ended. */
+static char *decompress(struct apply_job *job, const char *base64, size_t *size)
+{
+    const size_t length = strlen(base64);
+    if (!allowance_take(&job->allowance, length))
+        return NULL;
+    unsigned char *packed = memory_alloc(length + 1);
+    char *text = NULL;
+    ssize_t packed_size = base64_decode(base64, length, packed, length);
+    ssize_t text_size = packed_size > 0 ? inflate_text(packed, (size_t)packed_size, NULL) : -1;
+    if (text_size < 0) {
+        apply_job_fail(job, ERR_INVALID_ARGUMENT,
+                       "document_gzip_base64 must be gzip in base64, of at most %d MiB of text",
+                       DOCUMENT_BYTES_MAX >> 20);
+    } else if (allowance_take(&job->allowance, (size_t)text_size)) {
+        *size = (size_t)text_size;
+        text = memory_alloc(*size);
+        (void)inflate_text(packed, (size_t)packed_size, text);
+    }
     free(packed);
-    if (is_valid)
-        return (char *)text;
-    free(text);
-    return NULL;
+    return text;
 }
 
 static void read_document(struct apply_job *job)
@@ -68,14 +89,11 @@ static void read_document(struct apply_job *job)
     char *unpacked = NULL;
     if ((text == NULL) == (packed == NULL)) {
         apply_job_fail(job, ERR_INVALID_ARGUMENT, "give either document or document_gzip_base64");
-    } else if (packed != NULL && (text = unpacked = decompress(packed, &size)) == NULL) {
-        apply_job_fail(job, ERR_INVALID_ARGUMENT,
-                       "document_gzip_base64 must be gzip in base64, of at most %d MiB of text",
-                       DOCUMENT_BYTES_MAX >> 20);
-    } else {
+    } else if (packed == NULL || (text = unpacked = decompress(job, packed, &size)) != NULL) {
         job->wanted.only_vhost = api_string(job->call, "vhost", NULL);
         definitions_read(&job->wanted, text, size, &sources, &job->mistakes);
         definitions_check(&job->wanted, &job->mistakes);
+        apply_job_count_shared_rules(job);
         json_array_extend(job->warnings, job->wanted.findings);
         if (job->prunes && job->wanted.findings != NULL)
             mistake(&job->mistakes, 1,
@@ -88,7 +106,85 @@ static void read_document(struct apply_job *job)
     free(unpacked);
 }
 
-const struct apply_stage stage_read_document = {.compute = read_document};
+static void discard_document(struct apply_job *job)
+{
+    definitions_close(&job->wanted);
+    definitions_init(&job->wanted);
+    job->wanted.allowance = &job->allowance;
+    job->mistakes.count = 0;
+    json_array_clear(job->mistake_list);
+    json_array_clear(job->warnings);
+}
+
+const struct apply_stage stage_read_document = {.compute = read_document, .undo = discard_document};
+
+/* ---- upper estimates of a result's memory, as a JSON tree and as text ---- */
+
+enum {
+    LISTED_STEP_BYTES = 1536,
+    LISTED_CHANGE_BYTES = 640,
+    EXPORTED_BYTES = 1536,
+    EXPORTED_PROPERTY_BYTES = 256
+};
+
+static size_t text_memory(const char *text)
+{
+    enum { COPIES = 4, ESCAPE_BYTES = 12 }; /* The latter also covers the indentation of a line. */
+    size_t size = 0;
+    for (; text != NULL && *text != 0; text++)
+        size += *text == '"' || *text == '\\' ? 4 : *text >= ' ' && *text <= '~' ? 1 : ESCAPE_BYTES;
+    return COPIES * size;
+}
+
+static bool is_omitted(const struct step *step, size_t listed_steps, size_t settings)
+{
+    return step->action == STEP_CREATE && step->error == 0 &&
+           (listed_steps >= CREATIONS_LISTED_MAX || settings > SETTINGS_LISTED_MAX);
+}
+
+static size_t report_memory(const struct apply_plan *plan)
+{
+    char label[DEFINITION_TEXT_SIZE];
+    size_t bytes = 0, listed = 0, settings = 0;
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct step *step = &plan->steps[i];
+        settings += step->change_count;
+        if (step->action == STEP_UNCHANGED || is_omitted(step, listed++, settings))
+            continue;
+        bytes += LISTED_STEP_BYTES + text_memory(step->definition->vhost) +
+                 text_memory(definition_label(step->definition, label));
+        for (size_t k = 0; k < step->change_count; k++) {
+            const struct property_change *c = &step->changes[k];
+            bytes += LISTED_CHANGE_BYTES + text_memory(c->name) + text_memory(c->old_value) +
+                     text_memory(c->new_value);
+        }
+    }
+    return bytes;
+}
+
+static size_t properties_memory(const struct property *list, size_t count)
+{
+    size_t bytes = 0;
+    for (size_t i = 0; i < count; i++)
+        bytes += EXPORTED_PROPERTY_BYTES + text_memory(list[i].name) + text_memory(list[i].value);
+    return bytes;
+}
+
+static void measure_export(struct apply_job *job)
+{
+    char label[DEFINITION_TEXT_SIZE];
+    for (size_t i = 0; i < job->current.count; i++) {
+        const struct definition *d = job->current.items[i];
+        size_t objects = 1 + (d->kind == KIND_USER ? d->property_count : 0);
+        (void)allowance_take(&job->allowance,
+                             objects * EXPORTED_BYTES + text_memory(d->vhost) +
+                                 text_memory(definition_label(d, label)) + text_memory(d->schema.text) +
+                                 properties_memory(d->properties, d->property_count) +
+                                 properties_memory(d->schema.references, d->schema.reference_count));
+    }
+}
+
+const struct apply_stage stage_measure_export = {.compute = measure_export};
 
 /* ---- the plan ---- */
 
@@ -135,7 +231,8 @@ static void make_plan(struct apply_job *job)
     apply_plan_make(&job->plan, &job->wanted, &job->current, &job->mistakes);
     apply_plan_check(&job->plan, job->node_count, job->call->service->config->webhook_hosts, &job->mistakes);
     for (size_t i = 0; i < job->plan.count; i++) {
-        warn_of_missing_exchange(job, &job->plan.steps[i]);
+        if (json_array_size(job->warnings) < APPLY_WARNINGS_MAX)
+            warn_of_missing_exchange(job, &job->plan.steps[i]);
         check_new_password(job, &job->plan.steps[i]);
     }
     if (job->prunes)
@@ -143,6 +240,7 @@ static void make_plan(struct apply_job *job)
     apply_job_plan_shared_rules(job);
     policy_steps_order(&job->plan);
     apply_plan_defer_own_password(&job->plan, job->session->user);
+    (void)allowance_take(&job->allowance, job->mistakes.count == 0 ? report_memory(&job->plan) : 0);
 }
 
 const struct apply_stage stage_plan = {.compute = make_plan};
@@ -292,8 +390,7 @@ static void report(struct apply_job *job)
         if (job->is_dry_run ? step->action == STEP_UNCHANGED : !step->has_run)
             continue;
         settings += step->change_count;
-        bool is_full = json_array_size(steps) >= CREATIONS_LISTED_MAX || settings > SETTINGS_LISTED_MAX;
-        if (step->action == STEP_CREATE && step->error == 0 && is_full)
+        if (is_omitted(step, json_array_size(steps), settings))
             omitted++;
         else
             json_array_append_new(steps, describe_step(step));

@@ -44,6 +44,8 @@ static bool is_wanted(const struct apply_job *job, enum definition_kind kind, co
 /* Returns the set for a definition, or NULL if the job has no use for it. */
 static struct definitions *set_for(struct apply_job *job, bool is_visible)
 {
+    if (!apply_job_cover_memory(job))
+        return NULL;
     return is_visible ? &job->current : job->prunes ? &job->hidden : NULL;
 }
 
@@ -162,6 +164,8 @@ static bool is_own_rule(const struct apply_job *job, const struct acl *rule)
 static void read_rule(void *data, const struct acl *rule)
 {
     struct apply_job *job = data;
+    if (!apply_job_cover_memory(job))
+        return;
     struct definition *d = definitions_add_rule(&job->current, rule, 0);
     if (rule->permission == ACL_ALLOW && is_own_rule(job, rule))
         d->kept_because = "it is your own access";
@@ -230,6 +234,8 @@ static void read_omitted_permission(void *data, const Flotilla__PermissionRecord
 static void read_user(void *data, const struct user_view *user)
 {
     struct apply_job *job = data;
+    if (!apply_job_cover_memory(job))
+        return;
     struct definition *d = definitions_add(&job->current, KIND_USER, DEFAULT_VHOST, user->name, 0);
     d->iterations = user->iterations[0] > user->iterations[1] ? user->iterations[0] : user->iterations[1];
     if (is_wanted(job, KIND_USER, DEFAULT_VHOST, user->name))

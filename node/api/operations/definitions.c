@@ -32,9 +32,13 @@ static void apply_definitions(struct api_call *call)
 
 static void export_definitions(struct api_call *call)
 {
-    static const struct apply_stage *const stages[] = {&stage_read_cluster,  &stage_read_vhosts,
-                                                       &stage_list_subjects, &stage_read_subjects,
-                                                       &stage_export,        NULL};
+    static const struct apply_stage *const stages[] = {&stage_read_cluster,
+                                                       &stage_read_vhosts,
+                                                       &stage_list_subjects,
+                                                       &stage_read_subjects,
+                                                       &stage_measure_export,
+                                                       &stage_export,
+                                                       NULL};
     struct apply_job *job = apply_job_create(call);
     job->is_export = true;
     if (api_string(call, "vhost", NULL) != NULL && !api_boolean(call, "rabbitmq"))

@@ -5,7 +5,8 @@
 #include "node/api/definitions/definitions.h"
 
 /* If the text has RabbitMQ's format, returns its translation, which the caller frees, and sets `findings` of
- * the set. Invalid items are mistakes. Returns NULL for any other text. */
+ * the set. Invalid items are mistakes. Returns NULL for any other text, and at the end of the set's
+ * allowance, in which the result counts. */
 char *rabbitmq_convert(struct definitions *set, const char *text, size_t size, struct mistakes *mistakes);
 /* Returns new text in RabbitMQ's format for a cluster's sorted set, or for one virtual host of it unless
  * `vhost` is NULL. Appends a text to the array `warnings` for what the format cannot hold. */

@@ -2,10 +2,13 @@
 #include "node/api/definitions/rabbitmq/format.h"
 #include "node/api/definitions/rabbitmq/translate.h"
 #include "proto/util/memory.h"
+#include "schema/json_text.h"
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum { VALUES_MAX = 1000 * 1000, NAMES_SHOWN = 10, FINDINGS_MAX = 500 };
+enum { TEXT_FACTOR = 3 }; /* The parser's buffer for a token doubles, and is copied for that. */
 
 static const char *text_of(const json_t *object, const char *name)
 {
@@ -67,12 +70,19 @@ char *rabbitmq_convert(struct definitions *set, const char *text, size_t size, s
 {
     static const char byte_order_mark[] = "\xEF\xBB\xBF";
     size_t start = size >= 3 && memcmp(text, byte_order_mark, 3) == 0 ? 3 : 0;
-    json_t *root = has_too_many_values(text, size) ? NULL : json_loadb(text + start, size - start, 0, NULL);
+    while (start < size && isspace((unsigned char)text[start]))
+        start++;
+    const size_t used_bytes = allowance_used(set->allowance);
+    if (start == size || text[start] != '{' || has_too_many_values(text, size) ||
+        !allowance_take(set->allowance, json_text_memory(text, size) + TEXT_FACTOR * size))
+        return NULL;
+    json_t *root = json_loadb(text + start, size - start, 0, NULL);
     if (!rabbitmq_is_definitions(root)) {
         json_decref(root);
+        allowance_release(set->allowance, allowance_used(set->allowance) - used_bytes);
         return NULL;
     }
-    struct rabbitmq_translation translation = rabbitmq_translate(root, set->only_vhost);
+    struct rabbitmq_translation translation = rabbitmq_consume(root, set->only_vhost, set->allowance);
     json_decref(root);
     set->findings = json_array();
     summarize(translation.report, "invalid", set->findings);
@@ -88,7 +98,13 @@ char *rabbitmq_convert(struct definitions *set, const char *text, size_t size, s
         json_array_append_new(
             set->findings,
             json_sprintf("%zu more findings; flotilla migrate check lists all", count - FINDINGS_MAX));
-    char *document = memory_checked(json_dumps(translation.document, JSON_COMPACT | JSON_ENSURE_ASCII));
+    const size_t flags = JSON_COMPACT | JSON_ENSURE_ASCII,
+                 length = json_dumpb(translation.document, NULL, 0, flags);
+    char *document = allowance_take(set->allowance, length) ? memory_zalloc(length + 1) : NULL;
+    if (document != NULL)
+        (void)json_dumpb(translation.document, document, length, flags);
     rabbitmq_translation_close(&translation);
+    allowance_release(set->allowance, allowance_used(set->allowance) - used_bytes - length);
+    (void)allowance_take(set->allowance, TEXT_FACTOR * json_dumpb(set->findings, NULL, 0, 0));
     return document;
 }

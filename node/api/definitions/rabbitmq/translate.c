@@ -1,12 +1,13 @@
 /* From definitions.json to a document of definitions; see translate.h. */
+#include "node/api/definitions/rabbitmq/translate.h"
 #include "node/api/definitions/definitions.h"
 #include "node/api/definitions/rabbitmq/permissions.h"
-#include "node/api/definitions/rabbitmq/translate.h"
 #include "node/security/names.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "proto/amqp/default_type.h"
 #include "proto/amqp/policy.h"
 #include "proto/security/imported_password.h"
+#include "schema/json_text.h"
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +17,8 @@
 #define INVALID     "invalid"
 
 enum { PERMISSIONS_MAX = 20000, REASON_SIZE = 512 };
+/* Upper estimates of what a translation adds to the memory of an item, and of a finding with its summary. */
+enum { ITEM_BYTES = 384, FINDING_BYTES = 1536, FINDING_TEXT_FACTOR = 6 };
 
 struct translator {
     const json_t *root;
@@ -24,6 +27,8 @@ struct translator {
     json_t *omitted;  /* Its keys identify the queues and exchanges that do not move. */
     json_t *bindings; /* Its keys identify the bindings so far. RabbitMQ accepts one twice. */
     size_t permission_count;
+    bool consumes;
+    struct allowance *allowance;
     /* The current item. */
     const char *kind, *vhost, *name;
 };
@@ -42,6 +47,12 @@ static bool is_blank(const json_t *value)
 
 static void add_finding(struct translator *t, const char *outcome, json_t *reason)
 {
+    size_t text_bytes =
+        strlen(t->name) + (t->vhost != NULL ? strlen(t->vhost) : 0) + json_string_length(reason);
+    if (!allowance_take(t->allowance, FINDING_BYTES + FINDING_TEXT_FACTOR * text_bytes)) {
+        json_decref(reason);
+        return;
+    }
     json_array_append_new(t->report, json_pack("{ss ss ss* ss so*}", "outcome", outcome, "kind", t->kind,
                                                "vhost", t->vhost, "name", t->name, "reason", reason));
 }
@@ -57,10 +68,12 @@ __attribute__((format(printf, 3, 4))) static void report(struct translator *t, c
 }
 
 /* Returns a member of an object. If it is absent, `create` makes it first. */
-static json_t *member(json_t *object, const char *key, json_t *(*create)(void))
+static json_t *member(struct translator *t, json_t *object, const char *key, json_t *(*create)(void))
 {
-    if (json_object_get(object, key) == NULL)
+    if (json_object_get(object, key) == NULL) {
+        (void)allowance_take(t->allowance, ITEM_BYTES);
         json_object_set_new(object, key, create());
+    }
     return json_object_get(object, key);
 }
 
@@ -68,12 +81,12 @@ static json_t *vhost_object(struct translator *t, const char *vhost)
 {
     return strcmp(vhost, DEFAULT_VHOST) == 0
                ? t->document
-               : member(member(t->document, "vhosts", json_object), vhost, json_object);
+               : member(t, member(t, t->document, "vhosts", json_object), vhost, json_object);
 }
 
 static json_t *section_of(struct translator *t, const char *section)
 {
-    return member(vhost_object(t, t->vhost), section, json_object);
+    return member(t, vhost_object(t, t->vhost), section, json_object);
 }
 
 /* ---- virtual hosts ---- */
@@ -132,7 +145,7 @@ json_t *rabbitmq_password_hash(const json_t *user)
 
 static json_t *user_object(struct translator *t)
 {
-    return member(member(t->document, "users", json_object), t->name, json_object);
+    return member(t, member(t, t->document, "users", json_object), t->name, json_object);
 }
 
 static bool check_user_name(struct translator *t)
@@ -154,7 +167,7 @@ static void add_permission(struct translator *t, const json_t *item)
     else if (t->vhost == NULL)
         json_object_update(user_object(t), permission);
     else
-        json_array_append(member(user_object(t), "permissions", json_array), permission);
+        json_array_append(member(t, user_object(t), "permissions", json_array), permission);
     for (size_t i = 0; i < json_array_size(differences); i++)
         add_finding(t, DIFFERS, json_incref(json_array_get(differences, i)));
     json_decref(permission);
@@ -343,7 +356,8 @@ static void add_binding(struct translator *t, const char *source, json_t *bindin
     if (json_object_get(exchanges, source) == NULL && !is_predefined(source))
         json_object_set_new(exchanges, source, json_pack("{ss}", "must-exist", "true"));
     if (is_new)
-        json_array_append(member(member(exchanges, source, json_object), "bindings", json_array), binding);
+        json_array_append(member(t, member(t, exchanges, source, json_object), "bindings", json_array),
+                          binding);
     free(key);
     json_decref(identity);
 }
@@ -474,7 +488,7 @@ static void translate_item(struct translator *t, const struct section *section, 
         report(t, UNSUPPORTED, "the import into one virtual host creates no others");
     else
         section->translate(t, item);
-    if (json_array_size(t->report) == findings)
+    if (json_array_size(t->report) == findings && !t->consumes)
         add_finding(t, "moves", NULL);
     json_decref(name);
 }
@@ -513,22 +527,52 @@ static void check_sections(struct translator *t)
     }
 }
 
-struct rabbitmq_translation rabbitmq_translate(const json_t *root, const char *vhost)
+static void translate_section(struct translator *t, const struct section *section)
+{
+    json_t *items = json_object_get(t->root, section->name), *item;
+    for (size_t i = 0; (item = json_array_get(items, i)) != NULL; i++) {
+        size_t copy_bytes = PARSED_OBJECT_BYTES * json_dumpb(item, NULL, 0, JSON_COMPACT);
+        if (!allowance_take(t->allowance, ITEM_BYTES + 2 * strlen(t->default_vhost) + copy_bytes))
+            return;
+        translate_item(t, section, item);
+        allowance_release(t->allowance, copy_bytes);
+        if (t->consumes)
+            json_array_set_new(items, i, json_null());
+    }
+}
+
+static struct rabbitmq_translation translate(const json_t *root, const char *vhost, bool consumes,
+                                             struct allowance *allowance)
 {
     const char *own = vhost != NULL ? vhost : text_or(root, "original_vhost_name", DEFAULT_VHOST);
-    struct translator t = {root,          vhost,           own,
-                           json_object(), json_array(),    json_object(),
-                           json_object(), .kind = "vhost", .name = own};
+    struct translator t = {root,
+                           vhost,
+                           own,
+                           json_object(),
+                           json_array(),
+                           json_object(),
+                           json_object(),
+                           .consumes = consumes,
+                           .allowance = allowance,
+                           .kind = "vhost",
+                           .name = own};
     read_vhost_metadata(&t, root, own);
-    for (const struct section *s = sections; s < sections + COUNT_OF(sections); s++) {
-        const json_t *items = json_object_get(root, s->name);
-        for (size_t i = 0; i < json_array_size(items); i++)
-            translate_item(&t, s, json_array_get(items, i));
-    }
+    for (const struct section *s = sections; s < sections + COUNT_OF(sections); s++)
+        translate_section(&t, s);
     check_sections(&t);
     json_decref(t.omitted);
     json_decref(t.bindings);
     return (struct rabbitmq_translation){t.document, t.report};
+}
+
+struct rabbitmq_translation rabbitmq_translate(const json_t *root, const char *vhost)
+{
+    return translate(root, vhost, false, NULL);
+}
+
+struct rabbitmq_translation rabbitmq_consume(json_t *root, const char *vhost, struct allowance *allowance)
+{
+    return translate(root, vhost, true, allowance);
 }
 
 void rabbitmq_translation_close(struct rabbitmq_translation *translation)

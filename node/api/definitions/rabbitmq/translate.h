@@ -6,6 +6,7 @@
 #ifndef API_DEFINITIONS_RABBITMQ_TRANSLATE_H
 #define API_DEFINITIONS_RABBITMQ_TRANSLATE_H
 
+#include "proto/util/allowance.h"
 #include <jansson.h>
 #include <stdbool.h>
 
@@ -38,6 +39,9 @@ struct rabbitmq_translation {
 /* Unless `vhost` is NULL, the file is the export of one virtual host, and all its items go to this one. The
  * result may share values with `root`. */
 struct rabbitmq_translation rabbitmq_translate(const json_t *root, const char *vhost);
+/* Works likewise with less memory: it removes the items from `root`, and does not report those that move. It
+ * counts what it needs beyond the memory of `root`. The result is incomplete if the allowance ends. */
+struct rabbitmq_translation rabbitmq_consume(json_t *root, const char *vhost, struct allowance *allowance);
 void rabbitmq_translation_close(struct rabbitmq_translation *translation);
 
 #endif
