@@ -2,8 +2,9 @@
 #ifndef SCHEMA_JSON_TEXT_H
 #define SCHEMA_JSON_TEXT_H
 
+#include <jansson.h>
 #include <stdbool.h>
-#include <stddef.h>
+#include <string.h>
 
 /* Bytes that jansson 2.14 takes from glibc's allocator, with the spare room of its tables. */
 enum {
@@ -45,6 +46,15 @@ static inline bool json_text_exceeds(const void *text, size_t size, size_t max_b
 {
     return size > max_bytes / (PARSED_OBJECT_BYTES + 1) &&
            json_text_memory((const char *)text, size) > max_bytes;
+}
+
+/* Works like json_loads for a setting or a policy that a request holds as a string. Returns NULL if it has
+ * far more values than any valid one. The result is charged to nobody, so release it before any wait. */
+static inline json_t *json_text_load_small(const char *text, size_t flags)
+{
+    enum { SMALL_BYTES = 256 * 1024 };
+    return text == NULL || json_text_exceeds(text, strlen(text), SMALL_BYTES) ? NULL
+                                                                              : json_loads(text, flags, NULL);
 }
 
 #endif

@@ -16,6 +16,8 @@
 /* The other node's own timeout expires first, because its error is more specific. */
 enum { RELAY_MARGIN_MS = 2000 };
 
+#define CONGESTED_TEXT "too many large responses of the user are in progress on this node"
+
 struct allocation {
     struct allocation *next;
     max_align_t bytes[];
@@ -24,6 +26,7 @@ struct allocation {
 /* An operation that a call runs through api_run_on. */
 struct part {
     struct env *env;
+    bool is_read;
     uint32_t owner;         /* For turns on the workers. */
     struct list node;       /* Link in api_call.parts, until the part ends or is canceled. */
     struct api_call *local; /* NULL if another node executes the part. */
@@ -91,6 +94,19 @@ static void pass_gate(struct env_task *task)
         run(&call->names, status);
 }
 
+static bool reads_messages_immediately(const struct api_call *call)
+{
+    const struct api_operation *o = call->operation;
+    return o->messages != NULL && !call->is_relayed && operation_is_read(o) && !o->is_stream &&
+           schema_find(o->parameters, "wait_ms") == NULL;
+}
+
+static void on_memory_taken(void *data)
+{
+    struct timed_call *t = data;
+    env_defer(t->call.service->env, &t->start, pass_gate); /* An operation may end its call immediately. */
+}
+
 static void deliver(struct async *a);
 static void cancel_call(struct async *a);
 static const struct async_type call_type = {.deliver = deliver, .cancel = cancel_call, .has_timeout = true};
@@ -105,7 +121,9 @@ static struct api_call *start(const struct api_call *prototype)
         call->timeout_ms = call->timeout_ms == 0 ? API_TIMEOUT_MS : API_TIMEOUT_MAX_MS;
     list_init(&call->parts);
     async_begin(&call->async, &call_type, call->service->env, NULL);
-    env_defer(call->service->env, &timed->start, pass_gate); /* An operation may end its call immediately. */
+    if (!reads_messages_immediately(call) ||
+        read_memory_acquire(&call->memory, call->session, on_memory_taken, timed))
+        on_memory_taken(timed);
     async_submitted(&call->async);
     return call;
 }
@@ -164,6 +182,7 @@ static void deliver(struct async *header)
 {
     struct api_call *call = container_of(header, struct api_call, async);
     const struct timed_call *t = container_of(call, struct timed_call, call);
+    read_memory_release(&call->memory);
     call->done(call->data, t->status, t->body);
     env_task_stop(call->service->env, &call->cancel_task);
     for (struct allocation *a = call->allocations, *next; a != NULL; a = next) {
@@ -239,9 +258,9 @@ void api_respond(struct api_call *call, json_t *result)
 void api_respond_with(struct api_call *call, unsigned status, json_t *result)
 {
     if (call->operation->method != NULL && operation_is_read(call->operation) &&
-        conversion_is_congested(call->service->env, turn_owner_of(call->session->user), result))
-        report_error(end, call, ERR_OVERLOADED,
-                     "too many large responses of the user are in progress on this node");
+        conversion_is_congested(call->service->env, turn_owner_of(call->session->user),
+                                conversion_cost(result)))
+        report_error(end, call, ERR_OVERLOADED, CONGESTED_TEXT);
     else
         end(call, status, result);
     json_decref(result);
@@ -391,6 +410,9 @@ static void on_relay_response(void *data, int error, struct slice encoded)
                      "the leader that received the request does not respond");
     } else if (error != 0) {
         report_error(end_part, part, error, NULL);
+    } else if (part->is_read &&
+               conversion_is_congested(part->env, part->owner, CONVERSION_BYTE_COST * encoded.size)) {
+        report_error(end_part, part, ERR_OVERLOADED, CONGESTED_TEXT);
     } else {
         const struct relayed_response response = {part,
                                                   .encoded = encoded.owner != NULL || encoded.size == 0
@@ -412,8 +434,11 @@ static void run_on(struct api_call *call, enum relay_channel channel, uint32_t n
                    const struct api_operation *operation, json_t *arguments, api_done_cb done, void *data)
 {
     struct part *part = memory_alloc(sizeof(*part));
-    *part = (struct part){
-        .env = call->service->env, .owner = turn_owner_of(call->session->user), .done = done, .data = data};
+    *part = (struct part){.env = call->service->env,
+                          .is_read = operation->method != NULL && operation_is_read(operation),
+                          .owner = turn_owner_of(call->session->user),
+                          .done = done,
+                          .data = data};
     list_init(&part->node);
     if (node_id == call->service->config->node_id) {
         part->local = start(&(struct api_call){.operation = operation,

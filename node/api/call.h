@@ -4,6 +4,7 @@
 #ifndef API_CALL_H
 #define API_CALL_H
 
+#include "node/api/read_memory.h"
 #include "node/api/schema.h"
 #include "node/env/async.h"
 #include "node/monitor/monitoring.h"
@@ -79,6 +80,9 @@ struct api_call {
     bool is_relayed;   /* True if another node has passed the call on. */
 
     void *state; /* For the operation. */
+    /* A read with `messages` starts with this taken, unless it can wait for messages. It then takes it
+     * itself, for each attempt. The end of the call releases it. */
+    struct read_memory memory;
 
     /* Private. */
     api_done_cb done;

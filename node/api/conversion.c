@@ -12,8 +12,8 @@ enum {
     SCALED_INLINE_COST_MAX = 20 * VALUE_COST,
     WORST_CASE_FACTOR =
         8, /* The costs assume that every byte needs an escape. Other text is this much faster. */
-    LARGE_COST = CONVERSION_BYTE_COST * (4 << 20),
-    BACKLOG_MAX = CONVERSION_BYTE_COST / WORST_CASE_FACTOR * (64 << 20),
+    LARGE_COST = CONVERSION_BYTE_COST * (128 << 10),
+    BACKLOG_MAX = CONVERSION_BYTE_COST / WORST_CASE_FACTOR * (32 << 20),
 };
 
 struct conversion {
@@ -33,9 +33,20 @@ uint64_t conversion_cost(json_t *value)
     return cost;
 }
 
-bool conversion_is_congested(struct env *env, uint32_t owner, json_t *value)
+size_t conversion_memory(json_t *value)
 {
-    return costly_jobs_backlog(env, owner) > BACKLOG_MAX && conversion_cost(value) > LARGE_COST;
+    enum { VALUE_BYTES = 160, COPIES = 2 };
+    size_t bytes = VALUE_BYTES + COPIES * json_string_length(value);
+    for (size_t i = 0; i < json_array_size(value); i++)
+        bytes += conversion_memory(json_array_get(value, i));
+    for (void *i = json_object_iter(value); i != NULL; i = json_object_iter_next(value, i))
+        bytes += conversion_memory(json_object_iter_value(i));
+    return bytes;
+}
+
+bool conversion_is_congested(struct env *env, uint32_t owner, uint64_t cost)
+{
+    return costly_jobs_backlog(env, owner) > BACKLOG_MAX && cost > LARGE_COST;
 }
 
 static void convert(struct costly_job *job)

@@ -280,6 +280,7 @@ static const struct limit_spec table[LIMIT_IDS] = {
     FIXED(DEFINITION_JOBS, "definition_jobs", "running plans, applications and exports of definitions",
           SHARED_CORE, WAITS, 4, 1, 2, RETRY),
     CONFIGURED(PLAN_BYTES, "plan_bytes", "bytes of documents, plans and exports of definitions", SHARED_CORE, WAITS, "half of memory-bytes", 0, 0, RETRY),
+    CONFIGURED(API_READ_BYTES, "api_read_bytes", "bytes of messages that calls of the API are reading", SHARED_CORE, WAITS, "1/16 of memory-bytes", 4 * KIB, 8 * MIB, "raise memory-bytes"),
     FIXED(TRACES, "traces", "running traces", SHARED_CORE, WAITS, 4, 1, 2, RETRY),
 
     /* Protocols. */

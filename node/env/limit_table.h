@@ -150,6 +150,7 @@ enum limit_id {
     LIMIT_DEFINITION_BYTES,
     LIMIT_DEFINITION_JOBS,
     LIMIT_PLAN_BYTES,
+    LIMIT_API_READ_BYTES,
     LIMIT_TRACES,
 
     /* Protocols. */

@@ -1,5 +1,6 @@
 /* Checks and evaluates policies directly on their JSON; see access_policy.h. */
 #include "node/security/access_policy.h"
+#include "schema/json_text.h"
 #include <ctype.h>
 #include <jansson.h>
 #include <stdarg.h>
@@ -432,7 +433,7 @@ bool access_policy_check(const struct access_policy *policy, char *reason, size_
 bool redrive_policy_check(const char *text, char *reason, size_t reason_size)
 {
     const char *permission = "";
-    json_t *policy = json_loads(text, JSON_REJECT_DUPLICATES, NULL), *sources = NULL;
+    json_t *policy = json_text_load_small(text, JSON_REJECT_DUPLICATES), *sources = NULL;
     bool is_valid =
         json_unpack(policy, "{ss s?o !}", "redrivePermission", &permission, "sourceQueueArns", &sources) == 0;
     if (strcmp(permission, "byQueue") == 0)

@@ -65,6 +65,7 @@ void pools_open(struct sessions *s)
                                    .capacity = 128}, /* Until webhooks_create sets it. */
         [POOL_DEFINITION_JOBS] = {.limit = LIMIT_DEFINITION_JOBS},
         [POOL_PLAN_BYTES] = {LIMIT_PLAN_BYTES, .capacity = c->memory_bytes / 2},
+        [POOL_API_READ_BYTES] = {LIMIT_API_READ_BYTES, .capacity = c->memory_bytes / 16, .drops_holds = true},
         [POOL_STREAM_BYTES] = {LIMIT_STREAM_BYTES, .capacity = memory_budget_table_bytes(c)},
     };
     s->pools = memory_zalloc(sizeof(*s->pools));

@@ -30,6 +30,7 @@ enum pool_kind {
     POOL_WEBHOOK_REQUESTS,
     POOL_DEFINITION_JOBS,
     POOL_PLAN_BYTES,
+    POOL_API_READ_BYTES,
     POOL_STREAM_BYTES,
     POOL_KINDS, /* The kinds from here on are those of pools_add. */
     POOLS_MAX = POOL_KINDS + 16

@@ -4,6 +4,7 @@
 #include "node/api/values.h"
 #include "node/service/queues/definitions/policies.h"
 #include "proto/amqp/json.h"
+#include "schema/json_text.h"
 #include <string.h>
 
 const struct field exchange_parameters[] = {EXCHANGE_PARAMETER, VHOST_PARAMETER, {0}};
@@ -139,7 +140,7 @@ static bool declare_like_amqp(struct api_call *call, struct exchange_meta *e)
 {
     struct amqp_exchange_plan *plan = api_allocate(call, sizeof(*plan));
     struct amqp_argument_error error = {"the text", "expected a JSON object with the same type"};
-    json_t *object = api_keep(call, json_loads(api_string(call, "amqp", NULL), 0, NULL));
+    json_t *object = json_text_load_small(api_string(call, "amqp", NULL), 0);
     bool is_valid = json_is_object(object) && amqp_plan_exchange_json(plan, object, &error) &&
                     exchange_type_parse(plan->type) == e->type;
     if (is_valid) {
@@ -150,6 +151,7 @@ static bool declare_like_amqp(struct api_call *call, struct exchange_meta *e)
         e->hash_property = plan->hash_property[0] != '\0' ? plan->hash_property : NULL;
         e->declaration = api_copy_declaration(call, &plan->declaration);
     }
+    json_decref(object);
     bytes_close(&plan->declaration);
     if (!is_valid)
         api_fail_amqp(call, &error);

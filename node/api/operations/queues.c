@@ -8,6 +8,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/default_queue_type.h"
 #include "proto/util/memory.h"
+#include "schema/json_text.h"
 #include <openssl/crypto.h>
 #include <stdio.h>
 
@@ -423,10 +424,11 @@ static bool declare_like_amqp(struct api_call *call, struct queue_declaration *d
 {
     struct amqp_queue_plan plan = {0};
     struct amqp_argument_error error = {"the text", "expected a JSON object, and no settings beside it"};
-    json_t *object = api_keep(call, json_loads(api_string(call, "amqp", NULL), 0, NULL));
+    json_t *object = json_text_load_small(api_string(call, "amqp", NULL), 0);
     bool is_valid = json_is_object(object) && d->setting_count == 0 &&
                     amqp_plan_queue_json_with_default(
                         &plan, object, vhost_default_queue_type(call->session, d->vhost), &error);
+    json_decref(object);
     if (is_valid) {
         struct queue_setting *settings = api_allocate(call, sizeof(plan.settings));
         for (size_t i = 0; i < plan.setting_count; i++)

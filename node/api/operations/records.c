@@ -285,6 +285,7 @@ static void on_fetched(struct fetch_call *fetch, int status)
         cost += CONVERSION_BYTE_COST * r->chunks[i].size;
         is_compressed = is_compressed || has_compressed_batch(r->chunks[i]);
     }
+    read_memory_resize(&call->memory, cost / CONVERSION_BYTE_COST + (is_compressed ? READ_BYTES : 0));
     const uint32_t owner = turn_owner_of(call->session->user);
     r->job = (struct decode_job){.max_bytes = SIZE_MAX};
     if (r->selects)
@@ -300,13 +301,34 @@ static void stop_waiting(struct api_call *call)
     service_fetch_expire(&((struct record_fetch *)call->state)->fetch);
 }
 
+static void on_memory_taken(void *fetch)
+{
+    service_fetch_resume(fetch, true);
+}
+
+static bool acquire_memory(void *data)
+{
+    struct api_call *call = data;
+    struct record_fetch *r = call->state;
+    return read_memory_acquire(&call->memory, call->session, on_memory_taken, &r->fetch);
+}
+
+/* If the pass completes the fetch, on_fetched keeps the memory. */
+static void release_memory(void *data)
+{
+    read_memory_defer_release(&((struct api_call *)data)->memory);
+}
+
 static const struct isolation committed_records = {.read_committed = true, .is_filtered = true};
 
 void records_fetch(struct api_call *call, struct record_fetch *r)
 {
     call->state = r;
     r->fetch.data = call;
-    r->fetch.limits = &fetch_no_limits;
+    r->limits = fetch_no_limits;
+    r->limits.acquire_memory = acquire_memory;
+    r->limits.release_memory = release_memory;
+    r->fetch.limits = &r->limits;
     r->fetch.min_bytes = 1;
     r->fetch.isolation = committed_records;
     service_fetch(call->session, &r->fetch, on_fetched);

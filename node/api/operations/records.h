@@ -19,6 +19,7 @@ struct record_fetch {
     bool selects;
     const char *warning; /* A result; see text_search_warning. */
     size_t bytes;        /* The remaining fields are private. */
+    struct fetch_limits limits;
     const char *key;
     struct selector *selector;
     struct text_search *text;

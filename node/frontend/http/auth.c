@@ -1,12 +1,13 @@
 /* Turns a login into a session cookie, and ends it; see auth.h. */
+#include "node/frontend/http/auth.h"
 #include "node/api/problem.h"
 #include "node/api/values.h"
 #include "node/frontend/common/api/cookies.h"
 #include "node/frontend/common/api/origin.h"
-#include "node/frontend/http/auth.h"
 #include "node/security/oauth.h"
 #include "node/session/login/browser_session.h"
 #include "proto/util/memory.h"
+#include "schema/json_text.h"
 #include <stdlib.h>
 
 enum { FLOW_LIFETIME_MS = 15 * 60 * 1000, FLOWS_MAX = 8 };
@@ -154,7 +155,7 @@ static bool admit_oidc(struct auth_request *r)
 {
     const struct http_request *request = r->request;
     const struct oidc_client *client = oauth_client(r->service->sessions.oauth);
-    if (request->body.size <= HTTP_SMALL_BODY_BYTES)
+    if (!json_text_exceeds(request->body.data, request->body.size, HTTP_SMALL_BODY_BYTES))
         r->body = json_loadb((const char *)request->body.data, request->body.size, 0, NULL);
     if (client == NULL || !(request->is_encrypted || request->is_loopback))
         return !fail(r->response, ERR_UNSUPPORTED_MECHANISM,

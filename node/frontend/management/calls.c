@@ -73,7 +73,7 @@ static void on_result(void *data, unsigned status, json_t *body)
         is_paged(b) && json_array_size(page) > 0 &&
         (json_int_t)json_array_size(items_of(s)) < json_integer_value(json_object_get(body, "total"));
     s->state = has_more ? STEP_DUE : STEP_FREE;
-    b->result_bytes += cost / CONVERSION_BYTE_COST;
+    b->result_bytes += conversion_memory(body);
     fair_hold_set(&b->memory, b->result_bytes);
     pace_charge(b->call->service->env, cost);
     env_defer(b->call->service->env, &b->task, on_deferred);
@@ -103,7 +103,10 @@ static void start_step(struct call_step *s)
 static void advance(struct batch *b)
 {
     struct env *env = b->call->service->env;
-    bool is_too_large = !session_may_output(b->call->session, b->result_bytes);
+    /* One batch may exceed the share, so that the largest list stays possible. */
+    const uint64_t used_bytes = sessions_pool(&b->call->service->sessions, POOL_HTTP_RESPONSE_BYTES)->used;
+    bool is_too_large =
+        used_bytes > 2 * b->result_bytes && !session_may_output(b->call->session, b->result_bytes);
     bool is_stopped = is_too_large || api_is_canceled(b->call), is_busy = false, is_complete = true;
     if (pace_is_waiting(&b->pace))
         return;

@@ -316,7 +316,7 @@ void service_fetch(const struct session *session, struct fetch_call *call,
             fetch_origins_note_fetch(session, &call->partitions[i].id, call->partitions[i].offset);
     }
     f->expired = call->max_wait_ms == 0;
-    f->outwaits_bucket = call->limits == &fetch_no_limits;
+    f->outwaits_bucket = call->limits->has_no_connection;
     f->deadline_ms = UINT64_MAX;
     if (!f->expired)
         limit_wait(f, call->max_wait_ms);
@@ -346,4 +346,4 @@ static void release_nothing(void *data)
     (void)data;
 }
 
-const struct fetch_limits fetch_no_limits = {grant_bytes, grant_bytes, grant, grant, release_nothing};
+const struct fetch_limits fetch_no_limits = {grant_bytes, grant_bytes, grant, grant, release_nothing, true};

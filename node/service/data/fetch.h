@@ -65,6 +65,7 @@ struct fetch_limits {
     bool (*acquire_memory)(void *data);
     /* Releases the memory, or ends the wait for it. */
     void (*release_memory)(void *data);
+    bool has_no_connection; /* See fetch_no_limits. */
 };
 /* For a caller that limits the number and the size of its fetches. It has no connection to delay, so while
  * its quota is overdrawn, a partition with records fails with ERR_OVERLOADED instead of returning none. For

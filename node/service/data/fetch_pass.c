@@ -225,7 +225,7 @@ static bool is_withheld(struct fetch_item *item)
     if (f->size_bytes > 0 || !(f->is_withheld || session_is_overdrawn(f->session)))
         return false;
     f->is_withheld = true;
-    if (f->call->limits == &fetch_no_limits)
+    if (f->call->limits->has_no_connection)
         fail_item(item, ERR_OVERLOADED);
     return true;
 }

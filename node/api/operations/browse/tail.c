@@ -137,6 +137,7 @@ static void on_step(struct inspect_req *req, int status)
     } else if (t->finds_ends || t->is_behind || has_enough || json_array_size(t->events) > 0) {
         respond(t->call);
     } else {
+        read_memory_release(&t->call->memory);
         env_timer_start(t->call->service->env, &t->pause, PAUSE_MS * NS_PER_MS, on_paused);
         api_on_cancel(t->call, respond);
     }
@@ -174,6 +175,15 @@ static void on_queue_found(struct definition_req *req, int status)
     step(t);
 }
 
+static void find_queue(void *data)
+{
+    struct api_call *call = data;
+    if (call->service->is_stopped)
+        api_fail(call, ERR_SHUTTING_DOWN, NULL);
+    else
+        api_find_queue(call, ACL_READ, on_queue_found);
+}
+
 void tail_run(struct api_call *call)
 {
     const char *selector = selection_selector(call), *from;
@@ -190,8 +200,8 @@ void tail_run(struct api_call *call)
     from = api_string(call, "from", "end");
     if (strcmp(from, "start") != 0 && strcmp(from, "end") != 0)
         api_fail(call, ERR_INVALID_ARGUMENT, "from must be start or end");
-    else
-        api_find_queue(call, ACL_READ, on_queue_found);
+    else if (read_memory_acquire(&call->memory, call->session, find_queue, call))
+        find_queue(call);
 }
 
 const struct field tail_parameters[] = {

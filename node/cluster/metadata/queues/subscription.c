@@ -1,7 +1,8 @@
-#include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/subscription.h"
+#include "node/cluster/metadata/metadata_tables.h"
 #include "node/selector/filter_policy.h"
 #include "proto/util/memory.h"
+#include "schema/json_text.h"
 #include <jansson.h>
 #include <sodium.h>
 #include <stdarg.h>
@@ -90,7 +91,7 @@ static bool check_value(const struct subscription *s, enum subscription_argument
     if (choices[0] != NULL)
         return reject(reason, "%s: Invalid value [%.64s]. Must be %s or %s.", syntax[i].name, value,
                       choices[0], choices[1]);
-    json_t *object = i != SUBSCRIPTION_FILTER ? json_loads(value, 0, NULL) : json_object();
+    json_t *object = i != SUBSCRIPTION_FILTER ? json_text_load_small(value, 0) : json_object();
     bool is_valid = json_is_object(object);
     json_decref(object);
     return is_valid || reject(reason, "%s: failed to parse JSON.", syntax[i].name);
@@ -116,7 +117,7 @@ static bool read_redrive_policy(struct subscription *s, struct reason reason)
 {
     if (s->arguments[SUBSCRIPTION_REDRIVE] == NULL)
         return true;
-    json_t *policy = json_loads(s->arguments[SUBSCRIPTION_REDRIVE], 0, NULL);
+    json_t *policy = json_text_load_small(s->arguments[SUBSCRIPTION_REDRIVE], 0);
     const char *arn = json_string_value(json_object_get(policy, "deadLetterTargetArn"));
     int start = 0;
     if (arn != NULL && json_object_size(policy) == 1)

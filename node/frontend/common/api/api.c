@@ -312,25 +312,23 @@ static void on_done(void *data, unsigned status, json_t *body)
     /* A lower layer that stops after the API may complete an abandoned call, so `api->service` may be NULL.
      */
     const struct session *session = http_login_session(r->login);
-    uint64_t cost = conversion_cost(body);
+    size_t bytes = conversion_memory(body);
     /* A result that on_result_written would discard must not hold its memory until then. */
-    if (cost > CONVERSION_INLINE_COST_MAX && operation_is_read(r->operation) && status < 400 &&
-        !session_may_output(session, cost / CONVERSION_BYTE_COST)) {
+    if (operation_is_read(r->operation) && status < 400 && !session_may_output(session, bytes)) {
         json_decref(r->result);
         r->status = problem_status(ERR_OVERLOADED);
         r->result =
             problem_create(r->status, ERR_OVERLOADED,
                            session_pool_message(http_login_session(r->login), POOL_HTTP_RESPONSE_BYTES));
-        cost = 0;
+        bytes = 0;
     }
-    if (cost >
-        CONVERSION_INLINE_COST_MAX) { /* The result may wait behind others, and must count meanwhile. */
+    if (bytes > HTTP_SMALL_BODY_BYTES) { /* The result may wait behind others, and must count meanwhile. */
         fair_hold_open(&r->result_bytes, sessions_pool(session->sessions, POOL_HTTP_RESPONSE_BYTES),
                        session_pool_user(session));
-        fair_hold_set(&r->result_bytes, 2 * cost / CONVERSION_BYTE_COST); /* The tree and its text. */
+        fair_hold_set(&r->result_bytes, bytes);
     }
-    conversion_run(session->service->env, turn_owner_of(session->user), cost, write_result, on_result_written,
-                   r);
+    conversion_run(session->service->env, turn_owner_of(session->user), conversion_cost(r->result),
+                   write_result, on_result_written, r);
 }
 
 static void on_abandoned(struct http_response *response)

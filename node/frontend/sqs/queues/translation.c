@@ -1,8 +1,9 @@
-#include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/queues/translation.h"
+#include "node/frontend/sqs/queues/attributes.h"
 #include "node/service/queue_protection.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "proto/util/memory.h"
+#include "schema/json_text.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -207,7 +208,7 @@ static bool set_redrive_policy(const struct translation *t, const struct attribu
         add(t->settings, "dead-letter-queue", NULL);
         return true;
     }
-    json_t *policy = json_loads(value, 0, NULL);
+    json_t *policy = json_text_load_small(value, 0);
     const char *reason = add_redrive_policy(t, policy);
     json_decref(policy);
     return reason == NULL ||

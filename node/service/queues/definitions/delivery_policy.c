@@ -1,5 +1,6 @@
 #include "node/service/queues/definitions/delivery_policy.h"
 #include "node/service/queues/definitions/notifications.h"
+#include "schema/json_text.h"
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -114,7 +115,7 @@ static bool overlay(struct delivery_policy *p, const char *text,
 {
     if (text == NULL)
         return true;
-    json_t *policy = json_loads(text, 0, NULL);
+    json_t *policy = json_text_load_small(text, 0);
     const char *fault = read(p, policy);
     json_decref(policy);
     if (fault != NULL)
