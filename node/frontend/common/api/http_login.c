@@ -26,6 +26,7 @@ struct http_login {
     struct login_tally *host, *name;
     struct session session;
     struct login login;
+    void (*ended)(struct http_response *response);
     struct http_response *response;
     bool is_pending;
     int status; /* The result of the check. */
@@ -181,7 +182,15 @@ static void on_step_done(struct login *login, const struct login_result *result)
 static void on_ended(struct login *login, const char *reason)
 {
     (void)reason;
-    complete(container_of(login, struct http_login, login), ERR_AUTHENTICATION_FAILED);
+    struct http_login *h = container_of(login, struct http_login, login);
+    complete(h, ERR_AUTHENTICATION_FAILED);
+    if (h->ended != NULL)
+        h->ended(h->response);
+}
+
+void http_login_on_end(struct http_login *h, void (*ended)(struct http_response *response))
+{
+    h->ended = ended;
 }
 
 /* Starts the check of the Authorization header. Returns 0 or an error. */

@@ -48,5 +48,7 @@ const char *http_login_explain(int status);
 /* Adds the WWW-Authenticate header, which a response with the status 401 needs. */
 void http_login_challenge(const struct service *s, const struct http_request *request,
                           struct http_response *response);
+/* Sets a function that runs if the login ends during the request, as when its user is deleted. */
+void http_login_on_end(struct http_login *h, void (*ended)(struct http_response *response));
 
 #endif
