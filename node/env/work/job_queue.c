@@ -54,6 +54,7 @@ void job_queue_occupy(struct job_queue *q, struct queued_job *job)
 void job_queue_release(struct job_queue *q, struct queued_job *job)
 {
     list_remove(&job->node);
+    turn_queue_yield(&q->waiting, job->turn.owner);
     q->used.reserved -= job->is_in_reserve;
     q->used.common -= !job->is_in_reserve;
 }

@@ -100,11 +100,16 @@ struct turn *turn_queue_pop_if(struct turn_queue *q,
     for (struct turn_lane *lane = q->lanes; lane != NULL; lane = lane->hh.next)
         if ((next == NULL || precedes(&lane->finish, &next->finish)) && accepts(first_turn(lane), data))
             next = lane;
-    if (next == NULL)
-        return NULL;
-    /* An owner that was passed over gets one turn for that, and not a series. */
-    timer_heap_start(&q->finish, &next->finish, MAX(next->finish.deadline_ns, q->virtual_time));
-    return pop_lane(q, next);
+    return next != NULL ? pop_lane(q, next) : NULL;
+}
+
+void turn_queue_yield(struct turn_queue *q, uint32_t owner)
+{
+    struct turn_lane *lane = find_lane(q, owner);
+    if (lane == NULL)
+        return;
+    lane->start = q->virtual_time;
+    update_lane(q, lane);
 }
 
 uint64_t turn_queue_backlog(const struct turn_queue *q, uint32_t owner)

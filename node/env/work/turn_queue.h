@@ -38,6 +38,9 @@ struct turn *turn_queue_pop(struct turn_queue *q);
 /* Works likewise among the owners whose first entry `accepts` selects. Returns NULL if there is none. */
 struct turn *turn_queue_pop_if(struct turn_queue *q,
                                bool (*accepts)(const struct turn *turn, const void *data), const void *data);
+/* Lets an owner compete as if its entries had just arrived, so that it gains nothing from having been passed
+ * over. */
+void turn_queue_yield(struct turn_queue *q, uint32_t owner);
 /* Returns the total cost of an owner's entries. */
 uint64_t turn_queue_backlog(const struct turn_queue *q, uint32_t owner);
 /* Has no effect on an entry that is not queued. */

@@ -217,8 +217,8 @@ static void expire_fetch(struct request *r)
 void request_fetch(struct request *r, struct fetch_call *call,
                    void (*cb)(struct fetch_call *call, int status))
 {
-    static const struct fetch_limits limits = {limit_result, limit_read, may_wait, acquire_memory,
-                                               release_memory};
+    static const struct fetch_limits limits = {limit_result,   limit_read,     may_wait,
+                                               acquire_memory, release_memory, false};
     ASSERT(r->state == call);
     call->data = r;
     call->limits = &limits;

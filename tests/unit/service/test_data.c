@@ -266,7 +266,7 @@ static void release_nothing(void *data)
 
 static void start_read(struct read *r, unsigned node, size_t max_bytes, size_t min_bytes, uint64_t wait_ms)
 {
-    static const struct fetch_limits limits = {unlimited, unlimited, always, always, release_nothing};
+    static const struct fetch_limits limits = {unlimited, unlimited, always, always, release_nothing, false};
     *r =
         (struct read){.call = {.data = &r->outcome,
                                .limits = &limits,
