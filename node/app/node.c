@@ -144,6 +144,7 @@ static int64_t wall_ms(void *data)
 /* Many modules read these shares from the configuration, so it must have the values in force. */
 static void configure_limits(struct env *env, struct node_config *c)
 {
+    limit_enable_shares(env, c->security.access_control != ACCESS_OFF);
     c->requests_bytes = limit_configure(env, LIMIT_REQUEST_BYTES, c->requests_bytes);
     c->queue_publish_bytes = limit_configure(env, LIMIT_PUBLISH_BYTES, c->queue_publish_bytes);
     c->queue_delivery_bytes = limit_configure(env, LIMIT_DELIVERY_BYTES, c->queue_delivery_bytes);

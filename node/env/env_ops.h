@@ -76,6 +76,7 @@ struct env {
     uint64_t thresholds_exceeded[THRESHOLDS];
     struct limit_usage *limits; /* One for each row of limit_table.h. */
     unsigned last_limit_hit;
+    bool has_shares; /* See limit_enable_shares. */
     struct decode_pool decode_pool;
     unsigned core_count; /* See cores/core_count.h. */
 };

@@ -200,11 +200,22 @@ enum limit_effect {
     AT_LIMIT_EVICTS,   /* An entry is dropped, which costs only time or detail. */
 };
 
+/* What keeps one user from taking all of it. tests/style/test_limits.py checks each claim. */
+enum limit_sharing {
+    SHARING_USER,    /* Each user has a share of security/fair_pool.h. */
+    SHARING_CREATOR, /* The stored creator of the entries has a share, as in session/creators.h. */
+    SHARING_PRIVATE, /* Each connection or user has its own. */
+    SHARING_OBJECT,  /* Each queue, topic or group has its own, which only its clients fill. */
+    SHARING_EXEMPT,  /* It needs no share, for a reason that the test lists. */
+    SHARING_NONE,
+};
+
 struct limit_spec {
     const char *name;  /* The id in lower case. */
     const char *unit;  /* A plural that follows the value: "queues", "bytes of pending publishes". */
     const char *scope; /* The limit applies per "cluster", "node", "core", "partition" and so on. */
     enum limit_effect effect;
+    enum limit_sharing sharing;
     uint64_t value; /* 0 if limit_configure supplies it. */
     /* The range from which the simulator draws. {0, 0} if the simulator must keep the value. */
     struct {

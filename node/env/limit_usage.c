@@ -7,8 +7,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
-enum { PEAK_PERIOD_MS = 10000 };
+enum { PEAK_PERIOD_MS = 10000, USER_NAMED_MS = 50000, LASTING_DELAY_MS = 30000, DELAY_GAP_MS = 2000 };
+
+struct user_at_share {
+    char *name; /* NULL in an unused slot. */
+    uint64_t since_ms, last_ms, serious_until_ms;
+};
 
 struct limit_usage {
     uint64_t value, override; /* UINT64_MAX if not set. */
@@ -19,6 +25,8 @@ struct limit_usage {
     struct id_map owners;      /* Maps an owner's address to its usage, unless that is 0. */
     uint64_t period, peaks[2]; /* The peaks of this period and of the one before. */
     char *message;
+    struct user_at_share *users; /* NULL, or LIMIT_NAMED_USERS slots. */
+    struct id_map pools;
 };
 
 static uint64_t or_unlimited(uint64_t value)
@@ -29,6 +37,7 @@ static uint64_t or_unlimited(uint64_t value)
 void limit_usage_init(struct env *env)
 {
     env->last_limit_hit = 0;
+    env->has_shares = false;
     env->limits = memory_alloc(LIMIT_IDS * sizeof(*env->limits));
     for (unsigned id = 0; id < LIMIT_IDS; id++)
         env->limits[id] = (struct limit_usage){.value = limit_value(NULL, id), .override = UINT64_MAX};
@@ -39,6 +48,10 @@ void limit_usage_close(struct env *env)
     for (unsigned id = 0; id < LIMIT_IDS; id++) {
         id_map_close(&env->limits[id].owners);
         free(env->limits[id].message);
+        id_map_close(&env->limits[id].pools);
+        for (unsigned i = 0; env->limits[id].users != NULL && i < LIMIT_NAMED_USERS; i++)
+            free(env->limits[id].users[i].name);
+        free(env->limits[id].users);
     }
     free(env->limits);
 }
@@ -163,4 +176,74 @@ uint64_t limit_used(struct env *env, enum limit_id id)
 const uint64_t *limit_hits(const struct env *env, enum limit_id id)
 {
     return &env->limits[id].hits;
+}
+
+/* ---- the users' shares ---- */
+
+void limit_enable_shares(struct env *env, bool has_shares)
+{
+    env->has_shares = has_shares;
+}
+
+bool limit_has_shares(const struct env *env)
+{
+    return env != NULL && env->has_shares;
+}
+
+/* A new user replaces the one that was recorded longest ago. */
+static struct user_at_share *slot_of(struct limit_usage *u, const char *user)
+{
+    if (u->users == NULL)
+        u->users = memory_zalloc(LIMIT_NAMED_USERS * sizeof(*u->users));
+    struct user_at_share *oldest = u->users;
+    for (struct user_at_share *slot = u->users; slot < u->users + LIMIT_NAMED_USERS; slot++) {
+        if (slot->name != NULL && strcmp(slot->name, user) == 0)
+            return slot;
+        if (slot->last_ms < oldest->last_ms)
+            oldest = slot;
+    }
+    free(oldest->name);
+    *oldest = (struct user_at_share){.name = memory_strdup(user)};
+    return oldest;
+}
+
+static void record_user(struct env *env, enum limit_id id, const char *user, uint64_t serious_after_ms)
+{
+    if (!limit_has_shares(env) || user == NULL)
+        return;
+    struct user_at_share *slot = slot_of(&env->limits[id], user);
+    uint64_t now_ms = env_now_ms(env);
+    if (now_ms - slot->last_ms > DELAY_GAP_MS)
+        slot->since_ms = now_ms;
+    slot->last_ms = now_ms;
+    if (now_ms - slot->since_ms >= serious_after_ms)
+        slot->serious_until_ms = now_ms + USER_NAMED_MS;
+}
+
+void limit_share_reached(struct env *env, enum limit_id id, const char *user)
+{
+    record_user(env, id, user, 0);
+}
+
+void limit_share_delayed(struct env *env, enum limit_id id, const char *user)
+{
+    record_user(env, id, user, LASTING_DELAY_MS);
+}
+
+unsigned limit_users_at_share(struct env *env, enum limit_id id, bool only_serious,
+                              const char *users[LIMIT_NAMED_USERS])
+{
+    unsigned count = 0;
+    for (unsigned i = 0; env->limits[id].users != NULL && i < LIMIT_NAMED_USERS; i++) {
+        const struct user_at_share *slot = &env->limits[id].users[i];
+        uint64_t until_ms = only_serious ? slot->serious_until_ms : slot->last_ms + USER_NAMED_MS;
+        if (slot->name != NULL && env_now_ms(env) < until_ms)
+            users[count++] = slot->name;
+    }
+    return count;
+}
+
+struct id_map *limit_pools(struct env *env, enum limit_id id)
+{
+    return &env->limits[id].pools;
 }

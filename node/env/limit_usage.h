@@ -59,6 +59,23 @@ uint64_t limit_used(struct env *env, enum limit_id id);
 /* Returns the counter of hits, which lives as long as `env`. */
 const uint64_t *limit_hits(const struct env *env, enum limit_id id);
 
+/* ---- the users' shares ---- */
+
+/* Only a node with access control has shares. Without `env`, there are none. */
+void limit_enable_shares(struct env *env, bool has_shares);
+bool limit_has_shares(const struct env *env);
+/* Records for the status that a user's share has rejected something. Every kind of share reports here. */
+void limit_share_reached(struct env *env, enum limit_id id, const char *user);
+/* Records back-pressure, which is normal unless it lasts. */
+void limit_share_delayed(struct env *env, enum limit_id id, const char *user);
+enum { LIMIT_NAMED_USERS = 4 };
+/* Stores the last users that were recorded within 50 s, and returns their number. The names are valid until
+ * the next record. `only_serious` omits back-pressure of less than 30 s. */
+unsigned limit_users_at_share(struct env *env, enum limit_id id, bool only_serious,
+                              const char *users[LIMIT_NAMED_USERS]);
+/* Returns the map in which security/fair_pool.c keeps the limit's pools. */
+struct id_map *limit_pools(struct env *env, enum limit_id id);
+
 /* env_init and env_close call these. */
 void limit_usage_init(struct env *env);
 void limit_usage_close(struct env *env);

@@ -26,6 +26,9 @@ static const struct alert_rule rules[] = {
      "Enlarge the disk or shorten retention before it is full."},
     {"limit_near", ALERT_ON_LIMIT, WARNING, 0, 10000, "reference/limits.md",
      "Apply the remedy that the alert names. flotilla cluster limits shows the usage."},
+    {"share_reached", ALERT_ON_LIMIT, WARNING, 0, 10000, "reference/shares.md",
+     "Repair, deny or delete the user, or apply the limit's remedy. flotilla cluster limits lists the "
+     "users."},
     {"dead_letters", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#dead-letters-arrive",
      "Read the errors with flotilla queue dead list, fix the cause, and redrive the messages."},
     {"move_blocked", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#a-move-is-blocked",

@@ -1,8 +1,12 @@
 /* Exports the usage of the limits; see limit_gauges.h. */
 #include "node/monitor/limit_gauges.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/config/config.h"
 #include "node/env/limit_usage.h"
 #include "node/monitor/alert.h"
+#include "node/security/fair_pool.h"
+#include "node/security/user_tag.h"
+#include "node/service/metadata_view.h"
 #include "node/service/service.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
@@ -10,6 +14,7 @@
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     NEAR_PERCENT = 80,
@@ -97,18 +102,59 @@ void limit_gauges_destroy(struct limit_gauge *gauges)
     free(gauges);
 }
 
-void limit_gauges_each_near(struct limit_gauge *gauges,
-                            void (*each)(void *data, const char *name, const char *message), void *data)
+static void resolve_tag(void *data, const Flotilla__UserRecord *user)
+{
+    const char **name = data;
+    if (strncmp(*name, USER_TAG_PREFIX, strlen(USER_TAG_PREFIX)) == 0 &&
+        strtoull(*name + strlen(USER_TAG_PREFIX), NULL, 16) == user_tag(user->name))
+        *name = user->name;
+}
+
+unsigned limit_gauges_users(const struct service *s, enum limit_id id, bool only_serious,
+                            const char *users[LIMIT_NAMED_USERS])
+{
+    unsigned count = limit_users_at_share(s->env, id, only_serious, users);
+    for (unsigned i = 0; i < count; i++)
+        metadata_each_user(view_metadata(s), resolve_tag, &users[i]);
+    return count;
+}
+
+/* These two return false if their alert's condition does not hold. */
+static bool describe_usage(struct limit_gauge *g, char message[ALERT_MESSAGE_SIZE])
+{
+    const struct limit_spec *spec = limit_spec(g->id);
+    if (!has_alert(g->id) || read_near(g) == 0)
+        return false;
+    snprintf(message, ALERT_MESSAGE_SIZE, "node %" PRIu32 " %scounts %.0f of %.0f %s per %s; %s",
+             host_of_node(g->service->config->node_id),
+             was_reached(g) ? "has reached the limit, and now " : "", read_used(g), read_capacity(g),
+             spec->unit, spec->scope, spec->remedy);
+    return true;
+}
+
+static bool describe_users(const struct limit_gauge *g, char message[ALERT_MESSAGE_SIZE])
+{
+    const char *users[LIMIT_NAMED_USERS];
+    unsigned count = limit_gauges_users(g->service, g->id, true, users);
+    if (count > 0)
+        snprintf(message, ALERT_MESSAGE_SIZE, "user '%s' %s share of the %s on node %" PRIu32, users[0],
+                 count > 1 ? "and others are at their" : "is at its", limit_spec(g->id)->unit,
+                 host_of_node(g->service->config->node_id));
+    return count > 0;
+}
+
+void limit_gauges_each_alert(struct limit_gauge *gauges,
+                             void (*each)(void *data, const char *code, const char *name,
+                                          const char *message),
+                             void *data)
 {
     char message[ALERT_MESSAGE_SIZE];
     for (struct limit_gauge *g = gauges; g < gauges + LIMIT_IDS; g++) {
-        if (!has_alert(g->id) || read_near(g) == 0)
-            continue;
-        const struct limit_spec *spec = limit_spec(g->id);
-        snprintf(message, sizeof(message), "node %" PRIu32 " %scounts %.0f of %.0f %s per %s; %s",
-                 host_of_node(g->service->config->node_id),
-                 was_reached(g) ? "has reached the limit, and now " : "", read_used(g), read_capacity(g),
-                 spec->unit, spec->scope, spec->remedy);
-        each(data, spec->name, message);
+        if (describe_usage(g, message)) {
+            each(data, "limit_near", limit_spec(g->id)->name, message);
+            fair_pools_report_users(g->service->env, g->id);
+        }
+        if (describe_users(g, message))
+            each(data, "share_reached", limit_spec(g->id)->name, message);
     }
 }

@@ -269,10 +269,10 @@ add_condition(struct condition_list *list, const char *code, const struct watche
     va_end(arguments);
 }
 
-static void add_limit(void *list, const char *name, const char *message)
+static void add_limit(void *list, const char *code, const char *name, const char *message)
 {
     const struct watched names = {.vhost = "", .name = (char *)(uintptr_t)name};
-    add_condition(list, "limit_near", &names, "%s", message);
+    add_condition(list, code, &names, "%s", message);
 }
 
 static void add_drop(void *list, const char *vhost, const char *name, const char *cause)
@@ -326,7 +326,7 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
         queue_runtime_describe_space(o->service->queue_runtime, list->messages[list->count - 1],
                                      ALERT_MESSAGE_SIZE);
     }
-    limit_gauges_each_near(o->limits, add_limit, list);
+    limit_gauges_each_alert(o->limits, add_limit, list);
     const char *unroutable = queue_router_last_unroutable(o->service->queue_router, DEAD_LETTER_WINDOW_MS);
     if (unroutable != NULL)
         add_condition(list, "messages_unroutable", NULL, "published messages are dropped: %s", unroutable);

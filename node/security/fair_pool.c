@@ -1,6 +1,7 @@
 /* The accounts of a pool, and the rule for their shares; see fair_pool.h. */
 #include "node/security/fair_pool.h"
 #include "node/base/assert.h"
+#include "node/base/id_map.h"
 #include "node/env/env.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
@@ -71,12 +72,27 @@ uint64_t fair_pool_room(const struct fair_pool *pool, const char *user, bool is_
     return minus(fair_share(fair_pool_capacity(pool), pool->used - account->held, is_admin), account->held);
 }
 
+/* A full pool also denies the users who hold little, and the status must not blame them. */
+static bool is_large_user(const struct fair_account *account)
+{
+    return account != NULL && !account->is_everyone && account->held > 0 &&
+           account->pool->limit != LIMIT_IDS &&
+           account->held >= account->pool->used / HASH_COUNT(account->pool->accounts);
+}
+
+static void report_user(const struct fair_account *account)
+{
+    if (is_large_user(account))
+        limit_share_reached(account->pool->env, account->pool->limit, account->user);
+}
+
 bool fair_pool_take(struct fair_pool *pool, const char *user, bool is_admin, uint64_t amount,
                     struct fair_hold *hold)
 {
     if (amount > fair_pool_room(pool, user, is_admin)) {
         if (pool->limit != LIMIT_IDS)
             limit_reached(pool->env, pool->limit);
+        report_user(find(pool, user));
         return false;
     }
     fair_hold_open(hold, pool, user);
@@ -91,8 +107,12 @@ bool fair_hold_must_wait(const struct fair_hold *hold, uint64_t more, bool is_po
         return is_pool_full;
     const struct fair_pool *pool = account->pool;
     uint64_t wanted = account->held + more;
-    return wanted > fair_pool_capacity(pool) / GUARANTEE_DIVISOR / HASH_COUNT(pool->accounts) &&
-           (is_pool_full || wanted > fair_share(fair_pool_capacity(pool), pool->used - account->held, true));
+    bool must_wait =
+        wanted > fair_pool_capacity(pool) / GUARANTEE_DIVISOR / HASH_COUNT(pool->accounts) &&
+        (is_pool_full || wanted > fair_share(fair_pool_capacity(pool), pool->used - account->held, true));
+    if (must_wait && is_large_user(account))
+        limit_share_delayed(pool->env, pool->limit, account->user);
+    return must_wait;
 }
 
 /* ---- holds ---- */
@@ -146,8 +166,13 @@ void fair_hold_close(struct fair_hold *hold)
         return;
     ASSERT(list_empty(&account->waiters));
     list_remove(&account->waiting_node);
-    HASH_DEL(account->pool->accounts, account);
+    struct fair_pool *pool = account->pool;
+    HASH_DEL(pool->accounts, account);
     free(account);
+    if (pool->table != NULL && pool->accounts == NULL) {
+        id_map_remove(limit_pools(pool->env, pool->limit), (uintptr_t)pool->table);
+        free(pool);
+    }
 }
 
 uint64_t fair_hold_room(const struct fair_hold *hold)
@@ -223,6 +248,7 @@ void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *met
         return;
     pool->capacity = limit_value(NULL, limit);
     limit_watch(env, limit, read_used, pool);
+    id_map_set(limit_pools(env, limit), (uintptr_t)pool, pool);
     if (metrics == NULL)
         return;
     char labels[64];
@@ -250,8 +276,86 @@ void fair_pool_drop_holds(struct fair_pool *pool)
 void fair_pool_close(struct fair_pool *pool)
 {
     ASSERT(pool->accounts == NULL);
-    if (pool->limit != LIMIT_IDS)
+    if (pool->limit != LIMIT_IDS) {
         limit_unwatch(pool->env, pool);
+        id_map_set(limit_pools(pool->env, pool->limit), (uintptr_t)pool, NULL);
+    }
     if (pool->has_metrics)
         metrics_remove(&pool->largest_metric);
+}
+
+/* ---- shares of tables ---- */
+
+void fair_table_open(struct fair_hold *hold, struct env *env, unsigned limit, const void *table,
+                     const char *user)
+{
+    if (!limit_has_shares(env) || env_sabotaged(env, SABOTAGE_SHARE_IGNORED))
+        return;
+    table = table != NULL ? table : env;
+    struct fair_pool *pool = id_map_find(limit_pools(env, limit), (uintptr_t)table);
+    if (pool == NULL) {
+        pool = memory_alloc(sizeof(*pool));
+        *pool = (struct fair_pool){.capacity = UINT64_MAX, .limit = limit, .env = env, .table = table};
+        list_init(&pool->waiting);
+        id_map_add(limit_pools(env, limit), (uintptr_t)table, pool);
+    }
+    struct fair_hold moved = {0};
+    fair_hold_open(&moved, pool, user != NULL ? user : FAIR_EVERYONE);
+    fair_hold_set(&moved, hold->amount);
+    fair_hold_close(hold);
+    *hold = moved;
+}
+
+bool fair_table_take(struct fair_hold *hold, struct env *env, unsigned limit, const void *table,
+                     const char *user, uint64_t amount)
+{
+    fair_table_open(hold, env, limit, table, user);
+    if (!fair_table_admits(hold, amount)) {
+        fair_hold_close(hold);
+        return false;
+    }
+    fair_hold_set(hold, amount);
+    return true;
+}
+
+uint64_t fair_table_room(const struct fair_hold *hold)
+{
+    return hold->account != NULL ? minus(fair_hold_room(hold), hold->amount / 8) : UINT64_MAX;
+}
+
+bool fair_table_admits(const struct fair_hold *hold, uint64_t more)
+{
+    if (fair_hold_user_total(hold) == 0 || more <= fair_table_room(hold))
+        return true;
+    fair_hold_deny(hold);
+    return false;
+}
+
+void fair_hold_deny(const struct fair_hold *hold)
+{
+    const struct fair_account *account = hold->account;
+    if (account == NULL)
+        return;
+    const struct fair_pool *pool = account->pool;
+    limit_reached(pool->env, pool->limit);
+    if (limit_spec(pool->limit)->effect != AT_LIMIT_WAITS)
+        report_user(account);
+    else if (is_large_user(account))
+        limit_share_delayed(pool->env, pool->limit, account->user);
+}
+
+uint64_t fair_hold_user_total(const struct fair_hold *hold)
+{
+    return hold->account != NULL ? hold->account->held : 0;
+}
+
+void fair_pools_report_users(struct env *env, unsigned limit)
+{
+    size_t cursor = 0;
+    for (const struct fair_pool *pool; (pool = id_map_next(limit_pools(env, limit), &cursor)) != NULL;) {
+        for (const struct fair_account *account = pool->accounts; account != NULL; account = account->hh.next)
+            if (account->held + account->held / 16 >=
+                fair_share(fair_pool_capacity(pool), pool->used - account->held, false))
+                report_user(account);
+    }
 }

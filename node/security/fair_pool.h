@@ -31,6 +31,7 @@ struct fair_pool {
     struct env *env;
     struct fair_account *accounts;
     struct list waiting; /* The accounts that may have waiters. */
+    const void *table;   /* Set if fair_table_open has created the pool, which ends with its last hold. */
     bool has_metrics;
     struct metric largest_metric;
 };
@@ -96,5 +97,30 @@ bool fair_hold_has_waiters(const struct fair_hold *hold);
 bool fair_pool_serve(struct fair_pool *pool, bool (*serve)(struct list *node, void *data), void *data);
 /* Returns false if there is nothing for fair_pool_serve to do. */
 bool fair_pool_may_have_waiters(const struct fair_pool *pool);
+
+/* ---- shares of tables ----
+ *
+ * A table that checks and reports its own limit adds shares with these functions. Its pool exists while it
+ * has holds, has no reserve, and is found by the limit and by `table`, which is any address, or NULL for the
+ * core's only table. Without access control, the holds stay closed, and admit everything. */
+
+/* Opens a hold, or moves an open one with its amount to `user`. NULL stands for FAIR_EVERYONE. */
+void fair_table_open(struct fair_hold *hold, struct env *env, unsigned limit, const void *table,
+                     const char *user);
+/* Opens the closed `hold` with `amount`. Returns false if fair_table_admits does. */
+bool fair_table_take(struct fair_hold *hold, struct env *env, unsigned limit, const void *table,
+                     const char *user, uint64_t amount);
+/* Returns what the hold may add. It leaves an eighth of its amount to the user's other holds, because one
+ * administrator may own the queues of all teams. */
+uint64_t fair_table_room(const struct fair_hold *hold);
+/* Returns true if `more` fits into that room, or the user holds nothing. Otherwise it counts a denial. */
+bool fair_table_admits(const struct fair_hold *hold, uint64_t more);
+/* Counts a denial, for a caller that compares by itself. */
+void fair_hold_deny(const struct fair_hold *hold);
+/* Returns the sum of the user's holds in the pool, or 0 for a closed hold. */
+uint64_t fair_hold_user_total(const struct fair_hold *hold);
+
+/* Calls limit_share_reached for the users who hold nearly all of their share, although they ask no more. */
+void fair_pools_report_users(struct env *env, unsigned limit);
 
 #endif

@@ -9,4 +9,10 @@
  * function must never change. */
 uint64_t user_tag(const char *user);
 
+enum { USER_TAG_TEXT_SIZE = 24 };
+/* Returns a name for the share of a user of whom only the tag is known, or NULL for the tag 0. It begins with
+ * USER_TAG_PREFIX, which no user's name does. */
+#define USER_TAG_PREFIX "User:#"
+const char *user_tag_format(uint64_t tag, char text[USER_TAG_TEXT_SIZE]);
+
 #endif

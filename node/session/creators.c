@@ -159,6 +159,8 @@ bool creators_admit(const struct session *session, const struct charged_creation
     c->inherited -= adopted;
     previous_cost = max_u64(previous_cost, adopted);
     bool is_admitted = is_within_share(session->sessions, c, creation);
+    if (!is_admitted)
+        limit_share_reached(session->sessions->env, creation->limit, session->user);
     if (!is_admitted && previous_cost == 0)
         return false;
     e = memory_zalloc(sizeof(*e) + creation->key_size);

@@ -43,6 +43,7 @@ struct charged_creation {
      * restart or through another node. May be NULL. */
     double (*owned)(const void *context, const char *user);
     const void *context;
+    unsigned limit; /* The enum limit_id under which the status names a rejected user. */
 };
 
 /* sessions_close calls this. */

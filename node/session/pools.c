@@ -171,6 +171,7 @@ bool session_take_connection(const struct session *session, struct fair_hold *ho
     const char *user = session_pool_user(session);
     if (!host_limits_take_share(host, c->max_connections, user, session_is_admin(session), slot)) {
         limit_reached(session->sessions->env, LIMIT_CONNECTIONS);
+        limit_share_reached(session->sessions->env, LIMIT_CONNECTIONS, user);
         log_denial(session, user,
                    &(struct fair_pool){.limit = pool->limit,
                                        .used = host_limits_connections(host),

@@ -22,9 +22,16 @@ These are the limits on a node's tables and pools. The largest size of a message
 | waits | Requests wait or get a retriable error. This passes by itself. | no |
 | evicts | An entry is dropped, which costs only time or detail. | no |
 
+| Share | Meaning |
+|---|---|
+| per user | Each user has a [share](shares.md) of what is in use on a node. |
+| per creator | Each user has a share of the stored entries. |
+| private | Each connection or user has its own table. |
+| one object | Each queue, topic or group has its own table, which only its clients fill. |
+
 The [alert](alerts.md) `limit_near` fires above 80% of a limit, and for a minute after it was reached. With access control it fires above 60%, because a user gets only a [share](shares.md).
 
-`flotilla cluster limits`, `GET /v1/limits` and the console show the usage. So do the metrics `flotilla_limit_used`, `flotilla_limit_capacity`, `flotilla_limit_reached_total`
+`flotilla cluster limits`, `GET /v1/limits` and the console show the usage, and name the users who are at their share. The usage is also in the metrics `flotilla_limit_used`, `flotilla_limit_capacity`, `flotilla_limit_reached_total`
 and `flotilla_limit_near`, which have the label `limit`. The usage is that of the fullest core, partition or connection. For work in flight, it may be the peak of the last 10 to 20 s.
 """
 # These limits raise the alert, but what they count ends soon, so its recent peak is enough.
@@ -44,7 +51,25 @@ NOT_ROWS = {
     "LISTED_MAX": "the size of one listing",
 }
 
-Row = collections.namedtuple("Row", "section id name unit scope effect value tiny_min tiny_max remedy")
+SHARING = {"USER": "per user", "CREATOR": "per creator", "PRIVATE": "private", "OBJECT": "one object", "NONE": "none"}
+PRIVATE_SCOPES = {"connection", "consumer and partition", "publisher", "queue transaction", "share session", "transaction", "user", "user on a core"}
+OBJECT_SCOPES = {"classic group", "consumer group", "partition", "partition of a queue", "producer and partition", "share group", "subject"}
+# The rows that need no share. Add one only if a client without a right on the cluster cannot use it to stop another user.
+EXEMPT = {name: reason for reason, names in {
+    "only users with a right on the cluster fill it": "NODES CORES VHOSTS VHOST_POLICIES USERS ACCESS_KEYS ACLS ACL_BYTES PERMISSION_BYTES QUOTAS ARCHIVE_LISTINGS BALANCE_REPORTS",
+    "only nodes fill it": "LOG_PATCHES SNAPSHOT_FETCH_BYTES JOINS",
+    "no user is known yet": "PRELOGIN_CONNECTIONS OAUTH_GRANTS PEER_HANDSHAKES",
+    "it only saves repeated reads": "READ_CURSORS REMOTE_LOADS QUEUE_WORKING_SET",
+    "`user_saved_cursors` applies first": "SAVED_CURSORS",
+    "`user_inbox_bytes` applies first": "INBOX_BYTES",
+    "`subscription_bytes` applies first": "SUBJECT_SUBSCRIPTIONS",
+    "`controller_requests` applies first": "PLACEMENTS",
+    "`relayed_bytes` applies first": "PEER_REQUESTS PEER_REQUEST_BYTES",
+    "what clients send to peers counts in pools such as `publish_bytes`": "PEER_QUEUE_BYTES",
+    "the share of `transactional_ids` includes their size": "TRANSACTIONAL_ID_BYTES TRANSACTION_TABLE_BYTES",
+}.items() for name in names.split()}
+
+Row = collections.namedtuple("Row", "section id name unit scope effect sharing value tiny_min tiny_max remedy")
 
 
 def read_rows():
@@ -68,11 +93,12 @@ def make_page(rows):
     for row in rows:
         if row.section != section:
             section = row.section
-            page += f"\n## {section}\n\n| Limit | Value | Counts | Per | Effect | Remedy |\n|---|---|---|---|---|---|\n"
+            page += f"\n## {section}\n\n| Limit | Value | Counts | Per | Effect | Share | Remedy |\n|---|---|---|---|---|---|---|\n"
         value = row.value
         if isinstance(value, int):
             value = f"{value >> 20} MiB" if row.unit.startswith("bytes") and value % 2 ** 20 == 0 else f"{value:,}"
-        page += f"| `{row.name}` | {value} | {row.unit} | {row.scope} | {row.effect.lower()} | {row.remedy[0].upper()}{row.remedy[1:]}. |\n"
+        sharing = SHARING.get(row.sharing) or f"none: {EXEMPT.get(row.id)}"
+        page += f"| `{row.name}` | {value} | {row.unit} | {row.scope} | {row.effect.lower()} | {sharing} | {row.remedy[0].upper()}{row.remedy[1:]}. |\n"
     return page
 
 
@@ -84,6 +110,10 @@ def check_rows(rows, ids, code):
     for first, last in re.findall(r"id = LIMIT_(\w+); id <= LIMIT_(\w+); id\+\+\)\s+limit_watch", code):
         reported.update(ids[ids.index(first):ids.index(last) + 1])
     has_peak, used = passed_to("limit_admits"), set(re.findall(r"\bLIMIT_(\w+)", code))
+    shared = {"USER": passed_to(r"fair_pool_init\(|fair_table_\w+\(|struct pool_spec"),
+              "CREATOR": passed_to(r"struct charged_creation|limit_share_reached\(|shared_limits\[\]"),
+              "PRIVATE": {row.id for row in rows if row.scope in PRIVATE_SCOPES},
+              "OBJECT": {row.id for row in rows if row.scope in OBJECT_SCOPES}, "EXEMPT": EXEMPT, "NONE": ids}
     for name in set(ids) ^ {row.id for row in rows}:
         yield f"LIMIT_{name} needs both an id and a row"
     for row in rows:
@@ -92,6 +122,8 @@ def check_rows(rows, ids, code):
             yield f"no code uses LIMIT_{row.id}"
         elif row.id not in reported and (lasts or row.id not in has_peak):
             yield f"no code reports the usage of LIMIT_{row.id}; call limit_report or limit_watch"
+        if row.id not in shared[row.sharing] or (row.id in EXEMPT) != (row.sharing == "EXEMPT"):
+            yield f"LIMIT_{row.id} is not shared as {row.sharing}; give each user a share with node/security/fair_pool.h or node/session/creators.h"
         if row.name != row.id.lower() or row.tiny_min > row.tiny_max:
             yield f"LIMIT_{row.id} has a wrong name or range"
         if len(f"the limit {row.name} is reached ({2 ** 36} {row.unit} per {row.scope}); {row.remedy}") >= MESSAGE_SIZE:

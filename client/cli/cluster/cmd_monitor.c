@@ -39,6 +39,7 @@ static const struct cli_column limit_columns[] = {
     {"REACHED", .path = "reached", .format = COLUMN_COUNT},
     {"EFFECT", .path = "effect"},
     {"PER", .path = "scope"},
+    {"USERS AT SHARE", .path = "users_at_share", .format = COLUMN_OPTIONAL},
     {0},
 };
 

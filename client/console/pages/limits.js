@@ -12,6 +12,7 @@ const cells = row => html`
   <td class="number">${amount(row, row.capacity)}</td>
   <td class="long">${row.unit} per ${row.scope}</td>
   <td class="number">${fmt.count(row.reached)}</td>
+  <td>${(row.users_at_share ?? []).join(', ')}</td>
   <td><span class="badge">${row.effect}</span></td>
   <td class="long">${fmt.sentence(row.remedy)}</td>`;
 
@@ -21,5 +22,5 @@ export const Limits = component(() => {
     ${pageHeader({ title: 'Limits' })}
     ${whenLoaded(limits, ({ items, incomplete }) => html`
       ${incomplete && html`<p class="note warn">The figures lack a node that is down or did not respond.</p>`}
-      ${dataTable({ columns: 'Limit, #Used, #Capacity, Counts, #Reached, Effect, Remedy', rows: items, cells })}`)}`;
+      ${dataTable({ columns: 'Limit, #Used, #Capacity, Counts, #Reached, Users at their share, Effect, Remedy', rows: items, cells })}`)}`;
 });

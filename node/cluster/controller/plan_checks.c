@@ -72,6 +72,7 @@ static int check_label_space(struct controller_request *r, const struct topic_me
     metadata_each_topic(m, add_label_bytes, &sum);
     if (r->request->requester[0] != '\0' &&
         sum.own > plan_owner_share(limit_value(r->cluster->env, LIMIT_TOPIC_LABEL_BYTES), sum.others)) {
+        limit_share_reached(r->cluster->env, LIMIT_TOPIC_LABEL_BYTES, sum.owner);
         return controller_reject(r, ERR_INVALID_CONFIG,
                                  "the user has its share of the limit topic_label_bytes; remove labels");
     }

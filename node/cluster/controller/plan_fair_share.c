@@ -1,6 +1,7 @@
 /* Keeps the partitions of each user within its share (docs/reference/shares.md). */
 #include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/controller/replica_counts.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <string.h>
 
@@ -35,6 +36,8 @@ static int check_metadata_share(struct controller_request *r, const struct holdi
         cluster_metadata_has_room(r->cluster, h->bytes / 8 + (size_t)added * PLACED_RECORD_BYTES)) {
         return 0;
     }
+    limit_share_reached(r->cluster->env,
+                        h->partitions + added > share ? LIMIT_PARTITIONS : LIMIT_METADATA_BYTES, h->owner);
     return controller_reject(r, added > 0 ? ERR_INVALID_PARTITIONS : ERR_TOO_LARGE,
                              "the user has its share of the limit partitions or metadata_bytes; "
                              "delete unused topics or queues");
@@ -68,6 +71,7 @@ int plan_place_within_share(struct controller_request *r, struct candidates *can
     if (rc != ERR_INVALID_PARTITIONS) {
         return rc;
     }
+    limit_share_reached(r->cluster->env, LIMIT_REPLICAS, h->owner);
     char reason[sizeof r->message];
     strcpy(reason, r->message);
     return controller_reject(r, rc, "within the user's share, %s", reason);

@@ -1,7 +1,15 @@
 /* Applies a user's share to the size of its groups; see group_fair_share.h. */
 #include "node/service/groups/group_fair_share.h"
+#include "node/env/limit_table.h"
 #include "node/session/creators.h"
 #include <string.h>
+
+static const enum limit_id shared_limits[] = {
+    [SPACE_OFFSETS] = LIMIT_OFFSET_BYTES,
+    [SPACE_NATIVE_MEMBERS] = LIMIT_MEMBER_BYTES,
+    [SPACE_CLASSIC_MEMBERS] = LIMIT_CLASSIC_TABLE_BYTES,
+    [SPACE_CLASSIC_MEMORY] = LIMIT_CLASSIC_MEMBER_BYTES,
+};
 
 struct table {
     const struct service *service;
@@ -38,6 +46,7 @@ bool group_req_may_grow(struct group_req *req, const struct group_coordinator *c
     size_t bytes = coordinator_group_bytes(coordinator, space, req->group);
     bool is_own = coordinator_group_creator(coordinator, space, req->group) == creators_tag(req->session);
     const struct charged_creation creation = {.kind = CREATES_GROUP_BYTES + space,
+                                              .limit = shared_limits[space],
                                               .table =
                                                   space == SPACE_CLASSIC_MEMORY ? 0 : req->call.raft_group_id,
                                               .key = req->group,

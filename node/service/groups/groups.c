@@ -1,10 +1,11 @@
 /* Routes, completes and cancels calls about a consumer group; see groups.h. */
+#include "node/service/groups/groups.h"
 #include "node/base/assert.h"
 #include "node/cluster/role.h"
 #include "node/config/config.h"
 #include "node/coordinator/space.h"
+#include "node/env/limit_usage.h"
 #include "node/service/groups/group_op.h"
-#include "node/service/groups/groups.h"
 #include "node/service/groups/share_groups.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
@@ -152,6 +153,7 @@ static bool is_within_share(const struct group_req *req, const struct group_coor
         return true;
     const struct charged_creation creation = {
         .kind = CREATES_GROUP,
+        .limit = LIMIT_GROUPS,
         .table = req->call.raft_group_id,
         .key = req->group,
         .key_size = strlen(req->group) + 1,

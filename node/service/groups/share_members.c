@@ -224,6 +224,7 @@ static const char *check_new_group(const struct share_members *t, const struct g
 {
     uint32_t groups_max = t->service->config->max_groups;
     const struct charged_creation creation = {.kind = CREATES_SHARE_GROUP,
+                                              .limit = LIMIT_SHARE_GROUPS,
                                               .key = req->group,
                                               .key_size = strlen(req->group) + 1,
                                               .cost = 1.0 / groups_max,

@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/queue_changes.h"
+#include "node/env/limit_usage.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
 #include "node/session/access.h"
@@ -242,6 +243,7 @@ static bool is_within_share(const struct schema_op *op)
     }
     const struct charged_creation creation = {
         .kind = CREATES_SCHEMA,
+        .limit = LIMIT_REGISTRY_BYTES,
         .key = &key,
         .key_size = sizeof(key.version) + strlen(key.subject),
         .cost = (double)bytes / (double)metadata_limit(m, LIMIT_REGISTRY_BYTES),

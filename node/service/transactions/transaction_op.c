@@ -2,6 +2,7 @@
 #include "node/service/transactions/transaction_op.h"
 
 #include "node/cluster/role.h"
+#include "node/env/limit_usage.h"
 #include "node/session/access.h"
 #include "node/session/creators.h"
 #include "node/transaction/runtime.h"
@@ -189,6 +190,7 @@ static bool is_within_share(const struct transaction_op *op, const struct transa
     if (op->request.event.kind != TRANSACTION_EVENT_INIT || op->session == NULL || id_exists(c, id, 0))
         return true;
     const struct charged_creation creation = {.kind = CREATES_TRANSACTIONAL_ID,
+                                              .limit = LIMIT_TRANSACTIONAL_IDS,
                                               .table = op->call.raft_group_id,
                                               .key = id,
                                               .key_size = strlen(id) + 1,
@@ -221,9 +223,16 @@ static bool may_begin(const struct transaction_op *op, const struct transaction_
     if (used < 0.25 || op->request.event.kind != TRANSACTION_EVENT_ADD || op->session == NULL ||
         is_open(c, id, 0))
         return true;
-    const struct charged_creation creation = {
-        CREATES_TRANSACTION, op->call.raft_group_id, id,          strlen(id) + 1, cost, used,
-        .exists = is_open,   .owned = owned_open,    .context = c};
+    const struct charged_creation creation = {CREATES_TRANSACTION,
+                                              op->call.raft_group_id,
+                                              id,
+                                              strlen(id) + 1,
+                                              cost,
+                                              used,
+                                              .exists = is_open,
+                                              .owned = owned_open,
+                                              .limit = LIMIT_OPEN_TRANSACTIONS,
+                                              .context = c};
     return creators_admit(op->session, &creation);
 }
 

@@ -3,6 +3,7 @@
 #include "node/api/operations.h"
 #include "node/config/config.h"
 #include "node/env/limit_usage.h"
+#include "node/monitor/limit_gauges.h"
 #include "node/service/metadata_view.h"
 #include "node/session/authorize.h"
 #include "proto/node_id.h"
@@ -20,6 +21,7 @@ static const struct field limit_fields[] = {
     INTEGER("capacity", OPTIONAL, "The limit of that table. It is absent if no node has needed it yet."),
     INTEGER("node", OPTIONAL, "The node that has that table, unless all are empty."),
     INTEGER("reached", REQUIRED, "The times that it took effect since the nodes started."),
+    STRING("users_at_share", OPTIONAL | LIST, "The users who were at their share in the last minute."),
     {0},
 };
 static const struct field limits_result[] = {
@@ -36,6 +38,16 @@ static bool check_right(struct api_call *call)
     return denial == 0;
 }
 
+/* Returns an object whose keys are the names. */
+static json_t *users_at_share(const struct service *s, enum limit_id id)
+{
+    const char *users[LIMIT_NAMED_USERS];
+    json_t *names = json_object();
+    for (unsigned i = limit_gauges_users(s, id, false, users); i > 0; i--)
+        json_object_set_new(names, users[i - 1], json_true());
+    return names;
+}
+
 /* The result is keyed by name, because the ids differ between versions. */
 static void measure_limits(struct api_call *call)
 {
@@ -46,9 +58,9 @@ static void measure_limits(struct api_call *call)
     for (enum limit_id id = 0; id < LIMIT_IDS; id++)
         if (limit_value(env, id) <= INT64_MAX)
             json_object_set_new(result, limit_spec(id)->name,
-                                json_pack("[III]", (json_int_t)limit_used(env, id),
-                                          (json_int_t)limit_value(env, id),
-                                          (json_int_t)*limit_hits(env, id)));
+                                json_pack("[IIIo]", (json_int_t)limit_used(env, id),
+                                          (json_int_t)limit_value(env, id), (json_int_t)*limit_hits(env, id),
+                                          users_at_share(call->service, id)));
     api_respond(call, result);
 }
 
@@ -65,11 +77,13 @@ static struct ranked_limit combine(enum limit_id id, const json_t *results)
                              json_pack("{ss ss ss ss ss si si}", "name", spec->name, "unit", spec->unit,
                                        "scope", spec->scope, "effect", limit_effect_name(spec->effect),
                                        "remedy", spec->remedy, "used", 0, "reached", 0)};
+    json_t *all_users = json_object(), *users;
     for (size_t i = 0; i < json_array_size(results); i++) {
         json_int_t node, used, capacity, hits;
-        if (json_unpack(json_array_get(results, i), "{sI s[III]}", "node", &node, spec->name, &used,
-                        &capacity, &hits) != 0)
+        if (json_unpack(json_array_get(results, i), "{sI s[IIIo]}", "node", &node, spec->name, &used,
+                        &capacity, &hits, &users) != 0)
             continue;
+        json_object_update(all_users, users);
         row_set_integer(r.item, "reached", row_integer(r.item, "reached") + hits);
         double fullness = capacity > 0 ? (double)used / (double)capacity : 0;
         if (fullness <= r.fullness)
@@ -80,6 +94,12 @@ static struct ranked_limit combine(enum limit_id id, const json_t *results)
         if (used > 0)
             row_set_integer(r.item, "node", node);
     }
+    if (json_object_size(all_users) > 0)
+        json_object_set_new(r.item, "users_at_share", json_array());
+    for (void *at = json_object_iter(all_users); at != NULL; at = json_object_iter_next(all_users, at))
+        json_array_append_new(json_object_get(r.item, "users_at_share"),
+                              json_string(json_object_iter_key(at)));
+    json_decref(all_users);
     return r;
 }
 

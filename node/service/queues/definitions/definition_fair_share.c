@@ -5,6 +5,7 @@
  * follow, each as a struct argument_sizes and its bytes. */
 #include "node/base/hash.h"
 #include "node/cluster/metadata/metadata_limits.h"
+#include "node/env/limit_usage.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/session/creators.h"
 #include <sys/param.h>
@@ -96,19 +97,18 @@ static int require_share(struct definition_op *op, enum definition_kind kind, si
         return 0;
     const struct definition_counts n = metadata_definition_counts(op_metadata(op));
     struct bytes key = key_of(op, kind);
-    size_t count = n.bindings;
-    enum limit_id limit = LIMIT_BINDINGS;
-    if (kind == DEFINITION_QUEUE) {
-        count = n.queues;
-        limit = LIMIT_QUEUES;
-    } else if (kind == DEFINITION_EXCHANGE) {
-        count = n.exchanges;
-        limit = LIMIT_EXCHANGES;
-    }
+    static const enum limit_id shared_limits[] = {[DEFINITION_QUEUE] = LIMIT_QUEUES,
+                                                  [DEFINITION_EXCHANGE] = LIMIT_EXCHANGES,
+                                                  [DEFINITION_BINDING] = LIMIT_BINDINGS};
+    enum limit_id limit = shared_limits[kind];
+    size_t count = metadata_usage(op_metadata(op), limit, 0);
     size_t count_max = metadata_limit(op_metadata(op), limit);
     double bytes_max = (double)metadata_limit(op_metadata(op), LIMIT_STORED_DEFINITION_BYTES);
     const struct charged_creation creation = {
         .kind = CREATES_DEFINITION,
+        .limit = (double)count / (double)count_max > (double)n.bytes / bytes_max
+                     ? limit
+                     : LIMIT_STORED_DEFINITION_BYTES,
         .key = key.data,
         .key_size = key.size,
         .cost = MAX(1.0 / (double)count_max, (double)(RECORD_BYTES + bytes + key.size) / bytes_max),
@@ -201,6 +201,7 @@ int op_require_share_of_routing(struct definition_op *op, uint64_t cost)
                         metadata_limit(op_metadata(op), LIMIT_ROUTING_COST) - 1);
     const struct charged_creation creation = {
         .kind = CREATES_ROUTING_COST,
+        .limit = LIMIT_ROUTING_COST,
         .table = hash_bytes(op->vhost, strlen(op->vhost)),
         .key = key.data,
         .key_size = key.size,
