@@ -8,8 +8,6 @@
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
-static const struct api_dialect management_dialect;
-
 static const struct api_operation *const tables[] = {
     management_cluster_routes, management_health_routes,     management_vhost_routes,
     management_queue_routes,   management_exchange_routes,   management_binding_routes,
@@ -101,8 +99,8 @@ static void finish(const struct http_request *request, struct http_response *res
     }
 }
 
-static const struct api_dialect management_dialect = {route_at, explain_missing, .finish = finish,
-                                                      .ignores_final_slash = true, .is_lenient = true};
+const struct api_dialect management_dialect = {route_at, explain_missing, .finish = finish,
+                                               .ignores_final_slash = true, .is_lenient = true};
 
 bool management_handle(void *api, const struct http_request *request, struct http_response *response)
 {

@@ -10,6 +10,8 @@
 
 #include "node/frontend/common/api/api.h"
 
+extern const struct api_dialect management_dialect;
+
 /* These implement the members of http_options. `api` is the node's struct api. */
 bool management_handle(void *api, const struct http_request *request, struct http_response *response);
 bool management_admit_body(void *api, const struct http_request *request, struct http_response *response);

@@ -116,7 +116,8 @@ static void test_jobs_of_one_owner_do_not_delay_another(void **state)
         assert_int_equal(env.job_count, DECODE_SMALL_JOBS - 1);
         fake_env_run(&env);
         assert_int_equal(finished, JOBS);
-        assert_in_range(jobs[JOBS - 1].position, 1, bytes == MIB ? DECODE_SMALL_JOBS : 2);
+        /* One large job ends during its attempt in the reserved place, and it waits for one more. */
+        assert_in_range(jobs[JOBS - 1].position, 1, bytes == MIB ? DECODE_SMALL_JOBS : 3);
         fake_env_close(&env);
     }
 }

@@ -1,0 +1,113 @@
+/* Compares the memory that calls for definitions are charged with what they take from the allocator. */
+#include "node/session/pools.h"
+#include "tests/hostile/heap.h"
+#include "tests/unit/app/definitions/fixture.h"
+
+/* A document: `count` items between a head and a tail. In an item, @ stands for its number. */
+struct shape {
+    const char *head, *item, *tail;
+    unsigned count;
+};
+
+static json_t *arguments_of(struct shape s)
+{
+    char *text;
+    size_t size;
+    FILE *out = open_memstream(&text, &size);
+    fputs(quoted(s.head), out);
+    const char *item = quoted(s.item);
+    for (unsigned i = 0; i < s.count; i++)
+        for (const char *c = item; *c != '\0'; c++)
+            (void)(*c == '@' ? fprintf(out, "%u", i) : fputc(*c, out));
+    fputs(quoted(s.tail), out);
+    fclose(out);
+    json_t *arguments = document(text, false);
+    free(text);
+    return arguments;
+}
+
+static struct fair_pool *pool(void)
+{
+    return sessions_pool(admin.sessions, POOL_PLAN_BYTES);
+}
+
+/* Raises the share in small steps until the call succeeds, so the last one is close to the estimate. */
+static void assert_stays_within_share(const char *operation, json_t *arguments)
+{
+    unsigned attempts = 0;
+    int status = ERR_TOO_LARGE;
+    for (size_t share = 2 * MIB; status == ERR_TOO_LARGE; share += share / 6, attempts++) {
+        fair_pool_resize(pool(), share / 3 * 4);
+        start(&last, &admin, operation, json_incref(arguments));
+        const size_t before = heap_bytes();
+        heap_watch(SIZE_MAX, NULL);
+        status = await_call(cluster, &last.outcome);
+        if (status == 0)
+            printf("%zu KiB of a share of %zu KiB\n", (heap_peak_bytes() - before) / 1024, share / 1024);
+        assert_in_range(heap_peak_bytes() - before, status == 0 ? share / 16 : 0, share);
+        assert_int_equal(pool()->used, 0);
+    }
+    assert_int_equal(status, 0);
+    assert_true(attempts > 1);
+    json_decref(arguments);
+}
+
+static const struct shape rabbitmq_queues = {
+    "{'queues':[",
+    "{'name':'orders.region.@','vhost':'/"
+    "','durable':true,'auto_delete':false,'arguments':{'x-queue-type':'quorum','x-message-ttl':60000}},",
+    "{'name':'z'}]}", 4000};
+
+static void test_plan_takes_less_memory_than_it_is_charged(void **state)
+{
+    const struct shape shapes[] = {
+        rabbitmq_queues,
+        {"{'queues':[", "{},", "{}]}", 5000},
+        {"{'queues':[],'x':[", "0,", "0]}", 140000},
+        {"{'queues':[],'x':[", "[],", "0]}", 70000},
+        {"{'queues':[],'x':{", "'@':'',", "'':0}}", 70000},
+        {"{'queues':[],'x':'", "0123456789abcdef", "'}", 140000},
+        {"{'queues':[],", "'@':1,", "'':0}", 5000},
+        {"{'bindings':[", "{'vhost':'@','source':'e','destination':'q','destination_type':'queue'},", "{}]}",
+         2000},
+        {"x: [", "{},", "]", 33000},
+        {"", "?\n", "", 17000},
+        {"x: ", "0123456789abcdef", "", 140000},
+        {"queues:\n  a: &a {ttl: 1s, lease: 9s, max-length: 5, label.a: b}\n", "  q@: *a\n", "", 3000},
+        {"acls: [{user: u, topic: t, allow: [", "read,", "]}]", 15000},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof(shapes) / sizeof(shapes[0]); i++)
+        assert_stays_within_share("planDefinitions", arguments_of(shapes[i]));
+}
+
+static void test_export_takes_less_memory_than_it_is_charged(void **state)
+{
+    const struct shape bindings = {"queues: {q: {}}\nexchanges: {e: {bindings: [",
+                                   "{queue: q, routing-key: k@, match: {a: b}},", "]}}", 3000};
+    (void)state;
+    assert_int_equal(call(&admin, "applyDefinitions", arguments_of(bindings)), 0);
+    assert_stays_within_share("exportDefinitions", json_object());
+    assert_stays_within_share("exportDefinitions", json_pack("{sb}", "json", true));
+    assert_stays_within_share("exportDefinitions", json_pack("{sb}", "rabbitmq", true));
+}
+
+static void test_plan_of_40000_queues_fits_into_512_mib(void **state)
+{
+    struct shape queues = rabbitmq_queues;
+    (void)state;
+    queues.count = 39999;
+    fair_pool_resize(pool(), 512 * MIB / 2);
+    assert_int_equal(call(&bob, "planDefinitions", arguments_of(queues)), 0);
+    assert_int_equal(number("create"), 40000);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_plan_takes_less_memory_than_it_is_charged),
+        TEST(test_export_takes_less_memory_than_it_is_charged),
+        TEST(test_plan_of_40000_queues_fits_into_512_mib),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
