@@ -152,6 +152,8 @@ static void configure_limits(struct env *env, struct node_config *c)
     c->produce_bytes = limit_configure(env, LIMIT_PRODUCE_BYTES, c->produce_bytes);
     c->inflight_bytes = limit_configure(env, LIMIT_PROPOSAL_BYTES, c->inflight_bytes);
     c->peer_queue_bytes = limit_configure(env, LIMIT_PEER_QUEUE_BYTES, c->peer_queue_bytes);
+    (void)limit_configure(env, LIMIT_QUEUE_WORKING_SET, memory_budget_working_set_bytes(c));
+    (void)limit_configure(env, LIMIT_USER_ENTRY_BYTES, memory_budget_entry_bytes(c));
     /* The gauges need these before their first use. */
     (void)limit_configure(env, LIMIT_TRANSACTIONAL_IDS, c->max_transactional_ids);
     (void)limit_configure(env, LIMIT_OPEN_TRANSACTIONS, c->max_open_transactions);

@@ -75,6 +75,21 @@ uint64_t memory_budget_table_bytes(const struct node_config *c)
     return c->memory_bytes / 16 > 16 * MIB ? at_most(c->memory_bytes / 16, 64 * MIB) : 16 * MIB;
 }
 
+uint64_t memory_budget_user_bytes(const struct node_config *c)
+{
+    return max_u64(c->memory_bytes / 2, MEMORY_BUDGET_MIN_BYTES);
+}
+
+uint64_t memory_budget_entry_bytes(const struct node_config *c)
+{
+    return max_u64(c->memory_bytes / 8, 16 * MIB);
+}
+
+uint64_t memory_budget_working_set_bytes(const struct node_config *c)
+{
+    return max_u64(c->memory_bytes / 4, MEMORY_BUDGET_MIN_BYTES);
+}
+
 uint64_t memory_budget_transaction_bytes(const struct node_config *c)
 {
     return c->memory_bytes / 32 > 16 * MIB ? c->memory_bytes / 32 : 16 * MIB;

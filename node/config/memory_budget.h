@@ -19,6 +19,12 @@ void memory_budget_divide(struct node_config *config, uint64_t host_bytes);
 /* Returns the limit on each table that rejects clients when it is full: the NATS interests of this node, and
  * the members of its classic groups and of its share groups. It is 16 to 64 MiB. */
 uint64_t memory_budget_table_bytes(const struct node_config *config);
+/* Returns the limit on what the users hold in all pools of bytes together. */
+uint64_t memory_budget_user_bytes(const struct node_config *config);
+/* Returns the limit on the memory of one user's stored entries of one kind (session/creators.h). */
+uint64_t memory_budget_entry_bytes(const struct node_config *config);
+/* Returns the limit on the batches that a full queue cache keeps because they are in use. */
+uint64_t memory_budget_working_set_bytes(const struct node_config *config);
 /* Returns the limit on the tables of all partitions of __transaction_state together. */
 uint64_t memory_budget_transaction_bytes(const struct node_config *config);
 /* Returns the memory for the indexes by subject of all topics. */

@@ -239,7 +239,7 @@ static const struct setting table[] = {
      "Maximum number of fetch sessions of Kafka clients. Further clients send full fetch requests. 0 "
      "disables sessions."},
     {"max-replicas", SETTING_NUMBER, FIELD(max_replicas), 1, 100000, "",
-     "one for each 32KiB of memory-bytes, at least 20000",
+     "one for each 32KiB of memory-bytes, at least 20000; with access control 64KiB and 4096",
      "Maximum number of partition replicas on this node. Topics and partitions that do not fit are "
      "rejected."},
     {"quota-produce-bytes-per-second", SETTING_SIZE, FIELD(quota_produce_bytes_per_s), 0, 64 * GIB, "0", NULL,

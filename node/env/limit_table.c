@@ -139,8 +139,9 @@ static const struct limit_spec table[LIMIT_IDS] = {
           OBJECT, 32768, 0, 0, "consume, redrive or purge the oldest messages"),
     FIXED(PARKED_MESSAGES, "parked_messages", "messages that wait for their key's consumer",
           "partition of a queue", WAITS, OBJECT, 32768, 1, 32, "speed up or cancel the slowest consumer"),
-    FIXED(QUEUE_WORKING_SET, "queue_working_set", "bytes of batches in use that a full queue cache keeps",
-          "core", DEGRADES, EXEMPT, 256 * MIB, 0, 0, "raise memory-bytes, or publish smaller batches"),
+    CONFIGURED(QUEUE_WORKING_SET, "queue_working_set",
+               "bytes of batches in use that a full queue cache keeps", "core", DEGRADES, EXEMPT, MEMORY,
+               0, 0, "raise memory-bytes, or publish smaller batches"),
 
     /* Consumer groups. */
     CONFIGURED(GROUPS, "groups", "consumer groups", "coordinator", REJECTS, CREATOR, "`max-groups`", 1, 2,
@@ -222,6 +223,11 @@ static const struct limit_spec table[LIMIT_IDS] = {
     CONFIGURED(CONNECTIONS, "connections", "client connections", "node, shared among users", REJECTS, USER,
                "`max-connections`", 0, 0,
                "close idle connections, use another node, or raise max-connections"),
+    CONFIGURED(USER_BYTES, "user_bytes", "bytes in all pools and connections", SHARED_CORE, WAITS, USER,
+               MEMORY, 2 * MIB, 8 * MIB, "close connections or consumers, or raise memory-bytes"),
+    CONFIGURED(USER_ENTRY_BYTES, "user_entry_bytes",
+               "bytes of memory for one kind of entry: groups, members, offsets or queues", "user on a core",
+               REJECTS, CREATOR, MEMORY, 0, 0, "delete unused ones, or raise memory-bytes"),
     CONFIGURED(INPUT_BYTES, "input_bytes", "bytes of partly received frames", SHARED_CORE, WAITS, USER,
                MEMORY, 0, 0, "raise memory-bytes"),
     CONFIGURED(OUTPUT_BYTES, "output_bytes", "bytes of unsent responses", SHARED_CORE, WAITS, USER, MEMORY,

@@ -117,6 +117,8 @@ enum limit_id {
 
     /* Pools that users share. */
     LIMIT_CONNECTIONS,
+    LIMIT_USER_BYTES,
+    LIMIT_USER_ENTRY_BYTES,
     LIMIT_INPUT_BYTES,
     LIMIT_OUTPUT_BYTES,
     LIMIT_REQUEST_BYTES,

@@ -198,7 +198,10 @@ static size_t pooled_capacity(struct frame_reader *r)
     if (size == 0 || (r->own != NULL && free_space(r) > 0))
         return 0;
     size_t justified = max_size(size * GROWTH_FACTOR, READ_FIRST_GROWTH);
-    size_t wanted = min_size(expected_size(r), justified);
+    size_t wanted = expected_size(r);
+    /* Both buffers exist during a move, so the one before the last must not be nearly as large. */
+    if (wanted > justified)
+        wanted = min_size(justified, max_size(wanted / GROWTH_FACTOR + 1, READ_FIRST_GROWTH));
     return max_size(wanted, max_size(size + 1, POOLED_MIN_SIZE));
 }
 

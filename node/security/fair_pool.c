@@ -13,10 +13,14 @@
 
 enum { RESERVE_DIVISOR = 16, GUARANTEE_DIVISOR = 4 };
 
+/* Parts of user_bytes. A user may always hold the first in all pools together, and the second in each pool. */
+enum { MEMORY_GUARANTEE_DIVISOR = 4, POOL_GUARANTEE_DIVISOR = 128 };
+
 struct fair_account {
     UT_hash_handle hh;
     struct fair_pool *pool;
     uint64_t held;
+    struct fair_hold memory; /* Repeats `held` in user_bytes. Closed unless the pool is memory. */
     size_t holds;
     bool is_everyone;
     struct list waiters;
@@ -60,7 +64,49 @@ static bool is_everyone(const struct fair_pool *pool, const char *user)
     return strcmp(user, FAIR_EVERYONE) == 0 || env_sabotaged(pool->env, SABOTAGE_SHARE_IGNORED);
 }
 
-uint64_t fair_pool_room(const struct fair_pool *pool, const char *user, bool is_admin)
+static const struct fair_pool *memory_table(struct env *env)
+{
+    return id_map_find(limit_pools(env, LIMIT_USER_BYTES), (uintptr_t)env);
+}
+
+uint64_t fair_memory_used(struct env *env)
+{
+    return memory_table(env) != NULL ? memory_table(env)->used : 0;
+}
+
+/* `total` is an account of user_bytes, or NULL. Below the guarantee, the largest legal request stays possible. */
+static uint64_t total_room(const struct fair_account *total)
+{
+    if (total == NULL)
+        return UINT64_MAX;
+    uint64_t capacity = limit_value(total->pool->env, LIMIT_USER_BYTES);
+    if (total->held < capacity / MEMORY_GUARANTEE_DIVISOR)
+        return UINT64_MAX;
+    return minus(fair_share(capacity, total->pool->used - total->held, true), total->held);
+}
+
+/* Returns what user_bytes lets the user add to a pool in which it has `held`. */
+static uint64_t memory_room(const struct fair_account *total, uint64_t held)
+{
+    uint64_t room = total_room(total);
+    if (room == UINT64_MAX)
+        return room;
+    return max_u64(room, minus(fair_pool_capacity(total->pool) / POOL_GUARANTEE_DIVISOR, held));
+}
+
+static struct fair_account *find_total(const struct fair_pool *pool, const char *user)
+{
+    const struct fair_pool *table = pool->is_memory ? memory_table(pool->env) : NULL;
+    return table != NULL ? find(table, user) : NULL;
+}
+
+bool fair_hold_lacks_memory(const struct fair_hold *hold)
+{
+    const struct fair_account *account = hold->account;
+    return account != NULL && total_room(account->pool->is_memory ? account->memory.account : account) == 0;
+}
+
+static uint64_t own_room(const struct fair_pool *pool, const char *user, bool is_admin)
 {
     if (pool->used == 0)
         return UINT64_MAX;
@@ -70,6 +116,13 @@ uint64_t fair_pool_room(const struct fair_pool *pool, const char *user, bool is_
     if (account == NULL || account->held == 0)
         return left_by(fair_pool_capacity(pool), pool->used, is_admin);
     return minus(fair_share(fair_pool_capacity(pool), pool->used - account->held, is_admin), account->held);
+}
+
+uint64_t fair_pool_room(const struct fair_pool *pool, const char *user, bool is_admin)
+{
+    const struct fair_account *total = find_total(pool, user);
+    const struct fair_account *account = total != NULL ? find(pool, user) : NULL;
+    return min_u64(own_room(pool, user, is_admin), memory_room(total, account != NULL ? account->held : 0));
 }
 
 /* A full pool also denies the users who hold little, and the status must not blame them. */
@@ -90,9 +143,11 @@ bool fair_pool_take(struct fair_pool *pool, const char *user, bool is_admin, uin
                     struct fair_hold *hold)
 {
     if (amount > fair_pool_room(pool, user, is_admin)) {
+        bool lacks_memory = amount <= own_room(pool, user, is_admin);
+        pool->denied_limit = lacks_memory ? LIMIT_USER_BYTES : pool->limit;
         if (pool->limit != LIMIT_IDS)
-            limit_reached(pool->env, pool->limit);
-        report_user(find(pool, user));
+            limit_reached(pool->env, pool->denied_limit);
+        report_user(lacks_memory ? find_total(pool, user) : find(pool, user));
         return false;
     }
     fair_hold_open(hold, pool, user);
@@ -107,6 +162,8 @@ bool fair_hold_must_wait(const struct fair_hold *hold, uint64_t more, bool is_po
         return is_pool_full;
     const struct fair_pool *pool = account->pool;
     uint64_t wanted = account->held + more;
+    if (more >= memory_room(account->memory.account, account->held))
+        return true;
     bool must_wait =
         wanted > fair_pool_capacity(pool) / GUARANTEE_DIVISOR / HASH_COUNT(pool->accounts) &&
         (is_pool_full || wanted > fair_share(fair_pool_capacity(pool), pool->used - account->held, true));
@@ -127,6 +184,8 @@ void fair_hold_open(struct fair_hold *hold, struct fair_pool *pool, const char *
         strcpy(account->user, user);
         account->pool = pool;
         account->is_everyone = is_everyone(pool, user);
+        if (pool->is_memory && !account->is_everyone)
+            fair_table_open(&account->memory, pool->env, LIMIT_USER_BYTES, NULL, user);
         list_init(&account->waiters);
         list_init(&account->waiting_node);
         HASH_ADD_KEYPTR(hh, pool->accounts, account->user, strlen(user), account);
@@ -155,6 +214,7 @@ void fair_hold_set(struct fair_hold *hold, uint64_t amount)
     account->held += amount - hold->amount;
     account->pool->used += amount - hold->amount;
     hold->amount = amount;
+    fair_hold_set(&account->memory, account->held);
 }
 
 void fair_hold_close(struct fair_hold *hold)
@@ -165,6 +225,7 @@ void fair_hold_close(struct fair_hold *hold)
     if (account == NULL || --account->holds > 0)
         return;
     ASSERT(list_empty(&account->waiters));
+    fair_hold_close(&account->memory);
     list_remove(&account->waiting_node);
     struct fair_pool *pool = account->pool;
     HASH_DEL(pool->accounts, account);
@@ -180,9 +241,10 @@ uint64_t fair_hold_room(const struct fair_hold *hold)
     const struct fair_account *account = hold->account;
     const struct fair_pool *pool = account->pool;
     uint64_t others = pool->used - account->held;
-    return minus(account->is_everyone ? minus(fair_pool_capacity(pool), others)
+    uint64_t room = minus(account->is_everyone ? minus(fair_pool_capacity(pool), others)
                                       : fair_share(fair_pool_capacity(pool), others, true),
                  account->held);
+    return min_u64(room, memory_room(account->memory.account, account->held));
 }
 
 /* ---- waiters ---- */
@@ -242,11 +304,12 @@ static double read_largest(void *data)
 
 void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *metrics, unsigned limit)
 {
-    *pool = (struct fair_pool){.limit = limit, .env = env};
+    *pool = (struct fair_pool){.limit = limit, .denied_limit = limit, .env = env};
     list_init(&pool->waiting);
     if (limit == LIMIT_IDS)
         return;
     pool->capacity = limit_value(NULL, limit);
+    pool->is_memory = strncmp(limit_spec(limit)->unit, "bytes", strlen("bytes")) == 0;
     limit_watch(env, limit, read_used, pool);
     id_map_set(limit_pools(env, limit), (uintptr_t)pool, pool);
     if (metrics == NULL)
@@ -268,6 +331,7 @@ void fair_pool_drop_holds(struct fair_pool *pool)
 {
     while (pool->accounts != NULL) {
         struct fair_account *account = pool->accounts;
+        fair_hold_close(&account->memory);
         HASH_DEL(pool->accounts, account);
         free(account);
     }

@@ -6,6 +6,9 @@
  *
  *    fair_pool ---> one account per user, while it has a hold <--- fair_hold, embedded in its owner
  *
+ * What a user holds in a pool of bytes also counts against the limit user_bytes, under the same rule, so that it
+ * cannot fill all pools together (decision 191).
+ *
  * An owner either asks before it takes, and rejects the request (fair_pool_take), or counts what it has
  * already, and applies back-pressure (fair_hold_must_wait). All functions run on the event loop. */
 #ifndef SECURITY_FAIR_POOL_H
@@ -26,12 +29,14 @@ struct fair_pool {
     /* Read-only. */
     unsigned limit; /* Its row in env/limit_table.h, or LIMIT_IDS. */
     uint64_t used;
+    unsigned denied_limit; /* The cause of the last denial: `limit`, or user_bytes. */
 
     /* Private. */
     struct env *env;
     struct fair_account *accounts;
     struct list waiting; /* The accounts that may have waiters. */
     const void *table;   /* Set if fair_table_open has created the pool, which ends with its last hold. */
+    bool is_memory;
     bool has_metrics;
     struct metric largest_metric;
 };
@@ -81,6 +86,12 @@ void fair_hold_close(struct fair_hold *hold);
 
 /* Returns what an open hold's user may still add, with the reserve. */
 uint64_t fair_hold_room(const struct fair_hold *hold);
+
+/* Returns true if the hold's user has its share of user_bytes. The hold is in that table or in a pool of bytes, or
+ * closed. */
+bool fair_hold_lacks_memory(const struct fair_hold *hold);
+/* Returns the usage of user_bytes. */
+uint64_t fair_memory_used(struct env *env);
 
 /* ---- pools that apply back-pressure ---- */
 

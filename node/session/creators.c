@@ -109,6 +109,11 @@ static bool leaves_metadata_space(const struct sessions *s, const struct creator
     return cluster_metadata_has_room(s->cluster, (size_t)(needed * table_bytes));
 }
 
+static uint64_t memory_of(const struct creator *c, const struct charged_creation *creation)
+{
+    return (uint64_t)(((double)(c->held + c->inherited) / SCALE + creation->cost) * creation->memory_bytes);
+}
+
 static bool is_within_share(const struct sessions *s, const struct creator *c,
                             const struct charged_creation *creation)
 {
@@ -117,6 +122,7 @@ static bool is_within_share(const struct sessions *s, const struct creator *c,
     if (creation->kind >= CREATES_ROUTING_COST)
         own += (uint64_t)(creation->cost * SCALE);
     return own < fair_share(SCALE, used > own ? used - own : 0, false) &&
+           memory_of(c, creation) <= limit_value(s->env, LIMIT_USER_ENTRY_BYTES) &&
            leaves_metadata_space(s, c, creation);
 }
 
@@ -159,8 +165,12 @@ bool creators_admit(const struct session *session, const struct charged_creation
     c->inherited -= adopted;
     previous_cost = max_u64(previous_cost, adopted);
     bool is_admitted = is_within_share(session->sessions, c, creation);
+    struct env *env = session->sessions->env;
+    bool has_memory = limit_admits(env, LIMIT_USER_ENTRY_BYTES, memory_of(c, creation));
+    if (!has_memory && creation->message != NULL)
+        *creation->message = limit_message(env, LIMIT_USER_ENTRY_BYTES);
     if (!is_admitted)
-        limit_share_reached(session->sessions->env, creation->limit, session->user);
+        limit_share_reached(env, has_memory ? creation->limit : LIMIT_USER_ENTRY_BYTES, session->user);
     if (!is_admitted && previous_cost == 0)
         return false;
     e = memory_zalloc(sizeof(*e) + creation->key_size);

@@ -21,6 +21,7 @@ enum creation_kind {
     CREATES_TRANSACTIONAL_ID,
     CREATES_TRANSACTION,
     CREATES_ROUTING_COST,
+    CREATES_QUEUE_STATE, /* Of the queues that have no replicas of their own. */
     /* An enum group_space is added to this. Such an entry is admitted again, at its full cost, when it grows.
      */
     CREATES_GROUP_BYTES,
@@ -44,6 +45,10 @@ struct charged_creation {
     double (*owned)(const void *context, const char *user);
     const void *context;
     unsigned limit; /* The enum limit_id under which the status names a rejected user. */
+    /* The memory that full tables of this kind would take on this core, or 0 if that is little. The user's
+     * fraction of it must stay within user_entry_bytes. */
+    double memory_bytes;
+    const char **message; /* Receives the error text if that limit rejects the entry. May be NULL. */
 };
 
 /* sessions_close calls this. */

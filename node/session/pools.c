@@ -35,6 +35,12 @@ struct pools {
     uint64_t output_awaited_until_ms;
 };
 
+static uint64_t read_memory(const void *sessions, enum limit_id id)
+{
+    (void)id;
+    return fair_memory_used(((const struct sessions *)sessions)->env);
+}
+
 void pools_open(struct sessions *s)
 {
     const struct node_config *c = s->config;
@@ -68,6 +74,8 @@ void pools_open(struct sessions *s)
         [POOL_API_READ_BYTES] = {LIMIT_API_READ_BYTES, .capacity = c->memory_bytes / 16, .drops_holds = true},
         [POOL_STREAM_BYTES] = {LIMIT_STREAM_BYTES, .capacity = memory_budget_table_bytes(c)},
     };
+    (void)limit_configure(s->env, LIMIT_USER_BYTES, memory_budget_user_bytes(c));
+    limit_watch(s->env, LIMIT_USER_BYTES, read_memory, s);
     s->pools = memory_zalloc(sizeof(*s->pools));
     for (unsigned kind = 0; kind < POOL_KINDS; kind++)
         pools_add(s, table[kind]);
@@ -96,6 +104,7 @@ void pools_close(struct sessions *s)
             fair_pool_drop_holds(&s->pools->items[kind]);
         fair_pool_close(&s->pools->items[kind]);
     }
+    limit_unwatch(s->env, s);
     free(s->pools);
     s->pools = NULL;
 }
@@ -153,17 +162,36 @@ const char *session_pool_message(const struct session *session, enum pool_kind k
 {
     struct pools *p = session->sessions->pools;
     const struct fair_pool *pool = &p->items[kind];
-    const char *message = limit_message(session->sessions->env, pool->limit);
+    const char *message = limit_message(session->sessions->env, pool->denied_limit);
     if (strcmp(session_pool_user(session), FAIR_EVERYONE) == 0 || pool->used >= fair_pool_capacity(pool))
         return message;
     snprintf(p->share_messages[kind], sizeof(p->share_messages[kind]), SHARE_PREFIX "%s", message);
     return p->share_messages[kind];
 }
 
-bool session_take_connection(const struct session *session, struct fair_hold *hold, struct host_slot *slot)
+static bool has_memory_for_connection(const struct session *session, uint64_t bytes)
+{
+    struct env *env = session->sessions->env;
+    struct fair_pool *pool = sessions_pool(session->sessions, POOL_CONNECTIONS);
+    struct fair_hold probe = {0};
+    fair_hold_open(&probe, pool, session_pool_user(session));
+    bool fits = fair_hold_user_total(&probe) * bytes <= fair_share(limit_value(env, LIMIT_USER_BYTES), 0, false) ||
+                session_is_admin(session);
+    fair_hold_close(&probe);
+    pool->denied_limit = fits ? LIMIT_CONNECTIONS : LIMIT_USER_BYTES;
+    if (!fits) {
+        limit_reached(env, LIMIT_USER_BYTES);
+        limit_share_reached(env, LIMIT_USER_BYTES, session_pool_user(session));
+    }
+    return fits;
+}
+
+bool session_take_connection(const struct session *session, uint64_t bytes, struct fair_hold *hold, struct host_slot *slot)
 {
     const struct node_config *c = session->sessions->config;
     struct host_limits *host = host_limits_of(c);
+    if (!has_memory_for_connection(session, bytes))
+        return false;
     if (host == NULL)
         return session_take(session, POOL_CONNECTIONS, 1, hold);
     /* The core's own pool only counts, for the metrics. */
@@ -213,7 +241,8 @@ static bool holds_much(struct fair_pool *pool, const struct session *session)
 {
     struct fair_hold probe = {0};
     fair_hold_open(&probe, pool, session_pool_user(session));
-    bool must_wait = fair_hold_must_wait(&probe, 0, true);
+    bool must_wait = fair_hold_must_wait(&probe, 0, true) &&
+ (pools_output_is_excessive(session->sessions) || fair_hold_lacks_memory(&probe));
     fair_hold_close(&probe);
     return must_wait;
 }
@@ -221,7 +250,7 @@ static bool holds_much(struct fair_pool *pool, const struct session *session)
 bool session_may_output(const struct session *session, size_t bytes)
 {
     struct sessions *s = session->sessions;
-    if (bytes <= LARGE_OUTPUT_BYTES || !pools_output_is_excessive(s) ||
+    if (bytes <= LARGE_OUTPUT_BYTES || s->pools->output == NULL ||
         (!holds_much(s->pools->output, session) &&
          !holds_much(sessions_pool(s, POOL_HTTP_RESPONSE_BYTES), session)))
         return true;

@@ -71,8 +71,8 @@ const char *session_pool_message(const struct session *session, enum pool_kind k
 
 struct host_slot;
 /* Works like session_take for one connection. With several cores, the host's table decides, and also fills
- * `slot`. */
-bool session_take_connection(const struct session *session, struct fair_hold *hold, struct host_slot *slot);
+ * `slot`. The user's connections, at `bytes` each, must also fit into a lone user's share of user_bytes. */
+bool session_take_connection(const struct session *session, uint64_t bytes, struct fair_hold *hold, struct host_slot *slot);
 
 /* Works like session_take, for the memory that a pending request's JSON body takes in parsed form beyond its
  * text. The hold stays closed if that is little. */
@@ -92,7 +92,7 @@ bool pools_output_is_excessive(const struct sessions *s);
 /* Returns true if a large output was held back in the last second. */
 bool pools_output_is_awaited(const struct sessions *s);
 /* Returns false if an output of `bytes` must wait or be rejected. Small ones never are, nor those of a user
- * who has little unsent output. */
+ * who has little unsent output. A user above its share of user_bytes need not reach the ceiling. */
 bool session_may_output(const struct session *session, size_t bytes);
 
 #endif

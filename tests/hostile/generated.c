@@ -85,9 +85,11 @@ static struct kafka_string choose_text(struct generator *g, const char *type, co
     }
     if (matches(name, "@(queue|routing_key)"))
         return kafka_string_of(HOSTILE_QUEUE);
+    if (matches(name, "subscribed_topic_names") && v->is_alternate)
+        return kafka_string_of("wide");
     if (matches(name, "operation"))
         return kafka_string_of("listTopics");
-    if (matches(name, "member_id") && matches(type, "@(*share*|*consumer_group*|JoinGroupRequest)"))
+    if (matches(name, "member_id") && matches(type, "@(*share*|*consumer_*|JoinGroupRequest)"))
         return kafka_string_of(NEW_NAME);
     if (matches(name, "group_id") && matches(type, "*share*") && !has_new_names(v->attack))
         return kafka_string_of("sharing");

@@ -35,7 +35,8 @@ The [alert](alerts.md) `limit_near` fires above 80% of a limit, and for a minute
 and `flotilla_limit_near`, which have the label `limit`. The usage is that of the fullest core, partition or connection. For work in flight, it may be the peak of the last 10 to 20 s.
 """
 # These limits raise the alert, but what they count ends soon, so its recent peak is enough.
-SHORT_LIVED = {"AMQP_BUFFERED_BYTES", "CONNECTION_SHARE_SESSIONS", "QUEUE_TRANSACTION_BYTES", "REPLY_BYTES", "REPUBLISH_BYTES", "TRANSACTION_PARTITIONS"}
+SHORT_LIVED = {"AMQP_BUFFERED_BYTES", "CONNECTION_SHARE_SESSIONS", "QUEUE_TRANSACTION_BYTES", "REPLY_BYTES", "REPUBLISH_BYTES", "TRANSACTION_PARTITIONS",
+               "USER_ENTRY_BYTES"}  # The last one is measured when entries are added.
 # Constants that look like capacities, with the reason for which they are not rows.
 NOT_ROWS = {
     "DETAIL_BYTES_MAX": "edits wait until the mover has taken earlier ones",

@@ -131,7 +131,7 @@ void admission_accept(struct listener *listener, struct env_stream *stream)
 static bool has_share(struct connection *c)
 {
     return !c->session.is_authenticated || c->slot.account != NULL ||
-           session_take_connection(&c->session, &c->slot, &c->host_slot);
+           session_take_connection(&c->session, c->state_hold.amount, &c->slot, &c->host_slot);
 }
 
 static bool confirm(struct connection *c)

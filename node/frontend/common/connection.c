@@ -2,10 +2,13 @@
  * connections. */
 #include "node/base/assert.h"
 #include "node/env/activity.h"
+#include "node/env/limit_table.h"
 #include "node/frontend/common/connection.h"
+#include "node/frontend/common/user_stop.h"
 #include "node/security/keyring.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,6 +29,8 @@ enum {
     SLOW_SENDER_READS = 8,
     SLOW_SENDER_BYTES = 512,
     SLOW_SENDER_READS_PER_MS = 4,
+    TLS_STATE_BYTES = 32 * 1024, /* OpenSSL's state, with the buffer of a partly received record. */
+    SHORTAGE_SHARE_MIN_BYTES = 1024,
 };
 
 static void on_alloc(void *data, unsigned char **into, size_t *size);
@@ -88,6 +93,10 @@ void connection_set_pool_user(struct connection *c, const char *user)
     move_hold(&c->input_hold, &c->server->input_pool, user);
     move_hold(&c->output_hold, &c->server->output_pool, user);
     move_hold(&c->request_hold, &c->server->request_pool, user);
+    if (strcmp(user, FAIR_EVERYONE) == 0)
+        return;
+    fair_table_open(&c->state_hold, c->server->env, LIMIT_USER_BYTES, NULL, user);
+    fair_hold_set(&c->state_hold, c->listener->connection_size + (tls_stream_is_encrypted(c->stream) ? TLS_STATE_BYTES : 0));
 }
 
 void connection_count_input(struct connection *c)
@@ -142,6 +151,7 @@ static void on_stream_closed(void *data)
     fair_hold_close(&c->input_hold);
     fair_hold_close(&c->output_hold);
     fair_hold_close(&c->request_hold);
+    fair_hold_close(&c->state_hold);
     free(c->out);
     free(c);
     server_connection_closed(s);
@@ -328,6 +338,16 @@ static void end_input(struct connection *c, int reason)
 
 /* ---- input ---- */
 
+size_t connection_fair_share(const struct connection *c)
+{
+    const struct server *s = c->server;
+    size_t share = server_fair_share(s);
+    /* The usual minimum is too much for each of thousands of connections. */
+    if (share == SERVER_SHARE_MIN_BYTES && fair_hold_lacks_memory(&c->state_hold))
+        return max_size(s->config->clients_bytes / 2 / (s->connection_count + 1), SHORTAGE_SHARE_MIN_BYTES);
+    return share;
+}
+
 bool connection_is_full(const struct connection *c)
 {
     bool is_full = server_is_full(c->server);
@@ -342,12 +362,12 @@ bool connection_is_busy(const struct connection *c)
 
 bool connection_may_wait(const struct connection *c, size_t held_bytes)
 {
-    return !connection_is_busy(c) || held_bytes <= server_fair_share(c->server);
+    return !connection_is_busy(c) || held_bytes <= connection_fair_share(c);
 }
 
 size_t connection_fetch_bytes(const struct connection *c, size_t wanted)
 {
-    size_t share = server_fair_share(c->server);
+    size_t share = connection_fair_share(c);
     return connection_is_full(c) && wanted > share ? share : wanted;
 }
 
@@ -366,26 +386,26 @@ static bool is_short_of_memory(const struct connection *c)
 static size_t limit_bytes(const struct connection *c)
 {
     size_t configured = c->server->config->connection_bytes;
-    size_t share = server_fair_share(c->server);
+    size_t share = connection_fair_share(c);
     return configured > share && is_short_of_memory(c) ? share : configured;
 }
 
-bool connection_output_full(const struct connection *c)
+bool connection_output_full(struct connection *c)
 {
-    return c->unsent_bytes > limit_bytes(c);
+    return c->unsent_bytes > limit_bytes(c) || user_stop_applies(c);
 }
 
 size_t connection_read_limit(const struct connection *c, size_t wanted)
 {
-    size_t part = server_fair_share(c->server) / (c->request_count > 0 ? c->request_count : 1);
+    size_t part = connection_fair_share(c) / (c->request_count > 0 ? c->request_count : 1);
     return connection_is_full(c) && wanted > part ? part : wanted;
 }
 
-static bool must_wait(const struct connection *c)
+static bool must_wait(struct connection *c)
 {
     return c->held || c->input_error != 0 || c->login.state == LOGIN_CHECKING || pace_is_waiting(&c->pace) ||
            env_timer_running(&c->quota_timer) || name_wait_is_pending(&c->names) ||
-           used_bytes(c) > limit_bytes(c);
+           used_bytes(c) > limit_bytes(c) || user_stop_applies(c);
 }
 
 /* Returns true if this loop iteration has run too long to process more input. env_now_ns is the time at which
@@ -538,7 +558,11 @@ static bool settle_input(struct connection *c)
 {
     size_t growth = frame_reader_growth(&c->input);
     bool is_admitted = growth == 0 || large_frames_admit(c, growth);
-    if (is_admitted) {
+    if (is_admitted && growth == 0 && fair_hold_lacks_memory(&c->state_hold) && must_wait(c) &&
+        frame_reader_has_frame(&c->input)) {
+        frame_reader_park(&c->input); /* This leaves no space for reads, which the wait prevents. */
+        pause_reading(c);
+    } else if (is_admitted) {
         frame_reader_settle(&c->input);
     } else {
         frame_reader_park(&c->input);
@@ -593,8 +617,8 @@ static void on_alloc(void *data, unsigned char **into, size_t *size)
     if (prelogin_applies(&c->prelogin) && *size > PRELOGIN_READ_SIZE)
         *size = PRELOGIN_READ_SIZE;
     /* Bytes in the shared chunk need new memory, whether they become a request or are parked. */
-    if (frame_reader_held(&c->input) == 0 && is_short_of_memory(c) && *size > server_fair_share(c->server))
-        *size = server_fair_share(c->server);
+    if (frame_reader_held(&c->input) == 0 && is_short_of_memory(c) && *size > connection_fair_share(c))
+        *size = connection_fair_share(c);
 }
 
 static void on_gate_passed(struct name_wait *wait, int status)

@@ -128,6 +128,9 @@ struct connection {
     struct fair_hold slot, input_hold, output_hold;
     struct host_slot host_slot;    /* Empty if the host has one core. */
     struct fair_hold request_hold; /* Memory for requests that no `struct request` holds yet. */
+    struct fair_hold state_hold; /* This struct and TLS, in user_bytes. Closed without a user. */
+    bool is_stopped; /* See user_stop.h. */
+    uint64_t stopped_ms;
 
     /* Authentication; see connection_login.c. */
     struct login login;
@@ -166,6 +169,8 @@ struct connection {
     uint64_t output_progress_ms; /* When a write last completed, or `unsent_bytes` rose from 0. */
     bool output_failed;          /* True after a write has failed. Further output is discarded. */
     bool is_congested;           /* Deliveries wait for the output to fall to DELIVERY_RESUME_BYTES. */
+    size_t split_bytes; /* The part of out[0] that earlier writes have taken. */
+    size_t pinned_bytes; /* Written bytes that stay in memory with the rest of their slice. */
     struct env_task flush;
     /* Schedules the next write when the queued output exceeds the limit of one loop iteration. */
     struct env_timer write_timer;
@@ -211,13 +216,15 @@ void connection_count_input(struct connection *c);
  * share too, and false while it holds little. */
 bool connection_is_full(const struct connection *c);
 bool connection_is_busy(const struct connection *c);
+/* Returns the memory that the connection may use regardless of the other connections. */
+size_t connection_fair_share(const struct connection *c);
 /* Returns true if a request that holds `held_bytes` may wait for an event, such as new records. */
 bool connection_may_wait(const struct connection *c, size_t held_bytes);
 /* Returns how many of the `wanted` bytes a fetch may read under the current memory pressure. */
 size_t connection_fetch_bytes(const struct connection *c, size_t wanted);
 /* Returns true if the unsent output exceeds the connection's limit. No further response should be built
  * then. */
-bool connection_output_full(const struct connection *c);
+bool connection_output_full(struct connection *c);
 /* Returns how many of the `wanted` bytes one request of this connection may read now. While the node is over
  * clients_bytes, the connection's fair share is divided among its requests. */
 size_t connection_read_limit(const struct connection *c, size_t wanted);

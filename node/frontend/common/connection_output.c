@@ -19,6 +19,7 @@ struct connection_write {
     struct connection *connection;
     struct list node;
     size_t size;
+    ssize_t pinned_change; /* Its effect on the connection's pinned_bytes when it completes. */
     struct slice slices[];
 };
 
@@ -30,7 +31,7 @@ static void count_unsent(struct connection *c, ssize_t change)
         read_queue_wake(c->server);
     c->unsent_bytes += (size_t)change;
     c->server->unsent_bytes += (size_t)change;
-    fair_hold_set(&c->output_hold, c->unsent_bytes);
+    fair_hold_set(&c->output_hold, c->pinned_bytes + c->unsent_bytes);
     if (change > 0)
         read_queue_watch_output(c->server);
 }
@@ -61,6 +62,7 @@ static void on_written(struct env_write *req, int status)
 {
     struct connection_write *w = container_of(req, struct connection_write, req);
     struct connection *c = w->connection;
+    c->pinned_bytes = c->unsent_bytes > w->size ? c->pinned_bytes + (size_t)w->pinned_change : 0;
     count_unsent(c, -(ssize_t)w->size);
     list_remove(&w->node);
     free(w);
@@ -91,6 +93,10 @@ static struct connection_write *create_write(struct connection *c, unsigned *n)
         w->slices[count] = c->out[count];
         w->size += c->out[count].size;
     }
+    if (count > 0) {
+        w->pinned_change = -(ssize_t)c->split_bytes;
+        c->split_bytes = 0;
+    }
     *n = count;
     c->out_count -= count;
     memmove(c->out, c->out + count, c->out_count * sizeof(c->out[0]));
@@ -100,6 +106,8 @@ static struct connection_write *create_write(struct connection *c, unsigned *n)
         c->out[0].data += remaining;
         c->out[0].size -= remaining;
         w->size += remaining;
+        w->pinned_change += (ssize_t)remaining;
+        c->split_bytes += remaining;
     }
     return w;
 }

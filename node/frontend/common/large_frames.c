@@ -1,6 +1,7 @@
 /* Implements the queue of connections that wait for memory for a large frame. */
 #include "node/frontend/common/large_frames.h"
 #include "node/frontend/common/connection.h"
+#include "node/frontend/common/user_stop.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 
@@ -25,7 +26,7 @@ static struct overdraft *overdraft_of(const struct connection *c)
 bool large_frames_admit(const struct connection *c, size_t capacity)
 {
     const struct overdraft *o = overdraft_of(c);
-    if (capacity <= server_fair_share(c->server) || (o != NULL && o->is_receiving))
+    if (capacity <= connection_fair_share(c) || (o != NULL && o->is_receiving))
         return true;
     return !fair_hold_has_waiters(&c->input_hold) && has_memory_for(c, capacity);
 }
@@ -36,7 +37,7 @@ static bool reclaim(struct overdraft *o)
     struct connection *c = o->connection;
     if (c == NULL)
         return true;
-    bool is_needed = o->is_receiving || c->charged_bytes > server_fair_share(c->server);
+    bool is_needed = o->is_receiving || c->charged_bytes > connection_fair_share(c);
     if (is_needed && env_now_ms(c->server->env) - o->granted_ms < OVERDRAFT_TIMEOUT_MS)
         return false;
     o->connection = NULL;
@@ -68,7 +69,7 @@ static bool resume(struct list *node, void *data)
     size_t capacity = frame_reader_growth(&c->input); /* 0 if the input has been discarded. */
     if (capacity > 0 && !has_memory_for(c, capacity)) {
         struct overdraft *o = find_overdraft(c);
-        if (o == NULL)
+        if (o == NULL || user_stop_applies(c))
             return false;
         *o = (struct overdraft){c, env_now_ms(s->env), .is_receiving = true};
     }
@@ -92,6 +93,16 @@ void large_frames_wait(struct connection *c)
     fair_hold_enqueue(&c->input_hold, &c->input_node);
     if (!env_timer_running(&l->poll))
         env_timer_start(c->server->env, &l->poll, 0, on_poll);
+}
+
+size_t large_frames_overdrawn_bytes(const struct connection *c)
+{
+    for (unsigned i = 0; i < OVERDRAFTS; i++) {
+        const struct connection *owner = c->server->large_frames.overdrafts[i].connection;
+        if (owner != NULL && owner->input_hold.account == c->input_hold.account)
+            return owner->charged_bytes;
+    }
+    return 0;
 }
 
 void large_frames_note_frame(const struct connection *c)

@@ -37,6 +37,8 @@ struct large_frames {
 bool large_frames_admit(const struct connection *c, size_t capacity);
 /* Queues a paused connection. Its buffer is enlarged before it resumes. */
 void large_frames_wait(struct connection *c);
+/* Returns the memory of the pending requests for which the connection's user has an overdraft. */
+size_t large_frames_overdrawn_bytes(const struct connection *c);
 /* Records that the connection has parsed a frame. */
 void large_frames_note_frame(const struct connection *c);
 /* Releases the overdraft if the connection has it. */

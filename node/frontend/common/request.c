@@ -127,6 +127,14 @@ void request_hold(struct request *r, size_t bytes)
     charge(r, bytes);
 }
 
+void request_hold_arena(struct request *r)
+{
+    if (r->arena.allocated_bytes <= r->arena_bytes)
+        return;
+    request_hold(r, r->arena.allocated_bytes - r->arena_bytes);
+    r->arena_bytes = r->arena.allocated_bytes;
+}
+
 void request_reserve_records(struct request *r, size_t max_bytes)
 {
     charge(r, max_bytes < RESERVE_MAX_BYTES ? max_bytes : RESERVE_MAX_BYTES);
@@ -156,6 +164,7 @@ void *request_array(struct request *r, size_t count, size_t size)
     void *array = arena_alloc(&r->arena, bytes);
     if (array != NULL)
         memset(array, 0, bytes);
+    request_hold_arena(r);
     return array;
 }
 

@@ -21,6 +21,7 @@ struct request {
     struct connection *connection; /* NULL once the connection has closed. */
     uint64_t started_ns;
     size_t held_bytes;         /* Memory that the request uses. */
+    size_t arena_bytes; /* The part of held_bytes that is in the arena. */
     size_t charged_bytes;      /* held_bytes plus the memory reserved for the response. */
     struct fair_hold hold;     /* Counts held_bytes for the user. */
     struct read_ticket ticket; /* Used by a fetch. */
@@ -69,6 +70,8 @@ void request_drop_state(struct request *r);
 void *request_array(struct request *r, size_t count, size_t size);
 /* Counts memory that the request keeps until it ends. */
 void request_hold(struct request *r, size_t bytes);
+/* Counts what the arena has gained since the last call. request_array does that itself. */
+void request_hold_arena(struct request *r);
 /* Reserves a part of the connection's limit for a response with up to `max_bytes` of records. */
 void request_reserve_records(struct request *r, size_t max_bytes);
 /* Returns 0 if a large response may be built now, otherwise ERR_CANCELED or ERR_OVERLOADED. Call it before

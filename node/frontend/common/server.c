@@ -323,6 +323,7 @@ void server_close(struct server *s)
     ASSERT(s->connection_count == 0 && s->live_requests == 0 && s->unsent_bytes == 0);
     env_timer_stop(s->env, &s->input_timer);
     env_timer_stop(s->env, &s->slow_sender_timer);
+    env_timer_stop(s->env, &s->user_stop_timer);
     env_timer_stop(s->env, &s->large_frames.poll);
     env_timer_stop(s->env, &s->read_queue.check);
     env_task_stop(s->env, &s->read_queue.grant);

@@ -97,6 +97,7 @@ struct server {
     /* Rate-limited connections that send a few bytes at a time and wait for their next read. */
     struct list slow_senders;
     struct env_timer slow_sender_timer;
+    struct env_timer user_stop_timer; /* Runs while a connection is stopped; see user_stop.h. */
     struct large_frames large_frames;
     struct read_queue read_queue;
     size_t unsent_bytes; /* Total unsent output of all connections. */

@@ -84,7 +84,7 @@ static int decode(struct request *r, size_t header_size)
     int rv = kafka_decode(KAFKA_REQUEST, key, r->version, r->payload.data + header_size,
                           r->payload.size - header_size, &r->arena, message);
     r->message = message;
-    request_hold(r, r->arena.allocated_bytes);
+    request_hold_arena(r);
     return rv;
 }
 

@@ -77,7 +77,9 @@ const char *kafka_request_text(struct request *r, struct kafka_string text)
     size_t size = text.size > 0 ? (size_t)text.size : 0;
     if (size > 0 && memchr(text.data, '\0', size) != NULL)
         return NULL;
-    return arena_strndup(&r->arena, size > 0 ? text.data : "", size);
+    const char *copy = arena_strndup(&r->arena, size > 0 ? text.data : "", size);
+    request_hold_arena(r);
+    return copy;
 }
 
 /* ---- responses ---- */
@@ -187,6 +189,8 @@ void kafka_respond_with_records(struct request *r, const void *response, struct 
     int status = r->connection != NULL ? encode(r, response, &g, &encoded) : ERR_CLOSED;
     if (status == 0) {
         r->response = memory_alloc((count + g.count + 1) * sizeof(r->response[0]));
+        if (encoded.size > SMALL_RESPONSE_BYTES)
+            request_hold(r, encoded.size); /* It may wait for earlier responses. */
         interleave(r, encoded, &g, chunks);
         set_responded(r);
         return;

@@ -65,7 +65,7 @@ static void run_handler(struct request *r, const struct handler *handler, const 
                                                                 frame->head.header_length, frame->header);
     native_frontend(r->server)->requests[r->type]++;
     if (message != NULL) {
-        request_hold(r, r->arena.allocated_bytes);
+        request_hold_arena(r);
         r->message = message;
         handler->handle(r, message);
         return;

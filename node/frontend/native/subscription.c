@@ -9,7 +9,7 @@
 #include "proto/util/minmax.h"
 #include <stdlib.h>
 
-enum { SUBSCRIPTION_BYTES = 1024 }; /* With its cursor. */
+enum { SUBSCRIPTION_BYTES = sizeof(struct session) + 1536 }; /* With its cursor. */
 
 struct native_subscription {
     struct native_connection *connection;
@@ -261,7 +261,7 @@ void native_subscribe(struct request *r, const ProtobufCMessage *message)
         return;
     }
     if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, SUBSCRIPTION_BYTES, &memory)) {
-        request_fail(r, ERR_OVERLOADED, limit_message(c->base.server->env, LIMIT_CLIENT_STATE_BYTES));
+        request_fail(r, ERR_OVERLOADED, session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
         return;
     }
     struct native_subscription *s = memory_zalloc(sizeof(*s));

@@ -93,7 +93,7 @@ static bool is_memory_short(const struct connection *c)
 
 static size_t unsent_limit(const struct connection *c)
 {
-    size_t limit = is_memory_short(c) ? server_fair_share(c->server) : c->server->config->clients_bytes / 2;
+    size_t limit = is_memory_short(c) ? connection_fair_share(c) : c->server->config->clients_bytes / 2;
     return limit < NATS_UNSENT_MAX_BYTES ? limit : NATS_UNSENT_MAX_BYTES;
 }
 

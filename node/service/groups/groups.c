@@ -5,7 +5,7 @@
 #include "node/config/config.h"
 #include "node/coordinator/space.h"
 #include "node/env/limit_usage.h"
-#include "node/service/groups/group_op.h"
+#include "node/service/groups/group_fair_share.h"
 #include "node/service/groups/share_groups.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
@@ -147,8 +147,10 @@ static double owned_groups(const void *context, const char *user)
     return (double)coordinator_created_groups(limit->coordinator, user_tag(user)) / limit->groups_max;
 }
 
-static bool is_within_share(const struct group_req *req, const struct group_coordinator *coordinator)
+static bool is_within_share(struct group_req *req, const struct group_coordinator *coordinator)
 {
+    enum { GROUP_BYTES = 1536 }; /* The memory of a group without members and offsets. */
+    const char *message = "the user has its share of the limit groups; delete unused ones, or raise max-groups";
     if (!creators_apply(req->session) || coordinator_knows_group(coordinator, req->group))
         return true;
     const struct charged_creation creation = {
@@ -159,10 +161,15 @@ static bool is_within_share(const struct group_req *req, const struct group_coor
         .key_size = strlen(req->group) + 1,
         .cost = 1.0 / req->service->config->max_groups,
         .used = coordinator_fullness(coordinator),
+        .memory_bytes = group_tables_per_core(req->service) * req->service->config->max_groups * GROUP_BYTES,
+        .message = &message,
         .exists = group_exists,
         .owned = owned_groups,
         .context = &(struct group_limit){coordinator, req->service->config->max_groups}};
-    return creators_admit(req->session, &creation);
+    bool is_admitted = creators_admit(req->session, &creation);
+    if (!is_admitted)
+        req->message = message;
+    return is_admitted;
 }
 
 static void run_on_leader(struct partition_call *call, struct partition *partition)
@@ -180,7 +187,6 @@ static void run_on_leader(struct partition_call *call, struct partition *partiti
         return;
     }
     if (req->op->creates_group && !is_within_share(req, coordinator)) {
-        req->message = "the user has its share of the limit groups; delete unused ones, or raise max-groups";
         group_req_finish(req, ERR_INVALID_GROUP);
         return;
     }

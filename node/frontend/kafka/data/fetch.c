@@ -130,7 +130,6 @@ static void on_fetched(struct fetch_call *call, int status)
 static bool allocate_response(struct request *r, const struct kafka_fetch_request *m,
                               struct kafka_fetch_response *response)
 {
-    size_t decoded_bytes = r->arena.allocated_bytes;
     *response = kafka_fetch_response_default;
     response->responses.items = KAFKA_NEW(&r->arena, fetch_response_topic, (size_t)m->topics.count);
     if (response->responses.items == NULL)
@@ -147,7 +146,7 @@ static bool allocate_response(struct request *r, const struct kafka_fetch_reques
             return false;
         t->partitions.count = requested->partitions.count;
     }
-    request_hold(r, r->arena.allocated_bytes - decoded_bytes);
+    request_hold_arena(r);
     return true;
 }
 
@@ -246,7 +245,7 @@ static bool copy_topic(struct request *r, const struct session_partition *p,
 static bool expand_request(struct request *r, const struct fetch_session *session,
                            struct kafka_fetch_request *m)
 {
-    size_t topic_count = 0, decoded_bytes = r->arena.allocated_bytes;
+    size_t topic_count = 0;
     for (const struct session_partition *p = session->partitions; p != NULL; p = p->hh.next)
         topic_count += starts_topic(p);
     struct kafka_fetch_request_partition *next =
@@ -264,7 +263,7 @@ static bool expand_request(struct request *r, const struct fetch_session *sessio
         m->topics.items[m->topics.count - 1].partitions.count++;
         *next++ = p->requested;
     }
-    request_hold(r, r->arena.allocated_bytes - decoded_bytes);
+    request_hold_arena(r);
     return true;
 }
 

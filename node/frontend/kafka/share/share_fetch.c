@@ -136,7 +136,7 @@ static bool decode_forgotten(struct request *r, const struct kafka_share_fetch_r
     struct partition_id *next = request_array(r, call->forgotten_count, sizeof *next);
     if (next == NULL)
         return false;
-    request_hold(r, call->forgotten_count * sizeof *next);
+    request_hold_arena(r);
     call->forgotten = next;
     for (int32_t i = 0; i < m->forgotten_topics_data.count; i++) {
         const struct kafka_share_forgotten_topic *t = &m->forgotten_topics_data.items[i];

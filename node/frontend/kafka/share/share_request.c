@@ -67,7 +67,6 @@ static bool decode_acks(struct request *r, const struct kafka_share_ack_partitio
 struct share_call *share_request_decode(struct request *r, const struct kafka_share_acknowledge_request *m)
 {
     struct share_call *call = request_state(r, sizeof *call);
-    size_t decoded_bytes = r->arena.allocated_bytes;
     call->group = kafka_request_text(r, m->group_id);
     call->member = kafka_request_text(r, m->member_id);
     call->epoch = m->share_session_epoch;
@@ -85,7 +84,7 @@ struct share_call *share_request_decode(struct request *r, const struct kafka_sh
                 return NULL;
         }
     }
-    request_hold(r, r->arena.allocated_bytes - decoded_bytes);
+    request_hold_arena(r);
     return call;
 }
 

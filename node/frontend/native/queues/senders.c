@@ -11,10 +11,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+enum { SENDER_BYTES = 2048 }; /* With its publisher. */
+
 struct sender {
     struct native_connection *connection;
     struct list node;
     uint64_t id;
+    struct fair_hold memory;
     struct publisher *publisher;
     struct reply_address *address; /* NULL until a message wants a reply. */
     struct list waiting;           /* Requests that the publisher has not received yet. */
@@ -207,7 +210,7 @@ static struct sender *find(const struct native_connection *c, uint64_t id)
     return NULL;
 }
 
-static struct sender *open_sender(struct native_connection *c, const Flotilla__Queues__SendRequest *m)
+static struct sender *open_sender(struct native_connection *c, const Flotilla__Queues__SendRequest *m, struct fair_hold memory)
 {
     struct sender *s = memory_zalloc(sizeof(*s));
     const struct publisher_options options = {
@@ -218,6 +221,7 @@ static struct sender *open_sender(struct native_connection *c, const Flotilla__Q
         .writable = start_waiting,
     };
     s->connection = c;
+    s->memory = memory;
     s->id = m->sender;
     s->publisher = publisher_create(&c->base.session, &options);
     list_init(&s->waiting);
@@ -239,6 +243,7 @@ static void close_sender(struct sender *s)
     list_remove(&s->node);
     limit_report(s->connection->base.server->env, LIMIT_NATIVE_SENDERS, s->connection,
                  --s->connection->sender_count);
+    fair_hold_close(&s->memory);
     free(s);
 }
 
@@ -307,6 +312,7 @@ void native_queue_send(struct request *r, const ProtobufCMessage *message)
         request_fail(r, 0, NULL);
         return;
     }
+    struct fair_hold memory = {0};
     uint64_t count = count_routed(m);
     int rv = check_batch(r->payload, count, reason, sizeof(reason));
     if (rv != 0)
@@ -317,6 +323,8 @@ void native_queue_send(struct request *r, const ProtobufCMessage *message)
         request_fail(r, ERR_UNKNOWN_VHOST, NULL);
     else if (s == NULL && !limit_admits(c->base.server->env, LIMIT_NATIVE_SENDERS, c->sender_count + 1))
         request_fail(r, ERR_OVERLOADED, limit_message(c->base.server->env, LIMIT_NATIVE_SENDERS));
+    else if (s == NULL && !session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, SENDER_BYTES, &memory))
+        request_fail(r, ERR_OVERLOADED, session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
     else
-        add_send(s != NULL ? s : open_sender(c, m), r, (uint32_t)count);
+        add_send(s != NULL ? s : open_sender(c, m, memory), r, (uint32_t)count);
 }

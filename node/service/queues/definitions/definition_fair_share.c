@@ -5,9 +5,11 @@
  * follow, each as a struct argument_sizes and its bytes. */
 #include "node/base/hash.h"
 #include "node/cluster/metadata/metadata_limits.h"
+#include "node/config/core_budget.h"
 #include "node/env/limit_usage.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/session/creators.h"
+#include "node/session/sessions.h"
 #include <sys/param.h>
 
 enum { RECORD_BYTES = 64 }; /* The estimated size of a record without its texts. */
@@ -138,6 +140,54 @@ int op_require_share(struct definition_op *op, enum definition_kind kind)
                              ? e->declaration.size + management_bytes(&e->management) +
                                    queue_settings_bytes(e->set, e->set_count)
                              : 0);
+}
+
+enum {
+    QUEUE_PARTITION_BYTES = 4096, /* The memory of one idle partition of a queue. */
+    QUEUE_PARTITIONS_MAX = 1 << 30, /* Only a scale, because no table limits their number. */
+};
+
+struct owned_partitions {
+    const struct metadata *metadata;
+    const char *user;
+    double count;
+};
+
+static void count_partitions(void *data, const struct queue_meta *q)
+{
+    struct owned_partitions *o = data;
+    if ((q->storage == QUEUE_ATTACHED || q->storage == QUEUE_TRANSIENT) && q->user != NULL && strcmp(q->user, o->user) == 0)
+        o->count += queue_partition_count(o->metadata, q);
+}
+
+static double owned_partitions(const void *metadata, const char *user)
+{
+    struct owned_partitions o = {metadata, user, 0};
+    metadata_each_queue(metadata, count_partitions, &o);
+    return o.count / QUEUE_PARTITIONS_MAX;
+}
+
+int op_require_share_of_memory(struct definition_op *op, const char *topic)
+{
+    if (!creators_apply(op->session))
+        return 0;
+    const struct topic_meta *t = topic != NULL ? metadata_topic(op_metadata(op), topic) : NULL;
+    const char *message = "";
+    struct bytes key = key_of(op, DEFINITION_QUEUE);
+    const struct charged_creation creation = {
+        .kind = CREATES_QUEUE_STATE,
+        .limit = LIMIT_USER_ENTRY_BYTES,
+        .key = key.data,
+        .key_size = key.size,
+        .cost = (t != NULL ? t->partition_count : 1.0) / QUEUE_PARTITIONS_MAX,
+        .memory_bytes = (double)QUEUE_PARTITIONS_MAX * QUEUE_PARTITION_BYTES / core_budget_parts(op->session->sessions->config),
+        .message = &message,
+        .exists = exists,
+        .owned = owned_partitions,
+        .context = op_metadata(op)};
+    bool is_admitted = creators_admit(op->session, &creation);
+    bytes_close(&key);
+    return is_admitted ? 0 : op_fail(op, ERR_TOO_LARGE, "queue '%s': %s", op->name, message);
 }
 
 /* Returns the size of a list after the changes. */

@@ -202,6 +202,8 @@ int op_check_owner(struct definition_op *op, const struct queue_meta *q);
 enum definition_kind { DEFINITION_QUEUE = 'q', DEFINITION_EXCHANGE = 'e', DEFINITION_BINDING = 'b' };
 /* Returns 0, or ERR_TOO_LARGE if creating the call's object would exceed the user's share. */
 int op_require_share(struct definition_op *op, enum definition_kind kind);
+/* Does the same for the memory of a new queue that is attached to `topic`, or transient if that is NULL. */
+int op_require_share_of_memory(struct definition_op *op, const char *topic);
 /* These two do the same for the call's changes to the settings of `q`, and for its binding, which has this
  * binding_cost. */
 int op_require_share_of_settings(struct definition_op *op, const struct queue_meta *q);
