@@ -271,6 +271,14 @@ if(NOT FLOTILLA_SANITIZE)
   foreach(name ${attacked})
     test(hostile/${name} LONG SIMULATED COMMAND hostile --only ${name}/*)
   endforeach()
+  # These fill different pools and tables.
+  set(mixed "native/@(subscribe|queue_send|queue_receive|join_group)/distinct|native/produce/long"
+            "kafka/@(CreateTopics|JoinGroup|ShareGroupHeartbeat)/distinct|kafka/OffsetCommit/long|kafka/@(Fetch|OffsetFetch)/small")
+  list(JOIN mixed | mixed)
+  test(hostile/mixed LONG SIMULATED COMMAND hostile --together --connections 128 --only "@(${mixed})/rights")
+  test(hostile/crowd LONG SIMULATED COMMAND hostile --connections 7000 --only "@(native/metadata|kafka/Fetch)/@(small|many)/rights")
+  test(hostile/sabotage LONG SIMULATED COMMAND hostile --sabotage --only kafka/DescribeGroups/many/none)
+  test(hostile/sample SIMULATED COMMAND hostile --connections 64 --only "@(native/fetch/small/rights|kafka/DescribeGroups/many/none)")
 endif()
 
 # tests/cluster runs real processes. The test_*.c files are cmocka programs that use harness.c; the scripts use

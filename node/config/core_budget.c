@@ -52,7 +52,12 @@ int core_budget_check(const struct node_config *c, uint64_t machine_bytes, char 
 void core_budget_set_defaults(struct node_config *c, uint64_t machine_bytes)
 {
     enum { CONNECTION_BYTES = 64 << 10, CONNECTIONS_LEAST = 10000, CONNECTIONS_MOST = 1000000 };
-    enum { REPLICA_BYTES = 32 << 10, REPLICAS_LEAST = 20000, SHARED_REPLICAS_LEAST = 4096, REPLICAS_MOST = 100000 };
+    enum {
+        REPLICA_BYTES = 32 << 10,
+        REPLICAS_LEAST = 20000,
+        SHARED_REPLICAS_LEAST = 4096,
+        REPLICAS_MOST = 100000
+    };
     uint64_t bytes = host_memory_bytes(c, machine_bytes);
     uint32_t connections =
         (uint32_t)min_u64(max_u64(bytes / CONNECTION_BYTES, CONNECTIONS_LEAST), CONNECTIONS_MOST);
@@ -62,8 +67,9 @@ void core_budget_set_defaults(struct node_config *c, uint64_t machine_bytes)
     if (c->max_fetch_sessions == UINT32_MAX)
         c->max_fetch_sessions = connections;
     /* An idle replica takes 15 KiB, and one user's replicas must leave most of the memory free. */
-    uint64_t replicas = c->security.access_control == ACCESS_OFF ? max_u64(bytes / REPLICA_BYTES, REPLICAS_LEAST)
-        : max_u64(bytes / REPLICA_BYTES / 2, SHARED_REPLICAS_LEAST);
+    uint64_t replicas = c->security.access_control == ACCESS_OFF
+                            ? max_u64(bytes / REPLICA_BYTES, REPLICAS_LEAST)
+                            : max_u64(bytes / REPLICA_BYTES / 2, SHARED_REPLICAS_LEAST);
     if (c->max_replicas == 0)
         c->max_replicas = (uint32_t)min_u64(replicas, REPLICAS_MOST);
 }

@@ -13,7 +13,8 @@
 
 enum { RESERVE_DIVISOR = 16, GUARANTEE_DIVISOR = 4 };
 
-/* Parts of user_bytes. A user may always hold the first in all pools together, and the second in each pool. */
+/* Parts of user_bytes. A user may always hold the first in all pools together, and the second in each pool.
+ */
 enum { MEMORY_GUARANTEE_DIVISOR = 4, POOL_GUARANTEE_DIVISOR = 128 };
 
 struct fair_account {
@@ -74,7 +75,8 @@ uint64_t fair_memory_used(struct env *env)
     return memory_table(env) != NULL ? memory_table(env)->used : 0;
 }
 
-/* `total` is an account of user_bytes, or NULL. Below the guarantee, the largest legal request stays possible. */
+/* `total` is an account of user_bytes, or NULL. Below the guarantee, the largest legal request stays
+ * possible. */
 static uint64_t total_room(const struct fair_account *total)
 {
     if (total == NULL)
@@ -242,8 +244,8 @@ uint64_t fair_hold_room(const struct fair_hold *hold)
     const struct fair_pool *pool = account->pool;
     uint64_t others = pool->used - account->held;
     uint64_t room = minus(account->is_everyone ? minus(fair_pool_capacity(pool), others)
-                                      : fair_share(fair_pool_capacity(pool), others, true),
-                 account->held);
+                                               : fair_share(fair_pool_capacity(pool), others, true),
+                          account->held);
     return min_u64(room, memory_room(account->memory.account, account->held));
 }
 

@@ -6,8 +6,8 @@
  *
  *    fair_pool ---> one account per user, while it has a hold <--- fair_hold, embedded in its owner
  *
- * What a user holds in a pool of bytes also counts against the limit user_bytes, under the same rule, so that it
- * cannot fill all pools together (decision 191).
+ * What a user holds in a pool of bytes also counts against the limit user_bytes, under the same rule, so that
+ * it cannot fill all pools together (decision 191).
  *
  * An owner either asks before it takes, and rejects the request (fair_pool_take), or counts what it has
  * already, and applies back-pressure (fair_hold_must_wait). All functions run on the event loop. */
@@ -87,8 +87,8 @@ void fair_hold_close(struct fair_hold *hold);
 /* Returns what an open hold's user may still add, with the reserve. */
 uint64_t fair_hold_room(const struct fair_hold *hold);
 
-/* Returns true if the hold's user has its share of user_bytes. The hold is in that table or in a pool of bytes, or
- * closed. */
+/* Returns true if the hold's user has its share of user_bytes. The hold is in that table or in a pool of
+ * bytes, or closed. */
 bool fair_hold_lacks_memory(const struct fair_hold *hold);
 /* Returns the usage of user_bytes. */
 uint64_t fair_memory_used(struct env *env);

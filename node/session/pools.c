@@ -175,8 +175,9 @@ static bool has_memory_for_connection(const struct session *session, uint64_t by
     struct fair_pool *pool = sessions_pool(session->sessions, POOL_CONNECTIONS);
     struct fair_hold probe = {0};
     fair_hold_open(&probe, pool, session_pool_user(session));
-    bool fits = fair_hold_user_total(&probe) * bytes <= fair_share(limit_value(env, LIMIT_USER_BYTES), 0, false) ||
-                session_is_admin(session);
+    bool fits =
+        fair_hold_user_total(&probe) * bytes <= fair_share(limit_value(env, LIMIT_USER_BYTES), 0, false) ||
+        session_is_admin(session);
     fair_hold_close(&probe);
     pool->denied_limit = fits ? LIMIT_CONNECTIONS : LIMIT_USER_BYTES;
     if (!fits) {
@@ -186,7 +187,8 @@ static bool has_memory_for_connection(const struct session *session, uint64_t by
     return fits;
 }
 
-bool session_take_connection(const struct session *session, uint64_t bytes, struct fair_hold *hold, struct host_slot *slot)
+bool session_take_connection(const struct session *session, uint64_t bytes, struct fair_hold *hold,
+                             struct host_slot *slot)
 {
     const struct node_config *c = session->sessions->config;
     struct host_limits *host = host_limits_of(c);
@@ -242,7 +244,7 @@ static bool holds_much(struct fair_pool *pool, const struct session *session)
     struct fair_hold probe = {0};
     fair_hold_open(&probe, pool, session_pool_user(session));
     bool must_wait = fair_hold_must_wait(&probe, 0, true) &&
- (pools_output_is_excessive(session->sessions) || fair_hold_lacks_memory(&probe));
+                     (pools_output_is_excessive(session->sessions) || fair_hold_lacks_memory(&probe));
     fair_hold_close(&probe);
     return must_wait;
 }

@@ -72,7 +72,8 @@ const char *session_pool_message(const struct session *session, enum pool_kind k
 struct host_slot;
 /* Works like session_take for one connection. With several cores, the host's table decides, and also fills
  * `slot`. The user's connections, at `bytes` each, must also fit into a lone user's share of user_bytes. */
-bool session_take_connection(const struct session *session, uint64_t bytes, struct fair_hold *hold, struct host_slot *slot);
+bool session_take_connection(const struct session *session, uint64_t bytes, struct fair_hold *hold,
+                             struct host_slot *slot);
 
 /* Works like session_take, for the memory that a pending request's JSON body takes in parsed form beyond its
  * text. The hold stays closed if that is little. */

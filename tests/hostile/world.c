@@ -6,10 +6,19 @@
 #include "proto/schema/client_queues.pb-c.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
+#include "tests/sim/env/env_sim_internal.h"
 #include "tests/unit/support/message_text.h"
 #include <inttypes.h>
 
 enum { SEED = 1, WIDE_PARTITIONS = 128, OFFSET_METADATA_BYTES = 4000 };
+
+__typeof__(sim_hash_add_bytes) __wrap_sim_hash_add_bytes;
+
+/* Hashing the attacks would take much of the time, and nothing uses the hash. */
+void __wrap_sim_hash_add_bytes(struct sim *sim, const void *data, size_t size)
+{
+    (void)sim, (void)data, (void)size;
+}
 
 struct bytes world_batch(const struct access_node *node, unsigned records, size_t value_bytes, int codec)
 {

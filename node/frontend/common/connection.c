@@ -1,9 +1,9 @@
 /* The life cycle of a client connection, and its input: parsing, backpressure, and fair scheduling among
  * connections. */
+#include "node/frontend/common/connection.h"
 #include "node/base/assert.h"
 #include "node/env/activity.h"
 #include "node/env/limit_table.h"
-#include "node/frontend/common/connection.h"
 #include "node/frontend/common/user_stop.h"
 #include "node/security/keyring.h"
 #include "proto/error.h"
@@ -96,7 +96,8 @@ void connection_set_pool_user(struct connection *c, const char *user)
     if (strcmp(user, FAIR_EVERYONE) == 0)
         return;
     fair_table_open(&c->state_hold, c->server->env, LIMIT_USER_BYTES, NULL, user);
-    fair_hold_set(&c->state_hold, c->listener->connection_size + (tls_stream_is_encrypted(c->stream) ? TLS_STATE_BYTES : 0));
+    fair_hold_set(&c->state_hold,
+                  c->listener->connection_size + (tls_stream_is_encrypted(c->stream) ? TLS_STATE_BYTES : 0));
 }
 
 void connection_count_input(struct connection *c)

@@ -128,8 +128,8 @@ struct connection {
     struct fair_hold slot, input_hold, output_hold;
     struct host_slot host_slot;    /* Empty if the host has one core. */
     struct fair_hold request_hold; /* Memory for requests that no `struct request` holds yet. */
-    struct fair_hold state_hold; /* This struct and TLS, in user_bytes. Closed without a user. */
-    bool is_stopped; /* See user_stop.h. */
+    struct fair_hold state_hold;   /* This struct and TLS, in user_bytes. Closed without a user. */
+    bool is_stopped;               /* See user_stop.h. */
     uint64_t stopped_ms;
 
     /* Authentication; see connection_login.c. */
@@ -169,8 +169,8 @@ struct connection {
     uint64_t output_progress_ms; /* When a write last completed, or `unsent_bytes` rose from 0. */
     bool output_failed;          /* True after a write has failed. Further output is discarded. */
     bool is_congested;           /* Deliveries wait for the output to fall to DELIVERY_RESUME_BYTES. */
-    size_t split_bytes; /* The part of out[0] that earlier writes have taken. */
-    size_t pinned_bytes; /* Written bytes that stay in memory with the rest of their slice. */
+    size_t split_bytes;          /* The part of out[0] that earlier writes have taken. */
+    size_t pinned_bytes;         /* Written bytes that stay in memory with the rest of their slice. */
     struct env_task flush;
     /* Schedules the next write when the queued output exceeds the limit of one loop iteration. */
     struct env_timer write_timer;

@@ -21,7 +21,7 @@ struct request {
     struct connection *connection; /* NULL once the connection has closed. */
     uint64_t started_ns;
     size_t held_bytes;         /* Memory that the request uses. */
-    size_t arena_bytes; /* The part of held_bytes that is in the arena. */
+    size_t arena_bytes;        /* The part of held_bytes that is in the arena. */
     size_t charged_bytes;      /* held_bytes plus the memory reserved for the response. */
     struct fair_hold hold;     /* Counts held_bytes for the user. */
     struct read_ticket ticket; /* Used by a fetch. */

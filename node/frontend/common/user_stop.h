@@ -1,8 +1,8 @@
 /* Stops all connections of a user who is above its share of user_bytes (decision 191).
  *
  * The other limits let each connection have one request and one response, which is too much if a user has
- * thousands of connections. A stopped connection reads nothing, begins no request and gets no delivery. The stop
- * ends when enough responses have been sent. The connections that prevent this are closed.
+ * thousands of connections. A stopped connection reads nothing, begins no request and gets no delivery. The
+ * stop ends when enough responses have been sent. The connections that prevent this are closed.
  *
  * Internal to this folder. */
 #ifndef FRONTEND_COMMON_USER_STOP_H

@@ -102,7 +102,7 @@ static struct request *first(const struct list *q)
     return LIST_ITEM(list_first(q), struct request, node);
 }
 
-static bool may_begin(const struct kafka_connection *c)
+static bool may_begin(struct kafka_connection *c)
 {
     if (list_empty(&c->waiting) || connection_output_full(&c->base) || env_timer_running(&c->muted))
         return false;

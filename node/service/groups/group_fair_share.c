@@ -12,15 +12,18 @@ static const enum limit_id shared_limits[] = {
     [SPACE_CLASSIC_MEMORY] = LIMIT_CLASSIC_MEMBER_BYTES,
 };
 
-    static const char *const messages[] = {
-        [SPACE_OFFSETS] = "the user has its share of the limit offset_bytes; delete unused groups",
-        [SPACE_NATIVE_MEMBERS] = "the user has its share of the limit member_bytes; stop consumers",
-        [SPACE_CLASSIC_MEMBERS] = "the user has its share of the limit classic_table_bytes; stop consumers",
-        [SPACE_CLASSIC_MEMORY] = "the user has its share of the limit classic_member_bytes; stop consumers",
-    };
+static const char *const messages[] = {
+    [SPACE_OFFSETS] = "the user has its share of the limit offset_bytes; delete unused groups",
+    [SPACE_NATIVE_MEMBERS] = "the user has its share of the limit member_bytes; stop consumers",
+    [SPACE_CLASSIC_MEMBERS] = "the user has its share of the limit classic_table_bytes; stop consumers",
+    [SPACE_CLASSIC_MEMORY] = "the user has its share of the limit classic_member_bytes; stop consumers",
+};
 
 /* The memory of an entry, as a multiple of its size in the table. tests/hostile measures it. */
-static const double memory_factors[] = {[SPACE_OFFSETS] = 1.5, [SPACE_NATIVE_MEMBERS] = 3, [SPACE_CLASSIC_MEMBERS] = 1, [SPACE_CLASSIC_MEMORY] = 0};
+static const double memory_factors[] = {[SPACE_OFFSETS] = 1.5,
+                                        [SPACE_NATIVE_MEMBERS] = 3,
+                                        [SPACE_CLASSIC_MEMBERS] = 1,
+                                        [SPACE_CLASSIC_MEMORY] = 0};
 
 struct table {
     const struct service *service;
@@ -54,13 +57,12 @@ bool group_req_may_grow(struct group_req *req, const struct group_coordinator *c
     struct space_usage usage = coordinator_space(coordinator, space);
     double factor = memory_factors[space] * group_tables_per_core(req->service);
     size_t wanted_bytes = usage.used_bytes + added_bytes;
-    bool has_space = wanted_bytes < usage.capacity_bytes / 4 &&
+    bool has_space =
+        wanted_bytes < usage.capacity_bytes / 4 &&
         (double)wanted_bytes * factor < (double)limit_value(req->service->env, LIMIT_USER_ENTRY_BYTES) / 4;
     /* Measuring a group takes time, so groups are only attributed to users while space is getting short.
      * A classic group is the exception, because it is stored all at once. */
-    if (added_bytes == 0 ||
-        (has_space && space != SPACE_CLASSIC_MEMBERS) ||
-        !creators_apply(req->session))
+    if (added_bytes == 0 || (has_space && space != SPACE_CLASSIC_MEMBERS) || !creators_apply(req->session))
         return true;
     double capacity = (double)usage.capacity_bytes;
     size_t bytes = coordinator_group_bytes(coordinator, space, req->group);
@@ -76,8 +78,8 @@ bool group_req_may_grow(struct group_req *req, const struct group_coordinator *c
                                               .owned_cost = is_own ? (double)bytes / capacity : 0,
                                               .used = (double)usage.used_bytes / capacity,
                                               .memory_bytes = capacity * factor,
-.message = &message,
-.exists = takes_space,
+                                              .message = &message,
+                                              .exists = takes_space,
                                               .owned = owned_space,
                                               .context = &(struct table){req->service, coordinator, space}};
     if (creators_admit(req->session, &creation))

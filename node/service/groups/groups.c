@@ -150,7 +150,8 @@ static double owned_groups(const void *context, const char *user)
 static bool is_within_share(struct group_req *req, const struct group_coordinator *coordinator)
 {
     enum { GROUP_BYTES = 1536 }; /* The memory of a group without members and offsets. */
-    const char *message = "the user has its share of the limit groups; delete unused ones, or raise max-groups";
+    const char *message =
+        "the user has its share of the limit groups; delete unused ones, or raise max-groups";
     if (!creators_apply(req->session) || coordinator_knows_group(coordinator, req->group))
         return true;
     const struct charged_creation creation = {

@@ -210,7 +210,8 @@ static struct sender *find(const struct native_connection *c, uint64_t id)
     return NULL;
 }
 
-static struct sender *open_sender(struct native_connection *c, const Flotilla__Queues__SendRequest *m, struct fair_hold memory)
+static struct sender *open_sender(struct native_connection *c, const Flotilla__Queues__SendRequest *m,
+                                  struct fair_hold memory)
 {
     struct sender *s = memory_zalloc(sizeof(*s));
     const struct publisher_options options = {

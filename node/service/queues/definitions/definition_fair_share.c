@@ -143,7 +143,7 @@ int op_require_share(struct definition_op *op, enum definition_kind kind)
 }
 
 enum {
-    QUEUE_PARTITION_BYTES = 4096, /* The memory of one idle partition of a queue. */
+    QUEUE_PARTITION_BYTES = 4096,   /* The memory of one idle partition of a queue. */
     QUEUE_PARTITIONS_MAX = 1 << 30, /* Only a scale, because no table limits their number. */
 };
 
@@ -156,7 +156,8 @@ struct owned_partitions {
 static void count_partitions(void *data, const struct queue_meta *q)
 {
     struct owned_partitions *o = data;
-    if ((q->storage == QUEUE_ATTACHED || q->storage == QUEUE_TRANSIENT) && q->user != NULL && strcmp(q->user, o->user) == 0)
+    if ((q->storage == QUEUE_ATTACHED || q->storage == QUEUE_TRANSIENT) && q->user != NULL &&
+        strcmp(q->user, o->user) == 0)
         o->count += queue_partition_count(o->metadata, q);
 }
 
@@ -180,7 +181,8 @@ int op_require_share_of_memory(struct definition_op *op, const char *topic)
         .key = key.data,
         .key_size = key.size,
         .cost = (t != NULL ? t->partition_count : 1.0) / QUEUE_PARTITIONS_MAX,
-        .memory_bytes = (double)QUEUE_PARTITIONS_MAX * QUEUE_PARTITION_BYTES / core_budget_parts(op->session->sessions->config),
+        .memory_bytes = (double)QUEUE_PARTITIONS_MAX * QUEUE_PARTITION_BYTES /
+                        core_budget_parts(op->session->sessions->config),
         .message = &message,
         .exists = exists,
         .owned = owned_partitions,
