@@ -258,7 +258,7 @@ void api_respond(struct api_call *call, json_t *result)
 void api_respond_with(struct api_call *call, unsigned status, json_t *result)
 {
     if (call->operation->method != NULL && operation_is_read(call->operation) &&
-        conversion_is_congested(call->service->env, turn_owner_of(call->session->user),
+        conversion_is_congested(call->service->env, turn_owner_of(call->session->account),
                                 conversion_cost(result)))
         report_error(end, call, ERR_OVERLOADED, CONGESTED_TEXT);
     else
@@ -436,7 +436,7 @@ static void run_on(struct api_call *call, enum relay_channel channel, uint32_t n
     struct part *part = memory_alloc(sizeof(*part));
     *part = (struct part){.env = call->service->env,
                           .is_read = operation->method != NULL && operation_is_read(operation),
-                          .owner = turn_owner_of(call->session->user),
+                          .owner = turn_owner_of(call->session->account),
                           .done = done,
                           .data = data};
     list_init(&part->node);
@@ -516,7 +516,7 @@ static void respond_to_node(void *data, unsigned status, json_t *body)
     const struct relayed_response response = {data, .message = json_pack("[iO?]", (int)status, body)};
     relay_on_cancel(data, NULL, NULL);
     const struct session *session = relay_session(data);
-    conversion_run(session->service->env, turn_owner_of(session->user), conversion_cost(body),
+    conversion_run(session->service->env, turn_owner_of(session->account), conversion_cost(body),
                    encode_response, on_response_encoded, memory_dup(&response, sizeof(response)));
 }
 

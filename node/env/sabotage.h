@@ -181,6 +181,7 @@
     X(SHARE_IGNORED, "one user may take all of a shared pool")                                               \
     X(COPY_MISPLACED, "a migrated batch is appended although the log does not end at its offset")            \
     X(MIGRATION_UNGUARDED, "a topic accepts other producers before its cutover")                             \
+    X(DELEGATE_EVADES_DENIAL, "a delegate may grant what a rule denies to it")                               \
     X(STORAGE_QUOTA_IGNORED, "a user over its storage quota may still write")                                \
     X(SECRET_IN_CLEAR, "a secret is stored in the metadata without encryption")                              \
     X(CUT_STAGGERED, "a cut takes the positions of the Raft groups at different instants")                   \

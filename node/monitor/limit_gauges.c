@@ -102,12 +102,19 @@ void limit_gauges_destroy(struct limit_gauge *gauges)
     free(gauges);
 }
 
+struct tag_search {
+    const struct metadata *metadata;
+    const char **name;
+};
+
 static void resolve_tag(void *data, const Flotilla__UserRecord *user)
 {
-    const char **name = data;
-    if (strncmp(*name, USER_TAG_PREFIX, strlen(USER_TAG_PREFIX)) == 0 &&
-        strtoull(*name + strlen(USER_TAG_PREFIX), NULL, 16) == user_tag(user->name))
-        *name = user->name;
+    const struct tag_search *s = data;
+    if (strncmp(*s->name, USER_TAG_PREFIX, strlen(USER_TAG_PREFIX)) != 0)
+        return;
+    const char *account = metadata_account(s->metadata, user->name);
+    if (strtoull(*s->name + strlen(USER_TAG_PREFIX), NULL, 16) == user_tag(account))
+        *s->name = account;
 }
 
 unsigned limit_gauges_users(const struct service *s, enum limit_id id, bool only_serious,
@@ -115,7 +122,7 @@ unsigned limit_gauges_users(const struct service *s, enum limit_id id, bool only
 {
     unsigned count = limit_users_at_share(s->env, id, only_serious, users);
     for (unsigned i = 0; i < count; i++)
-        metadata_each_user(view_metadata(s), resolve_tag, &users[i]);
+        metadata_each_user(view_metadata(s), resolve_tag, &(struct tag_search){view_metadata(s), &users[i]});
     return count;
 }
 

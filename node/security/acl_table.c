@@ -27,6 +27,7 @@ struct entry {
 
 struct acl_table {
     struct sorted_set principals;
+    struct scope_set scopes;
     size_t count, text_bytes;
     struct acl_table *builtin; /* The built-in roles, or NULL. */
 };
@@ -87,13 +88,18 @@ const char *acl_check(const struct acl *rule)
     char buffer[ACL_ADDRESS_SIZE];
     if (rule->resource == ACL_RESOURCE_ANY || acl_resource_name(rule->resource) == NULL)
         return "the resource type must be topic, group, cluster, transactional-id, queue, exchange, subject, "
-               "schema or role";
+               "schema, role or scope";
     if (rule->pattern != ACL_LITERAL && rule->pattern != ACL_PREFIXED)
         return "the pattern type must be literal or prefixed";
     if (!access_name_is_valid(rule->name))
         return "the resource name must be " NAME_RULE;
     if (rule->resource == ACL_CLUSTER && strcmp(rule->name, ACL_CLUSTER_NAME) != 0)
         return "the name of the cluster resource must be " ACL_CLUSTER_NAME;
+    if (rule->resource == ACL_SCOPE && (rule->pattern != ACL_LITERAL || rule->operation != ACL_ALTER))
+        return "a rule for a scope has the operation alter and the literal pattern type";
+    if (rule->resource == ACL_SCOPE && !scope_is_valid(rule->name) &&
+        !(is_wildcard(rule) && rule->permission == ACL_DENY))
+        return "a scope must be " SCOPE_RULE;
     /* A deny rule for "orders.>" would otherwise be accepted and deny nothing. */
     if (rule->resource == ACL_SUBJECT && !is_wildcard(rule) && strpbrk(rule->name, "*>") != NULL)
         return "a rule for subjects cannot contain * or >; use a prefix such as \"orders.\", or * alone for "
@@ -214,6 +220,7 @@ void acl_table_destroy(struct acl_table *t)
     if (t == NULL)
         return;
     sorted_set_clear(&t->principals, principal_destroy);
+    scope_set_close(&t->scopes);
     acl_table_destroy(t->builtin);
     free(t);
 }
@@ -245,6 +252,11 @@ static struct entry *entry_create(const struct principal *p, const struct acl *r
     return e;
 }
 
+static const char *delegated_scope(const struct acl *rule)
+{
+    return rule->resource == ACL_SCOPE && rule->permission == ACL_ALLOW ? rule->name : NULL;
+}
+
 bool acl_table_add(struct acl_table *t, const struct acl *rule)
 {
     if (acl_table_contains(t, rule))
@@ -259,6 +271,7 @@ bool acl_table_add(struct acl_table *t, const struct acl *rule)
     }
     sorted_set_insert(&p->rules, &key, compare_rule, entry_create(p, &key));
     p->membership_count += key.operation == ACL_ASSUME;
+    scope_set_add(&t->scopes, delegated_scope(rule));
     t->count++;
     t->text_bytes += acl_text_bytes(&key);
     return true;
@@ -273,12 +286,18 @@ bool acl_table_remove(struct acl_table *t, const struct acl *rule)
     if (e == NULL)
         return false;
     p->membership_count -= key.operation == ACL_ASSUME;
+    scope_set_remove(&t->scopes, delegated_scope(rule));
     t->count--;
     t->text_bytes -= acl_text_bytes(&e->rule);
     free(e);
     if (p->rules.count == 0)
         principal_destroy(sorted_set_remove(&t->principals, p->name, compare_principal));
     return true;
+}
+
+const struct scope_set *acl_table_scopes(const struct acl_table *t)
+{
+    return &t->scopes;
 }
 
 size_t acl_table_count(const struct acl_table *t)
@@ -546,6 +565,18 @@ bool acl_table_allows_some(const struct acl_table *t, const struct access_reques
     return search.is_found;
 }
 
+bool acl_table_includes(const struct acl_table *t, const struct acl *rule)
+{
+    char host[ACL_ADDRESS_SIZE];
+    const struct access_request request = {rule->principal + PREFIX_SIZE,
+                                           normalize(rule, host).host,
+                                           rule->operation,
+                                           rule->resource,
+                                           rule->name,
+                                           ""};
+    return decide(t, &request, rule->pattern, rule->name) != NULL;
+}
+
 /* ---- filters ---- */
 
 static bool selects_pattern(const struct acl *filter, const struct acl *rule)
@@ -562,6 +593,22 @@ static bool selects_pattern(const struct acl *filter, const struct acl *rule)
     return starts_with(filter->name, rule->name) ||
            (acl_resource_is_scoped(rule->resource) && filter->name[0] != '@' &&
             strcmp(rule->name, ACL_DEFAULT_VHOST_PREFIX) == 0);
+}
+
+/* Returns true if `rule` applies to the name of `other`. */
+static bool covers_name(const struct acl *rule, const struct acl *other)
+{
+    return selects_pattern(&(struct acl){.pattern = ACL_PATTERN_MATCH, .name = other->name}, rule);
+}
+
+bool acl_conflicts(const struct acl *grant, const struct acl *denial)
+{
+    char host[ACL_ADDRESS_SIZE];
+    return grant->resource == denial->resource &&
+           (denial->operation == ACL_ALL || covers_operation(grant, denial->operation)) &&
+           (covers_name(grant, denial) || covers_name(denial, grant)) &&
+           (strcmp(grant->host, ACL_WILDCARD) == 0 || strcmp(denial->host, ACL_WILDCARD) == 0 ||
+            strcmp(normalize(grant, host).host, denial->host) == 0);
 }
 
 static bool selects_resource(enum acl_resource filter, enum acl_resource resource)
@@ -596,10 +643,12 @@ void acl_table_each(const struct acl_table *t, const struct acl *filter,
         f = *filter;
     if (f.host != NULL && (f.host = normalize_host(f.host, host)) == NULL)
         return;
-    for (size_t i = 0; i < t->principals.count; i++) {
+    size_t first =
+        f.principal != NULL ? sorted_set_position(&t->principals, f.principal, compare_principal) : 0;
+    for (size_t i = first; i < t->principals.count; i++) {
         const struct principal *p = t->principals.items[i];
         if (f.principal != NULL && strcmp(f.principal, p->name) != 0)
-            continue;
+            break;
         for (size_t k = 0; k < p->rules.count; k++)
             if (selects(&f, p->rules.items[k]))
                 each(data, p->rules.items[k]);

@@ -14,6 +14,7 @@
 #ifndef SECURITY_ACL_TABLE_H
 #define SECURITY_ACL_TABLE_H
 
+#include "node/security/scopes.h"
 #include "proto/security/acl.h"
 
 /* As a prefix, it selects all queues or exchanges of the default virtual host, although most of their
@@ -37,6 +38,15 @@ const char *acl_check_filter(const struct acl *filter);
 bool acl_table_add(struct acl_table *t, const struct acl *rule);
 bool acl_table_remove(struct acl_table *t, const struct acl *rule);
 bool acl_table_contains(const struct acl_table *t, const struct acl *rule);
+
+/* Returns the scopes that some rule delegates. */
+const struct scope_set *acl_table_scopes(const struct acl_table *t);
+/* Returns true if one rule of the principal allows every request that the allow rule `rule` does. The table
+ * must have no deny rules. */
+bool acl_table_includes(const struct acl_table *t, const struct acl *rule);
+/* Returns true if both rules would apply to some request if they had the same principal. The host of `denial`
+ * must be normalized. */
+bool acl_conflicts(const struct acl *grant, const struct acl *denial);
 
 size_t acl_table_count(const struct acl_table *t);
 /* Return the total length of the names, principals and hosts of one rule or of all rules. */

@@ -41,5 +41,6 @@ bool access_name_is_valid(const char *name)
 bool user_name_is_valid(const char *name)
 {
     return access_name_is_valid(name) && strcmp(name, ACL_WILDCARD) != 0 &&
-           strcmp(name, ANONYMOUS_USER) != 0 && acl_user_of(name) == NULL && acl_role_of(name) == NULL;
+           strcmp(name, ANONYMOUS_USER) != 0 && acl_user_of(name) == NULL && acl_role_of(name) == NULL &&
+           strncmp(name, ACL_SCOPE_PREFIX, strlen(ACL_SCOPE_PREFIX)) != 0;
 }

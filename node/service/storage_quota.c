@@ -35,7 +35,7 @@ struct account {
 
 struct sized_log {
     uint64_t id; /* A queue log's id, which for a partition is that of its Raft group. */
-    struct account *account;
+    struct account *accounts[3]; /* Its owner's, that of the owner's scope if it has a quota, and NULL. */
     uint64_t bytes;
     bool is_known;
     uint64_t changed; /* The tick in which this node measured a new size, or 0 if it does not lead the log. */
@@ -76,18 +76,31 @@ static const struct metadata *metadata_of(const struct storage_quotas *q)
 
 static void set_bytes(struct sized_log *log, uint64_t bytes)
 {
-    log->account->used_bytes += bytes - log->bytes;
-    log->account->unknown_logs -= !log->is_known;
+    for (struct account **a = log->accounts; *a != NULL; a++) {
+        (*a)->used_bytes += bytes - log->bytes;
+        (*a)->unknown_logs -= !log->is_known;
+    }
     log->bytes = bytes;
     log->is_known = true;
 }
 
-static void remove_log(struct storage_quotas *q, struct sized_log *log)
+/* Returns the account, with one more log of unknown size. */
+static struct account *join_account(struct storage_quotas *q, const char *user)
 {
-    struct account *a = log->account;
-    set_bytes(log, 0);
-    HASH_DEL(q->logs, log);
-    free(log);
+    struct account *a;
+    HASH_FIND_STR(q->accounts, user, a);
+    if (a == NULL) {
+        a = memory_zalloc(sizeof *a);
+        a->user = memory_strdup(user);
+        HASH_ADD_KEYPTR(hh, q->accounts, a->user, strlen(a->user), a);
+    }
+    a->logs++;
+    a->unknown_logs++;
+    return a;
+}
+
+static void leave_account(struct storage_quotas *q, struct account *a)
+{
     if (--a->logs > 0)
         return;
     HASH_DEL(q->accounts, a);
@@ -95,29 +108,38 @@ static void remove_log(struct storage_quotas *q, struct sized_log *log)
     free(a);
 }
 
-/* Returns the log's row, which it adds or moves to the owner's account if necessary. */
+static void remove_log(struct storage_quotas *q, struct sized_log *log)
+{
+    set_bytes(log, 0);
+    for (struct account **a = log->accounts; *a != NULL; a++)
+        leave_account(q, *a);
+    HASH_DEL(q->logs, log);
+    free(log);
+}
+
+static bool is_account_of(const struct account *a, const char *user)
+{
+    return a == NULL ? user == NULL : user != NULL && strcmp(a->user, user) == 0;
+}
+
+/* Returns the log's row, which it adds or moves to the owner's accounts if necessary. */
 static struct sized_log *log_of(struct storage_quotas *q, uint64_t id, const char *owner)
 {
+    const struct quota_meta *common = metadata_scope_quota(metadata_of(q), QUOTA_STORAGE, owner);
+    const char *scope = common != NULL ? common->entity.user : NULL;
     struct sized_log *log, former = {0};
-    struct account *a;
     HASH_FIND(hh, q->logs, &id, sizeof id, log);
-    if (log != NULL && strcmp(log->account->user, owner) == 0)
+    if (log != NULL && is_account_of(log->accounts[0], owner) && is_account_of(log->accounts[1], scope))
         return log;
     if (log != NULL) {
         former = *log;
         remove_log(q, log);
     }
-    HASH_FIND_STR(q->accounts, owner, a);
-    if (a == NULL) {
-        a = memory_zalloc(sizeof *a);
-        a->user = memory_strdup(owner);
-        HASH_ADD_KEYPTR(hh, q->accounts, a->user, strlen(a->user), a);
-    }
     log = memory_alloc(sizeof *log);
-    *log = (struct sized_log){.id = id, .account = a};
+    *log = (struct sized_log){.id = id, .accounts = {join_account(q, owner)}};
+    if (scope != NULL)
+        log->accounts[1] = join_account(q, scope);
     HASH_ADD(hh, q->logs, id, sizeof id, log);
-    a->logs++;
-    a->unknown_logs++;
     if (former.is_known)
         set_bytes(log, former.bytes);
     return log;
@@ -286,10 +308,10 @@ static void on_tick(struct env_timer *timer)
     struct storage_quotas *q = container_of(timer, struct storage_quotas, timer);
     struct cluster *cluster = q->service->cluster;
     follow_metadata(q);
-    for (struct sized_log *log = q->logs; log != NULL; log = log->hh.next) {
+    for (struct sized_log *log = q->logs; log != NULL; log = log->hh.next)
         update(q, log);
-        log->account->admitted_bytes = 0;
-    }
+    for (struct account *a = q->accounts; a != NULL; a = a->hh.next)
+        a->admitted_bytes = 0;
     q->ticks++;
     for (unsigned i = 0; q->logs != NULL && i < cluster_peer_count(cluster); i++) {
         uint32_t node_id = cluster_peer_at(cluster, i).id;
@@ -343,6 +365,22 @@ static uint64_t ceiling_of(uint64_t limit_bytes, enum batch_purpose purpose)
     return purpose == BATCH_MOVES ? 3 * limit_bytes : limit_bytes + limit_bytes / 4;
 }
 
+/* Returns the log's account that has the least space for this purpose, and stores its limit. */
+static struct account *tightest_account(const struct storage_quotas *q, const struct sized_log *log,
+                                        enum batch_purpose purpose, uint64_t *limit_bytes)
+{
+    struct account *own = log->accounts[0], *scope = log->accounts[1];
+    *limit_bytes = metadata_storage_quota(metadata_of(q), own->user);
+    if (scope == NULL)
+        return own;
+    uint64_t scope_bytes = metadata_storage_quota(metadata_of(q), scope->user);
+    if ((double)ceiling_of(*limit_bytes, purpose) - (double)own->used_bytes <
+        (double)ceiling_of(scope_bytes, purpose) - (double)scope->used_bytes)
+        return own;
+    *limit_bytes = scope_bytes;
+    return scope;
+}
+
 int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpose, size_t size,
                         char *message, size_t message_size)
 {
@@ -356,13 +394,15 @@ int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpo
     bool is_transient = (log_id & QUEUE_LOG_TRANSIENT) != 0;
     if (facts.limit_bytes == 0 || (is_transient && measure(s, log_id) <= 0))
         return 0;
-    uint64_t bytes = (uint64_t)size * facts.replicas, ceiling_bytes = ceiling_of(facts.limit_bytes, purpose);
+    uint64_t bytes = (uint64_t)size * facts.replicas;
     struct sized_log *log = log_of(q, log_id, facts.owner);
-    if (log->changed == 0 || log->account->used_bytes + bytes > facts.limit_bytes) {
+    struct account *a = tightest_account(q, log, purpose, &facts.limit_bytes);
+    if (log->changed == 0 || a->used_bytes + bytes > facts.limit_bytes) {
         follow_metadata(q); /* The user may just have deleted something. */
         update(q, log = log_of(q, log_id, facts.owner));
+        a = tightest_account(q, log, purpose, &facts.limit_bytes);
     }
-    struct account *a = log->account;
+    uint64_t ceiling_bytes = ceiling_of(facts.limit_bytes, purpose);
     /* An empty log takes any move. Waiting letters could otherwise hold the very space that they wait for. */
     bool is_exempt = purpose == BATCH_MOVES && log->bytes == 0;
     if (!is_exempt && a->used_bytes + bytes > ceiling_bytes)
@@ -392,8 +432,8 @@ int64_t storage_quota_used_bytes(const struct service *s, const char *user)
     }
     uint64_t most = 0;
     for (a = q->accounts; a != NULL; a = a->hh.next) {
-        if (metadata_quota_for(metadata_of(q), QUOTA_STORAGE, a->user, "")->entity.user_scope !=
-            QUOTA_DEFAULT)
+        const struct quota_meta *quota = metadata_quota_for(metadata_of(q), QUOTA_STORAGE, a->user, "");
+        if (quota == NULL || quota->entity.user_scope != QUOTA_DEFAULT)
             continue;
         if (a->unknown_logs > 0)
             return -1;

@@ -2,6 +2,7 @@
 #include "node/session/authorize.h"
 #include "node/base/hash.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/access/delegate.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/env/sabotage.h"
 #include "node/security/roles.h"
@@ -475,6 +476,25 @@ static bool request_is_valid(const struct access_request *r)
            strlen(r->name) <= ACL_NAME_MAX && strlen(r->user) <= USER_NAME_MAX;
 }
 
+/* Returns true if the user, the roles and the resource are all in scopes that are delegated to the session.
+ */
+static bool is_within_scope(const struct session *session, const struct access_request *r, bool is_own)
+{
+    char host[SESSION_PEER_SIZE], roles[ROLE_LIST_SIZE], *rest;
+    if (!session->is_authenticated || !access_is_ready(session->sessions) || is_empty(r->name))
+        return false;
+    authorize_host(session, host);
+    struct delegate *d =
+        delegate_create(cluster_metadata(session->sessions->cluster), session->user, session->roles, host);
+    bool is_within = d != NULL && (is_own || delegate_sees_user(d, r->user)) &&
+                     scope_set_of_resource(delegate_scopes(d), r->resource, r->name) != NULL;
+    snprintf(roles, sizeof(roles), "%s", r->roles != NULL ? r->roles : "");
+    for (char *role = strtok_r(roles, ",", &rest); role != NULL; role = strtok_r(NULL, ",", &rest))
+        is_within &= delegate_sees_user(d, role);
+    delegate_destroy(d);
+    return is_within;
+}
+
 int authorize_explain(const struct session *session, const struct access_request *request,
                       struct access_explanation *explanation)
 {
@@ -485,7 +505,7 @@ int authorize_explain(const struct session *session, const struct access_request
     *explanation = (struct access_explanation){.allowed = false};
     /* A client that has not logged in has no user of its own to ask about. Other roles would reveal their
      * rules. */
-    if (!is_own || !session->is_authenticated || r.roles != NULL) {
+    if ((!is_own || !session->is_authenticated || r.roles != NULL) && !is_within_scope(session, &r, is_own)) {
         int denial = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
         if (denial != 0)
             return denial;

@@ -66,7 +66,6 @@ bool authorize_is_enforced(const struct sessions *s);
 /* Returns true if the super-users setting contains the user. */
 bool authorize_is_super_user(const struct sessions *s, const char *user);
 
-#define INBOX_PREFIX "_INBOX."
 /* Returns true if the subject or pattern begins with INBOX_PREFIX and a token that is not a wildcard. */
 bool authorize_is_inbox(const char *name);
 
@@ -76,8 +75,9 @@ struct access_explanation {
     char reason[1280];   /* One sentence that names the deciding rule, or the rule that is missing. */
 };
 /* Explains the decision for `request` without performing it. A session may ask about its own user; any other
- * user requires the right to describe the cluster. A user or host that is NULL or empty is the session's own,
- * and so are NULL roles of its own user. Returns 0, ERR_CLUSTER_DENIED or ERR_INVALID_ARGUMENT. */
+ * user requires the right to describe the cluster, or a delegation. A user or host that is NULL or empty is
+ * the session's own, and so are NULL roles of its own user. Returns 0, ERR_CLUSTER_DENIED or
+ * ERR_INVALID_ARGUMENT. */
 int authorize_explain(const struct session *session, const struct access_request *request,
                       struct access_explanation *explanation);
 

@@ -81,9 +81,9 @@ static void evict_unused(struct sessions *s, const struct charged_creation *crea
 
 static struct creator *creator_of(const struct session *session, const struct charged_creation *creation)
 {
-    char id[sizeof(session->user) + 40];
+    char id[sizeof(session->account) + 40];
     size_t size = (size_t)snprintf(id, sizeof(id), "%d %" PRIu64 " %s", (int)creation->kind, creation->table,
-                                   session->user);
+                                   session->account);
     struct creator *c;
     HASH_FIND(hh, session->sessions->creators, id, size, c);
     if (c == NULL) {
@@ -134,12 +134,12 @@ bool creators_apply(const struct session *session)
 
 uint64_t creators_tag(const struct session *session)
 {
-    return creators_apply(session) ? user_tag(session->user) : 0;
+    return creators_apply(session) ? user_tag(session->account) : 0;
 }
 
 const char *creators_requester(const struct session *session)
 {
-    return creators_apply(session) && !session_is_admin(session) ? session->user : NULL;
+    return creators_apply(session) && !session_is_admin(session) ? session->account : NULL;
 }
 
 bool creators_admit(const struct session *session, const struct charged_creation *creation)
@@ -158,7 +158,7 @@ bool creators_admit(const struct session *session, const struct charged_creation
     bool sweeps = c->swept_ms == 0 || HASH_COUNT(c->entries) > 2 * c->swept_count + SWEEP_MIN_ENTRIES ||
                   (is_doubtful && now_ms - c->swept_ms >= SWEEP_INTERVAL_MS);
     if (sweeps)
-        sweep(c, session->user, creation, now_ms);
+        sweep(c, session->account, creation, now_ms);
     /* An inherited entry that grows moves to `entries`, or it would count twice. */
     uint64_t adopted =
         sweeps || previous_cost == 0 ? min_u64(c->inherited, (uint64_t)(creation->owned_cost * SCALE)) : 0;
@@ -170,7 +170,7 @@ bool creators_admit(const struct session *session, const struct charged_creation
     if (!has_memory && creation->message != NULL)
         *creation->message = limit_message(env, LIMIT_USER_ENTRY_BYTES);
     if (!is_admitted)
-        limit_share_reached(env, has_memory ? creation->limit : LIMIT_USER_ENTRY_BYTES, session->user);
+        limit_share_reached(env, has_memory ? creation->limit : LIMIT_USER_ENTRY_BYTES, session->account);
     if (!is_admitted && previous_cost == 0)
         return false;
     e = memory_zalloc(sizeof(*e) + creation->key_size);

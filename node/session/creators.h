@@ -57,7 +57,7 @@ void creators_close(struct sessions *s);
 bool creators_apply(const struct session *session);
 /* Returns the user_tag to store as the creator of the session's entries, or 0. */
 uint64_t creators_tag(const struct session *session);
-/* Returns the value for cluster_op.requester: the session's user, or NULL if no share limits it. */
+/* Returns the value for cluster_op.requester: the session's account, or NULL if no share limits it. */
 const char *creators_requester(const struct session *session);
 /* Returns false if the entry exceeds the user's share. A table that is full must reject the entry itself. */
 bool creators_admit(const struct session *session, const struct charged_creation *creation);

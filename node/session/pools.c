@@ -122,7 +122,7 @@ static bool is_charged(const struct session *session)
 const char *session_pool_user(const struct session *session)
 {
     bool has_users = session->sessions->config->security.access_control != ACCESS_OFF;
-    return has_users && (!session->is_internal || is_charged(session)) ? session->user : FAIR_EVERYONE;
+    return has_users && (!session->is_internal || is_charged(session)) ? session->account : FAIR_EVERYONE;
 }
 
 bool session_is_admin(const struct session *session)

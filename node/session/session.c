@@ -17,6 +17,7 @@ void session_init(struct session *session, struct sessions *sessions, const stru
                                 .service = sessions->service,
                                 .id = ++sessions->last_id,
                                 .user = SESSION_ANONYMOUS,
+                                .account = SESSION_ANONYMOUS,
                                 .frontend = listener->protocol,
                                 .listener = listener->name,
                                 .listener_protocol = listener->protocol,
@@ -30,6 +31,7 @@ void session_init_internal(struct session *session, struct sessions *sessions)
                                 .service = sessions->service,
                                 .id = ++sessions->last_id,
                                 .user = "(node)",
+                                .account = "(node)",
                                 .is_internal = true,
                                 .frontend = "internal",
                                 .listener = "internal"};
@@ -42,6 +44,7 @@ void session_init_delegated(struct session *session, struct sessions *sessions, 
                                 .service = sessions->service,
                                 .id = ++sessions->last_id,
                                 .user = SESSION_ANONYMOUS,
+                                .account = SESSION_ANONYMOUS,
                                 .frontend = "internal",
                                 .listener = "internal"};
     snprintf(session->peer, sizeof(session->peer), "%s", peer);
@@ -57,9 +60,15 @@ void session_init_charged(struct session *session, const struct session *client)
         session_set_user(session, client->user);
 }
 
+const char *sessions_account(const struct sessions *s, const char *user)
+{
+    return s->cluster != NULL ? metadata_account(cluster_metadata(s->cluster), user) : user;
+}
+
 void session_set_user(struct session *session, const char *user)
 {
     snprintf(session->user, sizeof(session->user), "%s", user);
+    snprintf(session->account, sizeof(session->account), "%s", sessions_account(session->sessions, user));
     session->is_authenticated = true;
 }
 
@@ -105,7 +114,8 @@ static void log_delay(const struct session *session, enum quota_kind kind, uint3
 /* The limit that applies to a session, and the parts of its identity that select the budget. */
 struct limit {
     uint64_t bytes_per_s; /* 0 means no limit. */
-    bool per_user, per_client_id;
+    const char *user;     /* NULL if the budget does not depend on it. */
+    bool per_client_id;
 };
 
 /* Looks the limit up on every call, so that a change applies to open connections. */
@@ -117,9 +127,19 @@ static struct limit find_limit(const struct session *session, enum quota_kind ki
     const struct quota_meta *quota =
         metadata_quota_for(cluster_metadata(s->cluster), kind, session->user, session->client_id);
     if (quota == NULL)
-        return (struct limit){s->quotas[kind].default_bytes_per_s, false, true};
-    return (struct limit){quota->bytes_per_s[kind], quota->entity.user_scope != QUOTA_UNUSED,
+        return (struct limit){s->quotas[kind].default_bytes_per_s, NULL, true};
+    return (struct limit){quota->bytes_per_s[kind],
+                          quota->entity.user_scope != QUOTA_UNUSED ? session->user : NULL,
                           quota->entity.client_id_scope != QUOTA_UNUSED};
+}
+
+static struct limit find_scope_limit(const struct session *session, enum quota_kind kind)
+{
+    const struct quota_meta *quota =
+        metadata_scope_quota(cluster_metadata(session->sessions->cluster), kind, session->user);
+    return quota != NULL && !session->is_internal
+               ? (struct limit){quota->bytes_per_s[kind], quota->entity.user, false}
+               : (struct limit){0};
 }
 
 /* Writes the id of the budget and returns its size. A zero byte, which neither name contains, ends the user.
@@ -127,19 +147,17 @@ static struct limit find_limit(const struct session *session, enum quota_kind ki
 static size_t budget_id(const struct session *session, const struct limit *limit, char id[QUOTA_ID_MAX])
 {
     _Static_assert(sizeof(session->user) + sizeof(session->client_id) - 1 <= QUOTA_ID_MAX, "ids must fit");
-    size_t user_size = limit->per_user ? strlen(session->user) + 1 : 0;
+    size_t user_size = limit->user != NULL ? (size_t)(stpcpy(id, limit->user) - id) + 1 : 0;
     size_t client_id_size = limit->per_client_id ? strlen(session->client_id) : 0;
-    memcpy(id, session->user, user_size);
     memcpy(id + user_size, session->client_id, client_id_size);
     return user_size + client_id_size;
 }
 
-/* Works like session_charge, and records nothing. */
-static uint32_t charge(const struct session *session, enum quota_kind kind, uint64_t bytes)
+static uint32_t charge_limit(const struct session *session, enum quota_kind kind, struct limit limit,
+                             uint64_t bytes)
 {
     struct sessions *s = session->sessions;
     struct traffic_quota *q = &s->quotas[kind];
-    const struct limit limit = find_limit(session, kind);
     if (limit.bytes_per_s == 0)
         return 0;
     char id[QUOTA_ID_MAX];
@@ -151,6 +169,14 @@ static uint32_t charge(const struct session *session, enum quota_kind kind, uint
                                      : quota_charge(limit.per_client_id ? &q->clients : &q->users, now_ns, id,
                                                     id_size, limit.bytes_per_s, bytes);
     return s->waives_quotas || env_sabotaged(s->env, SABOTAGE_QUOTA_IGNORED) ? 0 : delay_ms;
+}
+
+/* Works like session_charge, and records nothing. */
+static uint32_t charge(const struct session *session, enum quota_kind kind, uint64_t bytes)
+{
+    uint32_t own_ms = charge_limit(session, kind, find_limit(session, kind), bytes);
+    uint32_t scope_ms = charge_limit(session, kind, find_scope_limit(session, kind), bytes);
+    return own_ms > scope_ms ? own_ms : scope_ms;
 }
 
 static uint32_t record_delay(const struct session *session, enum quota_kind kind, uint32_t delay_ms)
@@ -184,7 +210,9 @@ bool session_is_overdrawn(const struct session *session)
 
 size_t session_fetch_limit(const struct session *session)
 {
-    return quota_burst_bytes(find_limit(session, QUOTA_FETCH).bytes_per_s);
+    size_t own = quota_burst_bytes(find_limit(session, QUOTA_FETCH).bytes_per_s);
+    size_t scope = quota_burst_bytes(find_scope_limit(session, QUOTA_FETCH).bytes_per_s);
+    return own < scope ? own : scope;
 }
 
 void session_peer_host(const struct session *session, char host[SESSION_PEER_SIZE])

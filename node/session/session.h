@@ -31,6 +31,7 @@ struct session {
      * carry them with `user` and `peer`. The roles that are assigned to the user are not listed. */
     char roles[ROLE_LIST_SIZE];
     uint32_t role_changes;        /* Counts the changes of `roles`. */
+    char account[USER_NAME_MAX + 1]; /* Its metadata_account at the login, for fair shares. */
     bool is_authenticated;        /* Set together with `user`, only by a successful login. */
     bool is_internal;             /* See session_init_internal. */
     bool is_lost;    /* Set by the frontend if the connection ends without the client's request. */
@@ -64,6 +65,8 @@ void session_init_delegated(struct session *session, struct sessions *sessions, 
 void session_set_user(struct session *session, const char *user);
 /* Replaces the roles of the token, which invalidates the session's cached decisions. */
 void session_set_roles(struct session *session, const char *roles);
+/* Returns the metadata_account of a user who has no session. It is valid until the metadata changes. */
+const char *sessions_account(const struct sessions *s, const char *user);
 /* Records that the client runs on this node's machine. */
 void session_set_local(struct session *session);
 /* Reports this node to the client under `host`, the address that the client connected to. */
@@ -72,9 +75,9 @@ void session_set_local_host(struct session *session, const char *host);
 void session_set_client_id(struct session *session, const char *id, size_t size);
 
 /* Charges bytes to the most specific quota for the session's user and client id (metadata_quota_for), or
- * else to the node's default for its client id. Returns how long the client must now wait, in
- * milliseconds: at most QUOTA_WAIT_MAX_MS, and 0 while the node stops. The data calls charge their bytes
- * themselves; a frontend may charge 0 bytes to get the remaining delay. */
+ * else to the node's default for its client id, and also to the quota of its scope. Returns how long the
+ * client must now wait, in milliseconds: at most QUOTA_WAIT_MAX_MS, and 0 while the node stops. The data
+ * calls charge their bytes themselves; a frontend may charge 0 bytes to get the remaining delay. */
 uint32_t session_charge(const struct session *session, enum quota_kind kind, uint64_t bytes);
 /* Returns how long the client must wait before it may start a transfer, and then ask again; or 0. All
  * connections of a budget ask before they transfer, so neither more connections nor new ones raise its rate.

@@ -8,7 +8,7 @@ const char *acl_resource_name(enum acl_resource resource)
 {
     static const char *const names[] = {
         NULL,       "any",     "topic",  "group", "cluster", "transactional-id", [ACL_QUEUE] = "queue",
-        "exchange", "subject", "schema", "role"};
+        "exchange", "subject", "schema", "role",  "scope"};
     return NAME_OF(names, resource);
 }
 
@@ -81,4 +81,11 @@ void acl_scoped_name(const char *vhost, const char *name, char scoped[ACL_SCOPED
     size_t size = strnlen(name, ACL_NAME_MAX);
     memcpy(scoped, name, size);
     scoped[size] = '\0';
+}
+
+void acl_vhost_prefix(const char *vhost, char prefix[ACL_SCOPED_NAME_SIZE])
+{
+    acl_scoped_name(vhost, "", prefix);
+    if (prefix[0] == '\0')
+        strcpy(prefix, "@/");
 }

@@ -10,6 +10,7 @@
 #define ACL_WILDCARD     "*"
 #define ACL_USER_PREFIX  "User:"
 #define ACL_ROLE_PREFIX  "Role:"
+#define ACL_SCOPE_PREFIX "Scope:" /* In place of a quota's user, it names all users of a scope together. */
 #define ACL_CLUSTER_NAME "kafka-cluster" /* The name of the only resource of type ACL_CLUSTER. */
 
 enum {
@@ -33,6 +34,7 @@ enum acl_resource {
     ACL_SUBJECT,
     ACL_SCHEMA, /* A subject of the schema registry. */
     ACL_ROLE,
+    ACL_SCOPE, /* A prefix, or @VHOST/. The right to alter it is a delegation. */
 };
 enum acl_pattern {
     ACL_PATTERN_ANY = 1,
@@ -112,5 +114,7 @@ enum { ACL_SCOPED_NAME_SIZE = 4 * ACL_NAME_MAX + 3 };
  *     @/NAME         in the default virtual host, if NAME begins with @
  *     @VHOST/NAME    otherwise, with each / and % of VHOST written as %2F and %25 */
 void acl_scoped_name(const char *vhost, const char *name, char scoped[ACL_SCOPED_NAME_SIZE]);
+/* Writes the prefix that selects everything in a virtual host: @VHOST/, or @/ for the default one. */
+void acl_vhost_prefix(const char *vhost, char prefix[ACL_SCOPED_NAME_SIZE]);
 
 #endif

@@ -257,6 +257,28 @@ wait_for test -s produced
 wait $producer
 expect 0 '"acknowledged":10001,' cat produced
 
+# ---- delegation ----
+
+flotilla user create lead --generate --new-password-file lead.password >/dev/null 2>&1
+expect 2 'either --prefix or --vhost' flotilla acl delegate lead
+expect 0 'added 8 rules' flotilla acl delegate lead --prefix shop.
+expect 0 'added 3 rules' flotilla acl delegate lead --vhost mail
+expect 0 'administers the scope @mail/' as lead user whoami
+expect 0 'on scope "shop."' flotilla acl explain lead --scope shop. --operation alter
+expect 0 'created user' as lead user create shop.app --generate --new-password-file shop.app.password
+expect 0 'added 3 rules' as lead acl grant shop.app --producer --topic shop.orders
+expect 0 '^allowed' as lead acl explain shop.app --producer --topic shop.orders
+expect 0 'shop.orders' as shop.app topic create shop.orders
+expect 0 '1 MiB/s' as lead quota set shop.app --produce 1MiB
+expect 1 'outside the scope' as lead acl grant shop.app --producer --topic orders
+expect 1 'begin with its prefix' as lead user password alice --generate
+expect 0 'shop.app' as lead user list
+lacks alice
+expect 0 'removed 3 ACL rules' as lead user delete shop.app --with-acls
+expect 0 'scope: shop' flotilla export
+expect 0 'removed 8 rules' flotilla acl delegate lead --prefix shop. --withdraw
+expect 1 'a delegate cannot' as lead user create shop.late --generate
+
 # ---- deleting users ----
 
 expect 1 'logged in as admin' flotilla user delete admin

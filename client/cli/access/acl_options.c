@@ -69,6 +69,8 @@ static unsigned operations_of(enum acl_resource resource)
         return OP(ALL) | OP(READ) | OP(WRITE);
     case ACL_SCHEMA:
         return common | configs | OP(READ) | OP(WRITE) | OP(DELETE);
+    case ACL_SCOPE:
+        return OP(ALTER);
     case ACL_GROUP:
         return common | configs | OP(READ) | OP(DELETE);
     case ACL_CLUSTER:
@@ -269,7 +271,7 @@ static size_t count_names(const struct acl_options *o)
 
 bool acl_options_have_resource(const struct acl_options *o)
 {
-    return count_names(o) > 0 || o->cluster;
+    return o->scopes.count > 0 || count_names(o) > 0 || o->cluster;
 }
 
 /* Returns NULL if the options go together, and otherwise the problem. */
@@ -341,7 +343,33 @@ bool acl_options_expand(const struct cli_command *command, struct acl_options *o
            add_names(&e, ACL_TRANSACTIONAL_ID, &o->transactional_ids) &&
            add_names(&e, ACL_QUEUE, &o->queues) && add_names(&e, ACL_EXCHANGE, &o->exchanges) &&
            add_names(&e, ACL_SUBJECT, &o->subjects) && add_names(&e, ACL_SCHEMA, &o->schemas) &&
+           add_names(&e, ACL_SCOPE, &o->scopes) &&
            (!o->cluster || add_resource(&e, ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME));
+}
+
+static bool can_begin_topic(const char *prefix)
+{
+    return prefix[strspn(prefix, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-")] == 0;
+}
+
+bool acl_options_expand_delegation(const struct cli_command *command, struct acl_options *o,
+                                   const struct cli_session *s, const char *scope)
+{
+    static const enum acl_resource resources[] = {
+        ACL_TOPIC, ACL_GROUP, ACL_TRANSACTIONAL_ID, ACL_QUEUE, ACL_EXCHANGE, ACL_SUBJECT, ACL_SCHEMA};
+    const struct expansion e = {command, o, ACL_TO_CREATE, ACL_ALLOW, 0};
+    o->user = acl_user_of(s->rest[0]) != NULL ? acl_user_of(s->rest[0]) : s->rest[0];
+    if (!acl_principal(command, o->user, o->principal)) {
+        return false;
+    }
+    add_operations(&e, OP(ALTER), ACL_SCOPE, ACL_LITERAL, scope);
+    for (size_t i = 0; i < CLI_COUNT(resources); i++) {
+        if (scope[0] == '@' ? acl_resource_is_scoped(resources[i])
+                            : resources[i] != ACL_TOPIC || can_begin_topic(scope)) {
+            add_operations(&e, OP(ALL), resources[i], ACL_PREFIXED, scope);
+        }
+    }
+    return true;
 }
 
 void acl_options_close(struct acl_options *o)
@@ -353,6 +381,7 @@ void acl_options_close(struct acl_options *o)
     cli_list_free(&o->exchanges);
     cli_list_free(&o->subjects);
     cli_list_free(&o->schemas);
+    cli_list_free(&o->scopes);
     cli_list_free(&o->operations);
     cli_list_free(&o->hosts);
     cli_list_free(&o->roles);

@@ -11,8 +11,8 @@ enum { ACL_PRINCIPAL_SIZE = sizeof(ACL_USER_PREFIX) + USER_NAME_MAX };
 /* Starts zeroed. */
 struct acl_options {
     /* Set by cli_parse. */
-    struct cli_list topics, groups, transactional_ids, queues, exchanges, subjects, schemas, operations,
-        hosts, roles;
+    struct cli_list topics, groups, transactional_ids, queues, exchanges, subjects, schemas, scopes,
+        operations, hosts, roles;
     const char *vhost;
     bool cluster, prefix, producer, consumer;
 
@@ -37,6 +37,7 @@ struct acl_options {
     {"subject", 0, CLI_LIST, &(o).subjects, "NAME", "a NATS subject, or '*' for all; repeatable", 0, 0},     \
     {"schema", 0, CLI_LIST, &(o).schemas, "SUBJECT",                                                         \
      "a subject of the schema registry, or '*' for all; repeatable", 0, 0},                                  \
+    {"scope", 0, CLI_LIST, &(o).scopes, "SCOPE", "a delegated prefix, or @VHOST/; repeatable", 0, 0},        \
     {"cluster", 0, CLI_FLAG, &(o).cluster, NULL, "the cluster itself", 0, 0},                                \
     {"operation", 'o', CLI_LIST, &(o).operations, "NAME,...",                                                \
      "read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write, monitor, operate or all", 0, 0}
@@ -54,6 +55,9 @@ enum acl_purpose {
  * printing an error. */
 bool acl_options_expand(const struct cli_command *command, struct acl_options *o, const struct cli_session *s,
                         enum acl_purpose purpose, enum acl_permission permission);
+/* Works like acl_options_expand for the right to alter a scope, and all rights on its resources. */
+bool acl_options_expand_delegation(const struct cli_command *command, struct acl_options *o,
+                                   const struct cli_session *s, const char *scope);
 bool acl_options_have_resource(const struct acl_options *o);
 void acl_options_close(struct acl_options *o);
 

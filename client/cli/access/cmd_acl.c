@@ -1,4 +1,4 @@
-/* The commands `flotilla acl grant`, `deny`, `revoke` and `list`. */
+/* The commands `flotilla acl grant`, `deny`, `revoke`, `list` and `delegate`. */
 #include "client/cli/access/acl_options.h"
 #include "client/cli/access/report.h"
 #include "client/cli/commands/commands.h"
@@ -22,10 +22,9 @@ static void print_change(const struct cli_session *s, const char *verb, json_t *
 
 /* ---- grant and deny ---- */
 
-static int create_rules(const struct cli_command *self, struct cli_session *s, struct acl_options *o,
-                        enum acl_permission permission)
+static int create_rules(const struct cli_command *self, struct cli_session *s, const struct acl_options *o)
 {
-    int status = acl_options_expand(self, o, s, ACL_TO_CREATE, permission) ? cli_open(self, s) : CLI_USAGE;
+    int status = cli_open(self, s);
     if (status >= 0) {
         return status;
     }
@@ -71,7 +70,8 @@ static int grant(const struct cli_command *self, int argc, char **argv)
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status < 0) {
-        status = create_rules(self, &s, &o, ACL_ALLOW);
+        status = acl_options_expand(self, &o, &s, ACL_TO_CREATE, ACL_ALLOW) ? create_rules(self, &s, &o)
+                                                                            : CLI_USAGE;
     }
     acl_options_close(&o);
     return status;
@@ -89,7 +89,8 @@ static int deny(const struct cli_command *self, int argc, char **argv)
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status < 0) {
-        status = create_rules(self, &s, &o, ACL_DENY);
+        status = acl_options_expand(self, &o, &s, ACL_TO_CREATE, ACL_DENY) ? create_rules(self, &s, &o)
+                                                                           : CLI_USAGE;
     }
     acl_options_close(&o);
     return status;
@@ -133,11 +134,7 @@ static int delete_rules(struct cli_session *s, const struct acl_options *o, json
 static int revoke_rules(const struct cli_command *self, struct cli_session *s, struct acl_options *o,
                         enum acl_permission permission, bool dry_run)
 {
-    if (s->rest_count == 0 && !acl_options_have_resource(o)) {
-        cli_error(self, "name a user or a resource whose rules are to be removed");
-        return CLI_USAGE;
-    }
-    int status = acl_options_expand(self, o, s, ACL_TO_SELECT, permission) ? cli_open(self, s) : CLI_USAGE;
+    int status = cli_open(self, s);
     if (status >= 0) {
         return status;
     }
@@ -182,8 +179,14 @@ static int revoke_command(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status < 0) {
-        status = revoke_rules(self, &s, &o, denials ? ACL_DENY : ACL_ALLOW, dry_run);
+    enum acl_permission permission = denials ? ACL_DENY : ACL_ALLOW;
+    if (status < 0 && s.rest_count == 0 && !acl_options_have_resource(&o)) {
+        cli_error(self, "name a user or a resource whose rules are to be removed");
+        status = CLI_USAGE;
+    } else if (status < 0) {
+        status = acl_options_expand(self, &o, &s, ACL_TO_SELECT, permission)
+                     ? revoke_rules(self, &s, &o, permission, dry_run)
+                     : CLI_USAGE;
     }
     acl_options_close(&o);
     return status;
@@ -229,6 +232,55 @@ static int list(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
+/* ---- delegate ---- */
+
+static int withdraw(const struct cli_command *self, struct cli_session *s, struct acl_options *o)
+{
+    for (size_t i = 0; o->hosts.count == 0 && i < o->count; i++) {
+        o->rules[i].host = NULL;
+    }
+    int status = revoke_rules(self, s, o, ACL_ALLOW, false);
+    if (status == CLI_OK) {
+        cli_hint(
+            "The scope's users keep their rights. Replace the passwords and keys that the delegate knows.");
+    }
+    return status;
+}
+
+static int delegate(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    struct acl_options o = {0};
+    const char *prefix = NULL;
+    char vhost[ACL_SCOPED_NAME_SIZE];
+    bool withdraws = false;
+    struct cli_option options[] = {
+        {"prefix", 0, CLI_TEXT, &prefix, "PREFIX",
+         "the resources, users and roles whose names begin with this", 0, 0},
+        {"vhost", 0, CLI_TEXT, &o.vhost, "VHOST", "a virtual host, and the users and roles named NAME@VHOST",
+         0, 0},
+        {"host", 0, CLI_LIST, &o.hosts, "ADDRESS", HOST_HELP, 0, 0},
+        {"withdraw", 0, CLI_FLAG, &withdraws, NULL, "remove the rules that this command adds", 0, 0},
+        CLI_TARGET_OPTIONS(s.target),
+    };
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (status < 0 &&
+        ((prefix == NULL) == (o.vhost == NULL) || (prefix != NULL ? prefix : o.vhost)[0] == 0)) {
+        cli_error(self, "give either --prefix or --vhost, with a name");
+        status = CLI_USAGE;
+    } else if (status < 0 && o.vhost != NULL) {
+        acl_vhost_prefix(o.vhost, vhost);
+        prefix = vhost;
+    }
+    if (status < 0) {
+        status = !acl_options_expand_delegation(self, &o, &s, prefix) ? CLI_USAGE
+                 : withdraws                                          ? withdraw(self, &s, &o)
+                                                                      : create_rules(self, &s, &o);
+    }
+    acl_options_close(&o);
+    return status;
+}
+
 const struct cli_command acl_commands[] = {
     {
         .name = "acl grant",
@@ -267,6 +319,15 @@ const struct cli_command acl_commands[] = {
         .examples =
             "  flotilla acl list\n  flotilla acl list billing\n  flotilla acl list --topic order.created",
         .run = list,
+    },
+    {
+        .name = "acl delegate",
+        .arguments = "USER",
+        .summary = "Let a user, or Role:NAME, administer a prefix or a virtual host",
+        .examples = "  flotilla acl delegate ada --prefix shop.\n"
+                    "  flotilla acl delegate Role:mail-leads --vhost mail\n"
+                    "  flotilla acl delegate ada --prefix shop. --withdraw",
+        .run = delegate,
     },
     {0},
 };

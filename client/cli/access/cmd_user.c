@@ -83,6 +83,10 @@ static void print_description(const json_t *user)
 static void print_session(const json_t *session)
 {
     print_row(session, session_columns);
+    const json_t *scopes = cli_member(session, "scopes");
+    for (size_t i = 0; i < json_array_size(scopes); i++) {
+        cli_line(stdout, "administers the scope %s", json_string_value(json_array_get(scopes, i)));
+    }
 }
 
 static const struct cli_operation list_users = {"listUsers", .is_paged = true, .columns = user_columns,

@@ -11,6 +11,7 @@ const RESOURCES = ['topic', 'queue', 'exchange', 'subject', 'schema', 'group', '
 const OPERATIONS = ['read', 'write', 'describe', 'create', 'delete', 'alter', 'describe-configs', 'alter-configs', 'idempotent-write', 'monitor', 'operate', 'all'];
 const PASSWORD = { name: 'password', label: 'Password', type: 'password', required: true };
 
+const memberPattern = scope => scope.startsWith('@') ? `NAME@${scope.slice(1, -1).replaceAll('%2F', '/').replaceAll('%25', '%') || '/'}` : `${scope}NAME`;
 const isNamed = ({ resource }) => resource !== 'cluster';
 
 const createUser = () => ask({
@@ -68,6 +69,22 @@ const unassignRole = (role, user) => ask({
 const deleteRole = role => ask({
   title: `Delete the role ${role}?`, action: 'Delete', danger: true, text: 'Its rules no longer apply to any user or token.',
   submit: () => change('DELETE', path`roles/${role}`).then(() => `Deleted ${role}.`),
+});
+
+const delegate = () => ask({
+  title: 'Delegate a prefix or a virtual host', action: 'Delegate',
+  text: 'The delegate gets all rights in it, and manages the users and roles whose names have the prefix, or end in @VHOST.',
+  fields: [
+    { name: 'type', label: 'To a', options: ['User', 'Role'] },
+    { name: 'holder', label: 'Name', required: true },
+    { name: 'name', label: 'Scope', required: true, hint: 'A prefix such as shop., or @VHOST/ for a virtual host.' },
+  ],
+  submit: ({ type, holder, name }) => {
+    const resources = name.startsWith('@') ? ['queue', 'exchange']
+      : RESOURCES.filter(resource => isNamed({ resource }) && (resource !== 'topic' || /^[\w.-]+$/.test(name)));
+    const rules = [{ resource: 'scope', operation: 'alter' }, ...resources.map(resource => ({ resource, operation: 'all', pattern: 'prefixed' }))];
+    return change('POST', 'acls', { rules: rules.map(rule => ({ ...rule, name, principal: `${type}:${holder}` })) }).then(() => `Delegated ${name}.`);
+  },
 });
 
 const deleteRule = rule => ask({
@@ -128,14 +145,18 @@ const QUOTAS = {
 export const Access = component(() => {
   const tab = () => [ROLES, RULES, QUOTAS].find(({ url }) => url === route.query.tab) ?? USERS;
   const list = resource(() => withQuery(tab().url, { ...page(), principal: route.query.principal }), { everyMs: 5000 });
+  const login = resource(() => 'whoami', { everyMs: 5000 });
   return () => {
     const { action, act, columns, cells, empty } = tab();
     return html`
-      ${pageHeader({ title: 'Access' }, list.data && html`<button class="primary" onclick=${act}>${action}</button>`)}
+      ${pageHeader({ title: 'Access' }, list.data && html`
+        ${tab() === RULES && !login.data?.scopes && html`<button onclick=${delegate}>Delegate</button>`}
+        <button class="primary" onclick=${act}>${action}</button>`)}
       ${list.error?.code === 'security_disabled' ? emptyState('Access control is off', html`
         Every client that reaches this cluster may do anything.
         <a href=${manualLink('how-to/secure-a-cluster.md')}>Secure it</a>, or try a secure local cluster.`, 'flotilla local start --secure') : html`
         ${pageTabs({ '': 'Users', roles: 'Roles', acls: 'ACLs', quotas: 'Quotas' })}
+        ${login.data?.scopes && html`<p class="muted">You manage the users and roles named ${login.data.scopes.map(memberPattern).join(', ')}.</p>`}
         ${route.query.principal && html`<p class="muted">Only the rules that name ${route.query.principal} are shown.</p>`}
         ${whenLoaded(list, ({ items, total }) => dataTable({ columns, rows: items, total, cells, empty: emptyState(...empty) }))}`}`;
   };

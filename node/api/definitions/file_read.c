@@ -374,12 +374,12 @@ static const char *principal_of(struct file_reader *r, const char *user)
 /* `role` is the principal of the enclosing role, or NULL. */
 static void read_acl(struct file_reader *r, const yaml_node_t *node, const char *role)
 {
-    enum { CLUSTER = 8, USER, PREFIX, HOST, ALLOW, DENY, COUNT };
+    enum { CLUSTER = 9, USER, PREFIX, HOST, ALLOW, DENY, COUNT };
     static const enum acl_resource resources[CLUSTER] = {ACL_TOPIC, ACL_GROUP,    ACL_TRANSACTIONAL_ID,
                                                          ACL_QUEUE, ACL_EXCHANGE, ACL_SUBJECT,
-                                                         ACL_ROLE,  ACL_SCHEMA};
+                                                         ACL_ROLE,  ACL_SCOPE,    ACL_SCHEMA};
     static const char *const keys[COUNT] = {
-        "topic",   "group", "transactional-id", "queue", "exchange", "subject", "role", "schema",
+        "topic",   "group", "transactional-id", "queue", "exchange", "subject", "role", "scope", "schema",
         "cluster", "user",  "prefix",           "host",  "allow",    "deny"};
     struct document_entry fields[COUNT] = {{0}};
     size_t before = r->file.mistakes->count;
@@ -401,7 +401,7 @@ static void read_acl(struct file_reader *r, const yaml_node_t *node, const char 
     if (resource_count != 1 || (fields[USER].key == NULL && role == NULL))
         mistake(r->file.mistakes, document_line(node),
                 "an ACL needs user, and exactly one of topic, group, transactional-id, queue, exchange, "
-                "subject, schema and \"cluster: true\"");
+                "subject, schema, scope and \"cluster: true\"");
     if (r->file.mistakes->count > before)
         return;
     rule.principal = principal_of(r, user);

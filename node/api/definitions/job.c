@@ -327,7 +327,7 @@ struct apply_job *apply_job_create(struct api_call *call)
                               .vhosts = json_array(),
                               .subjects = json_array(),
                               .latest_versions = json_object(),
-                              .pace = {.owner = turn_owner_of(call->session->user)}};
+                              .pace = {.owner = turn_owner_of(call->session->account)}};
     definitions_init(&job->wanted);
     definitions_init(&job->current);
     definitions_init(&job->hidden);

@@ -9,6 +9,7 @@
 #include "node/api/values.h"
 #include "node/config/config.h"
 #include "node/security/scram_server.h"
+#include "node/service/access/authority.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/default_queue_type.h"
@@ -248,6 +249,20 @@ static void read_user(void *data, const struct user_view *user)
         d->kept_because = "it is your own access";
 }
 
+/* A delegate sees some users and rules that it cannot delete. */
+static void keep_unmanaged(struct apply_job *job)
+{
+    struct delegate *delegate = authority_delegate(job->session, ACL_ALTER);
+    for (size_t i = 0; delegate != NULL && i < job->current.count; i++) {
+        struct definition *d = job->current.items[i];
+        if ((d->kind == KIND_ACL && !delegate_manages_rule(delegate, &d->rule)) ||
+            (d->kind == KIND_USER && !delegate_manages_user(delegate, d->name)) ||
+            (d->kind == KIND_PERMISSION && !delegate_manages_user(delegate, definition_get(d, "user"))))
+            d->kept_because = "only an administrator can delete it";
+    }
+    delegate_destroy(delegate);
+}
+
 static int read_access(struct apply_job *job)
 {
     static const struct acl all = {.resource = ACL_RESOURCE_ANY,
@@ -274,6 +289,8 @@ static int read_access(struct apply_job *job)
         rc = 0;
     if (rc == 0 && has_users)
         rc = admin_describe_users(job->session, NULL, read_user, job);
+    if (rc == 0 && job->prunes)
+        keep_unmanaged(job);
     if (rc != ERR_SECURITY_DISABLED || !api_boolean(job->call, "optional_access"))
         return rc;
     apply_job_warn(job, "the users and ACLs are skipped, because access control is off");
@@ -582,7 +599,7 @@ void apply_compare_password(struct apply_task *task, const struct definition *wa
     if (rc != 0)
         cb(task, rc, false);
     else
-        costly_job_start(job->env, &c->work, turn_owner_of(job->session->user),
+        costly_job_start(job->env, &c->work, turn_owner_of(job->session->account),
                          iterations * SCRAM_ITERATION_COST, is_hash ? compare_hash : salt_password,
                          is_hash ? on_hash_compared : on_salted);
 }

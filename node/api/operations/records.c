@@ -286,7 +286,7 @@ static void on_fetched(struct fetch_call *fetch, int status)
         is_compressed = is_compressed || has_compressed_batch(r->chunks[i]);
     }
     read_memory_resize(&call->memory, cost / CONVERSION_BYTE_COST + (is_compressed ? READ_BYTES : 0));
-    const uint32_t owner = turn_owner_of(call->session->user);
+    const uint32_t owner = turn_owner_of(call->session->account);
     r->job = (struct decode_job){.max_bytes = SIZE_MAX};
     if (r->selects)
         prepare_selection(call, r);

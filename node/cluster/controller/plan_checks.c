@@ -36,6 +36,7 @@ static size_t stored_label_bytes(const struct settings *s, const struct manageme
 }
 
 struct label_sum {
+    const struct metadata *m;
     const char *owner;
     size_t own, others;
 };
@@ -43,13 +44,13 @@ struct label_sum {
 static void add_label_bytes(void *data, const struct topic_meta *topic)
 {
     struct label_sum *sum = data;
-    *(plan_is_same_owner(topic->owner, sum->owner) ? &sum->own : &sum->others) +=
+    *(plan_is_same_owner(sum->m, topic->owner, sum->owner) ? &sum->own : &sum->others) +=
         stored_label_bytes(&topic->settings, &topic->management);
 }
 
 size_t plan_label_bytes(const struct metadata *m)
 {
-    struct label_sum sum = {.owner = ""};
+    struct label_sum sum = {m, .owner = ""};
     metadata_each_topic(m, add_label_bytes, &sum);
     return sum.own + sum.others;
 }
@@ -68,7 +69,7 @@ static int check_label_space(struct controller_request *r, const struct topic_me
     if (bytes <= replaced) {
         return 0;
     }
-    struct label_sum sum = {before->owner, bytes - replaced, 0};
+    struct label_sum sum = {m, before->owner, bytes - replaced, 0};
     metadata_each_topic(m, add_label_bytes, &sum);
     if (r->request->requester[0] != '\0' &&
         sum.own > plan_owner_share(limit_value(r->cluster->env, LIMIT_TOPIC_LABEL_BYTES), sum.others)) {

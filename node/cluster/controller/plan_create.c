@@ -280,7 +280,7 @@ static struct holdings *holdings_for(const struct candidates *candidates, const 
     }
     for (size_t at = 0; at < known->size; at += sizeof(struct holdings)) {
         struct holdings *h = (void *)(known->data + at);
-        if (plan_is_same_owner(h->owner, user)) {
+        if (plan_is_same_owner(candidates->cluster->metadata_log.metadata, h->owner, user)) {
             return h;
         }
     }

@@ -1,6 +1,7 @@
 /* Keeps the partitions of each user within its share (docs/reference/shares.md). */
 #include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/controller/replica_counts.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <string.h>
@@ -11,9 +12,9 @@ size_t plan_owner_share(size_t capacity, size_t others)
     return left - left / 16;
 }
 
-bool plan_is_same_owner(const char *a, const char *b)
+bool plan_is_same_owner(const struct metadata *m, const char *a, const char *b)
 {
-    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+    return a == NULL || b == NULL ? a == b : strcmp(metadata_account(m, a), metadata_account(m, b)) == 0;
 }
 
 struct holdings plan_holdings_of(const struct candidates *candidates, const char *owner)

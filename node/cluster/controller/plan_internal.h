@@ -41,7 +41,8 @@ struct holdings {
 };
 
 struct holdings plan_holdings_of(const struct candidates *candidates, const char *owner);
-bool plan_is_same_owner(const char *a, const char *b); /* Either may be NULL. */
+/* Returns true if the two owners have one share. Either may be NULL. */
+bool plan_is_same_owner(const struct metadata *m, const char *a, const char *b);
 /* Follows the rule of fair_share, but leaves less: one application often needs most of a cluster. */
 size_t plan_owner_share(size_t capacity, size_t others);
 /* Places the partitions as if each node ended at the owner's share. A share of the cluster's total would not

@@ -26,14 +26,14 @@ struct counted_partition {
 
 struct replica_counts {
     const struct metadata *metadata;
-    uint64_t version, change_cursor;
+    uint64_t version, change_cursor, accounts_digest;
     struct id_map partitions; /* By Raft group id. */
     struct tally *tallies;
 };
 
-static uint64_t tag_of(const char *owner)
+static uint64_t tag_of(const struct replica_counts *c, const char *owner)
 {
-    return owner != NULL ? user_tag(owner) : 0;
+    return owner != NULL ? user_tag(metadata_account(c->metadata, owner)) : 0;
 }
 
 static struct tally *find(const struct replica_counts *c, uint64_t owner, uint32_t node_id)
@@ -86,7 +86,7 @@ static void remove_partition(void *data, uint64_t raft_group_id)
 static void count_topic(void *data, const struct topic_meta *topic)
 {
     struct replica_counts *c = data;
-    uint64_t owner = topic->internal ? INTERNAL_OWNER : tag_of(metadata_topic_owner(c->metadata, topic));
+    uint64_t owner = topic->internal ? INTERNAL_OWNER : tag_of(c, metadata_topic_owner(c->metadata, topic));
     size_t bytes = PLACED_RECORD_BYTES + strlen(topic->name) + management_bytes(&topic->management);
     for (size_t i = 0; i < topic->settings.count; i++)
         bytes += strlen(topic->settings.names[i]) + strlen(topic->settings.values[i]);
@@ -124,8 +124,10 @@ void replica_counts_update(struct replica_counts *c, const struct metadata *m)
 {
     c->metadata = m;
     if (!metadata_read_changes(m, &c->change_cursor, (struct change_visitor){count_queue, remove_partition},
-                               c))
+                               c) ||
+        c->accounts_digest != metadata_accounts_digest(m))
         clear(c);
+    c->accounts_digest = metadata_accounts_digest(m);
     metadata_each_changed_topic(m, c->version, count_topic, c);
     c->version = metadata_version(m);
 }
@@ -143,7 +145,7 @@ struct replica_count replica_counts_of_node(const struct replica_counts *c, uint
 struct replica_count replica_counts_of_owner(const struct replica_counts *c, const char *owner,
                                              uint32_t node_id)
 {
-    return count_of(find(c, tag_of(owner), node_id));
+    return count_of(find(c, tag_of(c, owner), node_id));
 }
 
 struct replica_counts *replica_counts_create(void)

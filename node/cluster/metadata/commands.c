@@ -1,5 +1,6 @@
 /* The table of commands, and the application of log entries; see commands.h. */
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/access/delegate.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -229,7 +230,11 @@ int command_reject(const struct command_check *c, int error, const char *format,
 int command_check(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
     const struct command_type *type = command_type_of(command);
-    return type->check == NULL || is_retry(c->m, command) ? 0 : type->check(c, command);
+    if (is_retry(c->m, command))
+        return 0;
+    /* This comes first, so that a denial does not reveal what exists. */
+    int rc = command->delegate != NULL ? delegate_check_command(c, command) : 0;
+    return rc != 0 || type->check == NULL ? rc : type->check(c, command);
 }
 
 void command_describe(const Flotilla__MetadataCommand *command, char *text, size_t text_size)
@@ -262,7 +267,9 @@ static enum space_demand demand_of(const struct metadata *m, const Flotilla__Met
     const struct command_type *type = command_type_of(command);
     if (is_retry(m, command))
         return SPACE_EXEMPT;
-    return type->demand_of != NULL ? type->demand_of(m, command) : type->demand;
+    enum space_demand demand = type->demand_of != NULL ? type->demand_of(m, command) : type->demand;
+    /* The reserve for adjustments is not for delegates. */
+    return demand == SPACE_ADJUSTMENT && command->delegate != NULL ? SPACE_ADDITION : demand;
 }
 
 static int apply_command(struct metadata *m, const Flotilla__MetadataCommand *command, bool is_batched)

@@ -75,6 +75,8 @@ struct engine_topics {
      * reported with engine_topics_changed. */
     bool (*may_read_group)(void *data, const Flotilla__MemberValue *member, const char *group);
     bool (*may_describe_topic)(void *data, const Flotilla__MemberValue *member, const char *topic);
+    /* Returns the name under which the user's shares count. If it is NULL, that is the user's own. */
+    const char *(*account_of)(void *data, const char *user);
     void *data;
     uint64_t rights_changed; /* The version of the list in which the rights last changed. */
 };

@@ -299,7 +299,9 @@ void draft_apply(struct draft *d, struct event *event)
 {
     if (event->kind == EVENT_JOIN) {
         if (d->creator == 0)
-            d->creator = user_tag(event->value->user);
+            d->creator = user_tag(d->topics->account_of != NULL
+                                      ? d->topics->account_of(d->topics->data, event->value->user)
+                                      : event->value->user);
         if (event_is_classic(event))
             (void)classic_add_owned(d->topics, event->subscription.data, event->subscription.size,
                                     &event->owned);

@@ -493,7 +493,7 @@ static void pay_for_overrun(struct connection *c, uint64_t overrun_ns)
     c->unpaid_ns = overrun_ns;
     if (overrun_ns <= CONNECTION_TIME_SLICE_MS * NS_PER_MS || !connection_is_open(c))
         return;
-    c->pace.owner = turn_owner_of(c->session.user);
+    c->pace.owner = turn_owner_of(c->session.account);
     if (env_now_ms(c->server->env) < c->costly_until_ms)
         (void)pace_spend(c->server->env, &c->pace, overrun_ns, on_turn);
     else

@@ -143,7 +143,7 @@ static void start_batch(struct api_call *call, const struct api_operation *opera
                         api_keep(call, json_array()),
                         finish,
                         next,
-                        .pace.owner = turn_owner_of(call->session->user)};
+                        .pace.owner = turn_owner_of(call->session->account)};
     for (size_t i = 0; i < json_array_size(arguments); i++)
         json_array_append_new(b->results, json_null());
     fair_hold_open(&b->memory, sessions_pool(&call->service->sessions, POOL_HTTP_RESPONSE_BYTES),

@@ -282,7 +282,7 @@ void management_respond_list(struct api_call *call, json_t *items, const struct 
                           items,
                           api_keep(call, json_array()),
                           json_array_size(items),
-                          .pace.owner = turn_owner_of(call->session->user)};
+                          .pace.owner = turn_owner_of(call->session->account)};
     if (!prepare(l, reason)) {
         json_decref(items);
         api_fail(call, ERR_INVALID_ARGUMENT, reason);

@@ -54,8 +54,8 @@ static void respond(struct request *r, json_t *result)
     struct native_call *c = r->state;
     c->result = r->connection != NULL ? json_incref(result) : NULL;
     r->cancel = r->end_wait = NULL;
-    conversion_run(r->server->env, turn_owner_of(c->session.user), conversion_cost(c->result), write_result,
-                   on_result_written, r);
+    conversion_run(r->server->env, turn_owner_of(c->session.account), conversion_cost(c->result),
+                   write_result, on_result_written, r);
 }
 
 /* Reports that a change may have taken effect, and stops the client's retries. */

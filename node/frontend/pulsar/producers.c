@@ -278,7 +278,7 @@ static void start_expansion(struct pulsar_connection *c, const Pulsar__Send *sen
         on_expanded(&e->job);
     } else {
         pulsar_begin_wait(c, PULSAR_WAIT_EXPANSION);
-        decode_job_start(c->base.server->env, &e->job, turn_owner_of(c->base.session.user), expand,
+        decode_job_start(c->base.server->env, &e->job, turn_owner_of(c->base.session.account), expand,
                          on_expanded);
     }
 }

@@ -104,7 +104,7 @@ static uint32_t owner_of(const struct sqs_request *r)
 {
     const struct http_connection *c = r->call.request->connection;
     bool is_claimed = !r->session.is_authenticated && c != NULL && c->body.amount > 0;
-    return turn_owner_of(is_claimed ? fair_hold_user(&c->body) : r->session.user);
+    return turn_owner_of(is_claimed ? fair_hold_user(&c->body) : r->session.account);
 }
 
 static void run_conversion(struct sqs_request *r, size_t bytes, void (*convert)(struct costly_job *work),
@@ -179,7 +179,7 @@ static bool take_slot(struct sqs_request *r, enum pool_kind kind, struct fair_ho
 {
     const struct session *session = &r->session;
     bool is_admin = session->is_authenticated && session_is_admin(session);
-    return session_take_as(session, session->user, is_admin, kind, 1, hold);
+    return session_take_as(session, session->account, is_admin, kind, 1, hold);
 }
 
 /* Returns NULL if the action may run, and otherwise the reason. A response with messages cannot be dropped
@@ -303,7 +303,7 @@ static void parse_input(struct costly_job *work)
 static bool take_shares(struct sqs_request *r)
 {
     const struct http_request *request = r->call.request;
-    http_set_user(request, r->response, r->session.user, false);
+    http_set_user(request, r->response, r->session.account, false);
     if (request->connection != NULL && request->body.size > HTTP_SMALL_BODY_BYTES) {
         fair_hold_close(&request->connection->body);
         if (!session_take(&r->session, POOL_HTTP_BODY_BYTES, request->body.size, &request->connection->body))
@@ -517,10 +517,12 @@ static int take_body(const struct sqs_server *server, struct login *login, const
     size_t size = request->announced_bytes;
     if (user == NULL)
         return session_take(session, POOL_HTTP_BODY_BYTES, size, hold) ? 0 : ERR_OVERLOADED;
+    const char *account = sessions_account(session->sessions, user);
     if (sqs_connection_has_user(request, user))
-        return session_take_as(session, user, false, POOL_HTTP_BODY_BYTES, size, hold) ? 0 : ERR_OVERLOADED;
+        return session_take_as(session, account, false, POOL_HTTP_BODY_BYTES, size, hold) ? 0
+                                                                                          : ERR_OVERLOADED;
     session_peer_host(session, host);
-    snprintf(claimant, sizeof(claimant), "%s@%s", user, host);
+    snprintf(claimant, sizeof(claimant), "%s@%s", account, host);
     return session_take_as(session, claimant, false, server->unverified_bytes, size, hold) ? 0
                                                                                            : ERR_OVERLOADED;
 }

@@ -122,7 +122,7 @@ static void start_lanes(struct node_search *n)
         while (lane->search == NULL && n->next_log < end && n->next_log < n->request->n_log_ids) {
             *lane = (struct lane){.owner = n, .log_id = n->request->log_ids[n->next_log++]};
             report_status(lane,
-                          log_search_start(n->session.service, n->tracer, turn_owner_of(n->session.user),
+                          log_search_start(n->session.service, n->tracer, turn_owner_of(n->session.account),
                                            lane->log_id, &n->id, &callbacks, lane, &lane->search));
         }
     }

@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/record.h"
 #include "node/cluster/secrets.h"
+#include "node/service/access/authority.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
 #include "node/session/access.h"
@@ -22,19 +23,6 @@
 
 enum { TEXT_SIZE = 1024 };
 
-/* Returns 0 if the session may perform `operation` on the cluster, and the node can serve the call. */
-static int check_call(const struct session *session, enum acl_operation operation)
-{
-    const struct service *s = session->service;
-    bool is_quota_call = operation == ACL_DESCRIBE_CONFIGS || operation == ACL_ALTER_CONFIGS;
-    int denial = authorize(session, operation, ACL_CLUSTER, ACL_CLUSTER_NAME);
-    if (denial != 0)
-        return denial;
-    if (!is_quota_call && s->config->security.access_control == ACCESS_OFF)
-        return ERR_SECURITY_DISABLED;
-    return access_is_ready(&s->sessions) ? 0 : ERR_NOT_READY;
-}
-
 __attribute__((format(printf, 2, 3))) static void append(char text[TEXT_SIZE], const char *format, ...)
 {
     va_list arguments;
@@ -49,6 +37,7 @@ __attribute__((format(printf, 2, 3))) static void append(char text[TEXT_SIZE], c
 struct change {
     struct admin_req *req;
     struct session session; /* A copy, because the change may outlive the connection. */
+    bool is_delegated;
     /* The content of the audit event. A change of ACLs has one event for each of its rules instead.
      * `operation` is NULL after a denial, which the authorizer records itself. */
     const char *operation, *resource;
@@ -62,8 +51,10 @@ static void audit_change(const struct change *c, const char *resource, const cha
     const struct cluster_op *op = &c->req->op;
     char detail[TEXT_SIZE] = "";
     append(detail, "%s", content);
+    if (c->is_delegated)
+        append(detail, "%sas a delegate", content[0] != '\0' ? "; " : "");
     if (op->status != 0)
-        append(detail, "%s%s: %s", content[0] != '\0' ? "; " : "", error_name(op->status), op->message);
+        append(detail, "%s%s: %s", detail[0] != '\0' ? "; " : "", error_name(op->status), op->message);
     access_audit(&c->session, (struct audit_event){.kind = AUDIT_CHANGE,
                                                    .operation = c->operation,
                                                    .resource = resource,
@@ -123,7 +114,10 @@ static struct change *begin(const struct session *session, struct admin_req *req
     c->session = *session;
     admin_req_begin(session, req, cb);
     req->op.data = c;
-    int status = check_call(session, right);
+    struct delegate *delegate;
+    int status = authority_check(session, right, &delegate);
+    c->is_delegated = delegate != NULL;
+    delegate_destroy(delegate);
     if (status == ERR_CLUSTER_DENIED)
         reject(c, status, "user %.100s lacks the right to %s on this cluster, according to node %u",
                session->user, acl_operation_name(right), host_of_node(session->service->config->node_id));
@@ -138,9 +132,20 @@ static struct change *begin(const struct session *session, struct admin_req *req
     return c;
 }
 
-static void submit(struct change *c, const Flotilla__MetadataCommand *command)
+static void submit(struct change *c, Flotilla__MetadataCommand *command)
 {
-    cluster_submit(c->session.service->cluster, &c->req->op, command, on_done);
+    char host[SESSION_PEER_SIZE];
+    Flotilla__Delegate delegate = FLOTILLA__DELEGATE__INIT;
+    authorize_host(&c->session, host);
+    delegate.user = c->session.user;
+    delegate.roles = c->session.roles;
+    delegate.host = host;
+    command->delegate = c->is_delegated ? &delegate : NULL;
+    if (c->is_delegated && authority_changes_reserved(&c->session, command))
+        reject(c, ERR_CLUSTER_DENIED, "a delegate cannot change this user; ask an administrator");
+    else
+        cluster_submit(c->session.service->cluster, &c->req->op, command, on_done);
+    command->delegate = NULL;
 }
 
 /* ---- users ---- */
@@ -378,11 +383,14 @@ struct user_listing {
     const struct service *service;
     void (*each)(void *data, const struct user_view *user);
     void *data;
+    struct delegate *delegate;
 };
 
 static void list_user(void *data, const Flotilla__UserRecord *user)
 {
     const struct user_listing *listing = data;
+    if (!delegate_sees_user(listing->delegate, user->name))
+        return;
     struct user_view view = {.name = user->name,
                              .is_super_user =
                                  authorize_is_super_user(&listing->service->sessions, user->name)};
@@ -400,20 +408,21 @@ static void list_user(void *data, const Flotilla__UserRecord *user)
 int admin_describe_users(const struct session *session, const char *name,
                          void (*each)(void *data, const struct user_view *user), void *data)
 {
-    int status = check_call(session, ACL_DESCRIBE);
+    const struct metadata *m = view_metadata(session->service);
+    struct user_listing listing = {session->service, each, data, NULL};
+    int status = authority_check(session, ACL_DESCRIBE, &listing.delegate);
     if (status != 0)
         return status;
-    const struct metadata *m = view_metadata(session->service);
-    struct user_listing listing = {session->service, each, data};
-    if (name == NULL) {
+    if (name == NULL)
         metadata_each_user(m, list_user, &listing);
-        return 0;
-    }
-    const Flotilla__UserRecord *user = metadata_user(m, name);
-    if (user == NULL)
-        return ERR_NOT_FOUND;
-    list_user(&listing, user);
-    return 0;
+    else if (!delegate_sees_user(listing.delegate, name))
+        status = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    else if (metadata_user(m, name) == NULL)
+        status = ERR_NOT_FOUND;
+    else
+        list_user(&listing, metadata_user(m, name));
+    delegate_destroy(listing.delegate);
+    return status;
 }
 
 /* ---- ACLs ---- */
@@ -507,6 +516,19 @@ void admin_create_acls(const struct session *session, struct admin_req *req, con
     submit_rules(c, true);
 }
 
+struct rule_listing {
+    void (*each)(void *data, const struct acl *rule);
+    void *data;
+    struct delegate *delegate;
+};
+
+static void list_rule(void *data, const struct acl *rule)
+{
+    const struct rule_listing *listing = data;
+    if (delegate_sees_rule(listing->delegate, rule))
+        listing->each(listing->data, rule);
+}
+
 struct selection {
     struct acl_table *rules; /* The first ACLS_PER_CHANGE_MAX rules. */
     size_t count;
@@ -538,7 +560,17 @@ void admin_delete_acls(const struct session *session, struct admin_req *req, con
         return;
     }
     struct selection selection = {acl_table_create(), 0};
-    acl_table_each(metadata_acls(view_metadata(session->service)), filter, select_rule, &selection);
+    struct rule_listing listing = {select_rule, &selection,
+                                   c->is_delegated ? authority_delegate(session, ACL_DESCRIBE) : NULL};
+    bool is_outside = !delegate_sees_rule(listing.delegate, filter);
+    acl_table_each(metadata_acls(view_metadata(session->service)), filter, list_rule, &listing);
+    delegate_destroy(listing.delegate);
+    if (is_outside) {
+        acl_table_destroy(selection.rules);
+        reject(c, ERR_CLUSTER_DENIED,
+               "a delegate cannot delete rules whose principal or resource is outside its scope");
+        return;
+    }
     if (selection.count > ACLS_PER_CHANGE_MAX) {
         acl_table_destroy(selection.rules);
         reject(c, ERR_TOO_LARGE, "the filter selects %zu rules, allowed: at most %d; use a narrower filter",
@@ -553,13 +585,14 @@ void admin_delete_acls(const struct session *session, struct admin_req *req, con
 int admin_describe_acls(const struct session *session, const struct acl *filter,
                         void (*each)(void *data, const struct acl *rule), void *data)
 {
-    int status = check_call(session, ACL_DESCRIBE);
-    if (status != 0)
-        return status;
-    if (filter != NULL && acl_check_filter(filter) != NULL)
-        return ERR_INVALID_ARGUMENT;
-    acl_table_each(metadata_acls(view_metadata(session->service)), filter, each, data);
-    return 0;
+    struct rule_listing listing = {each, data, NULL};
+    int status = authority_check(session, ACL_DESCRIBE, &listing.delegate);
+    if (status == 0 && filter != NULL && acl_check_filter(filter) != NULL)
+        status = ERR_INVALID_ARGUMENT;
+    if (status == 0)
+        acl_table_each(metadata_acls(view_metadata(session->service)), filter, list_rule, &listing);
+    delegate_destroy(listing.delegate);
+    return status;
 }
 
 /* ---- permissions ---- */
@@ -611,32 +644,36 @@ int admin_describe_permissions(const struct session *session, const char *user,
     const struct metadata *m = view_metadata(session->service);
     const Flotilla__PermissionRecord *p;
     bool is_own = user != NULL && session->is_authenticated && strcmp(user, session->user) == 0;
-    int status = is_own ? 0 : check_call(session, ACL_DESCRIBE);
+    struct delegate *delegate = NULL;
+    int status = is_own ? 0 : authority_check(session, ACL_DESCRIBE, &delegate);
     for (size_t i = 0; status == 0 && (p = metadata_permission_at(m, user, i)) != NULL; i++)
-        each(data, p, has_lost_rule(m, p));
+        if (delegate_sees_permission(delegate, p))
+            each(data, p, has_lost_rule(m, p));
+    delegate_destroy(delegate);
     return status;
+}
+
+static void collect_rules(void *rules, const Flotilla__PermissionRecord *p, bool is_modified)
+{
+    (void)is_modified;
+    permission_add_rules(p, false, rules);
 }
 
 int admin_collect_permission_rules(const struct session *session, struct acl_table *rules)
 {
-    const struct metadata *m = view_metadata(session->service);
-    const Flotilla__PermissionRecord *p;
-    int status = check_call(session, ACL_DESCRIBE);
-    for (size_t i = 0; status == 0 && (p = metadata_permission_at(m, NULL, i)) != NULL; i++)
-        permission_add_rules(p, false, rules);
-    return status;
+    return admin_describe_permissions(session, NULL, collect_rules, rules);
+}
+
+static void copy_permission(void *copies, const Flotilla__PermissionRecord *p, bool is_modified)
+{
+    void *copy = definition_copy(&p->base);
+    (void)is_modified;
+    bytes_append(copies, &copy, sizeof(copy));
 }
 
 int admin_copy_permissions(const struct session *session, struct bytes *copies)
 {
-    const struct metadata *m = view_metadata(session->service);
-    const Flotilla__PermissionRecord *p;
-    int status = check_call(session, ACL_DESCRIBE);
-    for (size_t i = 0; status == 0 && (p = metadata_permission_at(m, NULL, i)) != NULL; i++) {
-        void *copy = definition_copy(&p->base);
-        bytes_append(copies, &copy, sizeof(copy));
-    }
-    return status;
+    return admin_describe_permissions(session, NULL, copy_permission, copies);
 }
 
 void permission_copies_add_rules(const struct bytes *copies,
@@ -740,12 +777,27 @@ void admin_assign_owner(const struct session *session, struct admin_req *req, co
     submit(c, METADATA_COMMAND(ASSIGN_OWNER, .assign_owner = &body));
 }
 
+struct quota_listing {
+    void (*each)(void *data, const struct quota_meta *quota);
+    void *data;
+    struct delegate *delegate;
+};
+
+static void list_quota(void *data, const struct quota_meta *quota)
+{
+    const struct quota_listing *listing = data;
+    if (delegate_sees_quota(listing->delegate, &quota->entity))
+        listing->each(listing->data, quota);
+}
+
 int admin_describe_quotas(const struct session *session,
                           void (*each)(void *data, const struct quota_meta *quota), void *data)
 {
-    int status = check_call(session, ACL_DESCRIBE_CONFIGS);
+    struct quota_listing listing = {each, data, NULL};
+    int status = authority_check(session, ACL_DESCRIBE_CONFIGS, &listing.delegate);
     if (status == 0)
-        metadata_each_quota(view_metadata(session->service), each, data);
+        metadata_each_quota(view_metadata(session->service), list_quota, &listing);
+    delegate_destroy(listing.delegate);
     return status;
 }
 
@@ -759,6 +811,8 @@ static void select_own_quota(void *data, const struct quota_meta *quota)
 {
     const struct own_quotas *o = data;
     const char *user = o->session->user;
+    if (scope_of_account(quota->entity.user) != NULL)
+        user = sessions_account(o->session->sessions, user);
     if (quota->entity.user_scope == QUOTA_UNUSED ||
         (quota->entity.user_scope == QUOTA_NAMED && strcmp(quota->entity.user, user) != 0))
         return;

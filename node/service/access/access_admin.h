@@ -2,6 +2,9 @@
  * including `validate_only`. Each call checks the session's rights, and each change is written to the audit
  * log.
  *
+ * A session without the right on the cluster may act as a delegate (authority.h), and then sees only its
+ * scopes.
+ *
  * With access-control off, the calls for users and ACLs fail with ERR_SECURITY_DISABLED. Quotas always work.
  * A denial takes precedence over that error. Every call fails with ERR_NOT_READY until access_is_ready.
  *

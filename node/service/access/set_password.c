@@ -3,6 +3,7 @@
 #include "node/env/work/costly_job.h"
 #include "node/security/scram_server.h"
 #include "node/service/access/access_admin.h"
+#include "node/service/access/authority.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
 #include "node/session/authorize.h"
@@ -82,7 +83,7 @@ void admin_set_password(const struct session *session, struct admin_req *req,
     }
     /* A client without the right must not occupy a worker. The empty change records and reports the denial.
      */
-    if (!authorize_permits(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME)) {
+    if (!authority_manages_user(session, change->user)) {
         admin_alter_user(session, req, change->user, change->condition, NULL, 0, cb);
         return;
     }
@@ -97,7 +98,7 @@ void admin_set_password(const struct session *session, struct admin_req *req,
                                        .salt_size = SCRAM_SALT_SIZE,
                                        .salted_password = job->salted_passwords[i],
                                        .salted_password_size = scram_key_size(SCRAM_SHA_256 + i)};
-    costly_job_start(session->service->env, &job->work, turn_owner_of(session->user),
+    costly_job_start(session->service->env, &job->work, turn_owner_of(session->account),
                      (uint64_t)change->iterations * SCRAM_MECHANISMS * SCRAM_ITERATION_COST, salt_password,
                      on_password_salted);
 }
@@ -112,11 +113,18 @@ static bool derives_from(const struct scram_verifier *stored, const struct crede
     return CRYPTO_memcmp(derived.stored_key, stored->stored_key, size) == 0;
 }
 
+static int authorize_for_user(const struct session *session, const char *user)
+{
+    bool is_delegate = !authorize_permits(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME) &&
+                       authority_manages_user(session, user);
+    return is_delegate ? 0 : authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+}
+
 int admin_check_password(const struct session *session, const char *name,
                          const struct credential_change *credentials, size_t count,
                          struct password_verdict *verdict)
 {
-    int status = authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int status = authorize_for_user(session, name);
     const Flotilla__UserRecord *user = metadata_user(view_metadata(session->service), name);
     if (status != 0 || user == NULL)
         return status != 0 ? status : ERR_NOT_FOUND;
@@ -169,8 +177,11 @@ void admin_import_password(const struct session *session, struct admin_req *req,
 {
     struct imported_password imported = {
         hash->algorithm, .verifier = {SCRAM_SHA_256, SCRAM_ITERATIONS_MIN, .salt_size = SCRAM_SALT_SIZE}};
-    if (hash->algorithm == PASSWORD_NONE ||
-        !authorize_permits(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME)) {
+    if (!authority_manages_user(session, user)) {
+        admin_alter_user(session, req, user, condition, NULL, 0, cb);
+        return;
+    }
+    if (hash->algorithm == PASSWORD_NONE) {
         admin_store_imported(session, req, user, condition, &imported, cb);
         return;
     }
@@ -178,13 +189,13 @@ void admin_import_password(const struct session *session, struct admin_req *req,
     env_random_bytes(session->service->env, imported.verifier.salt, SCRAM_SALT_SIZE);
     struct import_job *job = memory_alloc(sizeof(*job));
     *job = (struct import_job){.session = session, req, cb, user, condition, *hash, imported};
-    costly_job_start(session->service->env, &job->work, turn_owner_of(session->user),
+    costly_job_start(session->service->env, &job->work, turn_owner_of(session->account),
                      SCRAM_ITERATIONS_MIN * SCRAM_ITERATION_COST, salt_hash, on_hash_salted);
 }
 
 int admin_read_imported(const struct session *session, const char *name, struct imported_password *imported)
 {
-    int status = authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int status = authorize_for_user(session, name);
     const Flotilla__UserRecord *user = metadata_user(view_metadata(session->service), name);
     if (status != 0 || user == NULL)
         return status != 0 ? status : ERR_NOT_FOUND;

@@ -219,6 +219,6 @@ void cursor_read(struct cursor *c, size_t max_bytes)
 {
     ASSERT(c->partition != NULL && !c->reading);
     c->reading = true;
-    c->fetch.read.owner = turn_owner_of(c->call.session->user);
+    c->fetch.read.owner = turn_owner_of(c->call.session->account);
     partition_fetch(c->partition, &c->fetch, c->position.next_offset, max_bytes, limit_read, on_read);
 }

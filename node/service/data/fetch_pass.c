@@ -260,7 +260,7 @@ static void start_read(struct fetch_item *item, struct partition *partition, int
     f->reserved_bytes += max_bytes;
     f->read_count++;
     list_push(&f->reads, &read->node);
-    read->req.read.owner = turn_owner_of(f->session->user);
+    read->req.read.owner = turn_owner_of(f->session->account);
     read->is_translated = fetch_translates(f, partition);
     if (read->is_translated)
         max_bytes = min_size(max_bytes, TRANSLATED_READ_MAX_BYTES);

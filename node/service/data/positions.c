@@ -43,7 +43,7 @@ static void run_list(struct partition_call *base, struct partition *partition)
     struct list_offset_req *req = memory_zalloc(sizeof(*req));
     req->data = call;
     req->isolation = call->isolation;
-    req->find.owner = turn_owner_of(base->session->user);
+    req->find.owner = turn_owner_of(base->session->account);
     req->bucket_wait_ms = call->bucket_wait_ms;
     partition_list_offset(partition, req, call->target_ms, on_listed);
 }

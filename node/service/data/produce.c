@@ -81,7 +81,7 @@ static void run(struct partition_call *base, struct partition *partition)
     call->req.transactional_id = call->own_id;
     call->req.adds_partition = call->adds_partition;
     call->req.is_from_client = true;
-    call->req.owner = turn_owner_of(base->session->user);
+    call->req.owner = turn_owner_of(base->session->account);
     call->req.is_copy = call->is_copy;
     create_checks(call);
     partition_produce(partition, &call->req, &call->batch, call->acks, on_produced);

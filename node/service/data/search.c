@@ -281,7 +281,7 @@ static void on_fetched(struct fetch_call *fetch, int status)
     for (unsigned i = 0; i < fetch->chunk_count; i++)
         op->chunks[i] = fetch->chunks[i];
     op->text = text_search_create(op->step->text);
-    decode_job_start(op->session->service->env, &op->job, turn_owner_of(op->session->user), examine,
+    decode_job_start(op->session->service->env, &op->job, turn_owner_of(op->session->account), examine,
                      on_examined);
 }
 

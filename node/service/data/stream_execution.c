@@ -112,7 +112,7 @@ static void take_message(struct stream_execution *e, struct slice batch)
     } else {
         e->stage = DECODING;
         e->batch = slice_ref(batch);
-        decode_job_start(e->session->service->env, &e->job, turn_owner_of(e->session->user), decode,
+        decode_job_start(e->session->service->env, &e->job, turn_owner_of(e->session->account), decode,
                          on_decoded);
     }
 }

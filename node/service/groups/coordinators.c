@@ -205,6 +205,11 @@ static bool may_describe_topic(void *data, const Flotilla__MemberValue *member, 
                                                           member->host, ACL_DESCRIBE, ACL_TOPIC, topic);
 }
 
+static const char *account_of(void *data, const char *user)
+{
+    return sessions_account(&((const struct coordinators *)data)->service->sessions, user);
+}
+
 /* ---- create, destroy ---- */
 
 struct coordinators *coordinators_create(struct service *s)
@@ -216,6 +221,7 @@ struct coordinators *coordinators_create(struct service *s)
     if (authorize_is_enforced(&s->sessions)) {
         c->view.may_read_group = may_read_group;
         c->view.may_describe_topic = may_describe_topic;
+        c->view.account_of = account_of;
     }
     c->view.data = c;
     const struct groups_options options = {

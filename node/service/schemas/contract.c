@@ -427,7 +427,7 @@ static bool owner_has_job(struct contracts *c, const struct contract_owner *owne
 static bool user_has_job(struct contracts *c, const char *user)
 {
     for (struct list *node = list_first(&c->running); node != &c->running; node = node->next)
-        if (strcmp(LIST_ITEM(node, struct item_group, node)->check.session.user, user) == 0)
+        if (strcmp(LIST_ITEM(node, struct item_group, node)->check.session.account, user) == 0)
             return true;
     return false;
 }
@@ -440,7 +440,7 @@ static struct item_group *next_runnable(struct contracts *c)
         return NULL;
     for (struct list *node = list_first(&c->runnable); node != &c->runnable; node = node->next) {
         struct item_group *group = LIST_ITEM(node, struct item_group, node);
-        if (c->jobs < JOBS_MAX - 1 || !user_has_job(c, group->check.session.user) ||
+        if (c->jobs < JOBS_MAX - 1 || !user_has_job(c, group->check.session.account) ||
             (c->jobs < JOBS_MAX && !owner_has_job(c, &group->check.owner)))
             return group;
     }
@@ -454,7 +454,7 @@ static void start_jobs(struct contracts *c)
         list_push(&c->running, &group->node);
         c->jobs++;
         begin_pass(&group->check.hook, true);
-        decode_job_start(c->service->env, &group->job, turn_owner_of(group->check.session.user), run_job,
+        decode_job_start(c->service->env, &group->job, turn_owner_of(group->check.session.account), run_job,
                          on_job_done);
     }
 }

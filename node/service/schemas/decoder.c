@@ -259,7 +259,7 @@ static void take_turn(struct env_task *task)
         fail_run(p, reason);
         schedule(d);
     } else {
-        decode_job_start(d->service->env, &p->job, turn_owner_of(p->session->user), convert_run,
+        decode_job_start(d->service->env, &p->job, turn_owner_of(p->session->account), convert_run,
                          on_run_converted);
     }
 }

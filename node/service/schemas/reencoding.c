@@ -74,7 +74,7 @@ static int start_job(const struct session *session, struct reencoding *r)
     if (r->unit == NULL)
         return reject(r, ERR_TOO_LARGE, "the schema and its references are too large");
     r->format = schema_format_of(schema->type);
-    decode_job_start(s->env, &r->job, turn_owner_of(session->user), encode, on_encoded);
+    decode_job_start(s->env, &r->job, turn_owner_of(session->account), encode, on_encoded);
     return 0;
 }
 

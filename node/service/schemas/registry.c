@@ -161,7 +161,7 @@ int schema_op_work(struct schema_op *op, schema_step *job, schema_step *next)
         decode_job_continue(&op->job, run_job, on_job_done); /* The candidate is still in memory. */
     } else {
         op->attempt.has_worked = true;
-        decode_job_start(op->session.service->env, &op->job, turn_owner_of(op->session.user), run_job,
+        decode_job_start(op->session.service->env, &op->job, turn_owner_of(op->session.account), run_job,
                          on_job_done);
     }
     return SCHEMA_OP_PENDING;

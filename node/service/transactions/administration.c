@@ -162,7 +162,7 @@ int transaction_search_open(const struct session *session, struct transaction_se
     struct transaction_matcher *m = search->matcher = memory_alloc(sizeof(*m));
     *m = (struct transaction_matcher){.search = search,
                                       .env = session->service->env,
-                                      .pace.owner = turn_owner_of(session->user),
+                                      .pace.owner = turn_owner_of(session->account),
                                       .regex = topic_regex_create(pattern, problem, sizeof problem),
                                       .character_cost = character_cost(pattern)};
     search->held_bytes = 0;

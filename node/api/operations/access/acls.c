@@ -5,7 +5,7 @@
 #include "node/session/authorize.h"
 #include "proto/security/access_json.h"
 
-#define RESOURCES "topic, group, cluster, transactional-id, queue, exchange, role, subject or schema"
+#define RESOURCES "topic, group, cluster, transactional-id, queue, exchange, role, scope, subject or schema"
 #define OPERATIONS                                                                                           \
     "read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write, "      \
     "monitor, operate or assume"
@@ -181,20 +181,23 @@ static void revoke_acl(struct api_call *call)
 }
 
 const struct api_operation acl_operations[] = {
-    {"listAcls", "GET", "/v1/acls", "List the rules that match a filter", "describe on the cluster",
+    {"listAcls", "GET", "/v1/acls", "List the rules that match a filter",
+     "describe on the cluster or alter on the scope",
      .parameters = (const struct field[]){FILTER_FIELDS(OPTIONAL), PAGE_PARAMETERS, {0}},
      .result = (const struct field[]){PAGE_RESULT(acl_fields), {0}}, .run = list_acls},
-    {"createAcls", "POST", "/v1/acls", "Add rules that allow or deny, atomically", "alter on the cluster",
+    {"createAcls", "POST", "/v1/acls", "Add rules that allow or deny, atomically",
+     "alter on the cluster or the scope",
      .body = (const struct field[]){OBJECT("rules", REQUIRED | LIST, acl_fields, "The new rules."), {0}},
      .result = change_fields, .is_idempotent = true, .run = create_acls},
     {"revokeAcl", "POST", "/v1/acls/revoke",
-     "Delete a rule; the permission, operation, resource and pattern may be any", "alter on the cluster",
-     .body = acl_fields, .result = change_fields, .is_idempotent = true, .run = revoke_acl},
+     "Delete a rule; the permission, operation, resource and pattern may be any",
+     "alter on the cluster or the scope", .body = acl_fields, .result = change_fields, .is_idempotent = true,
+     .run = revoke_acl},
     {"deleteAcls", "POST", "/v1/acls/delete", "Delete all rules that match a filter, atomically",
-     "alter on the cluster", .body = (const struct field[]){FILTER_FIELDS(REQUIRED), {0}},
+     "alter on the cluster or the scope", .body = (const struct field[]){FILTER_FIELDS(REQUIRED), {0}},
      .result = change_fields, .is_idempotent = true, .run = delete_acls},
     {"explainAccess", "POST", "/v1/acls/explain", "Explain why a request would be allowed or denied",
-     "describe on the cluster, unless the user is the client's own", .body = question_fields,
-     .result = explanation_fields, .is_read = true, .run = explain_access},
+     "describe on the cluster or alter on the scope, unless the user is the client's own",
+     .body = question_fields, .result = explanation_fields, .is_read = true, .run = explain_access},
     {0},
 };

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #define QUOTA_FIELDS                                                                                         \
-    STRING("user", OPTIONAL, "Selects the clients of this user."),                                           \
+    STRING("user", OPTIONAL, "Selects the clients of this user; Scope:SCOPE, those of a scope."),            \
         BOOLEAN("default_user", OPTIONAL, "Selects each user that has no quota of its own."),                \
         STRING("client_id", OPTIONAL, "Selects the clients with this client id."),                           \
         BOOLEAN("default_client_id", OPTIONAL, "Selects each client id that has no quota of its own."),      \
@@ -76,7 +76,9 @@ static void add_own_quota(void *data, const struct quota_meta *quota)
 {
     const struct listing *l = data;
     if (api_page_includes_next(l->page))
-        json_array_append_new(l->page->items, describe_quota(l->service, quota, l->user));
+        json_array_append_new(
+            l->page->items,
+            describe_quota(l->service, quota, quota->entity.user != NULL ? quota->entity.user : l->user));
 }
 
 static void list_quotas(struct api_call *call)
@@ -157,13 +159,13 @@ static void assign_owner(struct api_call *call)
 
 const struct api_operation quota_operations[] = {
     {"listQuotas", "GET", "/v1/quotas", "List the quotas",
-     "describe-configs on the cluster, unless user is the caller",
+     "describe-configs on the cluster or alter on a scope, unless user is the caller",
      .parameters = (const struct field[]){STRING("user", OPTIONAL, "Selects the quotas that name this user."),
                                           PAGE_PARAMETERS,
                                           {0}},
      .result = (const struct field[]){PAGE_RESULT(quota_fields), {0}}, .run = list_quotas},
     {"alterQuota", "PATCH", "/v1/quotas", "Set or remove limits; an omitted limit stays as it is",
-     "alter-configs on the cluster", .body = (const struct field[]){QUOTA_FIELDS, {0}},
+     "alter-configs on the cluster, or alter on the scope", .body = (const struct field[]){QUOTA_FIELDS, {0}},
      .result = (const struct field[]){OBJECT("quota", OPTIONAL, quota_fields, "The limits after the change."),
                                       ACCESS_CHANGE_FIELDS,
                                       {0}},

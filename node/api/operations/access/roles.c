@@ -161,18 +161,21 @@ static const struct field membership_parameters[] = {
 static const struct field change_fields[] = {ACCESS_CHANGE_FIELDS, {0}};
 
 const struct api_operation role_operations[] = {
-    {"listRoles", "GET", "/v1/roles", "List the roles; createAcls creates one", "describe on the cluster",
+    {"listRoles", "GET", "/v1/roles", "List the roles; createAcls creates one",
+     "describe on the cluster or alter on the scope",
      .parameters = (const struct field[]){PAGE_PARAMETERS, {0}},
      .result = (const struct field[]){PAGE_RESULT(role_fields), {0}}, .run = list_roles},
     {"getRole", "GET", "/v1/roles/{role}", "Describe a role with its rules and users",
-     "describe on the cluster", .parameters = role_parameter, .result = description_fields, .run = get_role},
-    {"assignRole", "PUT", "/v1/roles/{role}/users/{user}", "Give a user a role", "alter on the cluster",
-     .parameters = membership_parameters, .result = change_fields, .run = assign_role},
+     "describe on the cluster or alter on the scope", .parameters = role_parameter,
+     .result = description_fields, .run = get_role},
+    {"assignRole", "PUT", "/v1/roles/{role}/users/{user}", "Give a user a role",
+     "alter on the cluster or the scope", .parameters = membership_parameters, .result = change_fields,
+     .run = assign_role},
     {"unassignRole", "DELETE", "/v1/roles/{role}/users/{user}", "Take a role from a user",
-     "alter on the cluster", .parameters = membership_parameters, .result = change_fields,
+     "alter on the cluster or the scope", .parameters = membership_parameters, .result = change_fields,
      .error_if_done = ERR_NOT_FOUND, .run = unassign_role},
     {"deleteRole", "DELETE", "/v1/roles/{role}", "Delete a role's rules, and take it from all users",
-     "alter on the cluster", .parameters = role_parameter, .result = change_fields,
+     "alter on the cluster or the scope", .parameters = role_parameter, .result = change_fields,
      .error_if_done = ERR_NOT_FOUND, .run = delete_role},
     {0},
 };

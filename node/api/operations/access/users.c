@@ -2,6 +2,7 @@
 #include "node/api/operations/access/access.h"
 #include "node/api/values.h"
 #include "node/security/roles.h"
+#include "node/service/access/authority.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/access/role_view.h"
 #include "node/service/backup/backup_state.h"
@@ -47,6 +48,7 @@ static const struct field session_fields[] = {
     STRING("roles", REQUIRED | LIST, "The roles that apply, by name or from the token."),
     STRING("token_roles", REQUIRED | LIST, "The roles that the token names, which need not exist."),
     STRING("host", REQUIRED, "The client's address, as ACLs see it."),
+    STRING("scopes", OPTIONAL | LIST, "The scopes that the client administers as a delegate."),
     STRING("listener", REQUIRED, "The listener that has accepted the request."),
     STRING("cluster_mode", OPTIONAL,
            "Absent on an ordinary primary. Otherwise paused, restoring, standby, demoted, resuming, "
@@ -122,8 +124,12 @@ static void get_user(struct api_call *call)
     add_rules(call, ACL_WILDCARD, &rules);
     json_object_set_new(user, "rules", rules.items);
     json_object_set_new(user, "rule_count", json_integer(rules.total));
-    if (authorize_permits(call->session, ACL_DESCRIBE_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME) &&
-        api_add_quotas(call, name, &quotas) == 0)
+    struct delegate *delegate = authority_delegate(call->session, ACL_DESCRIBE_CONFIGS);
+    bool sees_quotas = delegate != NULL ? delegate_sees_user(delegate, name)
+                                        : authorize_permits(call->session, ACL_DESCRIBE_CONFIGS, ACL_CLUSTER,
+                                                            ACL_CLUSTER_NAME);
+    delegate_destroy(delegate);
+    if (sees_quotas && api_add_quotas(call, name, &quotas) == 0)
         json_object_set(user, "quotas", quotas.items);
     api_respond(call, json_incref(user));
 }
@@ -145,6 +151,19 @@ static void list_keys(struct api_call *call)
                     admin_describe_users(call->session, api_string(call, "user", NULL), add_keys, &page));
 }
 
+static json_t *describe_scopes(const struct session *session)
+{
+    struct delegate *delegate = authority_delegate(session, ACL_ALTER);
+    if (delegate == NULL)
+        return NULL;
+    const struct sorted_set *scopes = &delegate_scopes(delegate)->scopes;
+    json_t *names = json_array();
+    for (size_t i = 0; i < scopes->count; i++)
+        json_array_append_new(names, json_string(((const struct scope *)scopes->items[i])->name));
+    delegate_destroy(delegate);
+    return names;
+}
+
 static void get_session(struct api_call *call)
 {
     const struct session *session = call->session;
@@ -156,11 +175,12 @@ static void get_session(struct api_call *call)
     for (const char *list = session->roles; role_list_next(&list, role);)
         add_role(token_roles, role);
     api_respond(call,
-                json_pack("{so so so sb sb so so ss*}", "user", value_of_text(session->user), "roles", roles,
-                          "token_roles", token_roles, "authenticated", session->is_authenticated,
+                json_pack("{so so so sb sb so so ss* so*}", "user", value_of_text(session->user), "roles",
+                          roles, "token_roles", token_roles, "authenticated", session->is_authenticated,
                           "super_user", authorize_is_super_user(&call->service->sessions, session->user),
                           "host", value_of_text(host), "listener", value_of_text(session->listener),
-                          "cluster_mode", backup_cluster_mode(call->service)));
+                          "cluster_mode", backup_cluster_mode(call->service), "scopes",
+                          describe_scopes(session)));
 }
 
 /* ---- changing ---- */
@@ -350,43 +370,44 @@ static const struct field key_parameters[] = {
 const struct api_operation user_operations[] = {
     {"whoami", "GET", "/v1/whoami", "Describe the client's own login", "none", .result = session_fields,
      .gate = API_GATE_NONE, .run = get_session},
-    {"listUsers", "GET", "/v1/users", "List the users", "describe on the cluster",
+    {"listUsers", "GET", "/v1/users", "List the users", "describe on the cluster or alter on the scope",
      .parameters = (const struct field[]){PAGE_PARAMETERS, {0}},
      .result = (const struct field[]){PAGE_RESULT(user_fields), {0}}, .run = list_users},
     {"getUser", "GET", "/v1/users/{user}", "Describe a user with its ACLs and quotas",
-     "describe on the cluster", .parameters = user_parameter, .result = description_fields, .run = get_user},
-    {"createUser", "POST", "/v1/users", "Create a user with a password", "alter on the cluster",
+     "describe on the cluster or alter on the scope", .parameters = user_parameter,
+     .result = description_fields, .run = get_user},
+    {"createUser", "POST", "/v1/users", "Create a user with a password", "alter on the cluster or the scope",
      .body = (const struct field[]){USER_FIELD("name"), PASSWORD_FIELDS, {0}}, .result = change_fields,
      .is_idempotent = true, .run = create_user},
-    {"setPassword", "PUT", "/v1/users/{user}/password", "Replace a user's password", "alter on the cluster",
-     .parameters = user_parameter, .body = (const struct field[]){PASSWORD_FIELDS, {0}},
-     .result = change_fields, .run = set_password},
+    {"setPassword", "PUT", "/v1/users/{user}/password", "Replace a user's password",
+     "alter on the cluster or the scope", .parameters = user_parameter,
+     .body = (const struct field[]){PASSWORD_FIELDS, {0}}, .result = change_fields, .run = set_password},
     {"checkPassword", "POST", "/v1/users/{user}/password/check",
-     "Test whether a user has a password, without a login", "alter on the cluster",
+     "Test whether a user has a password, without a login", "alter on the cluster or the scope",
      .parameters = user_parameter,
      .body = (const struct field[]){OBJECT("credentials", OPTIONAL | LIST, credential_fields,
                                            "The salted password. Omit it to get the salts."),
                                     {0}},
      .result = verdict_fields, .is_read = true, .run = check_password},
     {"deleteUser", "DELETE", "/v1/users/{user}", "Delete a user with its roles, but not its ACLs and quotas",
-     "alter on the cluster", .parameters = user_parameter, .result = change_fields,
+     "alter on the cluster or the scope", .parameters = user_parameter, .result = change_fields,
      .error_if_done = ERR_NOT_FOUND, .run = delete_user},
     {"listAccessKeys", "GET", "/v1/access-keys", "List the access keys, without their secrets",
-     "describe on the cluster",
+     "describe on the cluster or alter on the scope",
      .parameters =
          (const struct field[]){STRING_IN("user", OPTIONAL, 1, USER_NAME_MAX, "Selects this user's keys."),
                                 PAGE_PARAMETERS,
                                 {0}},
      .result = (const struct field[]){PAGE_RESULT(key_fields), {0}}, .run = list_keys},
     {"createAccessKey", "PUT", "/v1/users/{user}/access-keys/{access_key_id}",
-     "Give a user a key for AWS signatures, which the client has generated", "alter on the cluster",
-     .parameters = key_parameters,
+     "Give a user a key for AWS signatures, which the client has generated",
+     "alter on the cluster or the scope", .parameters = key_parameters,
      .body =
          (const struct field[]){STRING("secret_access_key", REQUIRED, "40 random characters of a-z and 2-7."),
                                 {0}},
      .result = change_fields, .run = alter_key},
     {"deleteAccessKey", "DELETE", "/v1/users/{user}/access-keys/{access_key_id}", "Revoke an access key",
-     "alter on the cluster", .parameters = key_parameters, .result = change_fields,
+     "alter on the cluster or the scope", .parameters = key_parameters, .result = change_fields,
      .error_if_done = ERR_NOT_FOUND, .run = alter_key},
     {0},
 };

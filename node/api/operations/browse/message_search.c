@@ -70,7 +70,7 @@ static void on_listed(struct inspect_req *req, int status)
         return;
     }
     s->search = text_search_create(api_string(s->call, "search", NULL));
-    decode_job_start(s->call->service->env, &s->job, turn_owner_of(s->call->session->user), test_messages,
+    decode_job_start(s->call->service->env, &s->job, turn_owner_of(s->call->session->account), test_messages,
                      on_tested);
 }
 

@@ -253,10 +253,42 @@ static bool exceeds_user_roles(const struct metadata *m, const Flotilla__AclList
     return exceeds;
 }
 
+/* A user has one share and one common quota, so it must not be in two scopes. */
+static int check_scope(const struct command_check *c, const struct scope_set *added, const char *name)
+{
+    const struct scope_set *const sets[] = {added, acl_table_scopes(c->m->access.acls),
+                                            &c->m->access.limited_scopes};
+    for (size_t i = 0; i < sizeof(sets) / sizeof(sets[0]); i++) {
+        const struct scope *other = scope_set_overlap(sets[i], name);
+        if (other != NULL)
+            return command_reject(
+                c, ERR_INVALID_ARGUMENT,
+                "scope \"%.60s\" overlaps \"%.60s\"; first delete that one's delegations and quota", name,
+                other->name);
+    }
+    return 0;
+}
+
+static int check_scopes(const struct command_check *c, const Flotilla__AclList *list)
+{
+    struct scope_set added = {0};
+    int rc = 0;
+    for (size_t i = 0; i < list->n_rules && rc == 0; i++) {
+        if (list->rules[i]->resource != ACL_SCOPE || list->rules[i]->permission != ACL_ALLOW)
+            continue;
+        rc = check_scope(c, &added, list->rules[i]->name);
+        scope_set_add(&added, list->rules[i]->name);
+    }
+    scope_set_close(&added);
+    return rc;
+}
+
 int command_check_create_acls(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__AclList *list = command->create_acls;
     int rc = check_rules(c, list);
+    if (rc == 0)
+        rc = check_scopes(c, list);
     if (rc != 0)
         return rc;
     const struct acl_table *acls = c->m->access.acls;
@@ -379,7 +411,8 @@ int command_check_alter_quota(const struct command_check *c, const Flotilla__Met
     if (has_limit && metadata_quota_count(c->m) >= metadata_limit(c->m, LIMIT_QUOTAS) &&
         access_tables_quota(&c->m->access, &quota.entity) == NULL)
         return command_reject_at_limit(c, LIMIT_QUOTAS);
-    return 0;
+    const char *scope = scope_of_account(quota.entity.user);
+    return has_limit && scope != NULL ? check_scope(c, &(struct scope_set){0}, scope) : 0;
 }
 
 int command_alter_quota(struct metadata *m, const Flotilla__MetadataCommand *command)

@@ -28,6 +28,7 @@ void access_tables_close(struct access_tables *t)
     sorted_set_clear(&t->quotas, quota_destroy);
     sorted_set_clear(&t->permissions, definition_free);
     acl_table_destroy(t->acls);
+    scope_set_close(&t->limited_scopes);
     browser_sessions_close(&t->sessions);
 }
 
@@ -68,7 +69,9 @@ void access_tables_put_user(struct access_tables *t, const Flotilla__UserRecord 
     if (user->n_verifiers == 0 && user->imported == NULL) {
         permissions_remove_user(t, user->name);
         acl_table_remove_memberships(t->acls, user->name);
-        if (former != NULL && t->seeded.count < SEEDED_NAMES_MAX)
+        /* Delegates must not use up the record of deleted names. */
+        bool is_in_scope = scope_set_of_member(acl_table_scopes(t->acls), user->name) != NULL;
+        if (former != NULL && t->seeded.count < (is_in_scope ? SEEDED_NAMES_MAX / 2u : SEEDED_NAMES_MAX))
             access_tables_mark_seeded(t, user->name);
     } else {
         Flotilla__UserRecord *copy = definition_copy(&user->base);
@@ -147,6 +150,21 @@ const struct acl_table *metadata_acls(const struct metadata *m)
     return m->access.acls;
 }
 
+const char *metadata_account(const struct metadata *m, const char *user)
+{
+    if (user == NULL)
+        return NULL;
+    const struct scope *s = scope_set_of_member(acl_table_scopes(m->access.acls), user);
+    if (s == NULL)
+        s = scope_set_of_member(&m->access.limited_scopes, user);
+    return s != NULL ? s->account : user;
+}
+
+uint64_t metadata_accounts_digest(const struct metadata *m)
+{
+    return acl_table_scopes(m->access.acls)->digest + m->access.limited_scopes.digest;
+}
+
 /* ---- quotas ---- */
 
 const char *quota_check(const struct quota_entity *entity)
@@ -158,6 +176,9 @@ const char *quota_check(const struct quota_entity *entity)
         return "the user name must be " NAME_RULE;
     if (entity->client_id_scope == QUOTA_NAMED && !access_name_is_valid(entity->client_id))
         return "the client id must be " NAME_RULE;
+    const char *scope = entity->user_scope == QUOTA_NAMED ? scope_of_account(entity->user) : NULL;
+    if (scope != NULL && (!scope_is_valid(scope) || entity->client_id_scope != QUOTA_UNUSED))
+        return "the quota of a scope has no client id, and the scope must be " SCOPE_RULE;
     return NULL;
 }
 
@@ -205,10 +226,15 @@ void access_tables_put_quota(struct access_tables *t, const struct quota_meta *q
         *count += quota_limit(quota, kind) != 0;
         has_limit = has_limit || quota_limit(quota, kind) != 0;
     }
-    if (has_limit)
-        sorted_set_insert(&t->quotas, entity, compare_entity, quota_copy(quota));
-    if (former != NULL)
+    if (has_limit) {
+        struct quota_meta *copy = quota_copy(quota);
+        sorted_set_insert(&t->quotas, entity, compare_entity, copy);
+        scope_set_add(&t->limited_scopes, scope_of_account(copy->entity.user));
+    }
+    if (former != NULL) {
+        scope_set_remove(&t->limited_scopes, scope_of_account(former->entity.user));
         quota_destroy(former);
+    }
 }
 
 const struct quota_meta *metadata_quota_for(const struct metadata *m, enum quota_kind kind, const char *user,
@@ -230,6 +256,17 @@ const struct quota_meta *metadata_quota_for(const struct metadata *m, enum quota
     return NULL;
 }
 
+const struct quota_meta *metadata_scope_quota(const struct metadata *m, enum quota_kind kind,
+                                              const char *user)
+{
+    const struct scope *s = user != NULL ? scope_set_of_member(&m->access.limited_scopes, user) : NULL;
+    if (s == NULL)
+        return NULL;
+    const struct quota_meta *quota =
+        access_tables_quota(&m->access, &(struct quota_entity){QUOTA_NAMED, .user = s->account});
+    return quota_limit(quota, kind) != 0 ? quota : NULL;
+}
+
 bool metadata_has_storage_quotas(const struct metadata *m)
 {
     const unsigned(*counts)[QUOTA_SCOPES] = m->access.quota_counts[QUOTA_STORAGE];
@@ -239,6 +276,8 @@ bool metadata_has_storage_quotas(const struct metadata *m)
 uint64_t metadata_storage_quota(const struct metadata *m, const char *user)
 {
     const struct quota_meta *quota = user != NULL ? metadata_quota_for(m, QUOTA_STORAGE, user, "") : NULL;
+    if (quota == NULL)
+        quota = metadata_scope_quota(m, QUOTA_STORAGE, user);
     return quota != NULL ? quota->storage_bytes : 0;
 }
 

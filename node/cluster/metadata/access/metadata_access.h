@@ -54,6 +54,12 @@ bool metadata_needs_salt_secret(const struct metadata *m, const Flotilla__Metada
 
 const struct acl_table *metadata_acls(const struct metadata *m);
 
+/* Returns the name under which a user's fair shares count: the account of its scope, or else `user` itself,
+ * which may be NULL. */
+const char *metadata_account(const struct metadata *m, const char *user);
+/* Returns a number that changes whenever one of those results does. */
+uint64_t metadata_accounts_digest(const struct metadata *m);
+
 /* ---- permissions (permissions.h) ---- */
 
 /* The values are stored in the metadata log. Restrictions sort before the rights that they restrict. */
@@ -108,6 +114,9 @@ const char *quota_check(const struct quota_entity *entity);
  * user scope takes precedence over the client id scope. */
 const struct quota_meta *metadata_quota_for(const struct metadata *m, enum quota_kind kind, const char *user,
                                             const char *client_id);
+/* Returns the quota that limits all users of the user's scope together, or NULL. */
+const struct quota_meta *metadata_scope_quota(const struct metadata *m, enum quota_kind kind,
+                                              const char *user);
 bool metadata_has_storage_quotas(const struct metadata *m);
 /* Returns the limit on the disk space of the user's topics and queues, or 0 if there is none or `user` is
  * NULL. */

@@ -42,7 +42,7 @@ double metadata_created_definitions(const struct metadata *m, const char *user)
     double sum = 0;
     for (size_t i = 0; i < t->queues.count; i++) {
         const struct queue_entry *q = t->queues.items[i];
-        if (q->meta.user != NULL && strcmp(q->meta.user, user) == 0)
+        if (q->meta.user != NULL && strcmp(metadata_account(m, q->meta.user), user) == 0)
             sum += fraction_of(m, &q->record->base, LIMIT_QUEUES);
     }
     for (size_t i = 0; i < t->vhosts.count; i++) {

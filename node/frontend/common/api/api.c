@@ -211,7 +211,7 @@ bool api_admit_body(struct api *api, const struct http_request *request, struct 
     const struct session *session = http_login_session(login);
     response->body_verdict = http_login_status(login);
     if (response->body_verdict == 0) {
-        http_set_user(request, response, session->user, false);
+        http_set_user(request, response, session->account, false);
         if (!session_take(session, POOL_HTTP_BODY_BYTES, request->announced_bytes,
                           &request->connection->body))
             response->body_verdict = ERR_OVERLOADED;
@@ -327,7 +327,7 @@ static void on_done(void *data, unsigned status, json_t *body)
                        session_pool_user(session));
         fair_hold_set(&r->result_bytes, bytes);
     }
-    conversion_run(session->service->env, turn_owner_of(session->user), conversion_cost(r->result),
+    conversion_run(session->service->env, turn_owner_of(session->account), conversion_cost(r->result),
                    write_result, on_result_written, r);
 }
 
@@ -348,7 +348,7 @@ static const char *select_user(struct api_request *r, const struct http_request 
                                bool *is_admin)
 {
     const struct session *session = http_login_session(r->login);
-    const char *user = session->user;
+    const char *user = session->account;
     *is_admin = session_is_admin(session);
     if (r->api->service->config->security.access_control == ACCESS_OFF) {
         /* Nothing identifies an administrator, so the kind of request decides. */

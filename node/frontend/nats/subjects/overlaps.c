@@ -27,7 +27,7 @@ bool overlaps_add(struct overlaps *o, struct overlap_claim *claim, const struct 
         id_map_add(&o->patterns, claim->id, o);
         return true;
     }
-    *claim = (struct overlap_claim){hash_bytes(session->user, strlen(session->user)), true};
+    *claim = (struct overlap_claim){hash_bytes(session->account, strlen(session->account)), true};
     unsigned *count = id_map_find(&o->users, claim->id);
     if (count == NULL)
         id_map_add(&o->users, claim->id, count = memory_zalloc(sizeof *count));

@@ -151,7 +151,7 @@ static void on_fetched(struct partition_query *query, int status)
     }
     read->fetched_end = query->next_offset;
     bytes_append(&read->batches, query->batches.data, query->batches.size);
-    decode_job_start(read->router->env, &read->job, turn_owner_of(read->session.user), decode, on_decoded);
+    decode_job_start(read->router->env, &read->job, turn_owner_of(read->session.account), decode, on_decoded);
 }
 
 bool page_wait_start(struct queue_router *router, struct page_wait *wait,

@@ -381,7 +381,7 @@ struct message_source *stream_reader_open(const struct session *session,
         .options = *options,
         .source = {&reader_type, session->service->env, options->data, .has_credit = options->has_credit},
         .wait = {on_page, &r->topic_session},
-        .pace.owner = turn_owner_of(session->user)};
+        .pace.owner = turn_owner_of(session->account)};
     session_init_charged(&r->topic_session, session);
     r->options.name = memory_strdup(options->name);
     r->options.topic = options->topic != NULL ? memory_strdup(options->topic) : NULL;

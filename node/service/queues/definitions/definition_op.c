@@ -311,7 +311,7 @@ void op_begin_change(struct definition_op *op, const char *operation, const char
         acl_scoped_name(op->vhost, op->name, scoped);
     op->changes++;
     if (creators_requester(op->session) != NULL) /* `change` may outlive the session. */
-        op->change.requester = strcpy(op->requester, op->session->user);
+        op->change.requester = strcpy(op->requester, op->session->account);
     op->audit = access_change_begin(op->session, operation, op->kind,
                                     op->vhost[0] != '\0' ? scoped : op->name, detail);
 }

@@ -166,9 +166,9 @@ static void create_queue(struct fifo_claim *c, const struct session *session, co
     static const struct queue_setting settings[] = {
         {"dead-letter", "drop"}, {"dedup-window", "5m"}, {"ttl", "6m"}};
     if (creators_requester(session) != NULL)
-        c->creation.requester = strcpy(c->requester, session->user);
+        c->creation.requester = strcpy(c->requester, session->account);
     const struct queue_spec spec = {vhost, name, settings, sizeof settings / sizeof settings[0],
-                                    .user = c->creation.requester};
+                                    .user = c->creation.requester != NULL ? session->user : NULL};
     cluster_create_queue(c->service->cluster, &c->creation, &spec, on_created);
 }
 

@@ -545,7 +545,7 @@ static bool pay(struct publisher *p)
 {
     if (p->unpaid_cost <= UNPAID_COST_MAX)
         return true;
-    p->pace.owner = turn_owner_of(p->session->user);
+    p->pace.owner = turn_owner_of(p->session->account);
     if (is_waiting(p) || !pace_spend(p->router->env, &p->pace, p->unpaid_cost, on_turn))
         return false;
     p->unpaid_cost = 0;
