@@ -41,7 +41,8 @@ bool runtime_report_removed(void *data, const struct queue_log *log, uint64_t qu
     const struct queue_meta *q = metadata_queue_by_id(runtime_metadata(runtime), queue_id);
     uint64_t now_ms = env_now_ms(runtime->options.env);
     /* Losses have their own alert. The other rules are the purpose of a setting, or a client's decision. */
-    bool is_alarming = rule == QUEUE_RULE_MAX_ATTEMPTS || rule == QUEUE_RULE_NO_ROUTE;
+    bool is_alarming =
+        rule == QUEUE_RULE_MAX_ATTEMPTS || rule == QUEUE_RULE_NO_ROUTE || rule == QUEUE_RULE_DECLINED;
     bool warns = is_alarming || queue_rules[rule].group == QUEUE_GROUP_LOST;
     if (is_alarming && q != NULL) {
         struct recent_drop *d = slot_for(runtime, q);

@@ -76,7 +76,16 @@ static json_t *values_of(struct filter_input *in, enum filter_scope scope)
         in->values[scope] = json_object();
         record_each_attribute(in->record, add_attribute, in);
     }
+    in->is_too_costly[scope] = in->cost > in->cost_max;
     return in->values[scope];
+}
+
+bool filter_input_prepare(struct filter_input *input, const struct filter_policy *policy)
+{
+    if (policy->root->operands == NULL)
+        return true;
+    (void)values_of(input, policy->scope);
+    return !input->is_too_costly[policy->scope];
 }
 
 /* ---- the tests of one value ---- */

@@ -28,8 +28,11 @@ struct filter_input {
 
     /* Private, by scope. */
     struct json_t *values[2];
-    bool is_parsed[2];
+    bool is_parsed[2], is_too_costly[2];
 };
+/* Parses what the policy needs, unless that is done, so that the caller can charge this shared work
+ * separately. Returns false if that exceeds `cost_max`, or did so for an earlier policy. */
+bool filter_input_prepare(struct filter_input *input, const struct filter_policy *policy);
 /* Adds its work to `cost`. It stops as soon as that exceeds `cost_max`, and the result is then meaningless.
  */
 bool filter_policy_matches(const struct filter_policy *policy, struct filter_input *input);

@@ -20,7 +20,8 @@
     X(DELETED, "deleted", PURGED, "were deleted from the topic by a client or a stream's limit")             \
     X(COMPACTION, "compaction", DROPPED, "were removed by the topic's compaction")                           \
     X(RETENTION, "retention", LOST, "were deleted by the topic's retention")                                 \
-    X(UNREADABLE, "unreadable", LOST, "could not be parsed")
+    X(UNREADABLE, "unreadable", LOST, "could not be parsed")                                                 \
+    X(DECLINED, "declined", DROPPED, "came through an exchange, and were declined by the queue")
 
 #define X(id, ...) QUEUE_RULE_##id,
 enum queue_rule { QUEUE_RULE_TABLE(X) QUEUE_RULES };

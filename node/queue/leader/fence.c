@@ -119,6 +119,7 @@ static bool is_use(const Flotilla__QueueFrame *frame)
         return !frame->watch->withdraws;
     case FLOTILLA__QUEUE_FRAME__BODY_CHECK:
     case FLOTILLA__QUEUE_FRAME__BODY_CREDIT:
+    case FLOTILLA__QUEUE_FRAME__BODY_DECLINE:
     case FLOTILLA__QUEUE_FRAME__BODY_SETTLE:
     case FLOTILLA__QUEUE_FRAME__BODY_CANCEL:
     case FLOTILLA__QUEUE_FRAME__BODY_DETACH:

@@ -16,6 +16,7 @@
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/stats.h"
+#include "node/queue/leader/totals.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
 #include "proto/util/memory.h"
@@ -551,6 +552,11 @@ void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__Qu
     case FLOTILLA__QUEUE_FRAME__BODY_SEEK:
     case FLOTILLA__QUEUE_FRAME__BODY_SCAN:
         requests_receive(q, &sender, frame);
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_DECLINE:
+        if (l->is_primary)
+            totals_count_declined(q, frame->decline->count, frame->decline->is_repeated);
+        outputs_push_result(&l->outputs, &sender, l->is_primary ? 0 : ERR_NOT_PRIMARY, NULL);
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_TAKE:
     case FLOTILLA__QUEUE_FRAME__BODY_WATCH:

@@ -311,7 +311,7 @@ static enum visit choose_by_exchange(struct mover *m, const struct routed *r)
     enum visit result = VISIT_ROUTED;
     int status = metadata_route(mover_metadata(m), &input, &m->routing);
     m->unpaid_cost += m->routing.cost + m->routing.count * (LEG_COST + m->letter.record.header_count * 10);
-    if (status == ERR_TOO_LARGE)
+    if (status == ERR_TOO_LARGE || m->routing.undecided_count > 0)
         return pass_over_costly(m, r);
     if (m->routing.subscription_count + m->routing.filtered_count > 0)
         return pass_over_topic(m, r);

@@ -6,6 +6,7 @@
 #include "node/env/limit_usage.h"
 #include "node/queue/runtime.h"
 #include "node/service/queue_router/appender.h"
+#include "node/service/queue_router/declines.h"
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/holder.h"
 #include "node/service/queues/consume/takers.h"
@@ -63,6 +64,7 @@ static void on_access_changed(struct access_observer *observer)
 static void on_queue_changed(void *r, uint64_t queue_id)
 {
     appenders_check_log(r, QUEUE_LOG_TRANSIENT | queue_id);
+    declines_check_queue(r, queue_id);
     receivers_check_queue(r, queue_id);
     lease_clients_check_queue(r, queue_id);
     stream_readers_check_source(r, queue_id);
@@ -125,6 +127,9 @@ static void add_metrics(struct queue_router *r)
                         "Published messages that failed or timed out", NULL, &c->rejected);
     metrics_add_counter(m, next++, "flotilla_queue_publishes_unroutable_total",
                         "Published messages that matched no queue", NULL, &c->unroutable);
+    metrics_add_counter(m, next++, "flotilla_queue_publishes_declined_total",
+                        "Copies of published messages that a queue or stream has declined", NULL,
+                        &c->declined);
     metrics_add_counter(m, next++, "flotilla_queue_publish_resends_total",
                         "Batches that were sent to a queue's leader again", NULL, &c->resends);
     metrics_add_counter(m, next++, "flotilla_queue_delivered_total",
@@ -213,6 +218,7 @@ void queue_router_stop(struct queue_router *r)
     access_remove_observer(&r->access_observer);
     env_task_stop(r->env, &r->definitions_task);
     appenders_stop(r);
+    declines_stop(r);
     commits_stop(r);
     env_timer_stop(r->env, &r->transactions.pause_check);
     publishers_stop(r);

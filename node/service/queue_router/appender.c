@@ -55,6 +55,7 @@ struct outgoing_batch {
     bool may_block;
     bool is_closed; /* No message may be added. */
     bool was_sent;  /* Its present records have been sent before. */
+    bool was_repeated;
 };
 
 struct appender {
@@ -64,6 +65,7 @@ struct appender {
     struct env_task send;
     struct env_timer sweep;
     bool is_screened;
+    uint64_t queue_id;          /* Of the last message for a queue. Only streams can share a log. */
     uint64_t attached_queue_id; /* The newest queue of the log's topic that this node has known. */
     uint64_t pipeline_until_ns, added_ns;
 
@@ -368,6 +370,8 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
         }
         struct append_outcome rejection = rejection_of(b->appender->client.router->env, result, i);
         rejection.is_dead_letter = result->error == 0;
+        if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT)
+            rejection.declined_by = b->appender->queue_id;
         if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
             req_array_push(&b->reqs, req, original_in_batch(i));
         else if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE)
@@ -455,6 +459,22 @@ static void block_or_fail_all(struct appender *a, const Flotilla__QueueResult *r
         log_client_retry(&a->client);
 }
 
+/* Returns true for the errors that the log's owner causes, other than back-pressure. */
+static bool is_decline(int status)
+{
+    return status == ERR_STORAGE_QUOTA_EXCEEDED || status == ERR_INVALID_TIMESTAMP || status == ERR_MIGRATING;
+}
+
+/* A transaction may continue, but cannot start a new epoch. Its next batch takes over the sequence number if
+ * this one is certainly not stored. A quota applies only to a batch that is no duplicate. */
+static void handle_declined(struct appender *a, struct outgoing_batch *b, const Flotilla__QueueResult *result)
+{
+    if (a->transactional_id != NULL && (!b->was_repeated || result->error == ERR_STORAGE_QUOTA_EXCEEDED))
+        renumber(a, b->sequence);
+    complete_batch(b, (struct append_outcome){result->error, log_result_text(result), .offset = -1,
+                                              .declined_by = a->queue_id});
+}
+
 static void handle_error(struct appender *a, struct outgoing_batch *b, const Flotilla__QueueResult *result)
 {
     int status = result->error;
@@ -467,6 +487,8 @@ static void handle_error(struct appender *a, struct outgoing_batch *b, const Flo
         log_client_retry(&a->client);
     } else if (status == ERR_QUEUE_FULL) {
         handle_screened(a, b, result);
+    } else if (is_decline(status)) {
+        handle_declined(a, b, result);
     } else if (failure == 0 || status == ERR_UNKNOWN_QUEUE) {
         log_client_retry(&a->client); /* After a deletion, appenders_check_logs ends the retries. */
     } else if (log_error_is_temporary(status)) {
@@ -526,6 +548,7 @@ static void send_batch(struct appender *a, struct outgoing_batch *b)
 {
     if (b->sequence < 0)
         assign_sequence(a, b);
+    b->was_repeated = b->was_sent;
     if (b->was_sent)
         a->client.router->counters.resends++;
     if (!b->request.may_have_effect)
@@ -651,6 +674,8 @@ void appender_add_to(struct appender *a, const struct append_target *target, con
 {
     struct queue_router *r = a->client.router;
     a->is_screened = target->is_screened;
+    if (target->queue_id != 0)
+        a->queue_id = target->queue_id;
     struct outgoing_batch *b = list_empty(&a->batches) ? NULL : batch_of(list_last(&a->batches));
     uint64_t now_ns = env_now_ns(r->env);
     if (b == NULL && a->next_sequence > 0 && a->transactional_id == NULL &&

@@ -17,6 +17,9 @@ struct append_outcome {
     bool is_dead_letter; /* With ERR_QUEUE_FULL: the queue has stored the message to dead-letter it. */
     bool is_log_deleted; /* The message succeeded only in the sense of appenders_check_logs. */
     int64_t offset;      /* As in struct publish_result. */
+    /* The queue, if the error follows from its own settings or its owner's quota (declines.h). Otherwise 0.
+     */
+    uint64_t declined_by;
 };
 
 /* A wait for one message. It may be added to several appenders, and each of them calls `done` once, never
@@ -33,6 +36,8 @@ struct subscription;
 /* The queue log that a message goes to. */
 struct append_target {
     uint64_t log_id;
+    uint64_t queue_id;     /* 0 for a topic. */
+    size_t envelope_bytes; /* What an envelope adds to this copy. */
     uint32_t partition;
     int64_t first_offset; /* The offset under which clients see the log's first record. */
     size_t max_batch_bytes;

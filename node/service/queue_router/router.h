@@ -17,10 +17,10 @@
 
 #define STREAM_ADVICE "read its topic, or consume it over AMQP"
 
-enum { ROUTER_METRICS = 18 };
+enum { ROUTER_METRICS = 19 };
 
 struct router_counters {
-    uint64_t published, confirmed, rejected, unroutable;
+    uint64_t published, confirmed, rejected, unroutable, declined;
     uint64_t delivered, delivered_bytes, resends, dropped_replies, edits, late_settlements;
     uint64_t commits, coordinated_commits, failed_commits, unknown_commits, rollbacks;
 };
@@ -44,6 +44,8 @@ struct queue_router {
     size_t publish_bytes; /* Memory of the messages that are not stored yet. */
     struct placer *placer;
     struct appender *appenders; /* By log id. */
+    struct decline_counter *decline_counters; /* By queue id. */
+    struct log_limit decline_log;
 
     struct list receivers;
     struct id_lists receivers_by_queue;

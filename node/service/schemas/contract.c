@@ -1,11 +1,13 @@
 /* Drives inspections to a verdict, which may need a catch-up with the metadata. The partition runs the passes
  * over a batch, and this file runs those over single messages. */
+#include "node/service/schemas/contract.h"
 #include "node/base/assert.h"
+#include "node/base/id_map.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
 #include "node/env/work/decode_pool.h"
-#include "node/service/schemas/contract.h"
+#include "node/security/user_tag.h"
 #include "node/service/schemas/inspection.h"
 #include "proto/error.h"
 #include "proto/record.h"
@@ -59,6 +61,7 @@ struct check {
     uint32_t record_count;
     struct contract_owner owner;
     size_t errors_max;
+    unsigned sharers;     /* So many other checks share its fixed allowance of steps. */
     uint64_t catch_up;    /* The first catch-up that starts after the records have arrived. */
     bool has_fresh_terms; /* The inspection began after that catch-up. */
     struct list node;
@@ -153,6 +156,7 @@ static void start_inspection(struct check *check)
 {
     inspection_close(&check->inspection);
     inspection_init(&check->inspection, current_terms(check->contracts, &check->owner), check->errors_max);
+    check->inspection.steps_left /= 1 + check->sharers;
     check->has_fresh_terms = has_caught_up(check);
 }
 
@@ -501,6 +505,33 @@ static void add_item(struct call *call, const struct session *session, struct co
     group->items[group->count++] = item;
 }
 
+static uint64_t user_of_contract(const struct check *check)
+{
+    const struct metadata *m = cluster_metadata(check->contracts->service->cluster);
+    const struct queue_meta *q = metadata_queue_by_id(m, check->owner.queue_id);
+    const struct topic_meta *topic = q == NULL ? metadata_topic_by_id(m, check->owner.topic_id) : NULL;
+    const char *user = q != NULL ? q->user : topic != NULL ? topic->owner : NULL;
+    return user != NULL ? user_tag(user) : 0;
+}
+
+/* A subscriber with many queues would otherwise delay each publish by that many allowances. */
+static void share_allowances(struct call *call)
+{
+    struct id_map firsts = {0};
+    for (struct item_group *group = call->groups; group != NULL; group = group->hh.next) {
+        uint64_t user = user_of_contract(&group->check);
+        struct check *first = id_map_find(&firsts, user);
+        if (first != NULL)
+            first->sharers++;
+        else
+            id_map_add(&firsts, user, &group->check);
+    }
+    for (struct item_group *group = call->groups; group != NULL; group = group->hh.next)
+        group->check.sharers =
+            ((struct check *)id_map_find(&firsts, user_of_contract(&group->check)))->sharers;
+    id_map_close(&firsts);
+}
+
 void contract_check(const struct session *session, struct contract_item *items, size_t count,
                     void (*cb)(void *data), void *data)
 {
@@ -511,6 +542,8 @@ void contract_check(const struct session *session, struct contract_item *items, 
     c->calls++;
     for (size_t i = 0; i < count; i++)
         add_item(call, session, &items[i]);
+    if (HASH_COUNT(call->groups) > 1)
+        share_allowances(call);
     for (struct item_group *group = call->groups; group != NULL; group = group->hh.next)
         start_group_pass(group);
     release_call(call);

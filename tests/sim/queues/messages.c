@@ -1,11 +1,13 @@
 /* Counts the copies of each message. Two copies of a message can take the same way, so the checks of moves
  * compare counts instead of matching each arrival with one departure. */
+#include "tests/sim/queues/messages.h"
 #include "proto/error.h"
 #include "proto/queue/death.h"
 #include "proto/queue/edit.h"
 #include "proto/util/memory.h"
-#include "tests/sim/queues/messages.h"
+#include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/queues/plan.h"
+#include "tests/sim/queues/replay.h"
 #include "tests/sim/transactions/transactors.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,6 +22,7 @@ enum tally_kind {
     STORED_AT,        /* Copies at the offset `queue` of the partition `store`. */
     ID_STORED_AT,     /* On an original: the same, for all messages with its id. */
     IN_DEDUP_TOPIC,   /* On an original: the records of that topic with its id. */
+    DECLINED,         /* The routes to `queue` of a confirmed message that it lacks. */
     DIED,             /* Departures from `queue`. */
     DEAD_ARRIVED,     /* Dead letters of `queue` in `store`. */
     DEAD_COMPLETED,   /* Departures that `queue` has settled as stored. */
@@ -204,6 +207,29 @@ static bool is_stored(struct tracked_message *m, const struct definition *d, boo
            *tally(m->original, PUBLISHED, m->original->id, d->id) > 0;
 }
 
+static bool may_decline(const struct queue_verifier *v, const struct tracked_message *m,
+                        const struct definition *d)
+{
+    return m->to.exchange != BY_NAME &&
+           ((m->is_delayed && d->settings.ordered_by_key) ||
+            (d->settings.dedup_window_ms != QUEUE_NO_LIMIT &&
+             tiny_limits_has(v->cluster, LIMIT_IDS_IN_MEMORY)) ||
+            (d->storage == QUEUE_ATTACHED &&
+             v->cluster->options.tiny_limits != NULL)); /* It may lack an inbox. */
+}
+
+/* Returns false if the queue has not counted the message. */
+static bool note_declined(struct queue_verifier *v, struct tracked_message *m, const struct definition *d)
+{
+    const struct log_model *log = replay_find(v, d->log_ids[0]);
+    struct queue_model *q = log != NULL ? replay_queue(log, d->id) : NULL;
+    if (q == NULL)
+        return false;
+    q->declined += ++*tally(m, DECLINED, d->id, 0) == 1;
+    verifier_count(v, "queue_declines_checked", 1);
+    return q->declined <= queue_table_find(&log->table, d->id)->totals[TOTAL_REMOVED + QUEUE_RULE_DECLINED];
+}
+
 void messages_confirmed(struct queue_verifier *v, struct tracked_message *m, int status, bool is_duplicate)
 {
     m->has_timed_out = status == ERR_TIMED_OUT;
@@ -225,6 +251,8 @@ void messages_confirmed(struct queue_verifier *v, struct tracked_message *m, int
         if (d == NULL)
             continue;
         verifier_count(v, "queue_confirmed_copies_checked", 1);
+        if (!is_stored(m, d, is_duplicate) && may_decline(v, m, d) && (status != 0 || note_declined(v, m, d)))
+            continue;
         if (status != 0 || !is_stored(m, d, is_duplicate))
             VERIFIER_FAIL(v, "message %" PRIx64 " was %s, but is not in queue %s, which was bound", m->id,
                           status == 0 ? "confirmed" : "returned", d->name);

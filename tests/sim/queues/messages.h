@@ -45,6 +45,7 @@ struct tracked_message {
     bool is_stored, is_rejected;      /* The latter is set only for an error that rules out the former. */
     bool has_timed_out; /* The publisher has given up, so the message may be stored after later ones. */
     bool has_bcc;       /* Every copy in a queue must keep HEADER_BCC. */
+    bool is_delayed;
     bool has_expected_offset;
     int64_t expected_offset; /* -1 after a conflict. */
     struct bytes tallies;    /* Private. */

@@ -125,6 +125,7 @@ static void compose(struct sim_publisher *p, struct draft *d)
     d->record = (struct record){.value = d->body, .value_size = size, .headers = d->headers};
     d->topic = topic_of(p, m);
     d->delay_ms = !m->to.is_topic && draw(p, plan->delay_one_in) == 0 ? 1 + draw(p, DELAY_MAX_MS) : 0;
+    m->is_delayed = d->delay_ms > 0;
     d->is_mandatory = draw(p, 2) == 0;
     if (draw(p, 4) != 0) {
         d->record.key = (unsigned char *)d->key;

@@ -65,6 +65,7 @@ struct queue_model {
     const struct definition *definition;
     int64_t start_offset;
     uint64_t settled[QUEUE_TOTALS]; /* The settled messages, by cause. */
+    uint64_t declined; /* The confirmed messages that the queue lacks, which its first log must count. */
     int64_t unsettled_from;         /* All records below it are settled or are not the queue's. */
     struct bytes copies;            /* An array of struct copy, indexed by replay_slot. */
     struct bytes key_owners;        /* Private to fates.c. */

@@ -28,7 +28,7 @@ void totals_check_state(struct queue_model *q)
     uint64_t sum = s->open.messages + s->totals[TOTAL_ACKNOWLEDGED] + s->totals[TOTAL_DEAD_LETTERED];
     for (enum queue_rule rule = 0; rule < QUEUE_RULES; rule++) {
         sum += s->totals[TOTAL_REMOVED + rule];
-        if (is_comparable(q, s, rule))
+        if (rule != QUEUE_RULE_DECLINED && is_comparable(q, s, rule)) /* messages.c checks that rule. */
             expect(q, queue_rules[rule].name, s->totals[TOTAL_REMOVED + rule],
                    q->settled[TOTAL_REMOVED + rule]);
     }
@@ -41,7 +41,7 @@ void totals_check_published(struct queue_model *q, const Flotilla__QueueStats *s
     if (stats->is_estimate || stats->has_estimated_totals || q->definition->seek_limit > 0 ||
         stats->end_offset > replay_stable_end(q->log))
         return;
-    uint64_t published = 0;
+    uint64_t published = stats->removed[QUEUE_RULE_DECLINED];
     for (int64_t offset = q->start_offset; offset < stats->end_offset; offset = replay_next(q->log, offset))
         published += replay_belongs(q, offset) && !replay_record(q->log, offset)->is_relocated;
     expect(q, "published", stats->published, published);

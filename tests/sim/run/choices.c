@@ -160,7 +160,9 @@ bool run_has_webhooks(const struct run_options *o)
  * and without a deliberate bug do. */
 bool run_has_checked_queues(const struct run_options *o)
 {
-    const bool is_own = o->sabotage == SABOTAGE_CHECK_OVERTAKEN;
+    const bool is_own = o->sabotage == SABOTAGE_CHECK_OVERTAKEN ||
+                        o->sabotage == SABOTAGE_DECLINE_UNCOUNTED ||
+                        o->sabotage == SABOTAGE_SUBSCRIBER_VETOES;
     if (run_has_queues(o))
         return false;
     return o->sabotage != SABOTAGE_NONE || o->guards_off != 0

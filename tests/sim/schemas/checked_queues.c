@@ -1,5 +1,6 @@
 /* Each burst of messages has its own publisher. A body is the message's number, which is negated to violate
- * the contract. A message goes either directly to the plain queue, or through an exchange to both queues. */
+ * the contract. A message goes either directly to one queue, or through an exchange to both. The checked
+ * queue must then decline and count an invalid one. */
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/service/queues/publish/publisher.h"
@@ -12,14 +13,14 @@
 
 enum { CLIENTS = 3, BURST = 6, BURSTS_MAX = 200, STEPS_PER_BURST = 50, SCAN_TIMEOUT_MS = 2000 };
 enum { CHECKED, PLAIN, QUEUES };
-/* CHECKED is bound first, so a node never routes a message of the exchange to PLAIN alone. */
 enum stage {
     REGISTER,
     DECLARE,
     BIND = DECLARE + QUEUES,
     PUBLISH = BIND + QUEUES,
     AUDIT,
-    DONE = AUDIT + QUEUES
+    COUNT = AUDIT + QUEUES,
+    DONE
 };
 
 #define EXCHANGE "amq.fanout"
@@ -33,7 +34,7 @@ static const struct binding_meta bindings[QUEUES] = {
     {.source = EXCHANGE, .destination = "plain", .routing_key = ""}};
 
 struct sent_message {
-    unsigned queue; /* CHECKED if it was sent to the exchange. */
+    unsigned queue; /* QUEUES if it was sent to the exchange. */
     bool is_invalid, is_confirmed;
     bool is_stored[QUEUES];
 };
@@ -131,7 +132,7 @@ static void on_completed(void *data, const struct publish_result *result)
     struct sent_message *m = &w->messages[number];
     bool is_rejected = result->status == ERR_CONTRACT_VIOLATED;
     m->is_confirmed = result->status == 0;
-    if (m->is_invalid ? m->is_confirmed : is_rejected)
+    if (m->is_invalid && m->queue == CHECKED ? m->is_confirmed : is_rejected)
         history_fail(w->history, "node %u has the wrong result for message %u: %s", c->node->id, number,
                      is_rejected ? result->message : "confirmed");
     counters_add(w->cluster->counters, "checked_messages_rejected", is_rejected);
@@ -151,12 +152,12 @@ static void publish_burst(struct checked_queues *w, struct client *c)
     c->publisher = publisher_create(&c->session, &options);
     for (c->first = w->sent; w->sent < c->first + BURST; w->sent++) {
         struct sent_message *m = &w->messages[w->sent];
-        m->queue = draw(w, 3) == 0 ? PLAIN : CHECKED;
-        m->is_invalid = m->queue == CHECKED && draw(w, 6) == 0;
+        m->queue = draw(w, QUEUES + 1);
+        m->is_invalid = draw(w, 5) == 0;
         char body[16];
         int size = snprintf(body, sizeof body, "%s%u", m->is_invalid ? "-" : "", w->sent);
         const struct publication publication = {
-            m->queue == CHECKED ? EXCHANGE : "", queues[PLAIN].name,
+            m->queue == QUEUES ? EXCHANGE : "", queues[m->queue % QUEUES].name,
             .record = {.value = (unsigned char *)body, .value_size = (size_t)size}, .is_mandatory = true};
         publisher_send(c->publisher, &publication);
     }
@@ -172,8 +173,8 @@ static void on_listed(struct inspect_req *req, const struct scanned_message *lis
     unsigned queue = w->stage - AUDIT;
     char body[16];
     snprintf(body, sizeof body, "%.*s", (int)listed->record.value_size, (const char *)listed->record.value);
-    unsigned long number = strtoul(body, NULL, 10);
-    if (number >= w->sent || w->messages[number].is_invalid) {
+    unsigned long number = strtoul(body + (body[0] == '-'), NULL, 10);
+    if (number >= w->sent || (queue == CHECKED && w->messages[number].is_invalid)) {
         history_fail(w->history, "queue %s holds the invalid message %s", queues[queue].name, body);
         return;
     }
@@ -194,18 +195,39 @@ static void on_scanned(struct inspect_req *req, int status)
         return;
     w->cursor = req->is_complete ? (struct scan_cursor){0} : req->cursor;
     w->stage += req->is_complete;
-    for (unsigned i = 0; w->stage == DONE && i < w->sent; i++) {
+}
+
+static void on_described(struct inspect_req *req, int status)
+{
+    struct client *c = container_of(req, struct client, scan);
+    struct checked_queues *w = c->workload;
+    c->node = NULL;
+    if (status != 0)
+        return;
+    w->stage = DONE;
+    unsigned least = 0, most = 0, declined = (unsigned)req->stats.removed[QUEUE_RULE_DECLINED];
+    for (unsigned i = 0; i < w->sent; i++) {
         const struct sent_message *m = &w->messages[i];
-        if (m->is_confirmed && !m->is_stored[m->queue])
-            history_fail(w->history, "queue %s lacks the confirmed message %u", queues[m->queue].name, i);
+        most += m->is_invalid && m->queue == QUEUES;
+        least += m->is_invalid && m->queue == QUEUES && m->is_confirmed;
+        for (unsigned q = 0; q < QUEUES && m->is_confirmed; q++)
+            if ((m->queue == q || m->queue == QUEUES) && !m->is_stored[q] && !(q == CHECKED && m->is_invalid))
+                history_fail(w->history, "queue %s lacks the confirmed message %u", queues[q].name, i);
     }
+    if (declined < least || (declined > most && !req->stats.has_estimated_totals))
+        history_fail(w->history, "queue checked counts %u declined messages instead of %u to %u", declined,
+                     least, most);
+    counters_add(w->cluster->counters, "checked_messages_declined", declined);
 }
 
 static void audit(struct checked_queues *w, struct client *c)
 {
     const struct scan scan = {SCAN_LIST, w->cursor, .each = on_listed};
     c->scan.timeout_ms = SCAN_TIMEOUT_MS;
-    queue_scan(&c->session, &c->scan, w->queue_ids[w->stage - AUDIT], &scan, on_scanned);
+    if (w->stage == COUNT)
+        queue_describe(&c->session, &c->scan, w->queue_ids[CHECKED], false, on_described);
+    else
+        queue_scan(&c->session, &c->scan, w->queue_ids[w->stage - AUDIT], &scan, on_scanned);
 }
 
 /* ---- the interface ---- */
@@ -242,7 +264,7 @@ bool checked_queues_are_settled(struct checked_queues *w, char *why, size_t why_
         w->stage = AUDIT;
     if (begin_call(w, &w->clients[0]))
         audit(w, &w->clients[0]);
-    snprintf(why, why_size, "queue %s cannot be read", queues[w->stage - AUDIT].name);
+    snprintf(why, why_size, "queue %s cannot be read", queues[(w->stage - AUDIT) % QUEUES].name);
     return false;
 }
 

@@ -178,7 +178,8 @@ static void test_routing_refreshes_a_stale_exchange(void **state)
     put("e", "", POLICY_EXCHANGES, "");
     assert_null(metadata_exchange(m, "/", "amq.direct")->policy);
     assert_int_equal(
-        metadata_route(m, &(struct routing_input){"/", "amq.direct", &key, 1, &(struct record){0}}, &routing),
+        metadata_route(m, &(struct routing_input){"/", "amq.direct", &key, 1, .record = &(struct record){0}},
+                       &routing),
         0);
     assert_int_equal(routing.count, 1);
     routing_close(&routing);

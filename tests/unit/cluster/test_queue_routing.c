@@ -72,13 +72,13 @@ static const char *route_input(struct routing_input input)
 
 static const char *route(const char *exchange, const char *key)
 {
-    return route_input((struct routing_input){"/", exchange, &key, 1, &(struct record){0}});
+    return route_input((struct routing_input){"/", exchange, &key, 1, .record = &(struct record){0}});
 }
 
 static const char *route_headers(const struct record_header *headers, size_t count)
 {
     const struct record record = {.headers = headers, .header_count = count};
-    return route_input((struct routing_input){"/", "amq.headers", &(const char *){""}, 1, &record});
+    return route_input((struct routing_input){"/", "amq.headers", &(const char *){""}, 1, .record = &record});
 }
 
 static void test_direct_and_fanout_reach_each_queue_once(void **state)
@@ -93,8 +93,9 @@ static void test_direct_and_fanout_reach_each_queue_once(void **state)
     bind_queue("amq.fanout", "y", "c");
     assert_string_equal(route("amq.direct", "k"), "a ");
     assert_string_equal(route("amq.direct", ""), "");
-    assert_string_equal(route_input((struct routing_input){"/", "amq.direct", keys, 4, NULL}), "a b ");
-    assert_string_equal(route_input((struct routing_input){"/", "", keys, 4, NULL}), "b ");
+    assert_string_equal(route_input((struct routing_input){"/", "amq.direct", keys, 4, .record = NULL}),
+                        "a b ");
+    assert_string_equal(route_input((struct routing_input){"/", "", keys, 4, .record = NULL}), "b ");
     assert_string_equal(route("amq.fanout", "z"), "c ");
     assert_string_equal(route("missing", "k"), "unknown_exchange");
 }
@@ -340,9 +341,11 @@ static void test_consistent_hash_of_header_is_the_same_after_a_snapshot(void **s
                                       .header_count = 1};
         const char *key = "one", *other_key = "other";
         assert_int_equal(
-            metadata_route(copy, &(struct routing_input){"/", "hash", &key, 1, &record}, &routing), 0);
-        assert_int_equal(route_input((struct routing_input){"/", "hash", &other_key, 1, &record})[0],
-                         routing.queues[0]->name[0]);
+            metadata_route(copy, &(struct routing_input){"/", "hash", &key, 1, .record = &record}, &routing),
+            0);
+        assert_int_equal(
+            route_input((struct routing_input){"/", "hash", &other_key, 1, .record = &record})[0],
+            routing.queues[0]->name[0]);
         in_a += routing.queues[0]->name[0] == 'a';
     }
     assert_in_range(in_a, 30, 70);

@@ -56,7 +56,7 @@ extern const struct field queue_removed_fields[];
         OBJECT("removed", OPTIONAL, queue_removed_fields, "Removed messages since then, by rule."),          \
         BOOLEAN("totals_estimated", OPTIONAL, "True if published and removed contain estimates."),           \
         INTEGER("expired", OPTIONAL, "Expired messages since then, including the dead letters."),            \
-        INTEGER("dropped", OPTIONAL, "The part of removed for ttl to no_route, and compaction."),            \
+        INTEGER("dropped", OPTIONAL, "The part of removed for ttl to no_route, compaction and declined."),   \
         INTEGER("purged", OPTIONAL, "The part of removed for purge and deleted."),                           \
         INTEGER("lost", OPTIONAL, "The part of removed for retention and unreadable."),                      \
         BOOLEAN("state_full", OPTIONAL, "True while too many unsettled messages stop new deliveries."),      \

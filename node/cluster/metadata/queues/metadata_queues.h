@@ -215,9 +215,7 @@ void metadata_each_binding(const struct metadata *m, const struct exchange_meta 
 
 /* ---- routing ---- */
 
-/* Limits in estimated nanoseconds: on routing one message, and on the sum of binding_cost in a virtual host,
- * so that one user's bindings leave room for the messages of the others. Applying a command checks neither.
- */
+/* Limit in estimated nanoseconds on the filters of one user for one message (routing_budget.h). */
 enum { ROUTING_COST_MAX = 40 * 1000 * 1000 };
 /* Returns what a binding may add to the routing of an ordinary message whose key does not select it.
  * `selector` is NULL except in an x-jms-topic exchange. */
@@ -233,6 +231,8 @@ struct routing_input {
     const char *const *routing_keys; /* The routing key, followed by those of CC and BCC. */
     size_t routing_key_count;
     const struct record *record; /* Headers and x-jms-topic exchanges match its headers. */
+    uint64_t sender;             /* The publisher, in the form of a binding's creator. */
+    uint64_t now_ns;             /* Monotonic. With 0, the cost of earlier messages has no effect. */
 };
 
 struct subscription;
@@ -241,15 +241,20 @@ struct subscription;
 struct routing {
     const struct queue_meta **queues; /* In id order, each one once. */
     size_t count;
+    /* So many further queues follow in `queues`. It is unknown whether their bindings select the message,
+     * because the users who created those have exceeded their budgets. */
+    size_t undecided_count;
     uint64_t cost; /* Estimated nanoseconds. */
     /* The subscriptions that select the message. Their queues are not among `queues`. */
     const struct subscription **subscriptions;
     size_t subscription_count;
+    size_t undecided_subscriptions;  /* So many of them, at the end, are undecided instead. */
     size_t filtered_count;           /* The subscriptions whose filter policies have rejected the message. */
     struct routing_scratch *scratch; /* Private. */
 };
 /* Follows bindings and alternate exchanges, through cycles too. Returns 0, possibly without a queue;
- * ERR_UNKNOWN_EXCHANGE; or ERR_TOO_LARGE without a queue, as soon as the cost exceeds ROUTING_COST_MAX. */
+ * ERR_UNKNOWN_EXCHANGE; or ERR_TOO_LARGE without a queue, if matching the routing keys with the sender's own
+ * bindings costs too much. */
 int metadata_route(const struct metadata *m, const struct routing_input *input, struct routing *routing);
 void routing_close(struct routing *routing);
 

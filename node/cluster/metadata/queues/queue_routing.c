@@ -1,12 +1,18 @@
-/* Finds the queues for a message. The rules are those of AMQP 0-9-1 with RabbitMQ's extensions. */
+/* Finds the queues for a message. The rules are those of AMQP 0-9-1 with RabbitMQ's extensions.
+ *
+ * Work that is linear in the number of bindings has no limit but that of their table. Any other test is
+ * charged to the binding's creator (routing_budget.h). A binding whose test does not fit is *undecided*. */
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/binding_filter.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/cluster/metadata/queues/routing_budget.h"
 #include "node/cluster/metadata/queues/subscription.h"
+#include "node/selector/filter_policy.h"
 #include "node/selector/selector.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,6 +26,8 @@ enum {
     HEADER_COST = 4, /* For each header that a condition passes. */
     PATTERN_WORD_COST = 3000,
     HASH_BINDING_COST = 100,
+    SEARCH_COST_MAX = ROUTING_COST_MAX / 2,
+    PARSE_COST_MAX = 64 * 1000 * 1000, /* Enough for a JSON body of 1 MiB. */
 };
 
 struct routing_scratch {
@@ -29,15 +37,45 @@ struct routing_scratch {
     size_t pending_count, pending_capacity;
     const struct record *record;
     struct record_sizes sizes; /* Those of the message, once `has_sizes` is set. */
-    bool has_sizes;
+    const struct record_header *protocol; /* Its HEADER_SUBSCRIPTION_PROTOCOL, once `has_protocol` is set. */
+    bool has_sizes, has_protocol;
     bool has_match; /* A binding of the current exchange has matched. */
+    uint64_t search_cost; /* Of the searches by key, which serve the bindings of all users together. */
+    struct routing_budget budget;
+    bool exceeds_own_budget, has_reached_default;
+    struct bytes undecided; /* Pointers to bindings. */
+    struct filter_input filter_input;
 };
 
-/* Returns false once the routing has cost too much. */
+/* Returns false once the searches by key have cost too much. */
 static bool spend(struct routing *r, uint64_t cost)
 {
     r->cost += cost;
-    return r->cost <= ROUTING_COST_MAX;
+    r->scratch->search_cost += cost;
+    return r->scratch->search_cost <= SEARCH_COST_MAX;
+}
+
+static void charge(struct routing *r, uint64_t creator, enum routing_work work, uint64_t cost)
+{
+    r->cost += cost;
+    routing_budget_charge(&r->scratch->budget, creator, work, cost);
+}
+
+static void leave_undecided(struct routing *r, const struct binding_entry *b)
+{
+    r->scratch->has_match = true;
+    bytes_append(&r->scratch->undecided, &b, sizeof b);
+}
+
+/* Charges a test of the binding. Returns false, and leaves the binding undecided, if that does not fit. */
+static bool afford(struct routing *r, const struct binding_entry *b, enum routing_work work, uint64_t cost)
+{
+    bool fits = cost <= routing_budget_left(&r->scratch->budget, b->record->creator, work);
+    if (fits)
+        charge(r, b->record->creator, work, cost);
+    else
+        leave_undecided(r, b);
+    return fits;
 }
 
 /* Returns the cost of testing a binding's arguments. */
@@ -110,8 +148,7 @@ static void add_exchange(struct routing_scratch *s, const struct exchange_entry 
 static void follow(struct routing *r, const struct binding_entry *b)
 {
     r->scratch->has_match = true;
-    if (!spend(r, b->queue != NULL ? FOLLOW_COST : EXCHANGE_COST))
-        return;
+    r->cost += b->queue != NULL ? FOLLOW_COST : EXCHANGE_COST;
     if (b->queue != NULL)
         add_queue(r, b->queue);
     else
@@ -180,16 +217,17 @@ static bool passes_filter(struct routing *r, const struct binding_entry *b)
     struct routing_scratch *s = r->scratch;
     if (b->meta.argument_count == 0)
         return true;
-    if (!spend(r, HEADER_COST * (b->meta.argument_count + s->record->header_count)) ||
+    if (!afford(r, b, ROUTING_FILTERS, HEADER_COST * (b->meta.argument_count + s->record->header_count)) ||
         binding_skips_origin(&b->meta, s->record))
         return false;
-    return b->selector == NULL || (spend(r, test_cost(&b->meta, b->selector, message_sizes(s))) &&
-                                   selector_matches(b->selector, s->record));
+    return b->selector == NULL ||
+           (afford(r, b, ROUTING_FILTERS, test_cost(&b->meta, b->selector, message_sizes(s))) &&
+            selector_matches(b->selector, s->record));
 }
 
 static void follow_all(struct routing *r, struct routing_range range)
 {
-    for (size_t i = 0; i < range.count && r->cost <= ROUTING_COST_MAX; i++)
+    for (size_t i = 0; i < range.count && spend(r, BINDING_COST); i++)
         if (passes_filter(r, range.items[i]))
             follow(r, range.items[i]);
 }
@@ -228,13 +266,19 @@ static void split_key(const char *text, struct topic_key *key)
     key->count = 0;
     for (bool has_more = text[0] != '\0'; has_more; key->count++) {
         const struct word word = {text, strcspn(text, ".")};
-        size_t first = 0;
         key->words[key->count] = word;
-        while (!words_equal(key->words[first], word))
-            first++;
-        key->first[key->count] = (uint8_t)first;
         has_more = text[word.size] != '\0';
         text += word.size + 1;
+    }
+}
+
+static void find_repeated_words(struct topic_key *key)
+{
+    for (size_t i = 0; i < key->count; i++) {
+        size_t first = 0;
+        while (!words_equal(key->words[first], key->words[i]))
+            first++;
+        key->first[i] = (uint8_t)first;
     }
 }
 
@@ -290,7 +334,7 @@ static void search_node(struct routing *r, const struct topic_key *key, struct r
 static void match_key(struct routing *r, enum exchange_type type, struct routing_range all, const char *text)
 {
     const struct word whole = {text, strlen(text)};
-    /* The second term is for split_key. */
+    /* The second term is for find_repeated_words. */
     if (!spend(r, narrow_cost(all, whole) + (type == EXCHANGE_TOPIC ? whole.size * whole.size / 2 : 0)))
         return;
     if (type == EXCHANGE_DIRECT || whole.size == 0)
@@ -298,8 +342,54 @@ static void match_key(struct routing *r, enum exchange_type type, struct routing
     if (type == EXCHANGE_TOPIC && whole.size <= QUEUE_NAME_MAX) {
         struct topic_key key;
         split_key(text, &key);
+        find_repeated_words(&key);
         search_node(r, &key, all, (positions){true});
     }
+}
+
+static bool matches_pattern(const struct topic_key *pattern, const struct topic_key *key)
+{
+    positions at[2] = {{true}};
+    for (size_t i = 0; i < pattern->count; i++)
+        if (!advance(key, at[i % 2], pattern->words[i], at[(i + 1) % 2]))
+            return false;
+    return at[pattern->count % 2][key->count];
+}
+
+static bool matches_any_key(struct routing *r, const struct binding_entry *b,
+                            const struct routing_input *input)
+{
+    struct topic_key pattern, key;
+    pattern.count = key.count = 0;
+    for (size_t i = 0; i < input->routing_key_count; i++) {
+        const char *text = input->routing_keys[i];
+        size_t size = strlen(text);
+        bool is_topic = b->source->meta.type == EXCHANGE_TOPIC && size <= QUEUE_NAME_MAX;
+        if (is_topic && routing_budget_left(&r->scratch->budget, b->record->creator, ROUTING_KEYS) > 0) {
+            split_key(b->meta.routing_key, &pattern);
+            split_key(text, &key);
+        }
+        uint64_t cost = BINDING_COST + size / 8 + 4 * (pattern.count + 1) * (key.count + 1);
+        if (!afford(r, b, ROUTING_KEYS, cost)) {
+            charge(r, b->record->creator, ROUTING_KEYS, 4 * (pattern.count + key.count));
+            r->scratch->exceeds_own_budget |= b->record->creator == input->sender;
+            return false;
+        }
+        if (is_topic ? matches_pattern(&pattern, &key) : strcmp(b->meta.routing_key, text) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* The search cannot tell whose bindings make it costly. Beyond its limit, each binding is tested alone. */
+static void match_keys(struct routing *r, enum exchange_type type, struct routing_range all,
+                       const struct routing_input *input)
+{
+    for (size_t i = 0; all.count > 0 && i < input->routing_key_count && spend(r, 0); i++)
+        match_key(r, type, all, input->routing_keys[i]);
+    for (size_t i = 0; i < all.count && !spend(r, 0); i++)
+        if (matches_any_key(r, all.items[i], input) && passes_filter(r, all.items[i]))
+            follow(r, all.items[i]);
 }
 
 /* ---- headers exchanges ---- */
@@ -430,18 +520,16 @@ uint32_t binding_weight(const char *routing_key)
 }
 
 /* A message without the header or the property hashes like one with an empty value. */
-static uint32_t hash_message(struct routing *r, const struct exchange_meta *e,
-                             const struct routing_input *input)
+static uint32_t hash_message(const struct exchange_meta *e, const struct routing_input *input)
 {
     const char *name = e->hash_property != NULL ? header_of_property(e->hash_property) : e->hash_header;
     uint32_t hash = 0;
     if (name == NULL) {
-        for (size_t i = 0; i < input->routing_key_count && spend(r, HASH_BINDING_COST); i++)
+        for (size_t i = 0; i < input->routing_key_count; i++)
             hash = crc32c(hash, input->routing_keys[i], strlen(input->routing_keys[i]) + 1);
         return hash;
     }
     const struct record_header *h = message_header(input->record, name);
-    (void)spend(r, HEADER_COST * input->record->header_count + (h != NULL ? h->value_size / 4 : 0));
     return h != NULL && h->value_size > 0 ? crc32c(hash, h->value, h->value_size) : hash;
 }
 
@@ -472,10 +560,20 @@ static uint64_t exponential_draw(uint64_t uniform)
 static void follow_by_hash(struct routing *r, const struct exchange_entry *e,
                            const struct routing_input *input)
 {
-    uint64_t hash = hash_message(r, &e->meta, input), best_draw = 0;
-    const struct binding_entry *best = NULL;
-    if (!spend(r, HASH_BINDING_COST * e->bindings.count))
+    if (e->bindings.count == 0)
         return;
+    uint64_t cost = HASH_BINDING_COST * input->routing_key_count;
+    if (e->meta.hash_header != NULL || e->meta.hash_property != NULL)
+        cost = HEADER_COST * input->record->header_count + message_sizes(r->scratch).other_bytes / 4;
+    if (cost > routing_budget_left(&r->scratch->budget, e->record->creator, ROUTING_KEYS)) {
+        for (size_t i = 0; i < e->bindings.count; i++)
+            leave_undecided(r, e->bindings.items[i]);
+        return;
+    }
+    charge(r, e->record->creator, ROUTING_KEYS, cost);
+    r->cost += HASH_BINDING_COST * e->bindings.count;
+    uint64_t hash = hash_message(&e->meta, input), best_draw = 0;
+    const struct binding_entry *best = NULL;
     for (size_t i = 0; i < e->bindings.count; i++) {
         const struct binding_entry *b = e->bindings.items[i];
         uint64_t draw = exponential_draw(mix(hash << 32 | b->seed));
@@ -486,6 +584,48 @@ static void follow_by_hash(struct routing *r, const struct exchange_entry *e,
     }
     if (best != NULL)
         follow(r, best);
+}
+
+/* ---- x-sns exchanges ---- */
+
+static bool has_protocol(const struct subscription *s, const struct record_header *protocol)
+{
+    return protocol == NULL || word_is(value_of(protocol), s->protocol);
+}
+
+/* The message is parsed once for all policies, so no user is charged for that. */
+static void test_policy(struct routing *r, const struct binding_entry *b)
+{
+    struct filter_input *in = &r->scratch->filter_input;
+    in->record = r->scratch->record;
+    in->cost = 0;
+    in->cost_max = PARSE_COST_MAX;
+    bool is_parsed = filter_input_prepare(in, b->subscription->filter);
+    r->cost += is_parsed ? in->cost : 0;
+    in->cost = 0;
+    in->cost_max = routing_budget_left(&r->scratch->budget, b->record->creator, ROUTING_FILTERS);
+    bool matches = is_parsed && filter_policy_matches(b->subscription->filter, in);
+    charge(r, b->record->creator, ROUTING_FILTERS, min_u64(in->cost, in->cost_max));
+    if (!is_parsed || in->cost > in->cost_max)
+        leave_undecided(r, b);
+    else if (matches)
+        follow_subscription(r, b);
+    else
+        r->filtered_count++;
+}
+
+static void select_subscriptions(struct routing *r, struct routing_range all)
+{
+    struct routing_scratch *s = r->scratch;
+    if (!s->has_protocol)
+        s->protocol = message_header(s->record, HEADER_SUBSCRIPTION_PROTOCOL);
+    s->has_protocol = true;
+    r->cost += SUBSCRIPTION_COST * all.count;
+    for (size_t i = 0; i < all.count; i++) {
+        const struct binding_entry *b = all.items[i];
+        if (!b->subscription->is_pending && has_protocol(b->subscription, s->protocol))
+            (b->subscription->filter != NULL ? test_policy : follow_subscription)(r, b);
+    }
 }
 
 /* ---- costs ---- */
@@ -534,8 +674,8 @@ static void test_bindings(struct routing *r, struct routing_range all, const str
 {
     for (size_t i = 0; i < all.count; i++) {
         const struct binding_entry *b = all.items[i];
-        if (!spend(r, test_cost(&b->meta, b->selector, message_sizes(r->scratch))))
-            return;
+        if (!afford(r, b, ROUTING_FILTERS, test_cost(&b->meta, b->selector, message_sizes(r->scratch))))
+            continue;
         if (b->selector != NULL ? selector_matches(b->selector, record) : matches_headers(&b->meta, record))
             follow(r, b);
     }
@@ -546,16 +686,17 @@ static void match_bindings(struct routing *r, const struct exchange_entry *e,
 {
     const struct routing_range all = {e->bindings.items, e->bindings.count, 0};
     if (e->meta.type == EXCHANGE_FANOUT) {
-        follow_all(r, all);
+        for (size_t i = 0; i < all.count; i++)
+            if (passes_filter(r, all.items[i]))
+                follow(r, all.items[i]);
     } else if (e->meta.type == EXCHANGE_HEADERS || e->meta.type == EXCHANGE_SELECTOR) {
         test_bindings(r, all, input->record);
     } else if (e->meta.type == EXCHANGE_CONSISTENT_HASH) {
         follow_by_hash(r, e, input);
     } else if (e->meta.type == EXCHANGE_NOTIFICATION) {
-        tables_select_subscriptions(e, input->record, r, follow_subscription);
+        select_subscriptions(r, all);
     } else {
-        for (size_t i = 0; all.count > 0 && i < input->routing_key_count && r->cost <= ROUTING_COST_MAX; i++)
-            match_key(r, e->meta.type, all, input->routing_keys[i]);
+        match_keys(r, e->meta.type, all, input);
     }
 }
 
@@ -569,7 +710,11 @@ static bool enter(struct routing *r, const struct vhost_entry *vhost, const char
             add_exchange(r->scratch, e);
         return e != NULL;
     }
-    for (size_t i = 0; i < input->routing_key_count && spend(r, 2 * FOLLOW_COST); i++) {
+    if (r->scratch->has_reached_default)
+        return true;
+    r->scratch->has_reached_default = true;
+    r->cost += 2 * FOLLOW_COST * input->routing_key_count;
+    for (size_t i = 0; i < input->routing_key_count; i++) {
         const struct queue_entry *q = tables_queue(vhost, input->routing_keys[i]);
         /* No right was checked for a queue that is reached through an alternate exchange. */
         if (q != NULL && (input->exchange[0] == '\0' || !queue_name_is_internal(q->meta.name)))
@@ -578,34 +723,88 @@ static bool enter(struct routing *r, const struct vhost_entry *vhost, const char
     return true;
 }
 
+/* A message must not miss an alternate exchange because the refresh of the policies has not come here yet. A
+ * user with very many exchanges keeps the previous policies until it has. */
+static void enter_alternate(struct routing *r, const struct exchange_entry *e,
+                            const struct routing_input *input)
+{
+    uint64_t creator = e->record != NULL ? e->record->creator : 0;
+    if (routing_budget_left(&r->scratch->budget, creator, ROUTING_KEYS) > 0)
+        charge(r, creator, ROUTING_KEYS,
+               POLICY_STEP_NS * tables_refresh_exchange((struct exchange_entry *)e));
+    if (e->alternate != NULL && enter(r, e->vhost, e->alternate, input))
+        r->cost += EXCHANGE_COST;
+}
+
+static void follow_untested(struct routing *r, const struct binding_entry *b)
+{
+    if (b->subscription == NULL)
+        follow(r, b);
+    else if (!b->subscription->is_pending)
+        follow_subscription(r, b);
+}
+
+/* Appends all that the undecided bindings lead to, and that no other binding has selected. */
+static void collect_undecided(struct routing *r, const struct routing_input *input)
+{
+    struct routing_scratch *s = r->scratch;
+    const size_t count = r->count, subscription_count = r->subscription_count;
+    const struct queue_meta **selected = r->queues;
+    const struct binding_entry *const *bindings = (const void *)s->undecided.data;
+    r->queues = NULL;
+    r->count = s->queue_capacity = 0;
+    for (size_t i = 0; i < s->undecided.size / sizeof *bindings; i++)
+        follow_untested(r, bindings[i]);
+    while (s->pending_count > 0) {
+        const struct exchange_entry *e = s->pending[--s->pending_count];
+        for (size_t i = 0; i < e->bindings.count; i++)
+            follow_untested(r, e->bindings.items[i]);
+        enter_alternate(r, e, input);
+    }
+    remove_repeats(r);
+    s->queue_capacity = count + r->count + 1;
+    selected = memory_realloc(selected, s->queue_capacity * sizeof *selected);
+    for (size_t i = 0; i < r->count; i++)
+        if (bsearch(&r->queues[i], selected, count, sizeof *selected, compare_ids) == NULL)
+            selected[count + r->undecided_count++] = r->queues[i];
+    free(r->queues);
+    r->queues = selected;
+    r->count = count;
+    r->undecided_subscriptions = r->subscription_count - subscription_count;
+    bytes_clear(&s->undecided);
+}
+
 int metadata_route(const struct metadata *m, const struct routing_input *input, struct routing *routing)
 {
-    const struct vhost_entry *vhost = tables_vhost(&m->queues, input->vhost);
-    if (routing->scratch == NULL)
-        routing->scratch = memory_zalloc(sizeof *routing->scratch);
-    struct routing_scratch *s = routing->scratch;
-    routing->count = routing->cost = s->pending_count = 0;
-    routing->subscription_count = routing->filtered_count = 0;
+    struct routing_scratch *s = routing->scratch != NULL ? routing->scratch : memory_zalloc(sizeof *s);
+    const struct routing empty = {routing->queues, .subscriptions = routing->subscriptions, .scratch = s};
+    *routing = empty;
     s->record = input->record;
-    s->has_sizes = false;
+    s->search_cost = 0;
+    s->has_sizes = s->has_protocol = s->has_reached_default = s->exceeds_own_budget = false;
     sorted_set_reset(&s->reached);
-    if (!enter(routing, vhost, input->exchange, input))
+    if (!enter(routing, tables_vhost(&m->queues, input->vhost), input->exchange, input))
         return ERR_UNKNOWN_EXCHANGE;
-    while (s->pending_count > 0 && routing->cost <= ROUTING_COST_MAX) {
+    if (s->pending_count > 0)
+        routing_budget_begin(&s->budget, input->sender, input->now_ns);
+    while (s->pending_count > 0) {
         const struct exchange_entry *e = s->pending[--s->pending_count];
         s->has_match = false;
         match_bindings(routing, e, input);
-        /* A message must not miss an alternate exchange because the refresh has not come here yet. */
         if (!s->has_match)
-            (void)spend(routing, POLICY_STEP_NS * tables_refresh_exchange((struct exchange_entry *)e));
-        if (!s->has_match && e->alternate != NULL && spend(routing, EXCHANGE_COST))
-            (void)enter(routing, vhost, e->alternate, input);
+            enter_alternate(routing, e, input);
     }
-    if (routing->cost > ROUTING_COST_MAX) {
-        routing->count = routing->subscription_count = 0;
+    if (s->filter_input.record != NULL) {
+        filter_input_close(&s->filter_input);
+        s->filter_input = (struct filter_input){0};
+    }
+    if (s->exceeds_own_budget) {
+        routing->count = routing->subscription_count = s->undecided.size = 0;
         return ERR_TOO_LARGE;
     }
     remove_repeats(routing);
+    if (s->undecided.size > 0)
+        collect_undecided(routing, input);
     return 0;
 }
 
@@ -614,6 +813,8 @@ void routing_close(struct routing *routing)
     if (routing->scratch != NULL) {
         sorted_set_clear(&routing->scratch->reached, NULL);
         free(routing->scratch->pending);
+        routing_budget_close(&routing->scratch->budget);
+        bytes_close(&routing->scratch->undecided);
         free(routing->scratch);
     }
     free(routing->queues);

@@ -184,11 +184,6 @@ enum { SUBSCRIPTION_COST = 200 }; /* The nanoseconds that routing takes for one 
 
 /* `topic` may be any exchange, or NULL. */
 struct binding_entry *tables_subscription(const struct exchange_entry *topic, const char *queue);
-/* Calls `selected` for the subscriptions that want the record, and adds to the routing's cost until that
- * exceeds its limit. */
-void tables_select_subscriptions(const struct exchange_entry *topic, const struct record *record,
-                                 struct routing *r,
-                                 void (*selected)(struct routing *r, const struct binding_entry *b));
 uint64_t subscription_cost(const struct binding_meta *binding); /* See binding_cost. */
 
 /* ---- stream_tables.c ---- */

@@ -225,35 +225,6 @@ void metadata_each_subscription(const struct exchange_meta *topic,
 
 /* ---- routing ---- */
 
-static bool has_protocol(const struct subscription *s, const struct record_header *protocol)
-{
-    return protocol == NULL || (protocol->value_size == strlen(s->protocol) &&
-                                memcmp(protocol->value, s->protocol, protocol->value_size) == 0);
-}
-
-void tables_select_subscriptions(const struct exchange_entry *topic, const struct record *record,
-                                 struct routing *r,
-                                 void (*selected)(struct routing *r, const struct binding_entry *b))
-{
-    enum { HEADER_COST = 4 };
-    const struct record_header *protocol = message_header(record, HEADER_SUBSCRIPTION_PROTOCOL);
-    struct filter_input input = {record, r->cost + HEADER_COST * record->header_count,
-                                 .cost_max = ROUTING_COST_MAX};
-    for (size_t i = 0; i < topic->bindings.count && input.cost <= input.cost_max; i++) {
-        const struct binding_entry *b = topic->bindings.items[i];
-        const struct subscription *s = b->subscription;
-        input.cost += SUBSCRIPTION_COST;
-        if (s->is_pending || !has_protocol(s, protocol))
-            continue;
-        if (s->filter == NULL || filter_policy_matches(s->filter, &input))
-            selected(r, b);
-        else
-            r->filtered_count++;
-    }
-    r->cost = input.cost;
-    filter_input_close(&input);
-}
-
 uint64_t subscription_cost(const struct binding_meta *binding)
 {
     enum { FILTER_BYTE_COST = 8 };

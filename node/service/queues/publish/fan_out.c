@@ -1,9 +1,10 @@
+#include "node/service/queues/publish/fan_out.h"
 #include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
 #include "node/service/queue_access.h"
 #include "node/service/queues/definitions/notifications.h"
-#include "node/service/queues/publish/fan_out.h"
+#include "node/service/queues/publish/placement_internal.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -36,10 +37,7 @@ struct fan_out {
 struct placing {
     struct fan_out *f;
     struct placement *placement;
-    fan_out_add add;
-    void *data;
-    char *error;
-    size_t error_size;
+    struct placement_attempt *attempt;
 };
 
 /* ---- deduplication ids ---- */
@@ -96,23 +94,24 @@ bool fan_out_has_fifo_id(const char *topic, const struct record *message)
 }
 
 /* Each duplicate repeats the fan-out of its original, so a queue must remember an id as long as the topic. */
-static int add_copy(struct placing *p, const struct subscription *s, const struct queue_meta *q)
+static int add_copy(struct placing *p, const struct subscription *s, const struct queue_meta *q,
+                    size_t envelope_bytes)
 {
     bool has_id = fan_out_has_fifo_id(s->topic, &p->placement->record),
          has_window = q->settings.dedup_window_ms != QUEUE_NO_LIMIT;
-    /* A standard dead-letter queue takes the duplicates, because it is there to keep the publish from
-     * failing. */
+    /* A standard dead-letter queue takes the duplicates, because it is there to keep the message. */
     bool is_redriven = strcmp(q->name, s->queue) != 0,
          needs_window = q->settings.ordered_by_key || !is_redriven;
-    if (has_id && needs_window && (!has_window || q->settings.dedup_window_ms < FIFO_TOPIC_WINDOW_MS)) {
-        snprintf(p->error, p->error_size,
-                 "queue '%s' cannot detect the duplicates of topic '%s'; set its dedup-window to at least 5m",
-                 q->name, s->topic);
-        return ERR_INVALID_ARGUMENT;
-    }
-    struct append_target *target;
-    int status = p->add(p->data, q, &target);
+    if (has_id && needs_window && (!has_window || q->settings.dedup_window_ms < FIFO_TOPIC_WINDOW_MS))
+        return attempt_reject(
+            p->attempt, ERR_INVALID_ARGUMENT,
+            "queue '%s' cannot detect the duplicates of topic '%s'; set its dedup-window to at least 5m",
+            q->name, s->topic);
+    int status = attempt_add_target(p->attempt, q);
     if (status == 0) {
+        struct bytes *targets = &p->attempt->placer->targets;
+        struct append_target *target = (struct append_target *)(targets->data + targets->size) - 1;
+        target->envelope_bytes = envelope_bytes;
         target->wrapped_for = s->is_raw ? NULL : s;
         /* As in SQS, a FIFO queue has one set of ids for all its senders. */
         target->scopes_id = has_id && has_window && !q->settings.ordered_by_key && !is_redriven;
@@ -127,13 +126,11 @@ static int add_wrapped(struct placing *p, const struct subscription *s, const st
     const size_t body_size = placement->record.value_size, size = placement->size;
     struct contract_owner owner;
     bool has_contract = contract_of_queue(cluster_metadata(p->f->service->cluster), q, &owner);
-    if (has_contract || body_size > WRAPPED_BODY_MAX) {
-        snprintf(p->error, p->error_size,
-                 "%s, so the subscription of queue '%s' to topic '%s' needs RawMessageDelivery",
-                 has_contract ? "the queue has a contract" : "the body is larger than 1 MiB", q->name,
-                 s->topic);
-        return has_contract ? ERR_INVALID_ARGUMENT : ERR_TOO_LARGE;
-    }
+    if (has_contract || body_size > WRAPPED_BODY_MAX)
+        return attempt_reject(p->attempt, ERR_INVALID_ARGUMENT,
+                              "%s, so the subscription of queue '%s' to topic '%s' needs RawMessageDelivery",
+                              has_contract ? "the queue has a contract" : "the body is larger than 1 MiB",
+                              q->name, s->topic);
     if (!p->f->is_measured)
         placement->routing_cost +=
             ENVELOPE_BYTE_COST * size + ENVELOPE_HEADER_COST * placement->record.header_count;
@@ -143,21 +140,24 @@ static int add_wrapped(struct placing *p, const struct subscription *s, const st
     size_t growth = wrapped_size - body_size + ADDED_HEADER_BYTES;
     placement->record.value_size = wrapped_size;
     placement->size = size + growth;
-    int status = add_copy(p, s, q);
+    int status = add_copy(p, s, q, growth);
     placement->record.value_size = body_size;
     placement->size = size;
     placement->envelope_bytes += status == 0 ? growth : 0;
     return status;
 }
 
-/* Returns ERR_NO_ROUTE if the queue is missing, or if a policy keeps the topic's messages from it. */
+/* `q` is NULL for a missing queue, which leaves the placer's error as it is. */
 static int add_queue(struct placing *p, const struct subscription *s, const struct queue_meta *q)
 {
     const struct service *service = p->f->service;
-    if (q == NULL || !queue_admits_topic(service, q, s->topic) ||
-        !topic_admits_receiver(service, s->vhost, s->topic, true))
+    if (q == NULL)
         return ERR_NO_ROUTE;
-    return s->is_raw ? add_copy(p, s, q) : add_wrapped(p, s, q);
+    if (!queue_admits_topic(service, q, s->topic) ||
+        !topic_admits_receiver(service, s->vhost, s->topic, true))
+        return attempt_reject(p->attempt, ERR_QUEUE_DENIED,
+                              "a Policy keeps the messages of topic '%s' from queue '%s'", s->topic, q->name);
+    return s->is_raw ? add_copy(p, s, q, 0) : add_wrapped(p, s, q);
 }
 
 /* `q` is the queue that gets the subscription's copy, or NULL. */
@@ -167,27 +167,26 @@ static void note_recipient(struct placing *p, const struct subscription *s, cons
     f->counts[q == NULL                        ? NOTIFICATION_DROPPED
               : strcmp(q->name, s->queue) == 0 ? NOTIFICATION_ROUTED
                                                : NOTIFICATION_REDRIVEN]++;
-    f->dropped = q == NULL ? s : f->dropped;
+    const struct queue_meta *own =
+        q == NULL ? metadata_queue(p->attempt->metadata, s->vhost, s->queue) : NULL;
+    if (own != NULL)
+        attempt_decline(p->attempt, own);
+    else if (q == NULL)
+        f->dropped = s;
     if (p->placement->needs_claim) {
         bytes_append(&f->recipients, s->id, RECIPIENT_KEY_SIZE);
         bytes_put_u64(&f->recipients, q != NULL ? q->id : 0);
     }
 }
 
-static int add_subscription(struct placing *p, const struct subscription *s)
+static void add_subscription(struct placing *p, const struct subscription *s, bool is_undecided)
 {
-    const struct metadata *m = cluster_metadata(p->f->service->cluster);
+    const struct metadata *m = p->attempt->metadata;
     const struct queue_meta *q = metadata_queue(m, s->vhost, s->queue);
-    int status = add_queue(p, s, q);
-    if (status != 0) {
-        q = s->dead_letter_queue != NULL ? metadata_queue(m, s->vhost, s->dead_letter_queue) : NULL;
-        int second = add_queue(p, s, q);
-        if (second != 0 && (second != ERR_NO_ROUTE || status != ERR_NO_ROUTE))
-            return second != ERR_NO_ROUTE ? second : status;
-        status = second;
-    }
+    int status = is_undecided ? attempt_reject_undecided(p->attempt) : add_queue(p, s, q);
+    if (status != 0 && s->dead_letter_queue != NULL)
+        status = add_queue(p, s, q = metadata_queue(m, s->vhost, s->dead_letter_queue));
     note_recipient(p, s, status == 0 ? q : NULL);
-    return 0;
 }
 
 static int compare_recipients(const void *a, const void *b)
@@ -196,70 +195,69 @@ static int compare_recipients(const void *a, const void *b)
 }
 
 /* Only the queue that was chosen for the original knows whether it has its copy. */
-static int add_if_claimed(struct placing *p, const struct subscription *s, const struct bytes *claimed)
+static void add_if_claimed(struct placing *p, const struct subscription *s, const struct bytes *claimed)
 {
     const unsigned char *recipient = claimed->size > 0
                                          ? bsearch(s->id, claimed->data, claimed->size / RECIPIENT_SIZE,
                                                    RECIPIENT_SIZE, compare_recipients)
                                          : NULL;
     if (recipient == NULL)
-        return 0;
+        return;
     const struct queue_meta *q = metadata_queue_by_id(cluster_metadata(p->f->service->cluster),
                                                       load_be64(recipient + RECIPIENT_KEY_SIZE));
-    int status = add_queue(p, s, q);
-    if (status != 0 && status != ERR_NO_ROUTE)
-        return status;
-    note_recipient(p, s, status == 0 ? q : NULL);
-    return 0;
+    if (q == NULL)
+        (void)attempt_reject(p->attempt, ERR_NO_ROUTE,
+                             "the queue did not take the message of FIFO topic '%s'; check its size limit, "
+                             "contract, Policy, filter and dedup-window",
+                             s->topic);
+    note_recipient(p, s, add_queue(p, s, q) == 0 ? q : NULL);
 }
 
 /* The right to write to an exchange covers the topics behind it, but does not override their policies. */
-static int check_topics(struct placing *p, const struct session *session, const struct routing *routing,
-                        bool is_claimed)
+static int check_topic(struct placement_attempt *a, const struct subscription *s)
 {
-    for (size_t i = 0; i < routing->subscription_count; i++) {
-        const struct subscription *s = routing->subscriptions[i];
-        if ((i == 0 || strcmp(s->topic, routing->subscriptions[i - 1]->topic) != 0) &&
-            !topic_policy_permits(session, s->vhost, s->topic, ACL_WRITE)) {
-            snprintf(p->error, p->error_size, "the Policy of exchange '%s' denies the right to write",
-                     s->topic);
-            return ERR_EXCHANGE_DENIED;
-        }
-        if (!p->placement->needs_claim && !is_claimed &&
-            fan_out_has_fifo_id(s->topic, &p->placement->record)) {
-            snprintf(p->error, p->error_size,
-                     "a message with a deduplication id must be published directly to FIFO topic '%s'",
-                     s->topic);
-            return ERR_INVALID_ARGUMENT;
-        }
-    }
+    if (!topic_policy_permits(a->session, s->vhost, s->topic, ACL_WRITE))
+        return attempt_reject(a, ERR_EXCHANGE_DENIED, "the Policy of exchange '%s' denies the right to write",
+                              s->topic);
+    if (!a->placement->needs_claim && a->claimed == NULL &&
+        fan_out_has_fifo_id(s->topic, &a->placement->record))
+        return attempt_reject(
+            a, ERR_INVALID_ARGUMENT,
+            "a message with a deduplication id must be published directly to FIFO topic '%s'", s->topic);
     return 0;
 }
 
-int fan_out_place(struct fan_out *f, const struct session *session, const struct routing *routing,
-                  const struct bytes *claimed, struct placement *placement, fan_out_add add, void *data,
-                  char *error, size_t error_size)
+int fan_out_place(struct placement_attempt *a)
 {
-    struct placing p = {f, placement, add, data, error, error_size};
+    struct fan_out *f = a->placer->fan_out;
+    const struct routing *routing = &a->placer->routing;
+    struct placing p = {f, a->placement, a};
     size_t count = routing->subscription_count;
-    if (f->service->extensions.notifier == NULL) {
-        snprintf(error, error_size, "the message is for a subscription, but " NOTIFIER_MISSING);
-        return ERR_UNSUPPORTED;
-    }
+    if (f->service->extensions.notifier == NULL)
+        return attempt_reject(a, ERR_UNSUPPORTED, "the message is for a subscription, but " NOTIFIER_MISSING);
+    f->dropped = NULL;
     memset(f->counts, 0, sizeof f->counts);
     f->counts[NOTIFICATION_FILTERED] = routing->filtered_count;
     f->is_measured = false;
     bytes_clear(&f->recipients);
     if (count > 1 && env_sabotaged(f->service->env, SABOTAGE_SUBSCRIPTION_SKIPPED))
         count--;
-    int status = check_topics(&p, session, routing, claimed != NULL);
-    for (size_t i = 0; i < count && status == 0; i++)
-        status = claimed != NULL ? add_if_claimed(&p, routing->subscriptions[i], claimed)
-                                 : add_subscription(&p, routing->subscriptions[i]);
+    int topic_status = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct subscription *s = routing->subscriptions[i];
+        if (i == 0 || strcmp(s->topic, routing->subscriptions[i - 1]->topic) != 0)
+            topic_status = check_topic(a, s);
+        if (topic_status != 0)
+            note_recipient(&p, s, NULL);
+        else if (a->claimed != NULL)
+            add_if_claimed(&p, s, a->claimed);
+        else
+            add_subscription(&p, s, i >= routing->subscription_count - routing->undecided_subscriptions);
+    }
     if (f->recipients.size > 0)
         qsort(f->recipients.data, f->recipients.size / RECIPIENT_SIZE, RECIPIENT_SIZE, compare_recipients);
-    placement->recipients = f->recipients;
-    return status;
+    a->placement->recipients = f->recipients;
+    return 0;
 }
 
 void fan_out_count(struct fan_out *f)
@@ -267,11 +265,10 @@ void fan_out_count(struct fan_out *f)
     char queue[2 * QUEUE_NAME_MAX];
     for (size_t i = 0; i < NOTIFICATION_RESULTS; i++)
         f->service->extensions.notifier->totals[i] += f->counts[i];
-    if (f->counts[NOTIFICATION_DROPPED] > 0)
+    if (f->dropped != NULL)
         LOG_LIMITED(&f->drop_log, env_now_ms(f->service->env), f->dropped->id, f->service->logger, LOG_WARN,
-                    "dropped a subscription's message, because its queue is missing or a Policy denies it",
-                    "topic=%s queue=%s", f->dropped->topic,
-                    logger_quote(queue, sizeof queue, f->dropped->queue));
+                    "dropped a subscription's message, because its queue is missing", "topic=%s queue=%s",
+                    f->dropped->topic, logger_quote(queue, sizeof queue, f->dropped->queue));
 }
 
 struct fan_out *fan_out_create(struct service *s)

@@ -14,16 +14,10 @@ void fan_out_destroy(struct fan_out *f);
 /* Returns true if the topic is a FIFO topic, and the message has a deduplication id. */
 bool fan_out_has_fifo_id(const char *topic, const struct record *message);
 
-/* Appends a target for `q` to those of the placement, and stores its address. Returns 0, or an error without
- * having added anything. */
-typedef int (*fan_out_add)(void *data, const struct queue_meta *q, struct append_target **target);
-
-/* Calls `add` for the routing's subscriptions. During each call, the placement has the sizes of that copy.
- * Returns the first error that no dead-letter queue has absorbed; `add` or this function has then explained
- * it in `error`. See placer_place for `claimed`. */
-int fan_out_place(struct fan_out *f, const struct session *session, const struct routing *routing,
-                  const struct bytes *claimed, struct placement *placement, fan_out_add add, void *data,
-                  char *error, size_t error_size);
+/* Adds a target for each subscription of the placer's routing, or a decline if neither its queue nor its
+ * dead-letter queue takes the message. Returns 0, or ERR_UNSUPPORTED in a build without a notifier. */
+struct placement_attempt;
+int fan_out_place(struct placement_attempt *a);
 
 /* Reports that the message of the last fan_out_place is being stored. */
 void fan_out_count(struct fan_out *f);

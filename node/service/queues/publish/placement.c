@@ -2,20 +2,18 @@
 #include "node/service/queues/result_address.h"
 
 #include "node/cluster/metadata/topic_subjects.h"
-#include "node/config/config.h"
 #include "node/service/data/admission.h"
 #include "node/service/queue_access.h"
+#include "node/service/queue_router/declines.h"
 #include "node/service/queues/publish/callback_queues.h"
 #include "node/service/queues/publish/fan_out.h"
+#include "node/session/creators.h"
 #include "proto/queue/expiry.h"
 #include "proto/util/memory.h"
-#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-
-enum { COPIES_BYTES_MAX = 256 * 1024 * 1024 };
 
 int attempt_reject(struct placement_attempt *a, int status, const char *format, ...)
 {
@@ -158,6 +156,14 @@ static void collect_routing_keys(struct placement_attempt *a)
     a->input.routing_key_count = p->keys.size / sizeof *a->input.routing_keys;
 }
 
+static uint64_t sender_of(struct placement_attempt *a)
+{
+    if (!a->rights->has_sender)
+        a->rights->sender = creators_requester(a->session) != NULL ? creators_tag(a->session) : 0;
+    a->rights->has_sender = true;
+    return a->rights->sender;
+}
+
 static int route(struct placement_attempt *a)
 {
     const struct routing_input *in = &a->input;
@@ -166,18 +172,25 @@ static int route(struct placement_attempt *a)
     if (exchange != NULL && exchange->is_internal)
         return attempt_reject(a, ERR_RESERVED_NAME, "cannot publish to internal exchange '%s' in vhost '%s'",
                               in->exchange, in->vhost);
+    if (exchange != NULL) {
+        a->input.sender = sender_of(a);
+        a->input.now_ns = env_now_ns(a->placer->router->env);
+    }
     int status = metadata_route(a->metadata, in, &a->placer->routing);
     a->placement->routing_cost = a->placer->routing.cost;
     /* It is no mistake if the filters of an SNS topic reject a message. */
     bool may_vanish =
         exchange != NULL && exchange->type == EXCHANGE_NOTIFICATION && !a->publication->is_mandatory;
-    if (status == 0 && (a->placer->routing.count + a->placer->routing.subscription_count > 0 || may_vanish))
+    if (status == 0 && (a->placer->routing.count + a->placer->routing.undecided_count +
+                                a->placer->routing.subscription_count >
+                            0 ||
+                        may_vanish))
         return 0;
     if (status == ERR_TOO_LARGE)
         return attempt_reject(
             a, status,
-            "routing the message through exchange '%s' in vhost '%s' takes too long; send fewer headers "
-            "and CC keys, or remove bindings",
+            "routing the message through exchange '%s' in vhost '%s' takes too long; send fewer "
+            "CC keys, or remove bindings",
             in->exchange, in->vhost);
     if (!metadata_has_vhost(a->metadata, in->vhost))
         return attempt_reject(a, ERR_UNKNOWN_VHOST, "no vhost '%s'", in->vhost);
@@ -191,25 +204,6 @@ static int route(struct placement_attempt *a)
 }
 
 /* ---- queues ---- */
-
-/* The right to write to an exchange covers its queues, but does not override their policies. */
-static int add_routed_target(struct placement_attempt *a, const struct queue_meta *q)
-{
-    if (a->input.exchange[0] != '\0' && !queue_policy_permits(a->session, q, ACL_WRITE))
-        return attempt_reject(a, ERR_QUEUE_DENIED, "the Policy of queue '%s' denies the right to write",
-                              q->name);
-    return attempt_add_target(a, q);
-}
-
-static int add_subscriber(void *data, const struct queue_meta *q, struct append_target **target)
-{
-    struct placement_attempt *a = data;
-    struct bytes *targets = &a->placer->targets;
-    int status = attempt_add_target(a, q);
-    if (status == 0)
-        *target = (struct append_target *)(targets->data + targets->size) - 1;
-    return status;
-}
 
 /* Returns true if the message has a deduplication id, and is published directly to a FIFO topic. */
 static bool is_for_fifo_topic(const struct placement_attempt *a)
@@ -233,29 +227,20 @@ static int place_in_queues(struct placement_attempt *a)
     build_bcc(a);
     bytes_clear(&p->targets);
     a->placement->needs_claim = a->claimed == NULL && is_for_fifo_topic(a);
-    for (size_t i = 0; i < p->routing.count && status == 0; i++)
-        status = add_routed_target(a, p->routing.queues[i]);
-    a->placement->is_fanned_out = p->routing.subscription_count + p->routing.filtered_count > 0;
-    if (status == 0 && a->placement->is_fanned_out)
-        status = fan_out_place(p->fan_out, a->session, &p->routing, a->claimed, a->placement, add_subscriber,
-                               a, p->error, sizeof p->error);
+    a->placement->is_for_subscribers = a->input.exchange[0] != '\0';
+    if (a->placement->is_for_subscribers)
+        status = attempt_add_subscribers(a);
+    for (size_t i = 0; !a->placement->is_for_subscribers && i < p->routing.count && status == 0; i++)
+        status = attempt_add_target(a, p->routing.queues[i]);
+    /* The publisher gets the same result as if the subscribers that decline did not exist. */
     if (status == 0 && p->targets.size == 0 && a->publication->is_mandatory)
-        status =
-            attempt_reject(a, ERR_NO_ROUTE, "no subscription of exchange '%s' has a queue for the message",
-                           a->input.exchange);
+        status = attempt_reject(
+            a, ERR_NO_ROUTE, "no subscription of exchange '%s' takes the message: %s", a->input.exchange,
+            a->placement->decline_count > 0 ? (const char *)p->reasons.data : "none has a queue for it");
     p->sticky_bytes += a->placement->size;
     a->placement->targets = (const struct append_target *)p->targets.data;
     a->placement->target_count = p->targets.size / sizeof(struct append_target);
-    /* Each queue log gets its own copy of a message, and the node holds all of them until they commit. */
-    size_t limit_bytes = min_size(p->router->service->config->produce_bytes, COPIES_BYTES_MAX);
-    if (status == 0 && a->placement->target_count > 1 &&
-        a->placement->size * a->placement->target_count + a->placement->envelope_bytes > limit_bytes)
-        return attempt_reject(
-            a, ERR_TOO_LARGE,
-            "%zu copies of a message of %zu bytes exceed the limit of %zu bytes; produce it "
-            "to a topic, whose attached queues share a copy, or raise memory-bytes",
-            a->placement->target_count, a->placement->size, limit_bytes);
-    return status;
+    return status != 0 ? status : attempt_limit_copies(a);
 }
 
 /* ---- topics ---- */
@@ -319,8 +304,8 @@ static int place_in_topic(struct placement_attempt *a)
     a->placement->target_count = 1;
     struct contract_owner owner;
     if (contract_of_topic(topic, &owner))
-        attempt_add_contract(a, &owner);
-    return attempt_fit_to_topic(a, topic, target);
+        status = attempt_add_contract(a, &owner);
+    return status != 0 ? status : attempt_fit_to_topic(a, topic, target);
 }
 
 /* ---- the replies to stored requests ---- */
@@ -384,18 +369,20 @@ static bool is_addressed_to(const struct publication *pub, const char *prefix)
 }
 
 int placer_place(struct placer *p, const struct session *session, struct write_rights *rights,
-                 const char *vhost, const struct publication *publication, const struct bytes *claimed,
-                 struct placement *placement)
+                 const char *vhost, const struct publication *publication,
+                 const struct placement_history *history, struct placement *placement)
 {
-    *placement =
-        (struct placement){.error = p->error, .is_reply = is_addressed_to(publication, REPLY_ADDRESS_PREFIX)};
+    *placement = (struct placement){.error = p->error,
+                                    .session = session,
+                                    .is_reply = is_addressed_to(publication, REPLY_ADDRESS_PREFIX)};
     struct placement_attempt a = {
         .placer = p,
         .metadata = router_metadata(p->router),
         .session = session,
         .rights = rights,
         .publication = publication,
-        .claimed = claimed,
+        .claimed = history->claimed,
+        .history = history,
         .input = {.vhost = vhost, .exchange = publication->exchange, .record = &placement->admitted},
         .placement = placement};
     bytes_clear(&p->contracts);
@@ -452,6 +439,9 @@ void placer_count(struct placer *p, const struct placement *placement)
 {
     if (placement->is_fanned_out)
         fan_out_count(p->fan_out);
+    for (size_t i = 0; i < placement->decline_count; i++)
+        declines_log(p->router, placement->declines[i].queue_id,
+                     (const char *)p->reasons.data + placement->declines[i].reason);
 }
 
 struct placer *placer_create(struct queue_router *r)
@@ -474,5 +464,7 @@ void placer_destroy(struct placer *p)
     bytes_close(&p->cc_text);
     bytes_close(&p->targets);
     bytes_close(&p->contracts);
+    bytes_close(&p->declines);
+    bytes_close(&p->reasons);
     free(p);
 }

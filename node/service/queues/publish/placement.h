@@ -1,9 +1,11 @@
 /* Placement decides what becomes of one published message: it checks the message and the publisher's rights,
  * builds the record to store, and selects the queue logs. It changes nothing, so a message that fails a check
- * reaches none of its queues. */
+ * reaches none of its queues. The exception is a check of a *subscriber*, which is a queue that the message
+ * reaches through a named exchange: that queue declines the message alone (placement_subscribers.c). */
 #ifndef SERVICE_QUEUES_PUBLISH_PLACEMENT_H
 #define SERVICE_QUEUES_PUBLISH_PLACEMENT_H
 
+#include "node/base/id_map.h"
 #include "node/service/queue_router/appender.h"
 #include "node/service/queues/publish/publisher.h"
 #include "node/service/queues/queue_contract.h"
@@ -19,8 +21,25 @@ struct write_rights {
         struct access_decision decision;
     } entries[WRITE_RIGHTS_CACHED];
     unsigned next;
+    bool has_sender;
+    uint64_t sender; /* As in struct routing_input. */
 };
 void write_rights_close(struct write_rights *rights);
+
+/* What the publisher has learned since an earlier placement of the message. Each pointer may be NULL. */
+struct placement_history {
+    /* Set if the record is the original of a claim, to its `recipients`. No other subscription gets a copy.
+     */
+    const struct bytes *claimed;
+    const struct verdict *verdict;     /* See publish_check.h. */
+    const struct id_map *inbox_errors; /* Why a queue cannot get an inbox, by subscriber_owner. */
+    bool is_transactional;
+};
+
+struct decline {
+    uint64_t queue_id;
+    size_t reason; /* Private. */
+};
 
 /* The pointers are valid until the placer's next use. The record's key and value point into the publication.
  */
@@ -31,10 +50,13 @@ struct placement {
     size_t size;              /* The record's batch_record_size_bound, with `bcc`. */
     size_t envelope_bytes;    /* What the envelopes of SNS add to all copies together. */
     uint64_t routing_cost;    /* As in pace.h. It is set after an error too. */
-    bool is_reply, is_fanned_out;
+    bool is_reply, is_fanned_out, is_for_subscribers;
     bool is_mandatory;                   /* The publisher copies it from the publication. */
     const struct append_target *targets; /* Each log occurs once, except for those of subscriptions. */
     size_t target_count;
+    const struct decline *declines; /* The caller has them counted (queue_router/declines.h). */
+    size_t decline_count;
+    const struct session *session;
     const struct contract_owner *contracts; /* Those of the targets. The caller checks them. */
     size_t contract_count;
     const struct queue_meta
@@ -46,21 +68,29 @@ struct placement {
     const char *error;
 };
 
+/* Returns true if a leader's decline is no error. The only queue of a mandatory message must report it. */
+static inline bool placement_allows_declines(const struct placement *p)
+{
+    return p->is_for_subscribers && !(p->is_mandatory && p->target_count == 1);
+}
+
 /* A placer holds the memory that placement reuses. */
 struct placer *placer_create(struct queue_router *r);
 void placer_destroy(struct placer *p);
 
 /* Returns 0, or an error of publish_result with an explanation in `placement->error`. A message that matches
- * no queue returns ERR_NO_ROUTE. `claimed` is NULL, unless the record is the original of a claim. It is then
- * the original's `recipients`, and no other subscription gets a copy. */
+ * no queue returns ERR_NO_ROUTE. */
 int placer_place(struct placer *p, const struct session *session, struct write_rights *rights,
-                 const char *vhost, const struct publication *publication, const struct bytes *claimed,
-                 struct placement *placement);
+                 const char *vhost, const struct publication *publication,
+                 const struct placement_history *history, struct placement *placement);
 /* Reports that the message of the last placement is being stored. */
 void placer_count(struct placer *p, const struct placement *placement);
 /* Returns the record to store in one of the placement's targets, and sets `size` to its
  * batch_record_size_bound. The record is valid until the next call. */
 const struct record *placer_copy_for(struct placer *p, const struct placement *placement,
                                      const struct append_target *target, size_t *size);
+
+/* Returns a number for the queue's owner, which is 0 unless that is another user than the session's. */
+uint64_t subscriber_owner(const struct session *session, const struct queue_meta *q);
 
 #endif

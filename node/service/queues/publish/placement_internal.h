@@ -17,6 +17,7 @@ struct placer {
     struct bytes cc_text;   /* The values of HEADER_CC, each with a terminating zero. */
     struct bytes targets;   /* An array of struct append_target. */
     struct bytes contracts; /* An array of struct contract_owner. */
+    struct bytes declines, reasons; /* An array of struct decline, and the texts of that. */
     char due[24], expires[24], ttl[24];
     struct record copy; /* The result of placer_copy_for, with `copy_headers`. */
     struct bytes copy_headers;
@@ -35,6 +36,7 @@ struct placement_attempt {
     struct write_rights *rights;
     const struct publication *publication;
     const struct bytes *claimed;
+    const struct placement_history *history;
     struct routing_input input;
     struct placement *placement;
     bool is_imported; /* See HEADER_IMPORT. */
@@ -64,8 +66,20 @@ uint32_t attempt_choose_partition(struct placement_attempt *a, uint32_t partitio
  * entire batch, which also has other publishers' messages. */
 int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *topic,
                          struct append_target *target);
-void attempt_add_contract(struct placement_attempt *a, const struct contract_owner *owner);
+/* Adds the contract even if it returns that a check has found a violation. */
+int attempt_add_contract(struct placement_attempt *a, const struct contract_owner *owner);
 /* Checks the message against the queue's settings, and adds the queue's target and contract. */
 int attempt_add_target(struct placement_attempt *a, const struct queue_meta *q);
+
+/* ---- placement_subscribers.c ---- */
+
+/* Adds a target or a decline for each queue and subscription of the placer's routing. */
+int attempt_add_subscribers(struct placement_attempt *a);
+/* Records that the queue declines the message, for the reason in the placer's error. */
+void attempt_decline(struct placement_attempt *a, const struct queue_meta *q);
+/* Writes that reason for an undecided binding, and returns an error. */
+int attempt_reject_undecided(struct placement_attempt *a);
+/* Applies the limit on the size of all copies. */
+int attempt_limit_copies(struct placement_attempt *a);
 
 #endif

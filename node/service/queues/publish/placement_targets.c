@@ -3,6 +3,7 @@
 
 #include "node/env/sabotage.h"
 #include "node/service/data/admission.h"
+#include "node/service/queues/publish/publish_check.h"
 #include "proto/partitioner.h"
 #include <inttypes.h>
 
@@ -60,6 +61,11 @@ int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *t
                               target->max_batch_bytes, topic->name);
     if (topic->config.dedup_window_ms > 0 && message_dedup_id(record) != NULL)
         target->dedup_window_ms = topic->config.dedup_window_ms;
+    if (a->history->is_transactional &&
+        (target->dedup_window_ms > 0 || !stream_conditions_are_empty(&target->conditions)))
+        return attempt_reject(
+            a, ERR_INVALID_ARGUMENT,
+            "a topic checks neither ids nor conditions within a transaction; send the message outside it");
     return admission_authorize_subjects(a->session, topic, record, a->publication->topic.is_captured,
                                         a->placer->error, sizeof a->placer->error);
 }
@@ -72,11 +78,13 @@ static int64_t default_delay_ms(const struct placement_attempt *a, const struct 
     return message_header(&a->placement->record, HEADER_DUE) == NULL ? q->settings.delay_ms : 0;
 }
 
-void attempt_add_contract(struct placement_attempt *a, const struct contract_owner *owner)
+int attempt_add_contract(struct placement_attempt *a, const struct contract_owner *owner)
 {
     bytes_append(&a->placer->contracts, owner, sizeof *owner);
     a->placement->contracts = (const struct contract_owner *)a->placer->contracts.data;
     a->placement->contract_count++;
+    const char *violation = verdict_violation(a->history->verdict, owner);
+    return violation != NULL ? attempt_reject(a, ERR_CONTRACT_VIOLATED, "%s", violation) : 0;
 }
 
 int attempt_add_target(struct placement_attempt *a, const struct queue_meta *q)
@@ -97,6 +105,7 @@ int attempt_add_target(struct placement_attempt *a, const struct queue_meta *q)
                                                   q->settings.dedup_window_ms != QUEUE_NO_LIMIT);
     bool is_attached = q->storage == QUEUE_ATTACHED;
     struct append_target target = {.log_id = queue_input_log_id(a->metadata, q, partition),
+                                   .queue_id = q->id,
                                    .partition = is_attached ? 0 : partition,
                                    .first_offset = is_attached ? INBOX_FIRST_OFFSET : 0,
                                    .max_batch_bytes = BATCH_MAX_SIZE,
@@ -106,17 +115,23 @@ int attempt_add_target(struct placement_attempt *a, const struct queue_meta *q)
         target.dedup_window_ms = q->settings.dedup_window_ms;
     if (env_sabotaged(a->placer->router->env, SABOTAGE_REDRIVEN_TO_TOPIC))
         target.log_id = queue_log_id(a->metadata, q, partition);
-    if (target.log_id == 0)
-        a->placement->lacks_inbox = q;
+    if (target.log_id == 0 && a->history->inbox_errors != NULL && a->placement->is_for_subscribers) {
+        const char *error = id_map_find(a->history->inbox_errors, subscriber_owner(a->session, q));
+        if (error != NULL)
+            return attempt_reject(a, ERR_LIMIT_REACHED, "queue '%s' cannot get an inbox: %s", q->name, error);
+    }
     if (q->storage == QUEUE_STREAM) {
         target.is_for_all_queues = true;
         int status = attempt_fit_to_topic(a, metadata_topic_by_id(a->metadata, q->topic_id), &target);
         if (status != 0)
             return status;
     }
-    bytes_append(&a->placer->targets, &target, sizeof target);
     struct contract_owner owner;
-    if (contract_of_queue(a->metadata, q, &owner))
-        attempt_add_contract(a, &owner);
+    int status = contract_of_queue(a->metadata, q, &owner) ? attempt_add_contract(a, &owner) : 0;
+    if (status != 0)
+        return status;
+    if (target.log_id == 0)
+        a->placement->lacks_inbox = q;
+    bytes_append(&a->placer->targets, &target, sizeof target);
     return 0;
 }

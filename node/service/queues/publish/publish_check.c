@@ -2,66 +2,64 @@
 #include "node/service/queues/publish/publish_check.h"
 
 #include "proto/util/memory.h"
+#include <stdlib.h>
+
+struct finding {
+    struct contract_owner owner;
+    int status;
+    const char *error;
+};
 
 struct verdict {
-    int status;
-    const char *error; /* Follows `owners`. */
     size_t count;
-    struct contract_owner owners[];
+    struct finding findings[]; /* Sorted by owner, and followed by the texts. */
 };
 
 /* ---- verdicts ---- */
 
-/* A violation is final, so it takes precedence over an error that the client would retry. */
-static const struct contract_item *decisive_item(const struct contract_item *items, size_t count)
+static int compare_owners(const void *a, const void *b)
 {
-    const struct contract_item *decisive = &items[0];
-    for (size_t i = 1; i < count && decisive->status != ERR_CONTRACT_VIOLATED; i++)
-        if (items[i].status != 0)
-            decisive = &items[i];
-    return decisive;
+    return memcmp(a, b, sizeof(struct contract_owner));
 }
 
 static struct verdict *verdict_create(const struct contract_item *items, size_t count)
 {
-    const struct contract_item *decisive = decisive_item(items, count);
-    const char *error = decisive->status != 0 ? decisive->message : "";
-    struct verdict *v = memory_alloc(sizeof *v + count * sizeof v->owners[0] + strlen(error) + 1);
-    v->status = decisive->status;
-    v->error = strcpy((char *)&v->owners[count], error);
-    v->count = count;
+    size_t size = sizeof(struct verdict);
     for (size_t i = 0; i < count; i++)
-        v->owners[i] = items[i].owner;
+        size += sizeof(struct finding) + strlen(items[i].message) + 1;
+    struct verdict *v = memory_alloc(size);
+    char *text = (char *)&v->findings[count];
+    v->count = count;
+    for (size_t i = 0; i < count; i++) {
+        v->findings[i] = (struct finding){items[i].owner, items[i].status, text};
+        text = stpcpy(text, items[i].message) + 1;
+    }
+    qsort(v->findings, count, sizeof v->findings[0], compare_owners);
     return v;
 }
 
-static bool is_same_owner(const struct contract_owner *a, const struct contract_owner *b)
+static const struct finding *finding_for(const struct verdict *v, const struct contract_owner *owner)
 {
-    return a->queue_id == b->queue_id && memcmp(a->topic_id, b->topic_id, sizeof a->topic_id) == 0;
+    return v != NULL ? bsearch(owner, v->findings, v->count, sizeof v->findings[0], compare_owners) : NULL;
 }
 
-/* Routing returns the queues in the same order until the definitions change, so one pass suffices. After a
- * change of the order, the message is merely checked again. */
-static bool verdict_covers(const struct verdict *v, const struct placement *placement)
+const char *verdict_violation(const struct verdict *verdict, const struct contract_owner *owner)
 {
-    size_t covered = 0;
-    for (size_t i = 0; i < v->count && covered < placement->contract_count; i++)
-        covered += is_same_owner(&v->owners[i], &placement->contracts[covered]);
-    return covered == placement->contract_count;
+    const struct finding *f = finding_for(verdict, owner);
+    return f != NULL && f->status == ERR_CONTRACT_VIOLATED ? f->error : NULL;
 }
 
 int verdict_apply(const struct verdict *verdict, struct service *s, struct placement *placement)
 {
-    if (verdict != NULL && verdict->status != 0) {
-        placement->error = verdict->error;
-        return verdict->status;
-    }
-    if (verdict != NULL)
-        return verdict_covers(verdict, placement) ? 0 : VERDICT_UNKNOWN;
     for (size_t i = 0; i < placement->contract_count; i++) {
+        const struct finding *f = finding_for(verdict, &placement->contracts[i]);
         struct contract_item item = contract_item_of_message(placement->contracts[i], &placement->record);
-        if (!contract_accepts_now(s, &item))
+        if (f == NULL && !contract_accepts_now(s, &item))
             return VERDICT_UNKNOWN;
+        if (f != NULL && f->status != 0 && f->status != ERR_CONTRACT_VIOLATED) {
+            placement->error = f->error;
+            return f->status;
+        }
     }
     return 0;
 }

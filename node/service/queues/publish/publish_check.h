@@ -1,8 +1,8 @@
 /* Checks a publisher's messages against the contracts of their targets (schemas/contract.h).
  *
  * The routes of a message can change while it is being checked. A *verdict* therefore names the contracts
- * that the message has passed, and the publisher applies it to a new placement immediately before it stores
- * the message. */
+ * that the message has passed or violated, and the publisher applies it to a new placement immediately before
+ * it stores the message. */
 #ifndef SERVICE_QUEUES_PUBLISH_PUBLISH_CHECK_H
 #define SERVICE_QUEUES_PUBLISH_PUBLISH_CHECK_H
 
@@ -13,8 +13,11 @@ enum { VERDICT_UNKNOWN = 1 };
 /* The outcome of one message's check. It is a single allocation, which `free` releases. */
 struct verdict;
 
+/* Returns the explanation if the message violates this contract, or NULL. `verdict` may be NULL. */
+const char *verdict_violation(const struct verdict *verdict, const struct contract_owner *owner);
 /* Returns 0 if the placed message may be stored, VERDICT_UNKNOWN if it needs a check, or an error of
- * contract_check, which `placement->error` then explains. `verdict` is NULL before the first check. */
+ * contract_check other than a violation, which `placement->error` then explains. `verdict` is NULL before the
+ * first check. */
 int verdict_apply(const struct verdict *verdict, struct service *s, struct placement *placement);
 
 /* One check of many messages. It starts out zeroed, apart from the callbacks, and is empty again at its end.

@@ -16,6 +16,7 @@
 #include "node/cluster/routing_lease.h"
 #include "node/env/sabotage.h"
 #include "node/env/work/pace.h"
+#include "node/service/queue_router/declines.h"
 #include "node/service/queues/publish/diversion.h"
 #include "node/service/queues/publish/fifo_claim.h"
 #include "node/service/queues/publish/publish_check.h"
@@ -29,8 +30,10 @@ enum {
     ORPHAN_TIMEOUT_MS = 60000,
     /* One check takes held messages until their number plus that of their targets reaches this limit. */
     CHECK_WORK_MAX = 2048,
+    DECLINE_BYTES = 32, /* The memory of a message that waits to be counted. */
     /* Costs as in pace.h. The time slices of the connections cover ordinary messages. */
     TARGET_COST = 1000,
+    DECLINE_COST = 200,
     ORDINARY_COST = 4000,
     UNPAID_COST_MAX = 100 * 1000,
 };
@@ -60,6 +63,7 @@ struct publisher_message {
     bool has_one_log;
     bool is_for_topic;
     bool is_mandatory;
+    bool may_be_declined;
     bool has_live_log; /* One of its logs has responded, and was not just deleted. */
     bool is_duplicate;
     bool is_blocked;
@@ -104,6 +108,8 @@ struct publisher {
     uint64_t known_sequence;    /* The same for the last catch-up that has succeeded. */
     struct cluster_op inbox_creation;
     uint64_t inbox_sequence;  /* The message for which that is pending, or 0. */
+    uint64_t inbox_owner;     /* The subscriber_owner of its queue. */
+    struct id_map inbox_errors; /* See struct placement_history. They last until no message is held. */
     struct fifo_claim *claim; /* May be NULL. It is for the first held message. */
     struct routing_wait lease_wait;
     uint64_t lease_sequence;  /* The last message that precedes the pending wait. */
@@ -282,6 +288,13 @@ static void set_error(struct publisher_message *m, int status, const char *text)
 static void on_appended(struct append_req *req, const struct append_outcome *outcome)
 {
     struct publisher_message *m = container_of(req, struct publisher_message, append);
+    if (outcome->declined_by != 0 && m->may_be_declined) {
+        static const struct append_outcome counted = {.text = "", .offset = -1};
+        declines_log(m->router, outcome->declined_by, outcome->text);
+        if (declines_add(m->router, outcome->declined_by, 1, req))
+            return;
+        outcome = &counted;
+    }
     /* A frontend may drop a message for a full queue silently, so that error must not hide another. */
     if (outcome->status != 0 && m->status == ERR_QUEUE_FULL) {
         free(m->error);
@@ -412,6 +425,17 @@ static void report_messages(struct publisher *p)
     }
 }
 
+static void clear_inbox_errors(struct publisher *p)
+{
+    if (p->inbox_errors.count == 0)
+        return;
+    size_t cursor = 0;
+    for (char *text; (text = id_map_next(&p->inbox_errors, &cursor)) != NULL;)
+        free(text);
+    id_map_close(&p->inbox_errors);
+    p->inbox_errors = (struct id_map){0};
+}
+
 static void free_publisher(struct publisher *p)
 {
     struct env *env = p->router->env;
@@ -420,6 +444,7 @@ static void free_publisher(struct publisher *p)
     env_timer_stop(env, &p->quota_delay);
     list_remove(&p->node);
     id_map_close(&p->last_of_topic);
+    clear_inbox_errors(p);
     write_rights_close(&p->rights);
     fair_hold_close(&p->user);
     free(p->session_copy);
@@ -435,6 +460,7 @@ static void on_report(struct env_task *task)
     if (list_empty(&p->held)) {
         routing_wait_stop(&p->lease_wait);
         pace_stop(p->router->env, &p->pace);
+        clear_inbox_errors(p);
     }
     if (!p->is_destroyed && p->reported_blocked != (p->blocked_count > 0)) {
         p->reported_blocked = p->blocked_count > 0;
@@ -468,13 +494,17 @@ static void store(struct publisher_message *m, const struct publication *pub,
     }
     m->is_for_topic = pub->topic.name != NULL;
     m->is_mandatory = pub->is_mandatory;
-    m->has_one_log = placement->target_count == 1;
+    m->may_be_declined = placement_allows_declines(placement);
+    m->has_one_log = placement->target_count == 1 && placement->decline_count == 0;
     m->partition = m->has_one_log ? placement->targets[0].partition : 0;
     m->first_offset = m->has_one_log ? placement->targets[0].first_offset : 0;
     m->open_appends = (uint32_t)placement->target_count;
-    charge(m, placement->size * placement->target_count + placement->envelope_bytes);
+    charge(m, placement->size * placement->target_count + placement->envelope_bytes +
+                  DECLINE_BYTES * placement->decline_count);
     if (!m->is_duplicate)
         placer_count(m->router->placer, placement);
+    for (size_t i = 0; i < placement->decline_count && !m->is_duplicate; i++)
+        m->open_appends += declines_add(m->router, placement->declines[i].queue_id, 1, &m->append);
     for (size_t i = 0; i < placement->target_count; i++) {
         size_t size;
         const struct record *copy =
@@ -522,6 +552,7 @@ static void create_inbox(struct publisher *p, const struct publisher_message *m,
     if (is_waiting(p))
         return;
     p->inbox_sequence = m->sequence;
+    p->inbox_owner = subscriber_owner(p->session, q);
     p->inbox_creation = (struct cluster_op){0};
     cluster_add_inbox(p->router->service->cluster, &p->inbox_creation, q, on_inbox_created);
 }
@@ -555,10 +586,12 @@ static bool pay(struct publisher *p)
 static int find_placement(struct publisher *p, const struct publisher_message *m,
                           const struct publication *pub, struct placement *placement)
 {
-    int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub,
-                              m->is_claimed ? &m->recipients : NULL, placement);
+    const struct placement_history history = {m->is_claimed ? &m->recipients : NULL, m->verdict,
+                                              &p->inbox_errors, p->options.is_transactional};
+    int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub, &history, placement);
     placement->is_mandatory = pub->is_mandatory;
     uint64_t cost = placement->routing_cost + placement->envelope_bytes / 2 +
+                    placement->decline_count * DECLINE_COST +
                     placement->target_count * (TARGET_COST + placement->size / 2);
     if (cost > ORDINARY_COST + placement->size / 2)
         p->unpaid_cost += cost;
@@ -679,7 +712,10 @@ static void on_inbox_created(struct cluster_op *op)
     struct publisher *p = container_of(op, struct publisher, inbox_creation);
     struct publisher_message *m =
         list_empty(&p->held) ? NULL : LIST_ITEM(list_first(&p->held), struct publisher_message, held_node);
-    if (log_creation_is_rejected(op->status) && m != NULL && m->sequence == p->inbox_sequence) {
+    bool is_rejected = log_creation_is_rejected(op->status) && m != NULL && m->sequence == p->inbox_sequence;
+    if (is_rejected && m->copy->exchange[0] != '\0') {
+        id_map_add(&p->inbox_errors, p->inbox_owner, memory_strdup(op->message));
+    } else if (is_rejected) {
         set_error(m, op->status, op->message);
         list_remove(&m->held_node);
     }

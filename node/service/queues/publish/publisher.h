@@ -3,6 +3,9 @@
  * queues is not stored atomically. A message for an attached queue goes to its inbox. A message
  * can also go directly to a partition of a topic, with the same guarantees (decision 54).
  *
+ * A queue behind a named exchange cannot fail a message by its own settings or quota, apart from
+ * ERR_QUEUE_FULL. It declines the message instead (decision 195).
+ *
  * Callbacks never run from inside a call to this module. They may call any function of the service. */
 #ifndef SERVICE_QUEUES_PUBLISH_PUBLISHER_H
 #define SERVICE_QUEUES_PUBLISH_PUBLISHER_H
@@ -55,7 +58,7 @@ struct publication {
 
 struct publish_result {
     uint64_t sequence; /* Counts the publisher's messages from 1. */
-    /* 0 once every queue has committed the message, or:
+    /* 0 once every queue has committed or declined the message, or:
      *   ERR_NO_ROUTE          `returned` is the message
      *   ERR_UNKNOWN_QUEUE     the message is mandatory, and all of its queues were deleted while it waited
      *   ERR_QUEUE_FULL        at least one queue, or the topic, rejected it
@@ -92,6 +95,7 @@ struct publisher_options {
     /* If true, the messages after one that is invalid, denied or for an unknown exchange are discarded. */
     bool stops_at_error;
     bool skips_quota; /* Set if another call has already charged each message. */
+    bool is_transactional; /* The messages are diverted into a transaction. */
     /* If true, the report of a message for a topic waits only for earlier messages for that topic. */
     bool orders_by_topic;
 

@@ -3,7 +3,7 @@
  *    INITIALIZING -> WRITING -> ENDING -> AWAITING_MARKERS -> FOLLOWING -> REPORTED
  *
  * A commit with a single write needs no coordinator, and goes from WRITING to FOLLOWING. FOLLOWING stores the
- * messages that cannot be part of a transaction. */
+ * messages that cannot be part of a transaction, and has the declined ones counted. */
 #include "node/service/queues/transactions/commit.h"
 #include "node/env/limit_usage.h"
 #include "node/service/queues/transactions/events.h"
@@ -12,6 +12,7 @@
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/partition/producers/own_id.h"
 #include "node/service/data/record_copy.h"
+#include "node/service/queue_router/declines.h"
 #include "node/service/queues/transactions/producers.h"
 #include "node/transaction/own_call.h"
 #include "proto/util/memory.h"
@@ -40,9 +41,26 @@ struct copy {
     struct append_target target;
     const char *reply_address; /* NULL unless it is a reply. */
     bool is_required;          /* It is the only copy of a mandatory message. */
+    bool may_be_declined;
+    struct copy *previous; /* Of its subscriber. */
     struct record record;
     size_t size;
     _Alignas(struct record_header) unsigned char memory[];
+};
+
+/* Another user, whose queues get copies through exchanges. It is used only until the commit starts. */
+struct subscriber {
+    uint64_t owner;
+    size_t bytes, logs;
+    bool is_trimmed; /* It has had a large fan-out, which the declines may hide. */
+    struct copy *last;
+    UT_hash_handle hh;
+};
+
+struct declined {
+    uint64_t queue_id;
+    uint32_t count;
+    UT_hash_handle hh;
 };
 
 /* The acknowledgements of one holder. */
@@ -73,6 +91,10 @@ struct commit {
 
     struct list copies, followers; /* Of struct copy: those that are atomic, and the others. */
     size_t copy_count, bytes;
+    size_t single_bytes;        /* What one copy of each message takes. */
+    struct id_map first_copies; /* Of the atomic ones, by log id, until the commit starts. */
+    struct subscriber *subscribers;
+    struct declined *declined;
     struct fair_hold memory; /* The larger of `bytes` and the reservation. */
     struct {
         size_t bytes;
@@ -81,7 +103,7 @@ struct commit {
     } reservation;
     struct acknowledgements *acknowledgements;
     struct writer *writers;
-    struct append_req append, required_append; /* Each copy uses one of them. */
+    struct append_req append, required_append, subscriber_append; /* Each copy uses one of them. */
     size_t pending_appends, pending_acknowledgements;
 
     enum stage stage;
@@ -189,8 +211,8 @@ static bool is_transient(uint64_t log_id)
     return (log_id & QUEUE_LOG_TRANSIENT) != 0;
 }
 
-static void add_copy(struct commit *c, const struct append_target *target, const char *reply_address,
-                     const struct record *record, size_t size, bool is_required)
+static struct copy *add_copy(struct commit *c, const struct append_target *target, const char *reply_address,
+                             const struct record *record, size_t size, bool is_required)
 {
     size_t record_size = record_copy_size(record);
     size_t address_size = reply_address != NULL ? strlen(reply_address) + 1 : 0;
@@ -204,7 +226,80 @@ static void add_copy(struct commit *c, const struct append_target *target, const
     list_push(follows ? &c->followers : &c->copies, &copy->node);
     c->copy_count += !follows;
     c->bytes += sizeof *copy + size;
-    fair_hold_set(&c->memory, max_u64(c->memory.amount, c->bytes));
+    if (!follows && id_map_find(&c->first_copies, target->log_id) == NULL)
+        id_map_add(&c->first_copies, target->log_id, copy);
+    return copy;
+}
+
+static void note_declined(struct commit *c, uint64_t queue_id)
+{
+    struct declined *d;
+    HASH_FIND(hh, c->declined, &queue_id, sizeof queue_id, d);
+    if (d == NULL) {
+        d = memory_zalloc(sizeof *d);
+        d->queue_id = queue_id;
+        HASH_ADD(hh, c->declined, queue_id, sizeof queue_id, d);
+    }
+    d->count++;
+}
+
+static void charge_subscriber(struct commit *c, const struct session *session, struct copy *copy)
+{
+    uint64_t owner =
+        subscriber_owner(session, metadata_queue_by_id(router_metadata(c->router), copy->target.queue_id));
+    if (owner == 0)
+        return;
+    struct subscriber *s;
+    HASH_FIND(hh, c->subscribers, &owner, sizeof owner, s);
+    if (s == NULL) {
+        s = memory_zalloc(sizeof *s);
+        s->owner = owner;
+        HASH_ADD(hh, c->subscribers, owner, sizeof owner, s);
+    }
+    copy->previous = s->last;
+    s->last = copy;
+    s->bytes += sizeof *copy + copy->size;
+    s->logs += id_map_find(&c->first_copies, copy->target.log_id) == copy;
+}
+
+static void decline_last_copy(struct commit *c, struct subscriber *s)
+{
+    struct copy *copy = s->last;
+    s->last = copy->previous;
+    s->bytes -= sizeof *copy + copy->size;
+    c->bytes -= sizeof *copy + copy->size;
+    c->copy_count -= !is_transient(copy->target.log_id);
+    if (id_map_find(&c->first_copies, copy->target.log_id) == copy) {
+        id_map_remove(&c->first_copies, copy->target.log_id);
+        s->logs--;
+    }
+    declines_log(c->router, copy->target.queue_id,
+                 "the copies for this user's queues exceed the limits of a transaction; bind fewer queues");
+    note_declined(c, copy->target.queue_id);
+    list_remove(&copy->node);
+    free(copy);
+}
+
+/* Declines copies of the subscriber that has the most, until the bytes or the logs fit. If no subscriber has
+ * a large fan-out, the transaction itself is too large, and must fail instead. */
+static void trim_subscribers(struct commit *c, bool by_logs, size_t limit)
+{
+    enum { ORDINARY_FAN_OUT = 4 };
+    while ((by_logs ? c->first_copies.count + HASH_COUNT(c->acknowledgements) : c->bytes) > limit) {
+        struct subscriber *largest = NULL;
+        size_t most = by_logs ? limit / 4 + 1 : ORDINARY_FAN_OUT * c->single_bytes;
+        for (struct subscriber *s = c->subscribers; s != NULL; s = s->hh.next) {
+            size_t amount = by_logs ? s->logs : s->bytes;
+            if (amount > most || (s->is_trimmed && amount > 0 && largest == NULL)) {
+                largest = s;
+                most = max_size(most, amount);
+            }
+        }
+        if (largest == NULL)
+            return;
+        largest->is_trimmed = true;
+        decline_last_copy(c, largest);
+    }
 }
 
 int commit_add_message(struct commit *c, const char *routing_key, const struct placement *placement,
@@ -212,29 +307,32 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
 {
     size_t bytes = (sizeof(struct copy) + placement->size) * placement->target_count;
     struct queue_router *r = c->router;
-    *error =
-        "the copies of the transaction's messages for all their queues exceed 128 MiB; commit more often";
-    if (c->bytes + bytes + placement->envelope_bytes > COPIES_BYTES_MAX)
-        return ERR_TOO_LARGE;
     if (!may_grow(c, bytes)) {
         *error = limit_message(c->router->env, LIMIT_COMMIT_BYTES);
         return ERR_OVERLOADED;
     }
+    c->single_bytes += sizeof(struct copy) + placement->size;
     if (placement->is_reply)
         add_copy(c, &(struct append_target){0}, routing_key, &placement->record, placement->size, false);
-    for (size_t i = 0; !placement->is_reply && i < placement->target_count; i++) {
+    for (size_t i = 0; i < placement->target_count && c->bytes <= COPIES_BYTES_MAX; i++) {
         const struct append_target *target = &placement->targets[i];
-        *error =
-            "a topic checks neither ids nor conditions within a transaction; send the message outside it";
-        bool topic_checks_id = target->dedup_window_ms > 0 && !target->is_screened;
-        if (topic_checks_id || !stream_conditions_are_empty(&target->conditions))
-            return ERR_INVALID_ARGUMENT;
         size_t size;
         const struct record *record = placer_copy_for(r->placer, placement, target, &size);
-        add_copy(c, target, NULL, record, size, placement->is_mandatory && placement->target_count == 1);
+        struct copy *copy =
+            add_copy(c, target, NULL, record, size, placement->is_mandatory && placement->target_count == 1);
+        copy->may_be_declined = placement_allows_declines(placement);
+        if (copy->may_be_declined)
+            charge_subscriber(c, placement->session, copy);
+        trim_subscribers(c, false, COPIES_BYTES_MAX);
     }
-    if (!placement->is_reply)
-        placer_count(r->placer, placement);
+    fair_hold_set(&c->memory, max_u64(c->memory.amount, c->bytes));
+    *error =
+        "the copies of the transaction's messages for all their queues exceed 128 MiB; commit more often";
+    if (c->bytes > COPIES_BYTES_MAX)
+        return ERR_TOO_LARGE;
+    for (size_t i = 0; i < placement->decline_count; i++)
+        note_declined(c, placement->declines[i].queue_id);
+    placer_count(r->placer, placement);
     return 0;
 }
 
@@ -338,6 +436,28 @@ static void on_required_appended(struct append_req *req, const struct append_out
     on_appended(&c->append, outcome);
 }
 
+static void on_subscriber_appended(struct append_req *req, const struct append_outcome *outcome)
+{
+    struct commit *c = container_of(req, struct commit, subscriber_append);
+    if (outcome->declined_by != 0) {
+        declines_log(c->router, outcome->declined_by, outcome->text);
+        note_declined(c, outcome->declined_by);
+    }
+    on_appended(&c->append, outcome->declined_by != 0 ? &(struct append_outcome){.offset = -1} : outcome);
+}
+
+/* Takes all declines, and has them counted if `counts`. Returns true if nothing is pending. */
+static bool take_declines(struct commit *c, bool counts)
+{
+    while (c->declined != NULL) {
+        struct declined *d = c->declined;
+        c->pending_appends += counts && declines_add(c->router, d->queue_id, d->count, &c->append);
+        HASH_DEL(c->declined, d);
+        free(d);
+    }
+    return c->pending_appends == 0;
+}
+
 static struct appender *appender_of(struct commit *c, uint64_t log_id)
 {
     struct writer *w;
@@ -371,7 +491,9 @@ static bool store(struct commit *c, struct list *copies)
         if (copy->reply_address != NULL) {
             replies_send(r, copy->reply_address, &copy->record);
         } else if (!metadata_queue_log_was_deleted(router_metadata(r), target->log_id)) {
-            struct append_req *req = copy->is_required ? &c->required_append : &c->append;
+            struct append_req *req = copy->is_required       ? &c->required_append
+                                     : copy->may_be_declined ? &c->subscriber_append
+                                                             : &c->append;
             c->pending_appends++;
             if (c->producer != NULL)
                 appender_add_to(appender_of(c, target->log_id), target, &copy->record, copy->size, req);
@@ -502,7 +624,7 @@ static void report(struct commit *c)
     env_timer_stop(c->router->env, &c->retry);
     async_watch_end(c->router->env, c);
     c->stage = REPORTED;
-    c->append.is_abandoned = c->required_append.is_abandoned = true;
+    c->append.is_abandoned = c->required_append.is_abandoned = c->subscriber_append.is_abandoned = true;
     counters->unknown_commits += c->status == ERR_OUTCOME_UNKNOWN;
     wake(c);
     if (c->done != NULL)
@@ -646,14 +768,16 @@ static void follow(struct commit *c)
 {
     if (c->is_late)
         fail(c, ERR_TIMED_OUT, "it has not responded in time");
-    if (c->status == 0 && !store(c, &c->followers))
+    if (c->status == 0 && !(store(c, &c->followers) && take_declines(c, true)))
         return;
     if (c->status == 0 || !c->is_decided) {
         report(c);
         return;
     }
     char text[2 * sizeof c->message];
-    snprintf(text, sizeof text, "the transaction is committed, but a transient queue may lack a message: %s",
+    snprintf(text, sizeof text,
+             "the transaction is committed, but a transient queue may lack a message, or a declined one may "
+             "be uncounted: %s",
              c->message);
     report_unknown(c, text);
 }
@@ -663,6 +787,13 @@ static void destroy(struct commit *c)
     for (struct copy *copy;
          (copy = pop_copy(&c->copies)) != NULL || (copy = pop_copy(&c->followers)) != NULL;)
         free(copy);
+    take_declines(c, false);
+    id_map_close(&c->first_copies);
+    while (c->subscribers != NULL) {
+        struct subscriber *s = c->subscribers;
+        HASH_DEL(c->subscribers, s);
+        free(s);
+    }
     while (c->acknowledgements != NULL) {
         struct acknowledgements *a = c->acknowledgements;
         HASH_DEL(c->acknowledgements, a);
@@ -683,7 +814,8 @@ static void stop(struct commit *c)
 {
     bool may_have_effect = c->status == 0 && (c->stage >= ENDING || (c->stage == WRITING && c->is_single));
     c->is_decided |= c->stage == AWAITING_MARKERS && c->status == 0;
-    if (c->is_decided && c->status == 0 && list_empty(&c->followers) && c->pending_appends == 0) {
+    if (c->is_decided && c->status == 0 && list_empty(&c->followers) && c->declined == NULL &&
+        c->pending_appends == 0) {
         report(c);
     } else if (may_have_effect || c->is_decided || (c->is_single && is_uncertain(c->status))) {
         report_unknown(c, "the node has stopped during the commit");
@@ -720,6 +852,7 @@ struct commit *commit_create(struct queue_router *r)
     async_watch_begin(r->env, c);
     c->append.done = on_appended;
     c->required_append.done = on_required_appended;
+    c->subscriber_append.done = on_subscriber_appended;
     list_init(&c->copies);
     list_init(&c->followers);
     list_init(&c->waiting_node);
@@ -744,6 +877,7 @@ void commit_start(struct commit *c,
 {
     c->done = done;
     c->data = data;
+    trim_subscribers(c, true, limit_value(c->router->env, LIMIT_TRANSACTION_PARTITIONS));
     c->is_single = is_single(c);
     /* The only message of a transaction has an exact outcome, even in a transient queue. */
     if (c->is_single && c->acknowledgements == NULL && c->copy_count == 0 && !list_empty(&c->followers) &&

@@ -293,6 +293,7 @@ static bool route(struct queue_transaction *t)
         t->publisher =
             publisher_create(t->session, &(struct publisher_options){.vhost = t->vhost,
                                                                      .timeout_ms = ROUTING_TIMEOUT_MS,
+                                                                     .is_transactional = true,
                                                                      .data = t,
                                                                      .completed = on_routed,
                                                                      .writable = wake});

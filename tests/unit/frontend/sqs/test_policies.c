@@ -129,8 +129,9 @@ static void test_denial_applies_to_every_protocol(void **state)
     FAILS("AccessDenied", "ReceiveMessage", "{'QueueUrl': 'q'}");
     test_publish(p, "q", 1);
     assert_int_equal(test_publisher_await(p), ERR_QUEUE_DENIED);
-    test_publish_one(p, (struct publication){.exchange = "amq.fanout", .routing_key = ""});
-    assert_int_equal(test_publisher_await(p), ERR_QUEUE_DENIED);
+    test_publish_one(p,
+                     (struct publication){.exchange = "amq.fanout", .routing_key = "", .is_mandatory = true});
+    assert_int_equal(test_publisher_await(p), ERR_NO_ROUTE);
     c.adjust = use_tls;
     assert_string_equal(set("q", "Policy", ""), "");
     test_publish(p, "q", 1);

@@ -137,7 +137,7 @@ static void test_topic_delivers_raw_wrapped_and_filtered_copies(void **state)
     assert_string_equal(drain("wrapped"), "");
 }
 
-static void test_undeliverable_message_is_redriven_or_fails_the_publish(void **state)
+static void test_undeliverable_message_is_redriven_or_declined(void **state)
 {
     static char large[1100];
     (void)state;
@@ -148,8 +148,9 @@ static void test_undeliverable_message_is_redriven_or_fails_the_publish(void **s
     subscribe("other", RAW);
     subscribe("small", "");
     memset(large, 'x', 1000); /* Only the envelope exceeds the limit. */
-    assert_string_equal(CALL("Publish", "&Message=%s", large), "InvalidParameter");
-    assert_string_equal(drain("other"), "");
+    OK(CALL("Publish", "&Message=%s", large));
+    assert_has(drain("other"), "xxx");
+    assert_int_equal(notifications("dropped"), 1);
     OK(SET("RedrivePolicy", REDRIVE("rescue")));
     OK(CALL("Publish", "&Message=%s", large));
     assert_has(drain("rescue"), "\"Message\":\"xxx");
@@ -161,7 +162,7 @@ static void test_undeliverable_message_is_redriven_or_fails_the_publish(void **s
     assert_int_equal(notifications("redriven"), 2);
     OK(SET("RedrivePolicy", ""));
     OK(CALL("Publish", "&Message=b"));
-    assert_int_equal(notifications("dropped"), 1);
+    assert_int_equal(notifications("dropped"), 2);
     create_queue("small", "");
     OK(CALL("Publish", "&Message=c"));
     assert_has(drain("small"), "\"Message\":\"c\"");
@@ -174,8 +175,12 @@ static void test_undeliverable_message_is_redriven_or_fails_the_publish(void **s
     assert_int_equal(
         client_run(&native, NULL, "alterQueue", "{'queue':'small','settings':{'schema-validation':'id'}}"),
         0);
-    assert_string_equal(CALL("Publish", "&Message=e"), "InvalidParameter");
-    assert_has(RESPONSE, "needs RawMessageDelivery");
+    OK(CALL("Publish", "&Message=e"));
+    assert_int_equal(notifications("dropped"), 3);
+    OK(SET("RawMessageDelivery", "true"));
+    OK(SET("RedrivePolicy", REDRIVE("rescue")));
+    OK(CALL("Publish", "&Message=f"));
+    assert_string_equal(drain("rescue"), "f;");
 }
 
 #define SEND_POLICY(source)                                                                                  \
@@ -209,7 +214,7 @@ static void test_policies_of_the_topic_and_the_queue_are_enforced(void **state)
             "'Action':'sns:Publish','Resource':'*','Condition':{'Bool':{'aws:SecureTransport':'false'}}}}"));
     assert_string_equal(CALL("Publish", "&Message=b"), "AuthorizationError");
     assert_int_equal(client_run(&native, NULL, "publishToExchange", "{'exchange':'front','value':'f'}"),
-                     ERR_EXCHANGE_DENIED);
+                     ERR_NO_ROUTE);
 }
 
 static void test_fifo_topic_drops_duplicates_for_both_kinds_of_queue(void **state)
@@ -277,11 +282,10 @@ static void test_duplicate_reaches_no_other_subscription(void **state)
     assert_string_equal(sqs_client_element(&c, "MessageId"), id);
     assert_string_equal(drain("x.fifo"), "first;");
 
-    /* A rejected message does not use up its id. */
-    assert_string_equal(CALL("Publish", "&Message=%01100d" WITH_ID("2") ATTRIBUTE("k", "String", "y"), 0),
-                        "InvalidParameter");
+    /* The topic has accepted a message that a subscriber declines. */
+    OK(CALL("Publish", "&Message=%01100d" WITH_ID("2") ATTRIBUTE("k", "String", "y"), 0));
     OK(CALL("Publish", "&Message=short" WITH_ID("2") ATTRIBUTE("k", "String", "y")));
-    assert_string_equal(drain("y"), "short;");
+    assert_string_equal(drain("y"), "");
 
     /* The rule holds for other protocols, which cannot go around it. */
     static const char request[] = "{'exchange':'%s','value':'v','headers':{'k':'y','flotilla-dedup-id':'1'}}";
@@ -289,8 +293,7 @@ static void test_duplicate_reaches_no_other_subscription(void **state)
     assert_int_equal(client_run(&native, NULL, "putExchange",
                                 "{'exchange':'upstream','type':'fanout','alternate':'once.fifo'}"),
                      0);
-    assert_int_equal(client_run(&native, NULL, "publishToExchange", request, "upstream"),
-                     ERR_INVALID_ARGUMENT);
+    assert_int_equal(client_run(&native, NULL, "publishToExchange", request, "upstream"), ERR_NO_ROUTE);
     assert_string_equal(drain("y"), "");
 
     OK(CALL("DeleteTopic", ""));
@@ -347,7 +350,7 @@ static void test_fifo_topics_do_not_share_ids_in_a_standard_queue(void **state)
     assert_has(RESPONSE, ">order-2<");
 }
 
-static void test_fifo_queue_that_cannot_detect_duplicates_fails_the_publish(void **state)
+static void test_fifo_queue_that_cannot_detect_duplicates_declines(void **state)
 {
     (void)state;
     create_sns_topic("strict.fifo", ENTRY(1, "FifoTopic", "true"));
@@ -356,9 +359,10 @@ static void test_fifo_queue_that_cannot_detect_duplicates_fails_the_publish(void
     assert_int_equal(
         client_run(&native, NULL, "alterQueue", "{'queue':'lax.fifo','settings':{'dedup-window':'none'}}"),
         0);
-    assert_string_equal(CALL("Publish", "&Message=m&MessageGroupId=g&MessageDeduplicationId=1"),
-                        "InvalidParameter");
-    assert_has(RESPONSE, "dedup-window");
+    uint64_t dropped = (uint64_t)notifications("dropped");
+    OK(CALL("Publish", "&Message=m" WITH_ID("0")));
+    assert_int_equal(notifications("dropped"), dropped + 1);
+    assert_string_equal(drain("lax.fifo"), "");
 }
 
 static void test_queue_that_is_newer_than_its_subscription_gets_no_duplicates(void **state)
@@ -373,15 +377,16 @@ static void test_queue_that_is_newer_than_its_subscription_gets_no_duplicates(vo
     assert_string_equal(drain("late"), "m;");
 }
 
-static void test_standard_queue_that_cannot_detect_duplicates_fails_the_publish(void **state)
+static void test_standard_queue_that_cannot_detect_duplicates_declines(void **state)
 {
     (void)state;
     create_sns_topic("exact.fifo", ENTRY(1, "FifoTopic", "true"));
     subscribe("native", RAW);
     assert_int_equal(client_run(&native, NULL, "putQueue", "{'queue':'native'}"), 0);
-    assert_string_equal(CALL("Publish", "&Message=m&MessageGroupId=g&MessageDeduplicationId=1"),
-                        "InvalidParameter");
-    assert_has(RESPONSE, "dedup-window");
+    uint64_t dropped = (uint64_t)notifications("dropped");
+    OK(CALL("Publish", "&Message=m" WITH_ID("0")));
+    assert_int_equal(notifications("dropped"), dropped + 1);
+    assert_string_equal(drain("native"), "");
     create_queue("spare", "");
     OK(SET("RedrivePolicy", REDRIVE("spare")));
     OK(CALL("Publish", "&Message=m&MessageGroupId=g&MessageDeduplicationId=1"));
@@ -858,15 +863,15 @@ int main(void)
         cmocka_unit_test(test_envelope_ignores_a_type_that_does_not_fit),
         cmocka_unit_test(test_duplicate_completes_the_fan_out_of_its_original),
         cmocka_unit_test(test_topic_delivers_raw_wrapped_and_filtered_copies),
-        cmocka_unit_test(test_undeliverable_message_is_redriven_or_fails_the_publish),
+        cmocka_unit_test(test_undeliverable_message_is_redriven_or_declined),
         cmocka_unit_test(test_policies_of_the_topic_and_the_queue_are_enforced),
         cmocka_unit_test(test_fifo_topic_drops_duplicates_for_both_kinds_of_queue),
         cmocka_unit_test(test_duplicate_reaches_no_other_subscription),
         cmocka_unit_test(test_topic_gets_no_alternate_exchange),
         cmocka_unit_test(test_fifo_topics_do_not_share_ids_in_a_standard_queue),
-        cmocka_unit_test(test_fifo_queue_that_cannot_detect_duplicates_fails_the_publish),
+        cmocka_unit_test(test_fifo_queue_that_cannot_detect_duplicates_declines),
         cmocka_unit_test(test_queue_that_is_newer_than_its_subscription_gets_no_duplicates),
-        cmocka_unit_test(test_standard_queue_that_cannot_detect_duplicates_fails_the_publish),
+        cmocka_unit_test(test_standard_queue_that_cannot_detect_duplicates_declines),
         cmocka_unit_test(test_shared_dead_letter_queue_keeps_the_copy_of_each_subscription),
         cmocka_unit_test(test_topic_is_no_dead_letter_exchange),
         cmocka_unit_test(test_dead_letters_wait_at_an_exchange_that_leads_to_a_topic),

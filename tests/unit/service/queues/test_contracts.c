@@ -121,22 +121,23 @@ static double held_bytes(void)
     return local_nodes_metric(cluster, node, "flotilla_queue_publish_bytes");
 }
 
-static void test_violation_reaches_no_queue_and_others_keep_their_order(void **state)
+static void test_violation_is_declined_and_others_keep_their_order(void **state)
 {
     (void)state;
     publish(FANOUT, "1x2");
     publish("missing", "3");
     publish("plain", "y");
     publish(FANOUT, "4");
-    publish_body(FANOUT, NULL, 0);
+    publish_body("checked", NULL, 0);
     test_publisher_await(p);
-    const int expected[] = {0, ERR_CONTRACT_VIOLATED, 0, 0, 0, 0, ERR_CONTRACT_VIOLATED};
+    const int expected[] = {0, 0, 0, 0, 0, 0, ERR_CONTRACT_VIOLATED};
     assert_memory_equal(p->status, expected, sizeof expected);
     assert_string_equal(content(checked), "124");
-    assert_string_equal(content(plain), "12y4");
+    assert_string_equal(content(plain), "1x2y4");
+    assert_int_equal(visitor_describe(admin, checked).removed[QUEUE_RULE_DECLINED], 1);
 
     reopen_publisher((struct publisher_options){.stops_at_error = true});
-    publish(FANOUT, "5x6");
+    publish("checked", "5x6");
     assert_int_equal(test_publisher_await(p), ERR_CANCELED);
     assert_string_equal(content(checked), "1245");
     assert_true(held_bytes() == 0);
@@ -275,7 +276,7 @@ static void test_redrive_stops_at_a_violation_unless_it_is_leased(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_violation_reaches_no_queue_and_others_keep_their_order),
+        TEST(test_violation_is_declined_and_others_keep_their_order),
         TEST(test_level_id_checks_only_the_prefix),
         TEST(test_destroyed_publisher_stores_more_messages_than_fit_one_check),
         TEST(test_message_is_checked_for_a_queue_that_was_bound_during_its_check),

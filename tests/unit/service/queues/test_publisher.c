@@ -686,7 +686,7 @@ static void test_costly_routing_takes_turns_up_to_a_limit(void **state)
     assert_int_equal(ready(f.queue_id), 40);
     assert_true(publish_costly_messages(SABOTAGE_WORK_UNLIMITED) > 10 * PACE_ITERATION_COST);
     for (unsigned i = 0; i < 1000; i++)
-        keys[i] = "a.b.c";
+        keys[i] = i < 900 ? "" : "a.b.c"; /* No pattern matches the former. */
     test_publish_one(
         p, (struct publication){
                .exchange = "amq.topic", .routing_key = "", .hidden_keys = keys, .hidden_key_count = 1000});

@@ -1,0 +1,134 @@
+/* Keeps subscribers from failing a publish (decision 195). Whatever error attempt_add_target has for a
+ * subscriber becomes a decline, so a new setting of a queue needs nothing here. */
+#include "node/service/queues/publish/placement_internal.h"
+
+#include "node/config/config.h"
+#include "node/env/sabotage.h"
+#include "node/security/user_tag.h"
+#include "node/service/queue_access.h"
+#include "node/service/queues/publish/fan_out.h"
+#include "node/session/creators.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdlib.h>
+
+enum { COPIES_BYTES_MAX = 256 * 1024 * 1024 };
+
+uint64_t subscriber_owner(const struct session *session, const struct queue_meta *q)
+{
+    return q->user != NULL && creators_apply(session) && strcmp(q->user, session->user) != 0
+               ? user_tag(q->user)
+               : 0;
+}
+
+void attempt_decline(struct placement_attempt *a, const struct queue_meta *q)
+{
+    struct placer *p = a->placer;
+    struct placement *placement = a->placement;
+    if (placement->decline_count == 0)
+        p->declines.size = p->reasons.size = 0;
+    struct decline decline = {
+        q->id, p->reasons.size > 0 ? placement->declines[placement->decline_count - 1].reason : 0};
+    if (p->reasons.size == 0 || strcmp((const char *)p->reasons.data + decline.reason, p->error) != 0) {
+        decline.reason = p->reasons.size;
+        bytes_append(&p->reasons, p->error, strlen(p->error) + 1);
+    }
+    bytes_append(&p->declines, &decline, sizeof decline);
+    placement->declines = (const struct decline *)p->declines.data;
+    placement->decline_count++;
+}
+
+int attempt_reject_undecided(struct placement_attempt *a)
+{
+    return attempt_reject(
+        a, ERR_TOO_LARGE,
+        "the subscriber's filters and bindings cost too much for this message; use fewer or simpler ones");
+}
+
+/* The right to write to an exchange covers its queues, but does not override their policies. */
+static int add_bound_queue(struct placement_attempt *a, const struct queue_meta *q)
+{
+    if (!queue_policy_permits(a->session, q, ACL_WRITE))
+        return attempt_reject(a, ERR_QUEUE_DENIED, "the Policy of queue '%s' denies the right to write",
+                              q->name);
+    return attempt_add_target(a, q);
+}
+
+int attempt_add_subscribers(struct placement_attempt *a)
+{
+    const struct routing *routing = &a->placer->routing;
+    for (size_t i = 0; i < routing->count + routing->undecided_count; i++) {
+        int status =
+            i < routing->count ? add_bound_queue(a, routing->queues[i]) : attempt_reject_undecided(a);
+        if (status != 0 && env_sabotaged(a->placer->router->env, SABOTAGE_SUBSCRIBER_VETOES))
+            return status;
+        if (status != 0)
+            attempt_decline(a, routing->queues[i]);
+    }
+    a->placement->is_fanned_out = routing->subscription_count + routing->filtered_count > 0;
+    return a->placement->is_fanned_out ? fan_out_place(a) : 0;
+}
+
+/* ---- the limit on copies ---- */
+
+struct ranked_target {
+    size_t rank; /* 0 for the publisher's own queues. Those of each other user count from 1. */
+    size_t index;
+    struct append_target target;
+};
+
+static int compare_ranks(const void *left, const void *right)
+{
+    const struct ranked_target *a = left, *b = right;
+    return a->rank != b->rank ? (a->rank > b->rank) - (a->rank < b->rank)
+                              : (a->index > b->index) - (a->index < b->index);
+}
+
+/* Returns the targets in an order in which the users take turns. The caller frees them. */
+static struct ranked_target *rank_targets(const struct placement_attempt *a)
+{
+    const struct placement *placement = a->placement;
+    struct ranked_target *ranked = memory_alloc(placement->target_count * sizeof *ranked);
+    struct id_map last = {0};
+    for (size_t i = 0; i < placement->target_count; i++) {
+        const struct append_target *target = &placement->targets[i];
+        uint64_t owner = subscriber_owner(a->session, metadata_queue_by_id(a->metadata, target->queue_id));
+        const struct ranked_target *previous = id_map_find(&last, owner);
+        ranked[i] =
+            (struct ranked_target){(previous != NULL ? previous->rank : 0) + (owner != 0), i, *target};
+        id_map_set(&last, owner, &ranked[i]);
+    }
+    id_map_close(&last);
+    qsort(ranked, placement->target_count, sizeof *ranked, compare_ranks);
+    return ranked;
+}
+
+/* Each queue log gets its own copy of a message, and the node holds all of them until they commit. */
+int attempt_limit_copies(struct placement_attempt *a)
+{
+    struct placement *placement = a->placement;
+    const size_t limit_bytes = min_size(a->placer->router->service->config->produce_bytes, COPIES_BYTES_MAX);
+    size_t count = placement->target_count;
+    if (count <= 1 || placement->size * count + placement->envelope_bytes <= limit_bytes)
+        return 0;
+    int status =
+        attempt_reject(a, ERR_TOO_LARGE,
+                       "%zu copies of a message of %zu bytes exceed the limit of %zu bytes; produce it "
+                       "to a topic, whose attached queues share a copy, or raise memory-bytes",
+                       count, placement->size, limit_bytes);
+    if (!placement->is_for_subscribers)
+        return status;
+    struct ranked_target *ranked = rank_targets(a);
+    while (status != 0 && ranked[count - 1].rank > 0) {
+        const struct append_target *target = &ranked[--count].target;
+        attempt_decline(a, metadata_queue_by_id(a->metadata, target->queue_id));
+        placement->envelope_bytes -= target->envelope_bytes;
+        if (count == 1 || placement->size * count + placement->envelope_bytes <= limit_bytes)
+            status = 0;
+    }
+    for (size_t i = 0; i < count; i++)
+        ((struct append_target *)a->placer->targets.data)[i] = ranked[i].target;
+    placement->target_count = count;
+    free(ranked);
+    return status;
+}
