@@ -36,10 +36,18 @@ bool pace_is_used_up(struct env *env)
     return pacer_now(env)->used >= iteration_cost(env);
 }
 
+/* A request passes through dozens of iterations on its nodes, and waits for the turns in each. They therefore
+ * get only as much time as the loop has needed for everything else. */
+static uint64_t turns_cost(const struct pacer *p)
+{
+    const uint64_t limit = iteration_cost(p->env), other_ns = env_clock_ns(p->env) - p->turns_ended_ns;
+    return MIN(MAX(other_ns, limit / 8), limit);
+}
+
 static void on_timer(struct env_timer *timer)
 {
     struct pacer *p = container_of(timer, struct pacer, timer);
-    pacer_now(p->env)->used = 0;
+    pacer_now(p->env)->used = iteration_cost(p->env) - turns_cost(p);
     while (p->used < iteration_cost(p->env) && p->waiting.size > 0) {
         struct pace *pace = container_of(turn_queue_pop(&p->waiting), struct pace, turn);
         pace->credit = pace->turn.cost;
@@ -49,6 +57,7 @@ static void on_timer(struct env_timer *timer)
         pace->cb(pace); /* This may free the activity. */
         p->current = NULL;
     }
+    p->turns_ended_ns = env_clock_ns(p->env);
     if (p->waiting.size > 0)
         env_timer_start(p->env, timer, 0, on_timer);
 }

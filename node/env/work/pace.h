@@ -46,6 +46,7 @@ struct pacer {
     uint32_t current_owner;
     uint64_t iteration_ns; /* Identifies the iteration that has spent `used`. */
     uint64_t used, peak;
+    uint64_t turns_ended_ns;
 };
 
 #endif

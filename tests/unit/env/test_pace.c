@@ -53,6 +53,26 @@ static void test_pace_serves_a_modest_activity_before_many_greedy_ones(void **st
     assert_in_range(pace_peak_cost(env), PACE_ITERATION_COST, 2 * PACE_ITERATION_COST);
 }
 
+static unsigned iterations;
+
+static void count_iteration(struct env_timer *timer)
+{
+    iterations++;
+    if (done_items < GREEDY * ITEMS)
+        env_timer_start(greedy[0].env, timer, 0, count_iteration);
+}
+
+static void test_pace_keeps_the_iterations_of_an_otherwise_idle_loop_short(void **state)
+{
+    struct env *env = greedy[0].env = *state;
+    struct env_timer starter = {0}, counter = {0};
+    done_items = 0;
+    env_timer_start(env, &starter, 0, start_greedy);
+    count_iteration(&counter);
+    RUN_UNTIL(env, !env_timer_running(&counter));
+    assert_true(iterations > 2 * (GREEDY * ITEMS * ITEM_COST / PACE_ITERATION_COST));
+}
+
 static struct costly_job jobs[8];
 static unsigned finished;
 
@@ -146,6 +166,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_pace_serves_a_modest_activity_before_many_greedy_ones,
+                                        helper_env_create, helper_env_destroy),
+        cmocka_unit_test_setup_teardown(test_pace_keeps_the_iterations_of_an_otherwise_idle_loop_short,
                                         helper_env_create, helper_env_destroy),
         cmocka_unit_test_setup_teardown(test_costly_jobs_that_take_long_leave_a_place_for_a_short_one,
                                         helper_env_create, helper_env_destroy),
