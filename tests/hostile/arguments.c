@@ -1,9 +1,11 @@
 /* Implements arguments.h. */
 #include "tests/hostile/arguments.h"
 #include "node/api/operations.h"
+#include "proto/batch.h"
 #include "proto/security/base64.h"
 #include "proto/util/minmax.h"
 #include "tests/hostile/http_port.h"
+#include "tests/hostile/world.h"
 #include <zlib.h>
 
 enum { PARAMETER_BYTES = 255, DOCUMENT_BYTES = 15 * 1024 * 1024, SCHEMA_BYTES = 500 * 1000 };
@@ -38,25 +40,31 @@ static json_t *compressed(json_t *text)
 
 /* ---- plain values ---- */
 
-/* Returns the JSON text of a field that needs a certain value, or NULL. */
+/* Returns the text of a field that needs a certain value, or NULL. */
 static const char *known_value(const struct field *f)
 {
-    static const char *const values[][2] = {{"queue", "\"" HOSTILE_QUEUE "\""},
-                                            {"destination", "\"" HOSTILE_QUEUE "\""},
-                                            {"routing_key", "\"" HOSTILE_QUEUE "\""},
-                                            {"vhost", "\"/\""},
-                                            {"user", "\"" HOSTILE_USER "\""},
-                                            {"exchange", "\"amq.direct\""},
-                                            {"schema", "\"\\\"string\\\"\""},
-                                            {"versionId", "\"1\""},
-                                            {"payload_encoding", "\"string\""},
-                                            {"encoding", "\"auto\""},
-                                            {"ackmode", "\"ack_requeue_true\""},
-                                            {"document", "\"queues: {}\""},
-                                            {ARGUMENT_TEXT, "\"{}\""},
-                                            {"value", "\"x\""},
-                                            {"from", "\"start\""}};
-    for (size_t i = 0; f->type == FIELD_STRING && i < sizeof(values) / sizeof(values[0]); i++)
+    static const char *const values[][2] = {{"queue", HOSTILE_QUEUE},
+                                            {"destination", HOSTILE_QUEUE},
+                                            {"routing_key", HOSTILE_QUEUE},
+                                            {"vhost", "/"},
+                                            {"user", HOSTILE_USER},
+                                            {"exchange", "amq.direct"},
+                                            {"type", "direct"},
+                                            {"schema", "\"string\""},
+                                            {"versionId", "1"},
+                                            {"id", "1"},
+                                            {"schemaId", "1"},
+                                            {"payload_encoding", "string"},
+                                            {"encoding", "auto"},
+                                            {"ackmode", "ack_requeue_true"},
+                                            {"document", "queues: {}"},
+                                            {ARGUMENT_TEXT, "{}"},
+                                            {"value", "x"},
+                                            {"from", "start"},
+                                            {"to", "start"},
+                                            {"lease_ms", "1"},
+                                            {"rabbitmq", "true"}};
+    for (size_t i = 0; f->type != FIELD_OBJECT && i < sizeof(values) / sizeof(values[0]); i++)
         if (strcmp(f->name, values[i][0]) == 0)
             return values[i][1];
     return NULL;
@@ -72,7 +80,7 @@ static json_t *plain_object(const struct api_operation *o, const struct field *f
 static json_t *plain_item(const struct api_operation *o, const struct field *f)
 {
     if (known_value(f) != NULL)
-        return json_loads(known_value(f), JSON_DECODE_ANY, NULL);
+        return schema_parse_parameter(f, known_value(f));
     if (f->type == FIELD_STRING)
         return json_string(HOSTILE_TOPIC);
     if (f->type == FIELD_MAP || f->type == FIELD_OBJECT)
@@ -167,11 +175,18 @@ const char *arguments_shape_name(const struct api_operation *o, unsigned shape)
     bool can_grow = o->body != NULL && o->body->name != NULL;
     for (const struct field *f = o->parameters; f != NULL && f->name != NULL; f++)
         can_grow |= !operation_has_in_path(o, f->name) && strcmp(f->name, "vhost") != 0;
+    if (shape == ARGUMENTS_HUGE_RECORD && o->messages != NULL && operation_has_in_path(o, "topic"))
+        return "huge_record";
     return shape == ARGUMENTS_PLAIN ? "plain" : shape == ARGUMENTS_LARGEST && can_grow ? "largest" : NULL;
 }
 
 static void create_objects(struct client *admin, const struct api_operation *o)
 {
+    if (strstr(o->path, "subject") != NULL && operation_has_in_path(o, "topic"))
+        assert_int_equal(client_run(admin, NULL, "applyDefinitions",
+                                    "{'document': 'topics: {" HOSTILE_TOPIC ": {subjects: " HOSTILE_TOPIC
+                                    "}}'}"),
+                         0);
     if (strstr(o->path, "exchange") != NULL)
         assert_int_equal(client_run(admin, NULL, "applyDefinitions",
                                     "{'document': 'exchanges: {amq.direct: {bindings: [{queue: " HOSTILE_QUEUE
@@ -186,12 +201,30 @@ static void create_objects(struct client *admin, const struct api_operation *o)
                          0);
 }
 
+static void create_huge_record(struct access_node *node)
+{
+    uint8_t id[16];
+    Flotilla__ProduceRequest m = FLOTILLA__PRODUCE_REQUEST__INIT;
+    const struct bytes batch = world_batch(node, 1, DOCUMENT_BYTES, BATCH_NONE);
+    create_configured_topic(&node->admin, "huge", 1, 1, "'max.message.bytes': '16000000'", id);
+    m.topic_id = topic_id_field(id);
+    m.acks = -1;
+    const Flotilla__ProduceResponse *response =
+        client_call(&node->admin, FRAME_PRODUCE, &m.base, batch.data, batch.size,
+                    &flotilla__produce_response__descriptor);
+    assert_true(response->status == NULL || response->status->error == 0);
+}
+
 json_t *arguments_prepare(struct attack *a, const struct api_operation *o)
 {
     json_t *all = json_array(), *plain = plain_object(o, o->parameters);
     json_object_update_new(plain, plain_object(o, o->body));
     create_objects(&a->node->admin, o);
-    if (a->shape == ARGUMENTS_PLAIN) {
+    if (a->shape == ARGUMENTS_HUGE_RECORD) {
+        create_huge_record(a->node);
+        json_object_set_new(plain, "topic", json_string("huge"));
+    }
+    if (a->shape != ARGUMENTS_LARGEST) {
         json_array_append(all, plain);
     } else {
         add_variants(all, o, plain, o->body, ARGUMENT_BYTES);

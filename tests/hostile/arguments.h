@@ -6,9 +6,10 @@
 #include "node/frontend/common/frontend.h"
 #include "tests/hostile/hostile.h"
 
-/* A plain request names existing objects, and asks for the largest result. The others enlarge one field of it
- * at a time, so that the rejection of one does not hide the cost of another. */
-enum argument_shape { ARGUMENTS_PLAIN, ARGUMENTS_LARGEST };
+/* A plain request names existing objects, and asks for the largest result. The largest ones enlarge one field
+ * of it at a time, so that the rejection of one does not hide the cost of another. The last shape reads one
+ * record of 15 MiB. */
+enum argument_shape { ARGUMENTS_PLAIN, ARGUMENTS_LARGEST, ARGUMENTS_HUGE_RECORD };
 enum { OPERATIONS_MAX = 512, ARGUMENT_BYTES = 1000 * 1000 };
 
 /* Returns a new string of about `bytes`: letters, or JSON with as many values as fit. */

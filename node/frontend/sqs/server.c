@@ -41,7 +41,7 @@ struct sqs_request {
     bool is_query; /* The request uses the query protocol, and so names its action in its parameters. */
     bool skips_login;
     bool awaits_login, awaits_turn, is_canceled, is_done;
-    struct fair_hold slot, receive, input;
+    struct fair_hold slot, receive, input, unwritten;
 };
 
 /* ---- metrics ---- */
@@ -135,6 +135,7 @@ static void write_output(struct costly_job *work)
 static void on_written(struct costly_job *work)
 {
     struct sqs_request *r = container_of(work, struct sqs_request, work);
+    fair_hold_close(&r->unwritten);
     r->is_done = true;
     if (r->response->waits)
         http_resume(r->response);
@@ -145,7 +146,13 @@ void sqs_respond(struct sqs_call *call, json_t *output)
     struct sqs_request *r = container_of(call, struct sqs_request, call);
     call->cancel = NULL;
     r->output = output != NULL ? output : json_object();
-    run_conversion(r, text_bytes(r->output), write_output, on_written);
+    const size_t bytes = text_bytes(r->output);
+    if (bytes > INLINE_JSON_MAX_BYTES) { /* The output may wait behind others, and must count meanwhile. */
+        fair_hold_open(&r->unwritten, sessions_pool(r->session.sessions, POOL_HTTP_RESPONSE_BYTES),
+                       session_pool_user(&r->session));
+        fair_hold_set(&r->unwritten, bytes);
+    }
+    run_conversion(r, bytes, write_output, on_written);
 }
 
 void sqs_fail(struct sqs_call *call, const struct sqs_error *error)

@@ -7,6 +7,7 @@
 #include "node/env/limit_usage.h"
 #include "node/frontend/common/api/origin.h"
 #include "node/frontend/common/api/router.h"
+#include "node/frontend/common/json_count.h"
 #include "node/service/metadata_view.h"
 #include "node/session/pools.h"
 #include "proto/util/memory.h"
@@ -389,13 +390,19 @@ static const char *take_shares(struct api_request *r, const struct http_request 
         return session_pool_message(session, POOL_HTTP_WAITS);
     if (!session_take_as(session, user, is_admin, POOL_HTTP_REQUESTS, 1, &r->slot))
         return session_pool_message(http_login_session(r->login), POOL_HTTP_REQUESTS);
-    if (json_object_get(arguments, ARGUMENT_TEXT) == NULL &&
-        !session_take_parsed(session, request->body.data, request->body.size, &r->arguments))
-        return session_pool_message(session, POOL_HTTP_BODY_BYTES);
     /* A response with leased messages cannot be dropped later. */
     return r->operation->messages != NULL && r->response->max_body_bytes == 0
                ? session_pool_message(http_login_session(r->login), POOL_HTTP_RESPONSE_BYTES)
                : NULL;
+}
+
+/* Returns false if parsing would exceed the user's share. The router parses neither a document nor a body
+ * with too many values. */
+static bool take_parsed(struct api_request *r, const struct bytes *body)
+{
+    return schema_find(r->operation->body, ARGUMENT_TEXT) != NULL ||
+           session_take_parsed(http_login_session(r->login), body->data, body->size, &r->arguments) ||
+           json_count_values(body->data, body->size) > JSON_ARGUMENT_VALUES_MAX;
 }
 
 /* Returns false after writing the response if the operation cannot start. The body is parsed only after the
@@ -411,6 +418,11 @@ static bool start_operation(struct api_request *r, const struct http_request *re
     if (!r->continues_stream && r->slot.amount == 0) {
         write_error(r->response, ERR_OVERLOADED,
                     session_pool_message(http_login_session(r->login), POOL_HTTP_REQUESTS));
+        return false;
+    }
+    if (!take_parsed(r, &request->body)) {
+        write_error(r->response, ERR_OVERLOADED,
+                    session_pool_message(http_login_session(r->login), POOL_HTTP_BODY_BYTES));
         return false;
     }
     const char *last_event_id = r->continues_stream ? r->response->continuation : request->last_event_id;
