@@ -8,12 +8,14 @@
 
 enum {
     FIRST_CONNECTIONS = 32,
-    /* A round ends at the first of these three. */
+    /* A round ends at the first of these four. */
+    ROUND_ALLOCATIONS = 250000,
     ROUND_REQUESTS = 8192,
     ROUND_BYTES = 32 * MIB,
     ROUND_MS = 4000,
     GROWTH_BYTES = MIB, /* So a request that leaves 128 bytes behind keeps the attack going. */
     BURST_REQUESTS = 32,
+    BURST_BYTES = 16 * 1024,
     STEP_MAX_MS = 256,
     UNHANDLED_ROUNDS_MAX = 8,
     PAUSE_MAX_MS = 100,
@@ -77,10 +79,12 @@ static unsigned send_bursts(struct group *g, unsigned connections)
     for (unsigned i = 0; i < connections && i < g->attack->connections; i++) {
         struct attacker *c = &g->attackers[i];
         connections += c->wire != NULL && sim_stream_is_broken(c->wire->stream);
-        for (unsigned k = 0; k < BURST_REQUESTS && can_send(c); k++, c->sent++, sent++) {
+        for (size_t k = 0, bytes = 0; k < BURST_REQUESTS && bytes < BURST_BYTES && can_send(c);
+             k++, c->sent++, sent++) {
             size_t size = g->attack->protocol->send(c);
             if (size == 0)
                 break;
+            bytes += size;
             g->round_bytes += c->wire == NULL ? size : 0;
         }
     }
@@ -92,10 +96,12 @@ static void run_round(struct world *w, struct group *groups, unsigned count, uns
 {
     const struct local_nodes *cluster = &w->node.cluster;
     uint64_t end_ns = sim_now_ns(cluster->sim) + ROUND_MS * NS_PER_MS;
+    uint64_t end_allocations = heap_allocations() + (uint64_t)count * ROUND_ALLOCATIONS;
     uint64_t end_bytes = sim_host_received_bytes(cluster->hosts[0]) + (uint64_t)count * ROUND_BYTES;
     for (struct group *g = groups; g < groups + count; g++)
         g->round_requests = g->round_bytes = 0;
-    for (uint64_t step_ms = 1, active = count; active > 0 && sim_now_ns(cluster->sim) < end_ns &&
+    for (uint64_t step_ms = 1, active = count; active > 0 && heap_allocations() < end_allocations &&
+                                               sim_now_ns(cluster->sim) < end_ns &&
                                                sim_host_received_bytes(cluster->hosts[0]) < end_bytes;) {
         unsigned sent = 0;
         active = 0;

@@ -10,7 +10,7 @@
 #define NEW_NUMBER_VARINT "\x81\x81\x81\x81\x81\x81\x81\x81"
 #define NEW_NUMBER        INT64_C(0x0102040810204081)
 
-enum { SIZES = 4, PLACEHOLDER_SIZE = 8, VARIANTS_MAX = 256, DECODED_BYTES_MAX = 6 * MIB };
+enum { SIZES = 4, PLACEHOLDER_SIZE = 8, VARIANTS_MAX = 256 };
 
 struct frames {
     unsigned fields;
@@ -101,11 +101,11 @@ static struct kafka_string choose_text(struct generator *g, const char *type, co
     return usual;
 }
 
-static int32_t choose_count(struct generator *g, const char *name, size_t element_bytes, bool is_nullable)
+static int32_t choose_count(struct generator *g, const char *name, bool is_nullable)
 {
     struct variant *v = variant_of(g);
     if (has_many(v->attack) && v->candidates++ == v->field)
-        return (int32_t)(v->decoded_bytes / (element_bytes + 32) >> (3 * (SIZES - 1 - v->size)));
+        return v->elements;
     /* An element of these would make the request invalid. */
     if (matches(name, "@(assignments|configs|forgotten*|acknowledgement_batches|owned|topic_partitions)") &&
         (v->attack->shape == SHAPE_SMALL || !v->is_alternate))
@@ -131,16 +131,22 @@ static struct kafka_bytes choose_batch(struct generator *g)
 static struct slice build(const struct attack *a, struct frames *f, unsigned index, variant_encoder *encode)
 {
     static const struct generator_choices choices = {choose_number, choose_text, choose_count, choose_batch};
+    static const int32_t elements[SIZES] = {60, 1000, 4000, 32000};
     struct variant v = {.generator = {.choices = &choices},
                         .attack = a,
                         .is_alternate = index % 2 == 0,
                         .size = index / 2 % SIZES,
                         .field = index / 2 / SIZES,
                         .text_max = SIZE_MAX,
-                        .decoded_bytes = DECODED_BYTES_MAX};
+                        .elements = elements[index / 2 % SIZES]};
     memcpy(v.generator.topic_id, a->topic_id, sizeof(a->topic_id));
-    arena_init(&v.generator.arena, 4 * DECODED_BYTES_MAX);
-    struct bytes frame = encode(&v);
+    arena_init(&v.generator.arena, 64 * MIB);
+    struct bytes frame;
+    while ((frame = encode(&v)).size == 0) {
+        assert_true(v.elements > 1);
+        v.elements /= 2;
+        v.candidates = 0;
+    }
     arena_close(&v.generator.arena);
     f->fields = (unsigned)max_u64(f->fields, v.candidates);
     return (struct slice){NULL, frame.data, frame.size};

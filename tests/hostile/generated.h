@@ -25,12 +25,13 @@ struct variant {
     unsigned field;                 /* The index of the enlarged field among the candidates. */
     unsigned size;                  /* An index into the tables of sizes. */
     bool is_alternate;              /* Selects an old version, waits, and lists of everything. */
-    size_t text_max, decoded_bytes; /* The largest text and array. The encoder may lower these. */
+    size_t text_max;                /* The encoder may lower this. */
+    int32_t elements;               /* Of an enlarged array. */
     unsigned candidates;
     unsigned records; /* In the last batch. */
 };
 
-/* Generates a request, and returns its frame. */
+/* Generates a request, and returns its frame. That is empty if the node could not decode so many elements. */
 typedef struct bytes variant_encoder(struct variant *v);
 
 const char *generated_shape_name(unsigned type, unsigned shape);

@@ -16,6 +16,7 @@ void __libc_free(void *block);
 /* Global, because malloc takes no context argument. */
 static struct {
     size_t bytes, peak_bytes, limit_bytes;
+    uint64_t allocations;
     void (*exceeded)(void);
     struct size_class {
         size_t blocks, bytes;
@@ -25,6 +26,7 @@ static struct {
 static void count(size_t size, ssize_t blocks)
 {
     struct size_class *c = &heap.classes[__builtin_clzl(size)];
+    heap.allocations += blocks > 0;
     c->blocks += (size_t)blocks;
     c->bytes += (size_t)blocks * size;
     heap.bytes += (size_t)blocks * (size + sizeof(size_t));
@@ -81,6 +83,11 @@ int posix_memalign(void **block, size_t alignment, size_t size)
 void free(void *block)
 {
     __libc_free(untrack(block));
+}
+
+uint64_t heap_allocations(void)
+{
+    return heap.allocations;
 }
 
 size_t heap_bytes(void)

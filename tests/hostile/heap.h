@@ -7,6 +7,8 @@
 
 enum { MIB = 1024 * 1024 };
 
+/* Returns the number of blocks that the node has ever allocated, as a measure of its work. */
+uint64_t heap_allocations(void);
 size_t heap_bytes(void);
 size_t heap_peak_bytes(void);
 /* Resets the peak. `exceeded` is called from inside the allocation that passes `limit_bytes`. */

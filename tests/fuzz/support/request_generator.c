@@ -200,10 +200,10 @@ static struct kafka_bytes generate_bytes(struct generator *g)
 }
 
 /* Returns an array length, or -1 for a null array. */
-static int32_t generate_count(struct generator *g, const char *name, size_t element_bytes, bool is_nullable)
+static int32_t generate_count(struct generator *g, const char *name, bool is_nullable)
 {
     static const int32_t counts[] = {1, 1, 1, 1, 0, KAFKA_NULL, 2, 3};
-    return g->choices != NULL ? g->choices->count(g, name, element_bytes, is_nullable) : PICK(g, counts);
+    return g->choices != NULL ? g->choices->count(g, name, is_nullable) : PICK(g, counts);
 }
 
 /* Returns true if it has filled an element of an array with a copy of the first. */
@@ -282,9 +282,7 @@ ProtobufCMessage *generate_native(struct generator *g, const ProtobufCMessageDes
         char *values = (char *)message + f->offset;
         size_t count = 1;
         if (f->label == PROTOBUF_C_LABEL_REPEATED) {
-            const ProtobufCMessageDescriptor *of = f->type == PROTOBUF_C_TYPE_MESSAGE ? f->descriptor : NULL;
-            int32_t generated =
-                generate_count(g, f->name, of != NULL ? of->sizeof_message : native_size(f->type), false);
+            int32_t generated = generate_count(g, f->name, false);
             count = generated > 0 ? (size_t)generated : 0;
             values = allocate(g, count * native_size(f->type));
             memcpy((char *)message + f->offset, &values, sizeof(values));
@@ -305,8 +303,7 @@ static void fill_kafka(struct generator *g, const char *type, const struct kafka
 static void fill_kafka_array(struct generator *g, const char *type, const struct kafka_field *f, void *value)
 {
     size_t size = kafka_element_size(f);
-    struct kafka_items array = {.count =
-                                    generate_count(g, f->name, size, kafka_field_is_nullable(f, g->version))};
+    struct kafka_items array = {.count = generate_count(g, f->name, kafka_field_is_nullable(f, g->version))};
     array.items = allocate(g, array.count > 0 ? (size_t)array.count * size : 0);
     for (int32_t i = 0; i < array.count; i++)
         if (!repeat_first(g, array.items, (size_t)i, size))

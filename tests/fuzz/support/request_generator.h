@@ -18,7 +18,7 @@ struct generator_choices {
     /* `type` names the message. It is empty for a byte string. */
     struct kafka_string (*text)(struct generator *g, const char *type, const char *name,
                                 struct kafka_string usual);
-    int32_t (*count)(struct generator *g, const char *name, size_t element_bytes, bool is_nullable);
+    int32_t (*count)(struct generator *g, const char *name, bool is_nullable);
     struct kafka_bytes (*batch)(struct generator *g);
 };
 

@@ -34,8 +34,10 @@ static struct bytes encode(struct variant *v)
     int16_t version = v->generator.version = is_old ? OLD_VERSION : api->newest_version;
     struct bytes frame = {0}, body = {0};
     v->text_max = INT16_MAX;
-    const void *request = generate_kafka(&v->generator, kafka_api_type(api, KAFKA_REQUEST));
+    void *request = generate_kafka(&v->generator, kafka_api_type(api, KAFKA_REQUEST));
     assert_int_equal(kafka_encode(KAFKA_REQUEST, key, version, request, &body), 0);
+    if (kafka_decode(KAFKA_REQUEST, key, version, body.data, body.size, &v->generator.arena, request) != 0)
+        return frame;
     bytes_put_u32(&frame, 0);
     kafka_request_header_encode(&(struct kafka_request_header){key, version, 1, kafka_string_of("test")},
                                 &frame);

@@ -16,13 +16,10 @@ static struct bytes encode(struct variant *v)
     struct kafka_bytes batch = {0};
     if (type == FRAME_PRODUCE || type == FRAME_QUEUE_SEND)
         batch = generate_batch(&v->generator);
-    const ProtobufCMessage *message;
-    for (unsigned candidates = v->candidates;; v->candidates = candidates, v->decoded_bytes /= 2) {
-        message = generate_native(&v->generator, dispatch_request_descriptor(type));
-        if (protobuf_c_message_get_packed_size(message) <= NATIVE_HEADER_MAX_SIZE)
-            break;
-    }
+    const ProtobufCMessage *message = generate_native(&v->generator, dispatch_request_descriptor(type));
     size_t header_size = protobuf_c_message_get_packed_size(message), start = FRAME_HEAD_SIZE + header_size;
+    if (header_size > NATIVE_HEADER_MAX_SIZE)
+        return (struct bytes){0};
     size_t largest = type == FRAME_HELLO ? NATIVE_HELLO_MAX_SIZE : FRAME_MAX_SIZE;
     size_t size = v->attack->shape == SHAPE_LARGEST ? largest : start + (size_t)batch.size;
     struct bytes frame = {.data = calloc(1, size), .size = size};

@@ -1,0 +1,150 @@
+/* Tests the limits on all of a user's memory. tests/hostile compares them with the heap. */
+#include "node/app/node_internal.h"
+#include "node/env/limit_usage.h"
+#include "node/frontend/common/user_stop.h"
+#include "proto/error.h"
+#include "tests/unit/seed.h"
+#include "tests/unit/support/access_node.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { MIB = 1 << 20, USER_BYTES = 2 * MIB, CLIENTS = 12, GROUPS = 600 };
+
+static struct access_node node;
+static struct kafka_client clients[CLIENTS];
+
+static void adjust(struct node_config *config)
+{
+    config->clients_bytes = MIB;
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    access_node_open(&node, unit_seed(), adjust);
+    limit_override(node.cluster.env, LIMIT_USER_BYTES, USER_BYTES);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    access_node_close(&node);
+    return 0;
+}
+
+static void test_pools_of_bytes_share_one_budget(void **state)
+{
+    (void)state;
+    const struct session alice = access_node_session(&node, "alice", "10.0.0.7:1");
+    const struct session bob = access_node_session(&node, "bob", "10.0.0.7:1");
+    struct fair_hold holds[5] = {0};
+    assert_true(session_take(&alice, POOL_CLIENT_STATE_BYTES, USER_BYTES, &holds[0]));
+    assert_false(session_take(&alice, POOL_SCHEMA_BYTES, MIB, &holds[1]));
+    assert_non_null(strstr(session_pool_message(&alice, POOL_SCHEMA_BYTES), "user_bytes"));
+    assert_true(session_take(&alice, POOL_SCHEMA_BYTES, 100, &holds[1]));
+    assert_true(session_take(&alice, POOL_CONSUMERS, 30000, &holds[2]));
+    assert_true(session_take(&bob, POOL_SCHEMA_BYTES, MIB, &holds[3]));
+    fair_hold_close(&holds[0]);
+    assert_true(session_take(&alice, POOL_SCHEMA_BYTES, MIB, &holds[4]));
+    for (unsigned i = 0; i < 5; i++)
+        fair_hold_close(&holds[i]);
+}
+
+static void test_connections_beyond_the_budget_are_rejected(void **state)
+{
+    (void)state;
+    struct client first, second, bob;
+    limit_override(node.cluster.env, LIMIT_USER_BYTES, 1024);
+    access_node_connect(&node, &first, "alice");
+    access_node_connect(&node, &bob, "bob");
+    const struct session alice = access_node_session(&node, "alice", "10.0.0.7:1");
+    assert_false(session_take_connection(&alice, 1024, &(struct fair_hold){0}, NULL));
+    assert_non_null(strstr(session_pool_message(&alice, POOL_CONNECTIONS), "user_bytes"));
+    client_close(&first);
+    access_node_connect(&node, &second, "alice");
+    client_close(&second);
+    client_close(&bob);
+}
+
+/* Makes each client ask for a response of 600 KB, without reading it. */
+static void flood(void)
+{
+    static struct kafka_string names[GROUPS];
+    struct kafka_find_coordinator_request request = kafka_find_coordinator_request_default;
+    SET_ITEMS(request.coordinator_keys, names, GROUPS);
+    static char name[1001];
+    for (unsigned i = 0; i < GROUPS; i++)
+        names[i] = kafka_string_of(memset(name, 'g', sizeof(name) - 1));
+    for (struct kafka_client *c = clients; c < clients + CLIENTS; c++)
+        access_node_connect_kafka(&node, c, "alice");
+    for (struct kafka_client *c = clients; c < clients + CLIENTS; c++) {
+        env_stream_read_stop(c->wire.stream);
+        kafka_client_send(c, KAFKA_API_FIND_COORDINATOR, 4, &request);
+    }
+    run_loop_for(node.cluster.env, 1000);
+    assert_in_range(node.cluster.nodes[0]->server.output_pool.used, MIB / 2, USER_BYTES + MIB);
+}
+
+static void test_stopped_user_gets_every_response_once_it_reads(void **state)
+{
+    (void)state;
+    flood();
+    for (struct kafka_client *c = clients; c < clients + CLIENTS; c++)
+        env_stream_read_resume(c->wire.stream);
+    for (struct kafka_client *c = clients; c < clients + CLIENTS; c++)
+        kafka_client_wait_frame(c);
+    assert_int_equal(node.cluster.nodes[0]->server.output_pool.used, 0);
+    for (struct kafka_client *c = clients; c < clients + CLIENTS; c++)
+        kafka_client_close(c);
+}
+
+static void test_stop_ends_by_closing_only_stalled_connections(void **state)
+{
+    (void)state;
+    struct client idle;
+    access_node_connect(&node, &idle, "alice");
+    flood();
+    run_loop_for(node.cluster.env, 3 * USER_STOP_TIMEOUT_MS);
+    client_ping(&idle);
+    client_close(&idle);
+    for (struct kafka_client *c = clients; c < clients + CLIENTS; c++)
+        kafka_client_close(c);
+}
+
+static void test_attached_queues_beyond_the_budget_are_rejected_until_one_is_deleted(void **state)
+{
+    (void)state;
+    struct client alice;
+    uint8_t id[16];
+    create_topic(&node.admin, "t", 8, 1, id);
+    limit_override(node.cluster.env, LIMIT_USER_ENTRY_BYTES, 48 * 1024);
+    access_node_add_rule(&node, alice_may(ACL_ALL, ACL_QUEUE, ACL_WILDCARD));
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "t"));
+    access_node_connect(&node, &alice, "alice");
+    assert_int_equal(client_run(&alice, NULL, "putQueue", "{'queue': 'a', 'settings': {'topic': 't'}}"), 0);
+    assert_int_equal(client_run(&alice, NULL, "putQueue", "{'queue': 'b', 'settings': {'topic': 't'}}"),
+                     ERR_TOO_LARGE);
+    assert_non_null(strstr(alice.message, "user_entry_bytes"));
+    assert_int_equal(client_run(&alice, NULL, "deleteQueue", "{'queue': 'a'}"), 0);
+    run_loop_for(node.cluster.env, 6000);
+    assert_int_equal(client_run(&alice, NULL, "putQueue", "{'queue': 'b', 'settings': {'topic': 't'}}"), 0);
+    client_close(&alice);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_pools_of_bytes_share_one_budget),
+        TEST(test_connections_beyond_the_budget_are_rejected),
+        TEST(test_stopped_user_gets_every_response_once_it_reads),
+        TEST(test_stop_ends_by_closing_only_stalled_connections),
+        TEST(test_attached_queues_beyond_the_budget_are_rejected_until_one_is_deleted),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
