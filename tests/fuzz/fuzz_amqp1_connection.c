@@ -5,13 +5,14 @@
  * Each frame of the input starts with its size in one byte, and lacks the frame header. */
 #include "node/app/node_internal.h"
 #include "proto/util/units.h"
+#include "tests/fuzz/support/logged_in.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/amqp1_client.h"
 #include <stdlib.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { SEED = 1, FRAMES_MAX = 64, RELEASE_TIMEOUT_MS = 60000 };
+enum { FRAMES_MAX = 64, RELEASE_TIMEOUT_MS = 60000 };
 
 static struct local_nodes cluster;
 static struct amqp1_client client;
@@ -39,9 +40,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const uint64_t pauses_ms[] = {0, 0, 1, 100};
     struct reader input;
-    /* The test helpers use cmocka assertions, which must abort outside a cmocka test. */
-    setenv("CMOCKA_TEST_ABORT", "1", 0);
-    local_nodes_open_simulated(&cluster, SEED, 1, NULL);
+    logged_in_nodes_open(&cluster, 1, NULL);
     open_client();
     reader_init(&input, data, size);
     for (unsigned i = 0; i < FRAMES_MAX && reader_left(&input) > 0; i++) {

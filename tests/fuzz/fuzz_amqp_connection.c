@@ -6,6 +6,7 @@
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "node/frontend/amqp/amqp_frontend.h"
+#include "tests/fuzz/support/logged_in.h"
 #include "tests/unit/support/protocols/amqp_node.h"
 #include <stdlib.h>
 
@@ -22,7 +23,7 @@ static struct amqp_node node;
 static void connect_caller(struct amqp_client *c)
 {
     amqp_client_open(c, node.cluster.env, amqp_node_port(&node),
-                     &(struct amqp_client_options){.frame_max = AMQP_FRAME_MIN_SIZE});
+                     &(struct amqp_client_options){.mechanism = "EXTERNAL", .frame_max = AMQP_FRAME_MIN_SIZE});
     amqp_client_open_channel(c, CHANNELS);
 }
 
@@ -126,10 +127,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct amqp_client callers[CALLERS];
     struct reader input;
-    /* The test helpers use cmocka assertions, which must abort outside a cmocka test. */
-    setenv("CMOCKA_TEST_ABORT", "1", 0);
     reader_init(&input, data, size);
-    amqp_node_open(&node, 1, NULL);
+    const struct amqp_client_options options = {.mechanism = "EXTERNAL"};
+    logged_in_nodes_open(&node.cluster, 1, NULL);
+    amqp_client_open(&node.client, node.cluster.env, amqp_node_port(&node), &options);
+    amqp_client_open(&node.other, node.cluster.env, amqp_node_port(&node), &options);
+    amqp_client_declare(&node.client, "q", "");
     amqp_client_publish(&node.client, "", "q", "kept");
     for (unsigned i = 0; i < CALLERS; i++)
         connect_caller(&callers[i]);

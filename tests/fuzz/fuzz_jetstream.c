@@ -4,12 +4,13 @@
 #include "node/base/assert.h"
 #include "proto/subject.h"
 #include "proto/util/memory.h"
+#include "tests/fuzz/support/logged_in.h"
 #include "tests/unit/support/protocols/nats_client.h"
 #include <jansson.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { SEED = 1, LINES_MAX = 32, LAST_REQUEST_STEP_NS = 50000 };
+enum { LINES_MAX = 32, LAST_REQUEST_STEP_NS = 50000 };
 
 static struct local_nodes cluster;
 static struct nats_client client;
@@ -35,9 +36,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0)
         return 0;
-    /* The test helpers use cmocka assertions, which must abort outside a cmocka test. */
-    setenv("CMOCKA_TEST_ABORT", "1", 0);
-    local_nodes_open_simulated(&cluster, SEED, 1, nats_enable);
+    logged_in_nodes_open(&cluster, 1, nats_enable);
     nats_client_open(&client, &cluster, 0, NULL);
     char *text = memcpy(memory_zalloc(size + 1), data, size), *rest = text;
     for (unsigned i = 0; i < LINES_MAX && rest != NULL; i++) {

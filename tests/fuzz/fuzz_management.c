@@ -2,6 +2,7 @@
  * of registry_client.h. After a line that begins with &, the next one follows immediately, and a request that
  * begins with ! loses its client. Every request must end with a well-formed response. */
 #include "node/base/assert.h"
+#include "tests/fuzz/support/logged_in.h"
 #include "tests/unit/support/protocols/registry_client.h"
 #include <stdlib.h>
 #include <string.h>
@@ -15,9 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct local_nodes cluster;
     struct registry_client clients[CLIENTS];
     char *text = strndup(size > 0 ? (const char *)data : "", size), *rest = text;
-    /* The test helpers use cmocka assertions, which must abort outside a cmocka test. */
-    setenv("CMOCKA_TEST_ABORT", "1", 0);
-    local_nodes_open_simulated(&cluster, 1, 1, NULL);
+    logged_in_nodes_open(&cluster, 1, NULL);
     for (unsigned i = 0; i < CLIENTS; i++)
         clients[i] = (struct registry_client){.cluster = &cluster};
     ASSERT(registry_client_call(clients, "PUT /api/queues/%2F/q {}") == 201);

@@ -4,12 +4,13 @@
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "proto/util/units.h"
+#include "tests/fuzz/support/logged_in.h"
 #include "tests/unit/support/protocols/nats_client.h"
 #include <stdlib.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { SEED = 1, NODES = 2, LINES_MAX = 64, RELEASE_TIMEOUT_MS = 60000 };
+enum { NODES = 2, LINES_MAX = 64, RELEASE_TIMEOUT_MS = 60000 };
 
 static struct local_nodes cluster;
 static struct nats_client callers[NODES], bystander;
@@ -37,9 +38,7 @@ static bool has_released_callers(void *data)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    /* The test helpers use cmocka assertions, which must abort outside a cmocka test. */
-    setenv("CMOCKA_TEST_ABORT", "1", 0);
-    local_nodes_open_simulated(&cluster, SEED, NODES, nats_enable);
+    logged_in_nodes_open(&cluster, NODES, nats_enable);
     nats_client_open(&bystander, &cluster, 0, NULL);
     nats_client_send(&bystander, "SUB a.> 1\r\n");
     nats_client_flush(&bystander);

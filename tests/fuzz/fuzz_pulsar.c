@@ -4,12 +4,13 @@
 #include "node/app/node_internal.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
+#include "tests/fuzz/support/logged_in.h"
 #include "tests/unit/support/protocols/pulsar_client.h"
 #include <stdlib.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { SEED = 1, FRAMES_MAX = 64, RELEASE_TIMEOUT_MS = 60000 };
+enum { FRAMES_MAX = 64, RELEASE_TIMEOUT_MS = 60000 };
 
 static struct local_nodes cluster;
 static struct pulsar_client caller;
@@ -39,9 +40,7 @@ static bool has_released_caller(void *data)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    /* The test helpers use cmocka assertions, which must abort outside a cmocka test. */
-    setenv("CMOCKA_TEST_ABORT", "1", 0);
-    local_nodes_open_simulated(&cluster, SEED, 1, pulsar_enable);
+    logged_in_nodes_open(&cluster, 1, pulsar_enable);
     pulsar_client_open(&caller, &cluster, 0);
     struct reader input;
     reader_init(&input, data, size);

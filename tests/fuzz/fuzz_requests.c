@@ -9,6 +9,7 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/session/access.h"
 #include "proto/schema/client_queues.pb-c.h"
+#include "tests/fuzz/support/logged_in.h"
 #include "tests/fuzz/support/request_generator.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"
@@ -165,7 +166,7 @@ static void create_queue(struct client *c)
 static void set_up(struct scenario *s)
 {
     struct generator generator = {.member_epoch = 0};
-    local_nodes_open_simulated(&s->cluster, 1, 1, adjust);
+    logged_in_nodes_open(&s->cluster, 1, adjust);
     for (unsigned i = 0; i < CALLERS; i++)
         connect_caller(s, &s->callers[i]);
     fill_topic(&s->callers[0].native, UNRELATED_TOPIC, 1, s->unrelated_topic_id);
@@ -233,8 +234,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct scenario scenario;
     struct reader input;
-    /* The test helpers use cmocka assertions, which must abort outside a cmocka test. */
-    setenv("CMOCKA_TEST_ABORT", "1", 0);
     reader_init(&input, data, size);
     set_up(&scenario);
     for (unsigned i = 0; i < STEPS_MAX && reader_left(&input) > 0; i++)

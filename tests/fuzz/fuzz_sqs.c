@@ -3,6 +3,7 @@
  * Every request must get a well-formed response, and the node must still work afterwards. */
 #include "node/base/assert.h"
 #include "proto/util/units.h"
+#include "tests/fuzz/support/logged_in.h"
 #include "tests/unit/support/protocols/sqs_client.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -40,9 +41,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct local_nodes cluster;
     struct sqs_client clients[CLIENTS];
     char handle[HANDLE_SIZE] = "", *text = strndup(size > 0 ? (const char *)data : "", size), *rest = text;
-    /* The test helpers use cmocka assertions, which must abort outside a cmocka test. */
-    setenv("CMOCKA_TEST_ABORT", "1", 0);
-    local_nodes_open_simulated(&cluster, 1, 1, NULL);
+    logged_in_nodes_open(&cluster, 1, NULL);
     for (unsigned i = 0; i < CLIENTS; i++)
         clients[i] = (struct sqs_client){.cluster = &cluster};
     ASSERT(*sqs_client_call(clients, "CreateQueue", "{'QueueName': 'q'}") == '\0');

@@ -4,12 +4,13 @@
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "proto/util/units.h"
+#include "tests/fuzz/support/logged_in.h"
 #include "tests/unit/support/protocols/stomp_client.h"
 #include <stdlib.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { SEED = 1, NODES = 2, FRAMES_MAX = 32, RELEASE_TIMEOUT_MS = 60000 };
+enum { NODES = 2, FRAMES_MAX = 32, RELEASE_TIMEOUT_MS = 60000 };
 
 static struct local_nodes cluster;
 static struct stomp_client callers[NODES], bystander;
@@ -44,9 +45,7 @@ static void await_receipt(void)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    /* The test helpers use cmocka assertions, which must abort outside a cmocka test. */
-    setenv("CMOCKA_TEST_ABORT", "1", 0);
-    local_nodes_open_simulated(&cluster, SEED, NODES, stomp_enable);
+    logged_in_nodes_open(&cluster, NODES, stomp_enable);
     stomp_client_open(&bystander, &cluster, 0, "");
     stomp_client_send(&bystander, "SUBSCRIBE\nid:1\ndestination:/topic/>\nreceipt:1\n\n");
     await_receipt();
