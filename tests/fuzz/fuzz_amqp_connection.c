@@ -22,8 +22,9 @@ static struct amqp_node node;
 
 static void connect_caller(struct amqp_client *c)
 {
-    amqp_client_open(c, node.cluster.env, amqp_node_port(&node),
-                     &(struct amqp_client_options){.mechanism = "EXTERNAL", .frame_max = AMQP_FRAME_MIN_SIZE});
+    amqp_client_open(
+        c, node.cluster.env, amqp_node_port(&node),
+        &(struct amqp_client_options){.mechanism = "EXTERNAL", .frame_max = AMQP_FRAME_MIN_SIZE});
     amqp_client_open_channel(c, CHANNELS);
 }
 

@@ -43,13 +43,17 @@ static bool is_granted(void *data)
 
 static void grant(struct local_nodes *cluster)
 {
-    static const enum acl_resource types[] = {ACL_TOPIC, ACL_GROUP, ACL_TRANSACTIONAL_ID, ACL_QUEUE, ACL_EXCHANGE, ACL_SUBJECT, ACL_SCHEMA};
+    static const enum acl_resource types[] = {
+        ACL_TOPIC, ACL_GROUP, ACL_TRANSACTIONAL_ID, ACL_QUEUE, ACL_EXCHANGE, ACL_SUBJECT, ACL_SCHEMA};
     enum { TYPES = sizeof types / sizeof *types };
-    struct acl rules[1 + 2 * TYPES] = {{ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME, "User:" USER, ACL_WILDCARD, ACL_ALL, ACL_ALLOW}};
+    struct acl rules[1 + 2 * TYPES] = {
+        {ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME, "User:" USER, ACL_WILDCARD, ACL_ALL, ACL_ALLOW}};
     size_t count = 1;
     for (size_t i = 0; i < TYPES; i++) {
-        rules[count++] = (struct acl){types[i], ACL_LITERAL, ACL_WILDCARD, "User:" USER, ACL_WILDCARD, ACL_ALL, ACL_ALLOW};
-        rules[count++] = (struct acl){types[i], ACL_PREFIXED, "z", "User:" USER, ACL_WILDCARD, ACL_ALL, ACL_DENY};
+        rules[count++] =
+            (struct acl){types[i], ACL_LITERAL, ACL_WILDCARD, "User:" USER, ACL_WILDCARD, ACL_ALL, ACL_ALLOW};
+        rules[count++] =
+            (struct acl){types[i], ACL_PREFIXED, "z", "User:" USER, ACL_WILDCARD, ACL_ALL, ACL_DENY};
     }
     struct session session;
     bool is_done = false;
@@ -60,7 +64,8 @@ static void grant(struct local_nodes *cluster)
     sim_run_for(cluster->sim, PROPAGATION_MS * NS_PER_MS);
 }
 
-void logged_in_nodes_open(struct local_nodes *cluster, unsigned count, void (*adjust)(struct node_config *config))
+void logged_in_nodes_open(struct local_nodes *cluster, unsigned count,
+                          void (*adjust)(struct node_config *config))
 {
     setenv("CMOCKA_TEST_ABORT", "1", 0);
     adjust_target = adjust;

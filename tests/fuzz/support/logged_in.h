@@ -7,6 +7,7 @@
 
 /* Works like local_nodes_open_simulated. ACLs allow the user everything except the names that begin with "z".
  * It also makes the cmocka assertions of the test clients abort. */
-void logged_in_nodes_open(struct local_nodes *cluster, unsigned count, void (*adjust)(struct node_config *config));
+void logged_in_nodes_open(struct local_nodes *cluster, unsigned count,
+                          void (*adjust)(struct node_config *config));
 
 #endif
