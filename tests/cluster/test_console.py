@@ -744,7 +744,7 @@ def test_login():
 
         log_in(tab, "ada", "correct:horsé")
         tab.click("Overview")
-        tab.shows("needs the right to describe the cluster")
+        tab.shows("needs the right to monitor the cluster")
         tab.click("Topics")
         tab.page.reload()
         tab.shows("visible")

@@ -194,11 +194,11 @@ def test_oidc():
             issuer + "/oauth2/clients", json.dumps({"redirect_uris": [url + "/"]}).encode(), {"Content-Type": "application/json"})))
         print(client["client_secret"], file=secret, flush=True)
         settings = {"issuer": issuer, "audience": "flotilla", "client-id": client["client_id"], "client-secret-file": secret.name,
-                    "user-prefix": "sso:"}
+                    "user-prefix": "sso:", "roles-claim": "groups"}
         with cluster("--nodes", "2", "--secure", *(f"--node-option=--oauth-{k}={v}" for k, v in settings.items())) as c, console(url) as first:
             nodes += c.addresses
             c.tool("topic", "create", "orders")
-            c.tool("acl", "grant", "sso:ada", "--topic", "orders", "--operation", "describe")
+            c.tool("acl", "grant", f"Role:group-{999:040}", "--topic", "orders", "--operation", "describe")
             first.page.context.route(lambda address: "127.0.0.1" not in address and "localhost" not in address, lambda route: route.abort())
             tab = another_tab(first, url)  # Unlike the first one, it may leave the console.
             sign_on(tab, "ada", "Deny")
@@ -247,6 +247,35 @@ def test_oidc():
             assert statuses(c, cookie) == [401, 401]
 
 
-for case in sys.argv[2:] or ["cookie", "oidc"]:
+def test_roles():
+    with cluster("--nodes", "1", "--secure") as c, console("https://" + c.addresses[0]) as tab:
+        c.tool("user", "create", "bob", "--new-password-file", c.environment["FLOTILLA_PASSWORD_FILE"])
+        c.tool("role", "assign", "viewer", "bob")
+        tab.open("access?tab=roles")
+        log_in(tab, c)
+        tab.click("Create role")
+        tab.fill({"Role": "support", "Name": "orders"}, tab.dialog)
+        tab.dialog.get_by_role("button", name="Add").click()
+        tab.shows("support"); tab.page.screenshot(path="/tmp/wt/roles.d/a.png") #TMP
+        tab.main.get_by_role("link", name="support").click()
+        tab.shows("No users")
+        tab.click("Assign")
+        tab.fill({"User": "bob"}, tab.dialog)
+        tab.dialog.get_by_role("button", name="Assign").click()
+        tab.shows("Unassign")
+        tab.page.screenshot(path="/tmp/wt/roles.d/b.png") #TMP
+        for w in "role list","role describe support","user list","acl list","export","acl explain Role:support --topic orders -o read": print(c.tool(*w.split())) #TMP
+        assert "Role:support" in c.tool("acl", "explain", "bob", "--topic", "orders", "--operation", "read")
+        tab.click("Delete")
+        tab.dialog.get_by_role("button", name="Delete").click()
+        tab.shows("No rules")
+        tab.click("Log out admin")
+        log_in(tab, c, "bob")
+        tab.open("")
+        tab.shows("Nodes")
+        time.sleep(2); tab.page.screenshot(path="/tmp/wt/roles.d/c.png") #TMP
+
+
+for case in sys.argv[2:] or ["cookie", "oidc", "roles"]:
     globals()["test_" + case]()
     print("passed:", case, flush=True)

@@ -842,6 +842,14 @@ def check_users_and_acls(c, tls, admin):
         admin("POST", path, body, 400)
     assert "operation" in admin("GET", "/acls?operation=x", status=400)["detail"]
 
+    admin("POST", "/acls", {"rules": [{**allow, "principal": "Role:team"}]})
+    admin("PUT", "/roles/team/users/ann")
+    assert [role["name"] for role in admin("GET", "/roles")["items"]] == ["admin", "operator", "team", "viewer"]
+    assert admin("GET", "/roles/team")["users"] == ["ann"]
+    assert ann("GET", "/whoami")["roles"] == admin("GET", "/users/ann")["roles"] == ["team"]
+    admin("DELETE", "/roles/team/users/ann")
+    admin("DELETE", "/roles/team")
+
     question = {"operation": "write", "resource": "subject", "name": "quotes.eu"}
     allow = {**question, "principal": "User:ann", "name": "quotes.", "pattern": "prefixed"}
     admin("POST", "/acls", {"rules": [{**allow, "name": "quotes.>"}]}, 400)

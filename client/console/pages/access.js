@@ -168,10 +168,10 @@ export const Role = component(({ name }) => {
     <td class="name">${user}</td>
     <td class="number"><button class="danger" onclick=${() => unassignRole(name, user)}>Unassign</button></td>`;
   return () => html`
-    ${pageHeader({ title: `Role ${name}` }, role.data && html`
+    ${pageHeader({ title: `Role ${name}`, parent: 'Access' }, role.data && html`
       ${!role.data.builtin && html`<button onclick=${() => extendRole(name)}>Add rule</button>`}
       <button class="primary" onclick=${() => assignRole(name)}>Assign</button>`)}
     ${whenLoaded(role, ({ builtin, rules, users }) => html`
       ${dataTable({ columns: 'User, Actions', rows: users.map(user => ({ user })), cells: userCells, empty: emptyState('No users', 'Tokens may still name this role.') })}
-      ${dataTable({ columns: RULES.columns, rows: rules.map(rule => ({ ...rule, builtin })), cells: RULES.cells, empty: emptyState('No rules', 'This role has no effect.') })}`)}`;
+      ${dataTable({ columns: RULES.columns, rows: builtin ? rules.map(rule => ({ ...rule, builtin })) : rules, cells: RULES.cells, empty: emptyState('No rules', 'This role has no effect.') })}`)}`;
 });

@@ -150,6 +150,6 @@ export const Overview = component(() => {
       ${HistoryCharts({ url: 'history', charts: CHARTS })}
       ${data.moving > 0 && MoveTable()}`;
   };
-  return () => (cluster.error?.status !== 403 ? whenLoaded(cluster, content) : emptyState('The overview needs the right to describe the cluster',
+  return () => (cluster.error?.status !== 403 ? whenLoaded(cluster, content) : emptyState('The overview needs the right to monitor the cluster',
     html`You can still use your <a href=${link('topics')}>topics</a> and <a href=${link('queues')}>queues</a>.`));
 });

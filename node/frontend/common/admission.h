@@ -9,7 +9,7 @@
  * only half of the overflow, and displace nothing.
  *
  * A connection that has logged in also counts against its user's share of max-connections. With access
- * control, the reserved slots are for users who may alter the cluster. */
+ * control, the reserved slots are for users who may operate the cluster. */
 #ifndef FRONTEND_COMMON_ADMISSION_H
 #define FRONTEND_COMMON_ADMISSION_H
 

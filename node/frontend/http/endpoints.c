@@ -296,7 +296,7 @@ static void reject_login(const struct service *s, const struct http_request *req
 
 enum verdict { ADMITTED, REJECTED, WAITING };
 
-/* Checks that the client may describe the cluster. Uses `response->state` while the verdict is WAITING. */
+/* Checks that the client may monitor the cluster. Uses `response->state` while the verdict is WAITING. */
 static enum verdict admit(struct endpoints *e, const struct http_request *request,
                           struct http_response *response)
 {

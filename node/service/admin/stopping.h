@@ -5,7 +5,7 @@
 #include "node/cluster/nodes/stop_check.h"
 #include "node/service/service.h"
 
-/* Needs the right to describe the cluster. */
+/* Needs the right to monitor the cluster. */
 int stopping_check(const struct session *session, uint32_t node_id, struct stop_check *check);
 /* Checks no right, and omits the example. `host` is the host of a node's peer address, or NULL for this
  * node. A host that several nodes share gives ERR_NOT_FOUND. */

@@ -33,7 +33,7 @@ struct clone_req {
 void admin_start_clone(const struct session *session, struct clone_req *req, clone_cb cb);
 void admin_abort_clone(const struct session *session, struct clone_req *req, clone_cb cb);
 /* Finds the most recent job, which is valid until the next loop iteration. Returns 0, ERR_NOT_FOUND, or the
- * denial of the right to describe the cluster. */
+ * denial of the right to monitor the cluster. */
 int admin_describe_clone(const struct session *session, const Flotilla__CloneJob **job);
 
 #endif

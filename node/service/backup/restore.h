@@ -18,7 +18,7 @@ struct admin_restore_req {
 /* Submits `req->req` and returns 0, or returns an error. */
 int admin_restore(const struct session *session, struct admin_restore_req *req, restore_cb cb);
 
-/* Needs the right to describe the cluster. Returns 0 or an error. */
+/* Needs the right to monitor the cluster. Returns 0 or an error. */
 int admin_restore_status(const struct session *session, struct restore_status *status);
 /* Adds the problem of a job that is stuck. */
 void restore_add_problems(const struct service *s, struct problem_list *list);

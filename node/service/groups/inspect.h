@@ -74,7 +74,7 @@ void group_each_stored(struct partition *replica, void (*each)(void *data, const
                        void *data);
 
 /* Visits the groups that this node coordinates; a client queries every node and merges the results. A session
- * that may not describe the cluster sees only the groups that it may describe. The strings of a summary are
+ * that may not monitor the cluster sees only the groups that it may describe. The strings of a summary are
  * valid until control returns to the event loop. Returns 0, or ERR_LEADER_NOT_AVAILABLE without visiting any
  * group if the merged list could be incomplete. */
 int group_list(const struct session *session, void (*each)(void *data, const struct group_summary *group),

@@ -283,6 +283,24 @@ static bool app_reads(const struct metadata *m, const char *queue)
     return acl_table_contains(metadata_acls(m), &rule);
 }
 
+static void test_roles_come_only_from_the_archive(void **state)
+{
+    (void)state;
+    struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
+    struct acl rule = rule_of_app("q"), membership = acl_membership("User:app", "archived");
+    rule.principal = "Role:archived";
+    acl_table_add(m->access.acls, &rule);
+    acl_table_add(m->access.acls, &membership);
+    add_user(host, "new", "any", 'B');
+    rule.principal = "Role:new";
+    acl_table_add(host->access.acls, &rule);
+    m = restore(m, host);
+    assert_true(acl_table_allows(metadata_acls(m), &(struct access_request){"app", "::1", ACL_READ, ACL_QUEUE, "q", NULL}, NULL));
+    assert_true(acl_table_has_role(metadata_acls(m), "viewer"));
+    assert_false(acl_table_has_role(metadata_acls(m), "new"));
+    metadata_destroy(m);
+}
+
 /* Lets the user app read one queue. An empty name deletes the permission. */
 static void set_permission(struct metadata *m, const char *name, const char *queue)
 {
@@ -544,6 +562,7 @@ int main(void)
         cmocka_unit_test(test_nothing_refers_to_the_old_nodes),
         cmocka_unit_test(test_ids_skip_those_of_both_clusters),
         cmocka_unit_test(test_host_adds_only_users_that_the_archive_never_had),
+cmocka_unit_test(test_roles_come_only_from_the_archive),
         cmocka_unit_test(test_hashes_permissions_and_policies_survive),
         cmocka_unit_test(test_archive_of_a_higher_feature_level_is_rejected),
         cmocka_unit_test(test_ordinary_nodes_serve_the_sealed_logs),

@@ -156,6 +156,46 @@ static void test_key_set_skips_unsuitable_keys(void **state)
     cjose_jwk_release(symmetric);
 }
 
+static int read_roles(struct jwt_roles_policy roles, const char *members)
+{
+    char claims[1024];
+    struct jwt_policy with_roles = policy;
+    with_roles.roles = roles;
+    snprintf(claims, sizeof(claims), "{" SCOPE ",'sub':'a','exp':1060,%s}", members);
+    issuer_sign(token, ec, EC_HEADER, claims);
+    return jwt_validate(keys, &with_roles, token, strlen(token), NOW_MS, &result);
+}
+
+static bool is_same_text(const void *data, const char *role)
+{
+    return strcmp(data, role) == 0;
+}
+
+static void test_roles_come_from_the_chosen_claim(void **state)
+{
+    static const char *const cases[][4] = {
+        {"", "", "'roles':['admin'],'':'admin'", ""},
+        {"groups", "", "'roles':['admin']", ""},
+        {"roles", "", "'roles':['a',7,'b c','a','x,admin','*','']", "a,b c"},
+        {"roles", "", "'roles':'billing admin, b'", "billing admin,b"},
+        {"scope", "f:", "'scope':'admin f:viewer  f: f:b'", "viewer,b"},
+        {"realm_access.roles", "", "'realm_access':{'roles':['a']}", "a"},
+        {"https://a.test/x.roles", "", "'https://a.test/x':{'roles':'a'}", "a"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        assert_int_equal(read_roles((struct jwt_roles_policy){cases[i][0], cases[i][1], {0}}, cases[i][2]), 0);
+        assert_string_equal(result.roles, cases[i][3]);
+    }
+    char many[512] = "'g':'";
+    for (int i = 0; i < 40; i++)
+        sprintf(many + strlen(many), "r%d%c", i, i < 39 ? ',' : '\'');
+    assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", {is_same_text, "r39"}}, many), 0);
+    assert_memory_equal(result.roles, "r39,r0,", 7);
+    assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", {0}}, many), ERR_AUTHENTICATION_FAILED);
+    assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", {0}}, "'g':{}"), ERR_AUTHENTICATION_FAILED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -166,6 +206,7 @@ int main(void)
         cmocka_unit_test(test_token_is_rejected_if_algorithm_and_key_disagree),
         cmocka_unit_test(test_unknown_key_id_is_reported_separately),
         cmocka_unit_test(test_key_set_skips_unsuitable_keys),
+cmocka_unit_test(test_roles_come_from_the_chosen_claim),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

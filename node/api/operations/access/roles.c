@@ -110,22 +110,32 @@ static void delete_memberships(struct api_call *call, const char *principal, adm
 {
     struct acl filter = acl_membership(principal, api_string(call, "role", NULL));
     filter.host = NULL;
-    call->state = api_allocate(call, sizeof(bool));
+    
     admin_delete_acls(call->session, api_admin_req(call), &filter, note_deletion, cb);
 }
 
-static void on_unassigned(struct admin_req *req, int status)
+static void finish_deletion(struct admin_req *req, int status, const char *if_missing)
 {
     struct api_call *call = req->data;
     if (status == 0 && !*(bool *)call->state)
-        api_fail(call, ERR_NOT_FOUND,
-                 "the role is not assigned to this user; only the issuer can remove a token's role");
+        api_fail(call, ERR_NOT_FOUND, if_missing);
     else
         on_changed(req, status);
 }
 
+static void on_unassigned(struct admin_req *req, int status)
+{
+    finish_deletion(req, status, "the role is not assigned to this user; only the issuer can remove a token's role");
+}
+
+static void on_role_deleted(struct admin_req *req, int status)
+{
+    finish_deletion(req, status, "there is no such role");
+}
+
 static void unassign_role(struct api_call *call)
 {
+    call->state = api_allocate(call, sizeof(bool));
     delete_memberships(call, principal_of(call, ACL_USER_PREFIX, "user"), on_unassigned);
 }
 
@@ -134,7 +144,7 @@ static void on_rules_deleted(struct admin_req *req, int status)
     if (status != 0)
         on_changed(req, status);
     else
-        delete_memberships(req->data, NULL, on_changed);
+        delete_memberships(req->data, NULL, on_role_deleted);
 }
 
 /* The first of the two changes ends the role's effect, also for tokens. */
@@ -143,12 +153,11 @@ static void delete_role(struct api_call *call)
     const struct acl filter = {
         ACL_RESOURCE_ANY,  ACL_PATTERN_ANY,   NULL, principal_of(call, ACL_ROLE_PREFIX, "role"), NULL,
         ACL_OPERATION_ANY, ACL_PERMISSION_ANY};
-    if (find_role(call) == NULL)
-        return;
+    call->state = api_allocate(call, sizeof(bool));
     if (role_is_builtin(api_string(call, "role", NULL)))
         api_fail(call, ERR_INVALID_ARGUMENT, "a built-in role cannot be deleted; unassign it instead");
     else
-        admin_delete_acls(call->session, api_admin_req(call), &filter, NULL, on_rules_deleted);
+        admin_delete_acls(call->session, api_admin_req(call), &filter, note_deletion, on_rules_deleted);
 }
 
 #define ROLE_PARAMETER STRING_IN("role", REQUIRED, 1, ROLE_NAME_MAX, "The role's name.")

@@ -17,7 +17,7 @@ void policy_find(const struct session *session, struct definition_req *req, cons
 
 /* ---- this node's view ---- */
 
-/* Returns true if the session may describe the cluster, or all queues of the virtual host. The next two
+/* Returns true if the session may monitor the cluster, or all queues of the virtual host. The next two
  * functions show nothing otherwise. */
 bool view_shows_policies(const struct session *session, const char *vhost);
 const struct policy *view_policy(const struct session *session, const char *vhost, const char *name,

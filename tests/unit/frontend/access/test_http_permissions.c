@@ -26,7 +26,7 @@ static const struct {
     {"/auth/", {0}, 404}, /* unit/frontend/access/sessions checks the paths below it. */
     {"/openapi.json", {0}, 200},
     {"/v1/", {0}, 503}, /* The API is not started here. cluster/http_api checks the rights of its operations. */
-    {"/metrics", CLUSTER(DESCRIBE), 200},
+    {"/metrics", CLUSTER(MONITOR), 200},
     {"/crl/", {0}, 404}, /* This node has no CRL. tests/cluster/test_revocation.py fetches one. */
 };
 /* clang-format on */

@@ -55,7 +55,7 @@ static void create_acls(struct kafka_client *c)
         {ACL_TOPIC, S("orders"), ACL_LITERAL, S("User:a"), S("*"), ACL_READ, ACL_ALLOW},
         {ACL_TOPIC, S("orders"), ACL_LITERAL, S("a"), S("*"), ACL_READ, ACL_ALLOW},
         {ACL_TOPIC, S("ord"), ACL_PREFIXED, S("User:a"), S("*"), ACL_WRITE, ACL_DENY},
-        {ACL_TOPIC, S("orders"), ACL_LITERAL, S("User:b"), S("*"), ACL_READ, ACL_ALLOW},
+        {ACL_TOPIC, S("orders"), ACL_LITERAL, S("Role:b"), S("*"), ACL_READ, ACL_ALLOW},
     };
     struct kafka_create_acls_response response;
     CALL(c, CREATE_ACLS, &((struct kafka_create_acls_request){{rules, COUNT(rules)}}), &response);
@@ -84,7 +84,9 @@ static void test_acls_of_queues_are_invisible_to_kafka(void **state)
     bool is_done = false;
     struct admin_req req = {.data = &is_done};
     const struct acl rules[] = {{ACL_QUEUE, ACL_LITERAL, "q", "User:a", "*", ACL_READ, ACL_ALLOW},
-                                {ACL_SCHEMA, ACL_LITERAL, "s", "User:a", "*", ACL_READ, ACL_ALLOW},
+                                acl_membership("User:a", "viewer"),
+{ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME, "User:a", "*", ACL_OPERATE, ACL_ALLOW},
+{ACL_SCHEMA, ACL_LITERAL, "s", "User:a", "*", ACL_READ, ACL_ALLOW},
                                 {ACL_SUBJECT, ACL_LITERAL, "s", "User:a", "*", ACL_READ, ACL_ALLOW}};
     session_init(&session, &node->service.sessions, &node->listeners.items[0].advertised, "127.0.0.1:1");
     admin_create_acls(&session, &req, rules, COUNT(rules), on_rule_created);
@@ -123,7 +125,7 @@ static void test_acls_are_described_by_resource_and_deleted_by_filter(void **sta
     assert_int_equal(deleted.filter_results.items[0].matching_acls.count, 2);
     found = describe_acls(c, any_acl());
     assert_int_equal(found.resources.count, 1);
-    assert_kafka_string(found.resources.items[0].acls.items[0].principal, "User:b");
+    assert_kafka_string(found.resources.items[0].acls.items[0].principal, "Role:b");
 }
 
 static void test_filter_deletes_nothing_with_a_zero_byte_or_an_unknown_value(void **state)
