@@ -5,6 +5,7 @@
 #include "node/api/operations/policies.h"
 #include "node/api/operations/redrives.h"
 #include "node/api/values.h"
+#include "node/service/access/access_admin.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/default_queue_type.h"
 #include "proto/util/memory.h"
@@ -169,7 +170,7 @@ static void delete_vhost(struct api_call *call)
         BOOLEAN("exclusive", OPTIONAL, "True if it belongs to one connection. Others get no figures."),      \
         MAP("settings", REQUIRED, "The settings that were set for this queue, and its labels."),             \
         INTEGER("partitions", OPTIONAL, "Absent if the user may not describe the queue's topic."),           \
-        STRING("owner", OPTIONAL, "The user whose storage quota applies, unless it is anonymous."),          \
+        STRING("owner", OPTIONAL, "The user whose storage quota applies, unless anonymous or hidden."),          \
         INTEGER("created_ms", OPTIONAL, "The time of its creation."),                                        \
         INTEGER("changed_ms", OPTIONAL, "The time of the last change of a setting."),                        \
         STRING("topic", OPTIONAL, "The topic to which the queue is attached, or which the stream is."),      \
@@ -227,7 +228,9 @@ static json_t *summarize(const struct session *session, const struct queue_meta 
     set_partitions(session, result, q);
     api_set_queue_policies(result, q);
     api_set_management(result, &q->management);
-    if (q->user != NULL && strcmp(q->user, SESSION_ANONYMOUS) != 0)
+    char scoped[ACL_SCOPED_NAME_SIZE];
+    acl_scoped_name(q->vhost, q->name, scoped);
+    if (admin_visible_owner(session, ACL_QUEUE, scoped, q->user) != NULL)
         json_object_set_new(result, "owner", value_of_text(q->user));
     if (q->created_ms != 0)
         json_object_set_new(result, "created_ms", json_integer(q->created_ms));

@@ -7,6 +7,7 @@
 #include "node/api/operations/offsets.h"
 #include "node/api/values.h"
 #include "node/config/config.h"
+#include "node/service/access/access_admin.h"
 #include "node/service/topic_figures.h"
 #include "node/session/authorize.h"
 #include "proto/kafka/migration.h"
@@ -77,7 +78,7 @@ static const struct field migration_fields[] = {
     STRING("name", REQUIRED, "The topic's name."),                                                           \
         STRING("id", REQUIRED, "32 hexadecimal digits. A later topic with the same name has another id."),   \
         BOOLEAN("internal", REQUIRED, "True if the cluster itself uses the topic."), MANAGEMENT_FIELDS,      \
-        STRING("owner", OPTIONAL, "The user whose storage quota applies, unless it is anonymous."),          \
+        STRING("owner", OPTIONAL, "The user whose storage quota applies, unless anonymous or hidden."),          \
         OBJECT("migration", OPTIONAL, migration_fields, "Set if flotilla migrate has created the topic."),   \
         INTEGER("partitions", REQUIRED, "The number of partitions."),                                        \
         INTEGER("replicas", REQUIRED, "The replication factor of the first partition.")
@@ -145,13 +146,13 @@ static void add_migration(json_t *summary, const struct topic_meta *topic)
                                   end != NULL ? json_integer(strtoll(end, NULL, 10)) : NULL));
 }
 
-static json_t *summarize(const struct topic_meta *topic)
+static json_t *summarize(const struct session *session, const struct topic_meta *topic)
 {
     json_t *summary = create_summary(topic->name, topic->id, topic->internal, topic->partition_count,
                                      partition_target(&topic->partitions[0]).count);
     /* The rest needs the same right as the settings. */
     api_set_management(summary, &(struct management){.manager = topic->management.manager});
-    if (topic->owner != NULL && strcmp(topic->owner, SESSION_ANONYMOUS) != 0)
+    if (admin_visible_owner(session, ACL_TOPIC, topic->name, topic->owner) != NULL)
         json_object_set_new(summary, "owner", value_of_text(topic->owner));
     add_migration(summary, topic);
     return summary;
@@ -163,7 +164,7 @@ static void add_topic(void *data, const struct topic_meta *topic)
     struct api_page *page = call->state;
     if ((topic->internal && api_boolean(call, "hide_internal")) || !api_page_includes_name(page, topic->name))
         return;
-    json_t *item = summarize(topic);
+    json_t *item = summarize(call->session, topic);
     struct topic_health health = view_topic_health(call->service, topic);
     row_set_integer(item, "leaderless", health.leaderless);
     row_set_integer(item, "under_replicated", health.under_replicated);
@@ -288,7 +289,7 @@ static void get_topic(struct api_call *call)
     const struct topic_meta *topic = api_find_topic(call, ACL_DESCRIBE);
     if (topic == NULL)
         return;
-    json_t *result = summarize(topic);
+    json_t *result = summarize(call->session, topic);
     if (authorize_permits(call->session, ACL_DESCRIBE_CONFIGS, ACL_TOPIC, topic->name))
         add_settings(result, call->service, topic);
     if (!api_boolean(call, "figures")) {
