@@ -256,15 +256,12 @@ def test_roles():
         tab.click("Create role")
         tab.fill({"Role": "support", "Name": "orders"}, tab.dialog)
         tab.dialog.get_by_role("button", name="Add").click()
-        tab.shows("support"); tab.page.screenshot(path="/tmp/wt/roles.d/a.png") #TMP
         tab.main.get_by_role("link", name="support").click()
         tab.shows("No users")
         tab.click("Assign")
         tab.fill({"User": "bob"}, tab.dialog)
         tab.dialog.get_by_role("button", name="Assign").click()
         tab.shows("Unassign")
-        tab.page.screenshot(path="/tmp/wt/roles.d/b.png") #TMP
-        for w in "role list","role describe support","user list","acl list","export","acl explain Role:support --topic orders -o read": print(c.tool(*w.split())) #TMP
         assert "Role:support" in c.tool("acl", "explain", "bob", "--topic", "orders", "--operation", "read")
         tab.click("Delete")
         tab.dialog.get_by_role("button", name="Delete").click()
@@ -272,8 +269,7 @@ def test_roles():
         tab.click("Log out admin")
         log_in(tab, c, "bob")
         tab.open("")
-        tab.shows("Nodes")
-        time.sleep(2); tab.page.screenshot(path="/tmp/wt/roles.d/c.png") #TMP
+        tab.shows("The node is up")
 
 
 for case in sys.argv[2:] or ["cookie", "oidc", "roles"]:

@@ -39,15 +39,16 @@ with tempfile.TemporaryDirectory() as directory:
     issuer = Issuer(directory)
     settings = {**issuer.node_settings(), "oauth-roles-claim": "realm_access.roles"}
     with cluster("--nodes", "2", "--secure", *(f"--node-option=--{k}={v}" for k, v in settings.items())) as c:
-        c.tool("topic", "create", "t", "--partitions", "1")
+        c.tool("topic", "create", "t", "--partitions", "1", "--replicas", "1")
         c.tool("acl", "grant", "Role:team", "--producer", "--consumer", "--topic", "t", "--group", "g", "--subject", "s")
         token = token_with("offline_access", "team")
         for address in c.addresses:  # One of them relays the request to the leader.
-            for each, status in (token, 200), (token_with("viewer"), 403):
+            for each, status in (token, 201), (token_with("viewer"), 403):
                 headers = {"Authorization": "Bearer " + each, "Content-Type": "application/json"}
-                assert Client(address, UNVERIFIED).send("POST", "/v1/topics/t/records", '{"value": "v"}', headers)[0] == status
+                response = Client(address, UNVERIFIED).send("POST", "/v1/topics/t/records", '{"value": "v"}', headers)
+                assert response[0] == status, response
 
-        addresses = re.findall(r"[\w.]+:\d+", c.environment["NATS_URL"])
+        addresses = re.findall(r"@([\w.]+:\d+)", c.environment["NATS_URL"])
         subscriber = nats(addresses[0], token, "SUB s 1")
         nats(addresses[1], token, "PUB s 1\r\nv")
         assert subscriber.readline() == "MSG s 1 1\r\n"

@@ -170,7 +170,7 @@ static void delete_vhost(struct api_call *call)
         BOOLEAN("exclusive", OPTIONAL, "True if it belongs to one connection. Others get no figures."),      \
         MAP("settings", REQUIRED, "The settings that were set for this queue, and its labels."),             \
         INTEGER("partitions", OPTIONAL, "Absent if the user may not describe the queue's topic."),           \
-        STRING("owner", OPTIONAL, "The user whose storage quota applies, unless anonymous or hidden."),          \
+        STRING("owner", OPTIONAL, "The user whose storage quota applies, unless anonymous or hidden."),      \
         INTEGER("created_ms", OPTIONAL, "The time of its creation."),                                        \
         INTEGER("changed_ms", OPTIONAL, "The time of the last change of a setting."),                        \
         STRING("topic", OPTIONAL, "The topic to which the queue is attached, or which the stream is."),      \

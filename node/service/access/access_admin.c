@@ -754,13 +754,15 @@ void admin_alter_quota(const struct session *session, struct admin_req *req,
     submit(c, METADATA_COMMAND(ALTER_QUOTA, .alter_quota = &body));
 }
 
-const char *admin_visible_owner(const struct session *session, enum acl_resource resource, const char *name, const char *owner)
+const char *admin_visible_owner(const struct session *session, enum acl_resource resource, const char *name,
+                                const char *owner)
 {
     if (owner == NULL || strcmp(owner, SESSION_ANONYMOUS) == 0)
         return NULL;
-    bool is_visible = strcmp(owner, session->user) == 0 || authorize_permits(session, ACL_READ, resource, name) ||
-        authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME) ||
-        authorize_permits(session, ACL_DESCRIBE_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    bool is_visible = strcmp(owner, session->user) == 0 ||
+                      authorize_permits(session, ACL_READ, resource, name) ||
+                      authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME) ||
+                      authorize_permits(session, ACL_DESCRIBE_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME);
     return is_visible ? owner : NULL;
 }
 

@@ -67,8 +67,8 @@ void clients_list(const struct session *session, struct clients_req *req, const 
 int clients_each_with_channels(const struct session *session,
                                void (*each)(void *data, const struct client_entry *entry), void *data);
 
-/* Closes the connection with this id, or fails with ERR_NOT_FOUND. Needs the right to operate the cluster, and
- * is audited. */
+/* Closes the connection with this id, or fails with ERR_NOT_FOUND. Needs the right to operate the cluster,
+ * and is audited. */
 void clients_disconnect(const struct session *session, struct clients_req *req, const char *id,
                         clients_cb cb);
 

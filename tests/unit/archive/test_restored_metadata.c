@@ -295,7 +295,8 @@ static void test_roles_come_only_from_the_archive(void **state)
     rule.principal = "Role:new";
     acl_table_add(host->access.acls, &rule);
     m = restore(m, host);
-    assert_true(acl_table_allows(metadata_acls(m), &(struct access_request){"app", "::1", ACL_READ, ACL_QUEUE, "q", NULL}, NULL));
+    assert_true(acl_table_allows(
+        metadata_acls(m), &(struct access_request){"app", "::1", ACL_READ, ACL_QUEUE, "q", NULL}, NULL));
     assert_true(acl_table_has_role(metadata_acls(m), "viewer"));
     assert_false(acl_table_has_role(metadata_acls(m), "new"));
     metadata_destroy(m);
@@ -562,7 +563,7 @@ int main(void)
         cmocka_unit_test(test_nothing_refers_to_the_old_nodes),
         cmocka_unit_test(test_ids_skip_those_of_both_clusters),
         cmocka_unit_test(test_host_adds_only_users_that_the_archive_never_had),
-cmocka_unit_test(test_roles_come_only_from_the_archive),
+        cmocka_unit_test(test_roles_come_only_from_the_archive),
         cmocka_unit_test(test_hashes_permissions_and_policies_survive),
         cmocka_unit_test(test_archive_of_a_higher_feature_level_is_rejected),
         cmocka_unit_test(test_ordinary_nodes_serve_the_sealed_logs),

@@ -184,7 +184,8 @@ static void test_roles_come_from_the_chosen_claim(void **state)
     };
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        assert_int_equal(read_roles((struct jwt_roles_policy){cases[i][0], cases[i][1], {0}}, cases[i][2]), 0);
+        assert_int_equal(read_roles((struct jwt_roles_policy){cases[i][0], cases[i][1], {0}}, cases[i][2]),
+                         0);
         assert_string_equal(result.roles, cases[i][3]);
     }
     char many[512] = "'g':'";
@@ -193,7 +194,8 @@ static void test_roles_come_from_the_chosen_claim(void **state)
     assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", {is_same_text, "r39"}}, many), 0);
     assert_memory_equal(result.roles, "r39,r0,", 7);
     assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", {0}}, many), ERR_AUTHENTICATION_FAILED);
-    assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", {0}}, "'g':{}"), ERR_AUTHENTICATION_FAILED);
+    assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", {0}}, "'g':{}"),
+                     ERR_AUTHENTICATION_FAILED);
 }
 
 int main(void)
@@ -206,7 +208,7 @@ int main(void)
         cmocka_unit_test(test_token_is_rejected_if_algorithm_and_key_disagree),
         cmocka_unit_test(test_unknown_key_id_is_reported_separately),
         cmocka_unit_test(test_key_set_skips_unsuitable_keys),
-cmocka_unit_test(test_roles_come_from_the_chosen_claim),
+        cmocka_unit_test(test_roles_come_from_the_chosen_claim),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

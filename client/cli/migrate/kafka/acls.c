@@ -53,7 +53,8 @@ static void translate(struct kafka_migration *k, const rd_kafka_AclBinding_t *bi
     char host[INET6_ADDRSTRLEN];
     json_t *rule = NULL;
     /* The enums of both sides have the values of Kafka's protocol. */
-    if (binding != NULL && acl_operation_is_in_kafka((enum acl_operation)rd_kafka_AclBinding_operation(binding)))
+    if (binding != NULL &&
+        acl_operation_is_in_kafka((enum acl_operation)rd_kafka_AclBinding_operation(binding)))
         rule = acl_to_json(&(struct acl){
             resource_of(k, binding), (enum acl_pattern)rd_kafka_AclBinding_resource_pattern_type(binding),
             rd_kafka_AclBinding_name(binding), rd_kafka_AclBinding_principal(binding),

@@ -110,7 +110,7 @@ static void delete_memberships(struct api_call *call, const char *principal, adm
 {
     struct acl filter = acl_membership(principal, api_string(call, "role", NULL));
     filter.host = NULL;
-    
+
     admin_delete_acls(call->session, api_admin_req(call), &filter, note_deletion, cb);
 }
 
@@ -125,7 +125,8 @@ static void finish_deletion(struct admin_req *req, int status, const char *if_mi
 
 static void on_unassigned(struct admin_req *req, int status)
 {
-    finish_deletion(req, status, "the role is not assigned to this user; only the issuer can remove a token's role");
+    finish_deletion(req, status,
+                    "the role is not assigned to this user; only the issuer can remove a token's role");
 }
 
 static void on_role_deleted(struct admin_req *req, int status)

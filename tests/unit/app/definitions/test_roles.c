@@ -3,7 +3,9 @@
 #include "node/session/authorize.h"
 #include "tests/unit/app/definitions/fixture.h"
 
-#define SUPPORT "roles: {support: {users: [app], acls: [{topic: a, prefix: true, allow: [read]}, {topic: ab, deny: [read]}]}}\n"
+#define SUPPORT                                                                                              \
+    "roles: {support: {users: [app], acls: [{topic: a, prefix: true, allow: [read]}, {topic: ab, deny: "     \
+    "[read]}]}}\n"
 
 static json_t *parse(const char *text)
 {
@@ -24,10 +26,14 @@ static void test_role_applies_until_it_is_unassigned_or_deleted(void **state)
     apply(&admin, SUPPORT "acls: [{user: app, topic: ab, allow: [read]}]", false);
     assert_true(app_may(ACL_READ, ACL_TOPIC, "ax"));
     assert_false(app_may(ACL_READ, ACL_TOPIC, "ab"));
-    assert_false(authorize_permits_user(admin.sessions, "support", "", "10.0.0.1", ACL_READ, ACL_TOPIC, "ax"));
-    expect(&admin, "explainAccess", "{'user': 'x', 'roles': ['support'], 'operation': 'read', 'resource': 'topic', 'name': 'ax'}", 0);
+    assert_false(
+        authorize_permits_user(admin.sessions, "support", "", "10.0.0.1", ACL_READ, ACL_TOPIC, "ax"));
+    expect(&admin, "explainAccess",
+           "{'user': 'x', 'roles': ['support'], 'operation': 'read', 'resource': 'topic', 'name': 'ax'}", 0);
     assert_true(result_has("Role:support") && result_has("\"allowed\":true"));
-    expect(&bob, "explainAccess", "{'roles': ['support'], 'operation': 'read', 'resource': 'topic', 'name': 'ax'}", ERR_CLUSTER_DENIED);
+    expect(&bob, "explainAccess",
+           "{'roles': ['support'], 'operation': 'read', 'resource': 'topic', 'name': 'ax'}",
+           ERR_CLUSTER_DENIED);
     expect(&admin, "unassignRole", "{'role': 'support', 'user': 'app'}", 0);
     assert_false(app_may(ACL_READ, ACL_TOPIC, "ax"));
     expect(&admin, "unassignRole", "{'role': 'support', 'user': 'app'}", ERR_NOT_FOUND);
@@ -40,12 +46,18 @@ static void test_role_applies_until_it_is_unassigned_or_deleted(void **state)
     expect(&admin, "deleteRole", "{'role': 'support'}", 0);
     assert_int_equal(acl_table_count(metadata_acls(metadata())), 1);
     expect(&admin, "deleteRole", "{'role': 'viewer'}", ERR_INVALID_ARGUMENT);
-    expect(&admin, "createAcls", "{'rules': [{'principal': 'Role:viewer', 'operation': 'all', 'resource': 'cluster'}]}", ERR_INVALID_ARGUMENT);
-    expect(&admin, "createAcls", "{'rules': [{'principal': 'Role:x', 'operation': 'assume', 'resource': 'role', 'name': 'admin'}]}", ERR_INVALID_ARGUMENT);
+    expect(&admin, "createAcls",
+           "{'rules': [{'principal': 'Role:viewer', 'operation': 'all', 'resource': 'cluster'}]}",
+           ERR_INVALID_ARGUMENT);
+    expect(&admin, "createAcls",
+           "{'rules': [{'principal': 'Role:x', 'operation': 'assume', 'resource': 'role', 'name': 'admin'}]}",
+           ERR_INVALID_ARGUMENT);
 
     json_t *rules = json_array();
     for (uint64_t i = 0; i <= limit_value(cluster->env, LIMIT_USER_ROLES); i++)
-        json_array_append_new(rules, json_pack("{ss ss ss so}", "principal", "User:app", "operation", "assume", "resource", "role", "name", json_sprintf("r%d", (int)i)));
+        json_array_append_new(rules,
+                              json_pack("{ss ss ss so}", "principal", "User:app", "operation", "assume",
+                                        "resource", "role", "name", json_sprintf("r%d", (int)i)));
     assert_int_equal(call(&admin, "createAcls", json_pack("{so}", "rules", rules)), ERR_TOO_LARGE);
     assert_true(result_has("user_roles"));
 }
@@ -53,7 +65,10 @@ static void test_role_applies_until_it_is_unassigned_or_deleted(void **state)
 static void test_roles_are_exported_and_pruned_as_their_own_section(void **state)
 {
     (void)state;
-    apply(&admin, SUPPORT "acls: [{user: app, topic: own, allow: [read]}, {user: app, role: admin, host: 10.0.0.2, allow: [assume]}]", false);
+    apply(&admin,
+          SUPPORT "acls: [{user: app, topic: own, allow: [read]}, {user: app, role: admin, host: 10.0.0.2, "
+                  "allow: [assume]}]",
+          false);
     assert_false(app_may(ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME));
     expect(&admin, "exportDefinitions", "{}", 0);
     json_t *exported = json_incref(json_object_get(last.body, "document"));
@@ -75,7 +90,7 @@ static void test_roles_are_exported_and_pruned_as_their_own_section(void **state
 /* ---- the built-in roles. Every object is named x, and whatever must stay hidden is a canary. ---- */
 
 #define CANARY_USER "canary-user"
-#define SECRET "whsec_canaryAAAAAAAAAAAAAAAAAAAAAAAAAA"
+#define SECRET      "whsec_canaryAAAAAAAAAAAAAAAAAAAAAAAAAA"
 
 /* Replaces generated arguments, so that a call gets as far as the check of its right. */
 static const char *const special_arguments[][2] = {
@@ -123,10 +138,11 @@ static json_t *generate(const struct field *f, json_t *object)
     for (; f != NULL && f->name != NULL; f++) {
         if ((f->flags & REQUIRED) == 0)
             continue;
-        json_t *value = f->type == FIELD_STRING ? json_string("x")
+        json_t *value = f->type == FIELD_STRING    ? json_string("x")
                         : f->type == FIELD_BOOLEAN ? json_false()
-                        : f->type == FIELD_INTEGER || f->type == FIELD_NUMBER ? json_integer(f->min)
-                        : generate(f->members, json_object());
+                        : f->type == FIELD_INTEGER || f->type == FIELD_NUMBER
+                            ? json_integer(f->min)
+                            : generate(f->members, json_object());
         json_object_set_new(object, f->name, (f->flags & LIST) != 0 ? json_pack("[o]", value) : value);
     }
     return object;
@@ -153,8 +169,10 @@ static void create_canaries(void)
     apply(&admin,
           "topics: {x: {partitions: 1}}\n"
           "exchanges: {x: {type: fanout}}\n"
-          "queues: {x: {}, hook: {webhook-url: 'https://hook.example/?t=canary-url', webhook-secret: " SECRET "}}\n"
-          "roles: {x: {users: [" CANARY_USER "], acls: [{topic: x, allow: [read]}]}}", false);
+          "queues: {x: {}, hook: {webhook-url: 'https://hook.example/?t=canary-url', webhook-secret: " SECRET
+          "}}\n"
+          "roles: {x: {users: [" CANARY_USER "], acls: [{topic: x, allow: [read]}]}}",
+          false);
     expect(&admin, "createUser", "{'name': '" CANARY_USER "', 'password_hash': 'none'}", 0);
     expect(&admin, "alterQuota", "{'user': '" CANARY_USER "', 'storage_bytes': 1000000000}", 0);
     expect(&admin, "assignOwner", "{'user': '" CANARY_USER "', 'topic': 'x'}", 0);
@@ -183,13 +201,18 @@ static void call_every_operation(const char *role)
             continue;
         }
         bool is_denied = call(&bob, o->id, arguments) != 0 && number("status") == 403;
-        bool is_open = is_listed(viewer_operations, o->id) || (is_operator && is_listed(operator_operations, o->id));
+        bool is_open =
+            is_listed(viewer_operations, o->id) || (is_operator && is_listed(operator_operations, o->id));
         char *text = json_dumps(last.body != NULL ? last.body : json_null(), JSON_ENCODE_ANY);
         bool leaks = strstr(text, "Y2FuYXJ5") != NULL; /* "canary" in base64. */
         for (const char *found = text; (found = strstr(found, "canary")) != NULL; found++)
             leaks |= !is_operator || strncmp(found, CANARY_USER, strlen(CANARY_USER)) != 0;
         if (leaks || is_denied == is_open) {
-            print_error("%s %s for the %s: %.600s\n", o->id, leaks ? "leaks" : is_denied ? "is denied" : "is open", role, text);
+            print_error("%s %s for the %s: %.600s\n", o->id,
+                        leaks       ? "leaks"
+                        : is_denied ? "is denied"
+                                    : "is open",
+                        role, text);
             faults++;
         }
         free(text);
@@ -211,7 +234,8 @@ static void test_operator_obtains_no_messages_secrets_or_rights(void **state)
     expect(&bob, "startVerification", "{'url': 'file:///x'}", ERR_CLUSTER_DENIED);
     expect(&bob, "listRestorePoints", "{'url': 'file:///x'}", ERR_CLUSTER_DENIED);
     expect(&bob, "restartBackup", "{'accept_data_loss': true}", ERR_CLUSTER_DENIED);
-    expect(&bob, "alterQueue", "{'queue': 'hook', 'settings': {'webhook-url': 'https://hook.example/own'}}", ERR_QUEUE_DENIED);
+    expect(&bob, "alterQueue", "{'queue': 'hook', 'settings': {'webhook-url': 'https://hook.example/own'}}",
+           ERR_QUEUE_DENIED);
     expect(&bob, "alterQueue", "{'queue': 'x', 'settings': {'dead-letter-queue': 'hook'}}", ERR_QUEUE_DENIED);
 }
 

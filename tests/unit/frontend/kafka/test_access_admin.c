@@ -83,11 +83,12 @@ static void test_acls_of_queues_are_invisible_to_kafka(void **state)
     struct session session;
     bool is_done = false;
     struct admin_req req = {.data = &is_done};
-    const struct acl rules[] = {{ACL_QUEUE, ACL_LITERAL, "q", "User:a", "*", ACL_READ, ACL_ALLOW},
-                                acl_membership("User:a", "viewer"),
-{ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME, "User:a", "*", ACL_OPERATE, ACL_ALLOW},
-{ACL_SCHEMA, ACL_LITERAL, "s", "User:a", "*", ACL_READ, ACL_ALLOW},
-                                {ACL_SUBJECT, ACL_LITERAL, "s", "User:a", "*", ACL_READ, ACL_ALLOW}};
+    const struct acl rules[] = {
+        {ACL_QUEUE, ACL_LITERAL, "q", "User:a", "*", ACL_READ, ACL_ALLOW},
+        acl_membership("User:a", "viewer"),
+        {ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME, "User:a", "*", ACL_OPERATE, ACL_ALLOW},
+        {ACL_SCHEMA, ACL_LITERAL, "s", "User:a", "*", ACL_READ, ACL_ALLOW},
+        {ACL_SUBJECT, ACL_LITERAL, "s", "User:a", "*", ACL_READ, ACL_ALLOW}};
     session_init(&session, &node->service.sessions, &node->listeners.items[0].advertised, "127.0.0.1:1");
     admin_create_acls(&session, &req, rules, COUNT(rules), on_rule_created);
     run_until(n->cluster.env, is_set, &is_done, 20000);

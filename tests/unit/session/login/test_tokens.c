@@ -13,7 +13,7 @@ static void use_issuer(struct node_config *config)
     char keys[ISSUER_TEXT_SIZE];
     limit_lifetime(config);
     strcpy(security->oauth_roles_claim, "roles");
-strcpy(security->oauth_issuer, "issuer");
+    strcpy(security->oauth_issuer, "issuer");
     strcpy(security->oauth_audience, "flotilla");
     snprintf(security->oauth_jwks_url, CONFIG_PATH_SIZE, "file://%.900s.jwks", config->data_dir);
     issuer_key_set(keys, issuer, NULL);
@@ -39,8 +39,9 @@ static int tear_down_issuer(void **state)
 static int bearer_log_in(struct attempt *a, const char *header, const char *subject, int64_t valid_s)
 {
     char claims[256], token[ISSUER_TEXT_SIZE], message[ISSUER_TEXT_SIZE + 64];
-    snprintf(claims, sizeof(claims), "{'iss':'issuer','aud':'flotilla','sub':'%s','roles':'%s','exp':%" PRId64 "}",
-             subject, roles, env_wall_ms(a->env) / 1000 + valid_s);
+    snprintf(claims, sizeof(claims),
+             "{'iss':'issuer','aud':'flotilla','sub':'%s','roles':'%s','exp':%" PRId64 "}", subject, roles,
+             env_wall_ms(a->env) / 1000 + valid_s);
     issuer_sign(token, issuer, "{'alg':'ES256','kid':'key'}", claims);
     snprintf(message, sizeof(message), "%s\1auth=Bearer %s\1\1", header, token);
     assert_int_equal(attempt_begin(a, "OAUTHBEARER"), 0);
@@ -113,13 +114,14 @@ static void test_new_token_changes_the_roles(void **state)
     assert_int_equal(bearer_log_in(&a, "n,,", "billing", 600), 0);
     assert_int_equal(authorize_again(&a.session, &cached, ACL_READ, ACL_TOPIC, "t"), ERR_TOPIC_DENIED);
     run_until(a.env, has_ended, &a, WAIT_MS);
-    assert_non_null(strstr(stop_and_read_logs(*state), "\"roles\":\"admin,viewer\",\"deciding_role\":\"admin\""));
+    assert_non_null(
+        strstr(stop_and_read_logs(*state), "\"roles\":\"admin,viewer\",\"deciding_role\":\"admin\""));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-cmocka_unit_test_setup_teardown(test_new_token_changes_the_roles, set_up_issuer, tear_down_issuer),
+        cmocka_unit_test_setup_teardown(test_new_token_changes_the_roles, set_up_issuer, tear_down_issuer),
         cmocka_unit_test_setup_teardown(test_token_limits_the_session_and_is_renewed, set_up_issuer,
                                         tear_down_issuer),
         cmocka_unit_test_setup_teardown(test_token_fails_after_challenge_when_invalid, set_up_issuer,

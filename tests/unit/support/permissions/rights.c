@@ -28,7 +28,8 @@ static bool implies(struct right granted, struct right needed)
         return false;
     if (needed.operation == ACL_OPERATE && op == ACL_ALTER)
         return true;
-    if (needed.operation == ACL_MONITOR && (op == ACL_OPERATE || implies(granted, (struct right)CLUSTER(DESCRIBE))))
+    if (needed.operation == ACL_MONITOR &&
+        (op == ACL_OPERATE || implies(granted, (struct right)CLUSTER(DESCRIBE))))
         return true;
     if (needed.operation == ACL_DESCRIBE &&
         (op == ACL_READ || op == ACL_WRITE || op == ACL_DELETE || op == ACL_ALTER))
@@ -44,7 +45,8 @@ void grant_all_but(struct access_node *node, const struct resource_names *names,
     struct acl rules[RULES_MAX];
     size_t count = 0;
     for (size_t i = 0; i < COUNT(resources); i++)
-        for (struct right r = {ACL_READ, resources[i]}; r.operation <= (r.resource == ACL_CLUSTER ? ACL_OPERATE : ACL_IDEMPOTENT_WRITE); r.operation++)
+        for (struct right r = {ACL_READ, resources[i]};
+             r.operation <= (r.resource == ACL_CLUSTER ? ACL_OPERATE : ACL_IDEMPOTENT_WRITE); r.operation++)
             if (!implies(r, missing) && !implies(r, alternative))
                 rules[count++] = rule_for(names, r);
     rules[count] = rule_for(names, missing);
