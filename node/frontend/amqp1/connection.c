@@ -12,6 +12,9 @@
 enum {
     SLOTS_PER_CHARGE = 16, /* A connection gets the first ones regardless of its user's share. */
     HEARTBEAT_MIN_MS = 50,
+    /* Proton keeps its input and its output in several buffers, which grow by doubling. */
+    BUFFER_FACTOR = 4,
+    SMALL_BUFFER_BYTES = 3 * AMQP1_CHUNK_BYTES,
 };
 
 /* ---- errors ---- */
@@ -152,15 +155,35 @@ static void set_slots(struct amqp1_connection *c, unsigned slots, size_t slot_by
     c->slot_bytes = slot_bytes;
 }
 
-void amqp1_count_delivery(struct amqp1_connection *c, size_t size)
+/* Any slot may get the largest chunk, so chunks stay small if the user cannot pay that for all slots. */
+size_t amqp1_count_delivery(struct amqp1_connection *c, size_t size)
 {
-    size_t capacity = 64;
-    while (capacity < size)
-        capacity *= 2;
+    size_t chunk = c->slot_bytes - AMQP1_DELIVERY_BYTES;
     if (++c->deliveries > c->slots)
         set_slots(c, c->deliveries, c->slot_bytes);
-    if (AMQP1_DELIVERY_BYTES + capacity > c->slot_bytes)
-        set_slots(c, c->slots, AMQP1_DELIVERY_BYTES + capacity);
+    while (chunk < size && chunk < AMQP1_CHUNK_BYTES && c->slots * chunk <= fair_hold_room(&c->memory) / 2) {
+        chunk *= 2;
+        set_slots(c, c->slots, AMQP1_DELIVERY_BYTES + chunk);
+    }
+    return chunk;
+}
+
+/* Charges the growth of Proton's buffers. Ordinary traffic always passes. Returns false if it has failed the
+ * connection. */
+static bool charge_buffers(struct amqp1_connection *c, size_t *largest, size_t size)
+{
+    if (size <= *largest)
+        return true;
+    size_t bytes = BUFFER_FACTOR * (size - *largest);
+    *largest = size;
+    if (size <= SMALL_BUFFER_BYTES) {
+        fair_hold_set(&c->memory, c->memory.amount + bytes);
+    } else if (!amqp1_charge(c, bytes)) {
+        amqp1_fail(c, "amqp:resource-limit-exceeded", "%s",
+                   session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
+        return false;
+    }
+    return true;
 }
 
 /* Half of the user's remaining share stays for endpoints, which cannot wait. */
@@ -175,8 +198,11 @@ bool amqp1_has_free_slot(struct amqp1_connection *c)
     return true;
 }
 
-static void count_buffered(struct amqp1_connection *c, size_t before, size_t after)
+static void count_buffered(struct amqp1_link *l, size_t before, size_t after)
 {
+    struct amqp1_connection *c = l->connection;
+    if (l->kind == AMQP1_OUTGOING) /* It counts as output. */
+        return;
     c->buffered_bytes += after - before;
     c->base.server->requests_bytes += after - before;
     fair_hold_set(&c->base.request_hold, c->buffered_bytes);
@@ -186,12 +212,12 @@ void amqp1_buffer(struct amqp1_link *l, const void *data, size_t size)
 {
     size_t before = l->buffer.capacity;
     bytes_append(&l->buffer, data, size);
-    count_buffered(l->connection, before, l->buffer.capacity);
+    count_buffered(l, before, l->buffer.capacity);
 }
 
 void amqp1_unbuffer(struct amqp1_link *l)
 {
-    count_buffered(l->connection, l->buffer.capacity, 0);
+    count_buffered(l, l->buffer.capacity, 0);
     bytes_close(&l->buffer);
     bytes_init(&l->buffer);
 }
@@ -211,6 +237,8 @@ void amqp1_update_flow(struct amqp1_connection *c)
 {
     const struct connection *base = &c->base;
     bool is_running = c->phase == AMQP1_RUNNING && connection_is_open(base) && !connection_is_leaving(base);
+    if (c->unwritten_bytes != base->withheld_bytes && base->state != CONNECTION_CLOSED)
+        connection_withhold_output(&c->base, c->unwritten_bytes);
     bool has_slot = is_running && amqp1_has_free_slot(c);
     bool paused = !connection_admits_deliveries(&c->base, c->unwritten_bytes) || !has_slot;
     /* Without pending messages, only further input can free a slot. */
@@ -239,11 +267,16 @@ void amqp1_send_bytes(struct amqp1_connection *c, const void *data, size_t size)
 
 void amqp1_write(struct amqp1_connection *c)
 {
+    size_t written = 0;
     c->settled_messages = 0;
+    c->unflushed_bytes = 0;
     for (pn_bytes_t out; (out = pn_connection_driver_write_buffer(&c->driver)).size > 0;) {
         amqp1_send_bytes(c, out.start, out.size);
         pn_connection_driver_write_done(&c->driver, out.size);
+        written += out.size;
     }
+    if (written > c->largest_output && (pn_connection_state(c->driver.connection) & PN_LOCAL_CLOSED) == 0)
+        (void)charge_buffers(c, &c->largest_output, written);
 }
 
 static void on_task(struct env_task *task)
@@ -310,6 +343,8 @@ bool amqp1_feed(struct amqp1_connection *c, const void *frame, size_t size)
     pn_condition_t *error = pn_transport_condition(c->driver.transport);
     amqp1_next_event(c, PN_EVENT_NONE);
     amqp1_wake(c);
+    if (!charge_buffers(c, &c->largest_input, size))
+        return false;
     ssize_t taken = 0;
     for (size_t at = 0; at < size; at += (size_t)taken) {
         taken = pn_transport_push(c->driver.transport, (const char *)frame + at, size - at);
@@ -445,6 +480,7 @@ static void detach(struct connection *base)
         request_finish(c->closing);
     if (c->driver.connection != NULL)
         pn_connection_driver_destroy(&c->driver);
+    connection_withhold_output(base, 0);
     fair_hold_close(&c->memory);
     c->frontend->connections--;
 }
@@ -466,7 +502,7 @@ static bool adopt(void *state, struct connection *base, const void *header)
     base->protocol = &amqp1_protocol;
     base->session.frontend = "amqp-1.0";
     c->frontend = f;
-    c->slot_bytes = AMQP1_DELIVERY_BYTES;
+    c->slot_bytes = AMQP1_DELIVERY_BYTES + AMQP1_CHUNK_MIN_BYTES;
     list_init(&c->requests);
     list_init(&c->sessions);
     list_init(&c->links);

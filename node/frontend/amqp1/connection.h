@@ -28,7 +28,8 @@ enum {
     AMQP1_SESSIONS_MAX = 2048,
     /* Proton keeps a delivery's buffer at its largest size, so it gets a message in chunks. */
     AMQP1_CHUNK_BYTES = 8192,
-    /* Estimates of the memory in Proton. */
+    AMQP1_CHUNK_MIN_BYTES = 256,
+    /* Upper estimates of the memory in Proton, which the unit test of the links measures. */
     AMQP1_ENDPOINT_BYTES = 4096,
     AMQP1_DELIVERY_BYTES = 1536,
 };
@@ -82,12 +83,14 @@ struct amqp1_connection {
 
     /* Memory. */
     struct fair_hold memory;   /* Of the endpoints and the delivery slots. */
-    size_t buffered_bytes;     /* Incomplete messages, in both directions. */
+    size_t buffered_bytes;     /* Incomplete incoming messages. */
     size_t unwritten_bytes;    /* Outgoing messages that are not in the output yet. */
     unsigned deliveries;       /* Those that Proton or the frontend holds. */
     unsigned planned;          /* Those of them that belong to transactions. */
     unsigned slots;            /* The deliveries that are paid for. Proton never frees one. */
-    size_t slot_bytes;         /* Their price, which follows the largest chunk. */
+    size_t unflushed_bytes;    /* Of messages that Proton has got since amqp1_write. */
+    size_t largest_input, largest_output; /* Proton's buffers never shrink. */
+    size_t slot_bytes;                    /* Their price, which follows the largest chunk. */
     unsigned pending_messages; /* Incoming ones without an outcome. */
     unsigned settled_messages; /* Incoming ones that Proton cannot reuse before the next amqp1_write. */
 
@@ -197,9 +200,9 @@ void amqp1_update_flow(struct amqp1_connection *c);
 /* Counts the memory of an endpoint. Returns false if the user's share is used up. */
 bool amqp1_charge(struct amqp1_connection *c, size_t bytes);
 void amqp1_refund(struct amqp1_connection *c, size_t bytes);
-/* Counts a delivery of which Proton holds `size` bytes at a time. */
-void amqp1_count_delivery(struct amqp1_connection *c, size_t size);
-/* Appends to or frees a link's buffer, and counts that memory. */
+/* Counts a delivery of `size` bytes. Returns how many of them Proton may get at a time. */
+size_t amqp1_count_delivery(struct amqp1_connection *c, size_t size);
+/* Appends to or frees a link's buffer, and counts the memory of an incoming message. */
 void amqp1_buffer(struct amqp1_link *l, const void *data, size_t size);
 void amqp1_unbuffer(struct amqp1_link *l);
 

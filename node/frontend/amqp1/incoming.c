@@ -261,7 +261,7 @@ static bool check_transfer(struct amqp1_link *l, const struct amqp1_field *field
     l->message_format = (uint32_t)amqp1_field_number(&fields[TRANSFER_FORMAT]);
     l->transaction_id = 0;
     l->is_presettled = false;
-    amqp1_count_delivery(l->connection, 0);
+    (void)amqp1_count_delivery(l->connection, 0);
     if (!l->is_stopped && pn_link_credit(l->pn) <= 0)
         amqp1_link_fail(l, "amqp:link:transfer-limit-exceeded", "the client sent a message without credit");
     return true;

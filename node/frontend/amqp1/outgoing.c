@@ -47,6 +47,7 @@ struct amqp1_consumer {
     unsigned abandoned;   /* Deliveries of a stopped link, which Proton holds until the client detaches it. */
     uint64_t next_tag;
     size_t unwritten_bytes; /* The link's part of the connection's. */
+    size_t chunk_bytes;
     size_t fed_bytes;       /* The part of the link's buffer that Proton has got. */
     bool is_stalled;        /* The session's window or the credit holds a message back. */
 };
@@ -152,8 +153,7 @@ static void continue_link(struct amqp1_link *l)
     struct amqp1_consumer *k = l->consumer;
     bool was_paused = k->is_stalled || l->buffer.size > 0;
     while (l->buffer.size > 0 && has_written_all(l)) {
-        size_t left = l->buffer.size - k->fed_bytes,
-               size = left < AMQP1_CHUNK_BYTES ? left : AMQP1_CHUNK_BYTES;
+        size_t left = l->buffer.size - k->fed_bytes, size = left < k->chunk_bytes ? left : k->chunk_bytes;
         pn_link_send(l->pn, (const char *)l->buffer.data + k->fed_bytes, size);
         k->fed_bytes += size;
         if (size == left) {
@@ -200,7 +200,10 @@ static pn_delivery_t *transfer(struct amqp1_link *l, const struct record *record
         return NULL;
     }
     pn_delivery_t *d = pn_delivery(l->pn, pn_dtag((const char *)&tag, sizeof(tag)));
-    bool is_chunked = size > AMQP1_CHUNK_BYTES;
+    k->chunk_bytes = amqp1_count_delivery(c, size);
+    bool is_chunked = size > k->chunk_bytes;
+    if (is_chunked) /* Growing by doubling would take more than is charged. */
+        l->buffer = (struct bytes){.data = memory_alloc(size), .capacity = size};
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
         if (is_chunked)
             amqp1_buffer(l, parts[i].data, parts[i].size);
@@ -212,11 +215,11 @@ static pn_delivery_t *transfer(struct amqp1_link *l, const struct record *record
     k->fed_bytes = 0;
     k->untracked += k->is_presettled;
     c->frontend->deliveries++;
-    amqp1_count_delivery(c, is_chunked ? AMQP1_CHUNK_BYTES : size);
+    c->unflushed_bytes += size;
     set_unwritten(l, k->unwritten_bytes + size);
     if (list_empty(&l->busy_node))
         list_push(&c->busy_links, &l->busy_node);
-    if (is_chunked || pn_link_queued(l->pn) >= QUEUED_MAX) {
+    if (is_chunked || c->unflushed_bytes > AMQP1_CHUNK_BYTES || pn_link_queued(l->pn) >= QUEUED_MAX) {
         amqp1_write(c);
         continue_link(l);
     }

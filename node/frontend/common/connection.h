@@ -166,6 +166,7 @@ struct connection {
     struct buf *out_buf; /* Buffer in which small frames are encoded back to back. */
     size_t out_used;
     size_t unsent_bytes;         /* Bytes that are queued in `out` or belong to a write in flight. */
+    size_t withheld_bytes;       /* See connection_withhold_output. */
     uint64_t output_progress_ms; /* When a write last completed, or `unsent_bytes` rose from 0. */
     bool output_failed;          /* True after a write has failed. Further output is discarded. */
     bool is_congested;           /* Deliveries wait for the output to fall to DELIVERY_RESUME_BYTES. */
@@ -271,6 +272,9 @@ void connection_flush_later(struct connection *c);
  * `held_bytes` is output that the protocol has not queued yet. Call it after each delivery and in
  * `output_ready`. */
 bool connection_admits_deliveries(struct connection *c, size_t held_bytes);
+/* Sets the output that the protocol keeps until its client allows it. It counts as the user's unsent output,
+ * but does not stop the reading. The protocol's `detach` must set it to 0. */
+void connection_withhold_output(struct connection *c, size_t bytes);
 /* Reports to connection.c that no output is left. May close the connection. */
 void connection_output_drained(struct connection *c);
 /* Reports to connection.c that a write failed. May close the connection. */

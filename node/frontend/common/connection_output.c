@@ -31,9 +31,17 @@ static void count_unsent(struct connection *c, ssize_t change)
         read_queue_wake(c->server);
     c->unsent_bytes += (size_t)change;
     c->server->unsent_bytes += (size_t)change;
-    fair_hold_set(&c->output_hold, c->pinned_bytes + c->unsent_bytes);
+    fair_hold_set(&c->output_hold, c->pinned_bytes + c->unsent_bytes + c->withheld_bytes);
     if (change > 0)
         read_queue_watch_output(c->server);
+}
+
+void connection_withhold_output(struct connection *c, size_t bytes)
+{
+    c->server->unsent_bytes += bytes - c->withheld_bytes;
+    c->withheld_bytes = bytes;
+    count_unsent(c, 0);
+    read_queue_watch_output(c->server);
 }
 
 bool connection_admits_deliveries(struct connection *c, size_t held_bytes)

@@ -58,7 +58,7 @@ static void close_stalled_connections(struct server *s)
         next = node->next;
         bool blocks_readers = was_above_half || (fair_hold_has_waiters(&c->output_hold) &&
                                                  fair_hold_must_wait(&c->output_hold, 0, false));
-        if (!blocks_readers || c->unsent_bytes <= allowed_bytes / s->connection_count ||
+        if (!blocks_readers || c->unsent_bytes + c->withheld_bytes <= allowed_bytes / s->connection_count ||
             env_now_ms(s->env) - c->output_progress_ms < STALLED_OUTPUT_MS)
             continue;
         LOG_REJECTION(c, "closed a connection that did not read its responses while others waited for memory",

@@ -3,6 +3,7 @@
 #include "node/frontend/amqp1/connection.h"
 #include "node/service/admin/clients.h"
 #include "node/service/queues/definitions/definitions.h"
+#include "node/session/pools.h"
 #include "tests/unit/support/protocols/amqp1_client.h"
 #include "tests/unit/support/protocols/amqp_node.h"
 #include <malloc.h>
@@ -801,9 +802,101 @@ static void test_stopping_node_returns_messages_without_a_failure(void **state)
 #define ON_ONE_NODE(test)    cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 #define ON_THREE_NODES(test) cmocka_unit_test_prestate_setup_teardown(test, set_up, tear_down, &node)
 
+/* ---- the estimates of Proton's memory ---- */
+
+static size_t allocated_bytes(void)
+{
+    struct mallinfo2 heap = mallinfo2();
+    return heap.uordblks + heap.hblkhd;
+}
+
+static size_t proton_bytes, charged_bytes; /* Of the last connection that has closed. */
+
+static void (*real_detach)(struct connection *base);
+
+static void detach_and_measure(struct connection *base)
+{
+    size_t before = allocated_bytes();
+    charged_bytes = amqp1_connection_of(base)->memory.amount;
+    real_detach(base);
+    proton_bytes = before > allocated_bytes() ? before - allocated_bytes() : 0;
+}
+
+static void exchange(void)
+{
+    amqp1_client_flush(c);
+    run_loop_for(node.cluster.env, 200);
+}
+
+/* Closes the connection, and compares what that frees with what was charged. */
+static void check_estimate(const char *name)
+{
+    static struct connection_protocol measured;
+    exchange();
+    assert_false(c->wire.ended);
+    struct connection *base =
+        LIST_ITEM(list_last(&node.cluster.nodes[0]->server->connections), struct connection, node);
+    measured = amqp1_protocol;
+    real_detach = measured.detach;
+    measured.detach = detach_and_measure;
+    base->protocol = &measured;
+    connection_close(base);
+    print_message("%s: %zu bytes, charged %zu\n", name, proton_bytes, charged_bytes);
+    assert_in_range(proton_bytes, 0, charged_bytes);
+    restart(0);
+}
+
+static void test_memory_of_endpoints_is_within_their_charge(void **state)
+{
+    (void)state;
+    static char text[33000];
+    memset(text, 'x', sizeof text - 1);
+    check_estimate("connection");
+    for (uint16_t channel = 1; channel <= 200; channel++) {
+        size_t start = out->size;
+        SEND(BEGIN, "[nIIInnn{sS}]", 0, 1, 1, "a", text);
+        store_be16(out->data + start + 6, channel);
+    }
+    check_estimate("sessions");
+    for (uint32_t handle = OTHER; handle < 200; handle++)
+        amqp1_wire_attach(out, handle, true, "q");
+    check_estimate("links");
+    for (uint32_t handle = OTHER; handle < 200; handle++) {
+        amqp1_wire_attach(out, handle, true, "q");
+        SEND(DETACH, "[Io]", handle, handle % 2 == 0);
+    }
+    check_estimate("detached links");
+    for (uint32_t handle = OTHER; handle < 20; handle++)
+        SEND(ATTACH, "[SIonnDL[Snnnn{sS}]]", text + sizeof text - handle, handle, true, D(SOURCE), "q", "a",
+             text);
+    check_estimate("long fields");
+    char format[400] = "[SIonnDL[Snnnn{s[";
+    strcpy((char *)memset(format + strlen(format), 'n', 260) + 260, "]}]]");
+    for (uint32_t handle = OTHER; handle < 20; handle++)
+        SEND(ATTACH, format, text + sizeof text - handle, handle, true, D(SOURCE), "q", "a");
+    check_estimate("many fields");
+}
+
+static void test_memory_of_deliveries_is_within_their_charge(void **state)
+{
+    (void)state;
+    static const char body[2 * AMQP1_CHUNK_BYTES];
+    for (size_t size = 1; size <= sizeof body; size *= 4) {
+        for (unsigned i = 0; i < 200; i++)
+            amqp1_wire_send(out, SENDER, next_id++, 0, (struct amqp_text){body, size});
+        check_estimate("incoming");
+        amqp1_wire_flow(out, RECEIVER, 0, 200, false);
+        exchange();
+        SEND(DISPOSITION, "[oIIoDL[]]", true, 0, 199, true, D(ACCEPTED));
+        check_estimate("outgoing");
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_memory_of_endpoints_is_within_their_charge, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_memory_of_deliveries_is_within_their_charge, set_up, tear_down),
         ON_THREE_NODES(test_transfer_without_quorum_is_not_accepted),
         ON_THREE_NODES(test_close_waits_for_earlier_outcomes),
         ON_ONE_NODE(test_credit_limits_deliveries_and_drain_returns_the_rest),
