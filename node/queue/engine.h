@@ -41,11 +41,19 @@ struct relocation_limits {
 };
 #define RELOCATION_LIMITS_DEFAULT ((struct relocation_limits){.min_bytes = 1024 * 1024, .wait_ms = 10000})
 
+/* The messages that wait in the outputs of all engines (LIMIT_TRANSIT_BYTES). Private to leader/outputs.c. */
+struct queue_transit {
+    size_t bytes;
+    /* The log that has waited longest for room has priority, as long as it renews this claim. */
+    uint64_t claim_since_ns, claim_until_ns;
+};
+
 /* The services of the node, shared by its engines. No function calls back into an engine. */
 struct queue_engine_runtime {
     void *data;
     struct logger *logger;
     struct record_budget *records;
+    struct queue_transit *transit;
     uint64_t *ranges; /* The sum of queue_table_ranges over the committed tables. The engines update it. */
     struct relocation_limits relocation;
     uint64_t transaction_max_timeout_ms;
@@ -66,6 +74,8 @@ struct queue_engine_runtime {
     bool (*has_ended)(void *data, struct queue_peer process);
     /* Returns 0 if the log may store `size` bytes of another log's messages now. May be NULL. */
     int (*admit_move)(void *data, uint64_t log_id, size_t size);
+    /* Works like queue_link_backlog_bytes. May be NULL. */
+    size_t (*backlog_bytes)(void *data, uint32_t node_id);
     /* Works like queue_link_send. */
     void (*send)(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,
                  const struct slice *payload, unsigned payload_count);

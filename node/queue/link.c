@@ -183,6 +183,13 @@ bool queue_link_is_up(const struct queue_link *link, uint32_t node_id)
     return link->rpc != NULL && (node_id == link->self.node_id || rpc_peer_is_up(link->rpc, node_id));
 }
 
+size_t queue_link_backlog_bytes(const struct queue_link *link, uint32_t node_id)
+{
+    return link->rpc != NULL && node_id != link->self.node_id
+               ? rpc_channel_backlog_bytes(link->channel, node_id)
+               : 0;
+}
+
 void queue_link_send(struct queue_link *link, struct queue_peer to, const Flotilla__QueueFrame *frame,
                      const struct slice *payload, unsigned payload_count)
 {

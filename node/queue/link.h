@@ -48,6 +48,8 @@ void queue_link_set_receiver(struct queue_link *link, enum queue_link_side side,
 
 struct queue_peer queue_link_self(const struct queue_link *link);
 bool queue_link_is_up(const struct queue_link *link, uint32_t node_id);
+/* Returns the bytes that wait to be sent to another node. */
+size_t queue_link_backlog_bytes(const struct queue_link *link, uint32_t node_id);
 
 /* Sends a frame whose payload is the concatenation of the slices. The frame is copied and the slices are
  * referenced. A `to.boot` of 0 addresses the node's current process. The frame is dropped if the link is down

@@ -7,6 +7,7 @@
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role.h"
 #include "node/cluster/routing_lease.h"
+#include "node/env/limit_usage.h"
 #include "node/env/thresholds.h"
 #include "node/queue/records/record_cache.h"
 #include "node/queue/stream/stream_index.h"
@@ -377,6 +378,11 @@ static bool has_ended(void *data, struct queue_peer process)
     return rpc_session_has_ended(((struct queue_runtime *)data)->options.rpc, process.node_id, process.boot);
 }
 
+static size_t backlog_bytes(void *data, uint32_t node_id)
+{
+    return queue_link_backlog_bytes(((struct queue_runtime *)data)->link, node_id);
+}
+
 static void send_frame(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,
                        const struct slice *payload, unsigned payload_count)
 {
@@ -511,10 +517,12 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
     memory_log_budget_init(&runtime->transient_budget);
     const size_t cache_bytes =
         env_threshold(options->env, THRESHOLD_SIDE_RUN, options->cache_bytes, 64 * 1024);
+    (void)limit_configure(options->env, LIMIT_TRANSIT_BYTES, options->cache_bytes);
     runtime->services =
         (struct queue_engine_runtime){.data = runtime,
                                       .logger = options->logger,
                                       .records = record_budget_create(cache_bytes),
+                                      .transit = &runtime->transit,
                                       .ranges = &runtime->ranges,
                                       .relocation = RELOCATION_LIMITS_DEFAULT,
                                       .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
@@ -527,6 +535,7 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
                                       .leader = get_leader,
                                       .has_ended = has_ended,
                                       .admit_move = admit_move,
+                                      .backlog_bytes = backlog_bytes,
                                       .send = send_frame,
                                       .create_dead_letter_queue = create_dead_letter_queue,
                                       .create_inbox = create_inbox,

@@ -76,6 +76,7 @@ struct queue_runtime {
     struct rpc_observer observer;
     struct partition_log_owner log_owner;
     struct queue_engine_runtime services;
+    struct queue_transit transit;
     uint64_t ranges; /* See struct queue_engine_runtime. */
     struct memory_log_budget transient_budget;
     char transient_directory[PATH_MAX];

@@ -249,6 +249,17 @@ uint64_t fair_hold_room(const struct fair_hold *hold)
     return min_u64(room, memory_room(account->memory.account, account->held));
 }
 
+bool fair_hold_admits(const struct fair_hold *hold, uint64_t more)
+{
+    if (hold->account == NULL || hold->account->held + more == 0)
+        return true;
+    const struct fair_pool *pool = hold->account->pool;
+    if (!fair_hold_must_wait(hold, more, pool->used + more > fair_pool_capacity(pool)))
+        return true;
+    limit_reached(pool->env, pool->limit);
+    return false;
+}
+
 /* ---- waiters ---- */
 
 void fair_hold_enqueue(const struct fair_hold *hold, struct list *node)

@@ -99,6 +99,8 @@ uint64_t fair_memory_used(struct env *env);
  * the pool full. Such a pool can exceed its capacity, so instead of a reserve, each user may always hold an
  * equal part of a quarter of it. */
 bool fair_hold_must_wait(const struct fair_hold *hold, uint64_t more, bool is_pool_full);
+/* Returns the opposite, for a pool that is full at its capacity, and counts a denial. */
+bool fair_hold_admits(const struct fair_hold *hold, uint64_t more);
 /* Appends `node` to the FIFO queue of an open hold's user, and counts a denial. list_remove ends the wait.
  * The user must keep a hold until then. */
 void fair_hold_enqueue(const struct fair_hold *hold, struct list *node);

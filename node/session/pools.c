@@ -55,6 +55,9 @@ void pools_open(struct sessions *s)
                                       .capacity = core_budget_part(c, 64 * MIB, 32 * MIB)},
         [POOL_PUBLISH_BYTES] = {LIMIT_PUBLISH_BYTES, .capacity = c->queue_publish_bytes},
         [POOL_CONSUMERS] = {.limit = LIMIT_CONSUMERS},
+        [POOL_DELIVERY_BYTES] = {LIMIT_DELIVERY_BYTES, .capacity = c->queue_delivery_bytes},
+        [POOL_UNSETTLED_BYTES] = {LIMIT_UNSETTLED_BYTES, .capacity = max_u64(c->memory_bytes / 16, 16 * MIB)},
+        [POOL_QUERY_BYTES] = {LIMIT_QUERY_BYTES, .capacity = memory_budget_table_bytes(c)},
         [POOL_CLIENT_STATE_BYTES] = {LIMIT_CLIENT_STATE_BYTES, .capacity = c->subscriptions_bytes},
         [POOL_RECEIVES] = {.limit = LIMIT_RECEIVES},
         [POOL_SUBSCRIPTION_BYTES] = {LIMIT_SUBSCRIPTION_BYTES, .capacity = memory_budget_table_bytes(c)},
@@ -156,6 +159,20 @@ bool session_take(const struct session *session, enum pool_kind kind, uint64_t a
     /* The ACLs are consulted only if they make a difference. */
     bool needs_reserve = amount > fair_pool_room(sessions_pool(session->sessions, kind), user, false);
     return session_take_as(session, user, needs_reserve && session_is_admin(session), kind, amount, hold);
+}
+
+bool session_overdraw(const struct session *session, enum pool_kind kind, uint64_t amount,
+                      struct fair_hold *hold)
+{
+    struct fair_hold taken = {0};
+    fair_hold_open(&taken, sessions_pool(session->sessions, kind), session_pool_user(session));
+    bool is_admitted = fair_hold_admits(&taken, 0);
+    if (is_admitted && hold != NULL) {
+        fair_hold_copy(hold, &taken);
+        fair_hold_set(hold, amount);
+    }
+    fair_hold_close(&taken);
+    return is_admitted;
 }
 
 const char *session_pool_message(const struct session *session, enum pool_kind kind)

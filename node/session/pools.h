@@ -15,6 +15,9 @@ enum pool_kind {
     POOL_HTTP_RESPONSE_BYTES,
     POOL_PUBLISH_BYTES,
     POOL_CONSUMERS,
+    POOL_DELIVERY_BYTES,
+    POOL_UNSETTLED_BYTES,
+    POOL_QUERY_BYTES,
     POOL_CLIENT_STATE_BYTES,
     POOL_RECEIVES,
     POOL_SUBSCRIPTION_BYTES,
@@ -65,6 +68,11 @@ bool session_take(const struct session *session, enum pool_kind kind, uint64_t a
 /* Works like session_take, but for the given name and rank. */
 bool session_take_as(const struct session *session, const char *user, bool is_admin, enum pool_kind kind,
                      uint64_t amount, struct fair_hold *hold);
+
+/* For a pool that makes clients wait, and memory whose size is not known in time. Returns false while the
+ * user is above its share. Otherwise it opens the closed `hold`, unless that is NULL, with any `amount`. */
+bool session_overdraw(const struct session *session, enum pool_kind kind, uint64_t amount,
+                      struct fair_hold *hold);
 
 /* Returns the error text for a denial, which names the limit and the remedy. */
 const char *session_pool_message(const struct session *session, enum pool_kind kind);

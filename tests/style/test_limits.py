@@ -60,6 +60,7 @@ EXEMPT = {name: reason for reason, names in {
     "only users with a right on the cluster fill it": "NODES CORES VHOSTS VHOST_POLICIES ARCHIVE_LISTINGS BALANCE_REPORTS",
     "only nodes fill it": "LOG_PATCHES SNAPSHOT_FETCH_BYTES JOINS",
     "no user is known yet": "PRELOGIN_CONNECTIONS OAUTH_GRANTS PEER_HANDSHAKES",
+    "queues take turns, and no client can delay what it counts": "TRANSIT_BYTES",
     "it only saves repeated reads": "READ_CURSORS REMOTE_LOADS QUEUE_WORKING_SET",
     "`user_saved_cursors` applies first": "SAVED_CURSORS",
     "`user_inbox_bytes` applies first": "INBOX_BYTES",

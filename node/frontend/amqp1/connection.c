@@ -143,6 +143,13 @@ bool amqp1_charge(struct amqp1_connection *c, size_t bytes)
     return true;
 }
 
+bool amqp1_charge_endpoint(struct amqp1_connection *c, size_t bytes)
+{
+    bool is_most = c->session_count + c->link_count == c->most_endpoints;
+    c->most_endpoints += is_most;
+    return amqp1_charge(c, bytes + (is_most ? AMQP1_RESIDUE_BYTES : 0));
+}
+
 void amqp1_refund(struct amqp1_connection *c, size_t bytes)
 {
     fair_hold_set(&c->memory, c->memory.amount - bytes);

@@ -32,6 +32,7 @@ enum {
     /* Upper estimates of the memory in Proton, which the unit test of the links measures. */
     AMQP1_ENDPOINT_BYTES = 4096,
     AMQP1_DELIVERY_BYTES = 1536,
+    AMQP1_RESIDUE_BYTES = 1024, /* The events and table entries that it keeps for reuse after an endpoint. */
 };
 
 enum amqp1_scope { AMQP1_SCOPE_CONNECTION, AMQP1_SCOPE_LINK, AMQP1_SCOPE_TRANSFER, AMQP1_SCOPES };
@@ -78,6 +79,7 @@ struct amqp1_connection {
     struct list woken_links; /* They may have finished a step of their end. */
     struct list busy_links;  /* They have messages that Proton has not written. */
     unsigned session_count, link_count, transaction_count, ending_sessions;
+    unsigned most_endpoints;
     uint64_t last_transaction_id;
     struct last_attempt_turn last_attempts;
 
@@ -197,8 +199,10 @@ void amqp1_hold_input(struct amqp1_connection *c, bool *is_held, bool holds);
 bool amqp1_has_free_slot(struct amqp1_connection *c);
 /* Pauses or resumes the input and the deliveries, after the memory in use has changed. */
 void amqp1_update_flow(struct amqp1_connection *c);
-/* Counts the memory of an endpoint. Returns false if the user's share is used up. */
+/* Counts memory of the connection. Returns false if the user's share is used up. */
 bool amqp1_charge(struct amqp1_connection *c, size_t bytes);
+/* Does the same for a new session or link, and adds what is never refunded. */
+bool amqp1_charge_endpoint(struct amqp1_connection *c, size_t bytes);
 void amqp1_refund(struct amqp1_connection *c, size_t bytes);
 /* Counts a delivery of `size` bytes. Returns how many of them Proton may get at a time. */
 size_t amqp1_count_delivery(struct amqp1_connection *c, size_t size);

@@ -26,7 +26,7 @@ void amqp1_link_attach(struct amqp1_session *s, const struct amqp1_frame *frame)
                    limit_message(c->base.server->env, LIMIT_AMQP1_LINKS));
         return;
     }
-    if (!amqp1_charge(c, bytes)) {
+    if (!amqp1_charge_endpoint(c, bytes)) {
         amqp1_fail(c, "amqp:resource-limit-exceeded", "%s",
                    session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
         return;

@@ -134,7 +134,7 @@ static void handle_begin(struct amqp1_connection *c, const struct amqp1_frame *f
     } else if (c->session_count > pn_transport_get_channel_max(c->driver.transport)) {
         amqp1_fail(c, "amqp:resource-limit-exceeded", "this connection has reached the limit of %u sessions",
                    c->session_count);
-    } else if (!amqp1_charge(c, SESSION_BYTES)) {
+    } else if (!amqp1_charge_endpoint(c, SESSION_BYTES)) {
         amqp1_fail(c, "amqp:resource-limit-exceeded", "%s",
                    session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
     } else if (amqp1_feed(c, frame->bytes.data, frame->bytes.size)) {

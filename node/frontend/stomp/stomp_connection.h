@@ -74,6 +74,7 @@ struct stomp_connection {
 struct stomp_transaction {
     struct list node;
     struct queue_transaction *queued;
+    struct fair_hold memory;
     uint64_t number;        /* From `transactions_begun`. */
     struct list planned;    /* The deliveries that it settles. */
     const char *limit_text; /* Set once it has reached a limit on its outcomes. */

@@ -398,7 +398,8 @@ bool stomp_handle_subscribe(struct stomp_connection *c, const struct stomp_frame
     if (wanted.is_browser)
         s->source = browser_open(&c->base.session,
                                  &(struct browser_options){s->subscribed->queue_id, s->subscribed->selector,
-                                                           s, on_delivery, .ended = on_ended});
+                                                           s, on_delivery, .ended = on_ended,
+                                                           .awaits_settlements = s->mode != ACK_AUTO});
     else
         open_receiver(s, f, &wanted);
     source_pause(s->source, c->deliveries_paused);

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 enum { AWAITS_EARLIER, COMMITS, IS_COMMITTED };
+enum { TRANSACTION_BYTES = 2048 }; /* The memory of an empty one, here and in the service layer. */
 
 static struct stomp_transaction *find(const struct stomp_connection *c, const char *id)
 {
@@ -25,6 +26,7 @@ static void destroy(struct stomp_transaction *t, bool is_committed)
                  --t->connection->transaction_count);
     list_remove(&t->node);
     stomp_end_planned(t, is_committed);
+    fair_hold_close(&t->memory);
     free(t);
 }
 
@@ -58,7 +60,11 @@ bool stomp_handle_begin(struct stomp_connection *c, const struct stomp_frame *f)
                             STOMP_ID_MAX);
     if (!limit_admits(c->base.server->env, LIMIT_STOMP_TRANSACTIONS, c->transaction_count + 1))
         return stomp_reject(c, "%s", limit_message(c->base.server->env, LIMIT_STOMP_TRANSACTIONS));
+    struct fair_hold memory = {0};
+    if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, TRANSACTION_BYTES, &memory))
+        return stomp_reject(c, "%s", session_pool_message(&c->base.session, POOL_CLIENT_STATE_BYTES));
     struct stomp_transaction *t = memory_zalloc(sizeof *t);
+    t->memory = memory;
     t->connection = c;
     t->number = ++c->transactions_begun;
     strcpy(t->id, id);

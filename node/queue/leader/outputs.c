@@ -1,9 +1,16 @@
-#include "node/env/sabotage.h"
 #include "node/queue/leader/outputs.h"
+#include "node/env/limit_usage.h"
+#include "node/env/sabotage.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum { FRAME_TARGET_BYTES = 1024 * 1024, FRAME_RUNS_MAX = 1024, FRAME_HOLDERS_MAX = 16384 };
+enum {
+    LOG_BYTES_MAX = 32 * 1024 * 1024, /* Limit on the messages of one log that wait for a commit. */
+    LIGHT_LOG_DIVISOR = 64,
+    CLAIM_MS = 3 * OUTPUTS_RETRY_MS,
+};
 
 /* Views a `struct bytes` as an array. */
 #define COUNT_OF(bytes, type) ((bytes).size / sizeof(type))
@@ -252,8 +259,60 @@ static struct output *oldest_output(const struct outputs *outputs)
     return LIST_ITEM(list_first(&outputs->waiting), struct output, node);
 }
 
+/* The last frame can exceed the limit by one message. Logs with little output get room beyond that, so that
+ * they do not wait for those with large messages. */
+static bool is_light(const struct outputs *outputs)
+{
+    return outputs->payload_bytes + outputs->last_bytes <=
+           limit_value(outputs->log->env, LIMIT_TRANSIT_BYTES) / LIGHT_LOG_DIVISOR;
+}
+
+static bool admits(const struct outputs *outputs, size_t used_bytes)
+{
+    size_t exempt = is_light(outputs) ? MESSAGE_BODY_MAX + 2 * FRAME_TARGET_BYTES : 0;
+    return used_bytes <= exempt || limit_admits(outputs->log->env, LIMIT_TRANSIT_BYTES, used_bytes - exempt);
+}
+
+bool outputs_have_room(struct outputs *outputs)
+{
+    struct queue_transit *t = outputs->runtime->transit;
+    if (outputs->payload_bytes >= LOG_BYTES_MAX)
+        return false;
+    uint64_t now_ns = env_now_ns(outputs->log->env);
+    uint64_t since_ns = outputs->denied_since_ns != 0 ? outputs->denied_since_ns : now_ns;
+    bool is_next = now_ns >= t->claim_until_ns || since_ns <= t->claim_since_ns;
+    if ((is_next || is_light(outputs)) && admits(outputs, t->bytes))
+        return true;
+    outputs->denied_since_ns = since_ns;
+    if (is_next) {
+        t->claim_since_ns = since_ns;
+        t->claim_until_ns = now_ns + CLAIM_MS * NS_PER_MS;
+    }
+    return false;
+}
+
+bool outputs_may_reach(const struct outputs *outputs, uint32_t node_id)
+{
+    const struct queue_engine_runtime *runtime = outputs->runtime;
+    size_t bytes = runtime->backlog_bytes != NULL ? runtime->backlog_bytes(runtime->data, node_id) : 0;
+    return bytes == 0 || admits(outputs, bytes);
+}
+
+static void count_payload(struct outputs *outputs, size_t bytes)
+{
+    struct queue_transit *t = outputs->runtime->transit;
+    outputs->payload_bytes += bytes;
+    t->bytes += bytes;
+    outputs->last_bytes = bytes;
+    if (outputs->denied_since_ns == t->claim_since_ns)
+        t->claim_until_ns = 0;
+    outputs->denied_since_ns = 0;
+}
+
 void outputs_close(struct outputs *outputs)
 {
+    outputs->runtime->transit->bytes -= outputs->payload_bytes;
+    outputs->payload_bytes = 0;
     while (!list_empty(&outputs->waiting)) {
         struct output *o = oldest_output(outputs);
         list_remove(&o->node);
@@ -291,7 +350,8 @@ void outputs_push(struct outputs *outputs, struct output *o)
     if (o->kind == FLOTILLA__QUEUE_FRAME__BODY_DELIVER &&
         env_sabotaged(outputs->log->env, SABOTAGE_LEASE_UNCOMMITTED))
         o->entry = 0;
-    outputs->payload_bytes += o->payload_bytes;
+    if (o->payload_bytes > 0)
+        count_payload(outputs, o->payload_bytes);
     outputs->plan->is_urgent = true;
     list_push(&outputs->waiting, &o->node);
 }
@@ -310,6 +370,7 @@ void outputs_flush(struct outputs *outputs)
         struct output *o = oldest_output(outputs);
         list_remove(&o->node);
         outputs->payload_bytes -= o->payload_bytes;
+        outputs->runtime->transit->bytes -= o->payload_bytes;
         outputs_send_now(outputs, o);
     }
 }

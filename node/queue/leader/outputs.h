@@ -57,12 +57,19 @@ struct outputs {
     struct queue_log *log;
     const struct queue_engine_runtime *runtime;
     struct list waiting;
+    size_t last_bytes;        /* The payload of the last frame that had one. */
+    uint64_t denied_since_ns; /* 0 unless it has waited for room since that frame. */
 };
 
 void outputs_init(struct outputs *outputs, struct queue_plan *plan, struct queue_log *log,
                   const struct queue_engine_runtime *runtime);
 /* Fails the waiting results with ERR_OUTCOME_UNKNOWN, and drops the waiting deliveries. */
 void outputs_close(struct outputs *outputs);
+enum { OUTPUTS_RETRY_MS = 5 };
+/* These two return false if the log must not add messages now, because too many wait for a commit in all
+ * logs, or for the link to the node. The caller asks again after OUTPUTS_RETRY_MS. */
+bool outputs_have_room(struct outputs *outputs);
+bool outputs_may_reach(const struct outputs *outputs, uint32_t node_id);
 /* Takes ownership of the output, and makes the plan urgent. */
 void outputs_push(struct outputs *outputs, struct output *o);
 /* Pushes a result that has only an error, which may be 0, and a message, which may be NULL. */

@@ -1,5 +1,6 @@
 #include "node/queue/leader/scan.h"
 #include "node/queue/leader/backlog.h"
+#include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/relocation.h"
 #include "node/queue/leader/totals.h"
@@ -229,6 +230,8 @@ struct output *scan_step(struct served_queue *q, const struct leader_scan *scan,
         relocation_note_scan(q, false);
         return NULL;
     }
+    if (scan->action == FLOTILLA__SCAN_ACTION__SCAN_LIST && !dispatch_has_capacity(q, from->peer.node_id))
+        return NULL;
     struct output *o = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     if (scan->horizon > 0 && scan->horizon < renumbered->new_end && scan->from_offset < renumbered->old_end) {
         o->result.error = ERR_CONFLICT;

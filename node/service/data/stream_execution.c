@@ -4,6 +4,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
 #include "node/session/access.h"
+#include "node/session/pools.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -26,6 +27,7 @@ struct stream_execution {
     struct audited_change *audit;
     struct decode_job job;
     struct slice batch;
+    struct fair_hold memory; /* Of `batch` and `record`, while a worker decodes. */
     struct bytes record; /* As a batch of its own. */
     Flotilla__Query__Response response;
     Flotilla__Query__StreamResponse stream;
@@ -48,6 +50,7 @@ static void release(struct stream_execution *e, int status)
 {
     access_change_end(e->audit, status);
     bytes_close(&e->record);
+    fair_hold_close(&e->memory);
     free(e);
 }
 
@@ -109,6 +112,8 @@ static void take_message(struct stream_execution *e, struct slice batch)
         finish(e, status);
     } else if (batch_codec_of(&header) == BATCH_NONE && batch.size <= INLINE_BATCH_BYTES) {
         finish(e, extract_record(e, batch, batch.size));
+    } else if (!session_overdraw(e->session, POOL_QUERY_BYTES, 2 * batch.size, &e->memory)) {
+        finish(e, ERR_OVERLOADED);
     } else {
         e->stage = DECODING;
         e->batch = slice_ref(batch);
@@ -171,6 +176,8 @@ static int start(struct stream_execution *e, const struct partition_id *id,
         return status;
     if (access.operation == ACL_READ && session_turn_ms(e->session, QUOTA_FETCH) > 0)
         return ERR_OVERLOADED;
+    if (finds_message(e->action) && !session_overdraw(e->session, POOL_QUERY_BYTES, 0, NULL))
+        return ERR_OVERLOADED;
     const struct stream_request request = {.action = e->action,
                                            .filters = (const char *)r->filters.data,
                                            .filters_size = r->filters.len,
@@ -215,6 +222,7 @@ bool stream_execution_try_stop(struct stream_execution *e)
 {
     if (e->stage == DECODING) {
         e->action = STREAM_STATE; /* The service may be gone before the job ends, so nothing is charged. */
+        fair_hold_close(&e->memory);
         return false;
     }
     if (e->stage == CALLING)

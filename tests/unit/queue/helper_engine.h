@@ -51,6 +51,7 @@ struct rig {
     struct sim *sim;
     struct env *env;
     struct queue_engine_runtime runtime;
+    struct queue_transit transit;
     uint64_t ranges; /* Of all three replicas. */
     struct metadata *metadata;
     struct rig_replica replicas[RIG_REPLICAS];

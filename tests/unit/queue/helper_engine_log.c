@@ -545,6 +545,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
     r->metadata = metadata_create();
     r->runtime = (struct queue_engine_runtime){.data = r,
                                                .records = record_budget_create(CACHE_BYTES),
+                                               .transit = &r->transit,
                                                .ranges = &r->ranges,
                                                .relocation = RELOCATION_LIMITS_DEFAULT,
                                                .metadata = runtime_metadata,

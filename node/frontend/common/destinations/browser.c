@@ -4,6 +4,7 @@
 #include "node/service/data/record_copy.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -11,11 +12,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { PAGE_MESSAGES_DEFAULT = 64, PAGE_MESSAGES_MAX = 256, QUEUE_CHECK_MS = 500 };
+enum { PAGE_MESSAGES_DEFAULT = 64, PAGE_MESSAGES_MAX = 256, QUEUE_CHECK_MS = 500, OUTPUT_RETRY_MS = 50 };
+enum { SCAN_BYTES = 2048 }; /* The memory of a pending scan, here and in the leader. */
 static const uint64_t time_slice_ns = NS_PER_MS;
 
 struct listed_message {
     struct list node;
+    size_t size_bytes;
     struct delivery delivery;
     struct record_header memory[];
 };
@@ -28,8 +31,15 @@ struct browser {
     struct list page;
     struct inspect_req req;
     struct scan scan;
+    /* The first message that the last scan could neither keep nor deliver. The size is 0 if there was none.
+     */
+    int64_t dropped_offset;
+    size_t dropped_bytes;
+    size_t unsettled;
+    uint64_t cost_ns; /* Of the selector, since the last pause. */
     struct env_timer timer, queue_check;
     int status;
+    char error[512];
     bool is_scanning, is_complete, has_ended;
     bool is_closed, is_in_callback; /* A closed browser is freed when neither a scan nor a callback runs. */
 };
@@ -38,6 +48,7 @@ static struct listed_message *take_first(struct browser *b)
 {
     struct listed_message *m = LIST_ITEM(list_first(&b->page), struct listed_message, node);
     list_remove(&m->node);
+    fair_hold_set(&b->source.read_ahead, b->source.read_ahead.amount - m->size_bytes);
     return m;
 }
 
@@ -54,50 +65,85 @@ static void free_if_idle(struct browser *b)
 
 static void advance(struct env_timer *timer);
 
+static bool may_deliver(struct browser *b, size_t size_bytes)
+{
+    return !b->is_closed && b->status == 0 && source_may_deliver(&b->source) && b->cost_ns < time_slice_ns &&
+           source_count_unsettled(&b->source, b->unsettled) > 0 && session_may_output(b->session, size_bytes);
+}
+
+static void offer(struct browser *b, const struct delivery *delivery)
+{
+    const struct record *record = &delivery->record;
+    uint64_t cost = b->selector != NULL ? selector_cost(b->selector, record_sizes_of(record)) : 0;
+    b->cost_ns += cost;
+    if (cost > ROUTING_COST_MAX) {
+        b->status = ERR_TOO_LARGE;
+        snprintf(b->error, sizeof b->error,
+                 "the selector takes too long for a message with %zu headers; use a simpler one",
+                 record->header_count);
+    } else if (b->selector == NULL || selector_matches(b->selector, record)) {
+        b->source.credit -= b->source.has_credit;
+        b->unsettled += b->options.awaits_settlements;
+        b->is_in_callback = true;
+        b->options.deliver(b->options.data, delivery);
+        b->is_in_callback = false;
+    }
+}
+
 static void on_listed(struct inspect_req *req, const struct scanned_message *message)
 {
     struct browser *b = req->data;
-    if (message->state != MESSAGE_READY || message->due_ms != 0) /* A ready one with a time has expired. */
+    /* A ready message with a time has expired. */
+    if (message->state != MESSAGE_READY || message->due_ms != 0 || b->dropped_bytes > 0)
         return;
-    struct listed_message *m = memory_alloc(sizeof *m + record_copy_size(&message->record));
-    m->delivery = (struct delivery){message->ref, message->failures,
-                                    .record = record_copy(&message->record, m->memory)};
-    m->delivery.ref.delivery++; /* It is shown as its next consumer would get it. */
-    list_push(&b->page, &m->node);
+    struct fair_hold *hold = &b->source.read_ahead;
+    struct delivery delivery = {message->ref, message->failures, .record = message->record};
+    delivery.ref.delivery++; /* It is shown as its next consumer would get it. */
+    size_t size = sizeof(struct listed_message) + record_copy_size(&message->record);
+    if (list_empty(&b->page) && may_deliver(b, size)) {
+        offer(b, &delivery);
+    } else if (fair_hold_admits(hold, size)) {
+        fair_hold_set(hold, hold->amount + size);
+        struct listed_message *m = memory_alloc(size);
+        m->size_bytes = size;
+        m->delivery = delivery;
+        m->delivery.record = record_copy(&message->record, m->memory);
+        list_push(&b->page, &m->node);
+    } else {
+        b->dropped_offset = message->ref.offset;
+        b->dropped_bytes = size;
+    }
 }
 
 static void on_scanned(struct inspect_req *req, int status)
 {
     struct browser *b = req->data;
     b->is_scanning = false;
-    b->status = status;
-    b->is_complete = req->is_complete;
-    b->scan.cursor = req->cursor;
+    if (b->status == 0 && status != 0) {
+        b->status = status;
+        snprintf(b->error, sizeof b->error, "%s", req->text);
+    }
+    b->is_complete = req->is_complete && b->dropped_bytes == 0;
+    if (b->dropped_bytes == 0) {
+        b->scan.cursor = req->cursor;
+    } else {
+        b->scan.cursor.offset = b->dropped_offset;
+        b->scan.cursor.end_offset = req->end_offset;
+    }
     if (b->is_closed)
         free_if_idle(b);
     else
         advance(&b->timer);
 }
 
-/* Returns the estimated nanoseconds of the selector. */
-static uint64_t deliver_first(struct browser *b)
+static void deliver_page(struct browser *b)
 {
-    struct listed_message *m = take_first(b);
-    const struct record *record = &m->delivery.record;
-    uint64_t cost = b->selector != NULL ? selector_cost(b->selector, record_sizes_of(record)) : 0;
-    if (cost > ROUTING_COST_MAX) {
-        b->status = ERR_TOO_LARGE;
-        snprintf(b->req.text, sizeof b->req.text,
-                 "the selector takes too long for a message with %zu headers; use a simpler one",
-                 record->header_count);
-    } else if (b->selector == NULL || selector_matches(b->selector, record)) {
-        b->source.credit -= b->source.has_credit;
-        b->is_in_callback = true;
-        b->options.deliver(b->options.data, &m->delivery);
-        b->is_in_callback = false;
+    while (!list_empty(&b->page) &&
+           may_deliver(b, LIST_ITEM(list_first(&b->page), struct listed_message, node)->size_bytes)) {
+        struct listed_message *m = take_first(b);
+        offer(b, &m->delivery);
+        free(m);
     }
-    free(m);
-    return cost;
 }
 
 /* A browser that cannot deliver still reads one message, to detect the end of the queue. */
@@ -120,10 +166,9 @@ static void advance(struct env_timer *timer)
     struct browser *b = container_of(timer, struct browser, timer);
     if (b->is_scanning)
         return;
-    uint64_t cost = 0;
-    while (!list_empty(&b->page) && source_may_deliver(&b->source) && b->status == 0 && !b->is_closed &&
-           cost < time_slice_ns)
-        cost += deliver_first(b);
+    deliver_page(b);
+    uint64_t pause_ns = b->cost_ns >= time_slice_ns ? b->cost_ns : 0;
+    b->cost_ns = 0;
     if (b->status == 0) {
         b->is_in_callback = true;
         source_advance_drain(&b->source, b->is_complete && list_empty(&b->page));
@@ -137,13 +182,16 @@ static void advance(struct env_timer *timer)
         return;
     if (b->status != 0 || (b->is_complete && list_empty(&b->page))) {
         b->has_ended = true;
-        b->options.ended(b->options.data, b->status, b->status != 0 ? b->req.text : "");
-    } else if (list_empty(&b->page)) {
+        b->options.ended(b->options.data, b->status, b->error);
+    } else if (pause_ns > 0) {
+        env_timer_start(b->source.env, &b->timer, pause_ns, advance);
+    } else if (list_empty(&b->page) && (b->dropped_bytes == 0 || may_deliver(b, b->dropped_bytes))) {
+        b->dropped_bytes = 0;
         b->is_scanning = true;
         b->scan.max_messages = page_size(&b->source);
         queue_scan(b->session, &b->req, b->options.queue_id, &b->scan, on_scanned);
     } else if (source_may_deliver(&b->source)) {
-        env_timer_start(b->source.env, &b->timer, cost, advance);
+        env_timer_start(b->source.env, &b->timer, OUTPUT_RETRY_MS * NS_PER_MS, advance);
     }
 }
 
@@ -163,6 +211,15 @@ static void check_queue(struct env_timer *timer)
     b->options.ended(b->options.data, b->status, "the queue has been deleted");
 }
 
+static int settle(struct message_source *s, struct message_ref ref, enum message_outcome outcome)
+{
+    struct browser *b = container_of(s, struct browser, source);
+    (void)ref, (void)outcome;
+    if (b->unsettled > 0)
+        (void)source_count_unsettled(s, --b->unsettled);
+    return 0;
+}
+
 static bool close_source(struct message_source *s, struct source_req *req, source_cb cb)
 {
     struct browser *b = container_of(s, struct browser, source);
@@ -170,11 +227,12 @@ static bool close_source(struct message_source *s, struct source_req *req, sourc
     b->is_closed = true;
     env_timer_stop(s->env, &b->queue_check);
     async_cancel(&b->req.async);
+    source_release(s);
     free_if_idle(b);
     return false;
 }
 
-static const struct source_type browser_type = {.wake = wake, .close = close_source};
+static const struct source_type browser_type = {.wake = wake, .settle = settle, .close = close_source};
 
 struct message_source *browser_open(const struct session *session, const struct browser_options *options)
 {
@@ -186,9 +244,15 @@ struct message_source *browser_open(const struct session *session, const struct 
     b->req.data = b;
     b->scan = (struct scan){SCAN_LIST, .each = on_listed};
     list_init(&b->page);
-    if (options->selector != NULL)
-        b->status = selector_compile_as(SELECTOR_JMS, options->selector, &b->selector, b->req.text,
-                                        sizeof b->req.text);
+    const char *denial =
+        source_admit(&b->source, session, sizeof *b + SCAN_BYTES + source_selector_bytes(options->selector));
+    if (denial != NULL) {
+        b->status = ERR_OVERLOADED;
+        snprintf(b->error, sizeof b->error, "%s", denial);
+    } else if (options->selector != NULL) {
+        b->status =
+            selector_compile_as(SELECTOR_JMS, options->selector, &b->selector, b->error, sizeof b->error);
+    }
     wake(&b->source);
     env_timer_start(b->source.env, &b->queue_check, QUEUE_CHECK_MS * NS_PER_MS, check_queue);
     return &b->source;

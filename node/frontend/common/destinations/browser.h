@@ -1,5 +1,5 @@
 /* A browser is a source (source.h) that shows the waiting messages of a queue to one client, and changes
- * nothing. It holds one page of them at a time. */
+ * nothing. It holds at most one page of them at a time. */
 #ifndef FRONTEND_COMMON_DESTINATIONS_BROWSER_H
 #define FRONTEND_COMMON_DESTINATIONS_BROWSER_H
 
@@ -16,6 +16,7 @@ struct browser_options {
      */
     void (*ended)(void *data, int status, const char *message);
     bool has_credit; /* Otherwise only a pause limits the browser. */
+    bool awaits_settlements; /* The owner keeps an entry for each delivery until its source_settle. */
 };
 
 /* The session must remain valid until source_close. */

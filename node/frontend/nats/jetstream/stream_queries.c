@@ -1,10 +1,12 @@
 /* Describes and lists streams, and reads single messages. */
 #include "node/api/values.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/stream.h"
 #include "node/frontend/nats/jetstream/stream_api.h"
 #include "node/frontend/nats/jetstream/stream_config.h"
+#include "node/service/data/record_copy.h"
 #include "proto/error.h"
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"
@@ -327,6 +329,11 @@ static void on_read(struct partition_query *query, int status)
     }
     if (js_request_failed(r, status, NULL))
         return;
+    if (!session_may_output(&r->session, record_copy_size(&query->record))) {
+        js_request_fail(r, JS_TOO_MANY_REQUESTS, "%s",
+                        limit_message(r->session.service->env, LIMIT_OUTPUT_BYTES));
+        return;
+    }
     struct bytes buffer = {0};
     struct subject_message message = js_message_from_record(&query->record, r->stream, &buffer);
     if (is_direct(r))

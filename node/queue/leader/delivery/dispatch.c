@@ -14,7 +14,6 @@
 #include "proto/util/units.h"
 
 enum {
-    OUTPUT_BYTES_MAX = 32 * 1024 * 1024, /* Limit on the deliveries that wait for a commit. */
     /* Holders take single messages in turn, unless each of them can get a run of at least this length. */
     RUN_MIN = 16,
     RUN_MAX = 256,
@@ -43,12 +42,17 @@ static struct output *delivery_for(struct served_queue *q, struct holder *h)
     return h->delivery;
 }
 
-bool dispatch_has_capacity(struct served_queue *q)
+static void await_capacity(struct served_queue *q)
 {
-    if (q->leader->outputs.payload_bytes < OUTPUT_BYTES_MAX)
-        return true;
     q->is_waiting = true;
-    leader_wake_in(q->leader, RATE_TICK_MS * NS_PER_MS);
+    leader_wake_in(q->leader, OUTPUTS_RETRY_MS * NS_PER_MS);
+}
+
+bool dispatch_has_capacity(struct served_queue *q, uint32_t node_id)
+{
+    if (outputs_may_reach(&q->leader->outputs, node_id) && outputs_have_room(&q->leader->outputs))
+        return true;
+    await_capacity(q);
     return false;
 }
 
@@ -56,7 +60,7 @@ bool dispatch_has_capacity(struct served_queue *q)
 static void resend(struct served_queue *q, struct holder *h)
 {
     const struct range *unsent;
-    while ((unsent = range_set_from(&h->unsent, 0)) != NULL && dispatch_has_capacity(q)) {
+    while ((unsent = range_set_from(&h->unsent, 0)) != NULL && dispatch_has_capacity(q, h->id.node_id)) {
         int64_t offset = unsent->first;
         struct cached_record record;
         enum read_result result = served_queue_read(q, offset, &record);
@@ -323,7 +327,18 @@ static void lease_messages(struct served_queue *q)
     struct holder *next, *served = NULL;
     int32_t priority = INT32_MAX; /* The holders up to this priority and turn have found no message. */
     uint64_t turn = 0;
-    while ((next = holders_next_eligible(q, priority, turn)) != NULL && dispatch_has_capacity(q)) {
+    bool lacks_capacity = false;
+    while ((next = holders_next_eligible(q, priority, turn)) != NULL) {
+        if (!outputs_may_reach(&q->leader->outputs, next->id.node_id)) { /* Other nodes do not wait for it. */
+            lacks_capacity = true;
+            priority = next->priority;
+            turn = next->turn;
+            continue;
+        }
+        if (!outputs_have_room(&q->leader->outputs)) {
+            lacks_capacity = true;
+            break;
+        }
         struct run run;
         bool was_waiting = search_is_waiting(q, next->search);
         struct holder *h = find_for(q, next, true, &run);
@@ -351,6 +366,8 @@ static void lease_messages(struct served_queue *q)
             taken = 0;
         }
     }
+    if (lacks_capacity)
+        await_capacity(q);
     if (taken > 0)
         holder_end_turn(q, served);
     while (!list_empty(&hs->delivering))

@@ -21,8 +21,8 @@ struct lease_terms {
     bool is_visibility;
 };
 
-/* Returns false, and schedules another pass, if too many deliveries wait for a commit. */
-bool dispatch_has_capacity(struct served_queue *q);
+/* Returns false, and schedules another pass, if too many messages are in transit to add one for the node. */
+bool dispatch_has_capacity(struct served_queue *q, uint32_t node_id);
 /* Works like backlog_find, but returns false unless the queue may lease that message to a take now. */
 bool dispatch_find(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run);
 /* Works like dispatch_find, but may also find a message that the next consumer would make a dead letter. */

@@ -221,7 +221,7 @@ static bool has_returned_messages(const struct served_queue *q)
 static bool serve(struct served_queue *q, struct take *t)
 {
     struct run run;
-    if (awaits_count(q, t) || !dispatch_has_capacity(q) ||
+    if (awaits_count(q, t) || !dispatch_has_capacity(q, t->from.peer.node_id) ||
         !dispatch_find(q, NULL, t->terms.is_visibility, &run))
         return false;
     t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
@@ -262,8 +262,9 @@ static bool repeat_leases(struct served_queue *q, struct take *t)
 {
     for (struct range lease; find_repeatable(q, t, &lease); t->repeat_from = lease.end) {
         struct cached_record record;
-        enum read_result result =
-            dispatch_has_capacity(q) ? served_queue_read(q, lease.first, &record) : READ_LATER;
+        enum read_result result = dispatch_has_capacity(q, t->from.peer.node_id)
+                                      ? served_queue_read(q, lease.first, &record)
+                                      : READ_LATER;
         if (result == READ_LATER)
             return false;
         if (result != READ_DONE)

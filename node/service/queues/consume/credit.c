@@ -8,7 +8,6 @@
  * A client's own credit (source_set_credit) is one more limit. A drain withdraws the standing credit, and
  * then polls each partition until a poll finds nothing, because a poll may also end at its limit on bytes. */
 #include "node/base/assert.h"
-#include "node/env/limit_usage.h"
 #include "node/service/queues/consume/pauses.h"
 #include "node/service/queues/consume/receiver_internal.h"
 #include "proto/util/memory.h"
@@ -84,6 +83,7 @@ static void set_reserved(struct receiver *r, size_t reserved)
 void credit_open(struct receiver *r)
 {
     const struct receiver_options *options = &r->options;
+    r->unsettled_max = PREFETCH_MAX;
     r->pool = options->is_consumer && !options->settles_on_delivery ? options->pool : NULL;
     if (r->pool != NULL)
         list_push(&r->pool->members, &r->pool_node);
@@ -113,7 +113,7 @@ static size_t prefetch_of(const struct receiver *r)
     const struct receiver_options *options = &r->options;
     bool applies = options->is_consumer && !options->settles_on_delivery && !options->has_credit &&
                    options->prefetch > 0;
-    return applies ? min_size(options->prefetch, PREFETCH_MAX) : PREFETCH_MAX;
+    return applies ? min_size(options->prefetch, r->unsettled_max) : r->unsettled_max;
 }
 
 static size_t credit_of(const struct receiver *r)
@@ -150,15 +150,49 @@ void credit_settled(struct receiver *r, uint32_t count)
     }
 }
 
+/* ---- memory ---- */
+
+/* A frontend that takes runs keeps no entry for each message. A transaction pays for those that it settles.
+ */
+void credit_charge_unsettled(struct receiver *r)
+{
+    if (r->options.deliver_run != NULL || r->options.settles_on_delivery)
+        return;
+    size_t more = source_count_unsettled(&r->source, r->is_closed ? 0 : room(r->unsettled, r->planned));
+    r->unsettled_max = (uint32_t)min_size(r->unsettled + more, PREFETCH_MAX);
+}
+
+/* A message of any size can exceed the window, so the window alone does not limit the memory. A last attempt
+ * has to wait in the buffer, so one holder may overdraw the share for it. */
+bool credit_charge_buffered(struct receiver *r)
+{
+    struct fair_hold *hold = &r->source.read_ahead;
+    bool must_pause = false;
+    fair_hold_set(hold, 0);
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        struct receiver_holder *h = r->holders[i];
+        if (h->pinned_bytes == 0)
+            continue;
+        bool awaits_turn =
+            !r->source.is_paused && !env_timer_running(&r->quota_delay) && credit_allows_delivery(r);
+        if (fair_hold_admits(hold, awaits_turn ? 0 : h->pinned_bytes)) {
+            fair_hold_set(hold, hold->amount + h->pinned_bytes);
+        } else {
+            holder_shed(h);
+            must_pause |= awaits_turn;
+        }
+    }
+    return must_pause;
+}
+
 /* ---- asking for messages ---- */
 
 /* The window never closes completely, so that slow consumers cannot stop the others. */
 size_t credit_window_bytes(const struct receiver *r)
 {
     const struct queue_router *router = r->owner.router;
-    size_t window = min_size(node_limit_bytes(router) / router->receiver_count, WINDOW_MAX_BYTES);
-    if (!limit_admits_up_to(router->env, LIMIT_DELIVERY_BYTES, node_limit_bytes(router),
-                            router->buffered_bytes + 1))
+    size_t window = min_size(node_limit_bytes(router) / 2 / router->receiver_count, WINDOW_MAX_BYTES);
+    if (!fair_hold_admits(&r->source.read_ahead, 0))
         window = WINDOW_OVERLOADED_BYTES;
     else if (window < WINDOW_MIN_BYTES)
         window = WINDOW_MIN_BYTES;
@@ -166,15 +200,10 @@ size_t credit_window_bytes(const struct receiver *r)
     return min_size(window, quota > 0 ? quota : 1);
 }
 
-/* A message of any size can exceed the window, so the window alone does not limit the node's memory. The
- * holder must have no credit left, or later messages could overtake the returned ones. */
+/* The holder must have no credit left, or later messages could overtake the returned ones. */
 bool credit_evicts_buffered(const struct receiver *r, const struct receiver_holder *h)
 {
-    if (credit_of(r) == 0 && h->is_idle)
-        return true;
-    return (r->source.is_paused || r->awaits_output) &&
-           r->owner.router->buffered_bytes > node_limit_bytes(r->owner.router) && h->credit_bytes <= 0 &&
-           !log_request_is_pending(&h->poll);
+    return credit_of(r) == 0 && h->is_idle;
 }
 
 static void top_up(struct receiver_holder *h, size_t messages, size_t bytes)

@@ -19,6 +19,7 @@ struct buffered_run {
     uint32_t delivery, failures;
     bool is_alone;
     struct slice bytes;
+    size_t buffer_bytes; /* Of consecutive runs in one buffer, the last one counts it. */
 };
 
 /* Messages with the same outcome. */
@@ -348,6 +349,7 @@ static void drop_first_run(struct receiver_holder *h)
 {
     struct buffered_run *run = first_run(h);
     h->buffered_bytes -= run->bytes.size;
+    h->pinned_bytes -= sizeof *run + run->buffer_bytes;
     h->owner->router->buffered_bytes -= run->bytes.size;
     h->last_attempt_runs -= run->is_alone;
     h->is_reading = false;
@@ -364,6 +366,25 @@ static void drop_runs(struct receiver_holder *h)
     lease_set_clear(&h->buffered);
 }
 
+void holder_shed(struct receiver_holder *h)
+{
+    h->is_shedding = true;
+    while (!list_empty(&h->runs))
+        drop_first_run(h);
+}
+
+static void count_pinned(struct receiver_holder *h, struct buffered_run *run)
+{
+    struct buffered_run *last =
+        list_empty(&h->runs) ? NULL : LIST_ITEM(list_last(&h->runs), struct buffered_run, node);
+    run->buffer_bytes = run->bytes.owner != NULL ? run->bytes.owner->capacity : 0;
+    h->pinned_bytes += sizeof *run;
+    if (last != NULL && last->bytes.owner == run->bytes.owner)
+        last->buffer_bytes = 0;
+    else
+        h->pinned_bytes += run->buffer_bytes;
+}
+
 static void buffer_run(struct receiver_holder *h, const Flotilla__RecordRun *wire, struct slice bytes)
 {
     struct lease_range range = checked_range(decode_offset(h, wire->first), wire->count, wire->deliveries);
@@ -376,11 +397,14 @@ static void buffer_run(struct receiver_holder *h, const Flotilla__RecordRun *wir
                     !env_sabotaged(h->owner->router->env, SABOTAGE_LAST_ATTEMPT_SHARED),
         .bytes = bytes};
     h->last_attempt_runs += run->is_alone;
+    count_pinned(h, run);
     list_push(&h->runs, &run->node);
     delivery_times_add(&h->times, range, env_now_ms(h->owner->router->env), &h->held, &h->buffered);
     lease_set_add(&h->buffered, range);
     h->buffered_bytes += bytes.size;
     h->owner->router->buffered_bytes += bytes.size;
+    if (h->is_shedding)
+        drop_first_run(h);
 }
 
 static void use_credit(struct receiver_holder *h, const Flotilla__RecordRun *run)
@@ -537,6 +561,9 @@ void holder_return_buffered(struct receiver_holder *h)
     for (size_t i = 0; i < h->buffered.range_count; i++)
         add_settlement(h, h->buffered.ranges[i], OUTCOME_UNSENT, -1, "");
     drop_runs(h);
+    if (h->is_shedding) /* A pending poll or drain must not take the partition for empty. */
+        h->was_polled = h->is_drained = false;
+    h->is_shedding = false;
 }
 
 void holder_release_held(struct receiver_holder *h)
@@ -562,7 +589,8 @@ void holder_release_excusable(struct receiver_holder *h)
  * messages. */
 bool holder_may_ask(const struct receiver_holder *h)
 {
-    return h->is_attached && !log_request_is_pending(&h->poll) && holder_has_settled(h, h->unsent_position);
+    return h->is_attached && !h->is_shedding && !log_request_is_pending(&h->poll) &&
+           holder_has_settled(h, h->unsent_position);
 }
 
 void holder_add_credit(struct receiver_holder *h, uint32_t messages, uint64_t bytes)
@@ -822,6 +850,10 @@ void holder_advance(struct receiver_holder *h, enum holder_goal goal, bool is_aw
         holder_end(h);
     if (!h->is_attached)
         return;
+    if (h->is_shedding && h->is_idle)
+        holder_return_buffered(h);
+    else if (h->is_shedding && !log_request_is_pending(&h->poll))
+        holder_withdraw_credit(h);
     if (goal != HOLDER_STAY && !h->is_canceled && !log_request_is_pending(&h->cancel))
         send_cancel(h);
     send_settlements(h, is_awaited);

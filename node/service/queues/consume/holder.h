@@ -78,6 +78,8 @@ struct receiver_holder {
     struct run_reader reader;
     bool is_reading; /* `reader` is in the first run. */
     size_t buffered_bytes;
+    size_t pinned_bytes; /* The memory of the runs, and of the buffers that they are a part of. */
+    bool is_shedding;    /* See holder_shed. */
     size_t last_attempt_runs;
     struct lease_set buffered;
     struct lease_set held;       /* Delivered and not settled. */
@@ -121,6 +123,9 @@ bool holder_take(struct receiver_holder *h, enum holder_selection selection, str
 void holder_release_taken(struct receiver_holder *h);
 /* Settles the buffered messages with OUTCOME_UNSENT. */
 void holder_return_buffered(struct receiver_holder *h);
+/* Frees the bytes of the buffered messages, and of those that still arrive. holder_advance withdraws the
+ * credit, and returns all of them when no later message can overtake them. */
+void holder_shed(struct receiver_holder *h);
 /* Takes up to `max` buffered messages, or returns false. The caller owns `out->bytes`. A holder serves either
  * this function or holder_take. */
 bool holder_take_run(struct receiver_holder *h, uint32_t max, struct delivered_run *out);

@@ -36,7 +36,7 @@ struct lease_poll {
     struct list place; /* In the client's waiters, in a partition's takers, or in no list. */
     struct env_task advance;
     struct env_timer timer;
-    struct fair_hold slot;
+    struct fair_hold slot, read_ahead;
     uint64_t start_ns;          /* The end of the quota's delay. */
     uint64_t quota_deadline_ns; /* The poll fails if the quota delays it beyond this. */
     uint64_t wait_until_ns, gather_until_ns;
@@ -110,6 +110,7 @@ static void return_messages(struct lease_poll *poll)
     }
     poll->messages = 0;
     poll->bytes = 0;
+    fair_hold_set(&poll->read_ahead, 0);
     poll->is_alone = false;
 }
 
@@ -118,6 +119,7 @@ static void destroy_poll(struct lease_poll *poll)
     withdraw_take(poll);
     return_messages(poll);
     fair_hold_close(&poll->slot);
+    fair_hold_close(&poll->read_ahead);
     env_task_stop(env_of(poll), &poll->advance);
     env_timer_stop(env_of(poll), &poll->timer);
     list_remove(&poll->place);
@@ -228,6 +230,7 @@ static int keep_runs(struct lease_poll *poll, const Flotilla__QueueResult *resul
         at += wire->size;
         poll->messages += wire->count;
         poll->bytes += wire->size;
+        fair_hold_set(&poll->read_ahead, poll->bytes);
         poll->is_alone = poll->messages == 1 && is_alone(poll, wire->failures);
         poll->client->router->buffered_bytes += wire->size;
     }
@@ -357,9 +360,8 @@ static struct lease_partition *next_partition(const struct lease_poll *poll)
 
 static bool can_gather_more(const struct lease_poll *poll, uint64_t now_ns)
 {
-    const struct queue_router *r = poll->client->router;
     return !poll->is_alone && poll->messages < poll->req->max_messages && poll->bytes < poll->max_bytes &&
-           now_ns < poll->gather_until_ns && r->buffered_bytes < r->service->config->queue_delivery_bytes;
+           now_ns < poll->gather_until_ns && fair_hold_admits(&poll->read_ahead, 0);
 }
 
 static void on_wait_over(struct env_timer *timer)
@@ -587,6 +589,8 @@ static int start_poll(const struct session *session, struct lease_receive *req)
     poll->req = req;
     poll->session = *session;
     poll->slot = slot;
+    fair_hold_open(&poll->read_ahead, sessions_pool(session->sessions, POOL_DELIVERY_BYTES),
+                   session_pool_user(session));
     poll->start_ns = now_ns + session_charge(session, QUOTA_FETCH, 0) * NS_PER_MS;
     poll->wait_until_ns = now_ns + (req->wait_ms < UINT32_MAX ? req->wait_ms : UINT32_MAX) * NS_PER_MS;
     poll->quota_deadline_ns = max_u64(poll->wait_until_ns, now_ns + QUOTA_WAIT_MAX_MS * NS_PER_MS);

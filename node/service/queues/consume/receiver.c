@@ -20,7 +20,7 @@ enum {
     LEAVE_TIMEOUT_MS = 30000,
     OUTPUT_RETRY_MS = 20,
     HOLDER_BYTES = 1400, /* The measured memory of a holder, in the router and in the leader together. */
-    SELECTOR_BYTES_PER_BYTE = 32, /* An estimate of a leader's memory for each byte of a selector. */
+    SHED_PAUSE_MS = 100,
 };
 #define NS_PER_MS UINT64_C(1000000)
 
@@ -96,8 +96,7 @@ static void free_receiver(struct receiver *r)
     id_lists_remove(&router->receivers_by_queue, r->owner.queue_id, &r->in_queue);
     pauses_remove_receiver(r);
     router->receiver_count--;
-    fair_hold_close(&r->slot);
-    fair_hold_close(&r->memory);
+    source_release(&r->source);
     free(r->holders);
     free(r->owner.selector);
     free(r->end_text);
@@ -139,7 +138,7 @@ static bool wants_delivery(const struct receiver *r)
 static uint32_t poll_wanted(const struct receiver *r)
 {
     uint32_t wanted = (uint32_t)r->poll->position - r->poll->delivered;
-    return wanted < PREFETCH_MAX - r->unsettled ? wanted : PREFETCH_MAX - r->unsettled;
+    return wanted < r->unsettled_max - r->unsettled ? wanted : r->unsettled_max - r->unsettled;
 }
 
 /* A client that polls decides itself how many messages it holds. */
@@ -225,6 +224,7 @@ static void await_output(struct receiver *r)
 
 static void deliver(struct receiver *r)
 {
+    credit_charge_unsettled(r);
     await_output(r);
     await_quota(r);
     size_t bytes = 0;
@@ -239,6 +239,9 @@ static void deliver(struct receiver *r)
     if (bytes == 0 || r->is_closed)
         return;
     r->next_delivery++;
+    if (r->unsettled == r->unsettled_max) /* The new charge may allow more. */
+        receiver_wake(r);
+    credit_charge_unsettled(r);
     uint32_t delay_ms = session_charge(r->session, QUOTA_FETCH, bytes);
     if (delay_ms > 0)
         env_timer_start(r->owner.router->env, &r->quota_delay, delay_ms * NS_PER_MS, on_quota_delay);
@@ -393,12 +396,12 @@ static bool advance_holders(struct receiver *r)
     bool keeps_messages = r->goal == HOLDER_STAY && (r->options.is_consumer || r->poll != NULL);
     bool is_awaited = !list_empty(&r->requests) || r->goal != HOLDER_STAY;
     bool have_ended = true;
-    for (uint32_t i = 0; i < r->logs.count; i++) {
-        bool evicts = credit_evicts_buffered(r, r->holders[i]);
-        if (evicts && r->awaits_output && r->holders[i]->buffered.size > 0)
-            r->holders[i]->was_polled = false; /* A pending poll must not take the partition for empty. */
-        if (!keeps_messages || evicts)
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        if (!keeps_messages || credit_evicts_buffered(r, r->holders[i]))
             holder_return_buffered(r->holders[i]);
+    if (credit_charge_buffered(r))
+        env_timer_start(r->owner.router->env, &r->quota_delay, SHED_PAUSE_MS * NS_PER_MS, on_quota_delay);
+    for (uint32_t i = 0; i < r->logs.count; i++) {
         holder_advance(r->holders[i], r->goal, is_awaited);
         have_ended &= r->holders[i]->has_ended;
     }
@@ -436,12 +439,12 @@ static uint64_t lease_of(const struct receiver_options *options, const struct qu
     return lease_ms > 0 ? (uint64_t)lease_ms : 0;
 }
 
-/* Applies the lease setting, and adds a holder for each new log. */
-static size_t memory_for(uint32_t logs)
+static size_t holder_bytes(const struct receiver *r)
 {
-    return sizeof(struct receiver) + (size_t)logs * HOLDER_BYTES;
+    return HOLDER_BYTES + source_selector_bytes(r->owner.selector);
 }
 
+/* Applies the lease setting, and adds a holder for each new log. */
 static void follow_queue(struct receiver *r, const struct queue_meta *q)
 {
     uint64_t lease_ms = lease_of(&r->options, &q->settings);
@@ -453,11 +456,10 @@ static void follow_queue(struct receiver *r, const struct queue_meta *q)
     for (struct queue_log_ref log; queue_logs_add(&r->logs, router_metadata(r->owner.router), q, &log);) {
         r->holders = memory_realloc(r->holders, r->logs.count * sizeof *r->holders);
         r->holders[r->logs.count - 1] = holder_create(&r->owner, log);
+        if (r->logs.count > r->admitted_logs)
+            fair_hold_set(&r->source.memory, r->source.memory.amount + holder_bytes(r));
         receiver_wake(r);
     }
-    size_t selector_bytes =
-        r->owner.selector != NULL ? strlen(r->owner.selector) * SELECTOR_BYTES_PER_BYTE : 0;
-    fair_hold_set(&r->memory, memory_for(r->logs.count) + r->logs.count * selector_bytes);
 }
 
 /* Returns the receiver's queue. If there is none, it ends the receiver and returns NULL. */
@@ -607,19 +609,17 @@ static void start(struct receiver *r)
         end(r, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
         return;
     }
-    if (!session_take(r->session, POOL_CONSUMERS, 1, &r->slot)) {
-        end(r, ERR_OVERLOADED, session_pool_message(r->session, POOL_CONSUMERS));
-        return;
-    }
     const struct queue_meta *q = find_queue(r);
     if (q != NULL)
         check_access(r, q);
     check_role(r);
-    if (r->goal == HOLDER_STAY &&
-        !session_take(r->session, POOL_CLIENT_STATE_BYTES,
-                      memory_for(queue_partition_count(router_metadata(router), q)), &r->memory))
-        end(r, ERR_OVERLOADED, session_pool_message(r->session, POOL_CLIENT_STATE_BYTES));
-    if (r->goal == HOLDER_STAY)
+    if (r->goal != HOLDER_STAY)
+        return;
+    r->admitted_logs = r->options.has_partition ? 1 : queue_partition_count(router_metadata(router), q);
+    const char *denial = source_admit(&r->source, r->session, sizeof *r + r->admitted_logs * holder_bytes(r));
+    if (denial != NULL)
+        end(r, ERR_OVERLOADED, "%s", denial);
+    else
         follow_queue(r, q);
 }
 

@@ -26,11 +26,11 @@ struct receiver {
     struct receiver_options options;
     char *name; /* May be NULL. */
     struct access_decision access;
-    struct fair_hold slot, memory;
     struct env_task run;
     struct env_timer quota_delay, leave_timeout;
 
     struct queue_logs logs;
+    uint32_t admitted_logs;            /* Those that source_admit has charged. */
     struct receiver_holder **holders;  /* One for each log. */
     uint32_t next_delivery, next_poll; /* The partitions take turns. */
 
@@ -57,6 +57,7 @@ struct receiver {
 
     /* These fields belong to credit.c. */
     uint32_t unsettled;
+    uint32_t unsettled_max; /* PREFETCH_MAX, or less while the user lacks the memory. */
     bool is_rewinding; /* The credit does not count until all leased messages have returned. */
     struct prefetch_pool *pool;
     struct list pool_node;
@@ -84,9 +85,13 @@ void credit_open(struct receiver *r);
 void credit_close(struct receiver *r); /* Leaves the pool. May be called more than once. */
 /* Returns true if the credit and the prefetch limits allow another delivery. */
 bool credit_allows_delivery(const struct receiver *r);
-/* Returns true if the holder's buffered messages must return: they exceed the client's credit, or the
- * consumer is paused and the node needs the memory. */
+/* Returns true if the holder's buffered messages must return because they exceed the client's credit. */
 bool credit_evicts_buffered(const struct receiver *r, const struct receiver_holder *h);
+/* Charges the unsettled messages, and updates `unsettled_max`. */
+void credit_charge_unsettled(struct receiver *r);
+/* Charges the messages that could not be delivered, and sheds those above the user's share. Returns true if
+ * the receiver must then pause, because nothing else keeps it from asking for them again. */
+bool credit_charge_buffered(struct receiver *r);
 void credit_delivered(struct receiver *r, uint32_t count);
 /* Returns true once the pending drain can deliver nothing more. */
 bool credit_is_drained(const struct receiver *r);

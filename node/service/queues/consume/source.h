@@ -2,11 +2,16 @@
  * own options and callbacks, and all are controlled through this interface (decision 175).
  *
  * Each call takes effect immediately. Callbacks never run from inside one, and may call any function of the
- * service, including source_close. */
+ * service, including source_close.
+ *
+ * A source charges its user for its own and its frontend's state, for its unsettled deliveries, and for the
+ * messages that it keeps beyond the loop iteration in which they arrive. Above the user's share, it drops
+ * those messages, and reads them again when it can deliver them (decision 192). */
 #ifndef SERVICE_QUEUES_CONSUME_SOURCE_H
 #define SERVICE_QUEUES_CONSUME_SOURCE_H
 
 #include "node/env/async.h"
+#include "node/security/fair_pool.h"
 #include "node/service/service.h"
 #include "proto/queue/settings.h"
 
@@ -19,6 +24,10 @@ struct message_source {
     bool is_paused;
     uint32_t credit;             /* During `deliver`, that message has used its credit. */
     void (*drained)(void *data); /* NULL without a drain. */
+
+    /* Open after source_admit. `memory` counts the state, and `read_ahead` the kept messages. */
+    struct fair_hold slot, memory, read_ahead, unsettled;
+    struct env_timer memory_check;
 };
 
 /* A request for source_close or for an operation of receiver.h. It completes even if the source is closed
@@ -66,6 +75,16 @@ struct source_type {
 };
 
 extern const struct async_type source_req_type;
+
+/* Charges a new source with `state_bytes` of its own. Returns NULL, or the text for ERR_OVERLOADED, which
+ * lives as long as the service. source_release must follow in both cases. */
+const char *source_admit(struct message_source *s, const struct session *session, size_t state_bytes);
+void source_release(struct message_source *s);
+/* Returns an upper estimate of the memory of a compiled selector. `text` may be NULL. */
+size_t source_selector_bytes(const char *text);
+/* Charges the frontend's entries for `count` unsettled deliveries. Returns how many the source may add. After
+ * 0, it is woken later to ask again. It may always have one. */
+size_t source_count_unsettled(struct message_source *s, size_t count);
 
 static inline bool source_may_deliver(const struct message_source *s)
 {

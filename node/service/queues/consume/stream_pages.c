@@ -5,6 +5,7 @@
 #include "node/env/work/decode_pool.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/data/record_copy.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -28,10 +29,11 @@ struct page_read {
     bool is_at_end;
     struct session session; /* That of the first waiter, whose user also pays for an abandoned fetch. */
     struct partition_query query;
+    struct fair_hold memory; /* Of `batches` and `page`. */
 
     /* While the job runs, it owns the remaining fields. */
     struct decode_job job;
-    struct bytes batches;
+    struct slice batches;
     int64_t fetched_end;
     struct stream_page *page;
     int status;
@@ -116,6 +118,7 @@ static void leave_table(struct page_read *read)
     HASH_DEL(read->router->page_reads, read);
     read->router->backlog_reads -= !read->is_at_end;
     read->router = NULL;
+    fair_hold_close(&read->memory);
 }
 
 static void complete(struct page_read *read, int status)
@@ -130,7 +133,7 @@ static void complete(struct page_read *read, int status)
         wait->cb(wait, status, status == 0 ? read->page : NULL);
     }
     page_unref(read->page);
-    bytes_close(&read->batches);
+    slice_unref(&read->batches);
     free(read);
 }
 
@@ -145,12 +148,15 @@ static void on_fetched(struct partition_query *query, int status)
     struct page_read *read = container_of(query, struct page_read, query);
     read->page = memory_alloc(sizeof *read->page);
     *read->page = (struct stream_page){.next_offset = query->next_offset, .references = 1};
+    if (status == 0 && query->batches.size > 0 &&
+        !session_overdraw(&read->session, POOL_QUERY_BYTES, 2 * query->batches.size, &read->memory))
+        status = ERR_OVERLOADED;
     if (status != 0 || query->batches.size == 0) {
         complete(read, status);
         return;
     }
     read->fetched_end = query->next_offset;
-    bytes_append(&read->batches, query->batches.data, query->batches.size);
+    read->batches = slice_copy(query->batches.data, query->batches.size);
     decode_job_start(read->router->env, &read->job, turn_owner_of(read->session.account), decode, on_decoded);
 }
 
@@ -163,6 +169,8 @@ bool page_wait_start(struct queue_router *router, struct page_wait *wait,
     struct page_read *read;
     HASH_FIND(hh, router->page_reads, &key, sizeof key, read);
     if (read == NULL && !is_at_end && router->backlog_reads == BACKLOG_READS_MAX)
+        return false;
+    if (read == NULL && !session_overdraw(wait->session, POOL_QUERY_BYTES, 0, NULL))
         return false;
     if (read == NULL) {
         read = memory_alloc(sizeof *read);

@@ -135,10 +135,16 @@ static void on_page(struct page_wait *wait, int status, struct stream_page *page
 
 /* ---- delivering ---- */
 
+static void charge_unsettled(struct stream_reader *r)
+{
+    r->unsettled_max =
+        min_size(r->unsettled + source_count_unsettled(&r->source, r->unsettled), r->options.prefetch);
+}
+
 static bool wants_delivery(const struct stream_reader *r)
 {
     return r->state == READER_OPEN && source_may_deliver(&r->source) &&
-           (r->source.has_credit || r->unsettled < r->options.prefetch) && !env_timer_running(&r->delay) &&
+           (r->source.has_credit || r->unsettled < r->unsettled_max) && !env_timer_running(&r->delay) &&
            !pace_is_waiting(&r->pace);
 }
 
@@ -175,7 +181,8 @@ static void deliver(struct stream_reader *r)
         delay(r, session_turn_ms(r->session, QUOTA_FETCH));
     while (r->page_index < page->count && wants_delivery(r) && bytes <= quota_bytes) {
         const struct page_record *p = &page->records[r->page_index];
-        if (!session_may_output(r->session, p->size_bytes))
+        r->awaited_bytes = session_may_output(r->session, p->size_bytes) ? 0 : p->size_bytes;
+        if (r->awaited_bytes > 0)
             delay(r, RETRY_MS);
         if (!wants_delivery(r) || !pay(r, p, &unpaced_cost))
             break;
@@ -188,6 +195,7 @@ static void deliver(struct stream_reader *r)
         r->router->counters.delivered++;
         r->router->counters.delivered_bytes += p->size_bytes;
     }
+    charge_unsettled(r);
     if (bytes > 0 && r->state == READER_OPEN)
         delay(r, session_charge(r->session, QUOTA_FETCH, bytes));
     if (r->page_index == page->count) {
@@ -231,9 +239,7 @@ static int check(struct stream_reader *r, char *message, size_t size)
     else if (status == ERR_TOPIC_DENIED && topic != NULL)
         snprintf(message, size, "user '%s' may not read topic '%s'", r->session->user, topic);
     else if (status == ERR_OVERLOADED)
-        snprintf(message, size, "%s",
-                 session_pool_message(r->session,
-                                      r->slot.account == NULL ? POOL_CONSUMERS : POOL_CLIENT_STATE_BYTES));
+        snprintf(message, size, "%s", r->denial);
     else if (name != NULL && (status == ERR_OFFSET_OUT_OF_RANGE || status == ERR_UNSUPPORTED))
         snprintf(message, size, "%s '%s' %s offset %" PRId64 "; start at another one",
                  stream != NULL ? "stream" : "topic", name,
@@ -262,6 +268,7 @@ static void advance(struct stream_reader *r)
         r->state = READER_OPEN;
         r->options.opened(r->options.data);
     }
+    charge_unsettled(r);
     if (r->page != NULL)
         deliver(r);
     if (r->state == READER_OPEN)
@@ -269,7 +276,8 @@ static void advance(struct stream_reader *r)
     if (r->page != NULL || r->wait.read != NULL || !wants_delivery(r))
         return;
     r->asked_ms = env_now_ms(r->router->env);
-    if (!page_wait_start(r->router, &r->wait, r->topic_id, r->options.partition, r->offset, r->is_at_end))
+    if (!session_may_output(r->session, r->awaited_bytes) ||
+        !page_wait_start(r->router, &r->wait, r->topic_id, r->options.partition, r->offset, r->is_at_end))
         delay(r, 1 + env_random(r->router->env) % RETRY_MS);
 }
 
@@ -326,8 +334,10 @@ static int settle(struct message_source *s, struct message_ref ref, enum message
 {
     struct stream_reader *r = container_of(s, struct stream_reader, source);
     (void)ref, (void)outcome;
-    if (!s->has_credit && r->unsettled-- == r->options.prefetch)
-        wake(r);
+    if (s->has_credit)
+        return 0;
+    r->unsettled--;
+    wake(r);
     return 0;
 }
 
@@ -338,8 +348,7 @@ static bool close_source(struct message_source *s, struct source_req *req, sourc
     stop(r);
     list_remove(&r->node);
     id_lists_remove(&r->router->stream_readers_by_source, r->source_id, &r->in_source);
-    fair_hold_close(&r->slot);
-    fair_hold_close(&r->memory);
+    source_release(s);
     r->is_closed = true;
     if (!r->is_running)
         destroy(r);
@@ -394,8 +403,8 @@ struct message_source *stream_reader_open(const struct session *session,
         r->options.start = STREAM_START_TIME;
         r->options.start_at = max_i64(cluster_time_ms(session->service->cluster) - options->start_at, 0);
     }
-    if (!session_take(session, POOL_CONSUMERS, 1, &r->slot) ||
-        !session_take(session, POOL_CLIENT_STATE_BYTES, sizeof *r + options->filter_bytes, &r->memory))
+    r->denial = source_admit(&r->source, session, sizeof *r + options->filter_bytes);
+    if (r->denial != NULL)
         r->status = ERR_OVERLOADED;
     wake(r);
     return &r->source;

@@ -20,7 +20,8 @@ struct stream_reader {
     struct stream_reader_options options; /* It owns `name` and `topic`. */
     uint8_t topic_id[TOPIC_ID_SIZE];
     struct access_decision access;
-    struct fair_hold slot, memory;
+    const char *denial;   /* From source_admit. */
+    size_t unsettled_max; /* The prefetch, or less while the user lacks the memory. */
 
     enum { READER_LOCATING, READER_LOCATED, READER_OPEN, READER_ENDED } state;
     int status; /* If not 0, the next run ends the reader. */
@@ -37,6 +38,7 @@ struct stream_reader {
     size_t page_index;
     struct fair_hold page_memory; /* Open while it keeps the page between runs. */
     bool keeps_page;
+    size_t awaited_bytes; /* The size of the next message if session_may_output has held it back, or 0. */
 
     struct env_task run;
     struct env_timer delay;

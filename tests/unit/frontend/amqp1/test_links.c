@@ -835,7 +835,7 @@ static void check_estimate(const char *name)
     exchange();
     assert_false(c->wire.ended);
     struct connection *base =
-        LIST_ITEM(list_last(&node.cluster.nodes[0]->server->connections), struct connection, node);
+        LIST_ITEM(list_last(&node.cluster.nodes[0]->server.connections), struct connection, node);
     measured = amqp1_protocol;
     real_detach = measured.detach;
     measured.detach = detach_and_measure;
@@ -861,7 +861,9 @@ static void test_memory_of_endpoints_is_within_their_charge(void **state)
     for (uint32_t handle = OTHER; handle < 200; handle++)
         amqp1_wire_attach(out, handle, true, "q");
     check_estimate("links");
-    for (uint32_t handle = OTHER; handle < 200; handle++) {
+    for (uint32_t handle = OTHER; handle < 2000; handle++) {
+        if (handle % 200 == 0)
+            exchange();
         amqp1_wire_attach(out, handle, true, "q");
         SEND(DETACH, "[Io]", handle, handle % 2 == 0);
     }

@@ -1,5 +1,6 @@
 /* Tests receivers and the calls of inspect.h on three simulated nodes. */
 #include "node/app/node_internal.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/common/destinations/browser.h"
 #include "node/service/assembly/queue_router.h"
 #include "node/session/pools.h"
@@ -680,9 +681,124 @@ static void test_idle_browser_learns_of_the_deletion(void **state)
     }
 }
 
+static uint64_t pool_used(enum pool_kind kind)
+{
+    return sessions_pool(f.at[f.follower].session.sessions, kind)->used;
+}
+
+static void fill_with_padding(unsigned count, size_t padding)
+{
+    router_fixture_declare(&f, "");
+    p->padding = padding;
+    test_publish(p, "q", count);
+    test_publisher_confirm(p);
+}
+
+static void lower_limit(enum limit_id id, uint64_t value)
+{
+    for (unsigned i = 0; i < 3; i++)
+        limit_override(local_nodes_env(cluster, i), id, value);
+}
+
+static void test_paused_consumer_above_its_share_returns_messages_in_order(void **state)
+{
+    (void)state;
+    lower_limit(LIMIT_DELIVERY_BYTES, 4096);
+    router_fixture_declare(&f, "");
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    p->padding = 5000;
+    for (unsigned pause_ms = 0; pause_ms < 30; pause_ms++) { /* It resumes at each step of the return. */
+        source_pause(receiver_source(r->receiver), true);
+        for (unsigned i = 0; i <= pause_ms; i++) {
+            test_publish(p, "q", 1);
+            router_fixture_run(&f, 1);
+            assert_true(local_nodes_metric(cluster, f.follower, "flotilla_queue_buffered_bytes") == 0);
+        }
+        source_pause(receiver_source(r->receiver), false);
+        test_receiver_expect_in_order(r, p->sent);
+    }
+    assert_true(*limit_hits(local_nodes_env(cluster, f.follower), LIMIT_DELIVERY_BYTES) > 0);
+}
+
+static struct message_source *slow_browser;
+
+static void on_browsed_slowly(void *data, const struct delivery *delivery)
+{
+    assert_int_equal(browsed_offsets + 1, 1u << delivery->ref.offset);
+    on_browsed(data, delivery);
+    source_pause(slow_browser, true);
+}
+
+static void test_browser_above_its_share_keeps_nothing_and_skips_nothing(void **state)
+{
+    (void)state;
+    bool has_ended = false;
+    fill_with_padding(12, 5000);
+    browsed_offsets = 0;
+    slow_browser = browser_open(&f.at[f.follower].session,
+                                &(struct browser_options){f.queue_id, NULL, &has_ended, on_browsed_slowly,
+                                                          .ended = on_browser_ended});
+    for (unsigned i = 0; i < 12; i++) {
+        lower_limit(LIMIT_DELIVERY_BYTES, i < 6 ? 4096 : 12000);
+        source_pause(slow_browser, false);
+        router_fixture_run(&f, SETTLE_MS);
+        assert_in_range(pool_used(POOL_DELIVERY_BYTES), i == 6 ? 10000 : 0, i < 6 ? 0 : 12000);
+        assert_int_equal(has_ended, i == 11);
+    }
+    source_close(slow_browser, NULL, NULL);
+    assert_int_equal(browsed_offsets, 0xfff);
+}
+
+static void test_consumer_waits_for_the_memory_of_unsettled_deliveries(void **state)
+{
+    (void)state;
+    lower_limit(LIMIT_UNSETTLED_BYTES, 1700);
+    fill_queue("", 20);
+    test_consume(r, &f.at[f.follower], f.queue_id, 10);
+    test_receiver_expect(r, 10);
+    test_consume(second, &f.at[f.follower], f.queue_id, 3);
+    test_receiver_expect(second, 1);
+    test_settle(r, 10, OUTCOME_DONE);
+    test_receiver_close(r);
+    test_receiver_expect(second, 3);
+}
+
+static void test_queues_take_turns_at_the_limit_on_transit(void **state)
+{
+    (void)state;
+    lower_limit(LIMIT_TRANSIT_BYTES, 4096);
+    fill_with_padding(200, 50000);
+    char name[] = "a";
+    uint64_t other;
+    while (visitor_find_leader(&f.at[0], other = visitor_declare(&f.at[0], name, "")) != f.leader)
+        name[0]++;
+    for (unsigned i = 0; i < 5; i++) {
+        test_publish(p, name, 1);
+        test_publisher_confirm(p);
+    }
+    test_consume(r, &f.at[f.follower], f.queue_id, 4);
+    test_consume(second, &f.at[f.follower], other, 1);
+    test_receiver_expect(second, 1);
+    r->acknowledges = second->acknowledges = true;
+    test_settle(r, 4, OUTCOME_DONE);
+    test_settle(second, 1, OUTCOME_DONE);
+    AWAIT(second->count == 5);
+    assert_in_range(r->count, 4, 60);
+    assert_true(*limit_hits(local_nodes_env(cluster, f.leader), LIMIT_TRANSIT_BYTES) > 0);
+    test_receiver_expect_in_order(r, 200);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_paused_consumer_above_its_share_returns_messages_in_order,
+                                        set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_browser_above_its_share_keeps_nothing_and_skips_nothing, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_consumer_waits_for_the_memory_of_unsettled_deliveries, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_queues_take_turns_at_the_limit_on_transit, set_up,
+                                        router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_selector_applies_to_polls_and_leaves_the_rest, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_failover_consumers_learn_their_roles, set_up,
