@@ -246,6 +246,8 @@ static const char *detect_tls(const void *first)
     return protocol != NULL && strcmp(protocol, "TLS") == 0 ? protocol : NULL;
 }
 
+enum { CHANNEL_BYTES = sizeof(struct amqp_channel) + 512 }; /* With its prefetch pool, error and transaction. */
+
 /* Returns NULL if there is no memory for a new channel. */
 static struct amqp_channel *channel_of(struct amqp_connection *c, uint16_t number)
 {
@@ -257,7 +259,7 @@ static struct amqp_channel *channel_of(struct amqp_connection *c, uint16_t numbe
     }
     if (c->channels[number] == NULL) {
         struct fair_hold memory = {0};
-        if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, sizeof(struct amqp_channel), &memory))
+        if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, CHANNEL_BYTES, &memory))
             return NULL;
         c->channels[number] = amqp_channel_create(c, number);
         c->channels[number]->memory = memory;

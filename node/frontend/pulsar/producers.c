@@ -197,6 +197,12 @@ static void on_completed(void *data, const struct group_result *result)
 
 /* ---- SEND ---- */
 
+static size_t stored_bytes(const Pulsar__Metadata *metadata, size_t payload_bytes)
+{
+    size_t count = metadata->has_batch_size ? (size_t)metadata->batch_size : 1;
+    return payload_bytes + pulsar__metadata__get_packed_size(metadata) + count * (RECORD_OVERHEAD_BYTES + metadata->producer_name.len);
+}
+
 /* `fault` is NULL, or the reason to reject the message in its turn. */
 static void submit(struct pulsar_producer *p, const Pulsar__Send *send, const Pulsar__Metadata *metadata,
                    struct reader payload, const char *fault)
@@ -209,9 +215,7 @@ static void submit(struct pulsar_producer *p, const Pulsar__Send *send, const Pu
         .is_compacted = p->is_compacted, .stored_id = p->inherited_id, .last_id = send->sequence_id};
     struct group_end end = {0};
     if (fault == NULL) {
-        size_t count = metadata->has_batch_size ? (size_t)metadata->batch_size : 1;
-        request_hold(r, reader_left(&payload) + pulsar__metadata__get_packed_size(metadata) +
-                            count * (RECORD_OVERHEAD_BYTES + metadata->producer_name.len));
+        request_hold(r, stored_bytes(metadata, reader_left(&payload)));
         fault = pulsar_import(p->sequencer, metadata, payload.at, reader_left(&payload), &import);
     }
     *state = (struct send_state){send->highest_sequence_id, fault == NULL && metadata->batch_size > 1,
@@ -252,12 +256,13 @@ static void on_expanded(struct decode_job *job)
                e->plain == NULL ? "the message cannot be decompressed" : NULL);
     if (c != NULL) {
         c->producers->expansion = NULL;
-        pulsar_end_wait(c, PULSAR_WAIT_EXPANSION);
+        pulsar_charge_command(c, 0);
+pulsar_end_wait(c, PULSAR_WAIT_EXPANSION);
     }
     free(e->plain);
-    slice_unref(&e->payload);
-    arena_close(&e->arena);
-    free(e);
+slice_unref(&e->payload);
+arena_close(&e->arena);
+free(e);
 }
 
 static void start_expansion(struct pulsar_connection *c, const Pulsar__Send *send, struct reader metadata,
@@ -277,7 +282,8 @@ static void start_expansion(struct pulsar_connection *c, const Pulsar__Send *sen
         expand(&e->job);
         on_expanded(&e->job);
     } else {
-        pulsar_begin_wait(c, PULSAR_WAIT_EXPANSION);
+        pulsar_charge_command(c, e->payload.size + e->arena.allocated_bytes + stored_bytes(e->metadata, e->metadata->uncompressed_size));
+pulsar_begin_wait(c, PULSAR_WAIT_EXPANSION);
         decode_job_start(c->base.server->env, &e->job, turn_owner_of(c->base.session.account), expand,
                          on_expanded);
     }

@@ -24,6 +24,12 @@ void pulsar_end_wait(struct pulsar_connection *c, enum pulsar_wait wait)
         connection_release(&c->base);
 }
 
+void pulsar_charge_command(struct pulsar_connection *c, size_t bytes)
+{
+    c->base.server->requests_bytes += bytes - c->base.request_hold.amount;
+    fair_hold_set(&c->base.request_hold, bytes);
+}
+
 /* ---- the end of a connection ---- */
 
 static void end_consumers(struct connection *base)
@@ -69,6 +75,7 @@ static void detach(struct connection *base)
     pulsar_consumers_close(c);
     pulsar_producers_detach(c);
     pulsar_call_detach(c);
+pulsar_charge_command(c, 0);
     if (c->waits & PULSAR_WAIT_METADATA)
         discovery_stop(&c->metadata_wait);
     env_timer_stop(base->server->env, &c->keep_alive);

@@ -70,6 +70,8 @@ static inline char *pulsar_text(const char *text)
 void pulsar_begin_wait(struct pulsar_connection *c, enum pulsar_wait wait);
 /* Has no effect unless the connection waits for that reason. */
 void pulsar_end_wait(struct pulsar_connection *c, enum pulsar_wait wait);
+/* Sets the memory of the one command for which the input waits. It counts like that of a request. */
+void pulsar_charge_command(struct pulsar_connection *c, size_t bytes);
 /* These two close the connection after its remaining output, and the client reconnects. The second logs
  * `text`. */
 void pulsar_finish(struct pulsar_connection *c);

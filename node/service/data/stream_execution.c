@@ -220,12 +220,14 @@ struct stream_execution *stream_execute(const struct session *session, const str
 
 bool stream_execution_try_stop(struct stream_execution *e)
 {
-    if (e->stage == DECODING) {
+    if (e->stage == DECODING && !decode_job_try_stop(&e->job)) {
         e->action = STREAM_STATE; /* The service may be gone before the job ends, so nothing is charged. */
         fair_hold_close(&e->memory);
         return false;
     }
-    if (e->stage == CALLING)
+    if (e->stage == DECODING)
+slice_unref(&e->batch);
+else if (e->stage == CALLING)
         stream_call_stop(&e->call);
     else
         env_task_stop(e->session->service->env, &e->failure);

@@ -8,6 +8,7 @@
 #include "node/frontend/nats/jetstream/transform.h"
 #include "node/service/name_gate.h"
 #include "node/service/queues/publish/publisher.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"
@@ -29,7 +30,7 @@ struct js_publisher {
     struct jetstream_client *client;
     struct publisher *publisher;
     struct id_map acks; /* By the publisher's sequence number, not the stream's. */
-    size_t ack_bytes;
+    struct fair_hold ack_memory;
 };
 
 /* ---- responses ---- */
@@ -94,7 +95,7 @@ static void expect_ack(struct js_publisher *p, uint64_t sequence, const char *in
     ack->size = size;
     ack->stream = strcpy(stpcpy(ack->inbox, inbox) + 1, stream);
     id_map_add(&p->acks, sequence, ack);
-    p->ack_bytes += size;
+    fair_hold_set(&p->ack_memory, p->ack_memory.amount + size);
 }
 
 static void on_completed(void *data, const struct publish_result *result)
@@ -108,9 +109,9 @@ static void on_completed(void *data, const struct publish_result *result)
             log_unreported(p->client, "failed", result->message);
         return;
     }
-    if (p->ack_bytes >= ACK_BYTES_MAX)
+    if (p->ack_memory.amount >= ACK_BYTES_MAX)
         js_client_wake(p->client);
-    p->ack_bytes -= ack->size;
+    fair_hold_set(&p->ack_memory, p->ack_memory.amount - ack->size);
     id_map_remove(&p->acks, result->sequence);
     if (result->status == 0)
         send_ack(js->service, ack, result);
@@ -138,13 +139,14 @@ static struct js_publisher *publisher_of(struct jetstream_client *client)
                                               .completed = on_completed,
                                               .writable = on_writable};
     p->client = client;
-    p->publisher = publisher_create(client->session, &options);
+    fair_hold_open(&p->ack_memory, sessions_pool(client->session->sessions, POOL_PUBLISH_BYTES), session_pool_user(client->session));
+p->publisher = publisher_create(client->session, &options);
     return p;
 }
 
 bool js_publisher_is_full(const struct js_publisher *p)
 {
-    return p != NULL && (p->ack_bytes >= ACK_BYTES_MAX || publisher_is_full(p->publisher));
+    return p != NULL && (p->ack_memory.amount >= ACK_BYTES_MAX || publisher_is_full(p->publisher));
 }
 
 void js_publisher_destroy(struct js_publisher *p)
@@ -152,6 +154,7 @@ void js_publisher_destroy(struct js_publisher *p)
     if (p == NULL)
         return;
     publisher_destroy(p->publisher);
+fair_hold_close(&p->ack_memory);
     size_t cursor = 0;
     for (struct pending_ack *ack; (ack = id_map_next(&p->acks, &cursor)) != NULL;)
         free(ack);

@@ -36,7 +36,7 @@ struct js_request {
     /* Private. */
     void (*close_state)(void *state);
     struct list node;
-    struct fair_hold slot;
+    struct fair_hold slot, memory;
     struct name_wait names;
     char *reply, *arguments;
 };

@@ -196,5 +196,8 @@ void page_wait_stop(struct page_wait *wait)
     if (!list_empty(&read->waits))
         return;
     leave_table(read);
-    async_cancel(&read->query.async); /* The end of the query or of the job frees the read. */
+    if (decode_job_try_stop(&read->job))
+complete(read, ERR_CANCELED);
+else
+async_cancel(&read->query.async); /* The end of the query or of the job frees the read. */
 }

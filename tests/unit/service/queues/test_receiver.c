@@ -380,7 +380,7 @@ static void test_large_messages_wait_in_their_queue_while_output_is_excessive(vo
     (void)state;
     fill_queue("", 1);
     p->padding = 200 * 1024;
-    cluster->nodes[f.follower]->config.queue_delivery_bytes = p->padding / 2;
+    limit_override(local_nodes_env(cluster, f.follower), LIMIT_DELIVERY_BYTES, p->padding / 2);
     struct fair_hold unread = exhaust(POOL_HTTP_RESPONSE_BYTES, UINT64_C(1) << 40);
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
     test_receiver_expect_in_order(r, 1);

@@ -37,7 +37,7 @@ struct reply {
     struct js_acks *acks; /* NULL after js_acks_destroy. */
     struct list node;
     enum js_ack_kind kind;
-    struct fair_hold slot;
+    struct fair_hold slot, memory;
     struct jetstream *js;
     struct advisory advisory; /* Its `queue` is NULL if there is none. */
     char stream[QUEUE_NAME_MAX + 1], queue[QUEUE_NAME_MAX + 1];
@@ -100,6 +100,7 @@ static void on_settled(void *data, int status)
             send_reply(reply, status);
     }
     fair_hold_close(&reply->slot);
+fair_hold_close(&reply->memory);
     free(reply);
 }
 
@@ -143,22 +144,26 @@ static bool settle(struct jetstream_client *client, const struct queue_meta *q,
         snprintf(reason, sizeof reason, "%.*s", (int)ack->argument_size, ack->argument);
         settlement.error = reason;
     }
-    struct fair_hold slot = {0};
+    struct fair_hold slot = {0}, memory = {0};
     bool samples = is_sampled(acks->service, q, ack->kind);
     bool awaits = inbox != NULL || ack->kind == JS_ACK_NEGATIVE || samples;
-    if (!awaits || !session_take(client->session, client->js->ack_pool, 1, &slot))
+    size_t size = sizeof(struct reply) + (inbox != NULL ? strlen(inbox) : 0) + 1;
+if (!awaits || !session_take(client->session, client->js->ack_pool, 1, &slot) || !session_take(client->session, POOL_CLIENT_STATE_BYTES, size, &memory)) {
+fair_hold_close(&slot);
         return inbox == NULL && lease_settle(client->session, &settlement, NULL, NULL) == 0;
+}
 
     inbox = inbox != NULL ? inbox : "";
-    struct reply *reply = memory_alloc(sizeof *reply + strlen(inbox) + 1);
-    *reply = (struct reply){.acks = acks, .kind = ack->kind, .slot = slot, .js = client->js};
+    struct reply *reply = memory_alloc(size);
+    *reply = (struct reply){.acks = acks, .kind = ack->kind, .slot = slot, .memory = memory, .js = client->js};
     strcpy(reply->inbox, inbox);
     if (ack->kind == JS_ACK_NEGATIVE || samples)
         prepare_advisory(reply, subject, q);
     settlement.held_ms = samples ? &reply->advisory.held_ms : NULL;
     if (lease_settle(client->session, &settlement, on_settled, reply) != 0) {
         fair_hold_close(&reply->slot);
-        free(reply);
+        fair_hold_close(&reply->memory);
+free(reply);
         return false;
     }
     list_push(&acks->replies, &reply->node);

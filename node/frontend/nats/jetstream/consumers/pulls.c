@@ -19,6 +19,7 @@ enum {
     RECEIVE_BYTES = 1024 * 1024,
     RECEIVE_WAIT_MS = 5000, /* After this time, a waiting pull checks its inbox and its consumer again. */
     RETRY_MS = 100,
+ CHECKED_PULLS_MAX = 16, /* Limits the work for a new pull. */
     GRACE_MS = 250, /* An expired pull waits this long for the commit of its leases. */
 };
 
@@ -43,7 +44,7 @@ struct pull {
     struct jetstream_client *client; /* NULL if it has closed during `find`. */
     struct pull_consumer *consumer;  /* NULL during `find`. */
     struct list client_node, consumer_node;
-    struct fair_hold slot;
+    struct fair_hold slot, memory;
     struct js_pull_request request;
     struct definition_req find;
     struct lease_receive receive;
@@ -102,6 +103,7 @@ static void leave_client(struct pull *p)
     p->client->pull_count--;
     p->pulls->count--;
     fair_hold_close(&p->slot);
+fair_hold_close(&p->memory);
     p->client = NULL;
 }
 
@@ -377,13 +379,20 @@ static void on_received(void *data, int status)
 
 /* ---- starting ---- */
 
-/* Ends the consumer's pulls whose inbox has no subscriber: those of one client, or with NULL those of all. */
+/* Ends the consumer's pulls whose inbox has no subscriber: those of one client, or with NULL those of all.
+ * It checks only the oldest and the newest ones. The others notice it themselves within RECEIVE_WAIT_MS. */
 static void end_abandoned(struct pull_consumer *c, const struct jetstream_client *client)
 {
-    struct list *node = c != NULL ? list_first(&c->pulls) : NULL;
-    for (size_t left = c != NULL ? c->count : 0; left > 0; left--) { /* The last pull frees the consumer. */
-        struct pull *p = LIST_ITEM(node, struct pull, consumer_node);
-        node = node->next;
+    if (c == NULL)
+        return;
+    struct list *oldest = list_first(&c->pulls), *newest = list_last(&c->pulls);
+    /* The last pull frees the consumer. */
+    for (size_t left = min_size(c->count, CHECKED_PULLS_MAX); left > 0; left--) {
+        struct pull *p = LIST_ITEM(left % 2 == 0 ? oldest : newest, struct pull, consumer_node);
+        if (left % 2 == 0)
+            oldest = oldest->next;
+        else
+            newest = newest->prev;
         if ((client == NULL || p->client == client) && !subject_has_subscribers(p->pulls->service, p->inbox))
             end(p);
     }
@@ -487,7 +496,7 @@ void js_pull_start(struct jetstream_client *client, const char *target, const ch
         end_with(p, "503");
     } else if (!limit_admits(client->js->service->env, LIMIT_CONNECTION_JETSTREAM_PULLS,
                              client->pull_count) ||
-               !session_take(client->session, client->js->pull_pool, 1, &p->slot)) {
+               !session_take(client->session, client->js->pull_pool, 1, &p->slot) || !session_take(client->session, POOL_CLIENT_STATE_BYTES, sizeof *p + strlen(inbox) + sizeof(struct session), &p->memory)) {
         end_at_limit(p, limit_last_message(client->js->service->env));
     } else {
         queue_find(client->session, &p->find, VHOST_DEFAULT, p->queue, ACL_READ, on_found);
