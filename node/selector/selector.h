@@ -42,6 +42,8 @@ int selector_compile_term(const char *text, size_t size, struct selector **selec
 /* Works like selector_compile for either syntax. */
 int selector_compile_as(enum selector_syntax syntax, const char *text, struct selector **selector,
                         char *message, size_t message_size);
+/* Returns an upper estimate of its memory, or 0 for NULL. */
+size_t selector_memory_bytes(const struct selector *selector);
 void selector_destroy(struct selector *selector); /* Accepts NULL. */
 /* Returns true if the condition is true. A missing field is NULL, which makes a comparison unknown. */
 bool selector_matches(const struct selector *selector, const struct record *record);

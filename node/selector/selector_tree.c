@@ -99,6 +99,12 @@ struct selector *selector_create(void)
     return s;
 }
 
+size_t selector_memory_bytes(const struct selector *selector)
+{
+    /* The blocks are small, so the heap's headers add up to half. */
+    return selector != NULL ? sizeof *selector + selector->arena.allocated_bytes / 2 * 3 : 0;
+}
+
 void selector_destroy(struct selector *selector)
 {
     if (selector == NULL)

@@ -20,7 +20,8 @@ enum {
     LEAVE_TIMEOUT_MS = 30000,
     OUTPUT_RETRY_MS = 20,
     HOLDER_BYTES = 1400, /* The measured memory of a holder, in the router and in the leader together. */
-    SHED_PAUSE_MS = 100,
+    SEARCH_BYTES = 2048, /* A leader's state for one selector. */
+SHED_PAUSE_MS = 100,
 };
 #define NS_PER_MS UINT64_C(1000000)
 
@@ -441,7 +442,7 @@ static uint64_t lease_of(const struct receiver_options *options, const struct qu
 
 static size_t holder_bytes(const struct receiver *r)
 {
-    return HOLDER_BYTES + source_selector_bytes(r->owner.selector);
+    return HOLDER_BYTES + r->selector_bytes;
 }
 
 /* Applies the lease setting, and adds a holder for each new log. */
@@ -595,7 +596,10 @@ static void set_selector(struct receiver *r, const char *text)
         r->options.selector_syntax != SELECTOR_FILTER
             ? selector_compile_as(r->options.selector_syntax, text, &selector, message, sizeof message)
             : selector_check(text, "", message, sizeof message);
-    selector_destroy(selector);
+    if (status == 0 && selector == NULL)
+ status = selector_compile_as(SELECTOR_FILTER, text, &selector, message, sizeof message);
+r->selector_bytes = SEARCH_BYTES + 3 * strlen(text) + selector_memory_bytes(selector);
+selector_destroy(selector);
     if (status == 0)
         r->owner.selector = memory_strdup(text);
     else

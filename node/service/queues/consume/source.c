@@ -4,12 +4,10 @@
 #include "node/base/assert.h"
 #include "node/session/pools.h"
 #include "proto/util/units.h"
-#include <string.h>
 
 enum {
     FRONTEND_BYTES = 768,  /* A frontend's entry for a source, with its names. */
     UNSETTLED_BYTES = 160, /* A frontend's entry for a delivery, and its lease. */
-    SELECTOR_BYTES_PER_BYTE = 32,
     MEMORY_CHECK_MS = 250,
 };
 
@@ -36,11 +34,6 @@ void source_release(struct message_source *s)
     fair_hold_close(&s->memory);
     fair_hold_close(&s->read_ahead);
     fair_hold_close(&s->unsettled);
-}
-
-size_t source_selector_bytes(const char *text)
-{
-    return text != NULL ? strlen(text) * SELECTOR_BYTES_PER_BYTE : 0;
 }
 
 static void on_memory_check(struct env_timer *timer)

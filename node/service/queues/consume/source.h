@@ -80,8 +80,6 @@ extern const struct async_type source_req_type;
  * lives as long as the service. source_release must follow in both cases. */
 const char *source_admit(struct message_source *s, const struct session *session, size_t state_bytes);
 void source_release(struct message_source *s);
-/* Returns an upper estimate of the memory of a compiled selector. `text` may be NULL. */
-size_t source_selector_bytes(const char *text);
 /* Charges the frontend's entries for `count` unsettled deliveries. Returns how many the source may add. After
  * 0, it is woken later to ask again. It may always have one. */
 size_t source_count_unsettled(struct message_source *s, size_t count);

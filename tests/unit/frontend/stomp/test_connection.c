@@ -349,8 +349,8 @@ static void test_transaction_without_memory_for_its_acks_gets_an_error(void **st
     call(&a, "SUBSCRIBE", "id:1\ndestination:short\nack:client\n\n");
     call(&b, "SEND", "destination:short\n\nm");
     expect_body(&a, "m");
-    pool->capacity = pool->used;
-    stomp_client_send(&a, "BEGIN\ntransaction:t\n\n");
+    call(&a, "BEGIN", "transaction:t\n\n");
+pool->capacity = pool->used;
     stomp_client_send(&a, "SEND\ndestination:short\nreceipt:1\n\n"); /* It delays the error. */
     stomp_client_send(&a, "ACK\nid:1\ntransaction:t\nreceipt:2\n\n");
     run_loop_for(cluster.env, 500);
