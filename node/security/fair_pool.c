@@ -255,8 +255,8 @@ bool fair_hold_admits(const struct fair_hold *hold, uint64_t more)
         return true;
     const struct fair_pool *pool = hold->account->pool;
     if (!fair_hold_must_wait(hold, more, pool->used + more > fair_pool_capacity(pool)))
-return true;
-fair_hold_deny(hold);
+        return true;
+    fair_hold_deny(hold);
     return false;
 }
 

@@ -246,7 +246,9 @@ static const char *detect_tls(const void *first)
     return protocol != NULL && strcmp(protocol, "TLS") == 0 ? protocol : NULL;
 }
 
-enum { CHANNEL_BYTES = sizeof(struct amqp_channel) + 512 }; /* With its prefetch pool, error and transaction. */
+enum {
+    CHANNEL_BYTES = sizeof(struct amqp_channel) + 512
+}; /* With its prefetch pool, error and transaction. */
 
 /* Returns NULL if there is no memory for a new channel. */
 static struct amqp_channel *channel_of(struct amqp_connection *c, uint16_t number)

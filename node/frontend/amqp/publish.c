@@ -13,7 +13,7 @@
 
 enum {
     KEPT_BUFFER_MAX_BYTES = 1024,
-PUBLISHER_BYTES = 2048,
+    PUBLISHER_BYTES = 2048,
     SILENT_PAUSE_MS = 5000, /* Covers an election, because some clients fail their publishes while blocked. */
 };
 
@@ -26,9 +26,9 @@ struct amqp_publishing {
     bool is_mandatory;
     struct bytes header, body; /* Their sizes are counted with amqp_connection_buffer. */
     struct amqp_content content;
-struct fair_hold memory;
+    struct fair_hold memory;
 
-struct publisher *publisher; /* NULL before the first message, and after an error. */
+    struct publisher *publisher; /* NULL before the first message, and after an error. */
     bool is_full;
     struct env_timer pause;
     bool is_blocked, is_in_long_pause; /* Each counts in the connection's `blocked_publishers`. */
@@ -312,8 +312,10 @@ static bool start_publishing(struct amqp_channel *ch)
 {
     const struct session *session = amqp_channel_session(ch);
     struct fair_hold memory = {0};
-    if (!session_take(session, POOL_CLIENT_STATE_BYTES, sizeof(*ch->publishing) + PUBLISHER_BYTES + 2 * KEPT_BUFFER_MAX_BYTES, &memory)) {
-        amqp_connection_fail(ch->connection, AMQP_RESOURCE_ERROR, AMQP_BASIC_PUBLISH, "%s", session_pool_message(session, POOL_CLIENT_STATE_BYTES));
+    if (!session_take(session, POOL_CLIENT_STATE_BYTES,
+                      sizeof(*ch->publishing) + PUBLISHER_BYTES + 2 * KEPT_BUFFER_MAX_BYTES, &memory)) {
+        amqp_connection_fail(ch->connection, AMQP_RESOURCE_ERROR, AMQP_BASIC_PUBLISH, "%s",
+                             session_pool_message(session, POOL_CLIENT_STATE_BYTES));
         return false;
     }
     ch->publishing = memory_zalloc(sizeof(*ch->publishing));
@@ -324,7 +326,7 @@ static bool start_publishing(struct amqp_channel *ch)
 void amqp_handle_publish(struct amqp_channel *ch, const struct amqp_method *m)
 {
     if (ch->publishing == NULL && !start_publishing(ch))
-return;
+        return;
     struct amqp_publishing *p = ch->publishing;
     p->connection = ch->connection;
     p->expects = EXPECTS_HEADER;
@@ -387,6 +389,6 @@ void amqp_publishing_close(struct amqp_channel *ch)
     bytes_close(&p->header);
     bytes_close(&p->body);
     fair_hold_close(&p->memory);
-free(p);
+    free(p);
     ch->publishing = NULL;
 }

@@ -16,7 +16,7 @@
 #include <string.h>
 
 enum {
-PUBLISH_RETRY_MS = 20,
+    PUBLISH_RETRY_MS = 20,
     /* Once a loop iteration has lasted this long, further input is deferred to the next one, so Raft
      * heartbeats are not delayed. */
     INPUT_SLICE_MS = 10,
@@ -732,18 +732,20 @@ static void on_quota_timer(struct env_timer *timer)
     connection_resume_later(container_of(timer, struct connection, quota_timer));
 }
 
-/* Above the user's share, each publisher still sends one message. With many connections, that needs a ceiling. */
+/* Above the user's share, each publisher still sends one message. With many connections, that needs a
+ * ceiling. */
 static bool has_excessive_publishes(const struct connection *c)
 {
     const struct fair_pool *pool = sessions_pool(c->session.sessions, POOL_PUBLISH_BYTES);
-    return pool->used > 2 * pool->capacity + MESSAGE_BODY_MAX && !session_overdraw(&c->session, POOL_PUBLISH_BYTES, 0, NULL);
+    return pool->used > 2 * pool->capacity + MESSAGE_BODY_MAX &&
+           !session_overdraw(&c->session, POOL_PUBLISH_BYTES, 0, NULL);
 }
 
 bool connection_awaits_quota(struct connection *c)
 {
     uint32_t delay_ms = session_turn_ms(&c->session, QUOTA_PRODUCE);
-if (delay_ms == 0 && has_excessive_publishes(c))
-delay_ms = PUBLISH_RETRY_MS;
+    if (delay_ms == 0 && has_excessive_publishes(c))
+        delay_ms = PUBLISH_RETRY_MS;
     if (delay_ms == 0)
         return false;
     env_timer_start(c->server->env, &c->quota_timer, delay_ms * NS_PER_MS, on_quota_timer);

@@ -203,8 +203,8 @@ void connection_hold(struct connection *c);
 void connection_release(struct connection *c);
 /* Continues reading at the end of this loop iteration, unless there is still a reason to wait. */
 void connection_resume_later(struct connection *c);
-/* Returns true if the client must wait for its produce quota, or for its user's unconfirmed messages, before the next frame. The protocol's next_frame
- * must then return 0, and is called again after the wait. */
+/* Returns true if the client must wait for its produce quota, or for its user's unconfirmed messages, before
+ * the next frame. The protocol's next_frame must then return 0, and is called again after the wait. */
 bool connection_awaits_quota(struct connection *c);
 /* Restarts the stall timeout of a leaving client. Must be called whenever a quota delays its input, because
  * a client that expects no response would not learn that its records were dropped. */

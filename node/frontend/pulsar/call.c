@@ -44,7 +44,7 @@ static void finish(struct pulsar_call *call)
     struct pulsar_connection *c = call->connection;
     pulsar_call_detach(c);
     pulsar_charge_command(c, 0);
-pulsar_end_wait(c, PULSAR_WAIT_CALL);
+    pulsar_end_wait(c, PULSAR_WAIT_CALL);
 }
 
 #define SEND_FAILURE(Type, TYPE, ...)                                                                        \
@@ -307,7 +307,7 @@ void pulsar_call_start(struct pulsar_connection *c, const unsigned char *command
     }
     call->connection = c;
     c->call = call;
-pulsar_charge_command(c, sizeof *call + call->arena.allocated_bytes + size);
+    pulsar_charge_command(c, sizeof *call + call->arena.allocated_bytes + size);
     pulsar_begin_wait(c, PULSAR_WAIT_CALL);
     if (call->command->type == PULSAR__COMMAND__TYPE__LIST_TOPICS) {
         call->request_id = call->command->list_topics->request_id;

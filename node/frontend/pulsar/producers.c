@@ -200,7 +200,8 @@ static void on_completed(void *data, const struct group_result *result)
 static size_t stored_bytes(const Pulsar__Metadata *metadata, size_t payload_bytes)
 {
     size_t count = metadata->has_batch_size ? (size_t)metadata->batch_size : 1;
-    return payload_bytes + pulsar__metadata__get_packed_size(metadata) + count * (RECORD_OVERHEAD_BYTES + metadata->producer_name.len);
+    return payload_bytes + pulsar__metadata__get_packed_size(metadata) +
+           count * (RECORD_OVERHEAD_BYTES + metadata->producer_name.len);
 }
 
 /* `fault` is NULL, or the reason to reject the message in its turn. */
@@ -257,12 +258,12 @@ static void on_expanded(struct decode_job *job)
     if (c != NULL) {
         c->producers->expansion = NULL;
         pulsar_charge_command(c, 0);
-pulsar_end_wait(c, PULSAR_WAIT_EXPANSION);
+        pulsar_end_wait(c, PULSAR_WAIT_EXPANSION);
     }
     free(e->plain);
-slice_unref(&e->payload);
-arena_close(&e->arena);
-free(e);
+    slice_unref(&e->payload);
+    arena_close(&e->arena);
+    free(e);
 }
 
 static void start_expansion(struct pulsar_connection *c, const Pulsar__Send *send, struct reader metadata,
@@ -282,8 +283,9 @@ static void start_expansion(struct pulsar_connection *c, const Pulsar__Send *sen
         expand(&e->job);
         on_expanded(&e->job);
     } else {
-        pulsar_charge_command(c, e->payload.size + e->arena.allocated_bytes + stored_bytes(e->metadata, e->metadata->uncompressed_size));
-pulsar_begin_wait(c, PULSAR_WAIT_EXPANSION);
+        pulsar_charge_command(c, e->payload.size + e->arena.allocated_bytes +
+                                     stored_bytes(e->metadata, e->metadata->uncompressed_size));
+        pulsar_begin_wait(c, PULSAR_WAIT_EXPANSION);
         decode_job_start(c->base.server->env, &e->job, turn_owner_of(c->base.session.account), expand,
                          on_expanded);
     }

@@ -75,7 +75,7 @@ static void detach(struct connection *base)
     pulsar_consumers_close(c);
     pulsar_producers_detach(c);
     pulsar_call_detach(c);
-pulsar_charge_command(c, 0);
+    pulsar_charge_command(c, 0);
     if (c->waits & PULSAR_WAIT_METADATA)
         discovery_stop(&c->metadata_wait);
     env_timer_stop(base->server->env, &c->keep_alive);

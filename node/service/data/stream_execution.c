@@ -226,8 +226,8 @@ bool stream_execution_try_stop(struct stream_execution *e)
         return false;
     }
     if (e->stage == DECODING)
-slice_unref(&e->batch);
-else if (e->stage == CALLING)
+        slice_unref(&e->batch);
+    else if (e->stage == CALLING)
         stream_call_stop(&e->call);
     else
         env_task_stop(e->session->service->env, &e->failure);

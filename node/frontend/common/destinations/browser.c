@@ -245,13 +245,15 @@ struct message_source *browser_open(const struct session *session, const struct 
     b->scan = (struct scan){SCAN_LIST, .each = on_listed};
     list_init(&b->page);
     if (options->selector != NULL)
- b->status = selector_compile_as(SELECTOR_JMS, options->selector, &b->selector, b->error, sizeof b->error);
-const char *denial = source_admit(&b->source, session, sizeof *b + SCAN_BYTES + selector_memory_bytes(b->selector));
+        b->status =
+            selector_compile_as(SELECTOR_JMS, options->selector, &b->selector, b->error, sizeof b->error);
+    const char *denial =
+        source_admit(&b->source, session, sizeof *b + SCAN_BYTES + selector_memory_bytes(b->selector));
     if (denial != NULL) {
         b->status = ERR_OVERLOADED;
         snprintf(b->error, sizeof b->error, "%s", denial);
     }
-wake(&b->source);
+    wake(&b->source);
     env_timer_start(b->source.env, &b->queue_check, QUEUE_CHECK_MS * NS_PER_MS, check_queue);
     return &b->source;
 }

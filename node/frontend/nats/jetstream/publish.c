@@ -139,8 +139,9 @@ static struct js_publisher *publisher_of(struct jetstream_client *client)
                                               .completed = on_completed,
                                               .writable = on_writable};
     p->client = client;
-    fair_hold_open(&p->ack_memory, sessions_pool(client->session->sessions, POOL_PUBLISH_BYTES), session_pool_user(client->session));
-p->publisher = publisher_create(client->session, &options);
+    fair_hold_open(&p->ack_memory, sessions_pool(client->session->sessions, POOL_PUBLISH_BYTES),
+                   session_pool_user(client->session));
+    p->publisher = publisher_create(client->session, &options);
     return p;
 }
 
@@ -154,7 +155,7 @@ void js_publisher_destroy(struct js_publisher *p)
     if (p == NULL)
         return;
     publisher_destroy(p->publisher);
-fair_hold_close(&p->ack_memory);
+    fair_hold_close(&p->ack_memory);
     size_t cursor = 0;
     for (struct pending_ack *ack; (ack = id_map_next(&p->acks, &cursor)) != NULL;)
         free(ack);

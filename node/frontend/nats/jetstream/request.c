@@ -29,7 +29,7 @@ static void free_request(struct js_request *r)
                                                                        LIMIT_CONNECTION_JETSTREAM_REQUESTS))
         js_client_wake(r->client);
     fair_hold_close(&r->slot);
-fair_hold_close(&r->memory);
+    fair_hold_close(&r->memory);
     list_remove(&r->node);
     json_decref(r->body);
     free(r->reply);
@@ -195,10 +195,13 @@ static bool parse_body(struct js_request *r, const struct subject_message *messa
     if (size > BODY_BYTES_MAX || json_count_values(text, size) > BODY_VALUES_MAX)
         return js_error_set(error, JS_BAD_REQUEST, "a request may have at most %d bytes and %d JSON values",
                             BODY_BYTES_MAX, BODY_VALUES_MAX);
-    size_t bytes = sizeof *r + STATE_BYTES + strlen(message->subject) + (r->reply != NULL ? strlen(r->reply) : 0) + json_text_memory(text, size) + BODY_COPIES * size;
-if (!session_take(&r->session, POOL_CLIENT_STATE_BYTES, bytes, &r->memory))
- return js_error_set(error, JS_TOO_MANY_REQUESTS, "too many requests: %s", session_pool_message(&r->session, POOL_CLIENT_STATE_BYTES));
-json_error_t cause;
+    size_t bytes = sizeof *r + STATE_BYTES + strlen(message->subject) +
+                   (r->reply != NULL ? strlen(r->reply) : 0) + json_text_memory(text, size) +
+                   BODY_COPIES * size;
+    if (!session_take(&r->session, POOL_CLIENT_STATE_BYTES, bytes, &r->memory))
+        return js_error_set(error, JS_TOO_MANY_REQUESTS, "too many requests: %s",
+                            session_pool_message(&r->session, POOL_CLIENT_STATE_BYTES));
+    json_error_t cause;
     r->body = size > 0 ? json_loadb((const char *)text, size, JSON_DECODE_ANY, &cause) : json_null();
     if (json_is_null(r->body))
         r->body = json_object();

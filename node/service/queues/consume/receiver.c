@@ -21,7 +21,7 @@ enum {
     OUTPUT_RETRY_MS = 20,
     HOLDER_BYTES = 1400, /* The measured memory of a holder, in the router and in the leader together. */
     SEARCH_BYTES = 2048, /* A leader's state for one selector. */
-SHED_PAUSE_MS = 100,
+    SHED_PAUSE_MS = 100,
 };
 #define NS_PER_MS UINT64_C(1000000)
 
@@ -597,9 +597,9 @@ static void set_selector(struct receiver *r, const char *text)
             ? selector_compile_as(r->options.selector_syntax, text, &selector, message, sizeof message)
             : selector_check(text, "", message, sizeof message);
     if (status == 0 && selector == NULL)
- status = selector_compile_as(SELECTOR_FILTER, text, &selector, message, sizeof message);
-r->selector_bytes = SEARCH_BYTES + 3 * strlen(text) + selector_memory_bytes(selector);
-selector_destroy(selector);
+        status = selector_compile_as(SELECTOR_FILTER, text, &selector, message, sizeof message);
+    r->selector_bytes = SEARCH_BYTES + 3 * strlen(text) + selector_memory_bytes(selector);
+    selector_destroy(selector);
     if (status == 0)
         r->owner.selector = memory_strdup(text);
     else

@@ -30,8 +30,8 @@ struct receiver {
     struct env_timer quota_delay, leave_timeout;
 
     struct queue_logs logs;
-    size_t selector_bytes; /* Its memory in each leader. */
-uint32_t admitted_logs;            /* Those that source_admit has charged. */
+    size_t selector_bytes;             /* Its memory in each leader. */
+    uint32_t admitted_logs;            /* Those that source_admit has charged. */
     struct receiver_holder **holders;  /* One for each log. */
     uint32_t next_delivery, next_poll; /* The partitions take turns. */
 

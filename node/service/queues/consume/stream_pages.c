@@ -197,7 +197,7 @@ void page_wait_stop(struct page_wait *wait)
         return;
     leave_table(read);
     if (decode_job_try_stop(&read->job))
-complete(read, ERR_CANCELED);
-else
-async_cancel(&read->query.async); /* The end of the query or of the job frees the read. */
+        complete(read, ERR_CANCELED);
+    else
+        async_cancel(&read->query.async); /* The end of the query or of the job frees the read. */
 }

@@ -350,7 +350,7 @@ static void test_transaction_without_memory_for_its_acks_gets_an_error(void **st
     call(&b, "SEND", "destination:short\n\nm");
     expect_body(&a, "m");
     call(&a, "BEGIN", "transaction:t\n\n");
-pool->capacity = pool->used;
+    pool->capacity = pool->used;
     stomp_client_send(&a, "SEND\ndestination:short\nreceipt:1\n\n"); /* It delays the error. */
     stomp_client_send(&a, "ACK\nid:1\ntransaction:t\nreceipt:2\n\n");
     run_loop_for(cluster.env, 500);

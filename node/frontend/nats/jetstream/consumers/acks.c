@@ -100,7 +100,7 @@ static void on_settled(void *data, int status)
             send_reply(reply, status);
     }
     fair_hold_close(&reply->slot);
-fair_hold_close(&reply->memory);
+    fair_hold_close(&reply->memory);
     free(reply);
 }
 
@@ -148,14 +148,16 @@ static bool settle(struct jetstream_client *client, const struct queue_meta *q,
     bool samples = is_sampled(acks->service, q, ack->kind);
     bool awaits = inbox != NULL || ack->kind == JS_ACK_NEGATIVE || samples;
     size_t size = sizeof(struct reply) + (inbox != NULL ? strlen(inbox) : 0) + 1;
-if (!awaits || !session_take(client->session, client->js->ack_pool, 1, &slot) || !session_take(client->session, POOL_CLIENT_STATE_BYTES, size, &memory)) {
-fair_hold_close(&slot);
+    if (!awaits || !session_take(client->session, client->js->ack_pool, 1, &slot) ||
+        !session_take(client->session, POOL_CLIENT_STATE_BYTES, size, &memory)) {
+        fair_hold_close(&slot);
         return inbox == NULL && lease_settle(client->session, &settlement, NULL, NULL) == 0;
-}
+    }
 
     inbox = inbox != NULL ? inbox : "";
     struct reply *reply = memory_alloc(size);
-    *reply = (struct reply){.acks = acks, .kind = ack->kind, .slot = slot, .memory = memory, .js = client->js};
+    *reply =
+        (struct reply){.acks = acks, .kind = ack->kind, .slot = slot, .memory = memory, .js = client->js};
     strcpy(reply->inbox, inbox);
     if (ack->kind == JS_ACK_NEGATIVE || samples)
         prepare_advisory(reply, subject, q);
@@ -163,7 +165,7 @@ fair_hold_close(&slot);
     if (lease_settle(client->session, &settlement, on_settled, reply) != 0) {
         fair_hold_close(&reply->slot);
         fair_hold_close(&reply->memory);
-free(reply);
+        free(reply);
         return false;
     }
     list_push(&acks->replies, &reply->node);

@@ -19,8 +19,8 @@ enum {
     RECEIVE_BYTES = 1024 * 1024,
     RECEIVE_WAIT_MS = 5000, /* After this time, a waiting pull checks its inbox and its consumer again. */
     RETRY_MS = 100,
- CHECKED_PULLS_MAX = 16, /* Limits the work for a new pull. */
-    GRACE_MS = 250, /* An expired pull waits this long for the commit of its leases. */
+    CHECKED_PULLS_MAX = 16, /* Limits the work for a new pull. */
+    GRACE_MS = 250,         /* An expired pull waits this long for the commit of its leases. */
 };
 
 struct js_pulls {
@@ -103,7 +103,7 @@ static void leave_client(struct pull *p)
     p->client->pull_count--;
     p->pulls->count--;
     fair_hold_close(&p->slot);
-fair_hold_close(&p->memory);
+    fair_hold_close(&p->memory);
     p->client = NULL;
 }
 
@@ -496,7 +496,9 @@ void js_pull_start(struct jetstream_client *client, const char *target, const ch
         end_with(p, "503");
     } else if (!limit_admits(client->js->service->env, LIMIT_CONNECTION_JETSTREAM_PULLS,
                              client->pull_count) ||
-               !session_take(client->session, client->js->pull_pool, 1, &p->slot) || !session_take(client->session, POOL_CLIENT_STATE_BYTES, sizeof *p + strlen(inbox) + sizeof(struct session), &p->memory)) {
+               !session_take(client->session, client->js->pull_pool, 1, &p->slot) ||
+               !session_take(client->session, POOL_CLIENT_STATE_BYTES,
+                             sizeof *p + strlen(inbox) + sizeof(struct session), &p->memory)) {
         end_at_limit(p, limit_last_message(client->js->service->env));
     } else {
         queue_find(client->session, &p->find, VHOST_DEFAULT, p->queue, ACL_READ, on_found);
