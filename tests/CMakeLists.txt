@@ -273,6 +273,7 @@ if(NOT FLOTILLA_SANITIZE)
   endforeach()
   # These fill different pools and tables.
   set(mixed "native/@(subscribe|queue_send|queue_receive|join_group)/distinct|native/produce/long"
+            "amqp1/flow/closed-window|nats/CONSUMER.MSG.NEXT/waiting"
             "kafka/@(CreateTopics|JoinGroup|ShareGroupHeartbeat)/distinct|kafka/OffsetCommit/long|kafka/@(Fetch|OffsetFetch)/small")
   list(JOIN mixed | mixed)
   test(hostile/mixed LONG SIMULATED COMMAND hostile --together --connections 128 --only "@(${mixed})/rights")

@@ -196,7 +196,7 @@ static bool parse_body(struct js_request *r, const struct subject_message *messa
         return js_error_set(error, JS_BAD_REQUEST, "a request may have at most %d bytes and %d JSON values",
                             BODY_BYTES_MAX, BODY_VALUES_MAX);
     size_t bytes = sizeof *r + STATE_BYTES + strlen(message->subject) +
-                   (r->reply != NULL ? strlen(r->reply) : 0) + json_text_memory(text, size) +
+                   (r->reply != NULL ? strlen(r->reply) : 0) + json_text_memory((const char *)text, size) +
                    BODY_COPIES * size;
     if (!session_take(&r->session, POOL_CLIENT_STATE_BYTES, bytes, &r->memory))
         return js_error_set(error, JS_TOO_MANY_REQUESTS, "too many requests: %s",

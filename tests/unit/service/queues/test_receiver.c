@@ -626,8 +626,8 @@ static unsigned browse(void)
 {
     bool has_ended = false;
     struct message_source *b = browser_open(
-        &f.at[f.follower].session,
-        &(struct browser_options){f.queue_id, NULL, &has_ended, on_browsed, on_browser_ended, true});
+        &f.at[f.follower].session, &(struct browser_options){f.queue_id, NULL, &has_ended, on_browsed,
+                                                             on_browser_ended, .has_credit = true});
     browsed_offsets = 0;
     source_set_credit(b, 10);
     AWAIT(has_ended);
@@ -669,7 +669,7 @@ static void test_idle_browser_learns_of_the_deletion(void **state)
     for (unsigned i = 0; i < 2; i++)
         browsers[i] = browser_open(&f.at[f.follower].session,
                                    &(struct browser_options){f.queue_id, NULL, &statuses[i], on_browsed,
-                                                             store_browser_status, true});
+                                                             store_browser_status, .has_credit = true});
     source_set_credit(browsers[0], 10);
     router_fixture_run(&f, 2000);
     assert_true(statuses[0] == 0 && statuses[1] == 1);
