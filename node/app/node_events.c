@@ -147,6 +147,8 @@ void node_on_access_changed(void *data)
 {
     struct node *n = data;
     access_changed(&n->service.sessions);
+    if (n->webhooks != NULL)
+        webhooks_review(n->webhooks);
     storage_quotas_review(&n->service);
     check_super_users(n);
 }

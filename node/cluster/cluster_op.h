@@ -33,6 +33,10 @@ struct cluster_op {
     const char *owner; /* For create: see struct topic_meta. It is copied too. */
     /* For creating a topic, and for altering a topic, a queue or an exchange. It is copied too. */
     struct management management;
+    /* For topics, queues, exchanges, bindings and policies: the client that sets them up, or NULL. It is
+     * copied too. */
+    Flotilla__Author *author;
+    uint32_t authored; /* For a queue: the parts that get `author`, as bits of enum authored_part. */
 
     /* Results. */
     uint8_t topic_id[TOPIC_ID_SIZE];

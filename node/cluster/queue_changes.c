@@ -46,6 +46,7 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
         record.user = (char *)spec->user;
     if (spec->topic_id != NULL)
         record.topic_id = binary(spec->topic_id, TOPIC_ID_SIZE);
+    queue_record_set_author(&record, op->authored, op->author);
     record.owner_node_id = spec->owner.node_id;
     record.owner_boot = spec->owner.boot;
     record.owner_session_id = spec->owner.session_id;
@@ -85,6 +86,8 @@ void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queu
 {
     Flotilla__AlterQueue alter = FLOTILLA__ALTER_QUEUE__INIT;
     alter.id = queue_id;
+    alter.authored = op->authored;
+    alter.author = op->authored != 0 ? op->author : NULL;
     alter.time_ms = cluster_time_ms(c);
     alter.settings = encode_settings(changes, count);
     alter.n_settings = count;
@@ -235,6 +238,7 @@ void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const str
     record.auto_delete = exchange->auto_delete;
     record.has_alternate = exchange->alternate != NULL;
     record.alternate = (char *)(record.has_alternate ? exchange->alternate : "");
+    record.alternate_author = record.has_alternate ? op->author : NULL;
     record.hash_header = (char *)(exchange->hash_header != NULL ? exchange->hash_header : "");
     record.hash_property = (char *)(exchange->hash_property != NULL ? exchange->hash_property : "");
     record.declaration = binary(exchange->declaration.data, exchange->declaration.size);
@@ -311,6 +315,7 @@ void cluster_add_binding(struct cluster *c, struct cluster_op *op, const char *v
 {
     Flotilla__BindingRecord record = encode_binding(vhost, binding);
     record.creator = creator_of(op);
+    record.author = op->author;
     cluster_submit(c, op, METADATA_COMMAND(ADD_BINDING, .add_binding = &record), cb);
     free(record.arguments);
 }
@@ -343,6 +348,7 @@ void cluster_put_policy(struct cluster *c, struct cluster_op *op, const struct p
     record.is_deleted = deletes;
     if (!deletes) {
         record.pattern = (char *)policy->pattern;
+        record.author = op->author;
         record.priority = policy->priority;
         record.targets = policy->targets;
         record.settings = encode_settings(policy->settings, policy->setting_count);

@@ -57,6 +57,7 @@ struct queue_engine_runtime {
     uint64_t *ranges; /* The sum of queue_table_ranges over the committed tables. The engines update it. */
     struct relocation_limits relocation;
     uint64_t transaction_max_timeout_ms;
+    struct forwarding_guard guard; /* For dead letters. */
 
     /* Returns the cluster metadata. The mover uses it to route dead letters. */
     const struct metadata *(*metadata)(void *data);

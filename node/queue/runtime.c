@@ -288,10 +288,12 @@ static enum cluster_role get_role(void *data)
     return runtime->cluster != NULL ? cluster_role(runtime->cluster) : ROLE_PRIMARY;
 }
 
+/* The guard of dead letters needs the ACLs. */
 static bool may_route(void *data)
 {
     const struct queue_runtime *runtime = data;
-    return runtime->cluster != NULL && cluster_may_route(runtime->cluster);
+    return runtime->cluster != NULL && cluster_may_route(runtime->cluster) &&
+           (runtime->services.guard.stops == NULL || cluster_access_ready(runtime->cluster));
 }
 
 static struct served_time served_time(void *data)
@@ -526,6 +528,7 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
                                       .ranges = &runtime->ranges,
                                       .relocation = RELOCATION_LIMITS_DEFAULT,
                                       .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
+                                      .guard = options->guard,
                                       .metadata = get_metadata,
                                       .role = get_role,
                                       .may_route = may_route,

@@ -34,6 +34,7 @@ struct queue_runtime_options {
     void *admit_data;
     republish_fn *republish;
     void *republish_data;
+    struct forwarding_guard guard;
     /* Reports that the cluster has deleted an exclusive queue of this process, whose session has not ended.
      */
     void (*exclusive_queue_lost)(void *data, uint64_t session_id);

@@ -1,19 +1,163 @@
 /* Authorizes operations on queues and exchanges; see queue_access.h. */
+#include "node/service/queue_access.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/queues/subscription.h"
-#include "node/service/queue_access.h"
+#include "node/env/sabotage.h"
 #include "node/service/queue_protection.h"
 #include "node/service/service.h"
 #include "node/session/policy_access.h"
 #include "proto/error.h"
+#include "proto/queue/binding_filter.h"
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdio.h>
 #include <string.h>
 
-static bool is_own_generated_queue(const struct session *session, const char *vhost, const char *name)
+enum { UNCACHED_BINDINGS_MAX = 8, OWNER_PREFIX_SIZE = sizeof TEMPORARY_TOPIC_PREFIX + 16 };
+
+static uint64_t digest_of(const void *data, size_t size)
 {
-    if (strncmp(name, GENERATED_QUEUE_PREFIX, strlen(GENERATED_QUEUE_PREFIX)) != 0)
+    uint64_t digest[2];
+    crypto_generichash((unsigned char *)digest, sizeof digest, data, size, NULL, 0);
+    return digest[0];
+}
+
+/* ---- temporary topics ---- */
+
+static void write_owner_prefix(const struct session *session, char prefix[OWNER_PREFIX_SIZE])
+{
+    const uint64_t owner[] = {cluster_self(session->service->cluster), rpc_session(session->service->rpc),
+                              session->id};
+    snprintf(prefix, OWNER_PREFIX_SIZE, TEMPORARY_TOPIC_PREFIX "%016" PRIx64, digest_of(owner, sizeof owner));
+}
+
+void temporary_topic_name(const struct session *session, char name[TEMPORARY_TOPIC_SIZE])
+{
+    unsigned char random[12];
+    env_random_bytes(session->service->env, random, sizeof random);
+    write_owner_prefix(session, name);
+    sodium_bin2hex(name + strlen(name), TEMPORARY_TOPIC_SIZE - strlen(name), random, sizeof random);
+}
+
+bool binding_is_locked(const struct session *session, const struct binding_meta *b)
+{
+    char prefix[OWNER_PREFIX_SIZE];
+    if (!route_is_temporary_topic(b->source, b->routing_key))
+        return false;
+    write_owner_prefix(session, prefix);
+    return strncmp(b->routing_key, prefix, strlen(prefix)) != 0;
+}
+
+/* ---- the sources of a queue ---- */
+
+struct source_check {
+    const struct session *session;
+    const struct queue_meta *queue;
+    const char *permitted; /* The last exchange that has passed. */
+    bool depends_on_connection;
+};
+
+static bool is_author(const struct session *session, const Flotilla__Author *author)
+{
+    return author != NULL && strcmp(author->user, session->user) == 0;
+}
+
+/* The binding of a named subscription has the queue's attributes as its conditions. Each consumer repeats it.
+ */
+static bool defines_subscription(const struct queue_meta *q, const struct binding_meta *b)
+{
+    const size_t size = strlen(BINDING_CONDITION_PREFIX);
+    for (size_t i = 0; q->management.manager != NULL && i < b->argument_count; i++)
+        if (b->arguments[i].key_size > size &&
+            memcmp(b->arguments[i].key, BINDING_CONDITION_PREFIX, size) == 0)
+            return true;
+    return false;
+}
+
+static bool is_denied_binding(void *data, const struct binding_meta *b, const Flotilla__Author *author)
+{
+    struct source_check *c = data;
+    char scoped[ACL_SCOPED_NAME_SIZE];
+    bool is_subscription = defines_subscription(c->queue, b);
+    c->depends_on_connection |= is_subscription;
+    if (is_subscription && binding_is_locked(c->session, b))
+        return true;
+    if ((!is_subscription && !is_author(c->session, author)) || strcmp(c->permitted, b->source) == 0)
+        return false;
+    c->permitted = b->source;
+    acl_scoped_name(c->queue->vhost, b->source, scoped);
+    return !authorize_permits(c->session, ACL_READ, ACL_EXCHANGE, scoped);
+}
+
+/* Returns a digest of everything on which the check of the bindings depends. */
+static uint64_t check_key(const struct session *session, const struct queue_meta *q)
+{
+    char host[SESSION_PEER_SIZE], text[sizeof *session];
+    authorize_host(session, host);
+    snprintf(text, sizeof text, "%" PRIx64 " %" PRIx64 " %" PRIx64 " %" PRIx64 " %s\n%s\n%s",
+             rpc_session(session->service->rpc),
+             metadata_access_version(cluster_metadata(session->service->cluster)), q->id, q->bound, host,
+             session->roles, session->user);
+    return digest_of(text, strlen(text));
+}
+
+/* Returns the name of a topic or an exchange that keeps the session from reading the queue, or NULL. */
+static const char *find_denied_source(const struct session *session, const struct queue_meta *q)
+{
+    struct service *s = session->service;
+    if (q == NULL || session->is_internal || env_sabotaged(s->env, SABOTAGE_REVOCATION_IGNORED))
+        return NULL;
+    const char *topic = q->settings.topic;
+    if (topic != NULL &&
+        (is_author(session, q->topic_author) ? !authorize_permits(session, ACL_READ, ACL_TOPIC, topic)
+                                             : authorize_forbids(session, ACL_READ, ACL_TOPIC, topic)))
+        return topic;
+    /* Each poll comes here, and must not visit thousands of bindings. */
+    uint64_t key = q->binding_count > UNCACHED_BINDINGS_MAX ? check_key(session, q) : 0;
+    uint64_t *cached = &s->checked_sources[key % (sizeof s->checked_sources / sizeof key)];
+    if (key != 0 && *cached == key)
+        return NULL;
+    struct source_check check = {session, q, "", false};
+    const struct binding_meta *denied = queue_find_binding(q, is_denied_binding, &check);
+    if (key != 0 && denied == NULL && !check.depends_on_connection)
+        *cached = key;
+    return denied != NULL ? denied->source : NULL;
+}
+
+static bool sources_permit(const struct session *session, enum acl_operation operation, const char *vhost,
+                           const char *name)
+{
+    return operation != ACL_READ || !authorize_is_enforced(session->sessions) ||
+           find_denied_source(
+               session, metadata_queue(cluster_metadata(session->service->cluster), vhost, name)) == NULL;
+}
+
+/* ---- rules and policies ---- */
+
+static bool has_generated_name(const char *name)
+{
+    return strncmp(name, GENERATED_QUEUE_PREFIX, strlen(GENERATED_QUEUE_PREFIX)) == 0;
+}
+
+/* The owner can always clean up, but a deny rule ends its deliveries. */
+static bool permits_owner(const struct session *session, enum acl_operation operation,
+                          const struct queue_meta *q)
+{
+    char scoped[ACL_SCOPED_NAME_SIZE];
+    if (operation != ACL_READ)
+        return true;
+    acl_scoped_name(q->vhost, q->name, scoped);
+    return !authorize_forbids(session, ACL_READ, ACL_QUEUE, scoped);
+}
+
+static bool permitted_as_owner(const struct session *session, enum acl_operation operation, const char *vhost,
+                               const char *name)
+{
+    if (!has_generated_name(name))
         return false;
     const struct queue_meta *q = metadata_queue(cluster_metadata(session->service->cluster), vhost, name);
-    return q != NULL && q->owner.session_id != 0 && queue_check_owner(session, q) == 0;
+    return q != NULL && q->owner.session_id != 0 && queue_check_owner(session, q) == 0 &&
+           permits_owner(session, operation, q);
 }
 
 static struct access_policy policy_of(const struct service *s, enum acl_resource resource, const char *vhost,
@@ -95,9 +239,17 @@ static int authorize_in_vhost(const struct session *session, struct access_decis
 int authorize_queue(const struct session *session, struct access_decision *last, enum acl_operation operation,
                     const char *vhost, const char *name)
 {
-    if (is_own_generated_queue(session, vhost, name))
-        return 0;
-    return authorize_in_vhost(session, last, operation, ACL_QUEUE, vhost, name);
+    int status = permitted_as_owner(session, operation, vhost, name)
+                     ? 0
+                     : authorize_in_vhost(session, last, operation, ACL_QUEUE, vhost, name);
+    if (status != 0 || sources_permit(session, operation, vhost, name))
+        return status;
+    /* The audit log names the right that is missing. */
+    const struct queue_meta *q = metadata_queue(cluster_metadata(session->service->cluster), vhost, name);
+    const char *source = find_denied_source(session, q);
+    (void)(source == q->settings.topic ? authorize(session, ACL_READ, ACL_TOPIC, source)
+                                       : authorize_exchange(session, NULL, ACL_READ, vhost, source));
+    return ERR_QUEUE_DENIED;
 }
 
 int authorize_exchange(const struct session *session, struct access_decision *last,
@@ -112,14 +264,36 @@ static bool permitted_by_acls(const struct session *session, enum acl_operation 
     char scoped[ACL_SCOPED_NAME_SIZE];
     acl_scoped_name(vhost, name, scoped);
     return authorize_permits(session, operation, resource, scoped) ||
-           (resource == ACL_QUEUE && is_own_generated_queue(session, vhost, name));
+           (resource == ACL_QUEUE && permitted_as_owner(session, operation, vhost, name));
 }
 
 bool permits_in_vhost(const struct session *session, enum acl_operation operation, enum acl_resource resource,
                       const char *vhost, const char *name)
 {
     return permitted_by_acls(session, operation, resource, vhost, name) &&
-           permitted_by_policy(session, operation, resource, vhost, name);
+           permitted_by_policy(session, operation, resource, vhost, name) &&
+           (resource != ACL_QUEUE || sources_permit(session, operation, vhost, name));
+}
+
+bool queue_permits_user(const struct session *session, enum acl_operation operation,
+                        const struct queue_meta *q)
+{
+    bool is_owner = q->owner.session_id != 0 && has_generated_name(q->name) && q->user != NULL &&
+                    strcmp(q->user, session->user) == 0;
+    return (is_owner ? permits_owner(session, operation, q)
+                     : permitted_by_acls(session, operation, ACL_QUEUE, q->vhost, q->name)) &&
+           sources_permit(session, operation, q->vhost, q->name);
+}
+
+const char *queue_source_denial(const struct session *session, const struct queue_meta *q,
+                                char text[SOURCE_DENIAL_SIZE])
+{
+    const char *source = find_denied_source(session, q);
+    if (source == NULL || !permitted_by_acls(session, ACL_READ, ACL_QUEUE, q->vhost, q->name))
+        return "";
+    snprintf(text, SOURCE_DENIAL_SIZE, ", because it may not read the messages from %s '%s'",
+             source == q->settings.topic ? "topic" : "exchange", source);
+    return text;
 }
 
 bool denied_by_policy(const struct session *session, enum acl_operation operation, enum acl_resource resource,

@@ -1,5 +1,9 @@
 /* Authorization for queues and exchanges. It maps a virtual host and a name to the resource name that ACLs
- * use (docs/reference/permissions.md). */
+ * use (docs/reference/permissions.md).
+ *
+ * The right to read a queue depends on its sources too (decision 196). A user needs `read` on each topic and
+ * exchange to which it has itself attached or bound the queue, and on the exchange of a named subscription. A
+ * rule that denies a topic covers all of its queues. */
 #ifndef SERVICE_QUEUE_ACCESS_H
 #define SERVICE_QUEUE_ACCESS_H
 
@@ -7,7 +11,7 @@
 #include "node/session/authorize.h"
 
 /* The names that a node chooses begin with this prefix. No rule can name such a queue in advance, so a
- * session has every right on one that is exclusive to it. */
+ * session has every right on one that is exclusive to it, unless a rule denies reading it. */
 #define GENERATED_QUEUE_PREFIX "amq.gen-"
 
 /* These work like authorize_again, and return 0 or the denial. `last` may be NULL. */
@@ -18,6 +22,14 @@ int authorize_exchange(const struct session *session, struct access_decision *la
 /* Works like authorize_permits for ACL_QUEUE or ACL_EXCHANGE. */
 bool permits_in_vhost(const struct session *session, enum acl_operation operation, enum acl_resource resource,
                       const char *vhost, const char *name);
+/* Applies only the ACLs, for a session that stands for all connections of its user. */
+bool queue_permits_user(const struct session *session, enum acl_operation operation,
+                        const struct queue_meta *q);
+enum { SOURCE_DENIAL_SIZE = QUEUE_NAME_MAX + 80 };
+/* Returns a clause to append to the denial of `read`, which is empty unless a source is its only cause. `q`
+ * may be NULL. */
+const char *queue_source_denial(const struct session *session, const struct queue_meta *q,
+                                char text[SOURCE_DENIAL_SIZE]);
 /* Returns true if the ACLs allow the operation, but the resource's policy does not. The functions above
  * include that denial. */
 bool denied_by_policy(const struct session *session, enum acl_operation operation, enum acl_resource resource,
@@ -35,5 +47,11 @@ bool topic_admits_receiver(const struct service *s, const char *vhost, const cha
 bool queue_admits_webhook(const struct service *s, const struct queue_meta *q, bool is_encrypted);
 /* Returns ERR_QUEUE_LOCKED if the queue is exclusive to another session, otherwise 0. */
 int queue_check_owner(const struct session *session, const struct queue_meta *q);
+
+enum { TEMPORARY_TOPIC_SIZE = 64 };
+/* Writes a new random name, which identifies the session as the topic's owner. */
+void temporary_topic_name(const struct session *session, char name[TEMPORARY_TOPIC_SIZE]);
+/* Returns true if the binding selects a temporary topic that the session does not own. */
+bool binding_is_locked(const struct session *session, const struct binding_meta *b);
 
 #endif

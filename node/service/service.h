@@ -81,6 +81,12 @@ struct service {
     struct decoder *decoder;                     /* See schemas/decoder.h. */
     struct storage_quotas *storage_quotas;       /* See storage_quota.h. */
     struct wait_queues waits;
+    uint64_t checked_sources[512]; /* A cache of queue_access.c. */
+    struct {
+        uint64_t count;
+        struct metric metric;
+        struct log_limit log;
+    } withheld;               /* See forwarding.h. */
     size_t fetched_bytes;     /* Bytes that fetches have read and not delivered yet. */
     uint64_t fetch_waits;     /* Number of fetches that had to wait for records. */
     uint64_t fetch_redirects; /* Number of partitions for which a fetch was redirected to a follower. */

@@ -232,6 +232,15 @@ bool authorize_permits(const struct session *session, enum acl_operation operati
            decide_for_session(session, operation, resource, name).allowed;
 }
 
+bool authorize_forbids(const struct session *session, enum acl_operation operation,
+                       enum acl_resource resource, const char *name)
+{
+    if (!authorize_is_enforced(session->sessions) || session->is_internal)
+        return false;
+    const struct verdict verdict = decide_for_session(session, operation, resource, name);
+    return !verdict.allowed && verdict.rule != NULL;
+}
+
 bool authorize_permits_some_subject(const struct session *session, enum acl_operation operation,
                                     const char *prefix)
 {

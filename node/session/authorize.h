@@ -45,6 +45,9 @@ bool authorize_is_current(const struct session *session, const struct access_dec
 /* Returns true if authorize would return 0, and records nothing. It is meant for filtering lists. */
 bool authorize_permits(const struct session *session, enum acl_operation operation,
                        enum acl_resource resource, const char *name);
+/* Returns true if a deny rule applies. It is meant for what a session may do without an allow rule. */
+bool authorize_forbids(const struct session *session, enum acl_operation operation,
+                       enum acl_resource resource, const char *name);
 /* Returns true if authorize_permits would for some subject that begins with `prefix`. */
 bool authorize_permits_some_subject(const struct session *session, enum acl_operation operation,
                                     const char *prefix);

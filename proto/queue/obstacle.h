@@ -23,7 +23,8 @@
       "remove its retention.subject.messages, or choose another target")                                     \
     X(TARGET_TOO_SMALL, "a message exceeds the target's retention.bytes", "raise that setting")              \
     X(TARGET_DENIES, "the target does not allow this source", "change its Policy or RedriveAllowPolicy")     \
-    X(SOURCE_DENIES, "this queue's Policy denies reading", "change that Policy")                             \
+    X(SOURCE_DENIES, "this queue's Policy denies reading, or its dead letters' author may not read it",      \
+      "change that Policy, or set dead-letter again as an administrator")                                    \
     X(ROUTE_TOO_COSTLY, "routing a message takes too long",                                                  \
       "simplify the bindings of the dead-letter exchange")                                                   \
     X(ROUTE_TO_SUBSCRIPTION, "the dead-letter exchange leads to an SNS topic",                               \

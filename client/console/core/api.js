@@ -4,6 +4,9 @@ import { redraw } from './view.js';
 const RETURN_KEY = 'flotilla.return'; // The page to show after a single sign-on.
 const TIMEOUT_MS = 30000; // Longer than any of the node's own timeouts.
 
+// A node without a majority accepts no cookie. After a login there, this page sends the credential itself.
+let outageAuthorization;
+
 export const session = {
   needsLogin: false,
   user: null, // The user of the last session that this page has had, even if that has ended.
@@ -34,6 +37,7 @@ export function withQuery(base, parameters = {}) {
 }
 
 async function exchange(method, url, { body, signal, read, lastEventId, timeoutMs = TIMEOUT_MS, authorization }) {
+  if (!url.startsWith('/auth/')) authorization ??= outageAuthorization;
   // X-Requested-With keeps the browser from opening its own login dialog, and shows the node that the request is not forged.
   const headers = compact({ 'X-Requested-With': 'console', 'Content-Type': body && 'application/json', authorization });
   if (lastEventId) headers['Last-Event-ID'] = lastEventId;
@@ -61,6 +65,7 @@ export async function request(method, url, options = {}) {
   const result = /json/.test(response.headers.get('Content-Type')) && text ? JSON.parse(text) : null;
   if (response.ok) return result;
   if (response.status === 401) {
+    outageAuthorization = undefined;
     if (!session.needsLogin) refreshSession();
     session.needsLogin = true;
     redraw();
@@ -92,7 +97,10 @@ export async function refreshSession() {
   const result = await request('GET', '/auth/session').catch(() => null);
   if (!result) return;
   session.offersSingleSignOn = result.oidc;
-  if (result.user) adoptSession(result.user);
+  if (result.user) {
+    outageAuthorization = undefined;
+    adoptSession(result.user);
+  } else if (outageAuthorization) setTimeout(refreshSession, TIMEOUT_MS);
   redraw();
 }
 otherTabs.onmessage = () => {
@@ -102,7 +110,10 @@ otherTabs.onmessage = () => {
 
 async function startSession(url, options) {
   const { user } = await request('POST', url, options);
+  const check = await request('GET', '/auth/session').catch(() => null);
+  outageAuthorization = check?.user ? undefined : options.authorization;
   session.error = null;
+  if (outageAuthorization) setTimeout(refreshSession, TIMEOUT_MS);
   otherTabs.postMessage('login');
   adoptSession(user);
 }
@@ -140,6 +151,7 @@ export async function resumeSession() {
 }
 
 export async function logOut() {
+  outageAuthorization = undefined;
   try {
     await request('DELETE', '/auth/session');
     location.reload();

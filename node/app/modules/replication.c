@@ -9,6 +9,7 @@
 #include "node/env/limit_usage.h"
 #include "node/env/thresholds.h"
 #include "node/queue/runtime.h"
+#include "node/service/forwarding.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/storage_quota.h"
 #include "node/transaction/runtime.h"
@@ -208,6 +209,7 @@ static int create_queue_runtime(struct module_start *s)
                                                   .admit_data = &n->service,
                                                   .republish = server_republish,
                                                   .republish_data = &n->server,
+                                                  .guard = forwarding_guard_of(&n->service),
                                                   .exclusive_queue_lost = node_on_exclusive_queue_lost,
                                                   .queue_unused = node_on_queue_unused,
                                                   .data = n};

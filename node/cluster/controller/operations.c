@@ -493,6 +493,7 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
     plan.name = (char *)name;
     plan.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, op->topic_id};
     plan.partitions = partitions;
+    plan.author = op->author;
     plan.replicas = replicas;
     if (op->owner != NULL) {
         plan.owner = (char *)op->owner;
@@ -553,6 +554,7 @@ void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *n
     struct setting_changes settings;
     changes_fill(&settings, config, config_count);
     plan.name = (char *)name;
+    plan.author = op->author;
     plan.partitions = partitions;
     plan.management = management_encode(&op->management);
     plan.assignment = encode_assignment(op);

@@ -125,6 +125,7 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
     flotilla__alter_topic__init(&plan->alter);
     memcpy(plan->topic_id, topic->id, TOPIC_ID_SIZE);
     plan->alter.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, plan->topic_id};
+    plan->alter.author = request->author;
     plan->alter.management = request->management;
     plan->alter.n_set = request->n_set;
     plan->alter.set = plan->setting_list;

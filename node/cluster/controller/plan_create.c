@@ -205,6 +205,7 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     }
     fill_create(plan, request->name, request->id.data, added.count, command);
     plan->topic.wanted_replicas = still_wanted(factor, plan);
+    plan->topic.subjects_author = plan->topic.republish_author = request->author;
     plan->topic.management = request->management;
     plan->topic.owner = request->owner;
     plan->topic.n_config = request->n_config;

@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/changes.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/record.h"
 #include "node/security/user_tag.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -88,6 +89,8 @@ static void count_topic(void *data, const struct topic_meta *topic)
     struct replica_counts *c = data;
     uint64_t owner = topic->internal ? INTERNAL_OWNER : tag_of(c, metadata_topic_owner(c->metadata, topic));
     size_t bytes = PLACED_RECORD_BYTES + strlen(topic->name) + management_bytes(&topic->management);
+    bytes += topic->subjects_author != NULL ? definition_size(&topic->subjects_author->base) : 0;
+    bytes += topic->republish_author != NULL ? definition_size(&topic->republish_author->base) : 0;
     for (size_t i = 0; i < topic->settings.count; i++)
         bytes += strlen(topic->settings.names[i]) + strlen(topic->settings.values[i]);
     for (uint32_t i = 0; i < topic->partition_count; i++) {

@@ -191,6 +191,8 @@ static void topic_destroy(void *item)
         free(topic->meta.partitions[i].move);
     }
     free(topic->meta.partitions);
+    definition_free(topic->meta.subjects_author);
+    definition_free(topic->meta.republish_author);
     free(topic->meta.owner);
     free(topic);
 }
@@ -384,6 +386,8 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
         return rc;
     }
     tables_set_management(topic, &management.value);
+    tables_set_author(&topic->meta.subjects_author, record->subjects_author);
+    tables_set_author(&topic->meta.republish_author, record->republish_author);
     topic->meta.config = topic_effective_config(&topic->meta, &topic->meta.settings, &m->defaults);
     topic->meta.offset_floor = record->offset_floor;
     if (record->queue_id == 0) {

@@ -120,6 +120,8 @@ struct topic_meta {
     struct topic_config config;
     struct settings settings; /* The settings that were set for this topic, and its labels. */
     struct management management;
+    /* Those of TOPIC_SUBJECTS and TOPIC_REPUBLISH (node/session/author.h). Each may be NULL. */
+    Flotilla__Author *subjects_author, *republish_author;
     /* Producers with an id below this may have written to a deleted topic of the same name. Kafka clients
      * continue their sequences in the new topic, so these producers need not start at sequence 0. */
     int64_t inherited_producer_ids;

@@ -3,6 +3,7 @@
  * and returns the same error on every node. */
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/removals.h"
+#include "node/cluster/metadata/topic_subjects.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -150,6 +151,12 @@ static int alter_settings(const struct metadata *m, struct topic_meta *topic,
     settings_clear(&topic->settings);
     topic->settings = settings;
     tables_set_management((struct topic_entry *)topic, &management.value);
+    for (size_t i = 0; i < command->n_set; i++) {
+        if (strcmp(command->set[i]->name, TOPIC_SUBJECTS) == 0)
+            tables_set_author(&topic->subjects_author, command->author);
+        else if (strcmp(command->set[i]->name, TOPIC_REPUBLISH) == 0)
+            tables_set_author(&topic->republish_author, command->author);
+    }
     topic->config = topic_effective_config(topic, &settings, &m->defaults);
     return 0;
 }

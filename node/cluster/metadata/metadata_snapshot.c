@@ -48,6 +48,8 @@ static void topic_pack_fill(struct topic_pack *pack, struct topic_meta *topic)
     pack->record.inherited_producer_ids = topic->inherited_producer_ids;
     pack->record.offset_floor = topic->offset_floor;
     fill_partitions(pack, topic);
+    pack->record.subjects_author = topic->subjects_author;
+    pack->record.republish_author = topic->republish_author;
     pack->record.management = ((struct topic_entry *)topic)->management;
     pack->record.n_config = topic->settings.count;
     pack->record.config = settings_records(&topic->settings);

@@ -121,6 +121,8 @@ struct topic_entry *tables_topic_by_id(const struct metadata *m, const void *id,
 int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record);
 /* Works like tables_add_topic, and also checks and claims the Raft group ids. */
 int tables_create_topic(struct metadata *m, const Flotilla__TopicRecord *record);
+/* Replaces `*stored` with a copy of `author`. Either may be NULL. */
+void tables_set_author(Flotilla__Author **stored, const Flotilla__Author *author);
 /* Stores a copy. `management` may point into the present one. */
 void tables_set_management(struct topic_entry *topic, const struct management *management);
 /* Returns the inherited_producer_ids of a new topic with this name. */

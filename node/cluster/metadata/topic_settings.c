@@ -78,6 +78,13 @@ int tables_put_settings(struct settings *settings, Flotilla__TopicConfigRecord *
     return rc;
 }
 
+void tables_set_author(Flotilla__Author **stored, const Flotilla__Author *author)
+{
+    Flotilla__Author *former = *stored;
+    *stored = author != NULL ? definition_copy(&author->base) : NULL;
+    definition_free(former);
+}
+
 void tables_set_management(struct topic_entry *topic, const struct management *management)
 {
     Flotilla__Management *former = topic->management, *record = management_encode(management);

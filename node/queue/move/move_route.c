@@ -250,6 +250,15 @@ static bool lacks_subject_for(struct mover *m, const struct routed *r, const str
     return must_wait;
 }
 
+static bool is_withheld(const struct mover *m, const struct queue_meta *source,
+                        const struct queue_meta *target)
+{
+    struct forwarding own = {source->dead_letter_author, source->vhost, source, .to_queue = target},
+                      inherited = own;
+    inherited.author = policy_author(source->policy);
+    return guard_stops(m->runtime->guard, &own) || guard_stops(m->runtime->guard, &inherited);
+}
+
 /* Returns VISIT_ROUTED, unless the queue cannot take the message yet. */
 static enum visit choose_queue(struct mover *m, const struct routed *r, const struct queue_meta *q)
 {
@@ -259,6 +268,8 @@ static enum visit choose_queue(struct mover *m, const struct routed *r, const st
     if (r->departure->reason != 0 && queue_name_is_internal(q->name) &&
         !queue_name_is_internal(r->source->name))
         return VISIT_ROUTED;
+    if (r->departure->reason != 0 && is_withheld(m, r->source, q))
+        return postpone(m, r, OBSTACLE_SOURCE_DENIES, 0);
     if (lacks_key_for(m, r, q))
         return postpone(m, r, OBSTACLE_TARGET_NEEDS_KEY, q->id);
     if (is_too_large_for(m, r, q))
@@ -309,6 +320,7 @@ static enum visit choose_by_exchange(struct mover *m, const struct routed *r)
                                   .routing_key_count = m->letter.routing_key_count,
                                   .record = &m->letter.record};
     enum visit result = VISIT_ROUTED;
+    m->routing.guard = m->runtime->guard;
     int status = metadata_route(mover_metadata(m), &input, &m->routing);
     m->unpaid_cost += m->routing.cost + m->routing.count * (LEG_COST + m->letter.record.header_count * 10);
     if (status == ERR_TOO_LARGE || m->routing.undecided_count > 0)

@@ -21,6 +21,7 @@
 #include "node/service/router.h"
 #include "node/service/subject_access.h"
 #include "node/session/access.h"
+#include "node/session/author.h"
 #include "node/session/authorize.h"
 #include "node/session/creators.h"
 #include "proto/error.h"
@@ -135,6 +136,17 @@ static bool require_subjects(const struct session *session, struct admin_req *re
     return status == 0;
 }
 
+/* Works like author_of, but returns NULL unless a setting needs an author. */
+static Flotilla__Author *author_for(const struct session *session, const struct topic_spec *spec,
+                                    Flotilla__Author *record)
+{
+    for (size_t i = 0; i < spec->config_count; i++)
+        if (strcmp(spec->config[i].name, TOPIC_SUBJECTS) == 0 ||
+            strcmp(spec->config[i].name, TOPIC_REPUBLISH) == 0)
+            return author_of(session, record);
+    return NULL;
+}
+
 static void audit_spec(const struct session *session, struct admin_req *req, const char *operation,
                        const char *resource, const struct topic_spec *spec)
 {
@@ -190,8 +202,11 @@ void admin_create_topic(const struct session *session, struct admin_req *req, co
     req->op.management = spec->management;
     req->op.assignment = spec->assignment;
     req->op.assignment_count = spec->assignment_count;
+    Flotilla__Author author;
+    req->op.author = author_for(session, spec, &author);
     cluster_create_topic(s->cluster, &req->op, spec->name, spec->partitions, spec->replicas, spec->config,
                          spec->config_count, on_created);
+    req->op.author = NULL;
 }
 
 void admin_probe_topic(const struct session *session, struct admin_req *req, const char *name, admin_cb cb)
@@ -263,8 +278,11 @@ void admin_alter_topic(const struct session *session, struct admin_req *req, con
     req->op.management = spec->management;
     req->op.assignment = spec->assignment;
     req->op.assignment_count = spec->assignment_count;
+    Flotilla__Author author;
+    req->op.author = author_for(session, spec, &author);
     cluster_alter_topic(s->cluster, &req->op, change.name, change.partitions, change.config,
                         change.config_count, on_done);
+    req->op.author = NULL;
 }
 
 void admin_alter_defaults(const struct session *session, struct admin_req *req,

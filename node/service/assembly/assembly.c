@@ -37,6 +37,10 @@ void service_init(struct service *s)
     metrics_add_counter(s->metrics, &s->fetch_redirects_metric, "flotilla_fetch_redirects_total",
                         "Times that a leader redirected a consumer to a follower in its rack.", "",
                         &s->fetch_redirects);
+    metrics_add_counter(
+        s->metrics, &s->withheld.metric, "flotilla_access_withheld_total",
+        "Times that a definition did not pass a message on, because its author has lost the right to it.", "",
+        &s->withheld.count);
 }
 
 void service_leader_changed(struct service *s, uint64_t raft_group_id)
@@ -80,4 +84,5 @@ void service_close(struct service *s)
     metrics_remove(&s->waits_metric);
     metrics_remove(&s->fetch_waits_metric);
     metrics_remove(&s->fetch_redirects_metric);
+    metrics_remove(&s->withheld.metric);
 }

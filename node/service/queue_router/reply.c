@@ -4,6 +4,7 @@
 #include "node/base/assert.h"
 #include "node/env/limit_usage.h"
 #include "node/service/queue_router/router.h"
+#include "node/session/authorize.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,6 +16,7 @@ enum {
 
 struct reply_address {
     struct queue_router *router;
+    const struct session *session;
     char name[sizeof REPLY_ADDRESS_PREFIX + sizeof "4294967295." + TOKEN_LENGTH];
     void (*cb)(void *data, const struct record *reply);
     void *data;
@@ -35,6 +37,7 @@ struct reply_address *reply_address_open(const struct session *session,
     struct queue_router *r = session->service->queue_router;
     struct reply_address *address = memory_zalloc(sizeof *address);
     address->router = r;
+    address->session = session;
     address->cb = cb;
     address->data = data;
     uint64_t random[2];
@@ -173,6 +176,7 @@ void replies_receive(struct queue_router *r, struct queue_peer from, const Floti
     struct reply_address *address = NULL;
     if (reply->token.len == TOKEN_LENGTH)
         HASH_FIND(hh, r->reply_addresses, reply->token.data, TOKEN_LENGTH, address);
-    if (address == NULL || !deliver(address, payload))
+    if (address == NULL || authorize_forbids(address->session, ACL_READ, ACL_QUEUE, address->name) ||
+        !deliver(address, payload))
         r->counters.dropped_replies++;
 }

@@ -11,7 +11,8 @@
 
 struct reply_address;
 
-/* `cb` receives each reply, never from inside a call to the service. The record is valid during the call. */
+/* `cb` receives each reply, never from inside a call to the service. The record is valid during the call. The
+ * session must outlive the address. A rule that denies it reading a queue of that name drops the replies. */
 struct reply_address *reply_address_open(const struct session *session,
                                          void (*cb)(void *data, const struct record *reply), void *data);
 void reply_address_close(struct reply_address *address);

@@ -1,6 +1,7 @@
 /* Scans RESULTS_QUEUE from a ticket's offset. A waiting fetch scans again from where it has stopped. */
 #include "node/cluster/cluster.h"
 #include "node/cluster/role.h"
+#include "node/service/queue_access.h"
 #include "node/service/requests/requests.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -60,11 +61,21 @@ static bool has_expired(const struct result_req *req)
            cluster_time_ms(cluster) >= req->address.expires_ms;
 }
 
+/* A result needs the right that its request has needed. */
+static bool is_denied(const struct result_req *req)
+{
+    const struct queue_meta *q =
+        metadata_queue_by_id(cluster_metadata(req->session->service->cluster), req->address.queue_id);
+    return q != NULL && authorize_queue(req->session, NULL, ACL_WRITE, q->vhost, q->name) != 0;
+}
+
 static void scan_next(struct result_req *req)
 {
     const struct scan scan = {SCAN_LIST, req->cursor, req->selector, .max_messages = 1, .each = on_reply};
     if (req->async.is_canceled)
         finish(req, ERR_CANCELED, error_text(ERR_CANCELED));
+    else if (is_denied(req))
+        finish(req, ERR_QUEUE_DENIED, "the result needs the right to write to the request's queue");
     else if (has_expired(req))
         finish(req, ERR_NOT_FOUND, "the result has expired");
     else

@@ -9,6 +9,7 @@
 #ifndef SERVICE_REQUESTS_REQUESTS_H
 #define SERVICE_REQUESTS_REQUESTS_H
 
+#include "node/cluster/cluster_op.h"
 #include "node/env/async.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"
@@ -43,6 +44,8 @@ struct submit_req {
     struct ticket contents; /* Of `ticket`. */
     char callback_queue[QUEUE_NAME_MAX + 1];
     uint64_t callback_queue_id;
+    struct cluster_op change;
+    Flotilla__Author author;
     char text[512]; /* The storage of `message`. */
 };
 /* Publishes a request, which needs the right to write to the queue. After ERR_TIMED_OUT and

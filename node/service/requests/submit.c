@@ -1,13 +1,16 @@
 /* Accepts a request in these steps: find its queue, declare the internal queues, read the end of
  * RESULTS_QUEUE, and publish. Each step is the callback of the function below it. */
 #include "node/cluster/cluster.h"
+#include "node/cluster/queue_changes.h"
 #include "node/config/config.h"
 #include "node/config/webhook_hosts.h"
 #include "node/env/sabotage.h"
+#include "node/service/forwarding.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/publish/callback_queues.h"
 #include "node/service/queues/publish/publisher.h"
 #include "node/service/requests/requests.h"
+#include "node/session/creators.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <string.h>
@@ -128,12 +131,34 @@ static void declare_results(struct submit_req *req)
     queue_declare(&req->internal, &req->definition, &results, on_results_declared);
 }
 
+static void on_author_set(struct cluster_op *change)
+{
+    struct submit_req *req = container_of(change, struct submit_req, change);
+    if (!has_ended(req, change->status, change->message))
+        declare_results(req);
+}
+
+/* The callbacks of a user depend on the rights of their queue's author. */
+static void set_author(struct submit_req *req)
+{
+    struct service *s = req->session->service;
+    const struct queue_meta *callbacks = view_queue(&req->internal, req->callback_queue_id),
+                            *q = view_queue(&req->internal, req->contents.queue_id);
+    req->change =
+        (struct cluster_op){.author = author_of(req->session, &req->author), .authored = AUTHORED_WEBHOOK};
+    if (req->change.author != NULL && creators_apply(req->session) && callbacks != NULL && q != NULL &&
+        (callbacks->webhook_author == NULL || author_lost_queue(s, callbacks->webhook_author, ACL_WRITE, q)))
+        cluster_alter_queue(s->cluster, &req->change, callbacks->id, NULL, 0, on_author_set);
+    else
+        declare_results(req);
+}
+
 static void on_callbacks_declared(struct definition_req *definition, int status)
 {
     struct submit_req *req = container_of(definition, struct submit_req, definition);
     req->callback_queue_id = definition->queue_id;
     if (!has_ended(req, status, definition->message))
-        declare_results(req);
+        set_author(req);
 }
 
 static void prepare_callback(struct submit_req *req)

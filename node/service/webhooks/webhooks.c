@@ -7,6 +7,7 @@
 #include "node/config/webhook_hosts.h"
 #include "node/env/sabotage.h"
 #include "node/queue/runtime.h"
+#include "node/service/forwarding.h"
 #include "node/service/queue_access.h"
 #include "node/service/queues/consume/receiver.h"
 #include "node/service/queues/definitions/delivery_policy.h"
@@ -14,6 +15,7 @@
 #include "node/service/queues/publish/callback_queues.h"
 #include "node/service/queues/result_address.h"
 #include "node/service/webhooks/mapping.h"
+#include "node/session/access.h"
 #include "node/session/pools.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -107,6 +109,8 @@ static bool read_target(const struct webhooks *w, const struct queue_meta *q, st
 static bool is_denied(const struct webhooks *w, const struct queue_meta *q)
 {
     char text[SECRET_TEXT_SIZE];
+    if (webhook_is_revoked(w->service, q))
+        return true;
     if (queue_admits_webhook(w->service, q, false) && queue_admits_webhook(w->service, q, true))
         return false;
     const char *url = cluster_queue_setting(w->service->cluster, q, "webhook-url", text);
@@ -287,6 +291,9 @@ static void post_callback(struct hook *h, const struct delivery *d)
     result_strip_reply(&reply, &headers);
     if (q == NULL || q->settings.callback_secret == NULL)
         fail(h, d->ref, OUTCOME_RETRY, "the request's queue has been deleted, or has no callback-secret");
+    else if (callback_is_revoked(h->owner->service, &address, q))
+        fail(h, d->ref, OUTCOME_DEAD,
+             "the request's user has been deleted, or may no longer write to its queue");
     else if (secrets == NULL) /* This is no failure, and the callbacks of other queues continue meanwhile. */
         receiver_settle(h->receiver, d->ref, OUTCOME_RELEASE, KEY_WAIT_MS, NULL);
     else
@@ -394,7 +401,7 @@ static bool has_key_for(const struct service *s, const char *setting)
 static bool runs_here(const struct webhooks *w, const struct queue_meta *q)
 {
     const struct service *s = w->service;
-    if (!has_webhook(q) || !cluster_is_active(s->cluster))
+    if (!has_webhook(q) || !cluster_is_active(s->cluster) || (has_users(s) && !access_is_ready(&s->sessions)))
         return false;
     uint64_t log_id = queue_log_id(cluster_metadata(s->cluster), q, 0);
     return queue_runtime_leader(s->queue_runtime, log_id).node_id == cluster_self(s->cluster) &&
@@ -407,9 +414,14 @@ static void open_if_missing(void *data, const struct queue_meta *q)
     struct hook *h;
     if (!runs_here(w, q))
         return;
-    char queue[2 * QUEUE_NAME_MAX];
+    char queue[2 * QUEUE_NAME_MAX], user[2 * USER_NAME_MAX];
     HASH_FIND(hh, w->hooks, &q->id, sizeof(q->id), h);
-    if (is_denied(w, q))
+    if (webhook_is_revoked(w->service, q))
+        LOG_LIMITED(&w->denial_log, env_now_ms(w->service->env), q->name, w->service->logger, LOG_WARN,
+                    "a webhook is stopped because its author may not read the messages", "queue=%s user=%s",
+                    logger_quote(queue, sizeof(queue), q->name),
+                    logger_quote(user, sizeof(user), q->webhook_author->user));
+    else if (is_denied(w, q))
         LOG_LIMITED(&w->denial_log, env_now_ms(w->service->env), q->name, w->service->logger, LOG_WARN,
                     "a webhook is stopped because a Policy denies it the messages", "queue=%s",
                     logger_quote(queue, sizeof(queue), q->name));

@@ -33,6 +33,7 @@ static void free_exchange(struct login *l)
     if (x == NULL)
         return;
     mechanism_close(x);
+    routing_wait_stop(&x->lease);
     env_timer_stop(x->sessions->env, &x->timer);
     if (x->token.size > 0)
         explicit_bzero(x->token.data, x->token.size);
@@ -392,25 +393,70 @@ static struct login_exchange *open_check(struct login *l, unsigned method)
     return l->exchange;
 }
 
+static void accept_cookie(struct login *l, const struct session_token *token, uint64_t lifetime_ms)
+{
+    l->claims = token->claims;
+    session_set_roles(l->session,
+                      sessions_of(l)->config->security.oauth_roles_claim[0] != '\0' ? token->roles : "");
+    (void)start_session(l, LOGIN_SESSION, token->user, env_now_ms(sessions_of(l)->env) + lifetime_ms);
+    l->is_final = true;
+}
+
+static void reject_cookie(struct login_exchange *x, const struct session_token *token,
+                          struct session_verdict verdict)
+{
+    x->is_proven = verdict.is_signed; /* The failure is then recorded with the user's name. */
+    if (verdict.is_signed)
+        strcpy(x->user, token->user);
+    (verdict.status == ERR_NOT_READY ? exchange_postpone : exchange_reject)(x, verdict.reason);
+}
+
+static void on_lease_timeout(struct env_timer *timer)
+{
+    struct login_exchange *x = container_of(timer, struct login_exchange, timer);
+    routing_wait_stop(&x->lease);
+    exchange_postpone(x, "the node cannot reach a majority, so the session may have ended");
+}
+
+static void on_leased(struct routing_wait *wait)
+{
+    struct login_exchange *x = container_of(wait, struct login_exchange, lease);
+    struct login *l = x->login;
+    struct session_token token;
+    const struct session_verdict verdict =
+        browser_session_check(l, (struct sasl_text){(const char *)x->token.data, x->token.size}, &token);
+    env_timer_stop(x->sessions->env, &x->timer);
+    if (verdict.status != 0) {
+        reject_cookie(x, &token, verdict);
+        return;
+    }
+    accept_cookie(l, &token, verdict.lifetime_ms);
+    l->state = LOGIN_IDLE;
+    free_exchange(l);
+    l->callbacks->step_done(l, &(struct login_result){.is_done = true});
+}
+
+/* A logout completes only when each node has applied it or has lost its routing lease. */
 int login_with_session(struct login *l, struct sasl_text text)
 {
+    enum { LEASE_WAIT_MS = 2000 };
     struct sessions *s = sessions_of(l);
     struct session_token token;
     const struct session_verdict verdict = browser_session_check(l, text, &token);
-    if (verdict.status == 0) {
-        l->claims = token.claims;
-        session_set_roles(l->session, s->config->security.oauth_roles_claim[0] != '\0' ? token.roles : "");
-        (void)start_session(l, LOGIN_SESSION, token.user, env_now_ms(s->env) + verdict.lifetime_ms);
-        l->is_final = true;
+    if (verdict.status == 0 && cluster_may_route(s->cluster)) {
+        accept_cookie(l, &token, verdict.lifetime_ms);
         access_add_observer(s, &l->observer);
         return 0;
     }
     struct login_exchange *x = open_check(l, LOGIN_SESSION);
-    x->is_proven = verdict.is_signed; /* The failure is then recorded with the user's name. */
-    if (verdict.is_signed)
-        strcpy(x->user, token.user);
-    (verdict.status == ERR_NOT_READY ? exchange_postpone : exchange_reject)(x, verdict.reason);
-    return verdict.status;
+    if (verdict.status != 0) {
+        reject_cookie(x, &token, verdict);
+        return verdict.status;
+    }
+    bytes_append(&x->token, text.data, text.size);
+    env_timer_start(s->env, &x->timer, LEASE_WAIT_MS * NS_PER_MS, on_lease_timeout);
+    cluster_await_routing(s->cluster, &x->lease, on_leased);
+    return ERR_NOT_READY;
 }
 
 void login_with_grant(struct login *l, const struct oidc_grant *grant)

@@ -130,7 +130,7 @@ void login_with_signature(struct login *l, struct sigv4_claim *claim);
 
 /* Logs in with the token of a browser session (browser_session.h), instead of login_begin and login_step.
  * Requires a new login, access control and access_is_ready. Returns 0 if the session is usable. Otherwise
- * returns the error that `step_done` reports later. */
+ * `step_done` follows, with the returned error or, after ERR_NOT_READY, with any result. */
 int login_with_session(struct login *l, struct sasl_text token);
 
 struct oidc_grant;

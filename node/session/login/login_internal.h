@@ -2,6 +2,7 @@
 #ifndef SESSION_LOGIN_LOGIN_INTERNAL_H
 #define SESSION_LOGIN_LOGIN_INTERNAL_H
 
+#include "node/cluster/routing_lease.h"
 #include "node/security/oauth.h"
 #include "node/security/scram_server.h"
 #include "node/security/sigv4.h"
@@ -59,6 +60,7 @@ struct login_exchange {
     struct bytes token, response;
     uint64_t started_ns;
     bool awaits_ready;
+    struct routing_wait lease; /* For a browser session, whose cookie is in `token`. */
     bool is_rejected; /* True once a failure has been recorded. The exchange can then only fail. */
     int status;
     struct env_timer timer; /* Ends the wait for access_is_ready, or delivers the result. */

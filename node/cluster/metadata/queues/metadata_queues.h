@@ -65,6 +65,11 @@ struct declaration {
     size_t size;
 };
 
+/* The parts of a queue's definition that have an author. The values are stored in the metadata log. */
+enum authored_part { AUTHORED_TOPIC = 1, AUTHORED_WEBHOOK = 2, AUTHORED_DEAD_LETTERS = 4 };
+/* Points these parts of the record to `author`, which may be NULL. */
+void queue_record_set_author(Flotilla__QueueRecord *record, uint32_t parts, Flotilla__Author *author);
+
 struct queue_meta {
     uint64_t id; /* Assigned in increasing order from 1, and never reused. */
     const char *vhost;
@@ -89,6 +94,10 @@ struct queue_meta {
     /* The policies whose values `settings` includes, or NULL; see proto/queue/policy.h. */
     const struct policy *policy, *operator_policy;
     bool has_policy_conflict; /* A value of theirs is not in effect, because the queue cannot have it. */
+    /* See node/session/author.h. Each may be NULL. */
+    const Flotilla__Author *topic_author, *webhook_author, *dead_letter_author;
+    size_t binding_count; /* Without the subscriptions of notification exchanges, like the next field. */
+    uint64_t bound; /* The metadata_queues_version in which a binding was last added, or got a new author. */
 };
 
 const struct queue_meta *metadata_queue(const struct metadata *m, const char *vhost, const char *name);
@@ -194,6 +203,20 @@ void metadata_each_exchange(const struct metadata *m, const char *vhost,
                             void (*each)(void *data, const struct exchange_meta *e), void *data);
 /* The order of the binding's arguments does not matter. */
 bool metadata_has_binding(const struct metadata *m, const char *vhost, const struct binding_meta *binding);
+/* Returns NULL if the binding is missing or has no author. */
+const Flotilla__Author *metadata_binding_author(const struct metadata *m, const char *vhost,
+                                                const struct binding_meta *binding);
+/* Returns the first of the queue's `binding_count` bindings that `matches`, or NULL. */
+const struct binding_meta *queue_find_binding(const struct queue_meta *q,
+                                              bool (*matches)(void *data, const struct binding_meta *b,
+                                                              const Flotilla__Author *author),
+                                              void *data);
+
+/* A temporary topic is a routing key of this exchange with this prefix. */
+#define TEMPORARY_TOPIC_EXCHANGE "amq.direct"
+#define TEMPORARY_TOPIC_PREFIX   "amq.temp-topic."
+bool route_is_temporary_topic(const char *exchange, const char *routing_key);
+
 /* Returns true if the binding has no x-match argument, or one of all, any, all-with-x and any-with-x. */
 bool binding_has_valid_match(const struct binding_meta *binding);
 enum { BINDING_WEIGHT_MAX = 1000000 };
@@ -237,8 +260,29 @@ struct routing_input {
 
 struct subscription;
 
+/* Returns the author of a stored policy, or NULL. Accepts NULL. */
+const Flotilla__Author *policy_author(const struct policy *policy);
+
+/* A step on which a definition passes a message on. Each end is either a queue or an exchange. */
+struct forwarding {
+    const Flotilla__Author *author;
+    const char *vhost;
+    const struct queue_meta *from_queue, *to_queue;
+    const char *from_exchange, *to_exchange;
+};
+/* Lets the service layer stop such a step (node/service/forwarding.h). */
+struct forwarding_guard {
+    bool (*stops)(void *data, const struct forwarding *step); /* NULL unless access control is enforced. */
+    void *data;
+};
+static inline bool guard_stops(struct forwarding_guard guard, const struct forwarding *step)
+{
+    return step->author != NULL && guard.stops != NULL && guard.stops(guard.data, step);
+}
+
 /* The result of routing, and the memory that routing needs. Start with a zeroed struct, and reuse it. */
 struct routing {
+    struct forwarding_guard guard;    /* Set by the caller. */
     const struct queue_meta **queues; /* In id order, each one once. */
     size_t count;
     /* So many further queues follow in `queues`. It is unknown whether their bindings select the message,

@@ -516,3 +516,8 @@ int tables_put_policy(struct metadata *m, const Flotilla__PolicyRecord *record)
     replace(m, vhost, removed, added);
     return 0;
 }
+
+const Flotilla__Author *policy_author(const struct policy *policy)
+{
+    return policy != NULL ? ((const struct policy_entry *)policy)->record->author : NULL;
+}

@@ -61,6 +61,16 @@ static int merge_management(const struct management *stored, const Flotilla__Man
 
 /* ---- queues ---- */
 
+void queue_record_set_author(Flotilla__QueueRecord *record, uint32_t parts, Flotilla__Author *author)
+{
+    if (parts & AUTHORED_TOPIC)
+        record->topic_author = author;
+    if (parts & AUTHORED_WEBHOOK)
+        record->webhook_author = author;
+    if (parts & AUTHORED_DEAD_LETTERS)
+        record->dead_letter_author = author;
+}
+
 static uint32_t rules_of(const Flotilla__QueueRecord *record)
 {
     return record->management != NULL ? record->management->rules : 0;
@@ -189,6 +199,7 @@ int command_alter_queue(struct metadata *m, const Flotilla__MetadataCommand *com
     record.settings = set.items;
     record.n_settings = set.count;
     record.changed_ms = change->time_ms;
+    queue_record_set_author(&record, change->authored, change->author);
     record.lifted_fence++; /* A pending deletion has checked its condition under the former settings. */
     /* The extra space lets the breaker and the operator pause a queue while the tables are full. */
     size_t extra = adds_text ? 0 : metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES) / 16;
@@ -361,8 +372,12 @@ int command_add_binding(struct metadata *m, const Flotilla__MetadataCommand *com
     struct queue_tables *t = &m->queues;
     const struct queue_entry *q =
         record->to_exchange ? NULL : tables_queue(tables_vhost(t, record->vhost), record->destination);
-    if (tables_binding_of(t, record) != NULL)
+    struct binding_entry *existing = tables_binding_of(t, record);
+    if (existing != NULL) {
+        if (existing->record->author != NULL)
+            tables_set_binding_author(t, existing, record->author);
         return 0;
+    }
     if (q != NULL && !meets_conditions(&q->meta, record))
         return ERR_DEFINITION_DIFFERS;
     if (t->binding_count >= metadata_limit(m, LIMIT_BINDINGS) || !has_space(m, &record->base))

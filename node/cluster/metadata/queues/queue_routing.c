@@ -23,6 +23,7 @@ enum {
     EXCHANGE_COST = 2000, /* Includes the insertion into a large `reached`. */
     PROBE_COST = 15,      /* One step of a binary search. */
     BINDING_COST = 40,
+    GUARD_COST = 500,
     HEADER_COST = 4, /* For each header that a condition passes. */
     PATTERN_WORD_COST = 3000,
     HASH_BINDING_COST = 100,
@@ -145,8 +146,22 @@ static void add_exchange(struct routing_scratch *s, const struct exchange_entry 
     s->pending[s->pending_count++] = e;
 }
 
+/* An ordinary queue needs no check here, because each of its readers has one. */
+static bool is_stopped(struct routing *r, const struct binding_entry *b)
+{
+    if (r->guard.stops == NULL || (b->queue != NULL && b->queue->meta.storage != QUEUE_STREAM))
+        return false;
+    const struct forwarding step = {b->record->author, b->source->meta.vhost, .from_exchange = b->meta.source,
+                                    .to_queue = b->queue != NULL ? &b->queue->meta : NULL,
+                                    .to_exchange = b->queue != NULL ? NULL : b->meta.destination};
+    r->cost += GUARD_COST;
+    return guard_stops(r->guard, &step);
+}
+
 static void follow(struct routing *r, const struct binding_entry *b)
 {
+    if (is_stopped(r, b))
+        return;
     r->scratch->has_match = true;
     r->cost += b->queue != NULL ? FOLLOW_COST : EXCHANGE_COST;
     if (b->queue != NULL)
@@ -723,6 +738,24 @@ static bool enter(struct routing *r, const struct vhost_entry *vhost, const char
     return true;
 }
 
+bool route_is_temporary_topic(const char *exchange, const char *routing_key)
+{
+    return strncmp(routing_key, TEMPORARY_TOPIC_PREFIX, strlen(TEMPORARY_TOPIC_PREFIX)) == 0 &&
+           strcmp(exchange, TEMPORARY_TOPIC_EXCHANGE) == 0;
+}
+
+static bool may_use_alternate(const struct routing *r, const struct exchange_entry *e,
+                              const struct routing_input *input)
+{
+    for (size_t i = 0; e->record == NULL && i < input->routing_key_count; i++)
+        if (route_is_temporary_topic(e->meta.name, input->routing_keys[i]))
+            return false;
+    const Flotilla__Author *author =
+        e->meta.alternate != NULL ? e->record->alternate_author : policy_author(e->meta.policy);
+    return !guard_stops(r->guard, &(struct forwarding){author, e->meta.vhost, .from_exchange = e->meta.name,
+                                                       .to_exchange = e->alternate});
+}
+
 /* A message must not miss an alternate exchange because the refresh of the policies has not come here yet. A
  * user with very many exchanges keeps the previous policies until it has. */
 static void enter_alternate(struct routing *r, const struct exchange_entry *e,
@@ -732,7 +765,7 @@ static void enter_alternate(struct routing *r, const struct exchange_entry *e,
     if (routing_budget_left(&r->scratch->budget, creator, ROUTING_KEYS) > 0)
         charge(r, creator, ROUTING_KEYS,
                POLICY_STEP_NS * tables_refresh_exchange((struct exchange_entry *)e));
-    if (e->alternate != NULL && enter(r, e->vhost, e->alternate, input))
+    if (e->alternate != NULL && may_use_alternate(r, e, input) && enter(r, e->vhost, e->alternate, input))
         r->cost += EXCHANGE_COST;
 }
 
@@ -777,7 +810,8 @@ static void collect_undecided(struct routing *r, const struct routing_input *inp
 int metadata_route(const struct metadata *m, const struct routing_input *input, struct routing *routing)
 {
     struct routing_scratch *s = routing->scratch != NULL ? routing->scratch : memory_zalloc(sizeof *s);
-    const struct routing empty = {routing->queues, .subscriptions = routing->subscriptions, .scratch = s};
+    const struct routing empty = {routing->guard, routing->queues, .subscriptions = routing->subscriptions,
+                                  .scratch = s};
     *routing = empty;
     s->record = input->record;
     s->search_cost = 0;

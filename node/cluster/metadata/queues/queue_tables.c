@@ -126,6 +126,26 @@ struct binding_entry *tables_binding(const struct vhost_entry *vhost, const stru
     return found;
 }
 
+const Flotilla__Author *metadata_binding_author(const struct metadata *m, const char *vhost,
+                                                const struct binding_meta *binding)
+{
+    const struct binding_entry *b = tables_binding(tables_vhost(&m->queues, vhost), binding);
+    return b != NULL ? b->record->author : NULL;
+}
+
+const struct binding_meta *queue_find_binding(const struct queue_meta *q,
+                                              bool (*matches)(void *data, const struct binding_meta *b,
+                                                              const Flotilla__Author *author),
+                                              void *data)
+{
+    LIST_FOR_EACH (node, &((const struct queue_entry *)q)->inbound) {
+        const struct binding_entry *b = LIST_ITEM(node, struct binding_entry, inbound);
+        if (matches(data, &b->meta, b->record->author))
+            return &b->meta;
+    }
+    return NULL;
+}
+
 static int compare_source_and_binding(const void *left, const void *right)
 {
     const struct binding_meta *const *a = left, *const *b = right;
@@ -179,8 +199,28 @@ static int compile_selector(enum exchange_type source, const Flotilla__BindingRe
     return rc;
 }
 
+static void note_author(const struct queue_tables *t, struct binding_entry *b)
+{
+    if (b->subscription != NULL)
+        b->subscription->author = b->record->author;
+    if (b->queue != NULL)
+        b->queue->meta.bound = t->version;
+}
+
+void tables_set_binding_author(struct queue_tables *t, struct binding_entry *b,
+                               const Flotilla__Author *author)
+{
+    release(t, &b->record->base);
+    tables_set_author(&b->record->author, author);
+    t->bytes += definition_size(&b->record->base);
+    note_author(t, b);
+}
+
 static void insert_binding(struct queue_tables *t, struct binding_entry *b)
 {
+    note_author(t, b);
+    if (b->queue != NULL)
+        b->queue->meta.binding_count++;
     sorted_set_insert(&b->source->bindings, &b->meta, compare_binding, b);
     t->binding_count++;
     b->source->vhost->bindings_cost += binding_cost(b->source->meta.type, &b->meta, b->selector);
@@ -275,6 +315,8 @@ static void unbind(struct queue_tables *t, struct binding_entry *b, struct remov
     sorted_set_remove(&source->bindings, &b->meta, compare_binding);
     list_remove(&b->inbound);
     t->binding_count--;
+    if (b->queue != NULL)
+        b->queue->meta.binding_count--;
     source->vhost->bindings_cost -= binding_cost(source->meta.type, &b->meta, b->selector);
     release(t, &b->record->base);
     binding_destroy(b);
@@ -557,6 +599,9 @@ static void adopt_record(struct queue_tables *t, struct queue_entry *q, const Fl
     q->meta.name = q->record->name;
     q->meta.user = q->record->user[0] != '\0' ? q->record->user : NULL;
     q->meta.management = management_decode(q->record->management);
+    q->meta.topic_author = q->record->topic_author;
+    q->meta.webhook_author = q->record->webhook_author;
+    q->meta.dead_letter_author = q->record->dead_letter_author;
     q->meta.set = set;
     q->meta.set_count = record->n_settings;
     q->meta.declaration = (struct declaration){q->record->declaration.data, q->record->declaration.len};

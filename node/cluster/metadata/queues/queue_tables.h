@@ -170,6 +170,8 @@ void tables_remove_exchange(struct queue_tables *t, struct exchange_entry *excha
 struct binding_entry *tables_binding(const struct vhost_entry *vhost, const struct binding_meta *binding);
 struct binding_entry *tables_binding_of(const struct queue_tables *t, const Flotilla__BindingRecord *record);
 int tables_add_binding(struct queue_tables *t, const Flotilla__BindingRecord *record);
+void tables_set_binding_author(struct queue_tables *t, struct binding_entry *binding,
+                               const Flotilla__Author *author);
 /* Like the removal of a queue or an exchange, this also removes the auto-delete exchanges that lose their
  * last binding. */
 void tables_remove_binding(struct queue_tables *t, struct binding_entry *binding);

@@ -438,7 +438,8 @@ static bool start_operation(struct api_request *r, const struct http_request *re
         return false;
     }
     r->response->cancel = on_abandoned;
-    if (operation_is_read(r->operation)) /* A change may end its own login, and must still report that. */
+    /* A change may end its own login, and must still report that. */
+    if (operation_is_read(r->operation) || r->operation->messages != NULL)
         http_login_on_end(r->login, on_abandoned);
     r->call = api_call_start(r->api->monitoring, r->operation, http_login_session(r->login), arguments, 0,
                              on_done, r);

@@ -11,7 +11,6 @@
 
 #define TOPIC_EXCHANGE "amq.topic"
 /* No wildcard of another client matches a key of a direct exchange. */
-#define TEMPORARY_TOPIC_EXCHANGE "amq.direct"
 
 static const struct form {
     const char *prefix;

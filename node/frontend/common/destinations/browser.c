@@ -2,6 +2,7 @@
 #include "node/frontend/common/destinations/browser.h"
 #include "node/selector/selector.h"
 #include "node/service/data/record_copy.h"
+#include "node/service/queue_access.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/session/pools.h"
@@ -161,11 +162,21 @@ static void wake(struct message_source *s)
         env_timer_start(s->env, &b->timer, 0, advance);
 }
 
+/* A page can wait for credit long after its scan. */
+static void check_access(struct browser *b)
+{
+    const struct queue_meta *q = view_opened_queue(b->session->service, b->options.queue_id);
+    if (q != NULL && (b->status = authorize_queue(b->session, NULL, ACL_READ, q->vhost, q->name)) != 0)
+        snprintf(b->req.text, sizeof b->req.text, "the user may no longer read queue '%.200s'", q->name);
+}
+
 static void advance(struct env_timer *timer)
 {
     struct browser *b = container_of(timer, struct browser, timer);
     if (b->is_scanning)
         return;
+    if (b->status == 0 && !b->is_closed && !list_empty(&b->page) && !b->session->service->is_stopped)
+        check_access(b);
     deliver_page(b);
     uint64_t pause_ns = b->cost_ns >= time_slice_ns ? b->cost_ns : 0;
     b->cost_ns = 0;

@@ -29,7 +29,7 @@ enum {
 
 struct temporary_topic {
     struct list node;
-    char name[64];
+    char name[TEMPORARY_TOPIC_SIZE];
 };
 
 struct destinations {
@@ -488,7 +488,7 @@ void destination_create_temporary(struct destinations *all, struct destination_r
         fail(op, ERR_OVERLOADED, "%s", limit_message(op->env, LIMIT_TEMPORARY_TOPICS));
     } else {
         struct temporary_topic *t = memory_zalloc(sizeof *t);
-        write_random(all, 32, stpcpy(t->name, TEMPORARY_TOPIC_PREFIX));
+        temporary_topic_name(all->session, t->name);
         list_push(&all->topics, &t->node);
         limit_report(all->session->service->env, LIMIT_TEMPORARY_TOPICS, all, ++all->topic_count);
         op->destination.kind = DESTINATION_TEMPORARY_TOPIC;

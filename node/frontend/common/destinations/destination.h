@@ -8,8 +8,6 @@
 
 #include "node/service/queues/publish/publisher.h"
 
-#define TEMPORARY_TOPIC_PREFIX "amq.temp-topic."
-
 enum destination_kind {
     DESTINATION_QUEUE,
     DESTINATION_TOPIC,

@@ -6,6 +6,7 @@
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/request.h"
 #include "node/frontend/nats/jetstream/transform.h"
+#include "node/service/forwarding.h"
 #include "node/service/name_gate.h"
 #include "node/service/queues/publish/publisher.h"
 #include "node/session/pools.h"
@@ -255,7 +256,7 @@ bool jetstream_capture(struct jetstream_client *client, const struct subject_mes
 {
     struct jetstream *js = client->js;
     const struct capture *stream = captures_find(js->captures, message->subject);
-    if (stream == NULL)
+    if (stream == NULL || capture_withholds(js->service, message->subject, stream->topic))
         return false;
     const char *inbox = stream->acknowledges ? message->reply : NULL;
     struct js_error error;

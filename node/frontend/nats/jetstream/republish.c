@@ -4,6 +4,7 @@
 #include "node/frontend/nats/jetstream/fields.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/transform.h"
+#include "node/service/forwarding.h"
 #include "node/service/metadata_view.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -48,7 +49,7 @@ bool js_republish(void *data, const struct stored_message *stored)
     const struct subject_message m = js_message_from_record(stored->record, stored->topic, &buffer);
     const char *transform = republish_transform(stored_text);
     bool is_match = js_transform_apply(transform, m.subject, destination) == destination;
-    if (is_match)
+    if (is_match && !republish_withholds(s, topic, destination))
         send_copy(s, destination, stored, &m, transform != stored_text);
     bytes_close(&buffer);
     return is_match;

@@ -1,9 +1,11 @@
 /* The authorizer lets every user read an inbox that it can name. This file restricts that right to the first
  * user who subscribes, because every responder learns the name. */
 #include "node/frontend/nats/subjects/subscriber_access.h"
+#include "node/service/queue_access.h"
 #include "node/session/authorize.h"
 #include "proto/subject.h"
 #include "proto/util/memory.h"
+#include <stdio.h>
 
 enum { INBOX_TOKENS = 2 };
 
@@ -41,8 +43,13 @@ bool subject_is_readable(const struct service *s, const struct interest_key *key
     return may_read(s, key, subject) && (!is_unnamed_inbox || may_read(s, key, ALL_INBOXES));
 }
 
-bool subject_queue_is_readable(const struct service *s, const struct interest_key *key, const char *queue)
+bool subject_queue_is_readable(struct service *s, const struct interest_key *key, const char *queue)
 {
-    return key->user[0] == '\0' ||
-           authorize_permits_user(&s->sessions, key->user, key->roles, key->host, ACL_READ, ACL_QUEUE, queue);
+    struct session reader;
+    char peer[SESSION_PEER_SIZE];
+    if (key->user[0] == '\0')
+        return true;
+    snprintf(peer, sizeof peer, "%.60s:0", key->host);
+    session_init_delegated(&reader, &s->sessions, key->user, key->roles, peer);
+    return permits_in_vhost(&reader, ACL_READ, ACL_QUEUE, VHOST_DEFAULT, queue);
 }

@@ -11,6 +11,6 @@ int subject_authorize_subscribe(const struct session *session, const struct inte
 /* Returns true if the interest's reader may now receive `subject`, which matches its pattern. */
 bool subject_is_readable(const struct service *s, const struct interest_key *key, const char *subject);
 /* Returns true if the interest's reader may now read the queue, which is named as in ACLs. */
-bool subject_queue_is_readable(const struct service *s, const struct interest_key *key, const char *queue);
+bool subject_queue_is_readable(struct service *s, const struct interest_key *key, const char *queue);
 
 #endif

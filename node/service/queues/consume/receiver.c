@@ -478,9 +478,13 @@ static void check_access(struct receiver *r, const struct queue_meta *q)
 {
     int status =
         r->options.is_authorized ? 0 : authorize_queue(r->session, &r->access, ACL_READ, q->vhost, q->name);
+    char cause[SOURCE_DENIAL_SIZE];
     if (status != 0)
-        end(r, status, "user '%s' may not read queue '%s' in vhost '%s'", r->session->user, q->name,
-            q->vhost);
+        end(r, status, "user '%s' may not read queue '%s' in vhost '%s'%s", r->session->user, q->name,
+            q->vhost, queue_source_denial(r->session, q, cause));
+    else if (r->options.is_topic_consumer && q->settings.topic != NULL &&
+             (status = authorize(r->session, ACL_READ, ACL_TOPIC, q->settings.topic)) != 0)
+        end(r, status, "user '%s' may not read topic '%s'", r->session->user, q->settings.topic);
     else if (q->storage == QUEUE_STREAM)
         end(r, ERR_UNSUPPORTED, "queue '%s' in vhost '%s' is a stream; " STREAM_ADVICE, q->name, q->vhost);
     else if (queue_check_owner(r->session, q) != 0)

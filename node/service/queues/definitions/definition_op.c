@@ -210,8 +210,10 @@ int op_require(struct definition_op *op, enum acl_operation operation, enum acl_
     if (resource == ACL_TOPIC || resource == ACL_GROUP || resource == ACL_SUBJECT)
         return op_fail(op, denial, "user %s lacks the right to %s on %s '%s'", session->user, verb, type,
                        name);
-    return op_fail(op, denial, "user %s lacks the right to %s on %s '%s' in vhost '%s'", session->user, verb,
-                   type, name, op->vhost);
+    char cause[SOURCE_DENIAL_SIZE];
+    const struct queue_meta *q = resource == ACL_QUEUE && operation == ACL_READ ? op_queue(op, name) : NULL;
+    return op_fail(op, denial, "user %s lacks the right to %s on %s '%s' in vhost '%s'%s", session->user,
+                   verb, type, name, op->vhost, queue_source_denial(session, q, cause));
 }
 
 int op_require_deliver_subject(struct definition_op *op, const struct queue_setting *set, size_t count)
@@ -310,6 +312,7 @@ void op_begin_change(struct definition_op *op, const char *operation, const char
     if (op->vhost[0] != '\0')
         acl_scoped_name(op->vhost, op->name, scoped);
     op->changes++;
+    op->change.author = author_of(op->session, &op->author);
     if (creators_requester(op->session) != NULL) /* `change` may outlive the session. */
         op->change.requester = strcpy(op->requester, op->session->account);
     op->audit = access_change_begin(op->session, operation, op->kind,

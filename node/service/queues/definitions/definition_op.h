@@ -8,6 +8,7 @@
 #define SERVICE_QUEUES_DEFINITIONS_DEFINITION_OP_H
 
 #include "node/cluster/queue_changes.h"
+#include "node/service/forwarding.h"
 #include "node/service/name_gate.h"
 #include "node/service/queue_access.h"
 #include "node/service/queues/definitions/definitions.h"
@@ -62,6 +63,7 @@ struct definition_op {
     struct name_wait names;
     bool has_caught_up, creates;
     unsigned changes;
+    Flotilla__Author author; /* The storage of `change.author`. */
     char requester[USER_NAME_MAX + 1];
     struct audited_change *audit;
 };
@@ -209,5 +211,9 @@ int op_require_share_of_memory(struct definition_op *op, const char *topic);
 int op_require_share_of_settings(struct definition_op *op, const struct queue_meta *q);
 int op_require_share_of_routing(struct definition_op *op, uint64_t cost);
 int op_require_share_of_exchange(struct definition_op *op, const struct exchange_meta *e); /* Likewise. */
+
+/* Makes the caller the author of an existing binding whose author has lost its right. Returns OP_PENDING,
+ * after which the call is evaluated again, or 0 if there is nothing to do. */
+int op_take_over_binding(struct definition_op *op, const struct binding_meta *b);
 
 #endif

@@ -7,6 +7,7 @@
 #include "node/service/queues/definitions/notifications.h"
 #include "node/service/removal/removal.h"
 #include "node/session/policy_access.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -315,11 +316,50 @@ int op_check_new_binding(struct definition_op *op)
                : op_require_share(op, DEFINITION_BINDING);
 }
 
+static bool is_subscription(const struct definition_op *op, const struct binding_meta *b)
+{
+    return metadata_exchange(op_metadata(op), op->vhost, b->source)->type == EXCHANGE_NOTIFICATION;
+}
+
+static int submit_binding(struct definition_op *op, const struct binding_meta *b,
+                          void (*cb)(struct cluster_op *change))
+{
+    char detail[AUDITED_DETAIL_SIZE];
+    describe_binding(b, detail);
+    op_begin_change(op, "bind", detail);
+    /* A subscription ends with its author, but an administrator subscribes the queues of others. */
+    if (is_subscription(op, b) && session_is_admin(op->session))
+        op->change.author = NULL;
+    cluster_add_binding(op->service->cluster, &op->change, op->vhost, b, cb);
+    return OP_PENDING;
+}
+
+static void on_taken_over(struct cluster_op *change)
+{
+    access_change_end(((struct definition_op *)change->data)->audit, change->status);
+    op_on_step(change);
+}
+
+int op_take_over_binding(struct definition_op *op, const struct binding_meta *b)
+{
+    const Flotilla__Author *author = metadata_binding_author(op_metadata(op), op->vhost, b);
+    if (op->changes > 0 || !author_lost_exchange(op->service, author, op->vhost, b->source))
+        return 0;
+    /* The binding of a queue works in any case. Another worker's start must not let its author read again. */
+    bool may_take = b->to_exchange || is_subscription(op, b) || session_is_admin(op->session) ||
+                    author_is_deleted(op->session->sessions, author) ||
+                    op_queue(op, b->destination)->storage == QUEUE_STREAM;
+    return may_take ? submit_binding(op, b, on_taken_over) : 0;
+}
+
 static int evaluate_add(struct definition_op *op)
 {
     const struct binding_meta *b = &op->binding;
-    char detail[AUDITED_DETAIL_SIZE];
     int rc = check_binding(op);
+    if (rc == 0 && binding_is_locked(op->session, b))
+        return op_fail(op, ERR_QUEUE_LOCKED,
+                       "only the connection that has created temporary topic '%s' can subscribe to it",
+                       b->routing_key);
     if (rc != 0 || (rc = check_exists(op, b->source)) != 0 ||
         (b->to_exchange && (rc = check_exists(op, op->name)) != 0))
         return rc;
@@ -329,11 +369,9 @@ static int evaluate_add(struct definition_op *op)
     if ((rc = op_check_new_binding(op)) != 0)
         return rc;
     if (metadata_has_binding(op_metadata(op), op->vhost, b))
-        return op_unchanged(op);
-    describe_binding(b, detail);
-    op_begin_creation(op, "bind", detail);
-    cluster_add_binding(op->service->cluster, &op->change, op->vhost, b, op_on_changed);
-    return OP_PENDING;
+        return op_take_over_binding(op, b) != 0 ? OP_PENDING : op_unchanged(op);
+    op->creates = true;
+    return submit_binding(op, b, op_on_changed);
 }
 
 static int evaluate_remove(struct definition_op *op)

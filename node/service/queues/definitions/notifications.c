@@ -256,6 +256,10 @@ static int evaluate_alter(struct definition_op *op)
         return rc;
     if (op->subscription.count > SUBSCRIPTION_ARGUMENTS)
         return op_fail(op, ERR_INVALID_ARGUMENT, "name each argument only once");
+    const struct binding_meta present = {s->topic, s->queue,  false,
+                                         "",       arguments, subscription_merge(s, NULL, 0, arguments)};
+    if ((rc = op_take_over_binding(op, &present)) != 0)
+        return rc;
     struct definition_op bind = *op; /* The checks of a binding take it from the call. */
     bind.name = s->queue;
     bind.binding = (struct binding_meta){

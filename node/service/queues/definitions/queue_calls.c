@@ -6,6 +6,7 @@
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/removal/removal.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -100,6 +101,7 @@ static int check_webhook(struct definition_op *op, const char *url, bool is_tran
         return 0;
     if (is_transient_queue)
         return fail_for_queue(op, ERR_INVALID_CONFIG, "a transient queue cannot have webhook-url");
+    op->change.authored |= AUTHORED_WEBHOOK;
     int rc = op_require(op, ACL_READ, ACL_QUEUE, op->name);
     if (rc == 0 && !webhook_hosts_allow(op->service->config->webhook_hosts, url, &verdict))
         return fail_for_queue(op, ERR_INVALID_CONFIG, verdict.reason);
@@ -180,6 +182,7 @@ static bool adds_dead_letters(const struct queue_settings *before, const struct 
 
 static int require_dead_letter_flow(struct definition_op *op, const struct queue_settings *settings)
 {
+    op->change.authored |= AUTHORED_DEAD_LETTERS;
     int rc = op_require(op, ACL_READ, ACL_QUEUE, op->name);
     return rc != 0 ? rc : require_dead_letter_target(op, settings);
 }
@@ -381,6 +384,47 @@ static int check_new_queue(struct definition_op *op, const struct queue_settings
     return rc == 0 && settings->topic != NULL ? check_attachment(op, settings) : rc;
 }
 
+/* A policy can give the queue dead letters later. A creator who may not read the queue has no right to lose.
+ */
+static uint32_t authored_parts(const struct definition_op *op, const struct queue_settings *settings)
+{
+    bool is_reader = (op->queue.is_exclusive && op->queue.name[0] == '\0') ||
+                     permits_in_vhost(op->session, ACL_READ, ACL_QUEUE, op->vhost, op->name);
+    return (settings->topic != NULL ? AUTHORED_TOPIC : 0u) |
+           (settings->webhook_url != NULL ? AUTHORED_WEBHOOK : 0u) | (is_reader ? AUTHORED_DEAD_LETTERS : 0u);
+}
+
+/* Returns the parts that the settings repeat, whose authors have lost their rights, and for which the caller
+ * has them. */
+static uint32_t abandoned_parts(struct definition_op *op, const struct queue_meta *q,
+                                const struct queue_setting *set, size_t count)
+{
+    uint32_t parts = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(set[i].name, "webhook-url") == 0 && webhook_is_revoked(op->service, q) &&
+            has_value(op, q, &set[i]))
+            parts |= AUTHORED_WEBHOOK;
+        if (strncmp(set[i].name, "dead-letter", strlen("dead-letter")) == 0 &&
+            session_is_admin(op->session) &&
+            author_lost_queue(op->service, q->dead_letter_author, ACL_READ, q))
+            parts |= AUTHORED_DEAD_LETTERS;
+    }
+    return parts != 0 && permits_in_vhost(op->session, ACL_READ, ACL_QUEUE, op->vhost, op->name) ? parts : 0;
+}
+
+/* Completes a declaration that equals the queue. */
+static int keep_queue(struct definition_op *op, const struct queue_meta *q)
+{
+    op->change.authored =
+        abandoned_parts(op, q, op->queue.settings, op->queue.setting_count) & AUTHORED_WEBHOOK;
+    if (op->change.authored == 0 ||
+        !permits_in_vhost(op->session, ACL_CREATE, ACL_QUEUE, op->vhost, op->name))
+        return op_unchanged(op);
+    op_begin_change(op, "alter-queue", "resumes the webhook");
+    cluster_alter_queue(op->service->cluster, &op->change, q->id, NULL, 0, op_on_changed);
+    return OP_PENDING;
+}
+
 static int create_queue(struct definition_op *op, const struct queue_settings *settings)
 {
     const struct topic_meta *topic = NULL;
@@ -414,6 +458,7 @@ static int create_queue(struct definition_op *op, const struct queue_settings *s
     op_describe_settings(d->settings, d->setting_count, detail);
     management_describe(&d->management, detail, sizeof(detail));
     op_begin_creation(op, "create-queue", detail);
+    op->change.authored = authored_parts(op, settings);
     cluster_create_queue(s->cluster, &op->change, &spec, op_on_changed);
     return OP_PENDING;
 }
@@ -440,7 +485,7 @@ static int evaluate_declare(struct definition_op *op)
         if ((rc = op_check_queue_lasts(op, q, conflict == 0)) != 0)
             return rc;
         /* The queue that is in the way may have been deleted through another node. */
-        return conflict == 0 ? op_unchanged(op) : op_confirm(op, conflict);
+        return conflict == 0 ? keep_queue(op, q) : op_confirm(op, conflict);
     }
     rc = check_new_queue(op, &settings);
     return rc != 0 ? rc : create_queue(op, &settings);
@@ -602,7 +647,9 @@ static int evaluate_alter(struct definition_op *op)
     int rc = find_queue(op, ACL_ALTER, &q);
     if (rc != 0 || (rc = check_changes(op, q)) != 0)
         return rc;
-    if (!changes_anything(op, q))
+    uint32_t abandoned = abandoned_parts(op, q, op->alter.changes, op->alter.count);
+    op->change.authored |= abandoned;
+    if (abandoned == 0 && !changes_anything(op, q))
         return op_unchanged(op);
     struct stored_settings stored;
     if ((rc = op_require_share_of_settings(op, q)) != 0 ||

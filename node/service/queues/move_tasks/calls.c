@@ -7,6 +7,7 @@
 #include "node/service/queues/inspect/inspect.h"
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/session/access.h"
+#include "node/session/author.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -97,9 +98,8 @@ static void store_new_task(struct call *c)
     task.id = c->req->task_id;
     task.queue_id = c->req->queue_id;
     task.state = MOVE_TASK_RUNNING;
-    task.roles = (char *)c->session->roles;
-    task.user = (char *)(c->session->is_authenticated ? c->session->user : "");
-    task.peer = (char *)c->session->peer;
+    Flotilla__Author author;
+    task.author = author_of(c->session, &author);
     task.target = text_of(spec->target);
     task.selector = text_of(spec->selector);
     task.source = text_of(spec->source);

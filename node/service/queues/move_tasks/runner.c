@@ -2,6 +2,7 @@
  * counts the selected messages in them. It then drains one range after the other, in *passes*. A pass
  * redrives to one target. A task without a target of its own first searches for the oldest waiting message,
  * and the pass then takes the next messages that died in the same queue. */
+#include "node/service/queues/move_tasks/runner.h"
 #include "node/base/hash.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role.h"
@@ -10,8 +11,8 @@
 #include "node/selector/selector.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/inspect/inspect.h"
-#include "node/service/queues/move_tasks/runner.h"
 #include "node/session/access.h"
+#include "node/session/author.h"
 #include "proto/queue/death.h"
 #include "proto/util/backoff.h"
 #include "proto/util/memory.h"
@@ -354,6 +355,8 @@ static void on_step(struct env_timer *timer)
         r->range = 0;
         r->pass_offset = 0;
     }
+    if (author_is_deleted(&runner->service->sessions, task->author))
+        r->session.is_authenticated = false; /* The next step fails with a denial. */
     struct scan_cursor range = {0};
     bool has_range = (!r->is_counting || is_selective(task)) && find_range(r, task, &range);
     /* A node with stale metadata could miss a cancellation, or a right. */
@@ -390,7 +393,7 @@ static void start_if_missing(void *data, const struct queue_meta *q)
                            .is_counting = task->is_counting};
     snprintf(r->selector, sizeof(r->selector), "%s", task->selector);
     snprintf(r->source, sizeof(r->source), "%s", task->source);
-    session_init_delegated(&r->session, &runner->service->sessions, task->user, task->roles, task->peer);
+    session_init_author(&r->session, &runner->service->sessions, task->author);
     HASH_ADD(hh, runner->runs, queue_id, sizeof(r->queue_id), r);
     continue_in(r, 0);
 }

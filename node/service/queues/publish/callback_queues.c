@@ -1,5 +1,7 @@
 /* Names and finds the queues of callback_queues.h. */
 #include "node/service/queues/publish/callback_queues.h"
+#include "node/cluster/cluster.h"
+#include "node/service/forwarding.h"
 #include "node/session/creators.h"
 #include <inttypes.h>
 #include <sodium.h>
@@ -53,12 +55,15 @@ const char *queue_webhook_user(const struct queue_meta *q, char buffer[QUEUE_NAM
 }
 
 /* A worker can compose any address for its queue, and could otherwise fill another user's queue with slow
- * callbacks. The key is the random id of the callback queue's private topic. */
+ * callbacks. The key is the random id of the callback queue's private topic. The addresses of a deleted user
+ * are invalid for a new one of the same name. */
 static uint32_t proof_of(const struct result_address *address, const struct queue_meta *q)
 {
     unsigned char hash[crypto_generichash_BYTES_MIN];
-    char text[CALLBACK_URL_MAX + 32];
-    snprintf(text, sizeof(text), "%" PRIx64 ".%s", address->queue_id, address->callback_url);
+    char text[CALLBACK_URL_MAX + 64];
+    snprintf(text, sizeof(text), "%" PRIx64 ".%" PRIx64 ".%s",
+             q->webhook_author != NULL ? q->webhook_author->created : 0, address->queue_id,
+             address->callback_url);
     crypto_generichash(hash, sizeof(hash), (const unsigned char *)text, strlen(text), q->topic_id,
                        TOPIC_ID_SIZE);
     return (uint32_t)hash[0] << 24 | (uint32_t)hash[1] << 16 | (uint32_t)hash[2] << 8 | hash[3];
@@ -76,4 +81,10 @@ const struct queue_meta *callback_queue_of(const struct metadata *m, const struc
         return metadata_queue(m, VHOST_DEFAULT, CALLBACKS_QUEUE);
     const struct queue_meta *q = metadata_queue_by_id(m, address->callback_queue_id);
     return q != NULL && user_length(q) > 0 && proof_of(address, q) == address->callback_proof ? q : NULL;
+}
+
+bool callback_is_revoked(struct service *s, const struct result_address *address, const struct queue_meta *q)
+{
+    const struct queue_meta *callbacks = callback_queue_of(cluster_metadata(s->cluster), address);
+    return callbacks == NULL || author_lost_queue(s, callbacks->webhook_author, ACL_WRITE, q);
 }

@@ -17,5 +17,7 @@ const char *queue_webhook_user(const struct queue_meta *q, char buffer[QUEUE_NAM
 void callback_queue_select(struct result_address *address, const struct queue_meta *q);
 /* Returns NULL if the address's callback queue has been deleted, or if no node has selected it. */
 const struct queue_meta *callback_queue_of(const struct metadata *m, const struct result_address *address);
+/* Returns true if the user who has made the request on `q` must not get its callback. */
+bool callback_is_revoked(struct service *s, const struct result_address *address, const struct queue_meta *q);
 
 #endif

@@ -2,6 +2,7 @@
 #include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
+#include "node/service/forwarding.h"
 #include "node/service/queue_access.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "node/service/queues/publish/placement_internal.h"
@@ -181,6 +182,8 @@ static void note_recipient(struct placing *p, const struct subscription *s, cons
 
 static void add_subscription(struct placing *p, const struct subscription *s, bool is_undecided)
 {
+    if (subscription_withholds(p->f->service, s)) /* Its dead-letter queue must not get the message either. */
+        return;
     const struct metadata *m = p->attempt->metadata;
     const struct queue_meta *q = metadata_queue(m, s->vhost, s->queue);
     int status = is_undecided ? attempt_reject_undecided(p->attempt) : add_queue(p, s, q);

@@ -1,3 +1,4 @@
+#include "node/service/forwarding.h"
 #include "node/service/queues/publish/placement_internal.h"
 #include "node/service/queues/result_address.h"
 
@@ -176,6 +177,7 @@ static int route(struct placement_attempt *a)
         a->input.sender = sender_of(a);
         a->input.now_ns = env_now_ns(a->placer->router->env);
     }
+    a->placer->routing.guard = forwarding_guard_of(a->session->service);
     int status = metadata_route(a->metadata, in, &a->placer->routing);
     a->placement->routing_cost = a->placer->routing.cost;
     /* It is no mistake if the filters of an SNS topic reject a message. */

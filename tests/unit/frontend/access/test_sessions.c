@@ -211,14 +211,19 @@ static void test_session_ends_with_its_password_or_user(void **state)
     assert_everywhere(cookie, 401);
 }
 
-static void test_isolated_node_starts_sessions_but_reports_an_unconfirmed_logout(void **state)
+static void test_isolated_node_accepts_no_cookie_and_reports_an_unconfirmed_logout(void **state)
 {
     char cookie[TEXT_SIZE];
     (void)state;
+    log_in(2, "alice", cookie);
+    assert_everywhere(cookie, 200);
     sim_host_isolate(cluster.hosts[2]);
+    assert_int_equal(SEND("DELETE", "/auth/session", .cookie = cookie), 204);
+    assert_int_equal(SEND(.node = 2, .cookie = cookie), 503);
     sim_run_for(cluster.sim, 10 * NS_PER_S);
     log_in(2, "alice", cookie);
-    assert_int_equal(SEND(.node = 2, .cookie = cookie), 200);
+    assert_int_equal(SEND(.node = 2, .cookie = cookie), 503);
+    assert_int_equal(SEND(.node = 2, .cookie = cookie, .user = "alice"), 200);
     assert_int_equal(SEND("DELETE", "/auth/session", .node = 2, .cookie = cookie), 503);
     assert_non_null(strstr(set_cookie, "Max-Age=0;"));
 
@@ -421,7 +426,7 @@ int main(void)
         TEST(test_cookie_fails_when_changed_or_without_tls),
         TEST(test_session_expires_and_cannot_renew_itself),
         TEST(test_session_ends_with_its_password_or_user),
-        TEST(test_isolated_node_starts_sessions_but_reports_an_unconfirmed_logout),
+        TEST(test_isolated_node_accepts_no_cookie_and_reports_an_unconfirmed_logout),
         TEST(test_logouts_of_one_user_are_limited_without_affecting_others),
         TEST(test_restore_revives_no_session),
         TEST(test_recovery_that_may_lose_a_logout_ends_all_sessions),
