@@ -4,6 +4,7 @@
 #include "node/base/assert.h"
 #include "node/base/id_map.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
 #include "node/env/work/decode_pool.h"
@@ -511,7 +512,7 @@ static uint64_t user_of_contract(const struct check *check)
     const struct queue_meta *q = metadata_queue_by_id(m, check->owner.queue_id);
     const struct topic_meta *topic = q == NULL ? metadata_topic_by_id(m, check->owner.topic_id) : NULL;
     const char *user = q != NULL ? q->user : topic != NULL ? topic->owner : NULL;
-    return user != NULL ? user_tag(user) : 0;
+    return user != NULL ? user_tag(metadata_account(m, user)) : 0;
 }
 
 /* A subscriber with many queues would otherwise delay each publish by that many allowances. */

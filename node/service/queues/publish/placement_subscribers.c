@@ -2,6 +2,7 @@
  * subscriber becomes a decline, so a new setting of a queue needs nothing here. */
 #include "node/service/queues/publish/placement_internal.h"
 
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/config/config.h"
 #include "node/env/sabotage.h"
 #include "node/security/user_tag.h"
@@ -16,8 +17,9 @@ enum { COPIES_BYTES_MAX = 256 * 1024 * 1024 };
 
 uint64_t subscriber_owner(const struct session *session, const struct queue_meta *q)
 {
-    return q->user != NULL && creators_apply(session) && strcmp(q->user, session->user) != 0
-               ? user_tag(q->user)
+    const char *account = metadata_account(cluster_metadata(session->service->cluster), q->user);
+    return account != NULL && creators_apply(session) && strcmp(account, session->account) != 0
+               ? user_tag(account)
                : 0;
 }
 
