@@ -816,7 +816,7 @@ def check_users_and_acls(c, tls, admin):
     admin("POST", "/users", {"name": "ann", "password": "other-horse"}, 409)
     admin("PUT", "/users/bob/password", {"password": "other-horse"}, 404)
     assert "horse" not in admin("POST", "/users", b'{"password": "other-horse', 400)["detail"]
-    assert {"name": "ann", "super_user": False, "sha256_iterations": 5000, "sha512_iterations": 5000} in admin("GET", "/users")["items"]
+    assert {"name": "ann", "super_user": False, "sha256_iterations": 5000, "sha512_iterations": 5000, "roles": []} in admin("GET", "/users")["items"]
     assert login("first-horse")("GET", "/whoami")["authenticated"]
     assert "at least 8" in admin("PUT", "/users/ann/password", {"password": "é" * 7}, 400)["detail"]
     admin("PUT", "/users/ann/password", {"password": "second-horse"})

@@ -77,11 +77,11 @@ static void add_user(void *data, const struct user_view *user)
     json_t *roles = json_array();
     admin_each_role_of(users->session, user, add_role, roles);
     json_array_append_new(users->page->items,
-                          json_pack("{so so sb sI sI ss*}", "name", value_of_text(user->name), "roles", roles,
-                                    "super_user", user->is_super_user, "sha256_iterations",
+                          json_pack("{so sb sI sI ss* so}", "name", value_of_text(user->name), "super_user",
+                                    user->is_super_user, "sha256_iterations",
                                     (json_int_t)user->iterations[SCRAM_SHA_256 - 1], "sha512_iterations",
                                     (json_int_t)user->iterations[SCRAM_SHA_512 - 1], "imported",
-                                    password_algorithm_name(user->imported)));
+                                    password_algorithm_name(user->imported), "roles", roles));
 }
 
 static void list_users(struct api_call *call)
@@ -174,13 +174,12 @@ static void get_session(struct api_call *call)
     char role[ROLE_NAME_MAX + 1];
     for (const char *list = session->roles; role_list_next(&list, role);)
         add_role(token_roles, role);
-    api_respond(call,
-                json_pack("{so so so sb sb so so ss* so*}", "user", value_of_text(session->user), "roles",
-                          roles, "token_roles", token_roles, "authenticated", session->is_authenticated,
-                          "super_user", authorize_is_super_user(&call->service->sessions, session->user),
-                          "host", value_of_text(host), "listener", value_of_text(session->listener),
-                          "cluster_mode", backup_cluster_mode(call->service), "scopes",
-                          describe_scopes(session)));
+    api_respond(call, json_pack("{so sb sb so so so so ss* so*}", "user", value_of_text(session->user),
+                                "authenticated", session->is_authenticated, "super_user",
+                                authorize_is_super_user(&call->service->sessions, session->user), "host",
+                                value_of_text(host), "listener", value_of_text(session->listener), "roles",
+                                roles, "token_roles", token_roles, "cluster_mode",
+                                backup_cluster_mode(call->service), "scopes", describe_scopes(session)));
 }
 
 /* ---- changing ---- */

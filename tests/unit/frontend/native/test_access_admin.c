@@ -221,9 +221,9 @@ static void test_user_is_created_once_and_loses_the_mechanism_without_new_passwo
     for (int i = 0; i < 2; i++)
         assert_int_equal(
             client_run(c, NULL, "setPassword", "{'user': 'alice', 'credentials': [" SHA_256 "]}"), 0);
-    assert_list(
-        c, "listUsers", "items",
-        "[{'name': 'alice', 'super_user': false, 'sha256_iterations': 5000, 'sha512_iterations': 0}]");
+    assert_list(c, "listUsers", "items",
+                "[{'name': 'alice', 'super_user': false, 'sha256_iterations': 5000, 'sha512_iterations': 0, "
+                "'roles': []}]");
 }
 
 static void test_repeated_creation_of_access_key_adds_one_key(void **state)
