@@ -495,7 +495,8 @@ static bool is_within_scope(const struct session *session, const struct access_r
     authorize_host(session, host);
     struct delegate *d =
         delegate_create(cluster_metadata(session->sessions->cluster), session->user, session->roles, host);
-    bool is_within = d != NULL && (is_own || delegate_sees_user(d, r->user)) &&
+    bool is_within = d != NULL &&
+                     (is_own || acl_role_of(r->user) != NULL || delegate_sees_user(d, r->user)) &&
                      scope_set_of_resource(delegate_scopes(d), r->resource, r->name) != NULL;
     snprintf(roles, sizeof(roles), "%s", r->roles != NULL ? r->roles : "");
     for (char *role = strtok_r(roles, ",", &rest); role != NULL; role = strtok_r(NULL, ",", &rest))

@@ -265,9 +265,13 @@ expect 0 'added 8 rules' flotilla acl delegate lead --prefix shop.
 expect 0 'added 3 rules' flotilla acl delegate lead --vhost mail
 expect 0 'administers the scope @mail/' as lead user whoami
 expect 0 'on scope "shop."' flotilla acl explain lead --scope shop. --operation alter
+expect 1 'a quota that the scope lacks' as lead user create shop.app --generate
+expect 0 '^Scope:shop' flotilla quota set Scope:shop. --produce 2GiB
+lacks warning
 expect 0 'created user' as lead user create shop.app --generate --new-password-file shop.app.password
 expect 0 'added 3 rules' as lead acl grant shop.app --producer --topic shop.orders
 expect 0 '^allowed' as lead acl explain shop.app --producer --topic shop.orders
+expect 1 '^denied' as lead acl explain Role:shop.readers --consumer --topic shop.orders
 expect 0 'shop.orders' as shop.app topic create shop.orders
 expect 0 '1 MiB/s' as lead quota set shop.app --produce 1MiB
 expect 1 'outside the scope' as lead acl grant shop.app --producer --topic orders

@@ -17,6 +17,7 @@ frontend_headers=(
     node/cluster/metadata/changes.h
     node/cluster/metadata/defaults.h
     node/cluster/metadata/metadata.h
+    node/cluster/metadata/access/delegate.h
     node/cluster/metadata/access/metadata_access.h
     node/cluster/metadata/archive/metadata_archive.h
     node/cluster/metadata/queues/saved_cursors.h

@@ -16,3 +16,6 @@ unowned='\b(env_compute|TURN_OWNER_NODE)\b|turn_owner_of\(NULL|(_job_start\w*\([
 found=$({ grep -RnE "$unowned" --include='*.c' node; grep -RnE '\benv_work\(' node/{api,frontend,service,session}; } |
     grep -vE "^node/($(IFS='|' && echo "${allowed[*]}"))\.c:" || true)
 [ -z "$found" ] || { printf "start a costly_job or a decode_job for the client's user instead:\n%s\n" "$found" >&2; exit 1; }
+
+# A delegate can create users, so they must not have a turn each (docs/decisions/0198-delegation.md).
+! grep -RnE 'turn_owner_of\([^;,]*session(->|\.)user' node >&2 || { echo "use the session's account instead" >&2; exit 1; }

@@ -1,4 +1,5 @@
 #include "node/queue/leader/served_queue.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/queue/leader/backlog.h"
@@ -63,7 +64,8 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     q->changed = meta->changed;
     q->rules = meta->management.rules;
     q->created_ms = meta->created_ms;
-    q->pace.owner = turn_owner_of(meta->user);
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
+    q->pace.owner = turn_owner_of(metadata_account(runtime->metadata(runtime->data), meta->user));
     if (q->leader->log->turn_owner == 0)
         q->leader->log->turn_owner = q->pace.owner;
     q->settings = meta->settings;

@@ -11,8 +11,8 @@
 #define CLUSTER_METADATA_ACCESS_DELEGATE_H
 
 #include "node/cluster/metadata/access/metadata_access.h"
-#include "node/cluster/metadata/commands.h"
 
+struct command_check;
 struct delegate;
 
 /* Returns NULL if the client has no scope. The result is valid while `m` and `user` do not change. */

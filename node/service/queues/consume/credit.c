@@ -90,7 +90,7 @@ void credit_open(struct receiver *r)
     if (r->pool != NULL && options->webhook_user != NULL)
         fair_hold_open(&r->pool_share,
                        sessions_pool(&r->owner.router->service->sessions, POOL_WEBHOOK_REQUESTS),
-                       options->webhook_user);
+                       sessions_account(&r->owner.router->service->sessions, options->webhook_user));
     last_attempt_join(r);
 }
 

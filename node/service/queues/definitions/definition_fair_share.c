@@ -157,7 +157,7 @@ static void count_partitions(void *data, const struct queue_meta *q)
 {
     struct owned_partitions *o = data;
     if ((q->storage == QUEUE_ATTACHED || q->storage == QUEUE_TRANSIENT) && q->user != NULL &&
-        strcmp(q->user, o->user) == 0)
+        strcmp(metadata_account(o->metadata, q->user), o->user) == 0)
         o->count += queue_partition_count(o->metadata, q);
 }
 
