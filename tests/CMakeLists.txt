@@ -278,8 +278,8 @@ if(NOT FLOTILLA_SANITIZE)
   list(JOIN mixed | mixed)
   test(hostile/mixed LONG SIMULATED COMMAND hostile --together --connections 128 --only "@(${mixed})/rights")
   test(hostile/crowd LONG SIMULATED COMMAND hostile --connections 7000 --only "@(native/metadata|kafka/Fetch)/@(small|many)/rights")
-  test(hostile/sabotage LONG SIMULATED COMMAND hostile --sabotage --only kafka/DescribeGroups/many/none)
-  test(hostile/sample SIMULATED COMMAND hostile --connections 64 --only "@(native/fetch/small/rights|kafka/DescribeGroups/many/none)")
+  test(hostile/sabotage LONG SIMULATED COMMAND hostile --sabotage --only native/fetch/large-batches/rights)
+  test(hostile/sample SIMULATED COMMAND hostile --connections 64 --only "@(native/fetch/small/rights|kafka/JoinGroup/long/none)")
 endif()
 
 # tests/cluster runs real processes. The test_*.c files are cmocka programs that use harness.c; the scripts use

@@ -26,6 +26,7 @@ struct broker *broker_create(const struct broker_options *options)
 
 void broker_destroy(struct broker *b)
 {
+    large_reads_close(&b->large_reads);
     ASSERT(list_empty(&b->partitions));
     retention_stop(b);
     scrub_stop(b);

@@ -7,16 +7,18 @@
  *   THROTTLED: the records must be read from the disk, which is background I/O (storage/throttle.h)
  *
  * A result that may have an expired message of an indexed topic stays in READING until that removal is
- * committed. */
+ * committed. So does a read that waits for memory (large_reads.h). */
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
+#include "node/env/limit_usage.h"
+#include "node/env/work/turn_queue.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <string.h>
 
-enum { EXPIRY_CHECK_MS = 4, EXPIRY_CHECKS_MAX = 500 };
+enum { EXPIRY_CHECK_MS = 4, EXPIRY_CHECKS_MAX = 500, MEMORY_CHECK_MS = 4, MEMORY_CHECKS_MAX = 250 };
 
 static void read_more(struct fetch_req *req);
 
@@ -52,6 +54,8 @@ static void on_done(struct env_task *task)
     if (req->status != 0)
         drop_slices(req);
     set_held_bytes(req, 0); /* From here on, the caller accounts for the memory. */
+    if (req->large_read != NULL)
+        large_read_end(req->large_read, req->read.n > 0 ? req->read.slices[0].owner : NULL);
     req->cb(req, req->status);
 }
 
@@ -173,6 +177,37 @@ static void filter(struct fetch_req *req)
         finish(req, status);
 }
 
+static void await_memory(struct fetch_req *req);
+
+static void on_memory_check(struct env_timer *timer)
+{
+    struct fetch_req *req = container_of(timer, struct fetch_req, memory_timer);
+    struct partition *p = req->partition;
+    /* The wait must end, because the caller's own result may hold the memory. */
+    if (req->canceled || !partition_is_running(p) || ++req->memory_checks == MEMORY_CHECKS_MAX)
+        finish(req, req->canceled ? ERR_CANCELED : ERR_NOT_LEADER);
+    else
+        await_memory(req);
+    partition_unref(p);
+}
+
+static void await_memory(struct fetch_req *req)
+{
+    struct broker *b = req->broker;
+    req->large_read = large_read_begin(&b->large_reads, b->env, req->read.owner, req->read.needed_bytes);
+    if (req->large_read == NULL) {
+        partition_ref(req->partition);
+        env_timer_start(b->env, &req->memory_timer, MEMORY_CHECK_MS * NS_PER_MS, on_memory_check);
+        return;
+    }
+    req->read.batch_limit_bytes = req->read.needed_bytes = 0;
+    int status = check_role(req);
+    if (status != 0)
+        finish(req, status);
+    else
+        read_more(req);
+}
+
 static void after_read(struct fetch_req *req, int status)
 {
     set_held_bytes(req, req->read.size);
@@ -181,6 +216,8 @@ static void after_read(struct fetch_req *req, int status)
         read_disk(req);
     else if (req->canceled)
         finish(req, ERR_CANCELED);
+    else if (status == 0 && req->read.needed_bytes > 0)
+        await_memory(req);
     else if (status == 0)
         filter(req);
     else
@@ -345,8 +382,11 @@ static void start(struct partition *p, struct fetch_req *req, int64_t offset, si
     req->max_bytes = max_bytes;
     req->held_bytes = 0;
     req->hidden_bytes = 0;
-    req->expiry_timer = (struct env_timer){0};
-    req->expiry_checks = 0;
+    req->expiry_timer = req->memory_timer = (struct env_timer){0};
+    req->expiry_checks = req->memory_checks = 0;
+    req->large_read = NULL;
+    req->read.needed_bytes = 0;
+    req->read.batch_limit_bytes = req->read.owner != TURN_OWNER_NODE && limit_has_shares(p->broker->env) ? LARGE_READ_BYTES : 0;
     req->expired_end = -1;
     req->confirmed = false;
     req->canceled = false;

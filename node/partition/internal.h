@@ -4,6 +4,7 @@
 
 #include "node/base/id_map.h"
 #include "node/base/log_limit.h"
+#include "node/partition/large_reads.h"
 #include "node/partition/cleaner/replica.h"
 #include "node/partition/extension.h"
 #include "node/partition/gate.h"
@@ -38,6 +39,7 @@ struct broker {
     size_t critical_bytes; /* Tied batches that were proposed during the current DISK_SPACE_CRITICAL. */
     size_t producer_count; /* Number of clients' entries in the producer tables of all replicas. */
     size_t reading_bytes;  /* Memory held by fetches that have not called back yet. */
+    struct large_reads large_reads;
     struct list completed; /* Produce requests that are finished and await their callback. */
     struct env_task complete;
     /* Numbers of produce responses that were queued and delivered. Responses are delivered in queue order. */

@@ -189,6 +189,9 @@ struct fetch_req {
     struct throttle_req permit;
     struct env_timer expiry_timer;
     unsigned expiry_checks;
+    struct env_timer memory_timer;
+    unsigned memory_checks;
+    struct large_read *large_read; /* NULL unless the batch has needed one. */
     int64_t read_ms, expired_end; /* The time of the read, and the offset below which messages had expired. */
     struct partition *partition;
     struct broker *broker;

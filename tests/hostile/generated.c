@@ -21,9 +21,28 @@ struct frames {
 const char *generated_shape_name(unsigned type, unsigned shape)
 {
     static const char *const names[SHAPES + 1] = {"small",         "distinct", "many",
-                                                  "many-distinct", "long",     "largest"};
+                                                  "many-distinct", "long",     "largest", "large-batches"};
     (void)type;
     return names[shape];
+}
+
+void generated_prepare(struct attack *a)
+{
+    struct client *admin = &a->node->admin;
+    Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
+    if (a->shape != SHAPE_LARGE_BATCHES || !a->has_rights)
+        return;
+    create_configured_topic(admin, "large", 1, 1, "'max.message.bytes': '40000000'", a->topic_id);
+    request.topic_id = topic_id_field(a->topic_id);
+    request.acks = -1;
+    request.timeout_ms = 9000;
+    /* The second batch pushes the first out of the cache. */
+    for (size_t size = 32 * MIB; size >= 4 * MIB; size /= 8) {
+        struct bytes batch = world_batch(a->node, 1, size, BATCH_NONE);
+        const Flotilla__ProduceResponse *response = client_call(admin, FRAME_PRODUCE, &request.base, batch.data, batch.size, &flotilla__produce_response__descriptor);
+        assert_int_equal(response->status->error, 0);
+        bytes_close(&batch);
+    }
 }
 
 /* ---- values ---- */
@@ -87,6 +106,8 @@ static struct kafka_string choose_text(struct generator *g, const char *type, co
         return kafka_string_of(HOSTILE_QUEUE);
     if (matches(name, "subscribed_topic_names") && v->is_alternate)
         return kafka_string_of("wide");
+    if (v->attack->shape == SHAPE_LARGE_BATCHES && matches(name, "@(name|topic)"))
+        return kafka_string_of("large");
     if (matches(name, "operation"))
         return kafka_string_of("listTopics");
     if (matches(name, "member_id") && matches(type, "@(*share*|*consumer_*|JoinGroupRequest)"))

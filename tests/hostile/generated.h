@@ -16,6 +16,7 @@ enum shape {
     SHAPE_MANY_DISTINCT, /* Likewise, with new names. */
     SHAPE_LONG,          /* A text or a byte string is long, and the names are new. */
     SHAPE_LARGEST,       /* Padding fills the largest frame. */
+    SHAPE_LARGE_BATCHES, /* Like the first, but the topic begins with a batch of 32 MiB. */
     SHAPES
 };
 
@@ -24,7 +25,7 @@ struct variant {
     const struct attack *attack;
     unsigned field;                 /* The index of the enlarged field among the candidates. */
     unsigned size;                  /* An index into the tables of sizes. */
-    bool is_alternate;              /* Selects an old version, waits, and lists of everything. */
+    bool is_alternate;              /* Selects waits, and lists of everything. */
     size_t text_max;                /* The encoder may lower this. */
     int32_t elements;               /* Of an enlarged array. */
     unsigned candidates;
@@ -35,6 +36,7 @@ struct variant {
 typedef struct bytes variant_encoder(struct variant *v);
 
 const char *generated_shape_name(unsigned type, unsigned shape);
+void generated_prepare(struct attack *a);
 /* Implements hostile_protocol.send, and owns attack.state. */
 size_t generated_send(struct attacker *c, variant_encoder *encode);
 

@@ -69,7 +69,8 @@ static void *await(struct world *w, struct client *c, uint16_t type,
         r->head.flags & FRAME_RESPONSE ? ((Flotilla__PingResponse *)message)->status : NULL;
     if (status != NULL && status->error != 0)
         fail_msg("another user's %s has failed: %s", frame_type_name(type), status->message);
-    assert_in_range(r->payload.size, payload_bytes, SIZE_MAX);
+    if (r->payload.size < payload_bytes)
+        fail_msg("another user's %s lacks its message", frame_type_name(type));
     received_free(r);
     return message;
 }

@@ -55,6 +55,7 @@ struct file_read {
     size_t from;
     size_t size;
     bool needs_disk;
+    size_t needed_bytes;
     struct log_position stopped; /* Log position after the last batch that was consumed. */
     struct log_position resume;  /* Log position at which the next sequential read begins. */
     /* The requested offset, or a later one if compaction has removed all records in between. */
@@ -231,6 +232,10 @@ static int file_read_batches(struct file_read *f)
     size_t need = usual;
 
     while (need > 0) {
+        if (need > usual && f->req->batch_limit_bytes != 0 && need > f->req->batch_limit_bytes) {
+            f->needed_bytes = need;
+            return 0;
+        }
         file_read_skip_run(f);
         size_t size = file_read_at_most(f, &f->stopped, need > usual ? need : usual);
         int status = file_read_fill(f, size);
@@ -294,6 +299,7 @@ static void file_read_work(struct decode_job *job)
     struct file_read *f = container_of(job, struct file_read, job);
     const int64_t offset = f->offset;
 
+    f->needed_bytes = 0;
     f->stopped = f->resume = f->plan.from;
     log_run_read(&f->plan, file_read_segment, f);
     if (job->needs_more) {
@@ -349,6 +355,7 @@ static void file_read_deliver(struct file_read *f)
 
     req->size = f->size;
     req->needs_disk = f->needs_disk;
+    req->needed_bytes = f->needed_bytes;
     if (f->size > 0) {
         req->slices[req->n++] = slice_of(f->buf, f->buf->data + f->from, f->size);
         req->next_offset = f->resume.offset;
@@ -385,7 +392,7 @@ static void file_read_deliver_skipped(struct file_read *f)
 
 static void file_read_succeed(struct file_read *f)
 {
-    if (f->req->n == 0 && !f->req->needs_disk && f->offset > f->req->offset)
+    if (f->req->n == 0 && !f->req->needs_disk && f->req->needed_bytes == 0 && f->offset > f->req->offset)
         file_read_deliver_skipped(f);
     file_read_finish(f, 0);
 }
@@ -490,6 +497,7 @@ static int read_start(struct log *log, struct log_read_req *req, int64_t offset,
     req->size = 0;
     req->n = 0;
     req->needs_disk = false;
+    req->needed_bytes = 0;
     req->next_offset = offset;
     if (offset >= limit_offset || offset == log->end.offset)
         return 1;

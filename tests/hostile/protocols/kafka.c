@@ -29,7 +29,7 @@ static struct bytes encode(struct variant *v)
     int16_t key = (int16_t)v->attack->type;
     const struct kafka_api *api = kafka_api_find(key);
     bool is_largest = v->attack->shape == SHAPE_LARGEST;
-    bool is_old = v->is_alternate && !is_largest && api->oldest_version <= OLD_VERSION &&
+    bool is_old = v->is_alternate == (v->size % 2 == 0) && !is_largest && api->oldest_version <= OLD_VERSION &&
                   api->newest_version > OLD_VERSION;
     int16_t version = v->generator.version = is_old ? OLD_VERSION : api->newest_version;
     struct bytes frame = {0}, body = {0};
@@ -74,6 +74,7 @@ const struct hostile_protocol hostile_kafka = {
     .type_name = type_name,
     .shape_name = generated_shape_name,
     .largest_request_bytes = KAFKA_FRAME_MAX_SIZE,
+    .prepare = generated_prepare,
     .connect = open_connection,
     .send = send_request,
     .handled = handled,

@@ -87,6 +87,7 @@ const struct hostile_protocol hostile_native = {
     .type_name = type_name,
     .shape_name = generated_shape_name,
     .largest_request_bytes = FRAME_MAX_SIZE,
+    .prepare = generated_prepare,
     .connect = open_connection,
     .send = send_request,
     .handled = handled,

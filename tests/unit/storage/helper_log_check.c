@@ -128,7 +128,7 @@ void fixture_check_reads(struct fixture *f)
         if (s == 0 && end - offset > 50)
             offset = end - 50;
         while (offset < end) {
-            struct log_read_req req;
+            struct log_read_req req = {0};
             assert_int_equal(fixture_read(f, &req, offset, end, sizes[s]), 0);
             assert_true(req.n > 0 && req.next_offset > offset);
             size_t after = check_read(f, &req, model_find_offset(&f->model, offset), sizes[s]);

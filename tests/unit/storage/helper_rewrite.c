@@ -382,7 +382,7 @@ static uint64_t random_index(struct rewriting *w)
 
 static void check_read(struct rewriting *w, int64_t offset, int64_t limit)
 {
-    struct log_read_req req;
+    struct log_read_req req = {0};
     struct batch_header header;
     int64_t next = offset;
     unsigned records = 0;

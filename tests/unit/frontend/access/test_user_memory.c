@@ -18,7 +18,7 @@ static struct kafka_client clients[CLIENTS];
 
 static void adjust(struct node_config *config)
 {
-    config->clients_bytes = MIB;
+    config->clients_bytes = 2 * MIB;
 }
 
 static int set_up(void **state)
@@ -86,7 +86,7 @@ static void flood(void)
         kafka_client_send(c, KAFKA_API_FIND_COORDINATOR, 4, &request);
     }
     run_loop_for(node.cluster.env, 1000);
-    assert_in_range(node.cluster.nodes[0]->server.output_pool.used, MIB / 2, USER_BYTES + MIB);
+    assert_in_range(node.cluster.nodes[0]->server.output_pool.used, MIB / 2, 2 * USER_BYTES);
 }
 
 static void test_stopped_user_gets_every_response_once_it_reads(void **state)
@@ -135,6 +135,35 @@ static void test_attached_queues_beyond_the_budget_are_rejected_until_one_is_del
     client_close(&alice);
 }
 
+static void test_large_batch_waits_until_the_previous_one_is_sent(void **state)
+{
+    (void)state;
+    enum { RECORDS = 60000 };
+    static const char prefix[] = "0123456789012345678901234567890123456789";
+    struct client stalled;
+    uint8_t id[16];
+    limit_override(node.cluster.env, LIMIT_USER_BYTES, 0);
+    create_configured_topic(&node.admin, "t", 1, 1, "'max.message.bytes': '8000000'", id);
+    assert_int_equal(produce(&node.admin, id, 0, prefix, RECORDS, -1, NULL), 0);
+    run_loop_for(node.cluster.env, 30000); /* The batch leaves the cache. */
+    Flotilla__FetchRequest request = FLOTILLA__FETCH_REQUEST__INIT;
+    request.topic_id = topic_id_field(id);
+    request.max_bytes = 1;
+    access_node_connect(&node, &stalled, LOCAL_NODES_ADMIN);
+    env_stream_read_stop(stalled.wire.stream);
+    client_send(&stalled, FRAME_FETCH, &request.base, NULL, 0);
+    client_send(&stalled, FRAME_FETCH, &request.base, NULL, 0);
+    run_loop_for(node.cluster.env, 200);
+    assert_in_range(node.cluster.nodes[0]->server.output_pool.used, 2 * MIB, 5 * MIB);
+    env_stream_read_resume(stalled.wire.stream);
+    for (unsigned i = 0; i < 2; i++) {
+        struct received *r = client_wait_type(&stalled, FRAME_FETCH);
+        assert_in_range(r->payload.size, RECORDS * sizeof(prefix), 4 * MIB);
+        received_free(r);
+    }
+    client_close(&stalled);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -144,6 +173,7 @@ int main(void)
         TEST(test_connections_beyond_the_budget_are_rejected),
         TEST(test_stopped_user_gets_every_response_once_it_reads),
         TEST(test_stop_ends_by_closing_only_stalled_connections),
+        TEST(test_large_batch_waits_until_the_previous_one_is_sent),
         TEST(test_attached_queues_beyond_the_budget_are_rejected_until_one_is_deleted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -37,7 +37,7 @@ static void test_log_write_failure_is_permanent(void **state)
 static void test_log_read_failure_is_permanent(void **state)
 {
     struct fixture *f = *state;
-    struct log_read_req req;
+    struct log_read_req req = {0};
 
     f->options.cache_bytes = 0;
     fixture_open_with(f, 50);

@@ -317,7 +317,7 @@ static void test_log_prefix_truncation_deletes_only_entire_segments(void **state
     assert_true(log_first_index(f->log) > 30 && log_first_index(f->log) <= 52);
     RUN_UNTIL(f->env, fixture_count_files(f, ".log") < before - 3);
     fixture_check(f);
-    struct log_read_req req;
+    struct log_read_req req = {0};
     assert_int_equal(fixture_read(f, &req, 100, 200, 1000), ERR_OFFSET_OUT_OF_RANGE);
     /* The entry at the limit and all later ones must be kept. */
     uint64_t limit = 60;
@@ -389,7 +389,7 @@ static void test_log_retention_applies_size_and_time_limits(void **state)
 static void test_log_read_respects_offset_limits(void **state)
 {
     struct fixture *f = *state;
-    struct log_read_req req;
+    struct log_read_req req = {0};
 
     for (int cached = 0; cached < 2; cached++) {
         f->options.cache_bytes = cached == 1 ? 1 << 20 : 0;

@@ -86,7 +86,7 @@ static void test_patch_takes_only_identical_batches(void **state)
 static void test_pending_patch_delays_no_other_read_or_append(void **state)
 {
     struct fixture *f = *state;
-    struct log_read_req other;
+    struct log_read_req other = {0};
 
     fixture_data(f, 1, 10);
     fixture_sync(f);

@@ -73,7 +73,7 @@ static void test_rewrite_of_large_segment_keeps_unchanged_prefix(void **state)
 
 static void test_emptied_segments_are_merged_and_read_as_one_empty_batch(void **state)
 {
-    struct log_read_req read;
+    struct log_read_req read = {0};
     struct batch_header header;
 
     (void)state;
@@ -400,7 +400,7 @@ static void on_appended(struct log_append_req *req, int status)
 static void test_read_of_unwritten_gap_waits_and_advances(void **state)
 {
     struct log_append_req append = {.data = NULL};
-    struct log_read_req read;
+    struct log_read_req read = {0};
     struct bytes gap;
 
     (void)state;

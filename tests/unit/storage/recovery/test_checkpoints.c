@@ -47,7 +47,7 @@ static void test_recovery_after_crash_scans_only_after_the_checkpoint(void **sta
 static void test_sealed_indexes_are_searched_without_being_loaded(void **state)
 {
     struct fixture *f = *state;
-    struct log_read_req read;
+    struct log_read_req read = {0};
 
     open_with(f, 5 << 20, 17);
     assert_in_range(resident_entries(f), 1, STEP_BATCHES);
@@ -95,7 +95,7 @@ static void test_recovery_with_torn_index_uses_the_previous_checkpoint(void **st
 static void test_corruption_before_the_checkpoint_is_recorded_by_a_read(void **state)
 {
     struct fixture *f = *state;
-    struct log_read_req read;
+    struct log_read_req read = {0};
     char path[HELPER_PATH_MAX];
 
     open_with(f, 1 << 30, 2);

@@ -155,7 +155,7 @@ static void test_read_of_corrupt_batch_fails_the_log(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
-    struct log_read_req req;
+    struct log_read_req req = {0};
 
     fixture_several_segments(f);
     fixture_close(f, true);
@@ -177,7 +177,7 @@ static void test_log_end_before_corruption_survives_loss_of_last_segments(void *
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
-    struct log_read_req req;
+    struct log_read_req req = {0};
     struct journal_group group;
     char path[HELPER_PATH_MAX];
 
