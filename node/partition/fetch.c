@@ -12,8 +12,8 @@
 
 #include "node/base/assert.h"
 #include "node/env/limit_usage.h"
-#include "node/env/work/turn_queue.h"
 #include "node/env/sabotage.h"
+#include "node/env/work/turn_queue.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <string.h>
@@ -386,7 +386,8 @@ static void start(struct partition *p, struct fetch_req *req, int64_t offset, si
     req->expiry_checks = req->memory_checks = 0;
     req->large_read = NULL;
     req->read.needed_bytes = 0;
-    req->read.batch_limit_bytes = req->read.owner != TURN_OWNER_NODE && limit_has_shares(p->broker->env) ? LARGE_READ_BYTES : 0;
+    req->read.batch_limit_bytes =
+        req->read.owner != TURN_OWNER_NODE && limit_has_shares(p->broker->env) ? LARGE_READ_BYTES : 0;
     req->expired_end = -1;
     req->confirmed = false;
     req->canceled = false;

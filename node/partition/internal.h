@@ -4,10 +4,10 @@
 
 #include "node/base/id_map.h"
 #include "node/base/log_limit.h"
-#include "node/partition/large_reads.h"
 #include "node/partition/cleaner/replica.h"
 #include "node/partition/extension.h"
 #include "node/partition/gate.h"
+#include "node/partition/large_reads.h"
 #include "node/partition/metrics.h"
 #include "node/partition/partition.h"
 #include "node/partition/produce_queue.h"

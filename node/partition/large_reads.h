@@ -1,7 +1,7 @@
 /* Limits the memory of each user's reads that are larger than their callers have reserved.
  *
- * A read returns at least one batch, whose size is known only then. Such a batch counts from before it is read
- * until its buffer has no other reference, so callers need not report when they have sent it. */
+ * A read returns at least one batch, whose size is known only then. Such a batch counts from before it is
+ * read until its buffer has no other reference, so callers need not report when they have sent it. */
 #ifndef PARTITION_LARGE_READS_H
 #define PARTITION_LARGE_READS_H
 

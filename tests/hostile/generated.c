@@ -20,8 +20,8 @@ struct frames {
 
 const char *generated_shape_name(unsigned type, unsigned shape)
 {
-    static const char *const names[SHAPES + 1] = {"small",         "distinct", "many",
-                                                  "many-distinct", "long",     "largest", "large-batches"};
+    static const char *const names[SHAPES + 1] = {"small", "distinct", "many",         "many-distinct",
+                                                  "long",  "largest",  "large-batches"};
     (void)type;
     return names[shape];
 }
@@ -39,7 +39,9 @@ void generated_prepare(struct attack *a)
     /* The second batch pushes the first out of the cache. */
     for (size_t size = 32 * MIB; size >= 4 * MIB; size /= 8) {
         struct bytes batch = world_batch(a->node, 1, size, BATCH_NONE);
-        const Flotilla__ProduceResponse *response = client_call(admin, FRAME_PRODUCE, &request.base, batch.data, batch.size, &flotilla__produce_response__descriptor);
+        const Flotilla__ProduceResponse *response =
+            client_call(admin, FRAME_PRODUCE, &request.base, batch.data, batch.size,
+                        &flotilla__produce_response__descriptor);
         assert_int_equal(response->status->error, 0);
         bytes_close(&batch);
     }
@@ -195,7 +197,7 @@ size_t generated_send(struct attacker *c, variant_encoder *encode)
     if (f->variants[index].size == 0)
         f->variants[index] = build(a, f, index, encode);
     struct slice frame = f->variants[index];
-    if (has_new_names(a) || a->shape == SHAPE_SMALL) {
+    if (has_new_names(a) || a->shape == SHAPE_SMALL || a->shape == SHAPE_LARGE_BATCHES) {
         frame = slice_copy(frame.data, frame.size);
         replace_placeholders(frame, NEW_NAME, &f->serial);
         replace_placeholders(frame, NEW_NUMBER_VARINT, &f->serial);

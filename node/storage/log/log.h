@@ -218,8 +218,8 @@ enum { LOG_READ_MAX_SLICES = 64 };
 struct log_read_req {
     void *data;
     uint32_t owner; /* Set by the caller: the owner of any decompression (env/work/turn_queue.h). */
-    /* The caller may set the first. A read of a file then returns nothing instead of a first batch that exceeds both it and
-     * `max_bytes`, and the second is the size of that batch. */
+    /* The caller may set the first. A read of a file then returns nothing instead of a first batch that
+     * exceeds both it and `max_bytes`, and the second is the size of that batch. */
     size_t batch_limit_bytes, needed_bytes;
     uint64_t size; /* Result: total size of the slices. */
     /* Result: number of slices. They hold only complete data batches, without control batches. */

@@ -29,8 +29,8 @@ static struct bytes encode(struct variant *v)
     int16_t key = (int16_t)v->attack->type;
     const struct kafka_api *api = kafka_api_find(key);
     bool is_largest = v->attack->shape == SHAPE_LARGEST;
-    bool is_old = v->is_alternate == (v->size % 2 == 0) && !is_largest && api->oldest_version <= OLD_VERSION &&
-                  api->newest_version > OLD_VERSION;
+    bool is_old = v->is_alternate == (v->size % 2 == 0) && !is_largest &&
+                  api->oldest_version <= OLD_VERSION && api->newest_version > OLD_VERSION;
     int16_t version = v->generator.version = is_old ? OLD_VERSION : api->newest_version;
     struct bytes frame = {0}, body = {0};
     v->text_max = INT16_MAX;
@@ -48,6 +48,17 @@ static struct bytes encode(struct variant *v)
     bytes_close(&body);
     store_be32(frame.data, (uint32_t)(frame.size - LENGTH_SIZE));
     return frame;
+}
+
+static void prepare(struct attack *a)
+{
+    struct kafka_client admin;
+    generated_prepare(a);
+    access_node_connect_kafka(a->node, &admin, LOCAL_NODES_ADMIN);
+    kafka_client_call_text(&admin, KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1,
+                           "resources.resource_type=32 resources.resource_name=sharing "
+                           "resources.configs.name=share.auto.offset.reset resources.configs.value=earliest");
+    kafka_client_close(&admin);
 }
 
 static void open_connection(struct attacker *c)
@@ -74,7 +85,7 @@ const struct hostile_protocol hostile_kafka = {
     .type_name = type_name,
     .shape_name = generated_shape_name,
     .largest_request_bytes = KAFKA_FRAME_MAX_SIZE,
-    .prepare = generated_prepare,
+    .prepare = prepare,
     .connect = open_connection,
     .send = send_request,
     .handled = handled,
