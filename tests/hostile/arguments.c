@@ -75,6 +75,12 @@ static bool sizes_result(const struct field *f)
     return strcmp(f->name, "limit") == 0 || strcmp(f->name, "count") == 0 || strcmp(f->name, "wait_ms") == 0;
 }
 
+/* The routes of the management API share their parameters, which have no description. */
+static bool is_other_name(const struct api_operation *o, const struct field *fields, const struct field *f)
+{
+    return fields == o->parameters && f->description[0] == '\0';
+}
+
 static json_t *plain_object(const struct api_operation *o, const struct field *fields);
 
 static json_t *plain_item(const struct api_operation *o, const struct field *f)
@@ -92,8 +98,8 @@ static json_t *plain_object(const struct api_operation *o, const struct field *f
 {
     json_t *object = json_object();
     for (const struct field *f = fields; f != NULL && f->name != NULL; f++)
-        if ((f->flags & REQUIRED) || sizes_result(f) || known_value(f) != NULL ||
-            operation_has_in_path(o, f->name))
+        if ((f->flags & REQUIRED) || sizes_result(f) ||
+            (known_value(f) != NULL && !is_other_name(o, fields, f)) || operation_has_in_path(o, f->name))
             json_object_set_new(object, f->name,
                                 f->flags & LIST ? json_pack("[o]", plain_item(o, f)) : plain_item(o, f));
     return object;
@@ -222,6 +228,7 @@ json_t *arguments_prepare(struct attack *a, const struct api_operation *o)
     create_objects(&a->node->admin, o);
     if (a->shape == ARGUMENTS_HUGE_RECORD) {
         create_huge_record(a->node);
+        a->connections = WORLD_MEMORY_BYTES / DOCUMENT_BYTES; /* Each response takes long to build. */
         json_object_set_new(plain, "topic", json_string("huge"));
     }
     if (a->shape != ARGUMENTS_LARGEST) {

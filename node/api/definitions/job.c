@@ -55,7 +55,7 @@ static void resize_allowance(struct apply_job *job, size_t spare_bytes)
 {
     struct fair_pool *pool = sessions_pool(job->session->sessions, POOL_PLAN_BYTES);
     const bool is_admin = session_is_admin(job->session);
-    const size_t max_bytes = fair_share(fair_pool_capacity(pool), 0, is_admin),
+    const size_t max_bytes = fair_share(fair_pool_capacity(pool), 0, false),
                  needed_bytes = job->allowance.used_bytes;
     if (needed_bytes > max_bytes) {
         limit_reached(job->env, LIMIT_PLAN_BYTES);

@@ -270,6 +270,15 @@ static bool has_compressed_batch(struct slice chunk)
     return false;
 }
 
+/* Returns false if the response would be discarded, because the user has not read its earlier ones. */
+static bool may_respond(const struct session *session, size_t bytes)
+{
+    const struct fair_pool *responses = sessions_pool(session->sessions, POOL_HTTP_RESPONSE_BYTES);
+    return bytes <= 2 * READ_BYTES ||
+           (session_may_output(session, bytes) &&
+            bytes <= fair_pool_room(responses, session_pool_user(session), session_is_admin(session)));
+}
+
 static void on_fetched(struct fetch_call *fetch, int status)
 {
     struct api_call *call = fetch->data;
@@ -284,6 +293,12 @@ static void on_fetched(struct fetch_call *fetch, int status)
         r->chunks[i] = fetch->chunks[i];
         cost += CONVERSION_BYTE_COST * r->chunks[i].size;
         is_compressed = is_compressed || has_compressed_batch(r->chunks[i]);
+    }
+    if (!may_respond(call->session, cost / CONVERSION_BYTE_COST)) {
+        for (unsigned i = 0; i < fetch->chunk_count; i++)
+            slice_unref(&r->chunks[i]);
+        api_fail(call, ERR_OVERLOADED, session_pool_message(call->session, POOL_HTTP_RESPONSE_BYTES));
+        return;
     }
     read_memory_resize(&call->memory, cost / CONVERSION_BYTE_COST + (is_compressed ? READ_BYTES : 0));
     const uint32_t owner = turn_owner_of(call->session->account);

@@ -319,6 +319,16 @@ static void on_queue_found(struct definition_req *req, int status)
         receive(req->data, req->queue_id);
 }
 
+static void find_queue(void *data)
+{
+    struct api_call *call = data;
+    read_memory_resize(&call->memory, GET_BYTES);
+    if (call->service->is_stopped)
+        api_fail(call, ERR_SHUTTING_DOWN, NULL);
+    else
+        api_find_queue(call, ACL_READ, on_queue_found);
+}
+
 /* Returns 0 for an unknown mode. Reading with ack_requeue_true must not use up a message's attempts. */
 static enum message_outcome outcome_of(const char *mode)
 {
@@ -347,8 +357,8 @@ static void get_messages(struct api_call *call)
                  "reject_requeue_false");
     else if (strcmp(encoding, "auto") != 0 && strcmp(encoding, "base64") != 0)
         api_fail(call, ERR_INVALID_ARGUMENT, "encoding must be auto or base64");
-    else
-        api_find_queue(call, ACL_READ, on_queue_found);
+    else if (read_memory_acquire(&call->memory, call->session, find_queue, call))
+        find_queue(call);
 }
 
 static const struct field publish_body[] = {STRING_IN("routing_key", REQUIRED, 0, QUEUE_NAME_MAX, ""),

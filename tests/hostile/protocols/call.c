@@ -1,8 +1,7 @@
 /* Attacks every operation of the API through the native protocol's CALL, which a client can pipeline. */
 #include "node/frontend/common/api/api.h"
+#include "node/frontend/native/dispatch.h"
 #include "tests/hostile/arguments.h"
-
-extern const struct hostile_protocol hostile_native;
 
 static const char *type_name(unsigned type)
 {
@@ -39,9 +38,20 @@ static size_t send_request(struct attacker *c)
     return json_string_length(text);
 }
 
+static uint64_t calls;
+
+__typeof__(native_call) __real_native_call, __wrap_native_call;
+
+void __wrap_native_call(struct request *r, const ProtobufCMessage *message)
+{
+    calls += strcmp(request_session(r)->user, HOSTILE_USER) == 0;
+    __real_native_call(r, message);
+}
+
 static uint64_t handled(const struct attack *a)
 {
-    return hostile_native.handled(&(struct attack){.node = a->node, .type = FRAME_CALL});
+    (void)a;
+    return calls;
 }
 
 const struct hostile_protocol hostile_call = {

@@ -37,7 +37,7 @@ static void assert_stays_within_share(const char *operation, json_t *arguments)
     unsigned attempts = 0;
     int status = ERR_TOO_LARGE;
     for (size_t share = 2 * MIB; status == ERR_TOO_LARGE; share += share / 6, attempts++) {
-        fair_pool_resize(pool(), share / 3 * 4);
+        fair_pool_resize(pool(), share / 45 * 64);
         start(&last, &admin, operation, json_incref(arguments));
         const size_t before = heap_bytes();
         heap_watch(SIZE_MAX, NULL);

@@ -62,6 +62,20 @@ static void test_paused_apply_continues_with_its_digest_on_another_node(void **s
     free(text);
 }
 
+static void test_plan_beyond_the_users_share_of_memory_fails_and_frees_it(void **state)
+{
+    (void)state;
+    char *text = large_document();
+    struct fair_pool *pool = sessions_pool(bob.sessions, POOL_PLAN_BYTES);
+    fair_pool_resize(pool, 2 << 20);
+    assert_int_equal(call(&admin, "applyDefinitions", document(text, false)), ERR_TOO_LARGE);
+    assert_true(result_has("plan_bytes"));
+    assert_int_equal(metadata_definition_counts(metadata()).bindings, 0);
+    assert_int_equal(pool->used, 0);
+    assert_int_equal(call(&bob, "planDefinitions", document("queues: {q: {}}", false)), 0);
+    free(text);
+}
+
 static void test_canceled_apply_ends_and_can_be_repeated(void **state)
 {
     (void)state;
@@ -365,6 +379,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_apply_completes_despite_controller_change_and_second_run_changes_nothing),
         TEST(test_paused_apply_continues_with_its_digest_on_another_node),
+        TEST(test_plan_beyond_the_users_share_of_memory_fails_and_frees_it),
         TEST(test_canceled_apply_ends_and_can_be_repeated),
         TEST(test_apply_fails_if_the_plan_has_changed),
         TEST(test_pruning_spares_what_hidden_definitions_use),
