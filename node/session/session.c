@@ -10,6 +10,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#define NODE_USER "(node)"
+
 void session_init(struct session *session, struct sessions *sessions, const struct endpoint *listener,
                   const char *peer)
 {
@@ -30,8 +32,8 @@ void session_init_internal(struct session *session, struct sessions *sessions)
     *session = (struct session){.sessions = sessions,
                                 .service = sessions->service,
                                 .id = ++sessions->last_id,
-                                .user = "(node)",
-                                .account = "(node)",
+                                .user = NODE_USER,
+                                .account = NODE_USER,
                                 .is_internal = true,
                                 .frontend = "internal",
                                 .listener = "internal"};
@@ -63,6 +65,11 @@ void session_init_charged(struct session *session, const struct session *client)
 const char *sessions_account(const struct sessions *s, const char *user)
 {
     return s->cluster != NULL ? metadata_account(cluster_metadata(s->cluster), user) : user;
+}
+
+const char *session_owner(const struct session *session)
+{
+    return session->is_internal && !session->is_authenticated && strcmp(session->user, NODE_USER) == 0 ? NULL : session->user;
 }
 
 void session_set_user(struct session *session, const char *user)

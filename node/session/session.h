@@ -91,4 +91,8 @@ size_t session_fetch_limit(const struct session *session);
 /* Writes the peer address without its port. */
 void session_peer_host(const struct session *session, char host[SESSION_PEER_SIZE]);
 
+/* Returns the owner of the topics and queues that the session creates, also with the node's rights. Returns
+ * NULL only for the node's own work. */
+const char *session_owner(const struct session *session);
+
 #endif

@@ -198,7 +198,7 @@ void admin_create_topic(const struct session *session, struct admin_req *req, co
         return;
     audit_spec(session, req, "create-topic", "topic", spec);
     req->op.requester = creators_requester(session);
-    req->op.owner = session->is_internal ? NULL : session->user;
+    req->op.owner = session_owner(session);
     req->op.management = spec->management;
     req->op.assignment = spec->assignment;
     req->op.assignment_count = spec->assignment_count;

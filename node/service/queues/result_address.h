@@ -1,8 +1,8 @@
 /* A result address is the reply-to of a request whose reply is stored (requests.h):
  *
- *      amq.result.QUEUE_ID.ID.EXPIRES_MS[-CALLBACK_QUEUE].CALLBACK_URL
+ *      amq.result.QUEUE_ID.ID.EXPIRES_MS[-PROOF_AND_TARGET].CALLBACK_URL
  *
- * A message that is published to it through the default exchange goes to RESULTS_QUEUE, and also to
+ * A message that is published to it through the default exchange goes to the requester's results queue, and also to
  * a callback queue (callback_queues.h) unless the URL is empty. The address becomes the message's key. The
  * publisher needs the right to read the request's queue. All functions are pure. */
 #ifndef SERVICE_QUEUES_RESULT_ADDRESS_H
@@ -25,12 +25,13 @@ struct result_address {
     uint64_t queue_id;
     char id[REQUEST_ID_LENGTH + 1];
     int64_t expires_ms;         /* A cluster time. */
-    uint64_t callback_queue_id; /* 0 stands for CALLBACKS_QUEUE, which needs no proof. */
-    uint32_t callback_proof;
+    /* The callback queue, or without a URL the results queue. It is 0 without access control. */
+    uint64_t target_id;
+    uint32_t proof;
     char callback_url[CALLBACK_URL_MAX + 1];
 };
 
-/* Returns false if the text is truncated, which takes a callback queue, very high ids and a long URL. */
+/* Returns false if the text is truncated, which takes access control, very high ids and a long URL. */
 bool result_address_format(const struct result_address *address, char text[QUEUE_NAME_MAX + 1]);
 /* Writes the part before EXPIRES_MS, which all repetitions of a request share. */
 void result_address_format_prefix(const struct result_address *address, char text[QUEUE_NAME_MAX + 1]);

@@ -1,7 +1,8 @@
-/* Scans RESULTS_QUEUE from a ticket's offset. A waiting fetch scans again from where it has stopped. */
+/* Scans a results queue from a ticket's offset. A waiting fetch scans again from where it has stopped. */
 #include "node/cluster/cluster.h"
 #include "node/cluster/role.h"
 #include "node/service/queue_access.h"
+#include "node/service/queues/publish/callback_queues.h"
 #include "node/service/requests/requests.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -120,7 +121,8 @@ void result_fetch(const struct session *session, struct result_req *req,
     async_begin(&req->async, &result_type, session->service->env, NULL);
     req->started_ms = env_now_ms(session->service->env);
     req->scan.timeout_ms = req->timeout_ms;
-    session_init_internal(&req->internal, session->sessions);
-    queue_find(&req->internal, &req->definition, VHOST_DEFAULT, RESULTS_QUEUE, ACL_READ, on_queue_found);
+    session_init_charged(&req->internal, session);
+    results_queue_name(session, req->queue);
+    queue_find(&req->internal, &req->definition, VHOST_DEFAULT, req->queue, ACL_READ, on_queue_found);
     async_submitted(&req->async);
 }

@@ -1,7 +1,7 @@
 /* Requests whose replies are stored, for callers that keep no connection
  * (docs/decisions/0084-webhooks-and-results.md).
  *
- *      request_submit --> queue --> worker --> result address --> RESULTS_QUEUE   <-- result_fetch
+ *      request_submit --> queue --> worker --> result address --> results queue   <-- result_fetch
  *                                                             --> callback queue  --> webhooks.h
  *
  * The session must stay valid until the callback, also after a cancellation.
@@ -42,7 +42,7 @@ struct submit_req {
     struct inspect_req scan;
     struct publisher *publisher;
     struct ticket contents; /* Of `ticket`. */
-    char callback_queue[QUEUE_NAME_MAX + 1];
+    char callback_queue[QUEUE_NAME_MAX + 1], results_queue[QUEUE_NAME_MAX + 1];
     uint64_t callback_queue_id;
     struct cluster_op change;
     Flotilla__Author author;
@@ -76,6 +76,7 @@ struct result_req {
     struct env_timer timer;
     struct scan_cursor cursor;
     uint64_t started_ms;
+    char queue[QUEUE_NAME_MAX + 1];
     char selector[QUEUE_NAME_MAX + sizeof("key LIKE '%'")];
 };
 /* Reads a result without removing it. Succeeds also if there is no reply yet. Fails with ERR_NOT_FOUND if the

@@ -1,9 +1,10 @@
 /* Accepts a request in these steps: find its queue, declare the internal queues, read the end of
- * RESULTS_QUEUE, and publish. Each step is the callback of the function below it. */
+ * the results queue, and publish. Each step is the callback of the function below it. */
 #include "node/cluster/cluster.h"
 #include "node/cluster/queue_changes.h"
 #include "node/config/config.h"
 #include "node/config/webhook_hosts.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/service/forwarding.h"
 #include "node/service/metadata_view.h"
@@ -103,13 +104,13 @@ static void on_end_read(struct inspect_req *scan, int status)
     else
         env_random_bytes(s->env, ticket->nonce, sizeof(ticket->nonce));
     ticket_encode(ticket, req->session->user, req->ticket, &req->address);
-    if (req->callback_url != NULL) {
-        const struct queue_meta *q = view_queue(&req->internal, req->callback_queue_id);
-        if (has_ended(req, q == NULL ? ERR_NO_ROUTE : 0, "the queue for callbacks has been deleted; retry"))
-            return;
+    const struct queue_meta *target = view_queue(&req->internal, req->callback_url != NULL ? req->callback_queue_id : req->definition.queue_id);
+    if (has_ended(req, target == NULL ? ERR_NO_ROUTE : 0, "the queue for the reply has been deleted; retry"))
+        return;
+    if (req->callback_url != NULL)
         snprintf(req->address.callback_url, sizeof(req->address.callback_url), "%s", req->callback_url);
-        callback_queue_select(&req->address, q);
-    }
+    if (limit_has_shares(s->env))
+        result_address_sign(&req->address, target);
     publish(req);
 }
 
@@ -125,9 +126,10 @@ static void on_results_declared(struct definition_req *definition, int status)
 /* The declarations compare no settings, so the operator may change them. */
 static void declare_results(struct submit_req *req)
 {
-    static const struct queue_setting settings[] = {{"dead-letter", "drop"}, {"ttl", "1d"}};
-    static const struct queue_declaration results = {VHOST_DEFAULT, RESULTS_QUEUE, settings,
-                                                     .setting_count = 2};
+    static const struct queue_setting settings[] = {{"dead-letter", "drop"}, {"ttl", "1d"}, {"dedup-window", "1d"}};
+    results_queue_name(req->session, req->results_queue);
+    const struct queue_declaration results = {VHOST_DEFAULT, req->results_queue, settings,
+                                                     .setting_count = 3};
     queue_declare(&req->internal, &req->definition, &results, on_results_declared);
 }
 
@@ -163,10 +165,10 @@ static void on_callbacks_declared(struct definition_req *definition, int status)
 
 static void prepare_callback(struct submit_req *req)
 {
-    static const struct queue_setting settings[] = {{"webhook-concurrency", "32"}};
+    static const struct queue_setting settings[] = {{"webhook-concurrency", "32"}, {"dedup-window", "1d"}};
     callback_queue_name(req->session, req->callback_queue);
     const struct queue_declaration callbacks = {VHOST_DEFAULT, req->callback_queue, settings,
-                                                .setting_count = 1};
+                                                .setting_count = 2};
     const struct queue_meta *q = view_queue(&req->internal, req->contents.queue_id);
     struct url_verdict verdict;
     char secret[SECRET_TEXT_SIZE];
@@ -211,7 +213,7 @@ void request_submit(const struct session *session, struct submit_req *req,
     req->session = session;
     req->cb = cb;
     async_begin(&req->async, &submit_type, session->service->env, req->text);
-    session_init_internal(&req->internal, session->sessions);
+    session_init_charged(&req->internal, session);
     if (req->idempotency_key != NULL)
         queue_find_deduplicating(session, &req->definition, req->vhost, req->queue, on_queue_found);
     else

@@ -15,7 +15,7 @@ struct ticket {
     unsigned char nonce[16];
     uint64_t queue_id;
     int64_t expires_ms;
-    int64_t offset; /* RESULTS_QUEUE had reached this offset before the request was published. */
+    int64_t offset; /* The results queue had reached this offset before the request was published. */
 };
 
 /* Derives the nonce from an idempotency key, so that each repetition of a request has the same id. */

@@ -102,14 +102,14 @@ static void test_longest_result_address_fits_reply_to(void **state)
     assert_false(result_address_parse("amq.result.1.a.-1.", 18, &parsed));
     assert_false(result_address_parse(NULL, 0, &parsed));
 
-    address.callback_queue_id = 0xffffffffffff;
-    address.callback_proof = 7;
+    address.target_id = 0xffffffffffff;
+    address.proof = 7;
     assert_false(result_address_format(&address, text));
     address.callback_url[160] = '\0';
     assert_true(result_address_format(&address, text));
     assert_true(result_address_parse(text, strlen(text), &parsed));
-    assert_int_equal(parsed.callback_queue_id, address.callback_queue_id);
-    assert_int_equal(parsed.callback_proof, 7);
+    assert_int_equal(parsed.target_id, address.target_id);
+    assert_int_equal(parsed.proof, 7);
 }
 
 int main(void)

@@ -448,7 +448,7 @@ static int create_queue(struct definition_op *op, const struct queue_settings *s
                               stored.count,
                               .declaration = d->declaration,
                               .management = d->management,
-                              .user = op->session->is_internal ? NULL : op->session->user,
+                              .user = session_owner(op->session),
                               .topic_id = topic != NULL ? topic->id : NULL};
     if (is_transient(d))
         spec.owner = (struct queue_owner){cluster_self(s->cluster), rpc_session(s->rpc),

@@ -324,6 +324,8 @@ static void build_result(struct placement_attempt *a, const struct result_addres
     int64_t ttl_ms = address->expires_ms - record.timestamp_ms;
     snprintf(p->ttl, sizeof p->ttl, "%" PRId64, ttl_ms > 0 ? ttl_ms : 0);
     add_header(&p->headers, HEADER_TTL, p->ttl);
+    /* The requester pays for the space, so a worker must not store more than one reply. */
+    add_header(&p->headers, HEADER_DEDUP_ID, a->publication->routing_key);
     set_record(a, record);
 }
 
@@ -354,7 +356,7 @@ static int place_result(struct placement_attempt *a)
                               a->session->user);
     build_result(a, &address);
     bytes_clear(&p->targets);
-    status = add_internal_target(a, metadata_queue(a->metadata, VHOST_DEFAULT, RESULTS_QUEUE), "result");
+    status = add_internal_target(a, results_queue_of(a->session->sessions, &address), "result");
     if (status == 0 && address.callback_url[0] != '\0')
         status = add_internal_target(a, callback_queue_of(a->metadata, &address), "callback");
     a->placement->targets = (const struct append_target *)p->targets.data;

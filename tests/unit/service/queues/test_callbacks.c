@@ -228,14 +228,25 @@ static bool callback_passes_silent_receivers(enum sabotage sabotage)
         &n, (struct acl){ACL_QUEUE, ACL_LITERAL, "q", "User:*", ACL_WILDCARD, ACL_WRITE, ACL_ALLOW});
     visitor_init(&visitor, &n.cluster, 0, LOCAL_NODES_ADMIN);
     visitor_declare(&visitor, "q", "callback-secret=whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA");
-    call_and_reply(&n, "alice", "http://caller.example/silent", 100);
-    call_and_reply(&n, "bob", "http://caller.example/done", 1);
+    for (unsigned i = 0; i < 40; i++)
+        call_and_reply(&n, "alice", "http://caller.example/silent", 1);
+    call_and_reply(&n, "bob", "http://caller.example/done", 3);
     sim_run_for(n.cluster.sim, NS_PER_S);
-    if (sabotage == SABOTAGE_NONE) { /* A worker cannot send other callbacks through bob's queue. */
+    if (sabotage == SABOTAGE_NONE) { /* A worker cannot store more than one reply in bob's queues. */
         const struct metadata *m = cluster_metadata(n.cluster.nodes[0]->cluster);
+        const struct queue_meta *results = results_queue_of(visitor.session.sessions, &request.address);
+        assert_string_equal(results->user, "bob");
+        assert_string_equal(callback_queue_of(m, &request.address)->user, "bob");
+        assert_int_equal(visitor_describe(&visitor, results->id).ready, 1);
         assert_string_equal(callback_queue_of(m, &request.address)->name, CALLBACKS_QUEUE ".bob.pending");
-        strcat(request.address.callback_url, "/silent");
-        assert_null(callback_queue_of(m, &request.address));
+        struct result_address forged[4] = {request.address, request.address, request.address, request.address};
+        strcat(forged[0].callback_url, "/silent");
+        forged[1].id[0] ^= 1;
+        forged[2].expires_ms++;
+        forged[3].target_id = 0;
+        call_and_reply(&n, LOCAL_NODES_ADMIN, NULL, 1); /* This creates RESULTS_QUEUE. */
+        for (unsigned i = 0; i < 4; i++)
+            assert_null(results_queue_of(visitor.session.sessions, &forged[i]));
     }
     access_node_close(&n);
     return callbacks == 1;
