@@ -1,6 +1,7 @@
 /* Passes each event of a lower layer to the modules that react to it. */
 #include "node/app/node_events.h"
 #include "node/app/node_internal.h"
+#include "node/partition/partition.h"
 #include "node/queue/runtime.h"
 #include "node/service/assembly/assembly.h"
 #include "node/service/assembly/queue_router.h"
@@ -150,6 +151,8 @@ void node_on_access_changed(void *data)
     if (n->webhooks != NULL)
         webhooks_review(n->webhooks);
     storage_quotas_review(&n->service);
+    if (n->service.broker != NULL)
+        broker_review_users(n->service.broker);
     check_super_users(n);
 }
 

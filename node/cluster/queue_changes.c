@@ -123,11 +123,12 @@ void cluster_clean_up_queue(struct cluster *c, struct cluster_op *op, uint64_t q
     add_cleanup(c, op, METADATA_COMMAND(DELETE_QUEUE, .delete_queue = queue_id), cause_version, cb);
 }
 
-void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
+void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group, uint64_t creator,
                          const struct queue_setting *changes, size_t count, void (*cb)(struct cluster_op *op))
 {
     Flotilla__GroupSettingsRecord alter = FLOTILLA__GROUP_SETTINGS_RECORD__INIT;
     alter.group = (char *)group;
+    alter.creator = creator;
     alter.settings = encode_settings(changes, count);
     alter.n_settings = count;
     cluster_submit(c, op, METADATA_COMMAND(ALTER_GROUP, .alter_group = &alter), cb);

@@ -45,7 +45,7 @@ void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t que
 void cluster_clean_up_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                             uint64_t cause_version, void (*cb)(struct cluster_op *op));
 /* Changes the stored settings of a share group. */
-void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
+void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group, uint64_t creator,
                          const struct queue_setting *changes, size_t count,
                          void (*cb)(struct cluster_op *op));
 /* Deletes the queues that are exclusive to a session of this process, like cluster_clean_up_queue. */

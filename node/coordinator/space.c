@@ -190,3 +190,9 @@ size_t coordinator_commit_growth(const struct group_coordinator *c, const char *
     }
     return bytes > 0 ? bytes + partition_in_flight_bytes(c->state->partition) : 0;
 }
+
+size_t coordinator_pending_bytes(const struct group_coordinator *c, int64_t producer_id)
+{
+    return producer_id < 0 ? c->state->pending.bytes
+                           : pending_offsets_bytes_of(&c->state->pending, producer_id);
+}

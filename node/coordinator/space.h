@@ -24,6 +24,8 @@ uint64_t coordinator_group_creator(const struct group_coordinator *c, enum group
 /* These two visit all groups, and return those of a creator: their number, and their part of a space. */
 size_t coordinator_created_groups(const struct group_coordinator *c, uint64_t creator);
 size_t coordinator_created_bytes(const struct group_coordinator *c, enum group_space space, uint64_t creator);
+/* Returns the size of the offsets in the open transaction of a producer, or in all for -1. */
+size_t coordinator_pending_bytes(const struct group_coordinator *c, int64_t producer_id);
 /* Returns about what a commit adds to SPACE_OFFSETS, with the records in flight; 0 if it adds nothing. */
 size_t coordinator_commit_growth(const struct group_coordinator *c, const char *group,
                                  const struct offset_commit *commits, size_t count);

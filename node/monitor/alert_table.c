@@ -49,10 +49,14 @@ static struct alert_entry *add(struct alert_table *t, const struct alert_rule *r
     if (HASH_COUNT(t->entries) >= ALERTS_MAX ||
         (has_name && !limit_admits(t->env, LIMIT_OBJECT_ALERTS, t->object_alerts + 1)))
         return NULL;
+    struct fair_hold share = {0};
+    if (has_name && !fair_table_take_by_tag(&share, t->env, LIMIT_OBJECT_ALERTS, c->owner, 1))
+        return NULL;
     t->object_alerts += has_name;
     limit_report(t->env, LIMIT_OBJECT_ALERTS, t, t->object_alerts);
     struct alert_entry *e = memory_zalloc(sizeof(*e));
     e->alert.rule = rule;
+    e->share = share;
     e->alert.node_id = host_of_node(c->node_id);
     snprintf(e->alert.vhost, ALERT_NAME_SIZE, "%s", rule->scope == ALERT_ON_QUEUE ? c->vhost : "");
     snprintf(e->alert.name, ALERT_NAME_SIZE, "%s", has_name ? c->name : "");
@@ -136,6 +140,7 @@ void alert_table_evaluate(struct alert_table *t, uint64_t now_ms, int64_t time_m
             HASH_DEL(t->entries, e);
             t->object_alerts -= is_on_object(e->alert.rule);
             limit_report(t->env, LIMIT_OBJECT_ALERTS, t, t->object_alerts);
+            fair_hold_close(&e->share);
             free(e);
         }
     }
@@ -149,6 +154,7 @@ void alert_table_close(struct alert_table *t)
         HASH_DEL(t->entries, e);
         t->object_alerts -= is_on_object(e->alert.rule);
         limit_report(t->env, LIMIT_OBJECT_ALERTS, t, t->object_alerts);
+        fair_hold_close(&e->share);
         free(e);
     }
 }

@@ -11,6 +11,7 @@
 
 #include "node/base/hash.h"
 #include "node/monitor/alert.h"
+#include "node/security/fair_pool.h"
 
 enum {
     ALERT_KEY_SIZE = ALERT_SUBJECT_SIZE + 32,
@@ -24,6 +25,7 @@ struct alert_condition {
     const char *message;
     uint32_t node_id;
     const char *vhost, *name;
+    uint64_t owner; /* The user_tag of the owner of the queue or group, or 0. */
 };
 
 enum alert_state { ALERT_INACTIVE, ALERT_PENDING, ALERT_FIRING, ALERT_RECOVERING };
@@ -37,6 +39,7 @@ struct alert_entry {
     unsigned firings;
     char key[ALERT_KEY_SIZE];
     UT_hash_handle hh;
+    struct fair_hold share;
 };
 
 struct alert_table {

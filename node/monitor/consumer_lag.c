@@ -1,5 +1,6 @@
 /* Periodically refreshes the consumer lag series, and exchanges high watermarks with peers. */
 #include "node/monitor/consumer_lag.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/config/config.h"
 #include "node/coordinator/coordinator.h"
 #include "node/env/limit_usage.h"
@@ -7,7 +8,10 @@
 #include "node/partition/skips.h"
 #include "node/queue/runtime_figures.h"
 #include "node/rpc/rpc.h"
+#include "node/security/fair_pool.h"
+#include "node/security/user_tag.h"
 #include "node/service/data/fetch_origins.h"
+#include "node/service/groups/group_fair_share.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/groups/lag.h"
 #include "node/service/groups/positions.h"
@@ -63,6 +67,8 @@ struct lag_series {
     bool is_partial;             /* True if the group has further positions that are omitted. */
     struct lag_series *previous; /* Links the series of a group during its visit. */
     char *group;
+    uint64_t owner; /* As in struct partition_lag. */
+    struct fair_hold share;
     uint8_t topic_id[TOPIC_ID_SIZE];
     uint64_t generation; /* Last refresh that found the position. */
     UT_hash_handle hh;
@@ -336,6 +342,14 @@ struct walk {
     char group[GROUP_LABEL_SIZE];
 };
 
+/* A share group has no creator, but its queues have an owner. */
+static uint64_t owner_of(const struct walk *walk, const struct group_position *position)
+{
+    const struct service *s = walk->lag->service;
+    const struct queue_meta *q = metadata_queue_by_id(view_metadata(s), position->queue_id);
+    return q != NULL ? user_tag(q->user) : group_creator(s, walk->name);
+}
+
 static void visit_position(void *data, const struct group_position *position)
 {
     struct walk *walk = data;
@@ -350,9 +364,16 @@ static void visit_position(void *data, const struct group_position *position)
     HASH_FIND(hh, lag->series, labels, length, series);
     if (series != NULL && series->generation == lag->generation)
         return;
-    walk->budget--;
     if (series == NULL) {
+        struct fair_hold share = {0};
+        uint64_t owner = owner_of(walk, position);
+        if (!fair_table_take_by_tag(&share, lag->service->env, LIMIT_LAG_SERIES, owner, 1)) {
+            walk->is_truncated = true;
+            return;
+        }
         series = memory_zalloc(sizeof(*series) + length + 1);
+        series->owner = owner;
+        series->share = share;
         memcpy(series->labels, labels, length);
         series->group = memory_strdup(walk->name);
         HASH_ADD(hh, lag->series, labels, length, series);
@@ -361,6 +382,7 @@ static void visit_position(void *data, const struct group_position *position)
                           "partition has no leader.",
                           labels, read_lag, series);
     }
+    walk->budget--;
     const struct lag_watermark *watermark = need_watermark(lag, position);
     bool has_same_owner = series->watermark == watermark && series->member == position->owner.member;
     series->watermark = watermark;
@@ -427,6 +449,7 @@ static void sweep(struct consumer_lag *lag)
             continue;
         metrics_remove(&series->metric);
         HASH_DEL(lag->series, series);
+        fair_hold_close(&series->share);
         free(series->group);
         free(series);
     }
@@ -521,6 +544,7 @@ void consumer_lag_each_partition(const struct consumer_lag *lag,
     for (const struct lag_series *s = lag->series; s != NULL; s = s->hh.next) {
         int64_t committed = s->watermark->key.queue_id != 0 ? s->watermark->start : s->committed;
         committed -= (int64_t)offset_set_count(&s->watermark->skips, 0, committed);
-        each(data, &(struct partition_lag){s->group, s->topic_id, committed, s->is_partial ? -1 : lag_of(s)});
+        each(data, &(struct partition_lag){s->group, s->topic_id, committed, s->is_partial ? -1 : lag_of(s),
+                                           s->owner});
     }
 }

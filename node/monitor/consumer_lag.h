@@ -50,6 +50,7 @@ struct partition_lag {
     const uint8_t *topic_id;
     int64_t committed; /* -1 if the partition only has an owner. */
     int64_t records;   /* -1 if it is unknown, or if the group has further partitions that are omitted. */
+    uint64_t owner;    /* The user_tag for whose shares the position counts, or 0. */
 };
 /* Visits each partition of each group, as of the last refresh. */
 void consumer_lag_each_partition(const struct consumer_lag *lag,

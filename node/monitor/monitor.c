@@ -352,8 +352,8 @@ static void evaluate_alerts(struct monitor *m)
         under_replicated += report->under_replicated;
         for (size_t k = 0; k < report->n_conditions; k++) {
             const Flotilla__Monitor__Condition *c = report->conditions[k];
-            alert_table_observe(
-                &m->alerts, &(struct alert_condition){c->code, c->message, member->id, c->vhost, c->name});
+            alert_table_observe(&m->alerts, &(struct alert_condition){c->code, c->message, member->id,
+                                                                      c->vhost, c->name, c->owner});
         }
     }
     observe_partitions(m, "leaderless", status->leaderless, "no leader");
@@ -465,6 +465,7 @@ struct monitor *monitor_create(const struct monitoring *monitoring)
     struct service *s = monitoring->service;
     struct monitor *m = memory_zalloc(sizeof(*m));
     m->service = s;
+    m->series.env = s->env;
     m->series.capacity = limit_configure(s->env, LIMIT_HISTORY_SERIES,
                                          max_u64(s->config->memory_bytes / MEMORY_PER_SERIES, FEWEST_SERIES));
     m->alerts = (struct alert_table){.changed = on_alert_changed, .data = m, .env = s->env};

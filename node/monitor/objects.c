@@ -7,6 +7,8 @@
 #include "node/monitor/consumer_lag.h"
 #include "node/monitor/monitor.h"
 #include "node/queue/runtime_figures.h"
+#include "node/security/fair_pool.h"
+#include "node/security/user_tag.h"
 #include "node/service/topic_figures.h"
 #include "node/session/authorize.h"
 #include "proto/schema/monitor_peer.pb-c.h"
@@ -55,6 +57,7 @@ struct entry {
     Flotilla__Monitor__ObjectContribution message;
     uint64_t values[SERIES_VALUES];
     bool is_unknown;
+    struct fair_hold share; /* Of the report. */
     UT_hash_handle hh;
     unsigned char key[];
 };
@@ -81,6 +84,11 @@ static struct entry *entry_of(struct entry **table, const struct series_key *key
     return e;
 }
 
+static uint64_t tag_of(const struct tally *c, const char *owner)
+{
+    return limit_has_shares(c->service->env) ? user_tag(owner) : 0;
+}
+
 static void count_topic(void *data, const struct topic_meta *topic)
 {
     struct tally *c = data;
@@ -91,6 +99,7 @@ static void count_topic(void *data, const struct topic_meta *topic)
     struct entry *e = entry_of(&c->entries, &key);
     e->message.partitions = (uint32_t)contribution.partitions;
     e->message.all_partitions = topic->partition_count;
+    e->message.owner = tag_of(c, topic->owner);
     if (env_sabotaged(c->service->env,
                       SABOTAGE_CONTRIBUTIONS_UNCOUNTED)) /* One contribution then completes the point. */
         e->message.partitions = c->service->config->node_id == 1 ? topic->partition_count : 0;
@@ -107,6 +116,7 @@ static void count_queue(void *data, const struct queue_meta *q, const struct que
     const struct series_key key = queue_key(q->id);
     struct entry *e = entry_of(&c->entries, &key);
     e->message.partitions++;
+    e->message.owner = tag_of(c, q->user);
     e->message.all_partitions = queue_partition_count(view_metadata(c->service), q) +
                                 (q->inbox != NULL ? q->inbox->partition_count : 0);
     e->values[QUEUE_SERIES_PUBLISHED] += f->published;
@@ -126,6 +136,7 @@ static void count_group(void *data, const struct partition_lag *p)
     const struct series_key key = group_key(p->group, p->topic_id);
     struct entry *e = entry_of(&c->entries, &key);
     e->message.partitions = e->message.all_partitions = 1;
+    e->message.owner = p->owner;
     e->is_unknown |= p->records < 0;
     e->values[GROUP_SERIES_LAG] += (uint64_t)p->records;
     if (p->committed < 0)
@@ -168,7 +179,11 @@ void *objects_pack_contributions(const struct service *s, const struct consumer_
     all.contributions = memory_alloc((HASH_COUNT(c.entries) + 1) * sizeof(*all.contributions));
     size_t bytes = 0;
     for (e = c.entries; e != NULL; e = e->hh.next) {
-        bytes += flotilla__monitor__object_contribution__get_packed_size(&e->message) + FIELD_OVERHEAD_BYTES;
+        size_t added =
+            flotilla__monitor__object_contribution__get_packed_size(&e->message) + FIELD_OVERHEAD_BYTES;
+        if (!fair_table_take_by_tag(&e->share, s->env, LIMIT_HISTORY_REPORT_BYTES, e->message.owner, added))
+            continue;
+        bytes += added;
         if (!e->is_unknown && limit_admits(s->env, LIMIT_HISTORY_REPORT_BYTES, bytes))
             all.contributions[all.n_contributions++] = &e->message;
     }
@@ -178,6 +193,7 @@ void *objects_pack_contributions(const struct service *s, const struct consumer_
     free(all.contributions);
     HASH_ITER (hh, c.entries, e, next) {
         HASH_DEL(c.entries, e);
+        fair_hold_close(&e->share);
         free(e);
     }
     return packed;
@@ -198,8 +214,8 @@ void objects_add_contributions(struct series_table *t, int64_t time_ms, const vo
         flotilla__monitor__object_contributions__unpack(NULL, size, packed);
     for (size_t i = 0; all != NULL && i < all->n_contributions; i++) {
         const Flotilla__Monitor__ObjectContribution *m = all->contributions[i];
-        struct series_contribution contribution = {
-            m->partitions, m->all_partitions, m->siblings, m->basis, {0}};
+        struct series_contribution contribution = {m->partitions, m->all_partitions, m->siblings, m->basis,
+                                                   .owner = m->owner};
         struct series_key key = {0};
         if (!is_valid_key(m->key) || m->n_values < SERIES_VALUES)
             continue;

@@ -10,7 +10,10 @@
 #include "node/partition/partition.h"
 #include "node/queue/runtime.h"
 #include "node/queue/runtime_figures.h"
+#include "node/security/fair_pool.h"
+#include "node/security/user_tag.h"
 #include "node/service/assembly/queue_router.h"
+#include "node/service/groups/group_fair_share.h"
 #include "node/service/queues/definitions/policies.h"
 #include "node/service/storage_quota.h"
 #include "proto/queue/obstacle.h"
@@ -244,10 +247,20 @@ bool observer_update(struct observer *o)
 /* ---- the report ---- */
 
 struct condition_list {
+    const struct service *service;
+    struct fair_hold shares[REPORT_CONDITIONS_MAX];
     size_t count;
     Flotilla__Monitor__Condition *pointers[REPORT_CONDITIONS_MAX], items[REPORT_CONDITIONS_MAX];
     char messages[REPORT_CONDITIONS_MAX][ALERT_MESSAGE_SIZE];
 };
+
+static uint64_t owner_of(const struct service *s, const struct watched *w)
+{
+    if (w == NULL || !limit_has_shares(s->env))
+        return 0;
+    const struct queue_meta *q = metadata_queue(view_metadata(s), w->vhost, w->name);
+    return w->is_group ? group_creator(s, w->name) : user_tag(q != NULL ? q->user : NULL);
+}
 
 /* `w` is NULL for a condition of the node. */
 __attribute__((format(printf, 4, 5))) static void
@@ -255,8 +268,13 @@ add_condition(struct condition_list *list, const char *code, const struct watche
 {
     if (list->count == REPORT_CONDITIONS_MAX)
         return;
+    uint64_t owner = owner_of(list->service, w);
+    if (!fair_table_take_by_tag(&list->shares[list->count], list->service->env, LIMIT_REPORTED_CONDITIONS,
+                                owner, 1))
+        return;
     Flotilla__Monitor__Condition *c = list->pointers[list->count] = &list->items[list->count];
     flotilla__monitor__condition__init(c);
+    c->owner = owner;
     c->code = (char *)(uintptr_t)code;
     c->message = list->messages[list->count++];
     if (w != NULL) {
@@ -317,6 +335,8 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
 {
     const struct problem_list *problems = &o->status.problems;
     list->count = 0;
+    list->service = o->service;
+    memset(list->shares, 0, sizeof(list->shares));
     for (unsigned i = 0; i < problems->count; i++)
         add_condition(list, problems->items[i].code, NULL, "%s", problems->items[i].message);
     if (o->disk.is_filling) {
@@ -349,6 +369,8 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
     const struct metadata *m = view_metadata(o->service);
     if (metadata_policy_conflicts(m) > 0 && view_controller(o->service) == cluster_self(o->service->cluster))
         metadata_each_queue(m, add_policy_conflict, list);
+    for (size_t i = 0; i < list->count; i++)
+        fair_hold_close(&list->shares[i]);
 }
 
 static void measure_node(const struct service *s, Flotilla__Monitor__Report *report)

@@ -1,6 +1,8 @@
 /* Implements the table of series; see series.h. */
 #include "node/monitor/series.h"
 #include "node/base/hash.h"
+#include "node/env/limit_table.h"
+#include "node/security/fair_pool.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <math.h>
@@ -27,6 +29,7 @@ struct series {
     struct series_contribution open; /* The sum of the contributions for the next point. */
     struct point *points;     /* Oldest first. */
     size_t count;             /* At most HISTORY_SAMPLES + 1. */
+    struct fair_hold share;
     UT_hash_handle hh;
     unsigned char key[];
 };
@@ -56,9 +59,12 @@ void series_table_add(struct series_table *t, int64_t time_ms, const struct seri
         return;
     HASH_FIND(hh, t->series, key->bytes, key->size, s);
     if (s == NULL) {
-        if (series_table_is_full(t))
+        struct fair_hold share = {0};
+        if (series_table_is_full(t) ||
+            !fair_table_take_by_tag(&share, t->env, LIMIT_HISTORY_SERIES, contribution->owner, 1))
             return;
         s = memory_zalloc(sizeof(*s) + key->size);
+        s->share = share;
         memcpy(s->key, key->bytes, key->size);
         HASH_ADD_KEYPTR(hh, t->series, s->key, key->size, s);
     }
@@ -76,6 +82,7 @@ static void remove_series(struct series_table *t, struct series *s)
 {
     t->points -= s->count;
     HASH_DEL(t->series, s);
+    fair_hold_close(&s->share);
     free(s->points);
     free(s);
 }
@@ -154,7 +161,7 @@ void series_table_advance(struct series_table *t, int64_t now_ms)
         append_point(t, s, open_ms,
                      due_ms == open_ms && s->open.partitions > 0 &&
                          s->open.partitions == s->open.all_partitions);
-        expire(t, s, is_full);
+        expire(t, s, is_full || fair_table_room(&s->share) == 0);
     }
     reserve_points(t);
 }

@@ -32,6 +32,7 @@ struct series_contribution {
     uint32_t siblings;
     uint32_t basis; /* Counters are comparable only while this sum stays the same. */
     uint64_t values[SERIES_VALUES];
+    uint64_t owner; /* The user_tag for whose share a new series counts, or 0. */
 };
 
 /* A zeroed table is empty. */
@@ -40,6 +41,7 @@ struct series_table {
     struct series *series; /* Hash table. */
     int64_t newest_ms; /* The time of the newest points. Contributions are accepted for the following one. */
     size_t points;
+    struct env *env; /* For the users' shares. May be NULL. */
 };
 
 /* Adds a node's contribution. Ignores it if it is late or early. */

@@ -18,6 +18,7 @@
 #include "node/partition/tiering/replica.h"
 #include "node/partition/transactions/verification.h"
 #include "node/partition/validation.h"
+#include "node/security/fair_pool.h"
 
 struct state_machine_entry {
     const char *topic;
@@ -51,6 +52,7 @@ struct broker {
     struct verifier verifier;
     struct uploads uploads;
     struct env_timer retention;
+    struct env_task review_users;
     struct log_limit producer_log_limit;
     struct scrub scrub;
     struct broker_metrics metrics;
@@ -105,6 +107,7 @@ struct partition {
     uint64_t rejection_position;
     int rejection_error; /* The error of the last rejection for overload or lost leadership. */
     struct produce_queue produce_queue;
+    struct fair_hold in_flight_share; /* Its part of broker.in_flight_bytes. */
     bool has_had_markers;
     struct offset_set hidden; /* See partition_known_hidden. */
     struct offset_run uncommitted_tail; /* The last applied batches, if transactional and without a commit. */
@@ -222,7 +225,9 @@ void produce_report_proposed(struct partition *p, const struct slice *batch);
 
 /* Returns 0 if the leader may add a producer to this partition's table, else ERR_LIMIT_REACHED with the
  * reason in `message`. */
-int producers_admit(struct partition *p, int64_t id, char *message, size_t message_size);
+int producers_admit(struct partition *p, int64_t id, const char *user, char *message, size_t message_size);
+/* Makes the producer of a proposed batch count for `user`. Here and above, that may be NULL. */
+void producers_note_user(struct partition *p, int64_t id, const char *user);
 /* Returns true if the leader may add a producer for a marker. */
 bool producers_admit_marker(const struct partition *p, int64_t id);
 /* Passes the numbers of producers to the table of limits. */

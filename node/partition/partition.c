@@ -3,12 +3,16 @@
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/recovery/loss.h"
 #include "node/cluster/role.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/partition/internal_topic.h"
 #include "node/partition/producers/chain.h"
+#include "node/partition/producers/producer_users.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -127,10 +131,14 @@ static void on_state(void *data, uint64_t index, const void *entry, size_t size)
         removals_apply_entry(p, index, entry, size);
     else if (remote_is_entry(entry, size))
         tiering_apply_entry(p, entry, size);
+    else if (producer_user_is_entry(entry, size))
+        producer_table_apply_user_entry(p->producers, entry);
     else if (chain_is_entry(entry, size))
         producer_table_apply_chain_entry(p->producers, entry, p->high_watermark, env_now_ns(p->broker->env));
     else if (p->extension != NULL)
         p->extension->apply_state(p->extension_state, index, entry, size);
+    if (producer_user_is_entry(entry, size))
+        producers_report(p);
     retention_note_change(p);
 }
 
@@ -297,6 +305,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     p->deleted_below = meta->start_offset;
     p->offset_floor = topic->offset_floor;
     p->producers = producer_table_create(topic->inherited_producer_ids, &b->producer_count);
+    producer_table_share(p->producers, b->env);
     produce_queue_init(&p->produce_queue);
     list_init(&p->throttled);
     list_init(&p->remote_calls);
@@ -346,6 +355,7 @@ void partition_destroy(struct partition *p)
     producer_table_reset(p->producers, -1);
     producers_report(p);
     producer_table_destroy(p->producers);
+    fair_hold_close(&p->in_flight_share);
     free(p->topic);
     free(p->name);
     free(p);
@@ -576,6 +586,16 @@ int64_t partition_start_offset(const struct partition *p)
 int64_t partition_end_offset(const struct partition *p)
 {
     return partition_is_running(p) ? log_end_offset(raft_group_log(p->group)) : p->high_watermark;
+}
+
+const char *partition_owner(const struct partition *p)
+{
+    if (!limit_has_shares(p->broker->env))
+        return NULL;
+    const struct metadata *m = cluster_metadata(p->broker->cluster);
+    const struct partition_meta *meta;
+    const struct topic_meta *topic = metadata_topic_by_group(m, p->raft_group_id, &meta);
+    return topic != NULL ? metadata_topic_owner(m, topic) : NULL;
 }
 
 size_t partition_in_flight_bytes(const struct partition *p)

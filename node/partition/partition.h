@@ -59,6 +59,9 @@ struct broker_options {
     uint64_t scrub_bytes_per_s;
     batch_admit_fn *admit; /* For clients' batches. May be NULL. */
     void *admit_data;
+    /* Returns true if a rule denies the user to write to the topic from anywhere. It receives `admit_data`,
+     * and may be NULL. */
+    bool (*is_denied)(void *data, const char *user, const char *topic);
 };
 
 /* ---- broker.c: the partitions of this node ---- */
@@ -107,6 +110,10 @@ int64_t partition_end_offset(const struct partition *p);
 uint64_t partition_retained_bytes(const struct partition *p);
 /* Returns the proposed but uncommitted bytes. */
 size_t partition_in_flight_bytes(const struct partition *p);
+/* Returns the user for whose shares the partition counts, or NULL. It is valid until the metadata changes. */
+const char *partition_owner(const struct partition *p);
+/* Reports that a user may have been deleted or denied, so that the leaders free its producers. */
+void broker_review_users(struct broker *b);
 /* Returns 0 if this node is the ready leader, ERR_LEADER_NOT_AVAILABLE if no leader is known or ready, and
  * ERR_NOT_LEADER otherwise. Always stores the leader's id (0 if unknown) and the leader epoch. */
 int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32_t *leader_epoch);

@@ -11,6 +11,7 @@
 #include "node/partition/producers/chain.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -134,6 +135,8 @@ static void on_committed(struct proposal *proposal, int status)
         producer_table_end(f->table, &f->sequence);
     ASSERT(b->in_flight_bytes >= f->size);
     b->in_flight_bytes -= f->size;
+    fair_hold_set(&p->in_flight_share,
+                  p->in_flight_share.amount - min_u64(f->size, p->in_flight_share.amount));
     while (!list_empty(&f->waiting))
         respond(f, LIST_ITEM(list_first(&f->waiting), struct produce_req, node), status, ACKS_ALL);
     free(f);
@@ -209,7 +212,7 @@ static int check_space(const struct partition *p, struct produce_req *req)
 static int check_admission(const struct partition *p, struct produce_req *req, size_t size)
 {
     const struct broker *b = p->broker;
-    if (exceeds_in_flight_limit(b, size))
+    if (exceeds_in_flight_limit(b, size) || !fair_table_admits(&p->in_flight_share, size))
         return produce_fail(req, ERR_OVERLOADED, "%s", limit_message(b->options.env, LIMIT_PRODUCE_BYTES));
     int status = check_space(p, req);
     return status == 0 && req->acks == ACKS_ALL ? check_in_sync(p, req) : status;
@@ -293,6 +296,9 @@ static int start_in_flight(struct partition *p, const struct slice *batch, const
     }
     partition_ref(p);
     b->in_flight_bytes += f->size;
+    if (p->in_flight_share.account == NULL && limit_has_shares(b->env))
+        fair_table_open(&p->in_flight_share, b->env, LIMIT_PRODUCE_BYTES, NULL, partition_owner(p));
+    fair_hold_set(&p->in_flight_share, p->in_flight_share.amount + f->size);
     if (f->table != NULL) {
         struct batch_header stamped = *header;
         stamped.base_offset = f->proposal.base_offset;
@@ -395,6 +401,8 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
         status = start_admitted(p, batch, header, gets_append_time(p, req, header), &f);
     if (status != 0)
         return status;
+    if (f->table != NULL)
+        producers_note_user(p, header->producer_id, req->user);
     histogram_record(&p->broker->metrics.stages[STAGE_VALIDATE], f->proposed_ns - req->started_ns);
     await_durability(f, req);
     return 0;
@@ -583,7 +591,7 @@ static int append_to_chain(struct partition *p, struct produce_req *req, const s
         return report_gap_if_leader(
             p, req, produce_fail(req, ERR_CONFLICT, CHAIN_CONFLICT_FORMAT, end.offset, end.mark, end.ticket));
     if (end.offset < 0)
-        status = producers_admit(p, header->producer_id, req->message, sizeof req->message);
+        status = producers_admit(p, header->producer_id, req->user, req->message, sizeof req->message);
     return status != 0 ? status : propose(p, req, batch, header);
 }
 
@@ -645,7 +653,7 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
         return hold(p, req, batch, header);
     switch (verdict) {
     case PRODUCER_FIRST: {
-        int status = producers_admit(p, header->producer_id, req->message, sizeof req->message);
+        int status = producers_admit(p, header->producer_id, req->user, req->message, sizeof req->message);
         return status != 0 ? status : append(p, req, batch, header);
     }
     case PRODUCER_APPEND:

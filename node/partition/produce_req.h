@@ -62,6 +62,7 @@ struct produce_req {
     /* Set if a client has encoded the records, which are then limited in their size and headers. The queue
      * router limits its messages itself, and a queue must be able to append what it holds. */
     bool is_from_client;
+    const char *user; /* NULL, or the user whose shares the producer uses. Valid until the callback. */
     struct chain_owner chain_owner;
     bool is_copy;   /* The batch belongs to a migration (proto/kafka/migration.h). */
     uint32_t owner; /* For fair turns on the workers (env/work/decode_pool.h), or 0. */

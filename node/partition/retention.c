@@ -269,6 +269,8 @@ static void retain(void *is_critical, struct partition *p)
 {
     if (p->broker->critical_bytes > 0 && raft_group_lacks_space(p->group, DISK_SPACE_CRITICAL))
         *(bool *)is_critical = true;
+    if (p->in_flight_share.amount == 0) /* The next batch finds a new owner. */
+        fair_hold_close(&p->in_flight_share);
     partition_retain(p);
     if (cluster_is_active(p->broker->cluster))
         producers_expire_idle(p);
@@ -299,5 +301,6 @@ void retention_start(struct broker *b)
 
 void retention_stop(struct broker *b)
 {
+    env_task_stop(b->env, &b->review_users);
     env_timer_stop(b->env, &b->retention);
 }

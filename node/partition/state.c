@@ -4,6 +4,7 @@
 
 #include "node/env/sabotage.h"
 #include "node/partition/producers/producer_snapshot.h"
+#include "node/partition/producers/producer_users.h"
 #include "proto/schema/storage.pb-c.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -47,6 +48,10 @@ static void encode_producer(void *data, const struct producer_record *r)
     record->began_at_zero = r->began_at_zero;
     record->name_check = r->owner.name_check;
     record->ticket = r->owner.ticket;
+    if (r->user != NULL) {
+        record->user = (char *)r->user->name;
+        record->is_user_stored = r->user->is_stored;
+    }
     record->transactions = encode_transactions(e, r);
     record->batches = &e->batch_pointers[e->batch_count];
     record->n_batches = r->count;
@@ -175,7 +180,10 @@ int producer_snapshot_load(struct producer_table *t, const Flotilla__ProducerRec
     }
     if (transactions != NULL)
         r.last_offset = transactions->last_offset;
-    return producer_table_load(t, &r, now_ns);
+    int status = producer_table_load(t, &r, now_ns);
+    if (status == 0 && record->user[0] != '\0')
+        producer_table_set_user(t, r.id, record->user, record->is_user_stored);
+    return status;
 }
 
 static int decode_producers(struct partition *p, const Flotilla__PartitionState *state)

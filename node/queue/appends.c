@@ -24,7 +24,7 @@ struct append {
     struct dedup_check check;
     bool is_checked;
     struct list held_node;
-    char transactional_id[];
+    char transactional_id[]; /* The user follows it. */
 };
 
 static void complete_append(struct queue_engine *e, struct append *a, int status)
@@ -112,7 +112,9 @@ void appends_receive(struct queue_engine *e, const struct recipient *from,
                      const Flotilla__QueueAppend *request, const struct slice *batch)
 {
     size_t id_size = strlen(request->transactional_id) + 1;
-    struct append *a = memory_zalloc(sizeof(*a) + id_size);
+    struct append *a = memory_zalloc(sizeof(*a) + id_size + strlen(request->user) + 1);
+    if (request->user[0] != '\0')
+        a->req.user = strcpy(a->transactional_id + id_size, request->user);
     if (id_size > 1) {
         a->req.transactional_id = memcpy(a->transactional_id, request->transactional_id, id_size);
         a->req.adds_partition = true;

@@ -81,6 +81,7 @@ static void open_transient_log(struct queue_runtime *runtime, const struct queue
                                                .id = QUEUE_LOG_TRANSIENT | q->id,
                                                .name = name,
                                                .budget = &runtime->transient_budget,
+                                               .owner = q->user,
                                                .time_ms = time_ms,
                                                .clock_trusted = clock_trusted,
                                                .data = runtime};

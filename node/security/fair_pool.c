@@ -5,6 +5,7 @@
 #include "node/env/env.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
+#include "node/security/user_tag.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdio.h>
@@ -197,7 +198,7 @@ void fair_hold_open(struct fair_hold *hold, struct fair_pool *pool, const char *
 
 const char *fair_hold_user(const struct fair_hold *hold)
 {
-    return hold->account->user;
+    return hold->account != NULL ? hold->account->user : NULL;
 }
 
 void fair_hold_copy(struct fair_hold *hold, const struct fair_hold *other)
@@ -393,6 +394,14 @@ bool fair_table_take(struct fair_hold *hold, struct env *env, unsigned limit, co
     }
     fair_hold_set(hold, amount);
     return true;
+}
+
+bool fair_table_take_by_tag(struct fair_hold *hold, struct env *env, unsigned limit, uint64_t tag,
+                            uint64_t amount)
+{
+    char user[USER_TAG_TEXT_SIZE];
+    return !limit_has_shares(env) ||
+           fair_table_take(hold, env, limit, NULL, user_tag_format(tag, user), amount);
 }
 
 uint64_t fair_table_room(const struct fair_hold *hold)

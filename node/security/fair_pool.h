@@ -78,7 +78,7 @@ bool fair_pool_take(struct fair_pool *pool, const char *user, bool is_admin, uin
 /* These two open a closed hold with the amount 0. A copy belongs to the user of `other`, or stays closed. */
 void fair_hold_open(struct fair_hold *hold, struct fair_pool *pool, const char *user);
 void fair_hold_copy(struct fair_hold *hold, const struct fair_hold *other);
-/* Returns the name of an open hold's user. */
+/* Returns the name of the hold's user, or NULL for a closed hold. */
 const char *fair_hold_user(const struct fair_hold *hold);
 /* Changes the amount, regardless of the limits. These two have no effect on a closed hold. */
 void fair_hold_set(struct fair_hold *hold, uint64_t amount);
@@ -123,6 +123,9 @@ void fair_table_open(struct fair_hold *hold, struct env *env, unsigned limit, co
 /* Opens the closed `hold` with `amount`. Returns false if fair_table_admits does. */
 bool fair_table_take(struct fair_hold *hold, struct env *env, unsigned limit, const void *table,
                      const char *user, uint64_t amount);
+/* Does the same in the core's only table, for the user with this user_tag. */
+bool fair_table_take_by_tag(struct fair_hold *hold, struct env *env, unsigned limit, uint64_t tag,
+                            uint64_t amount);
 /* Returns what the hold may add. It leaves an eighth of its amount to the user's other holds, because one
  * administrator may own the queues of all teams. */
 uint64_t fair_table_room(const struct fair_hold *hold);

@@ -10,7 +10,7 @@ uint64_t user_tag(const char *user)
 {
     static const unsigned char key[crypto_shorthash_KEYBYTES];
     unsigned char hash[crypto_shorthash_BYTES];
-    if (user[0] == '\0')
+    if (user == NULL || user[0] == '\0')
         return 0;
     crypto_shorthash(hash, (const unsigned char *)user, strlen(user), key);
     return load_be64(hash) >> 16 | 1;

@@ -5,8 +5,8 @@
 
 #include <stdint.h>
 
-/* Returns 0 for "", and otherwise a positive number of 48 bits, which takes 8 bytes as a protobuf field. The
- * function must never change. */
+/* Returns 0 for NULL and "", and otherwise a positive number of 48 bits, which takes 8 bytes as a protobuf
+ * field. The function must never change. */
 uint64_t user_tag(const char *user);
 
 enum { USER_TAG_TEXT_SIZE = 24 };

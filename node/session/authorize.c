@@ -192,6 +192,12 @@ static struct verdict decide(const struct sessions *s, const struct access_reque
     return verdict;
 }
 
+bool authorize_is_denied_by_rule(const struct sessions *s, const struct access_request *request)
+{
+    struct verdict verdict = decide(s, request);
+    return authorize_is_enforced(s) && !verdict.allowed && verdict.rule != NULL;
+}
+
 /* Converts the host of a peer address to the form that rules use: without brackets, and as IPv4 if it is an
  * IPv4-mapped address. The result points into `peer_host` or `buffer`. */
 static const char *rule_host(const char *peer_host, char buffer[SESSION_PEER_SIZE])

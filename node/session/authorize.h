@@ -72,6 +72,9 @@ bool authorize_is_super_user(const struct sessions *s, const char *user);
 /* Returns true if the subject or pattern begins with INBOX_PREFIX and a token that is not a wildcard. */
 bool authorize_is_inbox(const char *name);
 
+/* Returns true if a deny rule rejects the request, so that no role or allow rule can help. */
+bool authorize_is_denied_by_rule(const struct sessions *s, const struct access_request *request);
+
 struct access_explanation {
     bool allowed;
     bool denied_by_rule; /* True if a deny rule rejects the request, so that no allow rule can help. */

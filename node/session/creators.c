@@ -62,7 +62,7 @@ static void sweep(struct creator *c, const char *user, const struct charged_crea
     c->swept_count = HASH_COUNT(c->entries);
 }
 
-/* Virtual hosts come and go, and no further creation sweeps the entries of one that is gone. */
+/* Virtual hosts and topics come and go, and no further creation sweeps the entries of one that is gone. */
 static void evict_unused(struct sessions *s, const struct charged_creation *creation)
 {
     struct creator *c, *next;
@@ -87,7 +87,7 @@ static struct creator *creator_of(const struct session *session, const struct ch
     struct creator *c;
     HASH_FIND(hh, session->sessions->creators, id, size, c);
     if (c == NULL) {
-        if (creation->kind == CREATES_ROUTING_COST)
+        if (creation->kind == CREATES_ROUTING_COST || creation->kind == CREATES_TOPIC_QUEUE)
             evict_unused(session->sessions, creation);
         c = memory_zalloc(sizeof(*c) + size);
         c->kind = creation->kind;

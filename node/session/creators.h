@@ -20,8 +20,11 @@ enum creation_kind {
     CREATES_SHARE_GROUP,
     CREATES_TRANSACTIONAL_ID,
     CREATES_TRANSACTION,
+    CREATES_TOPIC_QUEUE,
+    CREATES_GROUP_SETTINGS,
     CREATES_ROUTING_COST,
     CREATES_QUEUE_STATE, /* Of the queues that have no replicas of their own. */
+    CREATES_PENDING_OFFSETS,
     /* An enum group_space is added to this. Such an entry is admitted again, at its full cost, when it grows.
      */
     CREATES_GROUP_BYTES,
@@ -31,7 +34,7 @@ enum creation_kind {
 struct charged_creation {
     enum creation_kind kind;
     /* The Raft group that replicates the table, or 0 for the metadata log. A routing cost has a hash of its
-     * virtual host. */
+     * virtual host, and an attached queue one of its topic. */
     uint64_t table;
     const void *key;
     size_t key_size;

@@ -69,7 +69,9 @@ const char *sessions_account(const struct sessions *s, const char *user)
 
 const char *session_owner(const struct session *session)
 {
-    return session->is_internal && !session->is_authenticated && strcmp(session->user, NODE_USER) == 0 ? NULL : session->user;
+    return session->is_internal && !session->is_authenticated && strcmp(session->user, NODE_USER) == 0
+               ? NULL
+               : session->user;
 }
 
 void session_set_user(struct session *session, const char *user)

@@ -11,6 +11,8 @@
 #include "node/env/sabotage.h"
 #include "node/partition/extension.h"
 #include "node/partition/producers/own_id.h"
+#include "node/security/fair_pool.h"
+#include "node/security/user_tag.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -428,6 +430,26 @@ double transaction_coordinator_id_cost(const struct transaction_coordinator *c, 
     return fraction_of(c, (struct id_usage){.ids = 1, .bytes = ID_OVERHEAD_BYTES + strlen(transactional_id)});
 }
 
+/* Returns true if the id may add to a limit of which the other ids use `used`. A batch can begin a
+ * transaction and add partitions without a session, so the share of the id's creator is checked here. */
+static bool has_space(const struct active_id *a, enum limit_id limit, uint64_t value, uint64_t used)
+{
+    struct env *env = a->coordinator->runtime->options.env;
+    uint64_t capacity = limit_configure(env, limit, value);
+    if (used >= capacity || used < fair_share(capacity, 0, true) || a->current.creator == 0 ||
+        !limit_has_shares(env))
+        return used < capacity;
+    struct id_usage created = created_usage(a->coordinator, a->current.creator);
+    bool is_count = limit == LIMIT_OPEN_TRANSACTIONS;
+    uint64_t own = min_u64(is_count ? created.unfinished : created.partition_bytes, used);
+    if (own < fair_share(capacity, used - own, true))
+        return true;
+    char user[USER_TAG_TEXT_SIZE];
+    limit_share_reached(env, is_count ? LIMIT_OPEN_TRANSACTIONS : LIMIT_TRANSACTION_PARTITION_BYTES,
+                        user_tag_format(a->current.creator, user));
+    return false;
+}
+
 static struct transaction_context context_of(const struct active_id *a)
 {
     const struct transaction_coordinator *c = a->coordinator;
@@ -448,10 +470,10 @@ static struct transaction_context context_of(const struct active_id *a)
         .has_all_ids = has_all_ids,
         .may_create = !has_all_ids && others.bytes < table_bytes_for_ids(c) &&
                       others.bytes - others.partition_bytes < id_bytes_max(c),
-        .may_begin = others.unfinished < limit_configure(o->env, LIMIT_OPEN_TRANSACTIONS, o->open_max),
+        .may_begin = has_space(a, LIMIT_OPEN_TRANSACTIONS, o->open_max, others.unfinished),
         .may_grow = others.bytes < limit_value(o->env, LIMIT_TRANSACTION_TABLE_BYTES),
-        .is_short_of_memory = others.partition_bytes >=
-                              limit_configure(o->env, LIMIT_TRANSACTION_PARTITION_BYTES, quarter_bytes(c)),
+        .is_short_of_memory =
+            !has_space(a, LIMIT_TRANSACTION_PARTITION_BYTES, quarter_bytes(c), others.partition_bytes),
         .accepts_zombies = env_sabotaged(o->env, SABOTAGE_ZOMBIE_ACCEPTED),
         .keeps_epoch = env_sabotaged(o->env, SABOTAGE_EPOCH_KEPT),
     };

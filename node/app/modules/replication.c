@@ -12,6 +12,7 @@
 #include "node/service/forwarding.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/storage_quota.h"
+#include "node/session/authorize.h"
 #include "node/transaction/runtime.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -21,6 +22,14 @@
 #include <unistd.h>
 
 #define SOFTWARE "flotillad/" FLOTILLA_VERSION
+
+/* No rule has this host, so only those for all hosts apply. */
+static bool is_denied(void *service, const char *user, const char *topic)
+{
+    const struct access_request request = {
+        .user = user, .host = "?", .operation = ACL_WRITE, .resource = ACL_TOPIC, .name = topic};
+    return authorize_is_denied_by_rule(&((struct service *)service)->sessions, &request);
+}
 
 static bool has_joined(const struct node *n)
 {
@@ -145,6 +154,7 @@ static int create_broker(struct module_start *s)
                                            .producer_state_bytes = n->config.producer_state_bytes,
                                            .transaction_max_timeout_ms = n->config.transaction_max_timeout_ms,
                                            .retention_check_ms = n->config.retention_check_ms,
+                                           .is_denied = is_denied,
                                            .admit = storage_quota_admit,
                                            .admit_data = &n->service,
                                            .scrub_interval_ms = n->config.scrub_interval_ms,

@@ -1,6 +1,7 @@
 #include "node/archive/clone/replay.h"
 #include "node/partition/producers/chain.h"
 #include "node/partition/producers/producer_snapshot.h"
+#include "node/partition/producers/producer_users.h"
 #include "node/partition/skips.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/error.h"
@@ -237,6 +238,11 @@ static int apply_command(struct replay *r, const struct slice *batch)
         return 0;
     if (control.type == BATCH_CONTROL_EXPIRE_PRODUCERS)
         (void)producer_table_expire(chains_of(r), control.offset);
+    if (control.type == BATCH_CONTROL_STATE &&
+        producer_user_is_entry(control.payload, control.payload_size)) {
+        producer_table_apply_user_entry(chains_of(r), control.payload);
+        return 0;
+    }
     if (control.type == BATCH_CONTROL_STATE && chain_is_entry(control.payload, control.payload_size)) {
         producer_table_apply_chain_entry(chains_of(r), control.payload, control.next_offset, 0);
         return 0;

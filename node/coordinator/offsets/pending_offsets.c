@@ -20,6 +20,7 @@ struct pending_key {
 
 struct pending_producer {
     int64_t id;
+    size_t bytes;
     struct list writes;
     UT_hash_handle hh;
 };
@@ -65,6 +66,7 @@ static ProtobufCBinaryData value_of(struct pending_write *w)
 static void remove_write(struct pending_offsets *p, struct pending_write *w)
 {
     p->bytes -= WRITE_BYTES + w->key->size + w->size;
+    w->producer->bytes -= WRITE_BYTES + w->key->size + w->size;
     list_remove(&w->key_node);
     list_remove(&w->producer_node);
     if (list_empty(&w->key->writes)) {
@@ -135,6 +137,7 @@ void pending_offsets_add(struct pending_offsets *p, int64_t producer_id, Protobu
     list_push(&w->key->writes, &w->key_node);
     list_push(&w->producer->writes, &w->producer_node);
     p->bytes += WRITE_BYTES + key.len + value.len;
+    w->producer->bytes += WRITE_BYTES + key.len + value.len;
     if (replaced != NULL)
         remove_write(p, replaced);
 }
@@ -160,6 +163,12 @@ void pending_offsets_end(struct pending_offsets *p, int64_t producer_id, pending
 }
 
 /* ---- reads ---- */
+
+size_t pending_offsets_bytes_of(const struct pending_offsets *p, int64_t producer_id)
+{
+    const struct pending_producer *producer = find_producer(p, producer_id);
+    return producer != NULL ? producer->bytes : 0;
+}
 
 bool pending_offsets_has(const struct pending_offsets *p, ProtobufCBinaryData key)
 {

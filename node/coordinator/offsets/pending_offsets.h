@@ -28,6 +28,7 @@ void pending_offsets_supersede(struct pending_offsets *p, ProtobufCBinaryData ke
 /* Ends the producer's transaction. A commit passes each of its writes to `apply`; an abort passes NULL. */
 void pending_offsets_end(struct pending_offsets *p, int64_t producer_id, pending_offset_cb apply, void *data);
 
+size_t pending_offsets_bytes_of(const struct pending_offsets *p, int64_t producer_id);
 bool pending_offsets_has(const struct pending_offsets *p, ProtobufCBinaryData key);
 /* Calls `each` once for every key, with its latest value. The callback must not change the table. */
 void pending_offsets_each(const struct pending_offsets *p, pending_offset_cb each, void *data);

@@ -11,6 +11,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queues/consume/stream_reader.h"
 #include "node/session/authorize.h"
+#include "node/session/pools.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -43,6 +44,7 @@ struct node_search {
     struct findings findings;
     relay_cb cb;
     void *data;
+    struct fair_hold share;
 };
 
 static void on_step(struct env_timer *timer);
@@ -57,6 +59,7 @@ static void finish(struct node_search *n)
     env_timer_stop(s->env, &n->deadline);
     list_remove(&n->node);
     n->tracer->search_count--;
+    fair_hold_close(&n->share);
     struct slice response = trace_pack(&n->findings.found.base);
     findings_close(&n->findings);
     n->cb(n->data, 0, response);
@@ -212,7 +215,9 @@ int node_search_start(struct tracer *tracer, const struct session *session, stru
 {
     struct service *s = session->service;
     struct trace_id id;
-    if (!limit_admits(s->env, LIMIT_TRACE_SEARCHES, tracer->search_count + 1))
+    struct fair_hold share = {0};
+    if (!limit_admits(s->env, LIMIT_TRACE_SEARCHES, tracer->search_count + 1) ||
+        !fair_table_take(&share, s->env, LIMIT_TRACE_SEARCHES, NULL, session_pool_user(session), 1))
         return ERR_OVERLOADED;
     Flotilla__Trace__PeerRequest *m =
         request.size <= REQUEST_BYTES_MAX
@@ -220,11 +225,17 @@ int node_search_start(struct tracer *tracer, const struct session *session, stru
             : NULL;
     if (m == NULL || !trace_id_parse(m->id.data, m->id.len, &id)) {
         flotilla__trace__peer_request__free_unpacked(m, NULL);
+        fair_hold_close(&share);
         return ERR_PROTOCOL;
     }
     struct node_search *n = *search = memory_alloc(sizeof(*n));
-    *n = (struct node_search){
-        .tracer = tracer, .session = *session, .request = m, .id = id, .cb = cb, .data = data};
+    *n = (struct node_search){.tracer = tracer,
+                              .session = *session,
+                              .request = m,
+                              .share = share,
+                              .id = id,
+                              .cb = cb,
+                              .data = data};
     findings_init(&n->findings);
     if (m->n_partitions > 0)
         stream_readers_each_position(s, add_reader, n);

@@ -6,17 +6,23 @@
  *
  * The nodes' own producers are part of a replica's memory, and have only a limit for each partition. */
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/access/metadata_access.h"
+#include "node/cluster/role.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
 #include "node/partition/producers/own_id.h"
+#include "node/partition/producers/producer_users.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdio.h>
+#include <string.h>
 
 enum {
     SPARE_OWN_PRODUCERS = 8, /* A partition keeps these, and two for each core of the cluster. */
+    LARGE_USER_DIVISOR = 16, /* For these two, see remove_revoked_user. */
+    FEW_PRODUCERS = 64,
 };
 
 static size_t partition_limit(const struct partition *p)
@@ -59,12 +65,40 @@ void producers_report(const struct partition *p)
     limit_report(b->env, LIMIT_PARTITION_PRODUCERS, p, max_u64(count_of(p, false), count_of(p, true)));
 }
 
-int producers_admit(struct partition *p, int64_t id, char *message, size_t message_size)
+/* Other leaders, and producers without a user, can fill a table beyond its limit. A user with few producers
+ * may then still add some, as in a pool with back-pressure. */
+static bool fits_share(struct env *env, enum limit_id limit, const void *table, const char *user,
+                       size_t total)
+{
+    struct fair_hold probe = {0};
+    fair_table_open(&probe, env, limit, table, user);
+    bool fits = !fair_hold_must_wait(&probe, 1, total >= limit_value(env, limit));
+    if (!fits)
+        fair_hold_deny(&probe);
+    fair_hold_close(&probe);
+    return fits;
+}
+
+static int admit_for_user(struct partition *p, const char *user, char *message, size_t message_size)
+{
+    const struct broker *b = p->broker;
+    enum limit_id limit = LIMIT_PARTITION_PRODUCERS;
+    if (fits_share(b->env, limit, p->producers, user, count_of(p, false)) &&
+        fits_share(b->env, limit = LIMIT_PRODUCERS, NULL, user, b->producer_count))
+        return 0;
+    snprintf(message, message_size, "the user has its share of the limit %s; %s", limit_spec(limit)->name,
+             limit_spec(limit)->remedy);
+    return ERR_LIMIT_REACHED;
+}
+
+int producers_admit(struct partition *p, int64_t id, const char *user, char *message, size_t message_size)
 {
     struct broker *b = p->broker;
     size_t count = count_of(p, producer_is_own(id));
     bool fits_partition = count < partition_limit(p);
     producers_report(p);
+    if (user != NULL && limit_has_shares(b->env) && count < 2 * partition_limit(p))
+        return admit_for_user(p, user, message, message_size);
     if (fits_partition && (producer_is_own(id) || fits_node_limit(p, count)))
         return 0;
     enum limit_id limit = fits_partition ? LIMIT_PRODUCERS : LIMIT_PARTITION_PRODUCERS;
@@ -104,6 +138,76 @@ static void on_expiry_proposed(struct proposal *proposal, int status)
     container_of(proposal, struct partition, expiry_proposal)->expiry_is_proposed = false;
 }
 
+static struct bytes user_entry(enum user_entry_kind kind, int64_t id, const char *user)
+{
+    struct bytes entry = {0};
+    bytes_put_u8(&entry, USER_ENTRY_FORMAT);
+    bytes_put_u8(&entry, (uint8_t)kind);
+    bytes_put_u64(&entry, (uint64_t)id);
+    bytes_append(&entry, user, strlen(user) + 1);
+    return entry;
+}
+
+static bool is_stored(const struct broker *b, const char *user)
+{
+    return metadata_user(cluster_metadata(b->cluster), user) != NULL;
+}
+
+void producers_note_user(struct partition *p, int64_t id, const char *user)
+{
+    if (user == NULL || user[0] == '\0' || !limit_has_shares(p->broker->env) ||
+        !producer_table_note_user(p->producers, id, user))
+        return;
+    struct bytes entry =
+        user_entry(is_stored(p->broker, user) ? USER_ENTRY_STORED : USER_ENTRY_EXTERNAL, id, user);
+    /* If the entry is lost, the next leader proposes it with the producer's next batch. */
+    (void)partition_propose_state(p, entry.data, entry.size);
+    bytes_close(&entry);
+}
+
+/* Metadata that is behind may merely lack a new user. */
+static bool is_revoked(const struct partition *p, const struct producer_user *user)
+{
+    const struct broker *b = p->broker;
+    return cluster_metadata_current(b->cluster) &&
+           ((user->is_stored && !is_stored(b, user->name)) ||
+            (b->options.is_denied != NULL &&
+             b->options.is_denied(b->options.admit_data, user->name, p->topic)));
+}
+
+/* A user with few producers keeps them, because it may get its access back and retry a batch. */
+static void remove_revoked_user(struct partition *p)
+{
+    if (p->expiry_is_proposed || !raft_group_is_ready_leader(p->group))
+        return;
+    size_t many = min_u64(node_limit(p->broker), partition_limit(p)) / LARGE_USER_DIVISOR;
+    for (const struct producer_user *u = producer_table_users(p->producers); u != NULL; u = u->hh.next) {
+        if (fair_hold_user_total(&u->in_core) <= max_u64(many, FEW_PRODUCERS) || !is_revoked(p, u))
+            continue;
+        struct bytes entry = user_entry(USER_ENTRY_REMOVAL, 0, u->name);
+        p->expiry_is_proposed = raft_group_propose_state(p->group, &p->expiry_proposal, entry.data,
+                                                         entry.size, on_expiry_proposed) == 0;
+        bytes_close(&entry);
+        return;
+    }
+}
+
+static void on_review(struct env_task *task)
+{
+    struct broker *b = container_of(task, struct broker, review_users);
+    LIST_FOR_EACH (node, &b->partitions) {
+        struct partition *p = LIST_ITEM(node, struct partition, node);
+        if (partition_is_running(p) && cluster_is_active(b->cluster))
+            remove_revoked_user(p);
+    }
+}
+
+void broker_review_users(struct broker *b)
+{
+    if (b->producer_count > FEW_PRODUCERS && env_timer_running(&b->retention))
+        env_defer(b->env, &b->review_users, on_review);
+}
+
 void producers_expire_idle(struct partition *p)
 {
     producers_report(p);
@@ -124,4 +228,5 @@ void producers_expire_idle(struct partition *p)
             raft_group_propose_command(p->group, &p->expiry_proposal, BATCH_CONTROL_EXPIRE_PRODUCERS, below,
                                        on_expiry_proposed) == 0;
     }
+    remove_revoked_user(p);
 }

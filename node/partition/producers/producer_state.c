@@ -4,8 +4,10 @@
 
 #include "node/base/assert.h"
 #include "node/base/hash.h"
+#include "node/env/limit_table.h"
 #include "node/partition/producers/chain.h"
 #include "node/partition/producers/own_id.h"
+#include "node/partition/producers/producer_users.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -18,6 +20,7 @@ struct producer {
     struct list order;   /* Link in producer_table.open or producer_table.by_age. */
     /* Local time at which the first batch of the open transaction, or else the last batch, was applied. */
     uint64_t applied_ns;
+    struct producer_user *charged; /* The committed user, or else that of a proposed batch, or NULL. */
     UT_hash_handle hh;
 };
 _Static_assert(sizeof(struct producer) + 24 <= PRODUCER_ENTRY_BYTES, "the limit counts the real memory");
@@ -30,6 +33,8 @@ struct producer_table {
     size_t committed; /* Number of producers in both lists. */
     size_t own;       /* Those of them with an id of own_id.h. */
     size_t *node_count;
+    struct env *env; /* NULL unless the users have shares. */
+    struct producer_user *users;
     int64_t inherited_ids;
     int64_t max_expired_id;
 };
@@ -104,10 +109,47 @@ static struct producer *producer_find_or_create(struct producer_table *t, int64_
     return producer;
 }
 
+static void set_count(struct producer_table *t, struct producer_user *user, size_t count)
+{
+    user->count = count;
+    fair_hold_set(&user->in_core, count);
+    fair_hold_set(&user->in_partition, count);
+    if (count > 0)
+        return;
+    fair_hold_close(&user->in_core);
+    fair_hold_close(&user->in_partition);
+    HASH_DEL(t->users, user);
+    free(user);
+}
+
+static void uncharge(struct producer_table *t, struct producer *producer)
+{
+    if (producer->charged != NULL)
+        set_count(t, producer->charged, producer->charged->count - 1);
+    producer->charged = NULL;
+}
+
+static void charge(struct producer_table *t, struct producer *producer, const char *name)
+{
+    struct producer_user *user;
+    HASH_FIND_STR(t->users, name, user);
+    if (user == NULL) {
+        user = memory_zalloc(sizeof *user + strlen(name) + 1);
+        strcpy(user->name, name);
+        HASH_ADD_KEYPTR(hh, t->users, user->name, strlen(name), user);
+        fair_table_open(&user->in_core, t->env, LIMIT_PRODUCERS, NULL, name);
+        fair_table_open(&user->in_partition, t->env, LIMIT_PARTITION_PRODUCERS, t, name);
+    }
+    set_count(t, user, user->count + 1);
+    uncharge(t, producer);
+    producer->charged = user;
+}
+
 static void producer_release(struct producer_table *t, struct producer *producer)
 {
     if (!list_empty(&producer->order) || !list_empty(&producer->pending))
         return;
+    uncharge(t, producer);
     HASH_DEL(t->producers, producer);
     *t->node_count -= !producer_is_own(producer->committed.id);
     free(producer);
@@ -118,6 +160,7 @@ static void producer_evict(struct producer_table *t, struct producer *producer)
 {
     t->open_count -= producer->committed.first_offset >= 0;
     producer->committed = empty_record(producer->committed.id);
+    uncharge(t, producer);
     list_remove(&producer->order);
     t->committed--;
     t->own -= producer_is_own(producer->committed.id);
@@ -505,18 +548,69 @@ int64_t producer_table_own_idle_below(const struct producer_table *t, uint64_t n
     return below;
 }
 
+static void expire(struct producer_table *t, struct producer *producer)
+{
+    if (producer->committed.id > t->max_expired_id && !producer_is_chained(producer->committed.id) &&
+        !producer_is_own(producer->committed.id))
+        t->max_expired_id = producer->committed.id;
+    producer_evict(t, producer);
+}
+
 size_t producer_table_expire(struct producer_table *t, int64_t offset)
 {
     size_t before = t->committed;
     for (struct producer *oldest; (oldest = first_of(&t->by_age)) != NULL;) {
         if (oldest->committed.last_offset >= offset)
             break;
-        if (oldest->committed.id > t->max_expired_id && !producer_is_chained(oldest->committed.id) &&
-            !producer_is_own(oldest->committed.id))
-            t->max_expired_id = oldest->committed.id;
-        producer_evict(t, oldest);
+        expire(t, oldest);
     }
     return before - t->committed;
+}
+
+/* ---- users ---- */
+
+void producer_table_share(struct producer_table *t, struct env *env)
+{
+    t->env = env;
+}
+
+bool producer_table_note_user(struct producer_table *t, int64_t producer_id, const char *user)
+{
+    struct producer *producer = producer_find(t, producer_id);
+    if (producer->charged != NULL)
+        return strcmp(producer->charged->name, user) != 0;
+    charge(t, producer, user);
+    return true;
+}
+
+void producer_table_set_user(struct producer_table *t, int64_t producer_id, const char *user, bool is_stored)
+{
+    struct producer *producer = producer_find(t, producer_id);
+    if (producer == NULL || list_empty(&producer->order))
+        return;
+    charge(t, producer, user);
+    producer->charged->is_stored = is_stored;
+    producer->committed.user = producer->charged;
+}
+
+void producer_table_apply_user_entry(struct producer_table *t, const unsigned char *entry)
+{
+    const char *user = (const char *)entry + USER_ENTRY_NAME_AT;
+    if (entry[1] != USER_ENTRY_REMOVAL) {
+        producer_table_set_user(t, (int64_t)load_be64(entry + 2), user, entry[1] == USER_ENTRY_STORED);
+        return;
+    }
+    struct producer *producer, *next;
+    HASH_ITER (hh, t->producers, producer, next) {
+        const struct producer_record *r = &producer->committed;
+        if (r->user != NULL && r->first_offset < 0 && strcmp(r->user->name, user) == 0)
+            expire(t, producer);
+    }
+}
+
+const struct producer_user *producer_table_users(const struct producer_table *t)
+{
+    return t->users;
 }
 
 /* ---- snapshots ---- */
@@ -575,5 +669,6 @@ int producer_table_load(struct producer_table *t, const struct producer_record *
         return ERR_CORRUPT;
     relink(t, producer, record->first_offset, now_ns);
     producer->committed = *record;
+    producer->committed.user = NULL; /* It belongs to another table. */
     return 0;
 }

@@ -30,7 +30,7 @@
 
 enum {
     PRODUCER_BATCHES = 5,
-    PRODUCER_ENTRY_BYTES = 304, /* Memory per producer and replica, including heap and hash table overhead. */
+    PRODUCER_ENTRY_BYTES = 320, /* Memory per producer and replica, including heap and hash table overhead. */
 };
 
 struct producer_batch {
@@ -53,6 +53,7 @@ struct producer_record {
     int64_t first_offset;                            /* Of the open transaction, or -1. */
     int64_t decision;                                /* The highest of any marker, or -1. */
     struct chain_owner owner;
+    const struct producer_user *user; /* See producer_users.h. May be NULL. */
 };
 
 /* The state of a producer after its last batch or marker, whether that is pending or committed. */

@@ -59,8 +59,15 @@ const struct offset_set *partition_removed_offsets(const struct partition *p)
     return &p->removals.state.removed;
 }
 
-static void report_runs(const struct partition *p)
+/* With shares, the limit also applies to the sum of the core's large sets. */
+static void report_runs(struct partition *p)
 {
+    struct removals *r = &p->removals;
+    if (r->state.removed.runs > limit_spec(LIMIT_REMOVED_RUNS)->value / 4096)
+        fair_table_open(&r->share, p->broker->env, LIMIT_REMOVED_RUNS, NULL, partition_owner(p));
+    else
+        fair_hold_close(&r->share);
+    fair_hold_set(&r->share, r->state.removed.runs);
     limit_report(p->broker->env, LIMIT_REMOVED_RUNS, p, p->removals.state.removed.runs);
 }
 
@@ -326,7 +333,8 @@ int removals_admit(struct partition *p, struct produce_req *req)
     const struct removals *r = &p->removals;
     /* The batch must not overtake removals that the Raft group has rejected. */
     int status = env_timer_running(&r->retry) ? removals_propose(p) : 0;
-    if (status != 0 || limit_admits(p->broker->env, LIMIT_REMOVED_RUNS, r->state.removed.runs + 1))
+    if (status != 0 || (limit_admits(p->broker->env, LIMIT_REMOVED_RUNS, r->state.removed.runs + 1) &&
+                        fair_table_admits(&r->share, 1)))
         return status;
     return produce_fail(req, ERR_LIMIT_REACHED, "%s", limit_message(p->broker->env, LIMIT_REMOVED_RUNS));
 }

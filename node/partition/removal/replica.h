@@ -4,6 +4,7 @@
 
 #include "node/partition/partition.h"
 #include "node/partition/removal/removal_state.h"
+#include "node/security/fair_pool.h"
 
 struct removals {
     struct removal_state state;
@@ -38,6 +39,7 @@ struct removals {
 
     struct list finished; /* Waits whose callback is due. */
     struct env_task report;
+    struct fair_hold share; /* Open while the partition has many runs. */
 };
 
 void removals_init(struct partition *p);

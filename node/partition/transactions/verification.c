@@ -31,6 +31,7 @@ struct verification {
     struct list batches; /* The held_batches, in arrival order. */
     struct list joins;   /* The transaction_join_reqs, in arrival order. */
     unsigned waiters;
+    struct fair_hold share;
     size_t held_bytes;
     int status;
     struct env_task task;
@@ -212,6 +213,7 @@ static void release_waiters(struct verification *v)
 static void destroy(struct verification *v)
 {
     v->broker->verifier.questions--;
+    fair_hold_close(&v->share);
     free(v);
 }
 
@@ -292,7 +294,7 @@ static bool exceeds(size_t used, size_t size, size_t limit)
 /* Counts a waiter that holds `size` bytes in the producer's verification, which begins with `claim` if
  * necessary. Returns that verification, or NULL if a limit is reached. */
 static struct verification *add_waiter(struct partition *p, const struct transaction_claim *claim,
-                                       size_t size)
+                                       const char *user, size_t size)
 {
     struct verifier *verifier = &p->broker->verifier;
     size_t limit = p->broker->options.produce_bytes;
@@ -303,8 +305,13 @@ static struct verification *add_waiter(struct partition *p, const struct transac
                   : !limit_admits(partition_env(p), LIMIT_VERIFICATION_WAITERS, v->waiters + 1) ||
                         exceeds(v->held_bytes, size, limit / PRODUCER_SHARE))
         return NULL;
-    if (v == NULL)
+    if (v == NULL) {
+        struct fair_hold share = {0};
+        if (!fair_table_take(&share, partition_env(p), LIMIT_VERIFICATIONS, NULL, user, 1))
+            return NULL;
         v = ask(p, claim);
+        v->share = share;
+    }
     v->waiters++;
     v->held_bytes += size;
     verifier->held_bytes += size;
@@ -318,7 +325,7 @@ int verification_hold(struct partition *p, struct produce_req *req, const struct
                                             .producer_id = header->producer_id,
                                             .producer_epoch = header->producer_epoch,
                                             .adds_partition = req->adds_partition};
-    struct verification *v = add_waiter(p, &claim, batch->size);
+    struct verification *v = add_waiter(p, &claim, req->user, batch->size);
     if (v == NULL)
         return produce_fail(req, ERR_OVERLOADED, "too many batches wait for a transaction coordinator");
     struct held_batch *held = memory_alloc(sizeof *held);
@@ -347,7 +354,7 @@ static int check_join(struct transaction_join_req *req)
         return VERIFICATION_NEEDED;
     char reason[1];
     if (producer_table_position(p->producers, req->claim.producer_id).epoch < 0 &&
-        producers_admit(p, req->claim.producer_id, reason, sizeof reason) != 0) {
+        producers_admit(p, req->claim.producer_id, NULL, reason, sizeof reason) != 0) {
         req->message = limit_last_message(p->broker->env);
         return ERR_LIMIT_REACHED;
     }
@@ -358,7 +365,7 @@ static void attempt_join(struct transaction_join_req *req)
 {
     int status = check_join(req);
     struct verification *v =
-        status == VERIFICATION_NEEDED ? add_waiter(req->partition, &req->claim, 0) : NULL;
+        status == VERIFICATION_NEEDED ? add_waiter(req->partition, &req->claim, NULL, 0) : NULL;
     if (v != NULL)
         list_push(&v->joins, &req->node);
     else

@@ -4,6 +4,7 @@
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/queue/records/original.h"
+#include "node/security/fair_pool.h"
 #include "proto/error.h"
 #include "proto/queue/message.h"
 #include "proto/schema/queue_peer.pb-c.h"
@@ -33,6 +34,7 @@ struct dedup {
     struct env_timer sweep;
     dedup_window_fn *window_ms;
     void *data;
+    struct fair_hold share; /* See charge_owner. */
 };
 
 /* ---- time ---- */
@@ -195,6 +197,7 @@ static int64_t capacity_for(const struct dedup *d, const struct window *w, int32
 {
     const struct id_ring *stored = &d->ids.stored;
     int64_t limit = (int64_t)min_u64(limit_value(d->log->env, LIMIT_IDS_IN_MEMORY), INT32_MAX);
+    limit = min_i64(limit, id_ring_count(stored) + (int64_t)min_u64(fair_table_room(&d->share), INT32_MAX));
     int64_t capacity = limit - id_ring_count(stored) - id_ring_count(&d->proposed);
     if (capacity < record_count) /* The batch's own entry drops the expired ids. */
         capacity += id_ring_count_until(stored, w->expired_ms, (uint32_t)(record_count - capacity));
@@ -257,6 +260,7 @@ static int judge(struct dedup *d, const struct facts *c, struct recent_id id, si
     }
     if (id_ring_count(&d->admitted) >= c->capacity) {
         limit_reached(d->log->env, LIMIT_IDS_IN_MEMORY);
+        fair_hold_deny(&d->share);
         return FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT;
     }
     id.time_ms = c->window.now_ms;
@@ -427,8 +431,22 @@ static void on_task(struct env_task *task)
     }
 }
 
+/* With shares, the limit also applies to the sum of the core's tables. A log with files counts only if it
+ * cannot move its ids to them, and a small table never does. */
+static void charge_owner(struct dedup *d)
+{
+    enum { SMALL_TABLE = 1024 };
+    uint64_t count = id_ring_count(&d->ids.stored), limit = limit_value(d->log->env, LIMIT_IDS_IN_MEMORY);
+    if (count <= SMALL_TABLE || (d->log->ops->read_entry != NULL && count <= limit / 4))
+        fair_hold_close(&d->share);
+    else if (d->share.account == NULL)
+        fair_table_open(&d->share, d->log->env, LIMIT_IDS_IN_MEMORY, NULL, queue_log_owner(d->log));
+    fair_hold_set(&d->share, count);
+}
+
 static void note_change(struct dedup *d, bool concerns_index)
 {
+    charge_owner(d);
     limit_report(d->log->env, LIMIT_IDS_IN_MEMORY, d, id_ring_count(&d->ids.stored));
     if (d->index == NULL && d->ids.chunks.size > 0 && d->log->ops->read_entry != NULL)
         d->index = id_index_create(d->log, &d->ids, d->logger);
@@ -507,6 +525,7 @@ void dedup_destroy(struct dedup *d)
     if (d->index != NULL)
         id_index_destroy(d->index);
     limit_report(d->log->env, LIMIT_IDS_IN_MEMORY, d, 0);
+    fair_hold_close(&d->share);
     recent_ids_clear(&d->ids);
     free(d);
 }

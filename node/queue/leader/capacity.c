@@ -20,12 +20,20 @@ struct pool_usage {
     uint64_t core, log;
 };
 
+/* The owner's other queues count half, so that many queues gain little over one. */
+static uint64_t left_for_other_users(const struct fair_hold *ranges)
+{
+    return (fair_hold_user_total(ranges) - ranges->amount) / (2 * FREE_MULTIPLE);
+}
+
 static struct pool_usage usage_of(const struct served_queue *q)
 {
     const struct queue_replica *r = q->leader->replica;
     const uint64_t log =
         queue_table_ranges(&q->leader->plan.ahead) + queue_state_ranges(q->state) / FREE_MULTIPLE;
-    return (struct pool_usage){*r->runtime->ranges - r->counted_ranges + log, log};
+    return (struct pool_usage){*r->runtime->ranges - r->counted_ranges + log +
+                                   left_for_other_users(&q->core_ranges),
+                               log + left_for_other_users(&q->log_ranges)};
 }
 
 static uint64_t left_of(uint64_t limit, uint64_t used)
@@ -116,6 +124,8 @@ void served_queue_withdraw_usage(struct served_queue *q)
 
 void served_queue_report_usage(struct served_queue *q)
 {
+    fair_hold_set(&q->core_ranges, queue_state_ranges(q->state));
+    fair_hold_set(&q->log_ranges, q->core_ranges.amount);
     const bool is_full = served_queue_capacity(q) == 0;
     if (!is_full &&
         q->state->open.messages + q->state->skipped.count < assured_messages(q->leader->log->env) / 2) {

@@ -1,5 +1,6 @@
 #include "node/queue/leader/served_queue.h"
 #include "node/cluster/metadata/access/metadata_access.h"
+#include "node/env/limit_table.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/queue/leader/backlog.h"
@@ -66,6 +67,8 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     q->created_ms = meta->created_ms;
     const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
     q->pace.owner = turn_owner_of(metadata_account(runtime->metadata(runtime->data), meta->user));
+    fair_table_open(&q->core_ranges, q->leader->log->env, LIMIT_OPEN_RANGES, NULL, meta->user);
+    fair_table_open(&q->log_ranges, q->leader->log->env, LIMIT_PARTITION_RANGES, q->leader, meta->user);
     if (q->leader->log->turn_owner == 0)
         q->leader->log->turn_owner = q->pace.owner;
     q->settings = meta->settings;
@@ -195,6 +198,8 @@ void served_queue_destroy(struct served_queue *q, int error)
 {
     totals_report_rest(q);
     served_queue_withdraw_usage(q);
+    fair_hold_close(&q->core_ranges);
+    fair_hold_close(&q->log_ranges);
     requests_fail(q, error);
     takes_fail(q, error);
     holders_destroy(q, error);

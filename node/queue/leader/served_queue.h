@@ -7,6 +7,7 @@
 
 #include "node/env/work/pace.h"
 #include "node/queue/leader/leader.h"
+#include "node/security/fair_pool.h"
 #include "proto/util/minmax.h"
 
 enum {
@@ -133,6 +134,7 @@ struct served_queue {
     size_t take_count;        /* In both lists. */
     int64_t acknowledged_end; /* A cumulative acknowledgement would find nothing below this offset. */
 
+    struct fair_hold core_ranges, log_ranges; /* Its ranges, in the shares of its owner (capacity.c). */
     struct head oldest_open;
     struct level_heads {
         struct head ready, cursor;

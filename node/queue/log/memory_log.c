@@ -10,6 +10,7 @@
 #include "node/partition/validation.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/queue/log/spill_file.h"
+#include "node/security/fair_pool.h"
 #include "node/storage/disk_reserve.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -76,6 +77,7 @@ struct memory_log {
     bool needs_plan;
     bool in_task; /* A callback of the task may destroy the log, and the task then frees it. */
     bool destroyed;
+    struct fair_hold share; /* Of resident_bytes. */
 };
 
 static void on_task(struct env_task *task);
@@ -108,6 +110,7 @@ static struct memory_entry *entry_of(struct list *node)
 static void entry_set_bytes(struct memory_entry *e, struct slice bytes)
 {
     e->log->resident_bytes += bytes.size - e->bytes.size;
+    fair_hold_set(&e->log->share, e->log->resident_bytes);
     struct memory_log_budget *budget = e->log->options.budget;
     budget->used_bytes += bytes.size - e->bytes.size;
     limit_report(budget->env, LIMIT_TRANSIENT_BYTES, budget, budget->used_bytes);
@@ -298,13 +301,14 @@ static void spill(struct memory_log_budget *budget)
 
 /* ---- proposing ---- */
 
-/* The last quarter of the budget is kept for the queues that have no backlog in memory. */
+/* The last quarter of the budget is kept for the queues that have no backlog in memory, and whose owner is
+ * within its share. */
 static int check_space(struct memory_log *m)
 {
     struct memory_log_budget *budget = m->options.budget;
     if (m->spilled_bytes > 0 && env_sabotaged(m->log.env, SABOTAGE_TRANSIENT_OVERFLOW_DROPPED))
         return ERR_QUEUE_FULL;
-    bool has_backlog = m->resident_bytes >= chunk_bytes(budget);
+    bool has_backlog = m->resident_bytes >= chunk_bytes(budget) || !fair_table_admits(&m->share, 1);
     if (budget->used_bytes < budget->limit_bytes - (has_backlog ? budget->limit_bytes / 4 : 0))
         return 0;
     spill(budget);
@@ -601,6 +605,7 @@ static void release(struct memory_log *m)
     if (list_empty(&m->options.budget->logs))
         env_timer_stop(m->log.env, &m->options.budget->retry);
     producer_table_destroy(m->producers);
+    fair_hold_close(&m->share);
     free(m->name);
     free(m);
 }
@@ -648,7 +653,13 @@ static bool op_clock_trusted(const struct queue_log *log)
     return options->clock_trusted(options->data);
 }
 
+static const char *log_owner(const struct queue_log *log)
+{
+    return fair_hold_user(&container_of(log, struct memory_log, log)->share);
+}
+
 static const struct queue_log_ops ops = {
+    .owner = log_owner,
     .propose = op_propose,
     .propose_tied = op_propose_tied,
     .append = op_append,
@@ -687,6 +698,7 @@ struct queue_log *memory_log_create(const struct memory_log_options *options)
                                 .is_private = true,
                                 .has_gaps = true};
     m->producers = producer_table_create(0, &m->producer_count);
+    fair_table_open(&m->share, options->env, LIMIT_TRANSIENT_BYTES, NULL, options->owner);
     list_init(&m->proposed);
     list_init(&m->committed);
     m->swept = m->spilled = &m->committed;

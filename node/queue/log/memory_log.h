@@ -46,6 +46,7 @@ struct memory_log_options {
     int64_t (*time_ms)(void *data);
     bool (*clock_trusted)(void *data);
     void *data;
+    const char *owner; /* NULL, or the user for whose shares the log counts. Copied. */
 };
 
 /* The caller must set the listener and then call memory_log_start. */

@@ -469,7 +469,13 @@ static void op_release_silent(struct queue_log *log)
     partition_release_silent(partition_of(log));
 }
 
+static const char *log_owner(const struct queue_log *log)
+{
+    return partition_owner(container_of(log, struct partition_log, log)->partition);
+}
+
 static const struct queue_log_ops ops = {
+    .owner = log_owner,
     .propose = op_propose,
     .propose_tied = op_propose_tied,
     .append = op_append,

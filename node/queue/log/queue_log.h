@@ -146,6 +146,8 @@ struct queue_log_ops {
     int64_t (*paused_ms)(const struct queue_log *log);     /* Returns cluster_paused_ms. May be NULL. */
     int64_t (*age_margin_ms)(const struct queue_log *log); /* See partition_age_margin_ms. May be NULL. */
 
+    const char *(*owner)(const struct queue_log *log); /* Works like partition_owner. May be NULL. */
+
     /* Only a log with files has these eight. */
     /* Works like raft_group_read_index. */
     int (*read_index)(struct queue_log *log, struct read_index_req *req,
@@ -223,6 +225,11 @@ struct queue_log {
 /* Creates a log's `directory`, which is missing while a new log is only in the write-ahead log. The caller
  * holds a reference to the replica. Returns 0 or the error of a file operation. [worker] */
 int queue_log_create_directory(struct env *env, const char *directory);
+
+static inline const char *queue_log_owner(const struct queue_log *log)
+{
+    return log->ops->owner != NULL ? log->ops->owner(log) : NULL;
+}
 
 static inline const struct offset_set *queue_log_skips(const struct queue_log *log)
 {

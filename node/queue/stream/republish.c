@@ -4,6 +4,7 @@
 #include "node/queue/stream/index_internal.h"
 
 #include "node/env/limit_usage.h"
+#include "node/security/fair_pool.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -13,6 +14,7 @@ struct copy {
     struct list node;
     int64_t offset, previous_offset;
     struct bytes batch; /* It has only this record. */
+    struct fair_hold share;
 };
 
 static struct copy *first_copy(struct list *list)
@@ -24,6 +26,7 @@ static void destroy_copy(struct stream_index *x, struct copy *c)
 {
     x->shared->copies_bytes -= sizeof *c + c->batch.capacity;
     list_remove(&c->node);
+    fair_hold_close(&c->share);
     bytes_close(&c->batch);
     free(c);
 }
@@ -38,7 +41,10 @@ void republish_take(struct stream_index *x, const struct record *record)
     r->next_offset = record->offset + 1;
     if (!x->config->republishes || !enforcement_is_active(x))
         return;
-    if (!limit_admits(x->log->env, LIMIT_REPUBLISH_BYTES, x->shared->copies_bytes + 1)) {
+    struct fair_hold share = {0};
+    if (!limit_admits(x->log->env, LIMIT_REPUBLISH_BYTES, x->shared->copies_bytes + 1) ||
+        !fair_table_take(&share, x->log->env, LIMIT_REPUBLISH_BYTES, NULL, queue_log_owner(x->log),
+                         record->value_size + 1)) {
         x->shared->unrepublished++;
         LOG_LIMITED(&x->shared->log_limit, env_now_ms(x->log->env), "", x->shared->logger, LOG_WARN,
                     "a message is not republished because too many wait", "group=%s", x->log->name);
@@ -46,12 +52,13 @@ void republish_take(struct stream_index *x, const struct record *record)
     }
     struct copy *c = memory_alloc(sizeof *c);
     struct batch_builder builder = {0};
-    *c = (struct copy){.offset = record->offset, .previous_offset = -1};
+    *c = (struct copy){.offset = record->offset, .previous_offset = -1, .share = share};
     batch_builder_add(&builder, record->timestamp_ms, record->key, record->key_size, record->value,
                       record->value_size, record->headers, record->header_count);
     batch_builder_finish_into(&builder, &options, &c->batch);
     batch_builder_close(&builder);
     x->shared->copies_bytes += sizeof *c + c->batch.capacity;
+    fair_hold_set(&c->share, sizeof *c + c->batch.capacity);
     list_push(&r->parsed, &c->node);
 }
 

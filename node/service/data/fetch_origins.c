@@ -1,15 +1,17 @@
 /* Records where Kafka connections began to read; see fetch_origins.h. */
+#include "node/service/data/fetch_origins.h"
 #include "node/base/hash.h"
 #include "node/base/id_map.h"
-#include "node/service/data/fetch_origins.h"
+#include "node/env/limit_usage.h"
+#include "node/security/fair_pool.h"
 #include "node/service/data/reader_position.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
 
-/* Beyond these limits, a client's origin is offset 0, which hides no lag. */
-enum { ENTRIES_MAX = 50000, CONNECTIONS_PER_CLIENT_MAX = 64 };
+/* Beyond this limit and LIMIT_FETCH_ORIGINS, a client's origin is offset 0, which hides no lag. */
+enum { CONNECTIONS_PER_CLIENT_MAX = 64 };
 
 struct origin_entry {
     int64_t looked_up; /* -1 if the connection has not looked up an offset. */
@@ -30,6 +32,7 @@ struct origin_connection {
     struct origin_entry *entries;
     struct id_map by_raft_group;
     bool is_incomplete;
+    struct fair_hold share;
 };
 
 struct fetch_origins {
@@ -59,6 +62,7 @@ static struct origin_connection *add_connection(struct fetch_origins *all, const
     }
     struct origin_connection *c = memory_alloc(sizeof(*c));
     *c = (struct origin_connection){.session_id = session->id, .client = client};
+    fair_table_open(&c->share, session->service->env, LIMIT_FETCH_ORIGINS, NULL, session->user);
     list_push(&client->connections, &c->node);
     id_map_add(&all->connections, session->id, c);
     return c;
@@ -72,6 +76,7 @@ static void remove_connection(struct fetch_origins *all, struct origin_connectio
         all->entry_count--;
     }
     id_map_close(&c->by_raft_group);
+    fair_hold_close(&c->share);
     id_map_remove(&all->connections, c->session_id);
     list_remove(&c->node);
     if (list_empty(&c->client->connections)) {
@@ -93,7 +98,9 @@ static struct origin_entry *need_entry(const struct session *session, const stru
         c = add_connection(all, session);
     uint64_t raft_group_id = topic->partitions[id->index].raft_group_id;
     struct origin_entry *e = id_map_find(&c->by_raft_group, raft_group_id);
-    c->is_incomplete |= e == NULL && all->entry_count == ENTRIES_MAX;
+    c->is_incomplete |=
+        e == NULL && !(limit_admits(session->service->env, LIMIT_FETCH_ORIGINS, all->entry_count + 1) &&
+                       fair_table_admits(&c->share, 1));
     if (e != NULL || c->is_incomplete)
         return e;
     e = memory_alloc(sizeof(*e));
@@ -101,6 +108,7 @@ static struct origin_entry *need_entry(const struct session *session, const stru
     c->entries = e;
     id_map_add(&c->by_raft_group, raft_group_id, e);
     all->entry_count++;
+    fair_hold_set(&c->share, c->share.amount + 1);
     return e;
 }
 

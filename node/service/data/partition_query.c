@@ -6,6 +6,7 @@
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/skips.h"
+#include "node/security/fair_pool.h"
 #include "node/service/data/query_execution.h"
 #include "node/service/data/stream_execution.h"
 #include "node/service/data/stream_removal.h"
@@ -52,6 +53,7 @@ struct pending_query {
     struct stream_removal *removal; /* NULL unless the query is a change. `removed` then replaces `cb`. */
     void (*removed)(void *data, int status);
     void *removed_data;
+    struct fair_hold execution_share;
 };
 
 /* The query of another node. */
@@ -61,7 +63,15 @@ struct served_query {
     struct relayed_request *request;
     struct query_execution *execution;
     bool waits;
+    struct fair_hold execution_share;
 };
+
+static bool may_execute(const struct session *session, struct fair_hold *share)
+{
+    const struct service *s = session->service;
+    return limit_admits(s->env, LIMIT_QUERY_EXECUTIONS, s->partition_queries->execution_count + 1) &&
+           fair_table_take(share, s->env, LIMIT_QUERY_EXECUTIONS, NULL, session_pool_user(session), 1);
+}
 
 static struct slice pack(const ProtobufCMessage *message)
 {
@@ -82,6 +92,7 @@ static void release(struct pending_query *p)
     if (p->execution != NULL) {
         query_execution_stop(p->execution);
         s->partition_queries->execution_count -= !p->request.waits;
+        fair_hold_close(&p->execution_share);
     }
     list_remove(&p->node);
     fair_hold_close(&p->slot);
@@ -232,6 +243,7 @@ static void on_executed(void *data, int status, const Flotilla__Query__Response 
     struct pending_query *p = data;
     p->execution = NULL;
     p->session->service->partition_queries->execution_count -= !p->request.waits;
+    fair_hold_close(&p->execution_share);
     handle_response(p, status, response);
 }
 
@@ -285,8 +297,7 @@ static int attempt(struct pending_query *p)
         p->is_relayed = status == 0;
         return status;
     }
-    if (!p->request.waits &&
-        !limit_admits(p->session->service->env, LIMIT_QUERY_EXECUTIONS, all->execution_count + 1))
+    if (!p->request.waits && !may_execute(p->session, &p->execution_share))
         return ERR_OVERLOADED;
     all->execution_count += !p->request.waits;
     p->execution = query_execute(p->session, &p->request, on_executed, p);
@@ -448,24 +459,26 @@ static void respond(void *data, int status, const Flotilla__Query__Response *res
     relay_respond(q->request, status, status == 0 ? pack(&response->base) : slice_none());
     list_remove(&q->node);
     q->all->execution_count -= !q->waits;
+    fair_hold_close(&q->execution_share);
     free(q);
 }
 
 static void serve(void *data, struct relayed_request *r, const struct session *session, struct slice packed)
 {
     struct partition_queries *all = data;
+    struct fair_hold share = {0};
     Flotilla__Query__Request *request = flotilla__query__request__unpack(NULL, packed.size, packed.data);
     if (request == NULL || request->topic_id.len != PARTITION_ID_TOPIC_SIZE ||
         (unsigned)request->action > FLOTILLA__QUERY__ACTION__STREAM ||
         (request->action == FLOTILLA__QUERY__ACTION__STREAM &&
          (request->stream == NULL || request->stream->action > STREAM_PURGE))) {
         relay_respond(r, ERR_PROTOCOL, slice_none());
-    } else if (!request->waits &&
-               !limit_admits(session->service->env, LIMIT_QUERY_EXECUTIONS, all->execution_count + 1)) {
+    } else if (!request->waits && !may_execute(session, &share)) {
         relay_respond(r, ERR_OVERLOADED, slice_none());
     } else {
         struct served_query *q = memory_alloc(sizeof *q);
-        *q = (struct served_query){.all = all, .request = r, .waits = request->waits};
+        *q = (struct served_query){
+            .all = all, .request = r, .waits = request->waits, .execution_share = share};
         list_push(&all->served, &q->node);
         all->execution_count += !q->waits;
         q->execution = query_execute(session, request, respond, q);

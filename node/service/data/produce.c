@@ -1,15 +1,16 @@
 /* Routes produce calls to partitions, and allocates producer ids. */
+#include "node/service/data/produce.h"
 #include "node/cluster/cluster.h"
 #include "node/config/config.h"
 #include "node/env/work/decode_pool.h"
 #include "node/partition/partition.h"
 #include "node/queue/runtime.h"
 #include "node/service/data/admission.h"
-#include "node/service/data/produce.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
 #include "node/service/schemas/contract.h"
 #include "node/service/service.h"
+#include "node/session/creators.h"
 #include "node/transaction/transaction_view.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -26,6 +27,7 @@ static void on_produced(struct produce_req *req, int status)
     struct produce_call *call = container_of(req, struct produce_call, req);
     struct record_check *check = req->check;
     batch_admission_destroy(req->header_check);
+    free((char *)req->user);
     call->record_errors = req->record_errors;
     call->record_error_count = req->record_error_count;
     const char *violation =
@@ -82,6 +84,8 @@ static void run(struct partition_call *base, struct partition *partition)
     call->req.adds_partition = call->adds_partition;
     call->req.is_from_client = true;
     call->req.owner = turn_owner_of(base->session->account);
+    /* A canceled call outlives its session. */
+    call->req.user = creators_apply(base->session) ? memory_strdup(base->session->user) : NULL;
     call->req.is_copy = call->is_copy;
     create_checks(call);
     partition_produce(partition, &call->req, &call->batch, call->acks, on_produced);

@@ -209,6 +209,8 @@ static void run_commit(struct group_req *base, struct partition *partition,
         check_and_commit(base, partition);
         return;
     }
+    if (!group_req_may_add_pending(base, coordinator, req->transaction.producer_id, req->offsets, req->count))
+        return;
     struct transaction_join_req *join = memory_zalloc(sizeof(*join));
     join->data = base;
     join->claim = req->transaction;

@@ -1,9 +1,13 @@
 /* Applies a user's share to the size of its groups; see group_fair_share.h. */
 #include "node/service/groups/group_fair_share.h"
 #include "node/config/core_budget.h"
+#include "node/cluster/metadata/metadata_limits.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/env/limit_usage.h"
+#include "node/service/metadata_view.h"
 #include "node/session/creators.h"
 #include <string.h>
+#include <sys/param.h>
 
 static const enum limit_id shared_limits[] = {
     [SPACE_OFFSETS] = LIMIT_OFFSET_BYTES,
@@ -87,4 +91,80 @@ bool group_req_may_grow(struct group_req *req, const struct group_coordinator *c
     req->message = message;
     group_req_finish(req, space == SPACE_OFFSETS ? ERR_TOO_LARGE : ERR_GROUP_FULL);
     return false;
+}
+
+static bool has_pending_offsets(const void *coordinator, const void *key, size_t size)
+{
+    int64_t producer_id;
+    memcpy(&producer_id, key, size);
+    return coordinator_pending_bytes(coordinator, producer_id) > 0;
+}
+
+bool group_req_may_add_pending(struct group_req *req, const struct group_coordinator *coordinator,
+                               int64_t producer_id, const struct offset_commit *offsets, size_t count)
+{
+    enum { OFFSET_BYTES = 80 }; /* The estimated size of a pending offset without its texts. */
+    if (!creators_apply(req->session))
+        return true;
+    size_t bytes =
+        coordinator_pending_bytes(coordinator, producer_id) + count * (OFFSET_BYTES + strlen(req->group));
+    for (size_t i = 0; i < count; i++)
+        bytes += offsets[i].metadata_size;
+    double capacity = (double)limit_value(req->service->env, LIMIT_PENDING_OFFSET_BYTES);
+    const struct charged_creation creation = {.kind = CREATES_PENDING_OFFSETS,
+                                              .limit = LIMIT_PENDING_OFFSET_BYTES,
+                                              .table = req->call.raft_group_id,
+                                              .key = &producer_id,
+                                              .key_size = sizeof(producer_id),
+                                              .cost = (double)bytes / capacity,
+                                              .used = (double)coordinator_pending_bytes(coordinator, -1) /
+                                                      capacity,
+                                              .exists = has_pending_offsets,
+                                              .context = coordinator};
+    if (creators_admit(req->session, &creation))
+        return true;
+    req->message = "the user has its share of the limit pending_offset_bytes; end transactions sooner";
+    group_req_finish(req, creation.cost > 0.5 ? ERR_TOO_LARGE : ERR_OVERLOADED);
+    return false;
+}
+
+static bool has_settings(const void *metadata, const void *group, size_t size)
+{
+    (void)size;
+    return metadata_group_has_settings(metadata, group);
+}
+
+static double owned_settings(const void *metadata, const char *user)
+{
+    return metadata_created_group_settings(metadata, user);
+}
+
+bool group_may_have_settings(const struct session *session, const char *group)
+{
+    enum { SETTINGS_BYTES = 256 }; /* About the most that a record takes without its name. */
+    const struct metadata *m = view_metadata(session->service);
+    double count_max = (double)metadata_limit(m, LIMIT_GROUP_SETTINGS),
+           bytes_max = (double)metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES);
+    const struct charged_creation creation = {
+        .kind = CREATES_GROUP_SETTINGS,
+        .limit = LIMIT_GROUP_SETTINGS,
+        .key = group,
+        .key_size = strlen(group) + 1,
+        .cost = MAX(1 / count_max, (double)(SETTINGS_BYTES + strlen(group)) / bytes_max),
+        .used = MAX((double)metadata_usage(m, LIMIT_GROUP_SETTINGS, 0) / count_max,
+                    (double)metadata_definition_counts(m).bytes / bytes_max),
+        .exists = has_settings,
+        .owned = owned_settings,
+        .context = m};
+    return metadata_group_has_settings(m, group) || creators_admit(session, &creation);
+}
+
+uint64_t group_creator(const struct service *s, const char *group)
+{
+    const struct group_coordinator *c = limit_has_shares(s->env) ? group_local_coordinator(s, group) : NULL;
+    uint64_t creator = 0;
+    for (enum group_space space = SPACE_OFFSETS; c != NULL && creator == 0 && space < SPACE_CLASSIC_MEMORY;
+         space++)
+        creator = coordinator_group_creator(c, space, group);
+    return creator;
 }

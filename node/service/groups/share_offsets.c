@@ -1,11 +1,13 @@
 /* Runs the calls of share_offsets.h as a sequence of calls on the group's queues. */
+#include "node/service/groups/share_offsets.h"
 #include "node/cluster/queue_changes.h"
+#include "node/service/groups/group_fair_share.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/groups/share_groups.h"
-#include "node/service/groups/share_offsets.h"
 #include "node/service/groups/share_queues.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/inspect/inspect.h"
+#include "node/session/creators.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -319,12 +321,18 @@ static bool mark_as_kept(struct job *job, bool is_kept)
     const struct queue_setting mark = {SHARE_KEPT_MARK, is_kept ? "true" : NULL};
     if (is_kept == (metadata_group_setting(view_metadata(s), job->req->group, mark.name) != NULL))
         return false;
-    cluster_alter_group(s->cluster, &job->change, job->req->group, &mark, 1, on_marked);
+    cluster_alter_group(s->cluster, &job->change, job->req->group, creators_tag(&job->session), &mark, 1,
+                        on_marked);
     return true;
 }
 
 static bool delete_next(struct job *job)
 {
+    if (!group_may_have_settings(&job->session, job->req->group)) {
+        job->status = ERR_TOO_LARGE;
+        job->req->message = GROUP_SETTINGS_SHARE_MESSAGE;
+        return false;
+    }
     if (mark_as_kept(job, true))
         return true;
     const struct queue_meta *q = NULL;

@@ -1,8 +1,10 @@
 /* Checks the settings of share groups and translates them into queue settings. */
-#include "node/service/groups/share_queues.h"
 #include "node/service/groups/share_settings.h"
+#include "node/service/groups/group_fair_share.h"
+#include "node/service/groups/share_queues.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/session/creators.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -275,6 +277,8 @@ static int submit_next_change(struct definition_op *op, const struct queue_setti
         changes[count++] = by_key[k];
         translate(&translated, &keys[k], by_key[k].value);
     }
+    if (op->share.last_queue_id == 0 && !group_may_have_settings(op->session, op->name))
+        return op_fail(op, ERR_TOO_LARGE, GROUP_SETTINGS_SHARE_MESSAGE);
     (void)share_each_queue(op->service, op->name, find_next_queue, &next);
     if (next.id != 0 && translated.count > 0) {
         op->share.last_queue_id = next.id;
@@ -283,7 +287,8 @@ static int submit_next_change(struct definition_op *op, const struct queue_setti
     } else {
         op_describe_settings(changes, count, detail);
         op_begin_change(op, "alter-group", detail);
-        cluster_alter_group(op->service->cluster, &op->change, op->name, changes, count, op_on_changed);
+        cluster_alter_group(op->service->cluster, &op->change, op->name, creators_tag(op->session), changes,
+                            count, op_on_changed);
     }
     return OP_PENDING;
 }

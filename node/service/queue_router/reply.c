@@ -3,6 +3,7 @@
 
 #include "node/base/assert.h"
 #include "node/env/limit_usage.h"
+#include "node/security/fair_pool.h"
 #include "node/service/queue_router/router.h"
 #include "node/session/authorize.h"
 #include "proto/util/memory.h"
@@ -23,7 +24,13 @@ struct reply_address {
     UT_hash_handle hh;
 };
 
+struct sent_reply {
+    struct list node;
+    struct fair_hold share;
+};
+
 struct reply_window {
+    struct list sent; /* With shares, the replies that `bytes` counts, oldest first. */
     uint32_t node_id;
     uint64_t bytes; /* Sent, and not reported as received. */
     UT_hash_handle hh;
@@ -85,6 +92,7 @@ static struct reply_window *open_window(struct queue_router *r, uint32_t node_id
     if (window == NULL) {
         window = memory_zalloc(sizeof *window);
         window->node_id = node_id;
+        list_init(&window->sent);
         HASH_ADD(hh, r->reply_windows, node_id, sizeof node_id, window);
     }
     return window;
@@ -106,13 +114,15 @@ static struct slice encode(const struct record *record)
     return batch;
 }
 
-void replies_send(struct queue_router *r, const char *address, const struct record *record)
+void replies_send(struct queue_router *r, const char *user, const char *address, const struct record *record)
 {
     uint32_t node_id;
     char *token = parse_address(address, &node_id);
     struct reply_window *window =
         token != NULL && queue_link_is_up(r->link, node_id) ? open_window(r, node_id) : NULL;
-    if (window == NULL || !limit_admits(r->env, LIMIT_REPLY_BYTES, window->bytes + 1)) {
+    struct fair_hold share = {0};
+    if (window == NULL || !limit_admits(r->env, LIMIT_REPLY_BYTES, window->bytes + 1) ||
+        !fair_table_take(&share, r->env, LIMIT_REPLY_BYTES, window, user, record->value_size + 1)) {
         r->counters.dropped_replies++;
         return;
     }
@@ -123,6 +133,12 @@ void replies_send(struct queue_router *r, const char *address, const struct reco
     frame.reply = &reply;
     struct slice batch = encode(record);
     window->bytes += batch.size;
+    if (share.account != NULL) {
+        struct sent_reply *sent = memory_alloc(sizeof *sent);
+        sent->share = share;
+        fair_hold_set(&sent->share, batch.size);
+        list_push(&window->sent, &sent->node);
+    }
     queue_link_send(r->link, (struct queue_peer){.node_id = node_id}, &frame, &batch, 1);
     slice_unref(&batch);
 }
@@ -130,8 +146,17 @@ void replies_send(struct queue_router *r, const char *address, const struct reco
 void replies_received(struct queue_router *r, uint32_t node_id, uint64_t bytes)
 {
     struct reply_window *window = find_window(r, node_id);
-    if (window != NULL)
-        window->bytes -= bytes < window->bytes ? bytes : window->bytes;
+    if (window == NULL)
+        return;
+    window->bytes -= bytes < window->bytes ? bytes : window->bytes;
+    /* Each reply has its own report, and they arrive in order. */
+    for (bool is_first = true; !list_empty(&window->sent) && (is_first || window->bytes == 0);
+         is_first = false) {
+        struct sent_reply *sent = LIST_ITEM(list_first(&window->sent), struct sent_reply, node);
+        fair_hold_close(&sent->share);
+        list_remove(&sent->node);
+        free(sent);
+    }
 }
 
 void replies_link_reset(struct queue_router *r, uint32_t node_id)
@@ -144,6 +169,7 @@ void replies_destroy(struct queue_router *r)
     ASSERT(r->reply_addresses == NULL);
     while (r->reply_windows != NULL) {
         struct reply_window *window = r->reply_windows;
+        replies_link_reset(r, window->node_id);
         HASH_DEL(r->reply_windows, window);
         free(window);
     }

@@ -101,7 +101,7 @@ static inline const struct metadata *router_metadata(const struct queue_router *
 /* ---- reply.c ---- */
 
 /* Sends a reply to the connection with this address, or drops it. */
-void replies_send(struct queue_router *r, const char *address, const struct record *record);
+void replies_send(struct queue_router *r, const char *user, const char *address, const struct record *record);
 void replies_receive(struct queue_router *r, struct queue_peer from, const Flotilla__QueueReply *reply,
                      const struct slice *payload);
 void replies_received(struct queue_router *r, uint32_t node_id, uint64_t bytes);

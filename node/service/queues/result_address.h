@@ -2,9 +2,9 @@
  *
  *      amq.result.QUEUE_ID.ID.EXPIRES_MS[-PROOF_AND_TARGET].CALLBACK_URL
  *
- * A message that is published to it through the default exchange goes to the requester's results queue, and also to
- * a callback queue (callback_queues.h) unless the URL is empty. The address becomes the message's key. The
- * publisher needs the right to read the request's queue. All functions are pure. */
+ * A message that is published to it through the default exchange goes to the requester's results queue, and
+ * also to a callback queue (callback_queues.h) unless the URL is empty. The address becomes the message's
+ * key. The publisher needs the right to read the request's queue. All functions are pure. */
 #ifndef SERVICE_QUEUES_RESULT_ADDRESS_H
 #define SERVICE_QUEUES_RESULT_ADDRESS_H
 

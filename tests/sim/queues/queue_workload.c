@@ -2,6 +2,7 @@
 #include "tests/sim/queues/queue_workload.h"
 #include "node/cluster/cluster.h"
 #include "node/partition/producers/chain.h"
+#include "node/partition/producers/producer_users.h"
 #include "node/remote/remote_log.h"
 #include "node/storage/log/log.h"
 #include "proto/util/memory.h"
@@ -287,6 +288,7 @@ static int replay_entry(void *data, const struct log_entry *entry)
             replay_apply_batch(model, entry->index, &bytes);
         else if (control.type == BATCH_CONTROL_STATE &&
                  !remote_is_entry(control.payload, control.payload_size) &&
+                 !producer_user_is_entry(control.payload, control.payload_size) &&
                  !chain_is_entry(control.payload, control.payload_size))
             replay_apply_state(model, entry->index, control.payload, control.payload_size);
     }

@@ -79,7 +79,7 @@ static void test_node_alert_fires_although_queues_exceed_the_limit(void **state)
     (void)state;
     for (int i = 0; i < 2 * ALERTS_MAX; i++) {
         snprintf(name, sizeof(name), "\xff%d", i);
-        alert_table_observe(&table, &(struct alert_condition){"dead_letters", "", 1, "/", name});
+        alert_table_observe(&table, &(struct alert_condition){"dead_letters", "", 1, "/", .name = name});
     }
     run("node_down", 1);
     assert_int_equal(fired, ALERTS_MAX / 2 + 1);

@@ -38,7 +38,7 @@ static void add(const char *name, struct series_contribution share)
 /* Returns the share of one of `all` partitions, whose counter and level are both `value`. */
 static struct series_contribution one_of(uint32_t all, uint64_t value)
 {
-    return (struct series_contribution){1, all, 1, 0, {[COUNTER] = value, [LEVEL] = value}};
+    return (struct series_contribution){1, all, 1, 0, .values = {[COUNTER] = value, [LEVEL] = value}};
 }
 
 static void add_numbered(size_t number, uint64_t value)

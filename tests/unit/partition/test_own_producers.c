@@ -1,6 +1,8 @@
 /* Tests that the nodes' own producers are counted and expired apart from those of clients. */
+#include "node/env/limit_usage.h"
 #include "node/partition/internal.h"
 #include "node/partition/producers/own_id.h"
+#include "node/partition/producers/producer_users.h"
 #include "tests/unit/partition/helper_partition.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -56,11 +58,28 @@ static void test_own_producers_and_those_of_clients_do_not_limit_each_other(void
     assert_write(f, 1, 0, 0, OWN);
 }
 
+static void test_snapshot_keeps_the_users_of_producers(void **state)
+{
+    struct fixture *f = *state;
+    limit_enable_shares(f->broker->env, true);
+    for (int64_t id = 1; id <= 3; id++)
+        assert_write(f, id, 0, 0, id - 1);
+    producer_table_set_user(f->partition->producers, 1, "alice", true);
+    producer_table_set_user(f->partition->producers, 3, "alice", true);
+    fixture_snapshot_and_restore(f);
+    const struct producer_user *user = producer_table_users(f->partition->producers);
+    assert_string_equal(user->name, "alice");
+    assert_true(user->is_stored);
+    assert_int_equal(fair_hold_user_total(&user->in_core), 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_new_producer_at_the_limit_gets_a_permanent_error_with_the_remedy,
                                         fixture_setup, fixture_teardown),
+        cmocka_unit_test_setup_teardown(test_snapshot_keeps_the_users_of_producers, fixture_setup,
+                                        fixture_teardown),
         cmocka_unit_test_setup_teardown(test_own_producers_and_those_of_clients_do_not_limit_each_other,
                                         fixture_setup, fixture_teardown),
     };

@@ -273,6 +273,22 @@ const char *metadata_group_setting(const struct metadata *m, const char *group, 
     return NULL;
 }
 
+bool metadata_group_has_settings(const struct metadata *m, const char *group)
+{
+    return tables_group(&m->queues, group) != NULL;
+}
+
+double metadata_created_group_settings(const struct metadata *m, const char *user)
+{
+    uint64_t creator = user_tag(user);
+    double sum = 0;
+    for (size_t i = 0; i < m->queues.groups.count; i++) {
+        const Flotilla__GroupSettingsRecord *record = m->queues.groups.items[i];
+        sum += record->creator == creator ? fraction_of(m, &record->base, LIMIT_GROUP_SETTINGS) : 0;
+    }
+    return sum;
+}
+
 void metadata_each_configured_group(const struct metadata *m, void (*each)(void *data, const char *group),
                                     void *data)
 {

@@ -159,6 +159,9 @@ bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id);
 
 /* Returns the value, or NULL if it is not set. */
 const char *metadata_group_setting(const struct metadata *m, const char *group, const char *name);
+bool metadata_group_has_settings(const struct metadata *m, const char *group);
+/* Returns the fraction of the tighter limit that the user's settings take. It visits all groups. */
+double metadata_created_group_settings(const struct metadata *m, const char *user);
 /* Calls `each` for the groups that have a setting, in name order. */
 void metadata_each_configured_group(const struct metadata *m, void (*each)(void *data, const char *group),
                                     void *data);

@@ -54,12 +54,14 @@ static struct session_partition *add_partition(struct fetch_sessions *all, struc
     memcpy(p->topic, key->topic, key->topic_size);
     HASH_ADD(hh, s->partitions, index, sizeof(p->index) + p->topic_size, p);
     all->size_bytes += partition_bytes(p->topic_size);
+    fair_hold_set(&s->memory, s->memory.amount + partition_bytes(p->topic_size));
     return p;
 }
 
 static void remove_partition(struct fetch_sessions *all, struct fetch_session *s, struct session_partition *p)
 {
     all->size_bytes -= partition_bytes(p->topic_size);
+    fair_hold_set(&s->memory, s->memory.amount - partition_bytes(p->topic_size));
     HASH_DEL(s->partitions, p);
     free(p);
 }
@@ -78,16 +80,20 @@ static void remove_session(struct fetch_sessions *all, struct fetch_session *s)
     while (s->partitions != NULL)
         remove_partition(all, s, s->partitions);
     all->size_bytes -= SESSION_BYTES;
+    fair_hold_close(&s->slot);
+    fair_hold_close(&s->memory);
     HASH_DEL(all->by_id, s);
     list_remove(&s->node);
     free(s);
 }
 
 /* Evicts idle sessions until `sessions` and `bytes` more fit. Returns false if they still do not. */
-static bool make_space(struct fetch_sessions *all, unsigned sessions, size_t bytes)
+static bool make_space(struct fetch_sessions *all, const struct fetch_session *s, unsigned sessions,
+                       size_t bytes)
 {
     while (!limit_admits(all->env, LIMIT_FETCH_SESSIONS, HASH_COUNT(all->by_id) + sessions) ||
-           !limit_admits(all->env, LIMIT_FETCH_SESSION_BYTES, all->size_bytes + bytes)) {
+           !limit_admits(all->env, LIMIT_FETCH_SESSION_BYTES, all->size_bytes + bytes) ||
+           !fair_table_admits(&s->slot, sessions) || !fair_table_admits(&s->memory, bytes)) {
         if (list_empty(&all->by_use))
             return false;
         struct fetch_session *oldest = LIST_ITEM(list_first(&all->by_use), struct fetch_session, node);
@@ -133,7 +139,7 @@ static bool put_topic(struct fetch_sessions *all, struct fetch_session *s,
         struct session_partition *p = find_partition(s, &key);
         if (p == NULL) {
             if (HASH_COUNT(s->partitions) >= max_partitions ||
-                !make_space(all, 0, partition_bytes(key.topic_size)))
+                !make_space(all, s, 0, partition_bytes(key.topic_size)))
                 return false;
             p = add_partition(all, s, &key);
         }
@@ -169,9 +175,17 @@ static void forget_topic(struct fetch_sessions *all, struct fetch_session *s,
 static struct fetch_session *open_session(struct fetch_sessions *all,
                                           const struct fetch_session_request *request)
 {
-    if (!make_space(all, 1, SESSION_BYTES))
-        return NULL;
     struct fetch_session *s = memory_zalloc(sizeof(*s));
+    fair_table_open(&s->slot, all->env, LIMIT_FETCH_SESSIONS, NULL, request->user);
+    fair_table_open(&s->memory, all->env, LIMIT_FETCH_SESSION_BYTES, NULL, request->user);
+    if (!make_space(all, s, 1, SESSION_BYTES)) {
+        fair_hold_close(&s->slot);
+        fair_hold_close(&s->memory);
+        free(s);
+        return NULL;
+    }
+    fair_hold_set(&s->slot, 1);
+    fair_hold_set(&s->memory, SESSION_BYTES);
     s->id = unused_id(all);
     s->uses_topic_ids = request->uses_topic_ids;
     (void)snprintf(s->user, sizeof(s->user), "%s", request->user);

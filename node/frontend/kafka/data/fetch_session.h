@@ -10,6 +10,7 @@
 #define FRONTEND_KAFKA_DATA_FETCH_SESSION_H
 
 #include "node/base/metrics.h"
+#include "node/security/fair_pool.h"
 #include "node/service/metadata_view.h"
 #include "proto/kafka/codec.h"
 
@@ -46,6 +47,7 @@ struct fetch_session {
     bool uses_topic_ids;
     char user[USER_NAME_MAX + 1];
     struct session_partition *partitions;
+    struct fair_hold slot, memory;
 };
 
 struct fetch_sessions {

@@ -270,6 +270,7 @@ static void remove_holder(struct served_queue *q, struct holder *h)
     search_release(q, h);
     if (was_failover || q->holders->active == h || holder_id_compare(&h->id, &q->state->owner) == 0)
         choose_active(q);
+    fair_hold_close(&h->share);
     free(sorted_set_remove(&q->holders->all, &h->id, compare_id));
     limit_report(q->leader->log->env, LIMIT_QUEUE_CONSUMERS, q, q->holders->all.count);
 }
@@ -327,6 +328,7 @@ void holders_destroy(struct served_queue *q, int error)
         struct recipient to = holder_recipient(q, h);
         bool was_attached = h->is_attached;
         disconnect(q, h, error);
+        fair_hold_close(&h->share);
         if (was_attached)
             send_detached(q, &to, error);
     }
@@ -551,6 +553,16 @@ static bool claims_unsettled(const struct served_queue *q, const Flotilla__Queue
     return false;
 }
 
+static bool has_space_for_holder(const struct served_queue *q, const char *user)
+{
+    struct env *env = q->leader->log->env;
+    struct fair_hold probe = {0};
+    bool fits = limit_admits(env, LIMIT_QUEUE_CONSUMERS, q->holders->all.count + 1) &&
+                fair_table_take(&probe, env, LIMIT_QUEUE_CONSUMERS, q, user, 1);
+    fair_hold_close(&probe);
+    return fits;
+}
+
 /* Returns 0, or the error with which the attach fails. It may set `reason`. `h` is NULL for a new holder. */
 static int check_attach(const struct served_queue *q, const struct holder *h,
                         const Flotilla__QueueAttach *attach, const char **reason)
@@ -563,7 +575,7 @@ static int check_attach(const struct served_queue *q, const struct holder *h,
         *reason = "the consumer has lost its messages while it was unreachable; subscribe again";
         return ERR_LEASE_LOST;
     }
-    if (h == NULL && !limit_admits(q->leader->log->env, LIMIT_QUEUE_CONSUMERS, hs->all.count + 1)) {
+    if (h == NULL && !has_space_for_holder(q, attach->user)) {
         *reason = limit_message(q->leader->log->env, LIMIT_QUEUE_CONSUMERS);
         return ERR_OVERLOADED;
     }
@@ -598,6 +610,8 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     }
     if (h == NULL)
         h = add_holder(q, hs, id);
+    fair_table_open(&h->share, q->leader->log->env, LIMIT_QUEUE_CONSUMERS, q, attach->user);
+    fair_hold_set(&h->share, 1);
     disconnect(q, h, ERR_NOT_LEADER);
     h->is_attached = true;
     h->attachment = from->attachment;

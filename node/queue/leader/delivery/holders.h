@@ -6,6 +6,7 @@
 
 #include "node/queue/leader/delivery/breaker.h"
 #include "node/queue/leader/served_queue.h"
+#include "node/security/fair_pool.h"
 
 struct credit {
     int64_t messages, bytes;
@@ -55,6 +56,7 @@ struct holder {
     struct output *delivery; /* The frame that the current pass is filling, or NULL. */
 
     struct list in_grace, polling, awaiting, resending, delivering, paused; /* Nodes of the lists below. */
+    struct fair_hold share; /* Closed until it has attached to this leader. */
 };
 
 struct holders {

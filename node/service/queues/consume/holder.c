@@ -730,6 +730,8 @@ static void on_connected(struct log_client *c)
     attach.is_consumer = h->owner->is_consumer;
     attach.is_exclusive = h->owner->is_consumer && h->owner->is_exclusive;
     attach.priority = h->owner->priority;
+    if (h->owner->slot->account != NULL)
+        attach.user = (char *)fair_hold_user(h->owner->slot);
     if (h->owner->selector != NULL)
         attach.selector = h->owner->selector;
     attach.selector_syntax = h->owner->selector_syntax;

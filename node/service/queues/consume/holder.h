@@ -10,6 +10,7 @@
 #ifndef SERVICE_QUEUES_CONSUME_HOLDER_H
 #define SERVICE_QUEUES_CONSUME_HOLDER_H
 
+#include "node/security/fair_pool.h"
 #include "node/selector/selector.h"
 #include "node/service/queue_router/log_client.h"
 #include "node/service/queue_router/queue_logs.h"
@@ -39,6 +40,7 @@ struct holder_owner {
     void (*lease_lost)(struct holder_owner *owner, struct message_ref ref, int cause);
     /* Reports that a holder has ended because of an error. */
     void (*failed)(struct holder_owner *owner, int status, const char *text);
+    const struct fair_hold *slot; /* The receiver's place among the consumers, which has its user. */
 };
 
 /* The fields are read-only for the receiver, except `was_polled` and `reported_role`. */

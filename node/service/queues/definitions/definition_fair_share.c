@@ -270,3 +270,55 @@ int op_require_share_of_routing(struct definition_op *op, uint64_t cost)
                                  "'%s'; " COSTLY_BINDINGS_ADVICE,
                                  op->vhost);
 }
+
+/* Both sums are fractions of the limit. */
+struct attached_queues {
+    const struct definition_op *op;
+    double cost, used, owned;
+};
+
+static void count_attached(void *data, const struct queue_meta *q)
+{
+    struct attached_queues *a = data;
+    a->used += a->cost;
+    a->owned += q->user != NULL && strcmp(q->user, a->op->session->user) == 0 ? a->cost : 0;
+}
+
+static bool is_attached(const void *context, const void *key, size_t key_size)
+{
+    return exists_for_op(((const struct attached_queues *)context)->op, key, key_size);
+}
+
+static double owned_attached(const void *context, const char *user)
+{
+    (void)user;
+    return ((const struct attached_queues *)context)->owned;
+}
+
+int op_require_share_of_topic(struct definition_op *op, const char *name)
+{
+    const struct topic_meta *topic = name != NULL ? metadata_topic(op_metadata(op), name) : NULL;
+    if (topic == NULL || !creators_apply(op->session))
+        return 0;
+    struct attached_queues a = {op,
+                                .cost = 1.0 / (double)metadata_limit(op_metadata(op), LIMIT_TOPIC_QUEUES)};
+    metadata_each_queue_of_topic(op_metadata(op), topic->id, count_attached, &a);
+    struct bytes key = key_of(op, DEFINITION_QUEUE);
+    const struct charged_creation creation = {.kind = CREATES_TOPIC_QUEUE,
+                                              .limit = LIMIT_TOPIC_QUEUES,
+                                              .table = hash_bytes(topic->id, TOPIC_ID_SIZE),
+                                              .key = key.data,
+                                              .key_size = key.size,
+                                              .cost = a.cost,
+                                              .used = a.used,
+                                              .exists = is_attached,
+                                              .owned = owned_attached,
+                                              .context = &a};
+    bool is_admitted = creators_admit(op->session, &creation);
+    bytes_close(&key);
+    return is_admitted
+               ? 0
+               : op_fail(op, ERR_TOO_LARGE,
+                         "the user has its share of the limit topic_queues on topic '%s'; delete unused ones",
+                         name);
+}

@@ -206,6 +206,8 @@ enum definition_kind { DEFINITION_QUEUE = 'q', DEFINITION_EXCHANGE = 'e', DEFINI
 int op_require_share(struct definition_op *op, enum definition_kind kind);
 /* Does the same for the memory of a new queue that is attached to `topic`, or transient if that is NULL. */
 int op_require_share_of_memory(struct definition_op *op, const char *topic);
+/* Does the same for the queues that are attached to a topic, which may be NULL. */
+int op_require_share_of_topic(struct definition_op *op, const char *topic);
 /* These two do the same for the call's changes to the settings of `q`, and for its binding, which has this
  * binding_cost. */
 int op_require_share_of_settings(struct definition_op *op, const struct queue_meta *q);

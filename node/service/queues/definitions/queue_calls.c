@@ -431,6 +431,8 @@ static int create_queue(struct definition_op *op, const struct queue_settings *s
     int rc = op_require_share(op, DEFINITION_QUEUE);
     if (rc == 0 && (settings->topic != NULL || is_transient(&op->queue)))
         rc = op_require_share_of_memory(op, settings->topic);
+    if (rc == 0)
+        rc = op_require_share_of_topic(op, settings->topic);
     if (rc == 0 && settings->is_stream)
         rc = op_prepare_stream_topic(op, settings, &topic);
     if (rc != 0)

@@ -489,7 +489,7 @@ static void store(struct publisher_message *m, const struct publication *pub,
         return;
     }
     if (placement->is_reply) {
-        replies_send(m->router, pub->routing_key, &placement->record);
+        replies_send(m->router, owner->session->user, pub->routing_key, &placement->record);
         return;
     }
     m->is_for_topic = pub->topic.name != NULL;

@@ -45,6 +45,7 @@ struct sequencer {
     size_t max_batch_bytes;
     int64_t chain_id;
     uint64_t name_check;
+    char user[USER_NAME_MAX + 1];
     uint64_t ticket; /* See make_ticket. */
     bool is_strict;
 
@@ -291,6 +292,7 @@ static void send_batch(struct sequencer *s, struct batch_builder *builder, int64
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     append.name_check = s->name_check;
     append.ticket = s->ticket;
+    append.user = s->user;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_APPEND;
     frame.append = &append;
     frame.queue_id = s->knows_end ? appender_newest_queue(s->client.router, s->client.log_id) : 0;
@@ -476,6 +478,7 @@ struct sequencer *sequencer_create(const struct session *session, const struct t
         .topic = {.name = strcpy(s->topic, topic->name), .partition = (int32_t)partition}};
     s->is_strict = topic->config.dedup_window_ms > 0;
     hash_name(s, session->user, options->name);
+    strcpy(s->user, session->user);
     /* Each mode has its own chain. Only a strict one must fence a ticket of the other, or it would drop ids.
      */
     if (!s->is_strict && (options->ticket & TICKET_IS_STRICT) != 0)

@@ -5,6 +5,7 @@
  * A commit with a single write needs no coordinator, and goes from WRITING to FOLLOWING. FOLLOWING stores the
  * messages that cannot be part of a transaction, and has the declined ones counted. */
 #include "node/service/queues/transactions/commit.h"
+#include "node/env/limit_table.h"
 #include "node/env/limit_usage.h"
 #include "node/service/queues/transactions/events.h"
 
@@ -96,6 +97,7 @@ struct commit {
     struct subscriber *subscribers;
     struct declined *declined;
     struct fair_hold memory; /* The larger of `bytes` and the reservation. */
+    struct fair_hold id_share; /* 1 while it has a transactional id. */
     struct {
         size_t bytes;
         struct env_task *task;
@@ -185,6 +187,7 @@ void commit_reserve(struct commit *c, const char *user, size_t bytes, struct env
     c->reservation.task = task;
     c->reservation.run = run;
     fair_hold_open(&c->memory, &c->router->transactions.pool, user);
+    fair_table_open(&c->id_share, c->router->env, LIMIT_QUEUE_COMMITS, NULL, user);
     fair_hold_enqueue(&c->memory, &c->waiting_node);
     admit_waiting(c->router);
 }
@@ -202,6 +205,17 @@ static bool may_grow(const struct commit *c, size_t bytes)
     return c->bytes + bytes <= c->memory.amount ||
            pool->used - c->memory.amount <= 2 * fair_pool_capacity(pool) ||
            !fair_hold_must_wait(&c->memory, bytes, true);
+}
+
+/* Returns the first commit in `waiting` whose user may take another transactional id, or NULL. */
+static struct commit *next_to_serve(struct list *waiting)
+{
+    LIST_FOR_EACH (node, waiting) {
+        struct commit *c = LIST_ITEM(node, struct commit, waiting_node);
+        if (fair_table_admits(&c->id_share, 1))
+            return c;
+    }
+    return NULL;
 }
 
 /* ---- collecting ---- */
@@ -489,7 +503,7 @@ static bool store(struct commit *c, struct list *copies)
         const struct append_target *target = &copy->target;
         bytes += copy->size;
         if (copy->reply_address != NULL) {
-            replies_send(r, copy->reply_address, &copy->record);
+            replies_send(r, fair_hold_user(&c->memory), copy->reply_address, &copy->record);
         } else if (!metadata_queue_log_was_deleted(router_metadata(r), target->log_id)) {
             struct append_req *req = copy->is_required       ? &c->required_append
                                      : copy->may_be_declined ? &c->subscriber_append
@@ -595,8 +609,10 @@ static void return_producer(struct commit *c, bool is_clean)
     if (c->producer != NULL)
         own_producer_return(c->router, c->producer, is_clean);
     c->producer = NULL;
-    if (!list_empty(waiting))
-        wake(LIST_ITEM(list_first(waiting), struct commit, waiting_node));
+    fair_hold_set(&c->id_share, 0);
+    struct commit *next = next_to_serve(waiting);
+    if (next != NULL)
+        wake(next);
 }
 
 /* The commits get their ids in the order of their arrival. */
@@ -605,11 +621,13 @@ static bool take_producer(struct commit *c)
     struct list *waiting = &c->router->transactions.waiting;
     if (list_empty(&c->waiting_node))
         list_push(waiting, &c->waiting_node);
-    if (list_first(waiting) != &c->waiting_node || (c->producer = own_producer_take(c->router)) == NULL)
+    if (next_to_serve(waiting) != c || (c->producer = own_producer_take(c->router)) == NULL)
         return false;
     list_remove(&c->waiting_node);
-    if (!list_empty(waiting))
-        wake(LIST_ITEM(list_first(waiting), struct commit, waiting_node));
+    fair_hold_set(&c->id_share, 1);
+    struct commit *next = next_to_serve(waiting);
+    if (next != NULL)
+        wake(next);
     return true;
 }
 
@@ -803,6 +821,7 @@ static void destroy(struct commit *c)
     list_remove(&c->waiting_node);
     async_watch_end(c->router->env, c);
     fair_hold_close(&c->memory);
+    fair_hold_close(&c->id_share);
     admit_waiting(c->router);
     env_task_stop(c->router->env, &c->task);
     list_remove(&c->node);

@@ -6,6 +6,7 @@
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
 #include "node/frontend/common/api/http_login.h"
+#include "node/monitor/limit_gauges.h"
 #include "node/service/admin/admin.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/session/creators.h"
@@ -16,6 +17,7 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/protocols/sasl_client.h"
+#include "tests/unit/support/router_clients.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -816,9 +818,235 @@ static void test_login_again_while_large_frame_waits_keeps_connection(void **sta
     access_node_close(&node);
 }
 
+/* ---- tables that are lowered to a few entries ---- */
+
+static int64_t produced_offset;
+
+static bool create_producer(struct kafka_client *c, unsigned number)
+{
+    struct batch_builder builder = {0};
+    struct bytes batch = {0};
+    struct kafka_produce_response r;
+    batch_builder_add(&builder, env_wall_ms(node.cluster.env), NULL, 0, "x", 1, NULL, 0);
+    batch_builder_finish_into(&builder, &(struct batch_options){.producer_id = 1000 + number}, &batch);
+    kafka_client_wait(c, kafka_client_send_batch(c, 8, "t", &batch, -1), KAFKA_API_PRODUCE, 8, &r);
+    batch_builder_close(&builder);
+    bytes_close(&batch);
+    produced_offset = r.responses.items[0].partition_responses.items[0].base_offset;
+    return r.responses.items[0].partition_responses.items[0].error_code == KAFKA_ERR_NONE;
+}
+
+static bool open_fetch_session(struct kafka_client *c, unsigned number)
+{
+    (void)number;
+    const struct kafka_fetch_response *r = kafka_client_call_text(
+        c, KAFKA_API_FETCH, 10, "session_epoch=0 topics.topic=t topics.partitions.fetch_offset=0");
+    return r->session_id != 0;
+}
+
+static bool configure_group(struct kafka_client *c, unsigned number)
+{
+    const struct kafka_incremental_alter_configs_response *r = kafka_client_call_text(
+        c, KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1,
+        "resources.resource_type=32 resources.resource_name=g%u "
+        "resources.configs.name=share.auto.offset.reset resources.configs.value=earliest",
+        number);
+    return r->responses.items[0].error_code == KAFKA_ERR_NONE;
+}
+
+static bool commit_in_transaction(struct kafka_client *c, unsigned number)
+{
+    const struct kafka_init_producer_id_response *id = kafka_client_call_text(
+        c, KAFKA_API_INIT_PRODUCER_ID, 2, "transactional_id=x%u transaction_timeout_ms=60000", number);
+    const struct kafka_txn_offset_commit_response *r = kafka_client_call_text(
+        c, KAFKA_API_TXN_OFFSET_COMMIT, 5,
+        "transactional_id=x%u group_id=g producer_id=%lld topics.name=t topics.partitions.committed_offset=0",
+        number, (long long)id->producer_id);
+    return r->topics.items[0].partitions.items[0].error_code == KAFKA_ERR_NONE;
+}
+
+static const char *acting_user;
+static const struct small_table {
+    enum limit_id limit;
+    unsigned value;
+    bool (*add)(struct kafka_client *c, unsigned number);
+} * small_table;
+
+static bool attach_queue(struct kafka_client *c, unsigned number)
+{
+    const struct session session = access_node_session(&node, acting_user, "10.0.0.7:1");
+    char name[16];
+    int status = 1;
+    struct definition_req req = {.data = &status};
+    (void)c;
+    snprintf(name, sizeof(name), "q%u", number);
+    queue_declare(&session, &req,
+                  &(struct queue_declaration){VHOST_DEFAULT, name, &(struct queue_setting){"topic", "t"},
+                                              .setting_count = 1},
+                  on_defined);
+    run_until(node.cluster.env, is_defined, &status, 20 * SOON_MS);
+    return status == 0;
+}
+
+static bool monitor_group(struct kafka_client *c, unsigned number)
+{
+    struct env *env = node.cluster.nodes[0]->env;
+    uint64_t before = limit_used(env, small_table->limit);
+    assert_true(create_group(c, number));
+    run_loop_for(node.cluster.env, 30 * SOON_MS);
+    return limit_used(env, small_table->limit) > before;
+}
+
+static void create_shared_topic(void)
+{
+    assert_int_equal(client_run(&node.admin, NULL, "createTopic", "{'name': 't', 'partitions': 1}"), 0);
+    run_loop_for(node.cluster.env, SOON_MS);
+    allow_all(ACL_GROUP);
+    allow_all(ACL_TOPIC);
+    allow_all(ACL_QUEUE);
+    allow_all(ACL_TRANSACTIONAL_ID);
+}
+
+/* Returns the number of entries that the user adds before its first rejection, up to `most`. */
+static unsigned add_entries(const char *user, unsigned first, unsigned most)
+{
+    struct kafka_client c;
+    unsigned count = 0;
+    limit_override(node.cluster.nodes[0]->env, small_table->limit, small_table->value);
+    access_node_connect_kafka(&node, &c, acting_user = user);
+    while (count < most && small_table->add(&c, first + count))
+        count++;
+    kafka_client_close(&c);
+    return count;
+}
+
+static bool small_table_leaves_room_and_names_user(void)
+{
+    const char *users[LIMIT_NAMED_USERS];
+    create_shared_topic();
+    assert_in_range(add_entries("alice", 0, 50), 2, 49);
+    if (restart_node())
+        assert_int_equal(add_entries("alice", 50, 1), 0);
+    return add_entries("bob", 100, 1) == 1 &&
+           limit_gauges_users(&node.cluster.nodes[0]->service, small_table->limit, true, users) == 1 &&
+           strcmp(users[0], "alice") == 0;
+}
+
+static void test_user_cannot_fill_a_small_table_and_is_named(void **state)
+{
+    enum { STORED = 4 };
+    static const struct small_table tables[] = {
+        {LIMIT_PRODUCERS, 8, create_producer},
+        {LIMIT_PARTITION_PRODUCERS, 8, create_producer},
+        {LIMIT_TOPIC_QUEUES, 8, attach_queue},
+        {LIMIT_GROUP_SETTINGS, 8, configure_group},
+        [STORED] = {LIMIT_FETCH_SESSIONS, 8, open_fetch_session},
+        {LIMIT_FETCH_SESSION_BYTES, 16384, open_fetch_session},
+        {LIMIT_OPEN_TRANSACTIONS, 4, commit_in_transaction},
+        {LIMIT_PENDING_OFFSET_BYTES, 512, commit_in_transaction},
+        {LIMIT_LAG_SERIES, 4, monitor_group},
+        {LIMIT_HISTORY_SERIES, 8, monitor_group},
+    };
+    (void)state;
+    for (small_table = tables; small_table < tables + sizeof(tables) / sizeof(tables[0]); small_table++) {
+        print_message("%s\n", limit_spec(small_table->limit)->name);
+        (small_table < tables + STORED ? assert_share_is_stored
+                                       : assert_checker_works)(small_table_leaves_room_and_names_user);
+    }
+}
+
+static void test_deleted_or_denied_user_loses_only_its_own_producers(void **state)
+{
+    static const struct small_table producers = {LIMIT_PRODUCERS, 101, create_producer};
+    (void)state;
+    small_table = &producers;
+    for (unsigned is_deleted = 0; is_deleted < 2; is_deleted++) {
+        access_node_open(&node, seed, adjust);
+        create_shared_topic();
+        assert_int_equal(add_entries("bob", 0, 1), 1);
+        assert_int_equal(add_entries("alice", 1, 100), 75);
+        access_node_add_rule(
+            &node, (struct acl){ACL_TOPIC, ACL_LITERAL, "t", "User:alice", "10.9.9.9", ACL_WRITE, ACL_DENY});
+        run_loop_for(node.cluster.env, SOON_MS);
+        assert_int_equal(limit_used(node.cluster.nodes[0]->env, LIMIT_PRODUCERS), 76);
+        if (is_deleted)
+            assert_int_equal(client_run(&node.admin, NULL, "deleteUser", "{'user': 'alice'}"), 0);
+        else
+            access_node_add_rule(&node, (struct acl){ACL_TOPIC, ACL_LITERAL, "t", "User:alice", ACL_WILDCARD,
+                                                     ACL_WRITE, ACL_DENY});
+        run_loop_for(node.cluster.env, SOON_MS);
+        assert_int_equal(limit_used(node.cluster.nodes[0]->env, LIMIT_PRODUCERS), 1);
+        assert_int_equal(add_entries("bob", 0, 1), 1);
+        assert_int_equal(produced_offset, 0);
+        access_node_close(&node);
+    }
+}
+
+static struct visitor visitors[2]; /* Alice and bob. */
+
+static void prepare_queues(enum limit_id limit, uint64_t value)
+{
+    allow_all(ACL_QUEUE);
+    limit_override(node.cluster.nodes[0]->env, limit, value);
+    visitor_init(&visitors[0], &node.cluster, 0, "alice");
+    visitor_init(&visitors[1], &node.cluster, 0, "bob");
+}
+
+static bool consumers_of_a_queue_leave_room(void)
+{
+    enum { MOST = 4 };
+    static struct test_receiver receivers[MOST + 1];
+    prepare_queues(LIMIT_QUEUE_CONSUMERS, MOST);
+    const struct receiver_options options = {.queue_id = visitor_declare(&visitors[1], "q", ""), .is_consumer = true};
+    for (unsigned i = 0; i <= MOST; i++)
+        test_receiver_open(&receivers[i], &visitors[i == MOST], options);
+    bool holds = receivers[MOST].end_status == 0;
+    for (unsigned i = 0; i <= MOST; i++)
+        receiver_close(receivers[i].receiver, NULL, NULL);
+    return holds;
+}
+
+/* Returns how many messages with different ids a new transient queue accepts. */
+static unsigned store_ids(struct visitor *v, const char *queue, unsigned count)
+{
+    static struct test_publisher p;
+    unsigned stored = 0;
+    int status = 1;
+    struct definition_req req = {.data = &status};
+    queue_declare(&v->session, &req, &(struct queue_declaration){VHOST_DEFAULT, queue, &(struct queue_setting){"dedup-window", "1h"}, .setting_count = 1, .is_exclusive = true}, on_defined);
+    run_until(node.cluster.env, is_defined, &status, 20 * SOON_MS);
+    test_publisher_open(&p, v, (struct publisher_options){0});
+    for (unsigned i = 0; i < count; i++) {
+        char id[16];
+        const struct record_header header = {HEADER_MESSAGE_ID, strlen(HEADER_MESSAGE_ID), (unsigned char *)id, (size_t)sprintf(id, "%u", i)};
+        test_publish_one(&p, (struct publication){.routing_key = queue, .record = {.headers = &header, .header_count = 1}});
+        if (i % 100 == 99)
+            stored += test_publisher_await(&p) == 0 ? 100 : 0;
+    }
+    publisher_destroy(p.publisher);
+    return stored;
+}
+
+static bool ids_of_many_queues_are_limited_together(void)
+{
+    prepare_queues(LIMIT_IDS_IN_MEMORY, 8000);
+    assert_int_equal(store_ids(&visitors[0], "a", 4000), 4000);
+    return store_ids(&visitors[0], "b", 2500) < 2000 && store_ids(&visitors[1], "c", 1400) == 1400;
+}
+
+static void test_user_cannot_take_all_consumers_of_a_queue_or_ids(void **state)
+{
+    (void)state;
+    assert_checker_works(consumers_of_a_queue_leave_room);
+    assert_checker_works(ids_of_many_queues_are_limited_together);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_user_cannot_take_all_consumers_of_a_queue_or_ids),
+        cmocka_unit_test(test_user_cannot_fill_a_small_table_and_is_named),
+        cmocka_unit_test(test_deleted_or_denied_user_loses_only_its_own_producers),
         cmocka_unit_test(test_lone_user_gets_most_of_a_pool_and_administrator_keeps_a_reserve),
         cmocka_unit_test(test_half_sent_frames_do_not_delay_another_user),
         cmocka_unit_test(test_first_http_login_waits_its_turn_behind_flood_from_same_address),

@@ -1,0 +1,42 @@
+/* With access control, a producer counts for the user who writes with it, on every replica (decision 194).
+ * A state entry behind the producer's first batch names that user. Another kind removes the producers of a
+ * user who has lost its access. */
+#ifndef PARTITION_PRODUCERS_PRODUCER_USERS_H
+#define PARTITION_PRODUCERS_PRODUCER_USERS_H
+
+#include "node/base/hash.h"
+#include "node/partition/producers/producer_state.h"
+#include "node/security/fair_pool.h"
+
+/* One user's producers in one table. All fields are read-only. */
+struct producer_user {
+    UT_hash_handle hh;
+    size_t count;
+    struct fair_hold in_core, in_partition;
+    bool is_stored; /* The metadata had this user, unlike one with a token or a certificate. */
+    char name[];
+};
+
+/* An entry has this first byte, its kind, the producer id, and the user's name with a zero byte. */
+enum { USER_ENTRY_FORMAT = 0x55, USER_ENTRY_NAME_AT = 10 };
+enum user_entry_kind { USER_ENTRY_EXTERNAL, USER_ENTRY_STORED, USER_ENTRY_REMOVAL };
+
+static inline bool producer_user_is_entry(const void *entry, size_t size)
+{
+    const unsigned char *bytes = entry;
+    return size > USER_ENTRY_NAME_AT + 1 && bytes[0] == USER_ENTRY_FORMAT && bytes[size - 1] == 0;
+}
+
+/* Makes an empty table charge its users in the pools of `env`. */
+void producer_table_share(struct producer_table *t, struct env *env);
+/* Reports a proposed batch of `user`, and charges a producer that has no user yet. Returns true if the leader
+ * must propose an entry. */
+bool producer_table_note_user(struct producer_table *t, int64_t producer_id, const char *user);
+/* Applies a committed entry. A removal skips the producers that have an open transaction. */
+void producer_table_apply_user_entry(struct producer_table *t, const unsigned char *entry);
+/* Sets the committed user of a producer, unless that has no committed state. */
+void producer_table_set_user(struct producer_table *t, int64_t producer_id, const char *user, bool is_stored);
+/* Returns the first user, or NULL. The others follow through `hh.next`. */
+const struct producer_user *producer_table_users(const struct producer_table *t);
+
+#endif
