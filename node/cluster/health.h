@@ -95,6 +95,7 @@ enum problem_severity {
       "minute.")                                                                                             \
     X(HISTORY_KEPT, "history_kept", WARNING, "Raise the setting again, or run flotilla backup shorten.")     \
     X(MONITORING_INCOMPLETE, "monitoring_incomplete", WARNING, "Run `flotilla cluster limits`.")             \
+    X(SHARE_REACHED, "share_reached", WARNING, "Run `flotilla cluster limits`.")                             \
     X(CORES_LIMITED, "cores_limited", WARNING, "Lower the setting cores on this node or on others.")         \
     X(DISK_LOW, "disk_low", WARNING, "Enlarge the disk or shorten retention before it is full.")
 

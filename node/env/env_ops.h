@@ -77,6 +77,8 @@ struct env {
     struct limit_usage *limits; /* One for each row of limit_table.h. */
     unsigned last_limit_hit;
     bool has_shares; /* See limit_enable_shares. */
+    const char *(*account_of)(const void *data, const char *user); /* See limit_set_accounts. */
+    const void *accounts;
     struct decode_pool decode_pool;
     unsigned core_count; /* See cores/core_count.h. */
 };

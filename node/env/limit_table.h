@@ -213,7 +213,6 @@ enum limit_sharing {
     SHARING_PRIVATE, /* Each connection or user has its own. */
     SHARING_OBJECT,  /* Each queue, topic or group has its own, which only its clients fill. */
     SHARING_EXEMPT,  /* It needs no share, for a reason that the test lists. */
-    SHARING_NONE,
 };
 
 struct limit_spec {

@@ -38,6 +38,7 @@ void limit_usage_init(struct env *env)
 {
     env->last_limit_hit = 0;
     env->has_shares = false;
+    env->account_of = NULL;
     env->limits = memory_alloc(LIMIT_IDS * sizeof(*env->limits));
     for (unsigned id = 0; id < LIMIT_IDS; id++)
         env->limits[id] = (struct limit_usage){.value = limit_value(NULL, id), .override = UINT64_MAX};
@@ -188,6 +189,18 @@ void limit_enable_shares(struct env *env, bool has_shares)
 bool limit_has_shares(const struct env *env)
 {
     return env != NULL && env->has_shares;
+}
+
+void limit_set_accounts(struct env *env, const char *(*account_of)(const void *data, const char *user),
+                        const void *data)
+{
+    env->account_of = account_of;
+    env->accounts = data;
+}
+
+const char *limit_account_of(const struct env *env, const char *user)
+{
+    return env->account_of != NULL ? env->account_of(env->accounts, user) : user;
 }
 
 /* A new user replaces the one that was recorded longest ago. */

@@ -64,6 +64,11 @@ const uint64_t *limit_hits(const struct env *env, enum limit_id id);
 /* Only a node with access control has shares. Without `env`, there are none. */
 void limit_enable_shares(struct env *env, bool has_shares);
 bool limit_has_shares(const struct env *env);
+/* The users of a scope have one share. `account_of`, which may be NULL, gives metadata_account to the layers
+ * that have no metadata. `user` may be NULL. */
+void limit_set_accounts(struct env *env, const char *(*account_of)(const void *data, const char *user),
+                        const void *data);
+const char *limit_account_of(const struct env *env, const char *user);
 /* Records for the status that a user's share has rejected something. Every kind of share reports here. */
 void limit_share_reached(struct env *env, enum limit_id id, const char *user);
 /* Records back-pressure, which is normal unless it lasts. */

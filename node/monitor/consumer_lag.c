@@ -347,7 +347,7 @@ static uint64_t owner_of(const struct walk *walk, const struct group_position *p
 {
     const struct service *s = walk->lag->service;
     const struct queue_meta *q = metadata_queue_by_id(view_metadata(s), position->queue_id);
-    return q != NULL ? user_tag(q->user) : group_creator(s, walk->name);
+    return q != NULL ? user_tag(limit_account_of(s->env, q->user)) : group_creator(s, walk->name);
 }
 
 static void visit_position(void *data, const struct group_position *position)

@@ -6,6 +6,7 @@
 #include "node/coordinator/offsets/offsets.h"
 #include "node/env/limit_usage.h"
 #include "node/monitor/events.h"
+#include "node/monitor/limit_gauges.h"
 #include "node/monitor/observer.h"
 #include "node/service/backup/backup_state.h"
 #include "node/session/authorize.h"
@@ -526,12 +527,21 @@ void monitor_set_definitions_failure(struct monitor *m, const char *reason)
     snprintf(m->definitions_failure, sizeof(m->definitions_failure), "%s", reason != NULL ? reason : "");
 }
 
+static void check_shares(const struct service *s, struct problem_list *list)
+{
+    const char *users[LIMIT_NAMED_USERS];
+    for (enum limit_id id = 0; id < LIMIT_IDS; id++)
+        if (limit_gauges_users(s, id, true, users) > 0)
+            problem_add(list, PROBLEM_SHARE_REACHED, "user '%s' is at its share of the limit %s", users[0],
+                        limit_spec(id)->name);
+}
+
 static void check_coverage(const struct monitor *m, struct problem_list *list)
 {
     struct env *env = m->service->env;
     if (m->observer.lag.omitted_groups > 0)
         problem_add(list, PROBLEM_MONITORING_INCOMPLETE, "%s", limit_message(env, LIMIT_LAG_SERIES));
-    else if (series_table_is_full(&m->series))
+    else if (series_table_omits(&m->series))
         problem_add(list, PROBLEM_MONITORING_INCOMPLETE, "%s", limit_message(env, LIMIT_HISTORY_SERIES));
     else if (limit_used(env, LIMIT_HISTORY_REPORT_BYTES) > limit_value(env, LIMIT_HISTORY_REPORT_BYTES))
         problem_add(list, PROBLEM_MONITORING_INCOMPLETE, "%s",
@@ -550,6 +560,7 @@ void monitor_add_problems(const struct monitor *m, struct problem_list *list)
                     " open files covers links to %" PRIu32 "; raise it to 1048576 (ulimit -n)",
                     cores, config->file_limit, config_reserved_links(config));
     check_coverage(m, list);
+    check_shares(m->service, list);
     if (m->definitions_failure[0] != '\0')
         problem_add(list, PROBLEM_DEFINITIONS_FAILED, "cannot apply definitions-file: %s",
                     m->definitions_failure);

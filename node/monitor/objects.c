@@ -86,7 +86,7 @@ static struct entry *entry_of(struct entry **table, const struct series_key *key
 
 static uint64_t tag_of(const struct tally *c, const char *owner)
 {
-    return limit_has_shares(c->service->env) ? user_tag(owner) : 0;
+    return limit_has_shares(c->service->env) ? user_tag(limit_account_of(c->service->env, owner)) : 0;
 }
 
 static void count_topic(void *data, const struct topic_meta *topic)

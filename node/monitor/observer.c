@@ -259,7 +259,8 @@ static uint64_t owner_of(const struct service *s, const struct watched *w)
     if (w == NULL || !limit_has_shares(s->env))
         return 0;
     const struct queue_meta *q = metadata_queue(view_metadata(s), w->vhost, w->name);
-    return w->is_group ? group_creator(s, w->name) : user_tag(q != NULL ? q->user : NULL);
+    return w->is_group ? group_creator(s, w->name)
+                       : user_tag(q != NULL ? limit_account_of(s->env, q->user) : NULL);
 }
 
 /* `w` is NULL for a condition of the node. */
@@ -338,7 +339,8 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
     list->service = o->service;
     memset(list->shares, 0, sizeof(list->shares));
     for (unsigned i = 0; i < problems->count; i++)
-        add_condition(list, problems->items[i].code, NULL, "%s", problems->items[i].message);
+        if (strcmp(problems->items[i].code, "share_reached") != 0) /* Each limit has its own alert. */
+            add_condition(list, problems->items[i].code, NULL, "%s", problems->items[i].message);
     if (o->disk.is_filling) {
         add_condition(list, "disk_filling", NULL,
                       "at its present rate, the disk will be full in %" PRIu64 " minutes",

@@ -51,6 +51,11 @@ bool series_table_is_full(const struct series_table *t)
     return series_table_count(t) >= t->capacity;
 }
 
+bool series_table_omits(const struct series_table *t)
+{
+    return series_table_is_full(t) || (t->omitted_ms != 0 && t->omitted_ms >= t->newest_ms);
+}
+
 void series_table_add(struct series_table *t, int64_t time_ms, const struct series_key *key,
                       const struct series_contribution *contribution)
 {
@@ -61,8 +66,10 @@ void series_table_add(struct series_table *t, int64_t time_ms, const struct seri
     if (s == NULL) {
         struct fair_hold share = {0};
         if (series_table_is_full(t) ||
-            !fair_table_take_by_tag(&share, t->env, LIMIT_HISTORY_SERIES, contribution->owner, 1))
+            !fair_table_take_by_tag(&share, t->env, LIMIT_HISTORY_SERIES, contribution->owner, 1)) {
+            t->omitted_ms = time_ms;
             return;
+        }
         s = memory_zalloc(sizeof(*s) + key->size);
         s->share = share;
         memcpy(s->key, key->bytes, key->size);

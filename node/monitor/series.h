@@ -41,7 +41,8 @@ struct series_table {
     struct series *series; /* Hash table. */
     int64_t newest_ms; /* The time of the newest points. Contributions are accepted for the following one. */
     size_t points;
-    struct env *env; /* For the users' shares. May be NULL. */
+    int64_t omitted_ms; /* The time of the last contribution that found no space, or 0. */
+    struct env *env;    /* For the users' shares. May be NULL. */
 };
 
 /* Adds a node's contribution. Ignores it if it is late or early. */
@@ -52,6 +53,8 @@ void series_table_add(struct series_table *t, int64_t time_ms, const struct seri
 void series_table_advance(struct series_table *t, int64_t now_ms);
 size_t series_table_count(const struct series_table *t);
 bool series_table_is_full(const struct series_table *t);
+/* Returns true if the table is full, or a user's share has just excluded a series. */
+bool series_table_omits(const struct series_table *t);
 void series_table_close(struct series_table *t);
 
 struct series_sample {

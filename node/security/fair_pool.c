@@ -378,7 +378,7 @@ void fair_table_open(struct fair_hold *hold, struct env *env, unsigned limit, co
         id_map_add(limit_pools(env, limit), (uintptr_t)table, pool);
     }
     struct fair_hold moved = {0};
-    fair_hold_open(&moved, pool, user != NULL ? user : FAIR_EVERYONE);
+    fair_hold_open(&moved, pool, user != NULL ? limit_account_of(env, user) : FAIR_EVERYONE);
     fair_hold_set(&moved, hold->amount);
     fair_hold_close(hold);
     *hold = moved;

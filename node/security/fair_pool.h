@@ -117,7 +117,8 @@ bool fair_pool_may_have_waiters(const struct fair_pool *pool);
  * has holds, has no reserve, and is found by the limit and by `table`, which is any address, or NULL for the
  * core's only table. Without access control, the holds stay closed, and admit everything. */
 
-/* Opens a hold, or moves an open one with its amount to `user`. NULL stands for FAIR_EVERYONE. */
+/* Opens a hold, or moves an open one with its amount to the account of `user`. NULL stands for FAIR_EVERYONE.
+ */
 void fair_table_open(struct fair_hold *hold, struct env *env, unsigned limit, const void *table,
                      const char *user);
 /* Opens the closed `hold` with `amount`. Returns false if fair_table_admits does. */

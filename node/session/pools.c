@@ -41,6 +41,11 @@ static uint64_t read_memory(const void *sessions, enum limit_id id)
     return fair_memory_used(((const struct sessions *)sessions)->env);
 }
 
+static const char *account_of(const void *sessions, const char *user)
+{
+    return sessions_account(sessions, user);
+}
+
 void pools_open(struct sessions *s)
 {
     const struct node_config *c = s->config;
@@ -80,6 +85,7 @@ void pools_open(struct sessions *s)
     (void)limit_configure(s->env, LIMIT_USER_BYTES, memory_budget_user_bytes(c));
     limit_watch(s->env, LIMIT_USER_BYTES, read_memory, s);
     s->pools = memory_zalloc(sizeof(*s->pools));
+    limit_set_accounts(s->env, account_of, s);
     for (unsigned kind = 0; kind < POOL_KINDS; kind++)
         pools_add(s, table[kind]);
 }
@@ -108,6 +114,7 @@ void pools_close(struct sessions *s)
         fair_pool_close(&s->pools->items[kind]);
     }
     limit_unwatch(s->env, s);
+    limit_set_accounts(s->env, NULL, NULL);
     free(s->pools);
     s->pools = NULL;
 }

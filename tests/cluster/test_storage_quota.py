@@ -2,12 +2,13 @@
 """test_storage_quota.py BUILD_DIR [CASE...]: tests storage quotas through the tool and several protocols."""
 import json
 import os
+import re
 import socket
 import subprocess
 
 from test_http_api import Client, cluster, eventually, run_cases
 from test_secrets import call_sqs, connect, new_access_key
-from test_webhooks import create
+from test_webhooks import create, take_request
 
 BODY = "x" * 50000
 
@@ -71,6 +72,28 @@ def test_user_sees_only_its_own_quotas():
             assert [(q["storage_bytes"], q["storage_used_bytes"]) for q in user("GET", "/quotas?user=" + name)["items"]] == [(limit, 0)]
             user("GET", "/quotas", status=403)
             user("GET", "/quotas?user=admin", status=403)
+
+
+def test_requester_pays_for_replies_and_status_names_a_user_at_its_share():
+    with cluster("--nodes", "1", "--secure", "-o", "--max-replicas=64") as c:
+        api = connect(c)
+        create(api, "q")
+        with open(os.open(c.directory + "/password", os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
+            file.write("correct-horse")
+        c.tool("user", "create", "alice", "--new-password-file", c.directory + "/password")
+        c.tool("acl", "grant", "alice", "--operation", "write", "--queue", "q")
+        c.tool("acl", "grant", "alice", "--operation", "create", "--topic", "t")
+        c.tool("quota", "set", "alice", "--storage", "1MiB")
+        alice = Client(api.address, api.tls, "alice:correct-horse")
+        for status in 201, 507:
+            alice("POST", "/queues/q/requests", {"value": "x"}, 202)
+            path = take_request(api, "q")
+            api("POST", path, {"value": BODY * 12}, status)
+
+        assert alice.send("POST", "/v1/topics", json.dumps({"name": "t", "partitions": 60}))[0] >= 400
+        assert {i["name"]: i.get("users_at_share") for i in api("GET", "/limits")["items"]}["replicas"] == ["alice"]
+        for command in "limits", "status", "alerts":
+            eventually(lambda: re.search("replicas.*alice|alice.*replicas", c.tool("cluster", command)))
 
 
 def test_tombstones_free_a_compacted_topic_at_the_limit():

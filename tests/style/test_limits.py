@@ -52,7 +52,7 @@ NOT_ROWS = {
     "LISTED_MAX": "the size of one listing",
 }
 
-SHARING = {"USER": "per user", "CREATOR": "per creator", "PRIVATE": "private", "OBJECT": "one object", "NONE": "none"}
+SHARING = {"USER": "per user", "CREATOR": "per creator", "PRIVATE": "private", "OBJECT": "one object"}
 PRIVATE_SCOPES = {"connection", "consumer and partition", "publisher", "queue transaction", "share session", "transaction", "user", "user on a core"}
 OBJECT_SCOPES = {"classic group", "consumer group", "partition", "partition of a queue", "producer and partition", "share group", "subject"}
 # The rows that need no share. Add one only if a client without a right on the cluster cannot use it to stop another user.
@@ -115,7 +115,7 @@ def check_rows(rows, ids, code):
     shared = {"USER": passed_to(r"fair_pool_init\(|fair_table_\w+\(|struct pool_spec"),
               "CREATOR": passed_to(r"struct charged_creation|limit_share_reached\(|shared_limits\[\]"),
               "PRIVATE": {row.id for row in rows if row.scope in PRIVATE_SCOPES},
-              "OBJECT": {row.id for row in rows if row.scope in OBJECT_SCOPES}, "EXEMPT": EXEMPT, "NONE": ids}
+              "OBJECT": {row.id for row in rows if row.scope in OBJECT_SCOPES}, "EXEMPT": EXEMPT}
     for name in set(ids) ^ {row.id for row in rows}:
         yield f"LIMIT_{name} needs both an id and a row"
     for row in rows:

@@ -18,8 +18,7 @@ bool result_address_format(const struct result_address *a, char text[QUEUE_NAME_
     size_t size = strlen(text);
     char queue[32] = "";
     if (a->target_id != 0)
-        snprintf(queue, sizeof(queue), "-%08" PRIx32 "%" PRIx64, a->proof,
-                 a->target_id & NUMBER_MASK);
+        snprintf(queue, sizeof(queue), "-%08" PRIx32 "%" PRIx64, a->proof, a->target_id & NUMBER_MASK);
     size += (size_t)snprintf(text + size, QUEUE_NAME_MAX + 1 - size, "%" PRIx64 "%s.%s",
                              (uint64_t)a->expires_ms & NUMBER_MASK, queue, a->callback_url);
     return size <= QUEUE_NAME_MAX;
@@ -38,8 +37,7 @@ bool result_address_parse(const void *bytes, size_t size, struct result_address 
     if (sscanf(text, RESULT_ADDRESS_PREFIX "%12" SCNx64 ".%32[0-9a-f].%12" SCNx64 "%n", &a->queue_id, a->id,
                &expires_ms, &end) < 3)
         return false;
-    if (sscanf(text + end, "-%8" SCNx32 "%12" SCNx64 ".%180s", &a->proof, &a->target_id,
-               a->callback_url) < 1)
+    if (sscanf(text + end, "-%8" SCNx32 "%12" SCNx64 ".%180s", &a->proof, &a->target_id, a->callback_url) < 1)
         (void)sscanf(text + end, ".%180s", a->callback_url);
     a->expires_ms = (int64_t)expires_ms;
     /* The comparison rejects signs, spaces and a remainder. */

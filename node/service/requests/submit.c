@@ -104,7 +104,8 @@ static void on_end_read(struct inspect_req *scan, int status)
     else
         env_random_bytes(s->env, ticket->nonce, sizeof(ticket->nonce));
     ticket_encode(ticket, req->session->user, req->ticket, &req->address);
-    const struct queue_meta *target = view_queue(&req->internal, req->callback_url != NULL ? req->callback_queue_id : req->definition.queue_id);
+    const struct queue_meta *target = view_queue(
+        &req->internal, req->callback_url != NULL ? req->callback_queue_id : req->definition.queue_id);
     if (has_ended(req, target == NULL ? ERR_NO_ROUTE : 0, "the queue for the reply has been deleted; retry"))
         return;
     if (req->callback_url != NULL)
@@ -126,10 +127,11 @@ static void on_results_declared(struct definition_req *definition, int status)
 /* The declarations compare no settings, so the operator may change them. */
 static void declare_results(struct submit_req *req)
 {
-    static const struct queue_setting settings[] = {{"dead-letter", "drop"}, {"ttl", "1d"}, {"dedup-window", "1d"}};
+    static const struct queue_setting settings[] = {
+        {"dead-letter", "drop"}, {"ttl", "1d"}, {"dedup-window", "1d"}};
     results_queue_name(req->session, req->results_queue);
     const struct queue_declaration results = {VHOST_DEFAULT, req->results_queue, settings,
-                                                     .setting_count = 3};
+                                              .setting_count = 3};
     queue_declare(&req->internal, &req->definition, &results, on_results_declared);
 }
 

@@ -102,7 +102,7 @@ static void on_older_history(void *data, unsigned status, json_t *body)
 static void respond(struct api_call *call, struct sample_list *list)
 {
     bool is_omitted =
-        json_array_size(list->items) == 0 && series_table_is_full(monitor_series(call->monitoring->monitor));
+        json_array_size(list->items) == 0 && series_table_omits(monitor_series(call->monitoring->monitor));
     uint32_t older = call->is_relayed
                          ? 0
                          : monitor_node_with_older_series(call->monitoring->monitor, list->reader.since_ms);

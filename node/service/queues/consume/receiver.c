@@ -636,7 +636,7 @@ struct receiver *receiver_open(const struct session *session, const struct recei
     struct queue_router *router = session->service->queue_router;
     struct receiver *r = memory_zalloc(sizeof *r);
     r->owner = (struct holder_owner){.router = router,
-                                     .slot = &r->slot,
+                                     .slot = &r->source.slot,
                                      .queue_id = options->queue_id,
                                      .is_consumer = options->is_consumer || options->polls_as_consumer,
                                      .prefetches = options->is_consumer,

@@ -281,7 +281,10 @@ static void count_attached(void *data, const struct queue_meta *q)
 {
     struct attached_queues *a = data;
     a->used += a->cost;
-    a->owned += q->user != NULL && strcmp(q->user, a->op->session->user) == 0 ? a->cost : 0;
+    a->owned += q->user != NULL && strcmp(sessions_account(a->op->session->sessions, q->user),
+                                          a->op->session->account) == 0
+                    ? a->cost
+                    : 0;
 }
 
 static bool is_attached(const void *context, const void *key, size_t key_size)

@@ -43,7 +43,7 @@ static int create_topic(struct definition_op *op, const char *name, bool is_deri
         return op_fail(op, ERR_IN_USE, "another client deletes topic '%s' of stream '%s'", name, op->name);
     snprintf(detail, sizeof detail, "topic=%s", name);
     op_begin_change(op, "create-topic", detail);
-    op->change.owner = op->session->is_internal ? NULL : op->session->user;
+    op->change.owner = session_owner(op->session);
     op->change.management = (struct management){.rules = is_derived ? RULE_CREATED_FOR_STREAM : 0};
     cluster_create_topic(op->service->cluster, &op->change, name, 1, replicas, stream_topic_settings(),
                          STREAM_TOPIC_SETTINGS, on_topic_created);

@@ -30,7 +30,8 @@ void callback_queue_name(const struct session *session, char name[QUEUE_NAME_MAX
 {
     char hex[HASH_TEXT_SIZE];
     if (creators_apply(session))
-        snprintf(name, QUEUE_NAME_MAX + 1, USER_PREFIX "%.*s" USER_SUFFIX, PLAIN_USER_MAX, short_name(session->user, hex));
+        snprintf(name, QUEUE_NAME_MAX + 1, USER_PREFIX "%.*s" USER_SUFFIX, PLAIN_USER_MAX,
+                 short_name(session->user, hex));
     else
         strcpy(name, CALLBACKS_QUEUE);
 }
@@ -83,8 +84,8 @@ static uint32_t proof_of(const struct result_address *address, const struct queu
     unsigned char hash[crypto_generichash_BYTES_MIN];
     char text[CALLBACK_URL_MAX + REQUEST_ID_LENGTH + 64];
     snprintf(text, sizeof(text), "%" PRIx64 ".%" PRIx64 ".%s.%" PRIx64 ".%s",
-             q->webhook_author != NULL ? q->webhook_author->created : 0, address->queue_id, address->id, (uint64_t)address->expires_ms,
-             address->callback_url);
+             q->webhook_author != NULL ? q->webhook_author->created : 0, address->queue_id, address->id,
+             (uint64_t)address->expires_ms, address->callback_url);
     crypto_generichash(hash, sizeof(hash), (const unsigned char *)text, strlen(text), q->topic_id,
                        TOPIC_ID_SIZE);
     return (uint32_t)hash[0] << 24 | (uint32_t)hash[1] << 16 | (uint32_t)hash[2] << 8 | hash[3];

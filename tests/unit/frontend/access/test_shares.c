@@ -997,7 +997,8 @@ static bool consumers_of_a_queue_leave_room(void)
     enum { MOST = 4 };
     static struct test_receiver receivers[MOST + 1];
     prepare_queues(LIMIT_QUEUE_CONSUMERS, MOST);
-    const struct receiver_options options = {.queue_id = visitor_declare(&visitors[1], "q", ""), .is_consumer = true};
+    const struct receiver_options options = {.queue_id = visitor_declare(&visitors[1], "q", ""),
+                                             .is_consumer = true};
     for (unsigned i = 0; i <= MOST; i++)
         test_receiver_open(&receivers[i], &visitors[i == MOST], options);
     bool holds = receivers[MOST].end_status == 0;
@@ -1013,13 +1014,19 @@ static unsigned store_ids(struct visitor *v, const char *queue, unsigned count)
     unsigned stored = 0;
     int status = 1;
     struct definition_req req = {.data = &status};
-    queue_declare(&v->session, &req, &(struct queue_declaration){VHOST_DEFAULT, queue, &(struct queue_setting){"dedup-window", "1h"}, .setting_count = 1, .is_exclusive = true}, on_defined);
+    queue_declare(&v->session, &req,
+                  &(struct queue_declaration){VHOST_DEFAULT, queue,
+                                              &(struct queue_setting){"dedup-window", "1h"},
+                                              .setting_count = 1, .is_exclusive = true},
+                  on_defined);
     run_until(node.cluster.env, is_defined, &status, 20 * SOON_MS);
     test_publisher_open(&p, v, (struct publisher_options){0});
     for (unsigned i = 0; i < count; i++) {
         char id[16];
-        const struct record_header header = {HEADER_MESSAGE_ID, strlen(HEADER_MESSAGE_ID), (unsigned char *)id, (size_t)sprintf(id, "%u", i)};
-        test_publish_one(&p, (struct publication){.routing_key = queue, .record = {.headers = &header, .header_count = 1}});
+        const struct record_header header = {HEADER_MESSAGE_ID, strlen(HEADER_MESSAGE_ID),
+                                             (unsigned char *)id, (size_t)sprintf(id, "%u", i)};
+        test_publish_one(&p, (struct publication){.routing_key = queue,
+                                                  .record = {.headers = &header, .header_count = 1}});
         if (i % 100 == 99)
             stored += test_publisher_await(&p) == 0 ? 100 : 0;
     }

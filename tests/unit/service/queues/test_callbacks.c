@@ -239,7 +239,8 @@ static bool callback_passes_silent_receivers(enum sabotage sabotage)
         assert_string_equal(callback_queue_of(m, &request.address)->user, "bob");
         assert_int_equal(visitor_describe(&visitor, results->id).ready, 1);
         assert_string_equal(callback_queue_of(m, &request.address)->name, CALLBACKS_QUEUE ".bob.pending");
-        struct result_address forged[4] = {request.address, request.address, request.address, request.address};
+        struct result_address forged[4] = {request.address, request.address, request.address,
+                                           request.address};
         strcat(forged[0].callback_url, "/silent");
         forged[1].id[0] ^= 1;
         forged[2].expires_ms++;
