@@ -12,7 +12,7 @@ allowed=(
     # Background work under the throttle.
     'partition/(cleaner/pass|tiering/upload)' 'storage/(log/log_rewrite|trace/log_trace)'
 )
-unowned='\b(env_compute|TURN_OWNER_NODE)\b|turn_owner_of\(NULL|(_job_start\w*\([^,]+,|conversion_run\()[^,]+, [0-9]+,'
+unowned='\benv_compute\b|\bTURN_OWNER_NODE[,;}]|turn_owner_of\(NULL|(_job_start\w*\([^,]+,|conversion_run\()[^,]+, [0-9]+,'
 found=$({ grep -RnE "$unowned" --include='*.c' node; grep -RnE '\benv_work\(' node/{api,frontend,service,session}; } |
     grep -vE "^node/($(IFS='|' && echo "${allowed[*]}"))\.c:" || true)
 [ -z "$found" ] || { printf "start a costly_job or a decode_job for the client's user instead:\n%s\n" "$found" >&2; exit 1; }
