@@ -22,6 +22,7 @@ void saved_cursors_store(const struct session *session, struct cluster_op *op, F
     change.deletes = lifetime_ms == 0;
     change.time_ms = service_time_ms(session->service);
     record->expires_ms = change.time_ms + lifetime_ms;
+    record->scope = scope_of_account(session->account) != NULL ? creators_tag(session) : 0;
     *op = (struct cluster_op){.requester = creators_requester(session)};
     cluster_submit(session->service->cluster, op,
                    METADATA_COMMAND(PUT_SAVED_CURSOR, .put_saved_cursor = &change), cb);

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-enum { LIFETIME_MS = 100, VERSION = 7 };
+enum { LIFETIME_MS = 100, VERSION = 7, USERS_PER_SCOPE = 100000 };
 
 static struct metadata m;
 static Flotilla__PutSavedCursor change; /* The template for put. */
@@ -32,6 +32,7 @@ static int put(uint64_t user, uint64_t consumer)
 {
     static Flotilla__SavedCursor b = FLOTILLA__SAVED_CURSOR__INIT;
     b.user = user;
+    b.scope = user / USERS_PER_SCOPE;
     b.consumer = consumer;
     b.version = VERSION;
     b.expires_ms = change.time_ms + LIFETIME_MS;
@@ -86,6 +87,18 @@ static void test_full_table_accepts_a_saved_cursor_once_another_has_expired(void
     assert_int_equal(m.queues.saved_cursors.count, limit_value(NULL, LIMIT_SAVED_CURSORS));
 }
 
+static void test_users_of_a_scope_have_one_limit(void **state)
+{
+    (void)state;
+    for (uint64_t i = 0; i < limit_value(NULL, LIMIT_USER_SAVED_CURSORS); i++)
+        assert_int_equal(put(USERS_PER_SCOPE + i, 0), 0);
+    assert_int_equal(put(USERS_PER_SCOPE, 1), ERR_TOO_LARGE);
+    assert_int_equal(put(USERS_PER_SCOPE, 0), 0);
+    assert_int_equal(put(2 * USERS_PER_SCOPE, 0), 0);
+    change.time_ms = LIFETIME_MS;
+    assert_int_equal(put(USERS_PER_SCOPE, 1), 0);
+}
+
 static void test_snapshot_keeps_saved_cursors(void **state)
 {
     static struct metadata copy;
@@ -108,6 +121,7 @@ int main(void)
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_full_table_accepts_a_saved_cursor_once_another_has_expired,
                                         set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_users_of_a_scope_have_one_limit, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_snapshot_keeps_saved_cursors, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -50,6 +50,20 @@ static bool evict(struct sorted_set *table, size_t first, size_t end, int64_t no
     return true;
 }
 
+/* The users of a scope together have the limit of one user. */
+static bool is_scope_full(const struct metadata *m, uint64_t scope, int64_t now_ms)
+{
+    const struct sorted_set *table = &m->queues.saved_cursors;
+    size_t count = 0, limit = metadata_limit(m, LIMIT_USER_SAVED_CURSORS);
+    if (scope == 0 || table->count < limit)
+        return false;
+    for (size_t i = 0; i < table->count; i++) {
+        const Flotilla__SavedCursor *b = table->items[i];
+        count += b->scope == scope && b->expires_ms > now_ms;
+    }
+    return count >= limit;
+}
+
 static bool make_space(struct metadata *m, const Flotilla__SavedCursor *b, int64_t now_ms)
 {
     struct sorted_set *table = &m->queues.saved_cursors;
@@ -69,6 +83,8 @@ int saved_cursors_apply(struct metadata *m, const Flotilla__PutSavedCursor *chan
     const Flotilla__SavedCursor *old = sorted_set_find(table, b, compare);
     if (change->expected_version != 0 && (old == NULL || old->version != change->expected_version))
         return ERR_CONFLICT;
+    if (old == NULL && !change->deletes && is_scope_full(m, b->scope, change->time_ms))
+        return ERR_TOO_LARGE;
     delete_saved_cursor(table, b);
     if (change->deletes)
         return 0;

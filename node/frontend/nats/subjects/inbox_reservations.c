@@ -4,6 +4,7 @@
 #include "node/env/limit_usage.h"
 #include "node/frontend/nats/subjects/subject_trie.h"
 #include "node/session/authorize.h"
+#include "node/session/sessions.h"
 #include "proto/subject.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -26,10 +27,12 @@ struct reservation {
     struct owner *owner;
     uint64_t end_ms;
     size_t bytes;
+    char user[]; /* The users of a scope have one owner. */
 };
 
 struct inbox_reservations {
     struct env *env;
+    const struct sessions *sessions;
     struct subject_trie inboxes;
     struct owner *owners;
     struct list reservations; /* Oldest first. */
@@ -60,10 +63,11 @@ static void release_old(struct inbox_reservations *all, uint64_t now_ms)
     }
 }
 
-struct inbox_reservations *inbox_reservations_create(struct env *env)
+struct inbox_reservations *inbox_reservations_create(const struct sessions *sessions)
 {
     struct inbox_reservations *all = memory_zalloc(sizeof *all);
-    all->env = env;
+    all->env = sessions->env;
+    all->sessions = sessions;
     list_init(&all->reservations);
     return all;
 }
@@ -86,7 +90,7 @@ static void on_match(void *data, struct subject_trie_entry *entry)
     struct search *search = data;
     struct reservation *r = container_of(entry, struct reservation, entry);
     search->is_reserved = true;
-    if (strcmp(r->owner->user, search->user) == 0)
+    if (strcmp(r->user, search->user) == 0)
         search->own = r;
 }
 
@@ -128,11 +132,12 @@ void inbox_reserve(struct inbox_reservations *all, const char *pattern, const ch
         return;
     if (search.own != NULL)
         release(all, search.own);
-    struct owner *owner = obtain_owner(all, user);
-    struct reservation *r = memory_alloc(sizeof *r);
+    struct owner *owner = obtain_owner(all, sessions_account(all->sessions, user));
+    struct reservation *r = memory_alloc(sizeof *r + strlen(user) + 1);
     *r = (struct reservation){.owner = owner,
                               .end_ms = env_now_ms(all->env) + RESERVATION_MS,
-                              .bytes = sizeof *r + subject_trie_cost(search.inbox)};
+                              .bytes = sizeof *r + strlen(user) + subject_trie_cost(search.inbox)};
+    strcpy(r->user, user);
     subject_trie_add(&all->inboxes, search.inbox, &r->entry);
     list_push(&all->reservations, &r->node);
     list_push(&owner->reservations, &r->owner_node);

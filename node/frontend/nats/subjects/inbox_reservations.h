@@ -5,10 +5,10 @@
 
 #include <stdbool.h>
 
-struct env;
+struct sessions;
 struct inbox_reservations;
 
-struct inbox_reservations *inbox_reservations_create(struct env *env);
+struct inbox_reservations *inbox_reservations_create(const struct sessions *sessions);
 void inbox_reservations_destroy(struct inbox_reservations *all);
 
 /* In both functions, `pattern` must be valid, and stands for the inbox that contains it, if any. */

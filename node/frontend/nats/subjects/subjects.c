@@ -558,7 +558,7 @@ void subjects_open(struct service *s)
     list_init(&subjects->full);
     subjects->local.trie = &subjects->trie;
     subjects->withdrawn.trie = &subjects->withdrawn_trie;
-    subjects->local.reservations = inbox_reservations_create(s->env);
+    subjects->local.reservations = inbox_reservations_create(&s->sessions);
     subjects->links = subject_links_create(s, &subjects->local, on_received, subjects);
     limit_watch(s->env, LIMIT_SUBJECT_OVERLAPS, read_usage, subjects);
     limit_watch(s->env, LIMIT_SUBJECT_SUBSCRIPTIONS, read_usage, subjects);
