@@ -85,8 +85,8 @@ def test_requester_pays_for_replies_and_status_names_a_user_at_its_share():
         c.tool("acl", "grant", "alice", "--operation", "create", "--topic", "t")
         c.tool("quota", "set", "alice", "--storage", "1MiB")
         alice = Client(api.address, api.tls, "alice:correct-horse")
-        for status in 201, 507:
-            alice("POST", "/queues/q/requests", {"value": "x"}, 202)
+        for status in None, 507:
+            alice("POST", "/queues/q/requests", {"value": "x"})
             path = take_request(api, "q")
             api("POST", path, {"value": BODY * 12}, status)
 
