@@ -58,6 +58,10 @@ static void prepare(struct attack *a)
     kafka_client_call_text(&admin, KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1,
                            "resources.resource_type=32 resources.resource_name=sharing "
                            "resources.configs.name=share.auto.offset.reset resources.configs.value=earliest");
+    kafka_client_call_text(&admin, KAFKA_API_SHARE_GROUP_HEARTBEAT, 1,
+                           "group_id=sharing member_id=m subscribed_topic_names=%s",
+                           a->shape == SHAPE_LARGE_BATCHES ? "large" : HOSTILE_TOPIC);
+    run_loop_for(a->node->cluster.env, 100);
     kafka_client_close(&admin);
 }
 
