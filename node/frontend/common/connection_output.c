@@ -66,6 +66,11 @@ void connection_drop_output(struct connection *c)
 
 /* ---- writing ---- */
 
+static void on_write_timer(struct env_timer *timer)
+{
+    connection_flush_later(container_of(timer, struct connection, write_timer));
+}
+
 static void on_written(struct env_write *req, int status)
 {
     struct connection_write *w = container_of(req, struct connection_write, req);
@@ -85,6 +90,8 @@ static void on_written(struct env_write *req, int status)
         connection_flush_later(c);
         return;
     }
+    if (c->out_count > 0 && !env_timer_running(&c->write_timer))
+        env_timer_start(c->server->env, &c->write_timer, 0, on_write_timer);
     connection_request_done(c);
     c->protocol->output_ready(c);
 }
@@ -150,9 +157,14 @@ static void discard_output(struct connection *c)
     c->protocol->output_ready(c);
 }
 
-static void on_write_timer(struct env_timer *timer)
+/* Each write keeps a buffer of its own, however small it is. While the stream is blocked, output therefore
+ * accumulates until it fills a write or an earlier write completes. */
+static bool should_accumulate(const struct connection *c)
 {
-    connection_flush_later(container_of(timer, struct connection, write_timer));
+    if (c->out_count == 0 || list_empty(&c->writes))
+        return false;
+    size_t pending = env_stream_pending(c->stream);
+    return pending > 0 && c->unsent_bytes < pending + WRITE_MAX_BYTES;
 }
 
 static void on_flush(struct env_task *task)
@@ -164,6 +176,8 @@ static void on_flush(struct env_task *task)
         discard_output(c);
         return;
     }
+    if (should_accumulate(c))
+        return;
     if (c->out_count > 0)
         write_output(c);
     else if (list_empty(&c->writes))

@@ -23,7 +23,8 @@ enum {
 void kafka_request_create(struct kafka_connection *c, struct slice frame)
 {
     bool must_wait = !list_empty(&c->waiting);
-    struct request *r = request_create(&c->base, &c->waiting, frame, frame.size < HOLD_MIN_BYTES ? HOLD_MIN_BYTES : frame.size);
+    struct request *r = request_create(&c->base, &c->waiting, frame,
+                                       frame.size < HOLD_MIN_BYTES ? HOLD_MIN_BYTES : frame.size);
     if (must_wait) { /* A reused request has a block in its arena, which counts only once it is decoded. */
         size_t limit_bytes = r->arena.limit_bytes;
         arena_close(&r->arena);

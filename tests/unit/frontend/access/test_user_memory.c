@@ -1,6 +1,7 @@
 /* Tests the limits on all of a user's memory. tests/hostile compares them with the heap. */
 #include "node/app/node_internal.h"
 #include "node/env/limit_usage.h"
+#include "node/frontend/common/connection.h"
 #include "node/frontend/common/user_stop.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
@@ -164,6 +165,31 @@ static void test_large_batch_waits_until_the_previous_one_is_sent(void **state)
     client_close(&stalled);
 }
 
+static void test_small_responses_to_a_blocked_stream_share_their_writes(void **state)
+{
+    (void)state;
+    enum { BLOCKING_PINGS = 20000, PINGS = 200 };
+    const Flotilla__PingRequest ping = FLOTILLA__PING_REQUEST__INIT;
+    struct client alice;
+    access_node_connect(&node, &alice, "alice");
+    env_stream_read_stop(alice.wire.stream);
+    for (unsigned i = 0; i < BLOCKING_PINGS + PINGS; i++) {
+        client_send(&alice, FRAME_PING, &ping.base, NULL, 0);
+        if (i >= BLOCKING_PINGS)
+            run_loop_for(node.cluster.env, 1);
+    }
+    struct connection *c =
+        LIST_ITEM(list_last(&node.cluster.nodes[0]->server.connections), struct connection, node);
+    unsigned writes = 0;
+    LIST_FOR_EACH (link, &c->writes)
+        writes++;
+    assert_in_range(writes, 1, 4);
+    env_stream_read_resume(alice.wire.stream);
+    run_loop_for(node.cluster.env, 100);
+    received_free(client_wait(&alice, alice.correlation));
+    client_close(&alice);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -174,6 +200,7 @@ int main(void)
         TEST(test_stopped_user_gets_every_response_once_it_reads),
         TEST(test_stop_ends_by_closing_only_stalled_connections),
         TEST(test_large_batch_waits_until_the_previous_one_is_sent),
+        TEST(test_small_responses_to_a_blocked_stream_share_their_writes),
         TEST(test_attached_queues_beyond_the_budget_are_rejected_until_one_is_deleted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
