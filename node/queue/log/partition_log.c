@@ -190,6 +190,7 @@ static void op_read(struct queue_log *log, struct queue_read *read, int64_t offs
     r->partition = partition_of(log);
     r->offset = offset;
     r->max_bytes = max_bytes;
+    r->req.owner = log->turn_owner;
     r->is_uncommitted = read->is_uncommitted;
     if (read->fragment != NULL)
         r->fragment = *read->fragment;

@@ -149,7 +149,7 @@ static bool lacks_record(const struct index_search *s)
 static void start_read(struct index_operation *op, int64_t end_offset)
 {
     op->is_reading = true;
-    op->read = (struct log_read_req){0};
+    op->read = (struct log_read_req){.owner = op->index->log->turn_owner};
     int status = log_read(partition_storage(op->index->partition), &op->read, op->search.result.offset,
                           end_offset, 1, on_read);
     if (status != 0)

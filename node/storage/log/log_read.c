@@ -236,6 +236,10 @@ static int file_read_batches(struct file_read *f)
             f->needed_bytes = need;
             return 0;
         }
+        /* A cache or a query counts such a batch only when it has it, so few are read at a time. */
+        f->job.needs_more |= need > usual && need > f->job.max_bytes;
+        if (f->job.needs_more)
+            return 0;
         file_read_skip_run(f);
         size_t size = file_read_at_most(f, &f->stopped, need > usual ? need : usual);
         int status = file_read_fill(f, size);
