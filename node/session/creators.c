@@ -34,14 +34,14 @@ struct creator {
     uint64_t held, swept_ms;
     uint64_t inherited; /* What the user owned beyond `entries` at the last sweep. */
     size_t swept_count;
-size_t key_bytes; /* Of `entries`. A key can be long although its entry costs little. */
+    size_t key_bytes; /* Of `entries`. A key can be long although its entry costs little. */
     char id[];
 };
 
 static void remove_entry(struct creator *c, struct created *e)
 {
     c->held -= e->cost;
-c->key_bytes -= e->hh.keylen;
+    c->key_bytes -= e->hh.keylen;
     HASH_DEL(c->entries, e);
     free(e);
 }
@@ -114,7 +114,7 @@ static bool leaves_metadata_space(const struct sessions *s, const struct creator
 static uint64_t memory_of(const struct creator *c, const struct charged_creation *creation)
 {
     double fraction = (double)(c->held + c->inherited) / SCALE + creation->cost;
-return max_u64((uint64_t)(fraction * creation->memory_bytes), c->key_bytes + creation->key_size);
+    return max_u64((uint64_t)(fraction * creation->memory_bytes), c->key_bytes + creation->key_size);
 }
 
 static bool is_within_share(const struct sessions *s, const struct creator *c,
@@ -182,7 +182,7 @@ bool creators_admit(const struct session *session, const struct charged_creation
     memcpy(e->key, creation->key, creation->key_size);
     HASH_ADD_KEYPTR(hh, c->entries, e->key, creation->key_size, e);
     c->held += e->cost;
-c->key_bytes += creation->key_size;
+    c->key_bytes += creation->key_size;
     return is_admitted;
 }
 

@@ -3,6 +3,7 @@
  * conflicts, and so asks for the producer's state. */
 #include "node/service/queues/publish/sequencer.h"
 
+#include "node/base/buf_take.h"
 #include "node/env/sabotage.h"
 #include "node/partition/producers/chain.h"
 #include "node/service/data/admission.h"
@@ -285,7 +286,7 @@ static void send_batch(struct sequencer *s, struct batch_builder *builder, int64
     batch_builder_finish_into(builder, &options, &bytes);
     batch_builder_close(builder);
     batch_stamp(bytes.data, previous, -1);
-    struct slice batch = slice_copy(bytes.data, bytes.size);
+    struct slice batch = slice_take(&bytes);
     bytes_close(&bytes);
 
     Flotilla__QueueAppend append = FLOTILLA__QUEUE_APPEND__INIT;
