@@ -35,7 +35,7 @@ const char *script_name(const struct attacker *c, int size)
 const char *script_selector(const struct attacker *c)
 {
     static char text[1024];
-    char *at = text + sprintf(text, "%s IS NULL OR a", script_name(c, 12));
+    char *at = text + sprintf(text, "%.12s IS NULL OR a", script_name(c, 12));
     while (at < text + 980)
         at = stpcpy(at, "=1 OR a+a");
     strcpy(at, "=1");
