@@ -388,7 +388,10 @@ def check_subjects_through_exchange(c, channel):
     eventually(lambda: "dead" in stored(c, "stream", stream))
     assert not {"flotilla-routing-key", "Nats-Rollup"} & set(dict(stored(c, "stream", stream)["dead"]))
     eventually(lambda: has_logged(c, "enters a stream without its subject"))
-    assert not is_accepted(channel.basic_publish, "amq.fanout", stream + ".other", "other")
+    channel.basic_publish("amq.fanout", stream + ".other", "other")  # The stream declines it.
+    assert "other" not in stored(c, "stream", stream)
+    channel.queue_bind(stream, "amq.direct", stream + ".other")
+    assert not is_accepted(channel.basic_publish, "amq.direct", stream + ".other", "other")
 
 
 def log_in(c):

@@ -1,6 +1,7 @@
 /* Each queue has at most one request in flight, which covers all messages that were waiting at its start. */
 #include "node/service/queue_router/declines.h"
 
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -116,6 +117,18 @@ bool declines_add(struct queue_router *r, uint64_t queue_id, uint32_t count, str
     }
     bytes_append(&c->waiters, &(struct decline_wait){req, count}, sizeof(struct decline_wait));
     return true;
+}
+
+bool declines_may_hide(const struct queue_router *r, const struct append_outcome *outcome,
+                       const char *account)
+{
+    const struct metadata *m = router_metadata(r);
+    const struct queue_meta *q = metadata_queue_by_id(m, outcome->declined_by);
+    if (outcome->status != ERR_STORAGE_QUOTA_EXCEEDED || q == NULL)
+        return true;
+    const char *owner = metadata_account(
+        m, q->storage == QUEUE_STREAM ? metadata_topic_by_id(m, q->topic_id)->owner : q->user);
+    return strcmp(account, FAIR_EVERYONE) != 0 && (owner == NULL || strcmp(owner, account) != 0);
 }
 
 void declines_log(struct queue_router *r, uint64_t queue_id, const char *reason)

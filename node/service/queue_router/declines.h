@@ -17,4 +17,9 @@ void declines_check_queue(struct queue_router *r, uint64_t queue_id);
 /* Fails all requests with ERR_SHUTTING_DOWN. */
 void declines_stop(struct queue_router *r);
 
+/* Returns false if the cause of a decline is the publisher's own storage quota, which must fail the publish.
+ * `account` is its session_pool_user. */
+bool declines_may_hide(const struct queue_router *r, const struct append_outcome *outcome,
+                       const char *account);
+
 #endif

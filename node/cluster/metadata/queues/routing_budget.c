@@ -11,6 +11,7 @@ enum {
     /* The last quarter of a budget is for tests up to this cost, which then outlast the user's costly ones.
      */
     CHEAP_COST = 20 * 1000,
+    CHEAP_TOTAL_COST_MAX = 2 * ROUTING_COST_MAX,
     BURST_COST = 2 * ROUTING_COST_MAX,
     TIME_PER_COST = 4,
     BUCKETS = 251,
@@ -49,11 +50,14 @@ uint64_t routing_budget_left(const struct routing_budget *b, uint64_t creator, e
 {
     const struct routing_account *account = id_map_find(&b->accounts, creator);
     uint64_t spent = account != NULL ? account->spent[work] : 0;
-    uint64_t left = min_u64(rest(work == ROUTING_KEYS ? ROUTING_COST_MAX / 2 : ROUTING_COST_MAX, spent),
-                            rest(TOTAL_COST_MAX, b->total));
+    uint64_t own = rest(work == ROUTING_KEYS ? ROUTING_COST_MAX / 2 : ROUTING_COST_MAX, spent);
+    if (creator == b->sender) /* The end of this budget fails the publish, so no other user may reduce it. */
+        return own;
+    uint64_t cheap = min_u64(own, rest(CHEAP_TOTAL_COST_MAX, b->total));
+    uint64_t left = min_u64(own, rest(TOTAL_COST_MAX, b->total));
     left = min_u64(left, rest(BURST_COST, refill_ns(b, bucket_key(b, creator, work)) / TIME_PER_COST));
     left = max_u64(left, rest(GUARANTEED_COST, spent));
-    return max_u64(min_u64(left, CHEAP_COST), rest(left, (spent + left) / 4));
+    return max_u64(min_u64(max_u64(left, cheap), CHEAP_COST), rest(left, (spent + left) / 4));
 }
 
 void routing_budget_charge(struct routing_budget *b, uint64_t creator, enum routing_work work, uint64_t cost)
@@ -67,7 +71,7 @@ void routing_budget_charge(struct routing_budget *b, uint64_t creator, enum rout
     uint64_t excess = rest(cost, rest(GUARANTEED_COST, account->spent[work])),
              key = bucket_key(b, creator, work);
     account->spent[work] += cost;
-    if (excess == 0 || key == 0)
+    if (excess == 0 || key == 0 || cost <= CHEAP_COST)
         return;
     if (b->buckets == NULL)
         b->buckets = memory_zalloc(BUCKETS * sizeof *b->buckets);

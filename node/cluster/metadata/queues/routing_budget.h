@@ -3,9 +3,10 @@
  * administrators and for a cluster without access control.
  *
  * For one message, a user has ROUTING_COST_MAX for filters, and half of that for keys. The first millisecond
- * of each is guaranteed. For the messages of another user, what filters take beyond that comes from a token
- * bucket, which limits it to a quarter of the elapsed time. Each sender has its own bucket, because one
- * sender's large messages must not cost a subscriber those of another. */
+ * of each is guaranteed. For the messages of another user, what costly filters take beyond that comes from a
+ * token bucket, which limits it to a quarter of the elapsed time. Each sender has its own bucket, because one
+ * sender's large messages must not cost a subscriber those of another. Cheap filters need no tokens, so the
+ * rate of messages has no effect on them. */
 #ifndef CLUSTER_METADATA_QUEUES_ROUTING_BUDGET_H
 #define CLUSTER_METADATA_QUEUES_ROUTING_BUDGET_H
 

@@ -250,12 +250,15 @@ int fan_out_place(struct placement_attempt *a)
         const struct subscription *s = routing->subscriptions[i];
         if (i == 0 || strcmp(s->topic, routing->subscriptions[i - 1]->topic) != 0)
             topic_status = check_topic(a, s);
+        bool is_undecided = i >= routing->subscription_count - routing->undecided_subscriptions;
         if (topic_status != 0)
             note_recipient(&p, s, NULL);
         else if (a->claimed != NULL)
             add_if_claimed(&p, s, a->claimed);
+        else if (is_undecided && attempt_owns(a, metadata_queue(a->metadata, s->vhost, s->queue)))
+            return attempt_reject_undecided(a);
         else
-            add_subscription(&p, s, i >= routing->subscription_count - routing->undecided_subscriptions);
+            add_subscription(&p, s, is_undecided);
     }
     if (f->recipients.size > 0)
         qsort(f->recipients.data, f->recipients.size / RECIPIENT_SIZE, RECIPIENT_SIZE, compare_recipients);

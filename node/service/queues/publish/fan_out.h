@@ -15,7 +15,8 @@ void fan_out_destroy(struct fan_out *f);
 bool fan_out_has_fifo_id(const char *topic, const struct record *message);
 
 /* Adds a target for each subscription of the placer's routing, or a decline if neither its queue nor its
- * dead-letter queue takes the message. Returns 0, or ERR_UNSUPPORTED in a build without a notifier. */
+ * dead-letter queue takes the message. Returns 0, ERR_TOO_LARGE if the publisher's own filters cost too much,
+ * or ERR_UNSUPPORTED in a build without a notifier. */
 struct placement_attempt;
 int fan_out_place(struct placement_attempt *a);
 

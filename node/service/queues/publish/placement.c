@@ -22,6 +22,7 @@ int attempt_reject(struct placement_attempt *a, int status, const char *format, 
     va_start(arguments, format);
     vsnprintf(a->placer->error, sizeof a->placer->error, format, arguments);
     va_end(arguments);
+    a->last_error = status;
     return status;
 }
 
@@ -165,6 +166,12 @@ static uint64_t sender_of(struct placement_attempt *a)
     return a->rights->sender;
 }
 
+static bool is_publish_subscribe(enum exchange_type type)
+{
+    return type == EXCHANGE_FANOUT || type == EXCHANGE_TOPIC || type == EXCHANGE_SELECTOR ||
+           type == EXCHANGE_NOTIFICATION;
+}
+
 static int route(struct placement_attempt *a)
 {
     const struct routing_input *in = &a->input;
@@ -174,6 +181,8 @@ static int route(struct placement_attempt *a)
         return attempt_reject(a, ERR_RESERVED_NAME, "cannot publish to internal exchange '%s' in vhost '%s'",
                               in->exchange, in->vhost);
     if (exchange != NULL) {
+        a->is_publish_subscribe = is_publish_subscribe(exchange->type);
+        a->placement->needs_queue = a->publication->is_mandatory || !a->is_publish_subscribe;
         a->input.sender = sender_of(a);
         a->input.now_ns = env_now_ns(a->placer->router->env);
     }
@@ -216,6 +225,18 @@ static bool is_for_fifo_topic(const struct placement_attempt *a)
     return e != NULL && e->type == EXCHANGE_NOTIFICATION && fan_out_has_fifo_id(name, &a->placement->record);
 }
 
+static int check_untaken(struct placement_attempt *a)
+{
+    bool is_declined = a->placement->decline_count > 0;
+    const char *reason = is_declined ? (const char *)a->placer->reasons.data : "none has a queue for it";
+    if (is_declined && !a->is_publish_subscribe)
+        return attempt_reject(a, a->first_decline, "%s", reason);
+    if (!a->publication->is_mandatory)
+        return 0;
+    return attempt_reject(a, ERR_NO_ROUTE, "no subscription of exchange '%s' takes the message: %s",
+                          a->input.exchange, reason);
+}
+
 static int place_in_queues(struct placement_attempt *a)
 {
     struct placer *p = a->placer;
@@ -234,11 +255,8 @@ static int place_in_queues(struct placement_attempt *a)
         status = attempt_add_subscribers(a);
     for (size_t i = 0; !a->placement->is_for_subscribers && i < p->routing.count && status == 0; i++)
         status = attempt_add_target(a, p->routing.queues[i]);
-    /* The publisher gets the same result as if the subscribers that decline did not exist. */
-    if (status == 0 && p->targets.size == 0 && a->publication->is_mandatory)
-        status = attempt_reject(
-            a, ERR_NO_ROUTE, "no subscription of exchange '%s' takes the message: %s", a->input.exchange,
-            a->placement->decline_count > 0 ? (const char *)p->reasons.data : "none has a queue for it");
+    if (status == 0 && p->targets.size == 0)
+        status = check_untaken(a);
     p->sticky_bytes += a->placement->size;
     a->placement->targets = (const struct append_target *)p->targets.data;
     a->placement->target_count = p->targets.size / sizeof(struct append_target);

@@ -51,6 +51,7 @@ struct placement {
     size_t envelope_bytes;    /* What the envelopes of SNS add to all copies together. */
     uint64_t routing_cost;    /* As in pace.h. It is set after an error too. */
     bool is_reply, is_fanned_out, is_for_subscribers;
+    bool needs_queue;                    /* The publish fails if all its queues decline the message. */
     bool is_mandatory;                   /* The publisher copies it from the publication. */
     const struct append_target *targets; /* Each log occurs once, except for those of subscriptions. */
     size_t target_count;
@@ -68,10 +69,10 @@ struct placement {
     const char *error;
 };
 
-/* Returns true if a leader's decline is no error. The only queue of a mandatory message must report it. */
+/* Returns true if a leader's decline may be no error. See also declines_may_hide. */
 static inline bool placement_allows_declines(const struct placement *p)
 {
-    return p->is_for_subscribers && !(p->is_mandatory && p->target_count == 1);
+    return p->is_for_subscribers && !(p->needs_queue && p->target_count == 1);
 }
 
 /* A placer holds the memory that placement reuses. */

@@ -40,6 +40,8 @@ struct placement_attempt {
     struct routing_input input;
     struct placement *placement;
     bool is_imported; /* See HEADER_IMPORT. */
+    bool is_publish_subscribe;
+    int last_error, first_decline; /* The statuses for the placer's error, and for its first reason. */
 };
 
 static inline bool is_named(const struct record_header *header, const char *name)
@@ -79,6 +81,8 @@ int attempt_add_subscribers(struct placement_attempt *a);
 void attempt_decline(struct placement_attempt *a, const struct queue_meta *q);
 /* Writes that reason for an undecided binding, and returns an error. */
 int attempt_reject_undecided(struct placement_attempt *a);
+/* Returns true if the queue is the publisher's, as all are without access control. `q` may be NULL. */
+bool attempt_owns(const struct placement_attempt *a, const struct queue_meta *q);
 /* Applies the limit on the size of all copies. */
 int attempt_limit_copies(struct placement_attempt *a);
 

@@ -23,12 +23,20 @@ uint64_t subscriber_owner(const struct session *session, const struct queue_meta
                : 0;
 }
 
+bool attempt_owns(const struct placement_attempt *a, const struct queue_meta *q)
+{
+    return q != NULL &&
+           (!creators_apply(a->session) || (q->user != NULL && strcmp(q->user, a->session->user) == 0));
+}
+
 void attempt_decline(struct placement_attempt *a, const struct queue_meta *q)
 {
     struct placer *p = a->placer;
     struct placement *placement = a->placement;
-    if (placement->decline_count == 0)
+    if (placement->decline_count == 0) {
         p->declines.size = p->reasons.size = 0;
+        a->first_decline = a->last_error;
+    }
     struct decline decline = {
         q->id, p->reasons.size > 0 ? placement->declines[placement->decline_count - 1].reason : 0};
     if (p->reasons.size == 0 || strcmp((const char *)p->reasons.data + decline.reason, p->error) != 0) {
@@ -63,6 +71,8 @@ int attempt_add_subscribers(struct placement_attempt *a)
         int status =
             i < routing->count ? add_bound_queue(a, routing->queues[i]) : attempt_reject_undecided(a);
         if (status != 0 && env_sabotaged(a->placer->router->env, SABOTAGE_SUBSCRIBER_VETOES))
+            return status;
+        if (i >= routing->count && attempt_owns(a, routing->queues[i]))
             return status;
         if (status != 0)
             attempt_decline(a, routing->queues[i]);

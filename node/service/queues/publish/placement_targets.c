@@ -66,8 +66,9 @@ int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *t
         return attempt_reject(
             a, ERR_INVALID_ARGUMENT,
             "a topic checks neither ids nor conditions within a transaction; send the message outside it");
-    return admission_authorize_subjects(a->session, topic, record, a->publication->topic.is_captured,
-                                        a->placer->error, sizeof a->placer->error);
+    a->last_error = admission_authorize_subjects(a->session, topic, record, a->publication->topic.is_captured,
+                                                 a->placer->error, sizeof a->placer->error);
+    return a->last_error;
 }
 
 static int64_t default_delay_ms(const struct placement_attempt *a, const struct queue_meta *q)

@@ -63,7 +63,8 @@ struct publisher_message {
     bool has_one_log;
     bool is_for_topic;
     bool is_mandatory;
-    bool may_be_declined;
+    bool may_be_declined, needs_queue;
+    uint32_t queues_left; /* Its targets that have neither declined it nor been deleted. */
     bool has_live_log; /* One of its logs has responded, and was not just deleted. */
     bool is_duplicate;
     bool is_blocked;
@@ -288,7 +289,10 @@ static void set_error(struct publisher_message *m, int status, const char *text)
 static void on_appended(struct append_req *req, const struct append_outcome *outcome)
 {
     struct publisher_message *m = container_of(req, struct publisher_message, append);
-    if (outcome->declined_by != 0 && m->may_be_declined) {
+    m->queues_left -= outcome->declined_by != 0 || outcome->is_log_deleted;
+    bool lacks_queue = m->needs_queue && m->queues_left == 0;
+    if (outcome->declined_by != 0 && m->may_be_declined && !lacks_queue &&
+        declines_may_hide(m->router, outcome, fair_hold_user(&m->hold))) {
         static const struct append_outcome counted = {.text = "", .offset = -1};
         declines_log(m->router, outcome->declined_by, outcome->text);
         if (declines_add(m->router, outcome->declined_by, 1, req))
@@ -312,7 +316,7 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
     if (--m->open_appends > 0)
         return;
     /* The message may have waited at the fence of a queue that was then deleted as empty. */
-    if (!m->has_live_log)
+    if (!m->has_live_log || lacks_queue)
         set_error(m, m->is_mandatory ? ERR_UNKNOWN_QUEUE : ERR_NO_ROUTE,
                   "the queue was deleted before it confirmed the message");
     if (m->publisher != NULL)
@@ -498,7 +502,8 @@ static void store(struct publisher_message *m, const struct publication *pub,
     m->has_one_log = placement->target_count == 1 && placement->decline_count == 0;
     m->partition = m->has_one_log ? placement->targets[0].partition : 0;
     m->first_offset = m->has_one_log ? placement->targets[0].first_offset : 0;
-    m->open_appends = (uint32_t)placement->target_count;
+    m->needs_queue = placement->needs_queue;
+    m->open_appends = m->queues_left = (uint32_t)placement->target_count;
     charge(m, placement->size * placement->target_count + placement->envelope_bytes +
                   DECLINE_BYTES * placement->decline_count);
     if (!m->is_duplicate)

@@ -42,11 +42,19 @@ struct copy {
     struct append_target target;
     const char *reply_address; /* NULL unless it is a reply. */
     bool is_required;          /* It is the only copy of a mandatory message. */
-    bool may_be_declined;
+    struct declinable *message; /* NULL unless its queue may decline it. */
     struct copy *previous; /* Of its subscriber. */
     struct record record;
     size_t size;
     _Alignas(struct record_header) unsigned char memory[];
+};
+
+/* A message that its queues may decline. */
+struct declinable {
+    struct append_req append;
+    struct commit *commit;
+    struct declinable *next;
+    size_t declines_left; /* One more would leave it without the queue that it needs. */
 };
 
 /* Another user, whose queues get copies through exchanges. It is used only until the commit starts. */
@@ -105,7 +113,8 @@ struct commit {
     } reservation;
     struct acknowledgements *acknowledgements;
     struct writer *writers;
-    struct append_req append, required_append, subscriber_append; /* Each copy uses one of them. */
+    struct append_req append, required_append; /* For the copies that cannot be declined. */
+    struct declinable *declinables;
     size_t pending_appends, pending_acknowledgements;
 
     enum stage stage;
@@ -280,6 +289,7 @@ static void decline_last_copy(struct commit *c, struct subscriber *s)
 {
     struct copy *copy = s->last;
     s->last = copy->previous;
+    copy->message->declines_left--;
     s->bytes -= sizeof *copy + copy->size;
     c->bytes -= sizeof *copy + copy->size;
     c->copy_count -= !is_transient(copy->target.log_id);
@@ -303,6 +313,8 @@ static void trim_subscribers(struct commit *c, bool by_logs, size_t limit)
         struct subscriber *largest = NULL;
         size_t most = by_logs ? limit / 4 + 1 : ORDINARY_FAN_OUT * c->single_bytes;
         for (struct subscriber *s = c->subscribers; s != NULL; s = s->hh.next) {
+            if (s->last == NULL || s->last->message->declines_left == 0)
+                continue;
             size_t amount = by_logs ? s->logs : s->bytes;
             if (amount > most || (s->is_trimmed && amount > 0 && largest == NULL)) {
                 largest = s;
@@ -316,6 +328,22 @@ static void trim_subscribers(struct commit *c, bool by_logs, size_t limit)
     }
 }
 
+static void on_subscriber_appended(struct append_req *req, const struct append_outcome *outcome);
+
+static struct declinable *add_declinable(struct commit *c, const struct placement *placement)
+{
+    if (placement->target_count == 0 || !placement_allows_declines(placement))
+        return NULL;
+    struct declinable *m = memory_alloc(sizeof *m);
+    *m = (struct declinable){{.done = on_subscriber_appended},
+                             c,
+                             c->declinables,
+                             placement->target_count - placement->needs_queue};
+    c->declinables = m;
+    c->bytes += sizeof *m;
+    return m;
+}
+
 int commit_add_message(struct commit *c, const char *routing_key, const struct placement *placement,
                        const char **error)
 {
@@ -325,6 +353,7 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
         *error = limit_message(c->router->env, LIMIT_COMMIT_BYTES);
         return ERR_OVERLOADED;
     }
+    struct declinable *message = add_declinable(c, placement);
     c->single_bytes += sizeof(struct copy) + placement->size;
     if (placement->is_reply)
         add_copy(c, &(struct append_target){0}, routing_key, &placement->record, placement->size, false);
@@ -334,8 +363,8 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
         const struct record *record = placer_copy_for(r->placer, placement, target, &size);
         struct copy *copy =
             add_copy(c, target, NULL, record, size, placement->is_mandatory && placement->target_count == 1);
-        copy->may_be_declined = placement_allows_declines(placement);
-        if (copy->may_be_declined)
+        copy->message = message;
+        if (message != NULL)
             charge_subscriber(c, placement->session, copy);
         trim_subscribers(c, false, COPIES_BYTES_MAX);
     }
@@ -452,12 +481,16 @@ static void on_required_appended(struct append_req *req, const struct append_out
 
 static void on_subscriber_appended(struct append_req *req, const struct append_outcome *outcome)
 {
-    struct commit *c = container_of(req, struct commit, subscriber_append);
-    if (outcome->declined_by != 0) {
+    struct declinable *m = container_of(req, struct declinable, append);
+    struct commit *c = m->commit;
+    bool is_declined = outcome->declined_by != 0 && m->declines_left > 0 &&
+                       declines_may_hide(c->router, outcome, fair_hold_user(&c->memory));
+    if (is_declined) {
+        m->declines_left--;
         declines_log(c->router, outcome->declined_by, outcome->text);
         note_declined(c, outcome->declined_by);
     }
-    on_appended(&c->append, outcome->declined_by != 0 ? &(struct append_outcome){.offset = -1} : outcome);
+    on_appended(&c->append, is_declined ? &(struct append_outcome){.offset = -1} : outcome);
 }
 
 /* Takes all declines, and has them counted if `counts`. Returns true if nothing is pending. */
@@ -506,7 +539,7 @@ static bool store(struct commit *c, struct list *copies)
             replies_send(r, fair_hold_user(&c->memory), copy->reply_address, &copy->record);
         } else if (!metadata_queue_log_was_deleted(router_metadata(r), target->log_id)) {
             struct append_req *req = copy->is_required       ? &c->required_append
-                                     : copy->may_be_declined ? &c->subscriber_append
+                                     : copy->message != NULL ? &copy->message->append
                                                              : &c->append;
             c->pending_appends++;
             if (c->producer != NULL)
@@ -642,7 +675,9 @@ static void report(struct commit *c)
     env_timer_stop(c->router->env, &c->retry);
     async_watch_end(c->router->env, c);
     c->stage = REPORTED;
-    c->append.is_abandoned = c->required_append.is_abandoned = c->subscriber_append.is_abandoned = true;
+    c->append.is_abandoned = c->required_append.is_abandoned = true;
+    for (struct declinable *m = c->declinables; m != NULL; m = m->next)
+        m->append.is_abandoned = true;
     counters->unknown_commits += c->status == ERR_OUTCOME_UNKNOWN;
     wake(c);
     if (c->done != NULL)
@@ -806,6 +841,11 @@ static void destroy(struct commit *c)
          (copy = pop_copy(&c->copies)) != NULL || (copy = pop_copy(&c->followers)) != NULL;)
         free(copy);
     take_declines(c, false);
+    while (c->declinables != NULL) {
+        struct declinable *m = c->declinables;
+        c->declinables = m->next;
+        free(m);
+    }
     id_map_close(&c->first_copies);
     while (c->subscribers != NULL) {
         struct subscriber *s = c->subscribers;
@@ -871,7 +911,6 @@ struct commit *commit_create(struct queue_router *r)
     async_watch_begin(r->env, c);
     c->append.done = on_appended;
     c->required_append.done = on_required_appended;
-    c->subscriber_append.done = on_subscriber_appended;
     list_init(&c->copies);
     list_init(&c->followers);
     list_init(&c->waiting_node);

@@ -1,6 +1,7 @@
 /* Tests that nothing that a subscriber controls fails a publish (decision 195). Alice subscribes, and an
  * administrator publishes and has the queue "q". */
 #include "node/app/node_internal.h"
+#include "node/cluster/metadata/queues/routing_budget.h"
 #include "node/env/limit_usage.h"
 #include "node/partition/internal.h"
 #include "node/service/access/access_admin.h"
@@ -178,13 +179,13 @@ static void test_policy_of_a_subscriber_fails_only_a_direct_send(void **state)
 }
 
 static int rejection;
-static uint64_t rejecting_log;
+static uint64_t rejecting_log, other_rejecting_log;
 
 static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size, char *text,
                         size_t text_size)
 {
     (void)data, (void)purpose, (void)size, (void)text, (void)text_size;
-    return log_id == rejecting_log ? rejection : 0;
+    return log_id == rejecting_log || log_id == other_rejecting_log ? rejection : 0;
 }
 
 static void test_each_final_error_of_a_leader_is_counted_or_reported(void **state)
@@ -230,7 +231,69 @@ static void test_reject_publish_fails_a_commit_whose_declines_then_do_not_count(
     assert_int_equal(publish(message), ERR_QUEUE_FULL);
 }
 
+static void assert_result(int status)
+{
+    assert_int_equal(publish(message), status);
+    assert_int_equal(commit(1), status);
+}
+
+static void exceed_quotas(uint64_t queue_id, uint64_t other_id)
+{
+    const struct metadata *m = cluster_metadata(admin->session.service->cluster);
+    rejection = ERR_STORAGE_QUOTA_EXCEEDED;
+    rejecting_log = queue_log_id(m, metadata_queue_by_id(m, queue_id), 0);
+    other_rejecting_log = queue_log_id(m, metadata_queue_by_id(m, other_id), 0);
+    for (unsigned i = 0; i < cluster->count; i++)
+        cluster->nodes[i]->service.broker->options.admit = reject_batch;
+}
+
+static void test_direct_exchange_reports_why_no_queue_takes_a_message(void **state)
+{
+    (void)state;
+    uint64_t small = visitor_declare(&alice, "small", "max-message-bytes=1");
+    uint64_t a = visitor_declare(&alice, "a", ""), b = visitor_declare(&alice, "b", "");
+    visitor_bind(&alice, "amq.fanout", "small", "");
+    message.exchange = "amq.fanout";
+    assert_result(0);
+    visitor_bind(&alice, "amq.direct", "small", "a.b.c");
+    message.exchange = "amq.direct";
+    assert_result(ERR_TOO_LARGE);
+    assert_int_equal(declined(small), 2);
+    exceed_quotas(a, b);
+    visitor_bind(&alice, "amq.direct", "a", "a.b.c");
+    assert_result(ERR_STORAGE_QUOTA_EXCEEDED);
+    visitor_bind(&alice, "amq.direct", "b", "a.b.c");
+    assert_result(ERR_STORAGE_QUOTA_EXCEEDED);
+    visitor_bind(admin, "amq.direct", "q", "a.b.c");
+    assert_result(0);
+    assert_delivered(2);
+}
+
+static void test_own_storage_quota_fails_a_publish(void **state)
+{
+    (void)state;
+    visitor_declare(&alice, "s", "");
+    visitor_bind(&alice, "amq.topic", "s", "#");
+    exceed_quotas(f.queue_id, f.queue_id);
+    assert_result(ERR_STORAGE_QUOTA_EXCEEDED);
+    assert_delivered(0);
+}
+
 /* ---- costs ---- */
+
+static void test_thousands_of_simple_selectors_fit_at_any_rate(void **state)
+{
+    enum { SENDER = 1, SUBSCRIBER, SELECTORS = 5000, COST = 3000 };
+    struct routing_budget budget = {0};
+    (void)state;
+    for (unsigned i = 0; i < 20 * SELECTORS; i++) {
+        if (i % SELECTORS == 0)
+            routing_budget_begin(&budget, SENDER, 1);
+        assert_true(routing_budget_left(&budget, SUBSCRIBER, ROUTING_FILTERS) >= COST);
+        routing_budget_charge(&budget, SUBSCRIBER, ROUTING_FILTERS, COST);
+    }
+    routing_budget_close(&budget);
+}
 
 static void test_fan_out_beyond_a_limit_costs_only_its_user(void **state)
 {
@@ -280,6 +343,12 @@ static void test_costly_selectors_are_counted_for_their_user_alone(void **state)
     test_publisher_confirm(p);
     assert_in_range(declined(id), 10, 37);
     assert_delivered(40);
+
+    /* The subscriber's own message fails instead. */
+    publisher_destroy(p->publisher);
+    test_publisher_open(p, &alice, (struct publisher_options){0});
+    headers[0] = header("token", token);
+    assert_int_equal(publish(message), ERR_TOO_LARGE);
 }
 
 static void test_costly_patterns_are_counted_for_their_user_alone(void **state)
@@ -343,6 +412,9 @@ int main(void)
         TEST(test_policy_of_a_subscriber_fails_only_a_direct_send),
         TEST(test_each_final_error_of_a_leader_is_counted_or_reported),
         TEST(test_reject_publish_fails_a_commit_whose_declines_then_do_not_count),
+        TEST(test_direct_exchange_reports_why_no_queue_takes_a_message),
+        TEST(test_own_storage_quota_fails_a_publish),
+        cmocka_unit_test(test_thousands_of_simple_selectors_fit_at_any_rate),
         TEST(test_fan_out_beyond_a_limit_costs_only_its_user),
         TEST(test_costly_selectors_are_counted_for_their_user_alone),
         TEST(test_costly_patterns_are_counted_for_their_user_alone),
