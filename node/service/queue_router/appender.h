@@ -57,7 +57,8 @@ struct append_target {
 void appender_add(struct queue_router *r, const struct append_target *target, const struct record *record,
                   size_t size, struct append_req *req);
 
-/* Returns the highest id of the queues that are attached to the log's topic, or 0. */
+/* Returns the highest id of the queues that are attached to the log's topic and must start before an append,
+ * or 0. */
 uint64_t appender_newest_queue(const struct queue_router *r, uint64_t log_id);
 
 /* These serve a transaction, which has its own appender for each log. The claim stays valid until
