@@ -138,12 +138,19 @@ static void put_password(struct metadata *m, const Flotilla__UserRecord *of_host
     access_tables_put_user(&m->access, &user);
 }
 
+static bool overlaps_scope(const struct access_tables *t, const struct acl *rule)
+{
+    return rule->resource == ACL_SCOPE && rule->permission == ACL_ALLOW &&
+           (scope_set_overlap(acl_table_scopes(t->acls), rule->name) != NULL ||
+            scope_set_overlap(&t->limited_scopes, rule->name) != NULL);
+}
+
 static void add_rule(void *data, const struct acl *rule)
 {
     const struct access_merge *a = data;
     /* A role that the archive lacks may have been deleted, and would apply to tokens again. */
     const char *user = acl_user_of(rule->principal);
-    if (keeps_rights_of(a, user != NULL ? user : ""))
+    if (keeps_rights_of(a, user != NULL ? user : "") && !overlaps_scope(&a->archived->access, rule))
         (void)acl_table_add(a->result->access.acls, rule); /* Both clusters may have it. */
 }
 

@@ -176,7 +176,7 @@ static void test_deleted_topic_returns_without_its_retention_and_is_archived(voi
 {
     (void)state;
     RUN("createTopic", "{'name': 't', 'partitions': 3, 'settings': {'retention.ms': '3600000', "
-                       "'max.message.bytes': '5000'}}");
+                       "'max.message.bytes': '5000', 'subjects.republish': 'a b'}}");
     write_records("t", 30, 60);
     json_t *expected = read_topic("t"), *result;
     const int64_t archived_ms = await_restore_point();
@@ -200,6 +200,7 @@ static void test_deleted_topic_returns_without_its_retention_and_is_archived(voi
     assert_topic("t", expected);
     assert_int_equal(metadata_topic(metadata(), "t")->config.retention_ms, -1);
     assert_int_equal(metadata_topic(metadata(), "t")->config.max_message_bytes, 5000);
+    assert_null(settings_get_text(&metadata_topic(metadata(), "t")->settings, "subjects.republish"));
     assert_int_equal(client_run(&admin, &result, "getClone", "{%s}", ""), 0);
     assert_string_equal(
         json_string_value(json_object_get(json_object_get(result, "omitted_topic_settings"), "retention.ms")),

@@ -302,6 +302,27 @@ static void test_roles_come_only_from_the_archive(void **state)
     metadata_destroy(m);
 }
 
+static void test_host_adds_no_scope_that_overlaps_an_archived_one(void **state)
+{
+    static const char *const scopes[] = {"s", "s.eu.", "q.eu.", "s.", "t."}; /* The last two are kept. */
+    (void)state;
+    struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
+    struct acl rule = {ACL_SCOPE, ACL_LITERAL, "s.", "User:old", "*", ACL_ALTER, ACL_ALLOW};
+    acl_table_add(m->access.acls, &rule);
+    access_tables_put_quota(&m->access,
+                            &(struct quota_meta){{.user_scope = QUOTA_NAMED, .user = "Scope:q."}, {1000}, 0});
+    add_user(host, "new", "any", 'B');
+    rule.principal = "User:new";
+    for (size_t i = 0; i < sizeof scopes / sizeof scopes[0]; i++) {
+        rule.name = scopes[i];
+        acl_table_add(host->access.acls, &rule);
+    }
+    m = restore(m, host);
+    assert_int_equal(acl_table_count(metadata_acls(m)), 3);
+    assert_int_equal(acl_table_scopes(metadata_acls(m))->scopes.count, 2);
+    metadata_destroy(m);
+}
+
 /* Lets the user app read one queue. An empty name deletes the permission. */
 static void set_permission(struct metadata *m, const char *name, const char *queue)
 {
@@ -564,6 +585,7 @@ int main(void)
         cmocka_unit_test(test_ids_skip_those_of_both_clusters),
         cmocka_unit_test(test_host_adds_only_users_that_the_archive_never_had),
         cmocka_unit_test(test_roles_come_only_from_the_archive),
+        cmocka_unit_test(test_host_adds_no_scope_that_overlaps_an_archived_one),
         cmocka_unit_test(test_hashes_permissions_and_policies_survive),
         cmocka_unit_test(test_archive_of_a_higher_feature_level_is_rejected),
         cmocka_unit_test(test_ordinary_nodes_serve_the_sealed_logs),
