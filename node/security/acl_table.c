@@ -574,7 +574,10 @@ bool acl_table_includes(const struct acl_table *t, const struct acl *rule)
                                            rule->resource,
                                            rule->name,
                                            ""};
-    return decide(t, &request, rule->pattern, rule->name) != NULL;
+    /* This prefix stands for names that do not begin with it, so the prefix "@" does not include it. */
+    bool is_default_vhost = rule->pattern == ACL_PREFIXED && acl_resource_is_scoped(rule->resource) &&
+                            strcmp(rule->name, ACL_DEFAULT_VHOST_PREFIX) == 0;
+    return decide(t, &request, rule->pattern, is_default_vhost ? "" : rule->name) != NULL;
 }
 
 /* ---- filters ---- */

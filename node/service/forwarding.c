@@ -64,6 +64,8 @@ static bool stops(void *s, const struct forwarding *f)
         (f->from_queue != NULL ? queue_permits_user(&author, ACL_READ, f->from_queue)
                                : may_use_exchange(&author, ACL_READ, f->vhost, f->from_exchange)))
         return false;
+    if (author_has_left(author.sessions, f->author)) /* The rules for every user still match its name. */
+        return false;
     const char *source = f->from_queue != NULL ? f->from_queue->name : f->from_exchange;
     if (f->to_queue != NULL)
         return reaches_queue(&author, f->to_queue) && withhold(s, f->author, source, f->to_queue->name);
@@ -87,6 +89,7 @@ bool capture_withholds(struct service *s, const char *subject, const char *name)
         authorize_permits(&author, ACL_READ, ACL_SUBJECT, subject) &&
         (!authorize_is_inbox(subject) || authorize_permits(&author, ACL_READ, ACL_SUBJECT, ALL_INBOXES));
     return !may_read && authorize_permits(&author, ACL_READ, ACL_TOPIC, name) &&
+           !author_has_left(&s->sessions, topic->subjects_author) &&
            withhold(s, topic->subjects_author, subject, name);
 }
 

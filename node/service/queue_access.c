@@ -5,6 +5,7 @@
 #include "node/env/sabotage.h"
 #include "node/service/queue_protection.h"
 #include "node/service/service.h"
+#include "node/session/author.h"
 #include "node/session/policy_access.h"
 #include "proto/error.h"
 #include "proto/queue/binding_filter.h"
@@ -57,9 +58,20 @@ struct source_check {
     bool depends_on_connection;
 };
 
-static bool is_author(const struct session *session, const Flotilla__Author *author)
+/* Returns true if the reader needs its own right on a source that `author` has chosen. A delegate who has
+ * lost that right could otherwise log in as a user of its scope. */
+static bool needs_source(const struct session *session, const Flotilla__Author *author,
+                         enum acl_resource resource, const char *source)
 {
-    return author != NULL && strcmp(author->user, session->user) == 0;
+    struct session delegate;
+    if (author == NULL || strcmp(author->user, session->user) == 0)
+        return author != NULL;
+    const char *scope = scope_of_account(sessions_account(session->sessions, session->user));
+    if (scope == NULL || author_is_deleted(session->sessions, author))
+        return false;
+    session_init_author(&delegate, session->sessions, author);
+    return !authorize_permits(&delegate, ACL_READ, resource, source) &&
+           authorize_permits(&delegate, ACL_ALTER, ACL_SCOPE, scope);
 }
 
 /* The binding of a named subscription has the queue's attributes as its conditions. Each consumer repeats it.
@@ -82,10 +94,11 @@ static bool is_denied_binding(void *data, const struct binding_meta *b, const Fl
     c->depends_on_connection |= is_subscription;
     if (is_subscription && binding_is_locked(c->session, b))
         return true;
-    if ((!is_subscription && !is_author(c->session, author)) || strcmp(c->permitted, b->source) == 0)
+    acl_scoped_name(c->queue->vhost, b->source, scoped);
+    if (strcmp(c->permitted, b->source) == 0 ||
+        (!is_subscription && !needs_source(c->session, author, ACL_EXCHANGE, scoped)))
         return false;
     c->permitted = b->source;
-    acl_scoped_name(c->queue->vhost, b->source, scoped);
     return !authorize_permits(c->session, ACL_READ, ACL_EXCHANGE, scoped);
 }
 
@@ -108,9 +121,9 @@ static const char *find_denied_source(const struct session *session, const struc
     if (q == NULL || session->is_internal || env_sabotaged(s->env, SABOTAGE_REVOCATION_IGNORED))
         return NULL;
     const char *topic = q->settings.topic;
-    if (topic != NULL &&
-        (is_author(session, q->topic_author) ? !authorize_permits(session, ACL_READ, ACL_TOPIC, topic)
-                                             : authorize_forbids(session, ACL_READ, ACL_TOPIC, topic)))
+    if (topic != NULL && (needs_source(session, q->topic_author, ACL_TOPIC, topic)
+                              ? !authorize_permits(session, ACL_READ, ACL_TOPIC, topic)
+                              : authorize_forbids(session, ACL_READ, ACL_TOPIC, topic)))
         return topic;
     /* Each poll comes here, and must not visit thousands of bindings. */
     uint64_t key = q->binding_count > UNCACHED_BINDINGS_MAX ? check_key(session, q) : 0;

@@ -60,7 +60,7 @@ struct fair_pool *sessions_pool(const struct sessions *s, enum pool_kind kind);
 
 /* Returns the name under which the session's holdings count. */
 const char *session_pool_user(const struct session *session);
-/* Returns true if the session may use the reserves, which takes the right to alter the cluster. */
+/* Returns true if the session may use the reserves, which takes the right to operate the cluster. */
 bool session_is_admin(const struct session *session);
 /* Works like fair_pool_take for the session's user, and logs a denial. */
 bool session_take(const struct session *session, enum pool_kind kind, uint64_t amount,

@@ -128,7 +128,8 @@ static int define_topic_settings(struct clone_definition *d, const struct topic_
     if (topic_setting(source, TOPIC_SUBJECTS) != NULL)
         rc |= settings_put(&omitted, TOPIC_SUBJECTS, topic_setting(source, TOPIC_SUBJECTS));
     settings_remove(&kept, TOPIC_SUBJECTS);
-    if (topic_setting(source, TOPIC_REPUBLISH) != NULL) /* It would have no author, and outlast a revocation. */
+    if (topic_setting(source, TOPIC_REPUBLISH) !=
+        NULL) /* It would have no author, and outlast a revocation. */
         rc |= settings_put(&omitted, TOPIC_REPUBLISH, topic_setting(source, TOPIC_REPUBLISH));
     settings_remove(&kept, TOPIC_REPUBLISH);
     if (config->retention_policy != TOPIC_RETAIN_LIMITS)

@@ -27,6 +27,7 @@ struct delegate {
     struct acl_table *allowed;
     struct bytes denied; /* Of struct acl, without the denials of every user, which grantees have too. */
     struct bytes public; /* Of struct acl: what every user is allowed. */
+    struct bytes names;  /* Of char *: those of the denials that deny_attached_queue has added. */
     struct sorted_set verdicts; /* Of struct verdict, by principal. */
 };
 
@@ -85,6 +86,26 @@ static void collect_rule(void *data, const struct acl *stored)
     }
 }
 
+/* A denial to read a topic covers its queues (service/queue_access.c). */
+static void deny_attached_queue(void *data, const struct queue_meta *q)
+{
+    struct delegate *d = data;
+    char scoped[ACL_SCOPED_NAME_SIZE];
+    const struct acl read = {ACL_TOPIC,    ACL_LITERAL, q->settings.topic, EVERYONE,
+                             ACL_WILDCARD, ACL_READ,    ACL_ALLOW};
+    size_t stored_count = d->denied.size / sizeof(struct acl) - d->names.size / sizeof(char *);
+    for (size_t i = 0; read.name != NULL && i < stored_count; i++) {
+        const struct acl *stored = (const struct acl *)d->denied.data + i;
+        if (!acl_conflicts(&read, stored))
+            continue;
+        acl_scoped_name(q->vhost, q->name, scoped);
+        char *name = memory_strdup(scoped);
+        const struct acl denial = {ACL_QUEUE, ACL_LITERAL, name, EVERYONE, stored->host, ACL_READ, ACL_DENY};
+        bytes_append(&d->names, &name, sizeof(name));
+        bytes_append(&d->denied, &denial, sizeof(denial));
+    }
+}
+
 static void collect_rights(struct delegate *d, const char *roles)
 {
     static const struct acl inboxes = {ACL_SUBJECT,  ACL_PREFIXED, INBOX_PREFIX, EVERYONE,
@@ -97,6 +118,8 @@ static void collect_rights(struct delegate *d, const char *roles)
         acl_table_each_of_role(metadata_acls(d->m), role, collect_rule, &own);
     each_of_user(d->m, ACL_WILDCARD, collect_rule, &(struct collection){d, ACL_WILDCARD, true});
     bytes_append(&d->public, &inboxes, sizeof(inboxes));
+    if (d->denied.size > 0)
+        metadata_each_queue(d->m, deny_attached_queue, d);
     free(list);
 }
 
@@ -123,6 +146,9 @@ void delegate_destroy(struct delegate *d)
         return;
     scope_set_close(&d->scopes);
     acl_table_destroy(d->allowed);
+    for (size_t i = 0; i < d->names.size / sizeof(char *); i++)
+        free(((char **)d->names.data)[i]);
+    bytes_close(&d->names);
     bytes_close(&d->denied);
     bytes_close(&d->public);
     sorted_set_clear(&d->verdicts, free);

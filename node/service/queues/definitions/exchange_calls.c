@@ -7,7 +7,6 @@
 #include "node/service/queues/definitions/notifications.h"
 #include "node/service/removal/removal.h"
 #include "node/session/policy_access.h"
-#include "node/session/pools.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -328,7 +327,7 @@ static int submit_binding(struct definition_op *op, const struct binding_meta *b
     describe_binding(b, detail);
     op_begin_change(op, "bind", detail);
     /* A subscription ends with its author, but an administrator subscribes the queues of others. */
-    if (is_subscription(op, b) && session_is_admin(op->session))
+    if (is_subscription(op, b) && author_is_administrator(op->session))
         op->change.author = NULL;
     cluster_add_binding(op->service->cluster, &op->change, op->vhost, b, cb);
     return OP_PENDING;
@@ -346,7 +345,7 @@ int op_take_over_binding(struct definition_op *op, const struct binding_meta *b)
     if (op->changes > 0 || !author_lost_exchange(op->service, author, op->vhost, b->source))
         return 0;
     /* The binding of a queue works in any case. Another worker's start must not let its author read again. */
-    bool may_take = b->to_exchange || is_subscription(op, b) || session_is_admin(op->session) ||
+    bool may_take = b->to_exchange || is_subscription(op, b) || author_is_administrator(op->session) ||
                     author_is_deleted(op->session->sessions, author) ||
                     op_queue(op, b->destination)->storage == QUEUE_STREAM;
     return may_take ? submit_binding(op, b, on_taken_over) : 0;

@@ -5,7 +5,6 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/queues/definitions/policies.h"
-#include "node/session/pools.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -199,7 +198,7 @@ static int evaluate_put(struct definition_op *op)
         return rc;
     describe(p, detail);
     (former == NULL ? op_begin_creation : op_begin_change)(op, "set-policy", detail);
-    if (session_is_admin(op->session))
+    if (author_is_administrator(op->session))
         op->change.author = NULL;
     cluster_put_policy(op->service->cluster, &op->change, p, false, op_on_changed);
     return OP_PENDING;

@@ -7,7 +7,6 @@
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/removal/removal.h"
-#include "node/session/pools.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -426,7 +425,7 @@ static uint32_t abandoned_parts(struct definition_op *op, const struct queue_met
             has_value(op, q, &set[i]))
             parts |= AUTHORED_WEBHOOK;
         if (strncmp(set[i].name, "dead-letter", strlen("dead-letter")) == 0 &&
-            session_is_admin(op->session) &&
+            author_is_administrator(op->session) &&
             author_lost_queue(op->service, q->dead_letter_author, ACL_READ, q))
             parts |= AUTHORED_DEAD_LETTERS;
     }

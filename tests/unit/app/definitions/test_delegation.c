@@ -328,6 +328,30 @@ static void test_role_of_a_token_delegates_and_scopes_do_not_nest(void **state)
         assert_int_equal(run(&admin, "createAcls", "{'rules': [%s]}", invalid[i]), ERR_INVALID_ARGUMENT);
 }
 
+static void test_prefix_of_the_other_virtual_hosts_does_not_include_the_default_one(void **state)
+{
+    static const char grant[] = "{'rules': [{'principal': 'User:a@/', 'operation': 'read', "
+                                "'resource': 'queue', 'pattern': 'prefixed', 'name': '@/'}]}";
+    (void)state;
+    apply(&admin, "acls: [" ALL_OF("queue", "@") "{user: bob, scope: '@/', allow: [alter]}]", false);
+    DENIED("createAcls", grant);
+    apply(&admin, "acls: [" ALL_OF("queue", "@/") "]", false);
+    PASSES(&bob, "createAcls", grant);
+}
+
+static void test_denied_topic_is_not_granted_through_an_attached_queue(void **state)
+{
+    static const char grant[] = "{'rules': [{'principal': 'User:a@v', 'operation': '%s', "
+                                "'resource': 'queue', 'name': '@v/%s'}]}";
+    (void)state;
+    apply(&admin, world, false);
+    PASSES(&admin, "createTopic", "{'name': 's.secret'}");
+    PASSES(&admin, "putQueue", "{'vhost': 'v', 'queue': 'q', 'settings': {'topic': 's.secret'}}");
+    DENIED("createAcls", grant, "read", "q");
+    PASSES(&bob, "createAcls", grant, "write", "q");
+    PASSES(&bob, "createAcls", grant, "read", "other");
+}
+
 static int store(const char *topic, size_t bytes)
 {
     char message[256];
@@ -382,6 +406,8 @@ int main(void)
         TEST(test_change_that_races_with_a_grant_or_a_withdrawal_is_denied),
         TEST(test_reserved_names_and_public_rights_give_no_login),
         TEST(test_role_of_a_token_delegates_and_scopes_do_not_nest),
+        TEST(test_prefix_of_the_other_virtual_hosts_does_not_include_the_default_one),
+        TEST(test_denied_topic_is_not_granted_through_an_attached_queue),
         TEST(test_users_of_a_scope_have_one_quota_and_one_share),
         TEST(test_scope_fills_only_its_part_of_the_acls),
     };

@@ -16,6 +16,7 @@
 #include "node/frontend/nats/operation.h"
 #include "node/frontend/sqs/service.h"
 #include "node/frontend/stomp/stomp_frontend.h"
+#include "node/service/queue_access.h"
 #include "proto/security/base64.h"
 #include "tests/unit/frontend/access/passive_requests.h"
 #include "tests/unit/seed.h"
@@ -757,6 +758,60 @@ static void test_policy_does_not_forward_to_its_former_author(void **state)
     }
 }
 
+static void test_operator_is_no_administrator_of_definitions(void **state)
+{
+    static const struct path subscribed = {
+        "", sqs, "Protocol=sqs&Endpoint=arn:aws:sqs:us-east-1:000000000000:own#", .setup = MAKE("own#", "")};
+    access_node_add_rule(&node, acl_membership("User:alice", "operator"));
+    open_path(1, &subscribed);
+    run(readers, PUBLISH("news", ""));
+    test_policy_does_not_forward_to_its_former_author(state);
+    run(readers, PUBLISH("news", ""));
+    assert_int_equal(count_messages("own1"), 1);
+}
+
+static void test_routes_of_a_deleted_administrator_still_reach_public_targets(void **state)
+{
+    static const struct acl public[] = {
+        {ACL_EXCHANGE, ACL_PREFIXED, "own", "User:*", "*", ACL_WRITE, ACL_ALLOW},
+        {ACL_QUEUE, ACL_PREFIXED, "own1.", "User:*", "*", ACL_READ, ACL_ALLOW}};
+    (void)state;
+    access_node_delete_rules(&node, NULL);
+    access_node_add_rules(&node, public, COUNT(public));
+    access_node_add_rule(&node, acl_membership("User:alice", "admin"));
+    run(&readers[0], CHAINED);
+    run(&readers[1], MAKE("own#.dead", "") BOUND("'ttl':'1ms'"));
+    run(readers, "!deleteUser {'user':'alice'};");
+    for (int round = 0; round < 2; round++) {
+        send_secret();
+        assert_int_equal(count_messages("own0"), 1);
+        assert_int_equal(count_messages("own1.dead"), 1);
+        deny_sources();
+    }
+}
+
+static void test_delegate_does_not_read_a_lost_source_through_its_users(void **state)
+{
+    static const struct acl delegation = {ACL_SCOPE, ACL_LITERAL, "own",    "User:alice",
+                                          "*",       ACL_ALTER,   ACL_ALLOW};
+    struct session user;
+    (void)state;
+    access_node_add_rule(&node, delegation);
+    run(&readers[0], BOUND(""));
+    run(&readers[1], ATTACHED "createAcls {'rules':[{'principal':'User:own.app','operation':'read',"
+                              "'resource':'queue','name':'own','pattern':'prefixed'}]};");
+    session_init_delegated(&user, &node.cluster.nodes[0]->server.service->sessions, "own.app", "",
+                           "127.0.0.1:1");
+    for (int round = 0; round < 3; round++) {
+        if (round == 1)
+            revoke_sources();
+        if (round == 2)
+            run(readers, "!deleteUser {'user':'alice'};");
+        assert_int_equal(permits_in_vhost(&user, ACL_READ, ACL_QUEUE, "/", "own0"), round != 1);
+        assert_int_equal(permits_in_vhost(&user, ACL_READ, ACL_QUEUE, "/", "own1"), round != 1);
+    }
+}
+
 static void test_move_task_ends_with_its_user(void **state)
 {
     (void)state;
@@ -947,6 +1002,9 @@ int main(void)
         TEST(test_routes_of_a_user_who_has_left_still_serve_the_others),
         TEST(test_administrator_takes_over_definitions_with_their_messages),
         TEST(test_policy_does_not_forward_to_its_former_author),
+        TEST(test_operator_is_no_administrator_of_definitions),
+        TEST(test_routes_of_a_deleted_administrator_still_reach_public_targets),
+        TEST(test_delegate_does_not_read_a_lost_source_through_its_users),
         TEST(test_move_task_ends_with_its_user),
         TEST(test_temporary_topic_has_no_other_address),
         TEST(test_every_request_type_is_classified),
