@@ -122,7 +122,7 @@ void replies_send(struct queue_router *r, const char *user, const char *address,
         token != NULL && queue_link_is_up(r->link, node_id) ? open_window(r, node_id) : NULL;
     struct fair_hold share = {0};
     if (window == NULL || !limit_admits(r->env, LIMIT_REPLY_BYTES, window->bytes + 1) ||
-        !fair_table_take(&share, r->env, LIMIT_REPLY_BYTES, window, user, record->value_size + 1)) {
+        !fair_table_take(&share, r->env, LIMIT_REPLY_BYTES, window, user, 1)) {
         r->counters.dropped_replies++;
         return;
     }
