@@ -175,6 +175,7 @@ void host_health_problems(const struct host_health *h, struct problem_list *list
 {
     node_health_problems(h->monitoring, list);
     merge_problems(h, list);
+    node_health_hide_users(list);
 }
 
 uint32_t host_health_complete(const struct host_health *h, struct cluster_status *status)

@@ -8,6 +8,7 @@
 #include "node/security/user_tag.h"
 #include "node/service/metadata_view.h"
 #include "node/service/service.h"
+#include "node/session/authorize.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -124,6 +125,17 @@ unsigned limit_gauges_users(const struct service *s, enum limit_id id, bool only
     for (unsigned i = 0; i < count; i++)
         metadata_each_user(view_metadata(s), resolve_tag, &(struct tag_search){view_metadata(s), &users[i]});
     return count;
+}
+
+bool limit_gauges_may_name_users(const struct session *session)
+{
+    return authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+}
+
+void limit_gauges_hide_user(const char *code, char *message, size_t size)
+{
+    if (strcmp(code, "share_reached") == 0)
+        snprintf(message, size, "a user is at its share of a limit");
 }
 
 /* These two return false if their alert's condition does not hold. */

@@ -681,8 +681,13 @@ int monitor_each_alert(struct monitor *m, const struct session *session,
                        void (*each)(void *data, const struct alert *alert), void *data)
 {
     int denial = authorize_query(session);
-    for (const struct alert_entry *e = m->alerts.entries; denial == 0 && e != NULL; e = e->hh.next)
-        if (alert_is_shown(e))
-            each(data, &e->alert);
+    for (const struct alert_entry *e = m->alerts.entries; denial == 0 && e != NULL; e = e->hh.next) {
+        if (!alert_is_shown(e))
+            continue;
+        struct alert alert = e->alert;
+        if (!limit_gauges_may_name_users(session))
+            limit_gauges_hide_user(alert.rule->code, alert.message, sizeof(alert.message));
+        each(data, &alert);
+    }
     return denial;
 }

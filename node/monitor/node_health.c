@@ -3,6 +3,7 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/nodes/leave.h"
 #include "node/config/config.h"
+#include "node/monitor/limit_gauges.h"
 #include "node/monitor/monitor.h"
 #include "node/service/backup/backup_state.h"
 #include "node/service/backup/restore.h"
@@ -91,4 +92,10 @@ void node_health_problems(const struct monitoring *monitoring, struct problem_li
     backup_add_problems(s, list);
     restore_add_problems(s, list);
     monitor_add_problems(monitoring->monitor, list);
+}
+
+void node_health_hide_users(struct problem_list *list)
+{
+    for (unsigned i = 0; i < list->count; i++)
+        limit_gauges_hide_user(list->items[i].code, list->items[i].message, sizeof(list->items[i].message));
 }

@@ -27,5 +27,7 @@ void node_health_measure(const struct monitoring *monitoring, struct cluster_sta
 /* Lists this node's problems without a check, for health probes. The messages name topics and groups, so they
  * must not reach a client while access control is enforced. */
 void node_health_problems(const struct monitoring *monitoring, struct problem_list *list);
+/* Removes the names of users from the messages. */
+void node_health_hide_users(struct problem_list *list);
 
 #endif

@@ -1,6 +1,7 @@
 /* Builds this node's status report; see status_report.h. */
 #include "node/cluster/role.h"
 #include "node/config/config.h"
+#include "node/monitor/limit_gauges.h"
 #include "node/monitor/monitor.h"
 #include "node/monitor/status_report.h"
 #include "node/service/addresses.h"
@@ -168,5 +169,7 @@ int status_report_build(const struct monitoring *monitoring, const struct sessio
     report->moving = totals->moving;
     report->on_retired_nodes = totals->on_retired_nodes;
     report->without_majority = totals->without_majority;
+    if (!limit_gauges_may_name_users(session))
+        node_health_hide_users(&totals->problems);
     return add_problems(arena, &totals->problems, report) ? 0 : ERR_TOO_LARGE;
 }

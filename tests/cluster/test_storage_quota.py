@@ -94,6 +94,10 @@ def test_requester_pays_for_replies_and_status_names_a_user_at_its_share():
         assert {i["name"]: i.get("users_at_share") for i in api("GET", "/limits")["items"]}["replicas"] == ["alice"]
         for command in "limits", "status", "alerts":
             eventually(lambda: re.search("replicas.*alice|alice.*replicas", c.tool("cluster", command)))
+        c.tool("role", "assign", "viewer", "alice")
+        for path in "/limits", "/cluster", "/alerts":
+            eventually(lambda: "alice" in json.dumps(api("GET", path)))
+            assert "alice" not in json.dumps(alice("GET", path)), path
 
 
 def test_tombstones_free_a_compacted_topic_at_the_limit():
