@@ -153,6 +153,8 @@ void node_on_access_changed(void *data)
     storage_quotas_review(&n->service);
     if (n->service.broker != NULL)
         broker_review_users(n->service.broker);
+    if (n->service.transaction_runtime != NULL)
+        transaction_runtime_review_users(n->service.transaction_runtime);
     check_super_users(n);
 }
 

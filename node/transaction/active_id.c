@@ -112,6 +112,7 @@ void transaction_coordinator_submit(struct transaction_coordinator *c, const cha
                                     void (*cb)(struct coordinator_req *req, int status))
 {
     struct active_id *a = active_id_wake(c, transactional_id);
+    a->is_abandoned = false;
     req->cb = cb;
     req->queued_at = a;
     req->event.has_decided = false;
@@ -489,13 +490,18 @@ static struct transaction_result apply_event(struct round *r, struct transaction
     return result;
 }
 
+static bool may_expire(const struct active_id *a)
+{
+    return a->is_abandoned ? transaction_exists(&a->current) && !transaction_is_unfinished(&a->current) : transaction_coordinator_may_expire(a->coordinator, &a->current);
+}
+
 static void apply_time(struct active_id *a, struct round *r)
 {
-    if (a->current.state == TRANSACTION_ONGOING && active_id_remaining_ms(a) <= 0) {
+    if (a->current.state == TRANSACTION_ONGOING && (a->is_abandoned || active_id_remaining_ms(a) <= 0)) {
         (void)apply_event(r, &(struct transaction_event){.kind = TRANSACTION_EVENT_TIMEOUT});
     } else if (a->complete_due_ns != 0) {
         r->changed = env_now_ns(env_of(a)) >= a->complete_due_ns;
-    } else if (list_empty(&a->queue) && transaction_coordinator_may_expire(a->coordinator, &a->current)) {
+    } else if (list_empty(&a->queue) && may_expire(a)) {
         (void)apply_event(r, &(struct transaction_event){.kind = TRANSACTION_EVENT_EXPIRE});
         a->coordinator->runtime->stats.expired_ids++;
     }

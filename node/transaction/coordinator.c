@@ -1,8 +1,12 @@
 /* Starts and stops a partition's coordinator, expires its idle ids, and shows its state. */
 #include "node/transaction/internal.h"
 
+#include "node/base/id_map.h"
 #include "node/cluster/clock/served_time.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/role.h"
+#include "node/env/limit_usage.h"
+#include "node/security/user_tag.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -10,6 +14,8 @@
 /* ---- expiry ---- */
 
 enum { EXPIRIES_PER_PASS = 2000, NEXT_PASS_MS = 1000 };
+/* An id of an unknown user must be idle this long, because a core may learn of a new user late. */
+enum { ABANDONED_MS = 5000 };
 
 static int64_t max_idle_ms(const struct transaction_coordinator *c)
 {
@@ -24,21 +30,46 @@ bool transaction_coordinator_may_expire(const struct transaction_coordinator *c,
            cluster_is_active(c->runtime->cluster);
 }
 
+static void add_tag(void *tags, const Flotilla__UserRecord *user)
+{
+    id_map_set(tags, user_tag(user->name), tags);
+}
+
 static void on_expiry(struct env_timer *timer)
 {
     struct transaction_coordinator *c = container_of(timer, struct transaction_coordinator, expiry);
     const struct transaction_runtime_options *o = &c->runtime->options;
-    int64_t idle_before_ms = partition_time_ms(c->replica->partition) - max_idle_ms(c);
+    int64_t now_ms = partition_time_ms(c->replica->partition), idle_before_ms = now_ms - max_idle_ms(c);
     unsigned count = 0;
+    struct id_map users = {0};
+    bool knows_users = limit_has_shares(o->env) && cluster_metadata_current(c->runtime->cluster);
+    if (knows_users && c->replica->table.entries != NULL)
+        metadata_each_user(cluster_metadata(c->runtime->cluster), add_tag, &users);
+    c->is_pass_due = false;
     for (const struct id_entry *e = cluster_is_active(c->runtime->cluster) ? c->replica->table.entries : NULL;
          e != NULL && count < EXPIRIES_PER_PASS; e = e->hh.next) {
-        if (e->transaction.update_time_ms < idle_before_ms) {
-            (void)active_id_wake(c, e->id); /* Its run decides, in order with the id's requests. */
+        const struct transaction *t = &e->transaction;
+        bool lacks_user = knows_users && t->is_personal && id_map_find(&users, t->creator) == NULL;
+        if (t->update_time_ms < (lacks_user ? now_ms - ABANDONED_MS : idle_before_ms)) {
+            struct active_id *a = active_id_wake(c, e->id); /* Its run decides, in order with the id's requests. */
+            a->is_abandoned = lacks_user && a->write == NULL && list_empty(&a->queue);
             count++;
         }
+        c->is_pass_due |= lacks_user;
     }
-    uint64_t delay_ms = count == EXPIRIES_PER_PASS ? NEXT_PASS_MS : o->expiry_check_ms;
+    id_map_close(&users);
+    uint64_t delay_ms = count == EXPIRIES_PER_PASS || c->is_pass_due ? NEXT_PASS_MS : o->expiry_check_ms;
     env_timer_start(o->env, timer, delay_ms * NS_PER_MS, on_expiry);
+}
+
+void transaction_runtime_review_users(struct transaction_runtime *runtime)
+{
+    LIST_FOR_EACH (node, &runtime->coordinators) {
+        struct transaction_coordinator *c = LIST_ITEM(node, struct transaction_coordinator, node);
+        if (!c->is_pass_due && runtime->options.expiry_check_ms > NEXT_PASS_MS)
+            env_timer_start(runtime->options.env, &c->expiry, NEXT_PASS_MS * NS_PER_MS, on_expiry);
+        c->is_pass_due = true;
+    }
 }
 
 /* ---- start, stop ---- */

@@ -50,6 +50,7 @@ struct transaction_coordinator {
     struct active_id *active;
     struct id_usage reserved; /* The growth of the table through the writes in flight. */
     struct env_timer expiry;
+    bool is_pass_due; /* The users have changed, and `expiry` fires soon. */
 };
 
 /* An id that has requests, an unfinished transaction or a change to store. */
@@ -59,6 +60,7 @@ struct active_id {
     struct transaction current;
     uint64_t since_ns;        /* See struct id_entry. */
     bool is_inherited;        /* The transaction began under an earlier coordinator. */
+    bool is_abandoned; /* Its user has been deleted, and no request has arrived since. */
     uint64_t complete_due_ns; /* If not 0, the time at which the Complete state must be stored. */
     int64_t unused_producer_id;
     struct list queue; /* The coordinator_reqs that wait. */

@@ -1,6 +1,8 @@
 /* The calls of transactional producers (see transactions.h). */
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/service/transactions/transaction_op.h"
 #include "node/session/creators.h"
+#include <string.h>
 
 #include "node/config/config.h"
 #include "node/service/groups/group_op.h"
@@ -31,6 +33,12 @@ static void send_event(struct transaction_op *op, struct transaction_event event
     transaction_op_route(op, transaction_op_submit);
 }
 
+/* The tag of a user in a scope stands for the whole scope. */
+static bool is_stored_user(const struct session *session)
+{
+    return creators_apply(session) && strcmp(session->user, session->account) == 0 && metadata_user(view_metadata(session->service), session->user) != NULL;
+}
+
 void transaction_init(const struct session *session, struct transaction_req *req, int32_t timeout_ms,
                       transaction_cb cb)
 {
@@ -43,7 +51,8 @@ void transaction_init(const struct session *session, struct transaction_req *req
     else
         send_event(op, (struct transaction_event){.kind = TRANSACTION_EVENT_INIT,
                                                   .timeout_ms = timeout_ms,
-                                                  .creator = creators_tag(session)});
+                                                  .creator = creators_tag(session),
+.is_stored_user = is_stored_user(session)});
 }
 
 void transaction_end(const struct session *session, struct transaction_req *req, bool commits,
