@@ -9,6 +9,7 @@
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
 #include "node/partition/producers/chain.h"
+#include "node/partition/producers/producer_users.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -653,6 +654,10 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
         return hold(p, req, batch, header);
     switch (verdict) {
     case PRODUCER_FIRST: {
+        /* After a sequence error, clients would send the batch again in a new epoch. A transactional
+         * producer keeps its id, and its coordinator rejects the batches of an ended transaction. */
+        if (!batch_is_transactional(header) && !req->is_copy && producer_table_was_removed(p->producers, header->producer_id, req->user))
+            return produce_fail(req, ERR_FENCED_PRODUCER, "the producer was removed when its user lost access, so this batch may be stored already; create a new producer");
         int status = producers_admit(p, header->producer_id, req->user, req->message, sizeof req->message);
         return status != 0 ? status : append(p, req, batch, header);
     }

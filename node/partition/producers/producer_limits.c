@@ -21,8 +21,9 @@
 
 enum {
     SPARE_OWN_PRODUCERS = 8, /* A partition keeps these, and two for each core of the cluster. */
-    LARGE_USER_DIVISOR = 16, /* For these two, see remove_revoked_user. */
+    LARGE_USER_DIVISOR = 16, /* For these two, see remove_revoked_users. */
     FEW_PRODUCERS = 64,
+    RESERVED_WITHOUT_USER = 8, /* The minimum of fits_reserve. */
 };
 
 static size_t partition_limit(const struct partition *p)
@@ -91,6 +92,19 @@ static int admit_for_user(struct partition *p, const char *user, char *message, 
     return ERR_LIMIT_REACHED;
 }
 
+/* Markers and prepared acknowledgements name no user. Each partition has a reserve for their producers, which
+ * neither batches nor the clients of other partitions can take. */
+static bool fits_reserve(const struct partition *p, int64_t id)
+{
+    const struct broker *b = p->broker;
+    if (!limit_has_shares(b->env) || producer_is_own(id) || env_sabotaged(b->env, SABOTAGE_SHARE_IGNORED))
+        return false;
+    size_t charged = 0, reserve = min_u64(node_limit(b) / max_u64(b->by_group.count, 1), partition_limit(p)) / 4;
+    for (const struct producer_user *u = producer_table_users(p->producers); u != NULL; u = u->hh.next)
+        charged += u->count;
+    return count_of(p, false) < charged + max_u64(reserve, RESERVED_WITHOUT_USER);
+}
+
 int producers_admit(struct partition *p, int64_t id, const char *user, char *message, size_t message_size)
 {
     struct broker *b = p->broker;
@@ -99,7 +113,7 @@ int producers_admit(struct partition *p, int64_t id, const char *user, char *mes
     producers_report(p);
     if (user != NULL && limit_has_shares(b->env) && count < 2 * partition_limit(p))
         return admit_for_user(p, user, message, message_size);
-    if (fits_partition && (producer_is_own(id) || fits_node_limit(p, count)))
+    if ((fits_partition && (producer_is_own(id) || fits_node_limit(p, count))) || (user == NULL && fits_reserve(p, id)))
         return 0;
     enum limit_id limit = fits_partition ? LIMIT_PRODUCERS : LIMIT_PARTITION_PRODUCERS;
     limit_reached(b->env, limit);
@@ -115,8 +129,8 @@ int producers_admit(struct partition *p, int64_t id, const char *user, char *mes
 bool producers_admit_marker(const struct partition *p, int64_t id)
 {
     size_t limit = node_limit(p->broker);
-    return count_of(p, producer_is_own(id)) < partition_limit(p) + partition_limit(p) / 4 &&
-           (producer_is_own(id) || p->broker->producer_count < limit + limit / 4);
+    return (count_of(p, producer_is_own(id)) < partition_limit(p) + partition_limit(p) / 4 &&
+           (producer_is_own(id) || p->broker->producer_count < limit + limit / 4)) || fits_reserve(p, id);
 }
 
 /* Returns the idle time after which producers expire. Once half of a limit is used, they expire as early as
@@ -165,30 +179,28 @@ void producers_note_user(struct partition *p, int64_t id, const char *user)
     bytes_close(&entry);
 }
 
-/* Metadata that is behind may merely lack a new user. */
+/* Metadata that is behind may merely lack a new user. The rules for topics do not apply to offsets. */
 static bool is_revoked(const struct partition *p, const struct producer_user *user)
 {
     const struct broker *b = p->broker;
     return cluster_metadata_current(b->cluster) &&
            ((user->is_stored && !is_stored(b, user->name)) ||
-            (b->options.is_denied != NULL &&
+            (b->options.is_denied != NULL && p->machine == NULL &&
              b->options.is_denied(b->options.admit_data, user->name, p->topic)));
 }
 
 /* A user with few producers keeps them, because it may get its access back and retry a batch. */
-static void remove_revoked_user(struct partition *p)
+static void remove_revoked_users(struct partition *p)
 {
-    if (p->expiry_is_proposed || !raft_group_is_ready_leader(p->group))
+    if (!raft_group_is_ready_leader(p->group))
         return;
     size_t many = min_u64(node_limit(p->broker), partition_limit(p)) / LARGE_USER_DIVISOR;
     for (const struct producer_user *u = producer_table_users(p->producers); u != NULL; u = u->hh.next) {
-        if (fair_hold_user_total(&u->in_core) <= max_u64(many, FEW_PRODUCERS) || !is_revoked(p, u))
+        if (fair_hold_user_total(&u->in_core) <= max_u64(many, FEW_PRODUCERS) || !is_revoked(p, u) || !producer_table_can_remove(p->producers, u))
             continue;
         struct bytes entry = user_entry(USER_ENTRY_REMOVAL, 0, u->name);
-        p->expiry_is_proposed = raft_group_propose_state(p->group, &p->expiry_proposal, entry.data,
-                                                         entry.size, on_expiry_proposed) == 0;
+        (void)partition_propose_state(p, entry.data, entry.size); /* The next retention check retries. */
         bytes_close(&entry);
-        return;
     }
 }
 
@@ -198,7 +210,7 @@ static void on_review(struct env_task *task)
     LIST_FOR_EACH (node, &b->partitions) {
         struct partition *p = LIST_ITEM(node, struct partition, node);
         if (partition_is_running(p) && cluster_is_active(b->cluster))
-            remove_revoked_user(p);
+            remove_revoked_users(p);
     }
 }
 
@@ -228,5 +240,5 @@ void producers_expire_idle(struct partition *p)
             raft_group_propose_command(p->group, &p->expiry_proposal, BATCH_CONTROL_EXPIRE_PRODUCERS, below,
                                        on_expiry_proposed) == 0;
     }
-    remove_revoked_user(p);
+    remove_revoked_users(p);
 }

@@ -10,6 +10,7 @@
 #include "node/partition/producers/producer_users.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
@@ -124,15 +125,23 @@ static void set_count(struct producer_table *t, struct producer_user *user, size
 
 static void uncharge(struct producer_table *t, struct producer *producer)
 {
+    if (producer->charged != NULL && producer->charged->survivor == &producer->committed)
+        producer->charged->survivor = NULL;
     if (producer->charged != NULL)
         set_count(t, producer->charged, producer->charged->count - 1);
     producer->charged = NULL;
 }
 
-static void charge(struct producer_table *t, struct producer *producer, const char *name)
+static struct producer_user *find_user(const struct producer_table *t, const char *name)
 {
     struct producer_user *user;
     HASH_FIND_STR(t->users, name, user);
+    return user;
+}
+
+static void charge(struct producer_table *t, struct producer *producer, const char *name)
+{
+    struct producer_user *user = find_user(t, name);
     if (user == NULL) {
         user = memory_zalloc(sizeof *user + strlen(name) + 1);
         strcpy(user->name, name);
@@ -577,10 +586,22 @@ void producer_table_share(struct producer_table *t, struct env *env)
 bool producer_table_note_user(struct producer_table *t, int64_t producer_id, const char *user)
 {
     struct producer *producer = producer_find(t, producer_id);
+    if (producer == NULL)
+        return false;
     if (producer->charged != NULL)
         return strcmp(producer->charged->name, user) != 0;
     charge(t, producer, user);
     return true;
+}
+
+struct id_range {
+    uint64_t first, end;
+};
+
+static struct id_range removed_ids(const struct producer_record *r)
+{
+    return r->owner.ticket == 0 || producer_is_chained(r->id) ? (struct id_range){UINT64_MAX, 0}
+        : (struct id_range){r->owner.name_check, r->owner.ticket};
 }
 
 void producer_table_set_user(struct producer_table *t, int64_t producer_id, const char *user, bool is_stored)
@@ -591,21 +612,61 @@ void producer_table_set_user(struct producer_table *t, int64_t producer_id, cons
     charge(t, producer, user);
     producer->charged->is_stored = is_stored;
     producer->committed.user = producer->charged;
+    if (removed_ids(&producer->committed).end > 0)
+        producer->charged->survivor = &producer->committed;
+}
+
+static bool is_removable(const struct producer *producer, const struct producer_user *user)
+{
+    return producer->committed.user == user && !producer_is_chained(producer->committed.id);
+}
+
+bool producer_table_can_remove(const struct producer_table *t, const struct producer_user *user)
+{
+    size_t count = 0;
+    LIST_FOR_EACH (node, &t->by_age)
+        count += is_removable(LIST_ITEM(node, struct producer, order), user);
+    return count > 1;
+}
+
+static void remove_user(struct producer_table *t, struct producer_user *user)
+{
+    struct id_range all = {UINT64_MAX, 0};
+    struct producer *last = NULL;
+    LIST_FOR_EACH (node, &t->by_age) {
+        struct producer *producer = LIST_ITEM(node, struct producer, order);
+        if (!is_removable(producer, user))
+            continue;
+        struct id_range earlier = removed_ids(&producer->committed);
+        uint64_t id = (uint64_t)producer->committed.id;
+        all.first = min_u64(all.first, min_u64(earlier.first, id));
+        all.end = max_u64(all.end, max_u64(earlier.end, id + 1));
+        if (last != NULL)
+            expire(t, last);
+        last = producer;
+    }
+    if (last == NULL)
+        return;
+    last->committed.owner = (struct chain_owner){.name_check = all.first, .ticket = all.end};
+    user->survivor = &last->committed;
+}
+
+bool producer_table_was_removed(const struct producer_table *t, int64_t producer_id, const char *user)
+{
+    const struct producer_user *found = user != NULL ? find_user(t, user) : NULL;
+    if (found == NULL || found->survivor == NULL)
+        return false;
+    struct id_range removed = removed_ids(found->survivor);
+    return (uint64_t)producer_id >= removed.first && (uint64_t)producer_id < removed.end;
 }
 
 void producer_table_apply_user_entry(struct producer_table *t, const unsigned char *entry)
 {
     const char *user = (const char *)entry + USER_ENTRY_NAME_AT;
-    if (entry[1] != USER_ENTRY_REMOVAL) {
+    if (entry[1] != USER_ENTRY_REMOVAL)
         producer_table_set_user(t, (int64_t)load_be64(entry + 2), user, entry[1] == USER_ENTRY_STORED);
-        return;
-    }
-    struct producer *producer, *next;
-    HASH_ITER (hh, t->producers, producer, next) {
-        const struct producer_record *r = &producer->committed;
-        if (r->user != NULL && r->first_offset < 0 && strcmp(r->user->name, user) == 0)
-            expire(t, producer);
-    }
+    else if (find_user(t, user) != NULL)
+        remove_user(t, find_user(t, user));
 }
 
 const struct producer_user *producer_table_users(const struct producer_table *t)

@@ -1,6 +1,7 @@
 /* With access control, a producer counts for the user who writes with it, on every replica (decision 194).
  * A state entry behind the producer's first batch names that user. Another kind removes the producers of a
- * user who has lost its access. */
+ * user who has lost its access, except the most recent one. That one keeps the range of the removed ids in
+ * `owner`, which otherwise only chains use, so the range lasts as long as any of them would have. */
 #ifndef PARTITION_PRODUCERS_PRODUCER_USERS_H
 #define PARTITION_PRODUCERS_PRODUCER_USERS_H
 
@@ -13,6 +14,7 @@ struct producer_user {
     UT_hash_handle hh;
     size_t count;
     struct fair_hold in_core, in_partition;
+    const struct producer_record *survivor; /* The producer with the range of removed ids, or NULL. */
     bool is_stored; /* The metadata had this user, unlike one with a token or a certificate. */
     char name[];
 };
@@ -32,8 +34,12 @@ void producer_table_share(struct producer_table *t, struct env *env);
 /* Reports a proposed batch of `user`, and charges a producer that has no user yet. Returns true if the leader
  * must propose an entry. */
 bool producer_table_note_user(struct producer_table *t, int64_t producer_id, const char *user);
-/* Applies a committed entry. A removal skips the producers that have an open transaction. */
+/* Applies a committed entry. A removal skips open transactions, and chains, whose names must stay usable. */
 void producer_table_apply_user_entry(struct producer_table *t, const unsigned char *entry);
+/* Returns true if a removal would have an effect. It visits all producers. */
+bool producer_table_can_remove(const struct producer_table *t, const struct producer_user *user);
+/* Returns true if an unknown producer of `user`, which may be NULL, may have been removed. */
+bool producer_table_was_removed(const struct producer_table *t, int64_t producer_id, const char *user);
 /* Sets the committed user of a producer, unless that has no committed state. */
 void producer_table_set_user(struct producer_table *t, int64_t producer_id, const char *user, bool is_stored);
 /* Returns the first user, or NULL. The others follow through `hh.next`. */

@@ -147,7 +147,11 @@ static void on_join_task(struct env_task *task);
 static void complete_join(struct transaction_join_req *req, int status)
 {
     struct partition *p = req->partition;
-    req->cb(req, status);
+    int64_t producer_id = req->claim.producer_id;
+    char *user = status == 0 && req->user != NULL ? memory_strdup(req->user) : NULL;
+    req->cb(req, status); /* It proposes the batch, and may free the request. */
+    producers_note_user(p, producer_id, user);
+    free(user);
     partition_unref(p);
 }
 
@@ -354,7 +358,7 @@ static int check_join(struct transaction_join_req *req)
         return VERIFICATION_NEEDED;
     char reason[1];
     if (producer_table_position(p->producers, req->claim.producer_id).epoch < 0 &&
-        producers_admit(p, req->claim.producer_id, NULL, reason, sizeof reason) != 0) {
+        producers_admit(p, req->claim.producer_id, req->user, reason, sizeof reason) != 0) {
         req->message = limit_last_message(p->broker->env);
         return ERR_LIMIT_REACHED;
     }
@@ -365,7 +369,7 @@ static void attempt_join(struct transaction_join_req *req)
 {
     int status = check_join(req);
     struct verification *v =
-        status == VERIFICATION_NEEDED ? add_waiter(req->partition, &req->claim, NULL, 0) : NULL;
+        status == VERIFICATION_NEEDED ? add_waiter(req->partition, &req->claim, req->user, 0) : NULL;
     if (v != NULL)
         list_push(&v->joins, &req->node);
     else

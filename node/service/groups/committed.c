@@ -7,6 +7,7 @@
 #include "node/service/groups/share_offsets.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
+#include "node/session/creators.h"
 #include "node/transaction/transaction_view.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
@@ -142,6 +143,7 @@ static void on_transaction_joined(struct transaction_join_req *join, int status)
     struct partition *partition = group_req_partition(base);
     if (join->message != NULL)
         base->message = join->message;
+    free((char *)join->user);
     free(join);
     if (status == 0)
         status = partition != NULL ? group_req_authorize(base) : ERR_NOT_LEADER;
@@ -214,6 +216,8 @@ static void run_commit(struct group_req *base, struct partition *partition,
     struct transaction_join_req *join = memory_zalloc(sizeof(*join));
     join->data = base;
     join->claim = req->transaction;
+    /* A canceled request outlives its session. */
+    join->user = creators_apply(base->session) ? memory_strdup(base->session->user) : NULL;
     partition_join_transaction(partition, join, on_transaction_joined);
 }
 

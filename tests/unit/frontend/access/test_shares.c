@@ -941,6 +941,7 @@ static void test_user_cannot_fill_a_small_table_and_is_named(void **state)
         {LIMIT_TOPIC_QUEUES, 8, attach_queue},
         {LIMIT_GROUP_SETTINGS, 8, configure_group},
         [STORED] = {LIMIT_FETCH_SESSIONS, 8, open_fetch_session},
+{LIMIT_PARTITION_PRODUCERS, 4, commit_in_transaction},
         {LIMIT_FETCH_SESSION_BYTES, 16384, open_fetch_session},
         {LIMIT_OPEN_TRANSACTIONS, 4, commit_in_transaction},
         {LIMIT_PENDING_OFFSET_BYTES, 512, commit_in_transaction},
@@ -975,11 +976,36 @@ static void test_deleted_or_denied_user_loses_only_its_own_producers(void **stat
             access_node_add_rule(&node, (struct acl){ACL_TOPIC, ACL_LITERAL, "t", "User:alice", ACL_WILDCARD,
                                                      ACL_WRITE, ACL_DENY});
         run_loop_for(node.cluster.env, SOON_MS);
-        assert_int_equal(limit_used(node.cluster.nodes[0]->env, LIMIT_PRODUCERS), 1);
+        assert_int_equal(limit_used(node.cluster.nodes[0]->env, LIMIT_PRODUCERS), 2);
         assert_int_equal(add_entries("bob", 0, 1), 1);
         assert_int_equal(produced_offset, 0);
+        if (is_deleted) {
+            assert_int_equal(client_run(&node.admin, NULL, "createUser", "{'name': 'alice', 'password': '%s'}", test_password("alice")), 0);
+            assert_int_equal(add_entries("alice", 1, 1) + add_entries("alice", 74, 1), 0);
+            assert_int_equal(add_entries("alice", 75, 2), 2);
+            assert_int_equal(produced_offset, 76);
+        }
         access_node_close(&node);
     }
+}
+
+static void test_deleted_user_loses_the_transactional_ids_that_only_it_has_used(void **state)
+{
+    static const struct small_table open = {LIMIT_OPEN_TRANSACTIONS, 8, commit_in_transaction},
+                                    idle = {LIMIT_OPEN_TRANSACTIONS, 8, create_transactional_id};
+    (void)state;
+    access_node_open(&node, seed, adjust);
+    create_shared_topic();
+    small_table = &open;
+    assert_int_equal(add_entries("alice", 0, 2) + add_entries("bob", 2, 1), 3);
+    small_table = &idle;
+    assert_int_equal(add_entries("alice", 3, 2), 2);
+    assert_int_equal(add_entries("bob", 4, 1), 1);
+    assert_int_equal(client_run(&node.admin, NULL, "deleteUser", "{'user': 'alice'}"), 0);
+    run_loop_for(node.cluster.env, 10 * SOON_MS);
+    assert_int_equal(limit_used(node.cluster.nodes[0]->env, LIMIT_OPEN_TRANSACTIONS), 1);
+    assert_int_equal(limit_used(node.cluster.nodes[0]->env, LIMIT_TRANSACTIONAL_IDS), 2);
+    access_node_close(&node);
 }
 
 static struct visitor visitors[2]; /* Alice and bob. */
@@ -1053,6 +1079,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_user_cannot_take_all_consumers_of_a_queue_or_ids),
         cmocka_unit_test(test_user_cannot_fill_a_small_table_and_is_named),
+        cmocka_unit_test(test_deleted_user_loses_the_transactional_ids_that_only_it_has_used),
         cmocka_unit_test(test_deleted_or_denied_user_loses_only_its_own_producers),
         cmocka_unit_test(test_lone_user_gets_most_of_a_pool_and_administrator_keeps_a_reserve),
         cmocka_unit_test(test_half_sent_frames_do_not_delay_another_user),
