@@ -136,6 +136,8 @@ void limit_gauges_hide_user(const char *code, char *message, size_t size)
 {
     if (strcmp(code, "share_reached") == 0)
         snprintf(message, size, "a user is at its share of a limit");
+    else if (strcmp(code, "storage_quota_reached") == 0)
+        snprintf(message, size, "the storage quota of a user is reached");
 }
 
 /* These two return false if their alert's condition does not hold. */

@@ -19,7 +19,7 @@ unsigned limit_gauges_users(const struct service *s, enum limit_id id, bool only
                             const char *users[LIMIT_NAMED_USERS]);
 /* Returns true if the client may see those names, for which the right to monitor is not enough. */
 bool limit_gauges_may_name_users(const struct session *session);
-/* Replaces the message of a problem or an alert if it names such a user. */
+/* Replaces the message of a problem or an alert if it names a user. */
 void limit_gauges_hide_user(const char *code, char *message, size_t size);
 
 #endif

@@ -656,8 +656,11 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
     case PRODUCER_FIRST: {
         /* After a sequence error, clients would send the batch again in a new epoch. A transactional
          * producer keeps its id, and its coordinator rejects the batches of an ended transaction. */
-        if (!batch_is_transactional(header) && !req->is_copy && producer_table_was_removed(p->producers, header->producer_id, req->user))
-            return produce_fail(req, ERR_FENCED_PRODUCER, "the producer was removed when its user lost access, so this batch may be stored already; create a new producer");
+        if (!batch_is_transactional(header) && !req->is_copy &&
+            producer_table_was_removed(p->producers, header->producer_id, req->user))
+            return produce_fail(req, ERR_FENCED_PRODUCER,
+                                "the producer was removed when its user lost access, so this batch may be "
+                                "stored already; create a new producer");
         int status = producers_admit(p, header->producer_id, req->user, req->message, sizeof req->message);
         return status != 0 ? status : append(p, req, batch, header);
     }

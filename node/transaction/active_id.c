@@ -492,7 +492,8 @@ static struct transaction_result apply_event(struct round *r, struct transaction
 
 static bool may_expire(const struct active_id *a)
 {
-    return a->is_abandoned ? transaction_exists(&a->current) && !transaction_is_unfinished(&a->current) : transaction_coordinator_may_expire(a->coordinator, &a->current);
+    return a->is_abandoned ? transaction_exists(&a->current) && !transaction_is_unfinished(&a->current)
+                           : transaction_coordinator_may_expire(a->coordinator, &a->current);
 }
 
 static void apply_time(struct active_id *a, struct round *r)

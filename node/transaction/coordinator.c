@@ -51,7 +51,8 @@ static void on_expiry(struct env_timer *timer)
         const struct transaction *t = &e->transaction;
         bool lacks_user = knows_users && t->is_personal && id_map_find(&users, t->creator) == NULL;
         if (t->update_time_ms < (lacks_user ? now_ms - ABANDONED_MS : idle_before_ms)) {
-            struct active_id *a = active_id_wake(c, e->id); /* Its run decides, in order with the id's requests. */
+            struct active_id *a =
+                active_id_wake(c, e->id); /* Its run decides, in order with the id's requests. */
             a->is_abandoned = lacks_user && a->write == NULL && list_empty(&a->queue);
             count++;
         }

@@ -117,7 +117,7 @@ static void decode(const Flotilla__TransactionValue *v, struct transaction *t)
                                          .start_time_trusted = v->start_time_trusted,
                                          .update_time_ms = v->update_time_ms,
                                          .creator = v->creator & ~CREATOR_IS_PERSONAL,
-.is_personal = (v->creator & CREATOR_IS_PERSONAL) != 0,
+                                         .is_personal = (v->creator & CREATOR_IS_PERSONAL) != 0,
                                          .partitions = v->partitions,
                                          .partition_count = v->n_partitions};
     transaction_copy(t, &borrowed);

@@ -284,7 +284,8 @@ static void init(struct machine_step *s)
     if (awaits_markers(s) || (!is_previous(s) && !advance_identity(s)))
         return;
     t->previous = names_producer ? s->event->producer : NO_PRODUCER_IDENTITY;
-    t->is_personal = s->event->is_stored_user && (t->creator == 0 || (t->is_personal && t->creator == s->event->creator));
+    t->is_personal =
+        s->event->is_stored_user && (t->creator == 0 || (t->is_personal && t->creator == s->event->creator));
     if (t->creator == 0)
         t->creator = s->event->creator;
     t->timeout_ms = s->event->timeout_ms;

@@ -32,7 +32,8 @@ void transaction_runtime_start(struct transaction_runtime *runtime, struct clust
 void transaction_runtime_stop(struct transaction_runtime *runtime);
 /* Frees the runtime, after the broker is destroyed and the RPC layer has closed. */
 void transaction_runtime_destroy(struct transaction_runtime *runtime);
-/* Reports that a user may have been deleted. The coordinators then abort its transactions and delete its ids. */
+/* Reports that a user may have been deleted. The coordinators then abort its transactions and delete its ids.
+ */
 void transaction_runtime_review_users(struct transaction_runtime *runtime);
 /* Retries the markers and verifications that wait for a leader. */
 void transaction_runtime_leader_changed(struct transaction_runtime *runtime, uint64_t raft_group_id);

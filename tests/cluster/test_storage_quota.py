@@ -97,7 +97,8 @@ def test_requester_pays_for_replies_and_status_names_a_user_at_its_share():
         c.tool("role", "assign", "viewer", "alice")
         for path in "/limits", "/cluster", "/alerts":
             eventually(lambda: "alice" in json.dumps(api("GET", path)))
-            assert "alice" not in json.dumps(alice("GET", path)), path
+            seen = json.dumps(alice("GET", path))
+            assert "alice" not in seen, seen
 
 
 def test_tombstones_free_a_compacted_topic_at_the_limit():

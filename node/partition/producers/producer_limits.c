@@ -99,7 +99,8 @@ static bool fits_reserve(const struct partition *p, int64_t id)
     const struct broker *b = p->broker;
     if (!limit_has_shares(b->env) || producer_is_own(id) || env_sabotaged(b->env, SABOTAGE_SHARE_IGNORED))
         return false;
-    size_t charged = 0, reserve = min_u64(node_limit(b) / max_u64(b->by_group.count, 1), partition_limit(p)) / 4;
+    size_t charged = 0,
+           reserve = min_u64(node_limit(b) / max_u64(b->by_group.count, 1), partition_limit(p)) / 4;
     for (const struct producer_user *u = producer_table_users(p->producers); u != NULL; u = u->hh.next)
         charged += u->count;
     return count_of(p, false) < charged + max_u64(reserve, RESERVED_WITHOUT_USER);
@@ -113,7 +114,8 @@ int producers_admit(struct partition *p, int64_t id, const char *user, char *mes
     producers_report(p);
     if (user != NULL && limit_has_shares(b->env) && count < 2 * partition_limit(p))
         return admit_for_user(p, user, message, message_size);
-    if ((fits_partition && (producer_is_own(id) || fits_node_limit(p, count))) || (user == NULL && fits_reserve(p, id)))
+    if ((fits_partition && (producer_is_own(id) || fits_node_limit(p, count))) ||
+        (user == NULL && fits_reserve(p, id)))
         return 0;
     enum limit_id limit = fits_partition ? LIMIT_PRODUCERS : LIMIT_PARTITION_PRODUCERS;
     limit_reached(b->env, limit);
@@ -130,7 +132,8 @@ bool producers_admit_marker(const struct partition *p, int64_t id)
 {
     size_t limit = node_limit(p->broker);
     return (count_of(p, producer_is_own(id)) < partition_limit(p) + partition_limit(p) / 4 &&
-           (producer_is_own(id) || p->broker->producer_count < limit + limit / 4)) || fits_reserve(p, id);
+            (producer_is_own(id) || p->broker->producer_count < limit + limit / 4)) ||
+           fits_reserve(p, id);
 }
 
 /* Returns the idle time after which producers expire. Once half of a limit is used, they expire as early as
@@ -196,7 +199,8 @@ static void remove_revoked_users(struct partition *p)
         return;
     size_t many = min_u64(node_limit(p->broker), partition_limit(p)) / LARGE_USER_DIVISOR;
     for (const struct producer_user *u = producer_table_users(p->producers); u != NULL; u = u->hh.next) {
-        if (fair_hold_user_total(&u->in_core) <= max_u64(many, FEW_PRODUCERS) || !is_revoked(p, u) || !producer_table_can_remove(p->producers, u))
+        if (fair_hold_user_total(&u->in_core) <= max_u64(many, FEW_PRODUCERS) || !is_revoked(p, u) ||
+            !producer_table_can_remove(p->producers, u))
             continue;
         struct bytes entry = user_entry(USER_ENTRY_REMOVAL, 0, u->name);
         (void)partition_propose_state(p, entry.data, entry.size); /* The next retention check retries. */

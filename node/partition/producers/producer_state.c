@@ -600,8 +600,9 @@ struct id_range {
 
 static struct id_range removed_ids(const struct producer_record *r)
 {
-    return r->owner.ticket == 0 || producer_is_chained(r->id) ? (struct id_range){UINT64_MAX, 0}
-        : (struct id_range){r->owner.name_check, r->owner.ticket};
+    return r->owner.ticket == 0 || producer_is_chained(r->id)
+               ? (struct id_range){UINT64_MAX, 0}
+               : (struct id_range){r->owner.name_check, r->owner.ticket};
 }
 
 void producer_table_set_user(struct producer_table *t, int64_t producer_id, const char *user, bool is_stored)

@@ -43,8 +43,7 @@ void republish_take(struct stream_index *x, const struct record *record)
         return;
     struct fair_hold share = {0};
     if (!limit_admits(x->log->env, LIMIT_REPUBLISH_BYTES, x->shared->copies_bytes + 1) ||
-        !fair_table_take(&share, x->log->env, LIMIT_REPUBLISH_BYTES, NULL, queue_log_owner(x->log),
-                         1)) {
+        !fair_table_take(&share, x->log->env, LIMIT_REPUBLISH_BYTES, NULL, queue_log_owner(x->log), 1)) {
         x->shared->unrepublished++;
         LOG_LIMITED(&x->shared->log_limit, env_now_ms(x->log->env), "", x->shared->logger, LOG_WARN,
                     "a message is not republished because too many wait", "group=%s", x->log->name);

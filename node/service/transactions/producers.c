@@ -36,7 +36,8 @@ static void send_event(struct transaction_op *op, struct transaction_event event
 /* The tag of a user in a scope stands for the whole scope. */
 static bool is_stored_user(const struct session *session)
 {
-    return creators_apply(session) && strcmp(session->user, session->account) == 0 && metadata_user(view_metadata(session->service), session->user) != NULL;
+    return creators_apply(session) && strcmp(session->user, session->account) == 0 &&
+           metadata_user(view_metadata(session->service), session->user) != NULL;
 }
 
 void transaction_init(const struct session *session, struct transaction_req *req, int32_t timeout_ms,
@@ -52,7 +53,7 @@ void transaction_init(const struct session *session, struct transaction_req *req
         send_event(op, (struct transaction_event){.kind = TRANSACTION_EVENT_INIT,
                                                   .timeout_ms = timeout_ms,
                                                   .creator = creators_tag(session),
-.is_stored_user = is_stored_user(session)});
+                                                  .is_stored_user = is_stored_user(session)});
 }
 
 void transaction_end(const struct session *session, struct transaction_req *req, bool commits,

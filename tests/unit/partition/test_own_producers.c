@@ -92,7 +92,8 @@ static void test_other_partitions_cannot_take_the_reserve_for_markers(void **sta
     limit_override(f->broker->env, LIMIT_PRODUCERS, 8);
     f->broker->producer_count += ELSEWHERE;
     for (; count < ELSEWHERE && producers_admit_marker(f->partition, count); count++)
-        producer_table_apply_marker(f->partition->producers, &(struct marker){.producer_id = count}, count, 0);
+        producer_table_apply_marker(f->partition->producers, &(struct marker){.producer_id = count}, count,
+                                    0);
     f->broker->producer_count -= ELSEWHERE;
     assert_int_equal(count, 8);
 }
@@ -102,7 +103,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_new_producer_at_the_limit_gets_a_permanent_error_with_the_remedy,
                                         fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(test_other_partitions_cannot_take_the_reserve_for_markers, fixture_setup, fixture_teardown),
+        cmocka_unit_test_setup_teardown(test_other_partitions_cannot_take_the_reserve_for_markers,
+                                        fixture_setup, fixture_teardown),
         cmocka_unit_test_setup_teardown(test_snapshot_keeps_the_users_of_producers, fixture_setup,
                                         fixture_teardown),
         cmocka_unit_test_setup_teardown(test_own_producers_and_those_of_clients_do_not_limit_each_other,

@@ -60,7 +60,9 @@ static void measure_limits(struct api_call *call)
             json_object_set_new(result, limit_spec(id)->name,
                                 json_pack("[IIIo]", (json_int_t)limit_used(env, id),
                                           (json_int_t)limit_value(env, id), (json_int_t)*limit_hits(env, id),
-                                          limit_gauges_may_name_users(call->session) ? users_at_share(call->service, id) : json_object()));
+                                          limit_gauges_may_name_users(call->session)
+                                              ? users_at_share(call->service, id)
+                                              : json_object()));
     api_respond(call, result);
 }
 

@@ -941,7 +941,7 @@ static void test_user_cannot_fill_a_small_table_and_is_named(void **state)
         {LIMIT_TOPIC_QUEUES, 8, attach_queue},
         {LIMIT_GROUP_SETTINGS, 8, configure_group},
         [STORED] = {LIMIT_FETCH_SESSIONS, 8, open_fetch_session},
-{LIMIT_PARTITION_PRODUCERS, 4, commit_in_transaction},
+        {LIMIT_PARTITION_PRODUCERS, 4, commit_in_transaction},
         {LIMIT_FETCH_SESSION_BYTES, 16384, open_fetch_session},
         {LIMIT_OPEN_TRANSACTIONS, 4, commit_in_transaction},
         {LIMIT_PENDING_OFFSET_BYTES, 512, commit_in_transaction},
@@ -980,7 +980,9 @@ static void test_deleted_or_denied_user_loses_only_its_own_producers(void **stat
         assert_int_equal(add_entries("bob", 0, 1), 1);
         assert_int_equal(produced_offset, 0);
         if (is_deleted) {
-            assert_int_equal(client_run(&node.admin, NULL, "createUser", "{'name': 'alice', 'password': '%s'}", test_password("alice")), 0);
+            assert_int_equal(client_run(&node.admin, NULL, "createUser",
+                                        "{'name': 'alice', 'password': '%s'}", test_password("alice")),
+                             0);
             assert_int_equal(add_entries("alice", 1, 1) + add_entries("alice", 74, 1), 0);
             assert_int_equal(add_entries("alice", 75, 2), 2);
             assert_int_equal(produced_offset, 76);
