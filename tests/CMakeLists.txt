@@ -203,6 +203,7 @@ unit_tests(cli cli)
 if(OMITTED_PROTOCOLS)
   return()
 endif()
+target_link_options(unit_frontend_access_all_protocols_lagging_node PRIVATE -Wl,--wrap=admission_receive,--wrap=rpc_access_is_behind)
 
 add_executable(sim sim/main.c)
 target_link_libraries(sim PRIVATE simulator)

@@ -8,6 +8,7 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/access/access_records.h"
 #include "node/env/sabotage.h"
+#include "node/rpc/access_order.h"
 #include "proto/error.h"
 #include <inttypes.h>
 
@@ -94,7 +95,11 @@ void access_state_step(struct cluster *c)
         is_caught_up(c) && env_now_ns(c->env) >= access->not_before_ns)
         seed(c);
     uint64_t version = metadata_access_version(c->metadata_log.metadata);
-    if (version == access->reported_version && access->is_ready == access->reported_ready)
+    bool has_changed = version != access->reported_version || access->is_ready != access->reported_ready;
+    bool has_caught_up =
+        c->options.access_control == ACCESS_ENFORCE && access->is_ready &&
+        rpc_access_applied(c->options.rpc, metadata_version(c->metadata_log.metadata), has_changed);
+    if (!has_changed && !has_caught_up)
         return;
     access->reported_version = version;
     access->reported_ready = access->is_ready;

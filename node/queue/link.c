@@ -63,6 +63,10 @@ static void dispatch(struct queue_link *link, struct queue_peer from, const void
     if (frame == NULL || frame->body_case == FLOTILLA__QUEUE_FRAME__BODY__NOT_SET)
         return;
     bool is_for_router = frame->body_case >= FLOTILLA__QUEUE_FRAME__BODY_RESULT;
+    /* The engines go on, because they also serve the clients of other nodes. */
+    if (is_for_router && rpc_channel_hold(link->channel, from.node_id, from.boot,
+                                          &(struct rpc_received){packed, size, *payload}))
+        return;
     const struct queue_link_receiver *r =
         link->receivers[is_for_router ? QUEUE_LINK_ROUTER : QUEUE_LINK_ENGINES];
     if (r != NULL)

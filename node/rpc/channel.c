@@ -5,10 +5,13 @@
  * process starts the next epoch, and the other node follows when it sees the higher number. The same counts
  * implement the window. A probe reveals a loss that no later frame would. */
 #include "node/rpc/channel.h"
+#include "node/rpc/access_order.h"
 #include "node/rpc/internal.h"
 #include "proto/schema/queue_peer.pb-c.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     WINDOW_BYTES = 4 << 20, /* Limit on unacknowledged bytes per peer. One frame may exceed it. */
@@ -25,6 +28,14 @@ struct outgoing {
     struct slice slices[]; /* The header, followed by the payload. */
 };
 
+/* A received frame that waits for the access rules. */
+struct held_frame {
+    struct list node;
+    struct channel_peer *peer; /* NULL for this node. */
+    uint64_t session, version;
+    struct rpc_received frame; /* The payload's buffer contains the header too. */
+};
+
 struct channel_peer {
     struct list node;
     struct rpc_channel *channel;
@@ -37,6 +48,7 @@ struct channel_peer {
     bool is_epoch_confirmed; /* True once the peer has sent a frame of this epoch. */
     struct list backlog;
     size_t backlog_bytes;
+    size_t held_bytes;
     struct env_timer probe;
     struct env_task overflow;
 };
@@ -47,6 +59,10 @@ struct rpc_channel {
     struct rpc_channel_options options;
     struct list peers; /* Only the peers with which this process has exchanged frames. */
     struct rpc_observer observer;
+    struct list node;
+    struct list held;
+    struct env_task release;
+    bool is_releasing;
 };
 
 /* ---- frames ---- */
@@ -86,7 +102,31 @@ static void discard_all(struct list *list)
         outgoing_destroy(take_first(list));
 }
 
+static void free_held(struct held_frame *h)
+{
+    if (h->peer != NULL)
+        h->peer->held_bytes -= h->frame.header_size + h->frame.payload.size;
+    list_remove(&h->node);
+    slice_unref(&h->frame.payload);
+    free(h);
+}
+
+static void discard_held(struct rpc_channel *channel, const struct channel_peer *p)
+{
+    for (struct list *node = list_first(&channel->held), *next; node != &channel->held; node = next) {
+        struct held_frame *h = LIST_ITEM(node, struct held_frame, node);
+        next = node->next;
+        if (h->peer == p)
+            free_held(h);
+    }
+}
+
 /* ---- sending to a peer ---- */
+
+static uint64_t bytes_to_acknowledge(const struct channel_peer *p)
+{
+    return max_u64(p->reported, p->received - p->held_bytes);
+}
 
 static Flotilla__PeerQueue next_header(struct channel_peer *p)
 {
@@ -94,7 +134,7 @@ static Flotilla__PeerQueue next_header(struct channel_peer *p)
     header.boot = p->channel->rpc->session;
     header.epoch = p->epoch;
     header.position = p->sent;
-    header.acknowledged = p->reported = p->received;
+    header.acknowledged = p->reported = bytes_to_acknowledge(p);
     return header;
 }
 
@@ -153,6 +193,7 @@ static void send_backlog(struct channel_peer *p)
 
 static void start_epoch(struct channel_peer *p, uint64_t epoch)
 {
+    discard_held(p->channel, p);
     p->epoch = epoch;
     p->sent = p->acknowledged = p->received = p->reported = 0;
     p->is_epoch_confirmed = false;
@@ -207,6 +248,7 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
 static void free_peer(struct channel_peer *p)
 {
     list_remove(&p->node);
+    discard_held(p->channel, p);
     env_timer_stop(p->channel->env, &p->probe);
     env_task_stop(p->channel->env, &p->overflow);
     discard_all(&p->backlog);
@@ -261,7 +303,7 @@ static void on_frame(void *data, uint32_t from, const struct frame *frame)
     p->acknowledged = header.acknowledged;
     p->received += frame->payload.size;
     send_backlog(p);
-    if (header.is_probe || p->received - p->reported >= ACKNOWLEDGE_BYTES)
+    if (header.is_probe || bytes_to_acknowledge(p) - p->reported >= ACKNOWLEDGE_BYTES)
         send_status(p, false);
     if (has_advanced && channel->options.acknowledged != NULL)
         channel->options.acknowledged(channel->options.data, from);
@@ -277,6 +319,57 @@ static void on_frame(void *data, uint32_t from, const struct frame *frame)
                               &(struct rpc_received){frame->payload.data, header.frame_size, payload});
 }
 
+/* ---- waiting for the access rules ---- */
+
+bool rpc_channel_hold(struct rpc_channel *channel, uint32_t node_id, uint64_t session,
+                      const struct rpc_received *frame)
+{
+    if (channel->is_releasing || (list_empty(&channel->held) && !rpc_access_is_behind(channel->rpc)))
+        return false;
+    size_t size = frame->header_size + frame->payload.size;
+    struct buf *copy = buf_create(size); /* A reference could keep a much larger buffer alive. */
+    unsigned char *payload = mempcpy(copy->data, frame->header, frame->header_size);
+    if (frame->payload.size > 0)
+        memcpy(payload, frame->payload.data, frame->payload.size);
+    struct held_frame *h = memory_alloc(sizeof *h);
+    *h = (struct held_frame){.peer = find_peer(channel, node_id),
+                             .session = session,
+                             .version = channel->rpc->access.required,
+                             .frame = {copy->data, frame->header_size, {copy, payload, frame->payload.size}}};
+    if (h->peer != NULL)
+        h->peer->held_bytes += size;
+    list_push(&channel->held, &h->node);
+    return true;
+}
+
+/* Each frame needs only the version at its arrival, so continuous changes cannot starve it. */
+static void on_release(struct env_task *task)
+{
+    struct rpc_channel *channel = container_of(task, struct rpc_channel, release);
+    channel->is_releasing = true;
+    while (!list_empty(&channel->held)) {
+        struct held_frame *h = LIST_ITEM(list_first(&channel->held), struct held_frame, node);
+        struct channel_peer *p = h->peer;
+        if (h->version > channel->rpc->access.applied)
+            break;
+        channel->options.received(channel->options.data, p != NULL ? p->id : channel->rpc->options.node_id,
+                                  h->session, &h->frame);
+        free_held(h);
+        if (p != NULL && bytes_to_acknowledge(p) - p->reported >= ACKNOWLEDGE_BYTES)
+            send_status(p, false);
+    }
+    channel->is_releasing = false;
+}
+
+void channels_resume(struct rpc *rpc)
+{
+    LIST_FOR_EACH (node, &rpc->channels) {
+        struct rpc_channel *channel = LIST_ITEM(node, struct rpc_channel, node);
+        if (!list_empty(&channel->held))
+            env_defer(channel->env, &channel->release, on_release);
+    }
+}
+
 /* ---- public functions ---- */
 
 struct rpc_channel *rpc_channel_create(struct rpc *rpc, const struct rpc_channel_options *options)
@@ -284,6 +377,8 @@ struct rpc_channel *rpc_channel_create(struct rpc *rpc, const struct rpc_channel
     struct rpc_channel *channel = memory_alloc(sizeof *channel);
     *channel = (struct rpc_channel){.env = rpc->options.env, .rpc = rpc, .options = *options};
     list_init(&channel->peers);
+    list_init(&channel->held);
+    list_push(&rpc->channels, &channel->node);
     channel->observer = (struct rpc_observer){
         .data = channel, .peer_changed = on_peer_changed, .peer_removed = on_peer_removed};
     rpc_add_observer(rpc, &channel->observer);
@@ -297,6 +392,9 @@ void rpc_channel_destroy(struct rpc_channel *channel)
     rpc_remove_observer(&channel->observer);
     while (!list_empty(&channel->peers))
         free_peer(LIST_ITEM(list_first(&channel->peers), struct channel_peer, node));
+    discard_held(channel, NULL);
+    env_task_stop(channel->env, &channel->release);
+    list_remove(&channel->node);
     free(channel);
 }
 

@@ -36,5 +36,10 @@ void rpc_channel_destroy(struct rpc_channel *channel);
 void rpc_channel_send(struct rpc_channel *channel, uint32_t node_id, uint64_t session, struct slice header,
                       const struct slice *payload, unsigned payload_count);
 size_t rpc_channel_backlog_bytes(const struct rpc_channel *channel, uint32_t node_id);
+/* Must be called first for a received frame that may carry messages for clients. Returns true if the frame
+ * has to wait for the access rules (access_order.h). The channel then passes a copy to `received` later, in
+ * order, unless a reset discards it. It occupies the window meanwhile. `node_id` may be this node. */
+bool rpc_channel_hold(struct rpc_channel *channel, uint32_t node_id, uint64_t session,
+                      const struct rpc_received *frame);
 
 #endif

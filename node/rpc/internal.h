@@ -37,6 +37,7 @@ enum {
     ROUTE_ASKED_MAX = 3, /* The nodes that one round of the search for a relay asks. */
     /* Peer frame types are consecutive, starting at FRAME_PEER_HELLO. */
     MESSAGE_TYPES_MAX = 32,
+    FRAME_PEER_ACCESS = 77, /* Its correlation is the required version of access_order.h. */
     /* The limit of a HELLO, and of the responses to HELLO and PING. */
     HANDSHAKE_FRAME_SIZE_MAX = 16 * 1024,
     REMOTE_HOST_SIZE = 64,
@@ -117,6 +118,7 @@ struct send_queue {
     unsigned capacity;
     struct buf *heads; /* Buffer into which frame heads and headers are packed. */
     size_t heads_used;
+    uint64_t access_version; /* In the last FRAME_PEER_ACCESS of this connection. */
     uint16_t batch_type;
     size_t batch_size;      /* Header size of the last frame if it accepts more items; otherwise 0. */
     size_t unflushed_bytes; /* Total size of `slices`. */
@@ -253,6 +255,10 @@ struct rpc {
     struct liveness liveness;
     struct security security;
     uint64_t last_correlation;
+    struct {
+        uint64_t required, applied;
+    } access; /* See access_order.h. */
+    struct list channels;
 
     struct list observers;
     struct {
@@ -479,6 +485,16 @@ void request_report_lost_responses(struct rpc_peer *p);
 void request_expire_for_leader(struct rpc_peer *p);
 /* Detaches the received requests, so that their handlers may still respond after `p` is freed. */
 void request_detach_received(struct rpc_peer *p);
+
+/* ---- access_order.c ---- */
+
+/* Handles FRAME_PEER_ACCESS. `data` is the struct rpc. */
+void access_order_receive(void *data, uint32_t from, const struct frame *frame);
+
+/* ---- channel.c ---- */
+
+/* Schedules the release of the held frames whose version this node has applied. */
+void channels_resume(struct rpc *rpc);
 
 /* ---- liveness.c ---- */
 

@@ -68,10 +68,13 @@ struct rpc *rpc_create(const struct rpc_options *options)
     list_init(&rpc->inbounds);
     list_init(&rpc->tunnels);
     list_init(&rpc->observers);
+    list_init(&rpc->channels);
+    rpc->access.applied = UINT64_MAX;
     liveness_init(rpc);
     security_init(rpc);
     rpc_set_message_handler(rpc, FRAME_PEER_ADDRESSES, peer_receive_addresses, rpc);
     rpc_set_message_handler(rpc, FRAME_PEER_TUNNEL, tunnel_receive, rpc);
+    rpc_set_message_handler(rpc, FRAME_PEER_ACCESS, access_order_receive, rpc);
     arena_init(&rpc->arena, ARENA_LIMIT_BYTES);
     add_metrics(rpc);
     return rpc;

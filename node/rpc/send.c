@@ -126,6 +126,7 @@ void peer_drop_unflushed(struct rpc_peer *p)
     env_task_stop(p->rpc->options.env, &q->flush);
     buf_unref(q->heads);
     q->heads = NULL;
+    q->access_version = 0;
 }
 
 /* ---- queueing ---- */
@@ -202,12 +203,22 @@ static int check_link(const struct rpc_peer *p, const struct rpc_message *messag
     return is_full(p) && !message->ignores_queue_limit ? ERR_OVERLOADED : 0;
 }
 
+static bool has_access_version(const struct rpc_peer *p)
+{
+    return p->output.access_version == p->rpc->access.required;
+}
+
 int peer_send(struct rpc_peer *p, const struct rpc_message *message)
 {
     int rv = check_link(p, message);
     if (rv != 0) {
         body_release(&message->body);
         return rv;
+    }
+    if (!has_access_version(p)) {
+        p->output.access_version = p->rpc->access.required;
+        queue_frame(&p->output, &(struct rpc_message){.type = FRAME_PEER_ACCESS,
+                                                      .correlation = p->output.access_version});
     }
     queue_frame(&p->output, message);
     env_defer_flush(p->rpc->options.env, &p->output.flush, on_flush);
@@ -247,7 +258,7 @@ static void extend_last_frame(struct send_queue *q, const void *item, size_t siz
 int rpc_send_batched(struct rpc *rpc, uint32_t node_id, uint16_t type, const void *item, size_t size)
 {
     struct rpc_peer *p = peer_find(rpc, node_id);
-    if (peer_is_up(p) && !is_full(p) && fits_last_frame(&p->output, type, size)) {
+    if (peer_is_up(p) && !is_full(p) && has_access_version(p) && fits_last_frame(&p->output, type, size)) {
         extend_last_frame(&p->output, item, size);
         return 0;
     }

@@ -12,8 +12,8 @@ struct peer_channel {
 static void on_received(void *data, uint32_t node_id, uint64_t session, const struct rpc_received *frame)
 {
     const struct peer_channel *c = data;
-    (void)session;
-    c->options.received(c->options.data, node_id, frame->header, frame->header_size);
+    if (!rpc_channel_hold(c->channel, node_id, session, frame))
+        c->options.received(c->options.data, node_id, frame->header, frame->header_size);
 }
 
 static void on_reset(void *data, uint32_t node_id)

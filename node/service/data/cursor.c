@@ -5,6 +5,7 @@
 #include "node/env/work/turn_queue.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
+#include "node/rpc/access_order.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "node/session/access.h"
@@ -73,6 +74,8 @@ static void on_access_changed(struct access_observer *observer)
     int denial = check_access(c);
     if (denial != 0)
         fail(c, denial);
+    else if (cursor_is_readable(c))
+        c->callbacks->readable(c->data);
 }
 
 /* ---- opening and closing ---- */
@@ -156,6 +159,7 @@ bool cursor_is_readable(const struct cursor *c)
 {
     int64_t offset = c->position.next_offset;
     return c->partition != NULL && !c->reading && !c->bucket_wait.is_pending &&
+           !rpc_access_is_behind(c->call.service->rpc) &&
            (offset < readable_end(c, c->partition) || offset > partition_end_offset(c->partition));
 }
 
@@ -194,7 +198,8 @@ static void on_read(struct fetch_req *fetch, int status)
         fail(c, status);
         return;
     }
-    if (fetch->read.size > 0 && session_is_overdrawn(c->call.session)) {
+    if (fetch->read.size > 0 &&
+        (session_is_overdrawn(c->call.session) || rpc_access_is_behind(c->call.service->rpc))) {
         drop_records(fetch);
         c->callbacks->read(
             c->data, &(struct cursor_records){.throttle_ms = session_turn_ms(c->call.session, QUOTA_FETCH)});

@@ -176,6 +176,10 @@ static void wait_for_records(struct fetch_op *f)
         limit_wait(f, BUCKET_ERROR_DELAY_MS);
     if (f->bucket_responded)
         schedule_pass(f);
+    f->access_retries = f->awaits_access ? f->access_retries + 1 : 0;
+    if (f->awaits_access)
+        env_timer_start(f->service->env, &f->delayed_pass, FETCH_ACCESS_RETRY_MS * NS_PER_MS,
+                        on_delayed_pass);
     if (!f->has_waited) {
         f->service->fetch_waits++;
         f->observer.changed = on_access_changed;
@@ -196,12 +200,13 @@ static bool is_enough(const struct fetch_op *f)
 {
     if (f->failed || f->full || f->is_withheld)
         return true;
-    return f->loading > 0 || f->bucket_failed ? f->size_bytes > 0 : f->size_bytes >= f->min_bytes;
+    return f->loading > 0 || f->bucket_failed || f->awaits_access ? f->size_bytes > 0
+                                                                  : f->size_bytes >= f->min_bytes;
 }
 
 static bool is_overdue(const struct fetch_op *f)
 {
-    return f->expired && !(f->outwaits_bucket && f->loading > 0 && !f->bucket_failed);
+    return f->expired && !(f->outwaits_bucket && (f->loading > 0 || f->awaits_access) && !f->bucket_failed);
 }
 
 void fetch_pass_done(struct fetch_op *f)

@@ -8,6 +8,9 @@
 #include "node/session/access.h"
 #include "proto/util/minmax.h"
 
+/* A fetch repeats its pass while the node's access rules are behind (rpc/access_order.h). */
+enum { FETCH_ACCESS_RETRY_MS = 20, FETCH_ACCESS_RETRIES_MAX = 250 };
+
 struct fetch_item {
     struct fetch_op *fetch;
     struct fetch_partition *partition;
@@ -38,6 +41,7 @@ struct fetch_op {
                            */
     uint64_t deadline_ms;
     bool has_waited;
+    unsigned access_retries;
     bool is_withheld;                /* The pass has skipped records because of the quota. */
     struct access_observer observer; /* Added when `has_waited` is set. */
     struct env_timer deadline;
@@ -52,6 +56,7 @@ struct fetch_op {
     unsigned passed_remote; /* The number of partitions whose records were loaded, and did not fit. */
     bool bucket_failed;     /* True if a partition has ERR_REMOTE_UNAVAILABLE, which does not set `failed`. */
     bool bucket_responded;  /* True if a wait for the bucket has ended during the pass. */
+    bool awaits_access;     /* True if records were skipped because the access rules are behind. */
     uint64_t started_ms;
     unsigned next_item;
     struct list reads; /* Reads in flight. */

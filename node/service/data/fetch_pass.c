@@ -12,6 +12,7 @@
 #include "node/partition/skips.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/queue/log/batch_walk.h"
+#include "node/rpc/access_order.h"
 #include "node/service/data/fetch_op.h"
 #include "node/service/router.h"
 #include "proto/batch.h"
@@ -219,6 +220,17 @@ static bool exceeds_caller_limits(const struct fetch_item *item, size_t size)
     return size > item_capacity(item) || f->size_bytes + f->reserved_bytes + size > f->call->max_bytes;
 }
 
+static bool awaits_access(struct fetch_item *item)
+{
+    struct fetch_op *f = item->fetch;
+    if (!rpc_access_is_behind(f->service->rpc))
+        return false;
+    f->awaits_access = true;
+    if (f->access_retries >= FETCH_ACCESS_RETRIES_MAX)
+        fail_item(item, ERR_LEADER_NOT_AVAILABLE);
+    return true;
+}
+
 static bool is_withheld(struct fetch_item *item)
 {
     struct fetch_op *f = item->fetch;
@@ -288,7 +300,7 @@ static bool read_item(struct fetch_item *item, int64_t offset, size_t batch_byte
     if (status != 0)
         fail_item(item, status);
     if (status != 0 || item->partition->status != 0 || redirect(item, partition, offset) ||
-        has_nothing_to_read(item, partition, offset) || is_withheld(item) ||
+        has_nothing_to_read(item, partition, offset) || awaits_access(item) || is_withheld(item) ||
         awaits_bucket(item, partition, offset) || !acquire_memory(f))
         return true;
     if (exceeds_caller_limits(item, batch_bytes)) {
@@ -366,7 +378,7 @@ static void handle_read(struct fetch_read *read, int status)
     } else if (denial != 0) { /* The right was revoked during the read. */
         discard(item->fetch, result);
         fail_item(item, denial);
-    } else if (exceeds_caller_limits(item, result->size)) {
+    } else if (awaits_access(item) || exceeds_caller_limits(item, result->size)) {
         discard(item->fetch, result);
     } else {
         /* The client does not pass omitted batches, so a pass that ended at them would do so forever. */
@@ -414,7 +426,7 @@ static void continue_pass(struct fetch_op *f)
 void fetch_pass_start(struct fetch_op *f)
 {
     f->failed = false;
-    f->is_withheld = false;
+    f->is_withheld = f->awaits_access = false;
     f->full = false;
     f->loading = f->passed_remote = 0;
     f->bucket_failed = f->bucket_responded = false;

@@ -1,6 +1,7 @@
 #include "node/service/data/stream_execution.h"
 
 #include "node/env/work/decode_pool.h"
+#include "node/rpc/access_order.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
 #include "node/session/access.h"
@@ -174,6 +175,8 @@ static int start(struct stream_execution *e, const struct partition_id *id,
     int status = router_resolve(e->session, id, &access, LEADER_EPOCH_ANY, &route, &partition);
     if (status != 0)
         return status;
+    if (access.operation == ACL_READ && rpc_access_is_behind(e->session->service->rpc))
+        return ERR_LEADER_NOT_AVAILABLE; /* The sender retries. */
     if (access.operation == ACL_READ && session_turn_ms(e->session, QUOTA_FETCH) > 0)
         return ERR_OVERLOADED;
     if (finds_message(e->action) && !session_overdraw(e->session, POOL_QUERY_BYTES, 0, NULL))

@@ -1,4 +1,5 @@
 /* Replaces node/rpc for the nodes of fake_consensus.h. Requests and responses are deferred tasks. */
+#include "node/rpc/access_order.h"
 #include "node/rpc/join.h"
 #include "proto/util/memory.h"
 #include "tests/unit/cluster/fake_consensus.h"
@@ -39,6 +40,14 @@ void rpc_remove_observer(struct rpc_observer *observer)
 void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port, uint64_t version)
 {
     (void)rpc, (void)node_id, (void)host, (void)port, (void)version;
+}
+
+bool rpc_access_applied(struct rpc *rpc, uint64_t version, bool is_change)
+{
+    (void)rpc;
+    (void)version;
+    (void)is_change;
+    return false;
 }
 
 void rpc_set_generation(struct rpc *rpc, struct generation generation)

@@ -1,6 +1,7 @@
 /* Implements stream_reader.h. Every event schedules a run, which checks the stream and the rights, delivers
  * from the current page, and asks for the next one. The position is only an offset, so a read can be repeated
  * at any leader, and a page can be dropped at any time. */
+#include "node/rpc/access_order.h"
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/stream_reader_internal.h"
 
@@ -269,7 +270,8 @@ static void advance(struct stream_reader *r)
         r->options.opened(r->options.data);
     }
     charge_unsettled(r);
-    if (r->page != NULL)
+    /* The leader has not checked this reader's rights. stream_readers_check ends the wait. */
+    if (r->page != NULL && !rpc_access_is_behind(r->router->service->rpc))
         deliver(r);
     if (r->state == READER_OPEN)
         source_advance_drain(&r->source, r->drain_end >= 0 && r->offset >= r->drain_end);

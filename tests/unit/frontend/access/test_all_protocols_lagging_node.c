@@ -1,0 +1,183 @@
+/* Tests that a node which has not applied a revocation withholds the messages that were published after it.
+ * Alice loses her rights, and Bob keeps his. */
+#include "node/app/node_internal.h"
+#include "node/consensus/consensus_internal.h"
+#include "node/consensus/raft_group_internal.h"
+#include "node/rpc/access_order.h"
+#include "proto/schema/client_queues.pb-c.h"
+#include "tests/unit/seed.h"
+#include "tests/unit/support/access_node.h"
+#include "tests/unit/support/protocols/nats_client.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+#define SECRET "topsecret"
+
+enum { QUEUE, FETCH, SUBSCRIPTION, NATIVE_PATHS, ALL_PATHS = (4 << NATIVE_PATHS) - 1 };
+
+struct subscriber {
+    struct client native[NATIVE_PATHS];
+    struct nats_client nats, stream;
+};
+
+static struct access_node node;
+static uint8_t topic_id[16], stream_id[16];
+static char stream[2]; /* A topic on another node. */
+static uint32_t partition;
+static unsigned lagging; /* The index of the readers' node, which leads `partition`. */
+
+static void open_reader(struct subscriber *r, char *user)
+{
+    Flotilla__Queues__ReceiveRequest receive = FLOTILLA__QUEUES__RECEIVE_REQUEST__INIT;
+    Flotilla__SubscribeRequest subscribe = FLOTILLA__SUBSCRIBE_REQUEST__INIT;
+    Flotilla__FetchRequest fetch = FLOTILLA__FETCH_REQUEST__INIT;
+    assert_int_equal(client_run(&node.admin, NULL, "putQueue", "{'queue':'%s'}", user), 0);
+    for (int i = 0; i < NATIVE_PATHS; i++)
+        local_nodes_connect_as(&node.cluster, lagging, &r->native[i], user);
+    receive.vhost = (char[]){"/"};
+    receive.queue = user;
+    receive.prefetch = 9;
+    fetch.topic_id = subscribe.topic_id = topic_id_field(topic_id);
+    fetch.partition = subscribe.partition = partition;
+    subscribe.subscription = fetch.min_bytes = 1;
+    subscribe.credit_bytes = fetch.max_bytes = 10000;
+    fetch.max_wait_ms = 30000;
+    client_send(&r->native[QUEUE], FRAME_QUEUE_RECEIVE, &receive.base, NULL, 0);
+    client_send(&r->native[FETCH], FRAME_FETCH, &fetch.base, NULL, 0);
+    client_send(&r->native[SUBSCRIPTION], FRAME_SUBSCRIBE, &subscribe.base, NULL, 0);
+    nats_client_open(&r->nats, &node.cluster, lagging, user);
+    nats_client_send(&r->nats, "SUB news 1\r\n");
+    char subject[64], body[400];
+    sprintf(subject, "$JS.API.CONSUMER.CREATE.%s.%s", stream, user);
+    sprintf(
+        body,
+        "{\"stream_name\":\"%s\",\"config\":{\"name\":\"%s\",\"deliver_subject\":\"_INBOX.%s\","
+        "\"ack_policy\":\"none\",\"flow_control\":true,\"idle_heartbeat\":5000000000,\"mem_storage\":true}}",
+        stream, user, user);
+    nats_client_open(&r->stream, &node.cluster, lagging, user);
+    nats_client_send(&r->stream, "SUB _INBOX.%s 1\r\n", user);
+    assert_null(strstr(nats_client_request(&r->stream, subject, NULL, body), "error"));
+    run_loop_for(node.cluster.env, 500);
+}
+
+static unsigned has_secret(const void *data, size_t size)
+{
+    return size > 0 && memmem(data, size, SECRET, strlen(SECRET)) != NULL;
+}
+
+/* Closes the reader, and returns a bit for each path that has delivered the secret. */
+static unsigned close_reader(struct subscriber *r)
+{
+    unsigned paths = has_secret(r->nats.input.data, r->nats.input.size) << NATIVE_PATHS;
+    paths |= has_secret(r->stream.input.data, r->stream.input.size) << (NATIVE_PATHS + 1);
+    nats_client_close(&r->nats);
+    nats_client_close(&r->stream);
+    for (int i = 0; i < NATIVE_PATHS; i++) {
+        LIST_FOR_EACH (at, &r->native[i].received) {
+            const struct received *frame = LIST_ITEM(at, struct received, node);
+            paths |= has_secret(frame->payload.data, frame->payload.size) << i;
+        }
+        client_close(&r->native[i]);
+    }
+    return paths;
+}
+
+static void add_rules(const char *principal, enum acl_permission permission)
+{
+    const struct acl rules[] = {{ACL_TOPIC, ACL_LITERAL, "*", principal, "*", ACL_ALL, permission},
+                                {ACL_QUEUE, ACL_LITERAL, "*", principal, "*", ACL_ALL, permission},
+                                {ACL_SUBJECT, ACL_LITERAL, "news", principal, "*", ACL_ALL, permission}};
+    access_node_add_rules(&node, rules, 3);
+}
+
+static bool is_lagging, is_sabotaged;
+
+void __real_admission_receive(struct raft_group *g, struct message *message);
+void __wrap_admission_receive(struct raft_group *g, struct message *message);
+bool __real_rpc_access_is_behind(const struct rpc *rpc);
+bool __wrap_rpc_access_is_behind(const struct rpc *rpc);
+
+/* The lagging node gets everything except the metadata log. */
+void __wrap_admission_receive(struct raft_group *g, struct message *message)
+{
+    if (is_lagging && g == consensus_group(node.cluster.nodes[lagging]->consensus, METADATA_GROUP_ID))
+        message_clear(message);
+    else
+        __real_admission_receive(g, message);
+}
+
+bool __wrap_rpc_access_is_behind(const struct rpc *rpc)
+{
+    return !is_sabotaged && __real_rpc_access_is_behind(rpc);
+}
+
+/* Returns the paths on which Alice has received the secret. */
+static unsigned revoke_and_publish(void)
+{
+    static const char *const users[] = {"alice", "bob", NULL};
+    static struct subscriber alice, bob;
+    struct nats_client publisher;
+    struct client producer;
+    local_nodes_open_with_users(&node.cluster, unit_seed(), 3, users, nats_enable);
+    local_nodes_connect(&node.cluster, 0, &node.admin);
+    add_rules("User:*", ACL_ALLOW);
+    create_topic(&node.admin, "t", 3, 1, topic_id);
+    lagging = cluster_controller(node.cluster.nodes[0]->cluster) == 3 ? 1 : 2;
+    for (partition = 0; find_leader(&node.admin, "t", partition, 0) != lagging + 1;)
+        partition++;
+    for (stream[0] = 'a';; stream[0]++) {
+        char settings[32];
+        sprintf(settings, "'subjects':'%s'", stream);
+        create_configured_topic(&node.admin, stream, 1, 1, settings, stream_id);
+        if (find_leader(&node.admin, stream, 0, 0) != lagging + 1)
+            break;
+    }
+    open_reader(&alice, (char[]){"alice"});
+    open_reader(&bob, (char[]){"bob"});
+    nats_client_open(&publisher, &node.cluster, 0, LOCAL_NODES_ADMIN);
+    local_nodes_connect(&node.cluster, lagging, &producer);
+
+    is_lagging = true;
+    add_rules("User:alice", ACL_DENY);
+    nats_client_publish(&publisher, stream, NULL, NULL, SECRET);
+    nats_client_publish(&publisher, "news", NULL, NULL, SECRET);
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(
+            client_run(&node.admin, NULL, "publishToQueue", "{'queue':'%s','value':'" SECRET "'}", users[i]),
+            0);
+    assert_int_equal(produce(&producer, topic_id, partition, SECRET, 1, -1, NULL), 0);
+    run_loop_for(node.cluster.env, 500);
+    is_lagging = false;
+    run_loop_for(node.cluster.env, 5000);
+
+    assert_int_equal(close_reader(&bob), ALL_PATHS);
+    unsigned paths = close_reader(&alice);
+    nats_client_close(&publisher);
+    client_close(&producer);
+    access_node_close(&node);
+    return paths;
+}
+
+static void test_lagging_node_delivers_only_under_the_new_rules(void **state)
+{
+    (void)state;
+    assert_int_equal(revoke_and_publish(), 0);
+}
+
+static void test_every_path_leaks_if_the_node_ignores_the_version(void **state)
+{
+    (void)state;
+    is_sabotaged = true;
+    assert_int_equal(revoke_and_publish(), ALL_PATHS);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_lagging_node_delivers_only_under_the_new_rules),
+        cmocka_unit_test(test_every_path_leaks_if_the_node_ignores_the_version),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
