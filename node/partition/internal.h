@@ -226,10 +226,10 @@ void produce_report_proposed(struct partition *p, const struct slice *batch);
 /* Returns 0 if the leader may add a producer to this partition's table, else ERR_LIMIT_REACHED with the
  * reason in `message`. */
 int producers_admit(struct partition *p, int64_t id, const char *user, char *message, size_t message_size);
-/* Makes the producer of a proposed batch count for `user`. Here and above, that may be NULL. */
+/* Makes the producer of a proposed batch or marker count for `user`. Here and above, that may be NULL. */
 void producers_note_user(struct partition *p, int64_t id, const char *user);
-/* Returns true if the leader may add a producer for a marker. */
-bool producers_admit_marker(const struct partition *p, int64_t id);
+/* Returns true if the leader may add a producer for a marker. `user` is from user_tag_format. */
+bool producers_admit_marker(struct partition *p, int64_t id, const char *user);
 /* Passes the numbers of producers to the table of limits. */
 void producers_report(const struct partition *p);
 /* On a leader, proposes the expiry of idle producers. Does nothing on other replicas. */

@@ -52,6 +52,10 @@ static void encode_producer(void *data, const struct producer_record *r)
         record->user = (char *)r->user->name;
         record->is_user_stored = r->user->is_stored;
     }
+    if (r->user != NULL && r->user->survivor == r) {
+        record->first_removed_id = r->user->removed.first;
+        record->end_removed_id = r->user->removed.end;
+    }
     record->transactions = encode_transactions(e, r);
     record->batches = &e->batch_pointers[e->batch_count];
     record->n_batches = r->count;
@@ -181,9 +185,13 @@ int producer_snapshot_load(struct producer_table *t, const Flotilla__ProducerRec
     if (transactions != NULL)
         r.last_offset = transactions->last_offset;
     int status = producer_table_load(t, &r, now_ns);
-    if (status == 0 && record->user[0] != '\0')
-        producer_table_set_user(t, r.id, record->user, record->is_user_stored);
-    return status;
+    if (status != 0 || record->user[0] == '\0')
+        return status;
+    producer_table_set_user(t, r.id, record->user, record->is_user_stored);
+    if (record->end_removed_id > 0)
+        producer_table_set_removed(
+            t, r.id, (struct producer_id_range){record->first_removed_id, record->end_removed_id});
+    return 0;
 }
 
 static int decode_producers(struct partition *p, const Flotilla__PartitionState *state)

@@ -152,7 +152,7 @@ static void send_markers(struct active_id *a, const struct transaction *t, int64
                                   .decision = decision};
     if (a->markers != NULL)
         marker_job_stop(a->markers);
-    a->markers = marker_job_start(&a->coordinator->runtime->markers, &marker, t->partitions,
+    a->markers = marker_job_start(&a->coordinator->runtime->markers, &marker, t->creator, t->partitions,
                                   t->partition_count, on_markers_written, a);
 }
 

@@ -6,8 +6,6 @@
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
-#define CREATOR_IS_PERSONAL (UINT64_C(1) << 48) /* The first bit that a user_tag does not use. */
-
 /* ---- usage ---- */
 
 struct id_usage id_usage_of(const char *id, const struct transaction *t)
@@ -66,7 +64,8 @@ static void encode(const struct transaction *t, struct value_message *m)
     v->start_time_ms = t->start_time_ms;
     v->start_time_trusted = t->start_time_trusted;
     v->update_time_ms = t->update_time_ms;
-    v->creator = t->creator | (t->is_personal ? CREATOR_IS_PERSONAL : 0);
+    v->creator = t->creator;
+    v->is_personal = t->is_personal;
     v->partitions = t->partitions;
     v->n_partitions = t->partition_count;
 }
@@ -116,8 +115,8 @@ static void decode(const Flotilla__TransactionValue *v, struct transaction *t)
                                          .start_time_ms = v->start_time_ms,
                                          .start_time_trusted = v->start_time_trusted,
                                          .update_time_ms = v->update_time_ms,
-                                         .creator = v->creator & ~CREATOR_IS_PERSONAL,
-                                         .is_personal = (v->creator & CREATOR_IS_PERSONAL) != 0,
+                                         .creator = v->creator,
+                                         .is_personal = v->is_personal,
                                          .partitions = v->partitions,
                                          .partition_count = v->n_partitions};
     transaction_copy(t, &borrowed);

@@ -46,6 +46,7 @@ static int start_write(struct broker *b, const Flotilla__MarkerWrite *m, struct 
                                   .commits = m->commits,
                                   .coordinator_epoch = m->coordinator_epoch,
                                   .decision = m->decision};
+    req->creator = m->creator;
     partition_write_marker(p, req, &marker, on_written);
     return 0;
 }

@@ -29,6 +29,7 @@ struct marker_job {
     struct marker_sender *sender;
     struct list node;
     struct marker marker;
+    uint64_t creator;
     void (*done)(void *data); /* NULL once the job has finished or is canceled. */
     void *data;
     struct env_task finish;
@@ -66,13 +67,14 @@ static void on_finish(struct env_task *task)
     done(data);
 }
 
-struct marker_job *marker_job_start(struct marker_sender *s, const struct marker *marker,
+struct marker_job *marker_job_start(struct marker_sender *s, const struct marker *marker, uint64_t creator,
                                     const uint64_t *partitions, size_t count, void (*done)(void *data),
                                     void *data)
 {
     struct marker_job *job = memory_zalloc(sizeof(*job) + count * sizeof(job->targets[0]));
     job->sender = s;
     job->marker = *marker;
+    job->creator = creator;
     job->done = done;
     job->data = data;
     job->references = 1;
@@ -169,6 +171,7 @@ static void write_locally(struct marker_sender *s, struct target *t)
     w->target = t;
     w->node_id = cluster_self(s->cluster);
     begin_copy(t, w->node_id);
+    w->req.creator = t->job->creator;
     partition_write_marker(p, &w->req, &t->job->marker, on_written);
 }
 
@@ -207,6 +210,7 @@ static void encode_marker(const struct target *t, Flotilla__MarkerWrite *out)
     out->commits = marker->commits;
     out->coordinator_epoch = marker->coordinator_epoch;
     out->decision = marker->decision;
+    out->creator = t->job->creator;
 }
 
 static void send_request(struct marker_sender *s, struct remote_write *w)

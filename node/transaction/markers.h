@@ -39,8 +39,8 @@ void marker_sender_stop(struct marker_sender *s);
 void marker_sender_leader_changed(struct marker_sender *s);
 
 /* Starts to write the marker to the partitions; both are copied. `done` runs once all have it, never from
- * inside this call. The job is valid until then, or until it is stopped. */
-struct marker_job *marker_job_start(struct marker_sender *s, const struct marker *marker,
+ * inside this call. The job is valid until then, or until it is stopped. See marker_req for `creator`. */
+struct marker_job *marker_job_start(struct marker_sender *s, const struct marker *marker, uint64_t creator,
                                     const uint64_t *partitions, size_t count, void (*done)(void *data),
                                     void *data);
 /* Stops sending. `done` will not run. */

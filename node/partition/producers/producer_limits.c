@@ -23,7 +23,6 @@ enum {
     SPARE_OWN_PRODUCERS = 8, /* A partition keeps these, and two for each core of the cluster. */
     LARGE_USER_DIVISOR = 16, /* For these two, see remove_revoked_users. */
     FEW_PRODUCERS = 64,
-    RESERVED_WITHOUT_USER = 8, /* The minimum of fits_reserve. */
 };
 
 static size_t partition_limit(const struct partition *p)
@@ -92,20 +91,6 @@ static int admit_for_user(struct partition *p, const char *user, char *message, 
     return ERR_LIMIT_REACHED;
 }
 
-/* Markers and prepared acknowledgements name no user. Each partition has a reserve for their producers, which
- * neither batches nor the clients of other partitions can take. */
-static bool fits_reserve(const struct partition *p, int64_t id)
-{
-    const struct broker *b = p->broker;
-    if (!limit_has_shares(b->env) || producer_is_own(id) || env_sabotaged(b->env, SABOTAGE_SHARE_IGNORED))
-        return false;
-    size_t charged = 0,
-           reserve = min_u64(node_limit(b) / max_u64(b->by_group.count, 1), partition_limit(p)) / 4;
-    for (const struct producer_user *u = producer_table_users(p->producers); u != NULL; u = u->hh.next)
-        charged += u->count;
-    return count_of(p, false) < charged + max_u64(reserve, RESERVED_WITHOUT_USER);
-}
-
 int producers_admit(struct partition *p, int64_t id, const char *user, char *message, size_t message_size)
 {
     struct broker *b = p->broker;
@@ -114,8 +99,7 @@ int producers_admit(struct partition *p, int64_t id, const char *user, char *mes
     producers_report(p);
     if (user != NULL && limit_has_shares(b->env) && count < 2 * partition_limit(p))
         return admit_for_user(p, user, message, message_size);
-    if ((fits_partition && (producer_is_own(id) || fits_node_limit(p, count))) ||
-        (user == NULL && fits_reserve(p, id)))
+    if (fits_partition && (producer_is_own(id) || fits_node_limit(p, count)))
         return 0;
     enum limit_id limit = fits_partition ? LIMIT_PRODUCERS : LIMIT_PARTITION_PRODUCERS;
     limit_reached(b->env, limit);
@@ -127,13 +111,16 @@ int producers_admit(struct partition *p, int64_t id, const char *user, char *mes
     return ERR_LIMIT_REACHED;
 }
 
-/* Markers may exceed the limits by a quarter, so a producer whose batch was rejected can still abort. */
-bool producers_admit_marker(const struct partition *p, int64_t id)
+/* A producer whose batch was rejected must still be able to abort. A user's tag therefore has a share apart
+ * from its name, and markers without a user may exceed the limits by a quarter. */
+bool producers_admit_marker(struct partition *p, int64_t id, const char *user)
 {
+    char reason[1];
+    if (user != NULL && limit_has_shares(p->broker->env))
+        return producers_admit(p, id, user, reason, sizeof reason) == 0;
     size_t limit = node_limit(p->broker);
-    return (count_of(p, producer_is_own(id)) < partition_limit(p) + partition_limit(p) / 4 &&
-            (producer_is_own(id) || p->broker->producer_count < limit + limit / 4)) ||
-           fits_reserve(p, id);
+    return count_of(p, producer_is_own(id)) < partition_limit(p) + partition_limit(p) / 4 &&
+           (producer_is_own(id) || p->broker->producer_count < limit + limit / 4);
 }
 
 /* Returns the idle time after which producers expire. Once half of a limit is used, they expire as early as

@@ -8,6 +8,7 @@
 #include "node/partition/producers/chain.h"
 #include "node/partition/producers/own_id.h"
 #include "node/partition/producers/producer_users.h"
+#include "node/security/user_tag.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -149,6 +150,8 @@ static void charge(struct producer_table *t, struct producer *producer, const ch
         fair_table_open(&user->in_core, t->env, LIMIT_PRODUCERS, NULL, name);
         fair_table_open(&user->in_partition, t->env, LIMIT_PARTITION_PRODUCERS, t, name);
     }
+    if (user == producer->charged)
+        return;
     set_count(t, user, user->count + 1);
     uncharge(t, producer);
     producer->charged = user;
@@ -588,21 +591,12 @@ bool producer_table_note_user(struct producer_table *t, int64_t producer_id, con
     struct producer *producer = producer_find(t, producer_id);
     if (producer == NULL)
         return false;
+    /* The batches of a known producer pass no limit, so they must not free the share that its marker took. */
     if (producer->charged != NULL)
-        return strcmp(producer->charged->name, user) != 0;
+        return strcmp(producer->charged->name, user) != 0 &&
+               strncmp(producer->charged->name, USER_TAG_PREFIX, strlen(USER_TAG_PREFIX)) != 0;
     charge(t, producer, user);
     return true;
-}
-
-struct id_range {
-    uint64_t first, end;
-};
-
-static struct id_range removed_ids(const struct producer_record *r)
-{
-    return r->owner.ticket == 0 || producer_is_chained(r->id)
-               ? (struct id_range){UINT64_MAX, 0}
-               : (struct id_range){r->owner.name_check, r->owner.ticket};
 }
 
 void producer_table_set_user(struct producer_table *t, int64_t producer_id, const char *user, bool is_stored)
@@ -613,8 +607,14 @@ void producer_table_set_user(struct producer_table *t, int64_t producer_id, cons
     charge(t, producer, user);
     producer->charged->is_stored = is_stored;
     producer->committed.user = producer->charged;
-    if (removed_ids(&producer->committed).end > 0)
-        producer->charged->survivor = &producer->committed;
+}
+
+void producer_table_set_removed(struct producer_table *t, int64_t survivor_id,
+                                struct producer_id_range removed)
+{
+    struct producer *producer = producer_find(t, survivor_id);
+    producer->charged->survivor = &producer->committed;
+    producer->charged->removed = removed;
 }
 
 static bool is_removable(const struct producer *producer, const struct producer_user *user)
@@ -632,33 +632,30 @@ bool producer_table_can_remove(const struct producer_table *t, const struct prod
 
 static void remove_user(struct producer_table *t, struct producer_user *user)
 {
-    struct id_range all = {UINT64_MAX, 0};
+    struct producer_id_range all = {UINT64_MAX, 0};
+    if (user->survivor != NULL)
+        all = user->removed;
     struct producer *last = NULL;
     LIST_FOR_EACH (node, &t->by_age) {
         struct producer *producer = LIST_ITEM(node, struct producer, order);
         if (!is_removable(producer, user))
             continue;
-        struct id_range earlier = removed_ids(&producer->committed);
         uint64_t id = (uint64_t)producer->committed.id;
-        all.first = min_u64(all.first, min_u64(earlier.first, id));
-        all.end = max_u64(all.end, max_u64(earlier.end, id + 1));
+        all.first = min_u64(all.first, id);
+        all.end = max_u64(all.end, id + 1);
         if (last != NULL)
             expire(t, last);
         last = producer;
     }
-    if (last == NULL)
-        return;
-    last->committed.owner = (struct chain_owner){.name_check = all.first, .ticket = all.end};
-    user->survivor = &last->committed;
+    if (last != NULL)
+        producer_table_set_removed(t, last->committed.id, all);
 }
 
 bool producer_table_was_removed(const struct producer_table *t, int64_t producer_id, const char *user)
 {
     const struct producer_user *found = user != NULL ? find_user(t, user) : NULL;
-    if (found == NULL || found->survivor == NULL)
-        return false;
-    struct id_range removed = removed_ids(found->survivor);
-    return (uint64_t)producer_id >= removed.first && (uint64_t)producer_id < removed.end;
+    return found != NULL && found->survivor != NULL && (uint64_t)producer_id >= found->removed.first &&
+           (uint64_t)producer_id < found->removed.end;
 }
 
 void producer_table_apply_user_entry(struct producer_table *t, const unsigned char *entry)

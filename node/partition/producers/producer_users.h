@@ -1,7 +1,9 @@
 /* With access control, a producer counts for the user who writes with it, on every replica (decision 194).
  * A state entry behind the producer's first batch names that user. Another kind removes the producers of a
- * user who has lost its access, except the most recent one. That one keeps the range of the removed ids in
- * `owner`, which otherwise only chains use, so the range lasts as long as any of them would have. */
+ * user who has lost its access, except the most recent one. The range of the removed ids expires with that
+ * survivor, so it lasts as long as any of them would have.
+ *
+ * A producer that a marker adds counts for the user_tag of the transaction's creator until it expires. */
 #ifndef PARTITION_PRODUCERS_PRODUCER_USERS_H
 #define PARTITION_PRODUCERS_PRODUCER_USERS_H
 
@@ -9,12 +11,17 @@
 #include "node/partition/producers/producer_state.h"
 #include "node/security/fair_pool.h"
 
+struct producer_id_range {
+    uint64_t first, end; /* `end` is exclusive. */
+};
+
 /* One user's producers in one table. All fields are read-only. */
 struct producer_user {
     UT_hash_handle hh;
     size_t count;
     struct fair_hold in_core, in_partition;
-    const struct producer_record *survivor; /* The producer with the range of removed ids, or NULL. */
+    const struct producer_record *survivor; /* Of the last removal, or NULL. */
+    struct producer_id_range removed;       /* Valid while there is a survivor. */
     bool is_stored; /* The metadata had this user, unlike one with a token or a certificate. */
     char name[];
 };
@@ -42,6 +49,9 @@ bool producer_table_can_remove(const struct producer_table *t, const struct prod
 bool producer_table_was_removed(const struct producer_table *t, int64_t producer_id, const char *user);
 /* Sets the committed user of a producer, unless that has no committed state. */
 void producer_table_set_user(struct producer_table *t, int64_t producer_id, const char *user, bool is_stored);
+/* Restores a removal from a snapshot. The survivor must have a committed user. */
+void producer_table_set_removed(struct producer_table *t, int64_t survivor_id,
+                                struct producer_id_range removed);
 /* Returns the first user, or NULL. The others follow through `hh.next`. */
 const struct producer_user *producer_table_users(const struct producer_table *t);
 

@@ -1,6 +1,8 @@
 /* Writes a partition's transaction markers, and reports its open transactions (see transactions.h). */
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
+#include "node/partition/producers/own_id.h"
+#include "node/security/user_tag.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -98,8 +100,10 @@ static int drop_obsolete(struct partition *p, struct marker_req *req, const stru
 static int propose(struct partition *p, struct marker_req *req, struct marker marker)
 {
     struct producer_position before = producer_table_position(p->producers, marker.producer_id);
+    char tag[USER_TAG_TEXT_SIZE];
+    const char *user = producer_is_own(marker.producer_id) ? NULL : user_tag_format(req->creator, tag);
     /* An unknown producer has no open transaction here, so the coordinator's retries delay no reader. */
-    if (before.epoch < 0 && !producers_admit_marker(p, marker.producer_id))
+    if (before.epoch < 0 && !producers_admit_marker(p, marker.producer_id, user))
         return ERR_TOO_MANY_PRODUCERS;
     /* After a forced abort, a producer that is still running must not continue its transaction here. */
     if (marker.decision < 0 && marker.producer_epoch < INT16_MAX)
@@ -125,6 +129,8 @@ static int propose(struct partition *p, struct marker_req *req, struct marker ma
         producer_table_begin_marker(p->producers, &marker, &f->pending);
         verification_note_marker(p, marker.producer_id, &before);
         produce_report_proposed(p, &batch);
+        if (before.epoch < 0)
+            producers_note_user(p, marker.producer_id, user);
     } else {
         free(f);
     }

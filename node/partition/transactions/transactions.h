@@ -71,6 +71,7 @@ void partition_join_transaction(struct partition *p, struct transaction_join_req
 
 struct marker_req {
     void *data;
+    uint64_t creator; /* Set by the caller: 0, or the user_tag for which a new producer counts. */
 
     void (*cb)(struct marker_req *req, int status); /* private from here */
     struct list node;

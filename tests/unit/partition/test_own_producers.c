@@ -81,29 +81,17 @@ static void test_snapshot_keeps_the_users_of_producers(void **state)
     assert_true(producer_table_was_removed(t, 1, "alice"));
     assert_false(producer_table_was_removed(t, 4, "alice") || producer_table_was_removed(t, 1, "bob"));
     assert_false(producer_table_can_remove(t, producer_table_users(t)));
-}
 
-static void test_other_partitions_cannot_take_the_reserve_for_markers(void **state)
-{
-    enum { ELSEWHERE = 1000 };
-    struct fixture *f = *state;
-    int64_t count = 0;
-    limit_enable_shares(f->broker->env, true);
-    limit_override(f->broker->env, LIMIT_PRODUCERS, 8);
-    f->broker->producer_count += ELSEWHERE;
-    for (; count < ELSEWHERE && producers_admit_marker(f->partition, count); count++)
-        producer_table_apply_marker(f->partition->producers, &(struct marker){.producer_id = count}, count,
-                                    0);
-    f->broker->producer_count -= ELSEWHERE;
-    assert_int_equal(count, 8);
+    producer_table_set_user(f->partition->producers, 3, "alice", true);
+    assert_true(producer_table_was_removed(t, 1, "alice"));
+    producer_table_set_user(f->partition->producers, 3, "bob", true);
+    assert_false(producer_table_was_removed(t, 1, "bob"));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_new_producer_at_the_limit_gets_a_permanent_error_with_the_remedy,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(test_other_partitions_cannot_take_the_reserve_for_markers,
                                         fixture_setup, fixture_teardown),
         cmocka_unit_test_setup_teardown(test_snapshot_keeps_the_users_of_producers, fixture_setup,
                                         fixture_teardown),

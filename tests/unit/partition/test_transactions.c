@@ -88,7 +88,7 @@ static struct marker marker_of(int64_t producer_id, int16_t epoch, bool commits,
 
 static void mark(struct fixture *f, struct marking *m, struct marker marker)
 {
-    m->responses = 0;
+    *m = (struct marking){0};
     partition_write_marker(f->partition, &m->req, &marker, on_marked);
     assert_int_equal(m->responses, 0);
     fixture_run(f);

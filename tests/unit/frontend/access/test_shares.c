@@ -822,18 +822,24 @@ static void test_login_again_while_large_frame_waits_keeps_connection(void **sta
 
 static int64_t produced_offset;
 
-static bool create_producer(struct kafka_client *c, unsigned number)
+static bool produce_as(struct kafka_client *c, int64_t id, int16_t epoch)
 {
     struct batch_builder builder = {0};
     struct bytes batch = {0};
     struct kafka_produce_response r;
     batch_builder_add(&builder, env_wall_ms(node.cluster.env), NULL, 0, "x", 1, NULL, 0);
-    batch_builder_finish_into(&builder, &(struct batch_options){.producer_id = 1000 + number}, &batch);
+    batch_builder_finish_into(&builder, &(struct batch_options){.producer_id = id, .producer_epoch = epoch},
+                              &batch);
     kafka_client_wait(c, kafka_client_send_batch(c, 8, "t", &batch, -1), KAFKA_API_PRODUCE, 8, &r);
     batch_builder_close(&builder);
     bytes_close(&batch);
     produced_offset = r.responses.items[0].partition_responses.items[0].base_offset;
     return r.responses.items[0].partition_responses.items[0].error_code == KAFKA_ERR_NONE;
+}
+
+static bool create_producer(struct kafka_client *c, unsigned number)
+{
+    return produce_as(c, 1000 + number, 0);
 }
 
 static bool open_fetch_session(struct kafka_client *c, unsigned number)
@@ -863,6 +869,21 @@ static bool commit_in_transaction(struct kafka_client *c, unsigned number)
         "transactional_id=x%u group_id=g producer_id=%lld topics.name=t topics.partitions.committed_offset=0",
         number, (long long)id->producer_id);
     return r->topics.items[0].partitions.items[0].error_code == KAFKA_ERR_NONE;
+}
+
+/* Returns true if the marker of a transaction without a batch adds a producer. A batch then uses that. */
+static bool abort_empty_transaction(struct kafka_client *c, unsigned number)
+{
+    const struct kafka_init_producer_id_response *r = kafka_client_call_text(
+        c, KAFKA_API_INIT_PRODUCER_ID, 2, "transactional_id=x%u transaction_timeout_ms=100", number);
+    long long id = r->producer_id;
+    uint64_t before = limit_used(node.cluster.nodes[0]->env, LIMIT_PRODUCERS);
+    (void)kafka_client_call_text(c, KAFKA_API_ADD_PARTITIONS_TO_TXN, 3,
+                                 "v3_and_below_transactional_id=x%u v3_and_below_producer_id=%lld "
+                                 "v3_and_below_topics.name=t v3_and_below_topics.partitions=0",
+                                 number, id);
+    run_loop_for(node.cluster.env, SOON_MS);
+    return limit_used(node.cluster.nodes[0]->env, LIMIT_PRODUCERS) > before && produce_as(c, id, 1);
 }
 
 static const char *acting_user;
@@ -1010,6 +1031,22 @@ static void test_deleted_user_loses_the_transactional_ids_that_only_it_has_used(
     access_node_close(&node);
 }
 
+static void test_markers_count_for_the_creator_of_their_transaction(void **state)
+{
+    static const struct small_table markers = {LIMIT_PARTITION_PRODUCERS, 12, abort_empty_transaction},
+                                    batches = {LIMIT_PARTITION_PRODUCERS, 12, create_producer};
+    (void)state;
+    access_node_open(&node, seed, adjust);
+    create_shared_topic();
+    small_table = &markers;
+    assert_int_equal(add_entries("alice", 0, 50), 9);
+    small_table = &batches;
+    assert_int_equal(add_entries("bob", 0, 50), 3);
+    small_table = &markers;
+    assert_int_equal(add_entries("bob", 100, 1), 1);
+    access_node_close(&node);
+}
+
 static struct visitor visitors[2]; /* Alice and bob. */
 
 static void prepare_queues(enum limit_id limit, uint64_t value)
@@ -1079,6 +1116,7 @@ static void test_user_cannot_take_all_consumers_of_a_queue_or_ids(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_markers_count_for_the_creator_of_their_transaction),
         cmocka_unit_test(test_user_cannot_take_all_consumers_of_a_queue_or_ids),
         cmocka_unit_test(test_user_cannot_fill_a_small_table_and_is_named),
         cmocka_unit_test(test_deleted_user_loses_the_transactional_ids_that_only_it_has_used),
