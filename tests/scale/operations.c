@@ -220,6 +220,14 @@ static void route_headers(struct world *w)
     publish_one(w, "amq.headers", "", "to=q");
 }
 
+static void route_declined(struct world *w)
+{
+    world_call(w, "putQueue", "{'queue': 'small', 'settings': {'max-message-bytes': '1'}}");
+    amqp_client_bind(&w->amqp, "small", "amq.topic", "*.q.#");
+    route_topic(w);
+    AMQP_CALL(&w->amqp, QUEUE_DELETE, .queue = TEXT("small"));
+}
+
 /* These two return the delivery tag. */
 static uint64_t get_one(struct amqp_client *c)
 {
@@ -618,7 +626,7 @@ const struct operation operations[] = {
     REPEATED(queue_retry), REPEATED(queue_dead_letter), REPEATED(queue_transaction), REPEATED(native_queue),
     REPEATED(sqs_fifo), REPEATED(direct_reply), REPEATED(queue_describe), REPEATED(queue_browse),
     REPEATED(queue_purge), REPEATED(queue_alter), REPEATED(queue_create), REPEATED(queue_attach),
-    REPEATED(queue_replay), REPEATED(queue_prioritize),
+    REPEATED(route_declined), REPEATED(queue_replay), REPEATED(queue_prioritize),
     REPEATED(queue_count), REPEATED(reply_queue), REPEATED(queue_bind), REPEATED(exchange_create),
 
     REPEATED(nats_publish), REPEATED(stream_publish), REPEATED(stream_filter), REPEATED(stream_describe),
