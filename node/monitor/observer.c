@@ -237,6 +237,9 @@ bool observer_update(struct observer *o)
 {
     uint64_t now_ms = env_now_ms(o->service->env);
     bool has_sampled = sample_if_due(o, now_ms);
+    if (o->withheld != o->service->withheld.count)
+        o->withheld_ms = now_ms;
+    o->withheld = o->service->withheld.count;
     if (check_is_due(o, now_ms, has_sampled))
         check_health(o);
     bool has_changed = has_sampled || o->has_new_check;
@@ -352,6 +355,9 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
     const char *unroutable = queue_router_last_unroutable(o->service->queue_router, DEAD_LETTER_WINDOW_MS);
     if (unroutable != NULL)
         add_condition(list, "messages_unroutable", NULL, "published messages are dropped: %s", unroutable);
+    if (o->withheld > 0 && env_now_ms(o->service->env) - o->withheld_ms < DEAD_LETTER_WINDOW_MS)
+        add_condition(list, "messages_withheld", NULL,
+                      "a route skips messages that its author may no longer read");
     const char *rejection = storage_quota_last_rejection(o->service, DEAD_LETTER_WINDOW_MS);
     if (rejection != NULL)
         add_condition(list, "storage_quota_reached", NULL, "%s", rejection);

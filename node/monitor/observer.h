@@ -27,6 +27,7 @@ struct observer {
     struct consumer_lag lag;
     uint64_t checked_ms, checked_version;
     uint64_t changed_ms; /* The last check that followed a change or a healthy result. */
+    uint64_t withheld, withheld_ms; /* The count of service/forwarding.h, and when it last rose. */
     bool has_new_check;
 
     struct sample sample;

@@ -16,10 +16,12 @@
 #include "node/frontend/nats/operation.h"
 #include "node/frontend/sqs/service.h"
 #include "node/frontend/stomp/stomp_frontend.h"
+#include "node/monitor/monitor.h"
 #include "node/service/queue_access.h"
 #include "proto/security/base64.h"
 #include "tests/unit/frontend/access/passive_requests.h"
 #include "tests/unit/seed.h"
+#include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/permissions/rights.h"
 #include "tests/unit/support/protocols/amqp1_client.h"
@@ -708,6 +710,21 @@ static void test_routes_of_a_user_who_has_left_still_serve_the_others(void **sta
     assert_int_equal(count_messages("own1.dead"), 1);
 }
 
+static void count_withheld_alert(void *count, const struct alert *alert)
+{
+    *(unsigned *)count += strcmp(alert->rule->code, "messages_withheld") == 0;
+}
+
+static void expect_withheld_alert(void)
+{
+    const struct session admin = access_node_session(&node, LOCAL_NODES_ADMIN, "127.0.0.1:1");
+    unsigned count = 0;
+    sim_run_for(node.cluster.sim, 15 * NS_PER_S);
+    assert_int_equal(
+        monitor_each_alert(monitoring_of(admin.service)->monitor, &admin, count_withheld_alert, &count), 0);
+    assert_int_equal(count, 1);
+}
+
 static void test_administrator_takes_over_definitions_with_their_messages(void **state)
 {
     static const struct path hook = {"", .setup = BOUND(WEBHOOK)};
@@ -727,6 +744,7 @@ static void test_administrator_takes_over_definitions_with_their_messages(void *
     assert_non_null(strstr(alice.message, "exchange 'amq.topic'"));
     assert_int_equal(count_messages("own3.dead") + was_reached(readers), 0);
     assert_true(local_nodes_metric(&node.cluster, 0, "flotilla_access_withheld_total") >= 2);
+    expect_withheld_alert();
 
     run(readers,
         "!alterQueue {'queue':'own0','settings':{" WEBHOOK "}};!" BIND(
