@@ -80,6 +80,7 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(PEER_JOIN, 74)                                                                                         \
     X(PEER_SUBJECTS, 75)                                                                                     \
     X(PEER_TUNNEL, 76)                                                                                       \
+    X(PEER_ACCESS, 77)                                                                                       \
     /* The numbers up to 95 are reserved for peers. */                                                       \
     X(CALL, 96)
 

@@ -37,7 +37,6 @@ enum {
     ROUTE_ASKED_MAX = 3, /* The nodes that one round of the search for a relay asks. */
     /* Peer frame types are consecutive, starting at FRAME_PEER_HELLO. */
     MESSAGE_TYPES_MAX = 32,
-    FRAME_PEER_ACCESS = 77, /* Its correlation is the required version of access_order.h. */
     /* The limit of a HELLO, and of the responses to HELLO and PING. */
     HANDSHAKE_FRAME_SIZE_MAX = 16 * 1024,
     REMOTE_HOST_SIZE = 64,
@@ -488,7 +487,7 @@ void request_detach_received(struct rpc_peer *p);
 
 /* ---- access_order.c ---- */
 
-/* Handles FRAME_PEER_ACCESS. `data` is the struct rpc. */
+/* Handles FRAME_PEER_ACCESS, whose correlation is the required version. `data` is the struct rpc. */
 void access_order_receive(void *data, uint32_t from, const struct frame *frame);
 
 /* ---- channel.c ---- */
