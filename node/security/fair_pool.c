@@ -266,7 +266,8 @@ bool fair_hold_admits(const struct fair_hold *hold, uint64_t more)
 void fair_hold_enqueue(const struct fair_hold *hold, struct list *node)
 {
     struct fair_account *account = hold->account;
-    limit_reached(account->pool->env, account->pool->limit);
+    if (account->pool->limit != LIMIT_IDS)
+        limit_reached(account->pool->env, account->pool->limit);
     list_push(&account->waiters, node);
     if (list_empty(&account->waiting_node))
         list_push(&account->pool->waiting, &account->waiting_node);

@@ -95,6 +95,18 @@ static void create_queue(struct attack *a, enum script_queue kind)
     }
 }
 
+static void bind_queues(struct attack *a)
+{
+    struct visitor v;
+    visitor_init(&v, &a->node->cluster, 0, HOSTILE_USER);
+    for (unsigned i = 0; i < SCRIPT_BOUND_QUEUES; i++) {
+        char name[32];
+        snprintf(name, sizeof name, SCRIPT_QUEUE "%u", i);
+        visitor_declare(&v, name, "");
+        visitor_bind(&v, "amq.fanout", name, "");
+    }
+}
+
 /* ---- attacks ---- */
 
 static const struct script *find(const struct script *table, const char *type, unsigned shape)
@@ -113,7 +125,9 @@ void script_prepare(const struct script *table, struct attack *a)
 {
     const struct script *script = find(table, a->protocol->type_name(a->type), a->shape);
     a->state = (void *)(uintptr_t)script;
-    if (a->has_rights && script->queue != NO_QUEUE)
+    if (a->has_rights && script->queue == BOUND_QUEUES)
+        bind_queues(a);
+    else if (a->has_rights && script->queue != NO_QUEUE)
         create_queue(a, script->queue);
 }
 

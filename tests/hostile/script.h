@@ -17,9 +17,10 @@ enum script_queue {
     MANY_SMALL,
     LARGE_STREAM,
     SMALL_STREAM,
+    BOUND_QUEUES, /* SCRIPT_BOUND_QUEUES empty queues, which are bound to amq.fanout. */
 };
 #define SCRIPT_QUEUE "large"
-enum { SCRIPT_QUEUES = 18 };
+enum { SCRIPT_QUEUES = 18, SCRIPT_BOUND_QUEUES = 200 };
 
 struct script {
     const char *types; /* A pattern for fnmatch with FNM_EXTMATCH. NULL ends the table. */

@@ -194,6 +194,7 @@ struct queue_router *queue_router_create(struct service *s)
     list_init(&r->full_publishers);
     list_init(&r->receivers);
     fair_pool_init(&r->transactions.pool, r->env, NULL, LIMIT_COMMIT_BYTES);
+    fair_pool_init(&r->copies, r->env, NULL, LIMIT_IDS);
     fair_pool_resize(&r->transactions.pool, r->service->config->queue_publish_bytes);
     list_init(&r->transactions.commits);
     list_init(&r->transactions.watched_receivers);

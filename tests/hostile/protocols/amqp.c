@@ -133,6 +133,20 @@ static void put_uncommitted(struct attacker *c, struct bytes *out)
     put_message(c, out, channel, 0);
 }
 
+/* The number of messages is limited, because the simulated disk keeps every copy. */
+static void put_fan_out(struct attacker *c, struct bytes *out)
+{
+    enum { MESSAGES = 32, BODY_BYTES = 70 * 1000 };
+    if (c->sent > 0 || c->index >= MESSAGES)
+        return;
+    uint16_t channel = open_channel(c, out);
+    amqp_method_encode(out, channel, METHOD(BASIC_PUBLISH, .exchange = TEXT("amq.fanout")));
+    amqp_content_encode(out, channel, &(struct amqp_content){.body_size = BODY_BYTES});
+    amqp_frame_store_head(bytes_extend(out, AMQP_FRAME_HEAD_SIZE), AMQP_FRAME_BODY, channel, BODY_BYTES);
+    script_send_text(c, out, BODY_BYTES);
+    bytes_put_u8(out, AMQP_FRAME_END);
+}
+
 static void put_read(struct attacker *c, struct bytes *out)
 {
     char queue[32] = SCRIPT_QUEUE;
@@ -155,6 +169,7 @@ static const struct script scripts[] = {
     {"basic.publish", "returned", put_complete, .argument = "nowhere"},
     {"basic.publish", "incomplete", put_incomplete, .argument = HOSTILE_QUEUE},
     {"basic.publish", "uncommitted", put_uncommitted, .argument = HOSTILE_QUEUE},
+    {"basic.publish", "fan-out", put_fan_out, BOUND_QUEUES, ""},
     {"basic.get", "large-messages", put_read, MANY_LARGE, ""},
     {"basic.consume", "large-queues", put_read, MANY_LARGE_QUEUES, ""},
     {"basic.consume", "large-stream", put_read, LARGE_STREAM, "x-stream-offset=first"},

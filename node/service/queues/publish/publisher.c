@@ -1,9 +1,9 @@
 /* A message is placed (placement.h), added to the appenders of its queue logs, and reported when all of them
  * and all earlier messages are done. It is held, with the publisher's later messages, while it needs one of
  * these: a routing lease (routing_lease.h), a catch-up with the metadata log because its exchange or topic is
- * unknown, the creation of an inbox, a check against a contract (publish_check.h), a turn (pace.h), or
- * the claim of its id at a FIFO topic (fifo_claim.h). A publisher has at most one such wait. All but the last
- * serve many messages. */
+ * unknown, the creation of an inbox, a check against a contract (publish_check.h), a turn (pace.h), the
+ * claim of its id at a FIFO topic (fifo_claim.h), or memory for its copies. A publisher has at most one such
+ * wait. All but the last two serve many messages. */
 #include "node/service/queues/publish/publisher.h"
 #include "node/env/limit_usage.h"
 #include "node/service/queues/publish/events.h"
@@ -22,6 +22,7 @@
 #include "node/service/queues/publish/publish_check.h"
 #include "node/session/pools.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -31,6 +32,7 @@ enum {
     /* One check takes held messages until their number plus that of their targets reaches this limit. */
     CHECK_WORK_MAX = 2048,
     DECLINE_BYTES = 32, /* The memory of a message that waits to be counted. */
+    SMALL_COPIES_BYTES = 16 * 1024,
     /* Costs as in pace.h. The time slices of the connections cover ordinary messages. */
     TARGET_COST = 1000,
     DECLINE_COST = 200,
@@ -54,6 +56,8 @@ struct publisher_message {
     uint64_t sent_ns;
     size_t size;           /* The memory that is charged for the message. */
     struct fair_hold hold; /* Counts `size` for the user. */
+    struct fair_hold copies; /* In the router's `copies`. Closed unless it has several targets. */
+    size_t copy_bytes; /* What the end of one append releases of that. */
     uint32_t open_appends; /* The number of appenders that are not done with it. */
     int status;
     char *error;
@@ -112,6 +116,12 @@ struct publisher {
     uint64_t inbox_owner;     /* The subscriber_owner of its queue. */
     struct id_map inbox_errors; /* See struct placement_history. They last until no message is held. */
     struct fifo_claim *claim; /* May be NULL. It is for the first held message. */
+    struct {
+        struct publisher_message *message; /* NULL unless one waits for memory for its copies. */
+        size_t bytes;
+        struct list node;
+        struct env_task resume;
+    } copies_wait;
     struct routing_wait lease_wait;
     uint64_t lease_sequence;  /* The last message that precedes the pending wait. */
     uint64_t leased_sequence; /* The messages up to this one may be routed. */
@@ -123,11 +133,12 @@ struct publisher {
 
 static void on_report(struct env_task *task);
 static void check_held(struct publisher *p);
+static void place_held(struct publisher *p);
 
 static bool is_waiting(const struct publisher *p)
 {
     return p->catch_up_sequence != 0 || p->inbox_sequence != 0 || routing_wait_is_pending(&p->lease_wait) ||
-           !publish_check_is_empty(&p->check) || pace_is_waiting(&p->pace) || p->claim != NULL;
+           !publish_check_is_empty(&p->check) || pace_is_waiting(&p->pace) || p->claim != NULL || p->copies_wait.message != NULL;
 }
 
 static void stop_claim(struct publisher *p)
@@ -196,6 +207,83 @@ struct publication *publication_copy(const struct publication *pub)
     return copy;
 }
 
+/* ---- memory for the copies of a fan-out ----
+ *
+ * The frontends limit only the bytes that they read. The copies have their own pool, because publish_bytes
+ * also counts the held messages, which would then wait for each other. */
+
+/* The largest fan-out exceeds a share. It must not need an empty pool, which one queue without a leader would
+ * prevent. */
+static bool copies_fit(const struct publisher_message *m, size_t bytes)
+{
+    const struct fair_pool *pool = &m->router->copies;
+    return (fair_hold_user_total(&m->copies) <= pool->capacity / 8 && pool->used <= pool->capacity) ||
+           !fair_hold_must_wait(&m->copies, bytes, pool->used + bytes > pool->capacity);
+}
+
+static void on_copies_reserved(struct env_task *task)
+{
+    struct publisher *p = container_of(task, struct publisher, copies_wait.resume);
+    p->copies_wait.message = NULL;
+    place_held(p);
+}
+
+static bool serve_copies_wait(struct list *node, void *data)
+{
+    (void)data;
+    struct publisher *p = LIST_ITEM(node, struct publisher, copies_wait.node);
+    if (!copies_fit(p->copies_wait.message, p->copies_wait.bytes))
+        return false;
+    list_remove(node);
+    fair_hold_set(&p->copies_wait.message->copies, p->copies_wait.bytes);
+    env_defer(p->router->env, &p->copies_wait.resume, on_copies_reserved);
+    return true;
+}
+
+static void stop_copies_wait(struct publisher *p)
+{
+    list_remove(&p->copies_wait.node);
+    env_task_stop(p->router->env, &p->copies_wait.resume);
+    p->copies_wait.message = NULL;
+}
+
+/* Releases at most `bytes` of the message's reservation. */
+static void release_copies(struct publisher_message *m, uint64_t bytes)
+{
+    if (m->copies.account == NULL)
+        return;
+    fair_hold_set(&m->copies, m->copies.amount - min_u64(bytes, m->copies.amount));
+    (void)fair_pool_serve(&m->router->copies, serve_copies_wait, NULL);
+}
+
+/* Returns true if the message's copies may be allocated. Otherwise starts to wait for that. The owner of a
+ * diverted message accounts for them itself. */
+static bool reserve_copies(struct publisher *p, struct publisher_message *m, const struct placement *placement)
+{
+    struct queue_router *r = p->router;
+    if (placement->target_count <= 1 || p->divert != NULL)
+        return true;
+    size_t bytes = placement->size * placement->target_count + placement->envelope_bytes;
+    m->copy_bytes = bytes / (placement->target_count + placement->decline_count) + 1;
+    if (bytes <= m->copies.amount || (bytes <= SMALL_COPIES_BYTES && publisher_pending(p) == 1))
+        return true;
+    release_copies(m, UINT64_MAX); /* It may have got more targets while it waited. */
+    r->copies.capacity = r->service->config->produce_bytes;
+    if (m->copies.account == NULL)
+        fair_hold_open(&m->copies, &r->copies, fair_hold_user(&p->user));
+    if (!fair_hold_has_waiters(&m->copies) && copies_fit(m, bytes)) {
+        fair_hold_set(&m->copies, bytes);
+        return true;
+    }
+    if (!is_waiting(p)) {
+        p->copies_wait.message = m;
+        p->copies_wait.bytes = bytes;
+        fair_hold_enqueue(&m->copies, &p->copies_wait.node);
+        fair_hold_deny(&p->user);
+    }
+    return false;
+}
+
 /* ---- memory limits ---- */
 
 /* A publisher with nothing pending is exempt from the node's limit. Otherwise one queue without a leader
@@ -223,6 +311,8 @@ static void free_message(struct publisher_message *m)
     bool was_full = node_is_full(r);
     r->publish_bytes -= m->size;
     fair_hold_close(&m->hold);
+    release_copies(m, UINT64_MAX);
+    fair_hold_close(&m->copies);
     if (was_full && !node_is_full(r)) {
         LIST_FOR_EACH (node, &r->full_publishers)
             report_soon(LIST_ITEM(node, struct publisher, full_node));
@@ -313,6 +403,7 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
     m->rejection = outcome->rejection;
     m->is_duplicate |= outcome->is_duplicate;
     m->has_live_log |= !outcome->is_log_deleted;
+    release_copies(m, m->open_appends > 1 ? m->copy_bytes : UINT64_MAX);
     if (--m->open_appends > 0)
         return;
     /* The message may have waited at the fence of a queue that was then deleted as empty. */
@@ -377,6 +468,8 @@ static void report_message(struct publisher *p, struct publisher_message *m)
         report_unroutable(p->router, m);
     if (!list_empty(&m->held_node)) /* It is then the first held one. */
         stop_claim(p);
+    if (p->copies_wait.message == m)
+        stop_copies_wait(p);
     list_remove(&m->node);
     list_remove(&m->held_node);
     async_watch_end(p->router->env, m);
@@ -642,6 +735,8 @@ static bool place(struct publisher *p, struct publisher_message *m, const struct
         claim(p, pub, &placement);
         return false;
     }
+    if (status == 0 && !reserve_copies(p, m, &placement))
+        return false;
     if (status == 0)
         store(m, pub, &placement);
     else
@@ -867,6 +962,7 @@ struct publisher *publisher_create(const struct session *session, const struct p
     p->check = (struct publish_check){.decided = on_decided, .ended = on_check_ended};
     list_init(&p->messages);
     list_init(&p->held);
+    list_init(&p->copies_wait.node);
     list_init(&p->full_node);
     list_push(&p->router->publishers, &p->node);
     if (!p->router->is_stopped) /* An idle node requests its lease before the first message. */
@@ -892,6 +988,7 @@ void publishers_stop(struct queue_router *r)
         struct publisher *p = LIST_ITEM(node, struct publisher, node);
         routing_wait_stop(&p->lease_wait);
         pace_stop(r->env, &p->pace);
+        stop_copies_wait(p);
         stop_claim(p);
         place_held(p);
     }
@@ -905,4 +1002,5 @@ void publishers_destroy(struct queue_router *r)
         report_messages(p);
         free_publisher(p);
     }
+    fair_pool_close(&r->copies);
 }

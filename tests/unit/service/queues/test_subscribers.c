@@ -355,6 +355,34 @@ static void test_fan_out_beyond_a_limit_costs_only_its_user(void **state)
     assert_delivered(2);
 }
 
+static void test_concurrent_fan_outs_wait_for_memory(void **state)
+{
+    enum { QUEUES = 10, PUBLISHERS = 12, BYTES = 10000, LIMIT_BYTES = (QUEUES + 1) * BYTES };
+    static struct test_publisher publishers[PUBLISHERS];
+    const struct service *service = admin->session.service;
+    (void)state;
+    for (char name[] = "a"; name[0] < 'a' + QUEUES - 1; name[0]++) {
+        visitor_declare(&alice, name, "");
+        visitor_bind(&alice, "amq.topic", name, "#");
+    }
+    ((struct node_config *)(uintptr_t)service->config)->produce_bytes = LIMIT_BYTES;
+    message.record.value_size = BYTES;
+    assert_int_equal(publish(message), 0);
+    for (unsigned i = 0; i < PUBLISHERS; i++) {
+        test_publisher_open(&publishers[i], admin, (struct publisher_options){.timeout_ms = i == PUBLISHERS - 1});
+        publishers[i].sent++;
+        publisher_send(publishers[i].publisher, &message);
+    }
+    for (unsigned i = 0; i < PUBLISHERS; i++) {
+        assert_in_range(service->queue_router->publish_bytes, 0, 4 * LIMIT_BYTES);
+        assert_int_equal(test_publisher_await(&publishers[i]), i < PUBLISHERS - 1 ? 0 : ERR_TIMED_OUT);
+        publisher_destroy(publishers[i].publisher);
+    }
+    assert_int_equal(service->queue_router->copies.used, 0);
+    assert_int_equal(all_declined(), 0);
+    assert_delivered(PUBLISHERS);
+}
+
 /* The selectors never match. They lead to the queue through a cycle of exchanges. */
 static void test_costly_selectors_are_counted_for_their_user_alone(void **state)
 {
@@ -460,6 +488,7 @@ int main(void)
         TEST(test_reader_cannot_hold_records_against_the_quota_of_another),
         TEST(test_appends_do_not_wait_for_the_search_of_a_past_time),
         TEST(test_fan_out_beyond_a_limit_costs_only_its_user),
+        TEST(test_concurrent_fan_outs_wait_for_memory),
         TEST(test_costly_selectors_are_counted_for_their_user_alone),
         TEST(test_costly_patterns_are_counted_for_their_user_alone),
         TEST(test_costly_filter_policy_is_counted_for_its_user_alone),
