@@ -344,6 +344,16 @@ static void defer(struct outgoing_batch *b, size_t first, size_t end)
         req_array_push(&later->reqs, b->reqs.items[i].req, original_in_batch(i - first));
 }
 
+/* Lets a stream decline what the limits of its topic reject, or cannot check behind an open transaction. */
+static struct append_outcome mark_back_pressure(const struct outgoing_batch *b, struct append_outcome outcome)
+{
+    if (b->is_for_all_queues && (outcome.status == ERR_QUEUE_FULL || outcome.status == ERR_INVALID_TRANSACTION_STATE)) {
+        outcome.declined_by = b->appender->queue_id;
+        outcome.is_back_pressure = true;
+    }
+    return outcome;
+}
+
 /* Completes the rejected messages, and moves the duplicates and the deferred ones aside. Returns false if the
  * result has no verdict for each record, or if it accepts all of them. */
 static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult *result)
@@ -368,7 +378,7 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
             defer(b, i, count);
             break;
         }
-        struct append_outcome rejection = rejection_of(b->appender->client.router->env, result, i);
+        struct append_outcome rejection = mark_back_pressure(b, rejection_of(b->appender->client.router->env, result, i));
         rejection.is_dead_letter = result->error == 0;
         if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT)
             rejection.declined_by = b->appender->queue_id;
@@ -383,7 +393,7 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
         confirm_stored_duplicates(&b->duplicates);
     /* A duplicate may repeat a record of this batch that is rejected, so it must not be confirmed. */
     if (may_lose_original || memchr(verdicts, FLOTILLA__APPEND_VERDICT__VERDICT_FULL, count) != NULL)
-        req_array_complete(&b->duplicates, queue_full);
+        req_array_complete(&b->duplicates, mark_back_pressure(b, queue_full));
     return b->reqs.count < count;
 }
 
@@ -465,6 +475,12 @@ static bool is_decline(int status)
     return status == ERR_STORAGE_QUOTA_EXCEEDED || status == ERR_INVALID_TIMESTAMP || status == ERR_MIGRATING;
 }
 
+/* A topic with limits that it checks for each message accepts no transactions (queue/stream/admission.c). */
+static bool rejects_transactions(const struct outgoing_batch *b, int status)
+{
+    return status == ERR_INVALID_ARGUMENT && b->is_for_all_queues && b->appender->transactional_id != NULL;
+}
+
 /* A transaction may continue, but cannot start a new epoch. Its next batch takes over the sequence number if
  * this one is certainly not stored. A quota applies only to a batch that is no duplicate. */
 static void handle_declined(struct appender *a, struct outgoing_batch *b, const Flotilla__QueueResult *result)
@@ -472,7 +488,7 @@ static void handle_declined(struct appender *a, struct outgoing_batch *b, const 
     if (a->transactional_id != NULL && (!b->was_repeated || result->error == ERR_STORAGE_QUOTA_EXCEEDED))
         renumber(a, b->sequence);
     complete_batch(b, (struct append_outcome){result->error, log_result_text(result), .offset = -1,
-                                              .declined_by = a->queue_id});
+                                              .declined_by = a->queue_id, .is_back_pressure = rejects_transactions(b, result->error)});
 }
 
 static void handle_error(struct appender *a, struct outgoing_batch *b, const Flotilla__QueueResult *result)
@@ -487,7 +503,7 @@ static void handle_error(struct appender *a, struct outgoing_batch *b, const Flo
         log_client_retry(&a->client);
     } else if (status == ERR_QUEUE_FULL) {
         handle_screened(a, b, result);
-    } else if (is_decline(status)) {
+    } else if (is_decline(status) || rejects_transactions(b, status)) {
         handle_declined(a, b, result);
     } else if (failure == 0 || status == ERR_UNKNOWN_QUEUE) {
         log_client_retry(&a->client); /* After a deletion, appenders_check_logs ends the retries. */

@@ -20,6 +20,7 @@ struct append_outcome {
     /* The queue, if the error follows from its own settings or its owner's quota (declines.h). Otherwise 0.
      */
     uint64_t declined_by;
+    bool is_back_pressure; /* With `declined_by`: the cause is a retention limit of the stream's topic. */
 };
 
 /* A wait for one message. It may be added to several appenders, and each of them calls `done` once, never

@@ -120,11 +120,13 @@ bool declines_add(struct queue_router *r, uint64_t queue_id, uint32_t count, str
 }
 
 bool declines_may_hide(const struct queue_router *r, const struct append_outcome *outcome,
-                       const char *account)
+                       const char *account, bool is_publish_subscribe)
 {
     const struct metadata *m = router_metadata(r);
     const struct queue_meta *q = metadata_queue_by_id(m, outcome->declined_by);
-    if (outcome->status != ERR_STORAGE_QUOTA_EXCEEDED || q == NULL)
+    if (outcome->is_back_pressure && !is_publish_subscribe)
+        return false;
+    if ((outcome->status != ERR_STORAGE_QUOTA_EXCEEDED && !outcome->is_back_pressure) || q == NULL)
         return true;
     const char *owner = metadata_account(
         m, q->storage == QUEUE_STREAM ? metadata_topic_by_id(m, q->topic_id)->owner : q->user);

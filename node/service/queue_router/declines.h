@@ -18,8 +18,9 @@ void declines_check_queue(struct queue_router *r, uint64_t queue_id);
 void declines_stop(struct queue_router *r);
 
 /* Returns false if the cause of a decline is the publisher's own storage quota, which must fail the publish.
+ * So must the back-pressure of a stream, unless another user has bound it to a publish-subscribe exchange.
  * `account` is its session_pool_user. */
 bool declines_may_hide(const struct queue_router *r, const struct append_outcome *outcome,
-                       const char *account);
+                       const char *account, bool is_publish_subscribe);
 
 #endif

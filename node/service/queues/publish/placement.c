@@ -181,8 +181,8 @@ static int route(struct placement_attempt *a)
         return attempt_reject(a, ERR_RESERVED_NAME, "cannot publish to internal exchange '%s' in vhost '%s'",
                               in->exchange, in->vhost);
     if (exchange != NULL) {
-        a->is_publish_subscribe = is_publish_subscribe(exchange->type);
-        a->placement->needs_queue = a->publication->is_mandatory || !a->is_publish_subscribe;
+        a->placement->is_publish_subscribe = is_publish_subscribe(exchange->type);
+        a->placement->needs_queue = a->publication->is_mandatory || !a->placement->is_publish_subscribe;
         a->input.sender = sender_of(a);
         a->input.now_ns = env_now_ns(a->placer->router->env);
     }
@@ -229,7 +229,7 @@ static int check_untaken(struct placement_attempt *a)
 {
     bool is_declined = a->placement->decline_count > 0;
     const char *reason = is_declined ? (const char *)a->placer->reasons.data : "none has a queue for it";
-    if (is_declined && !a->is_publish_subscribe)
+    if (is_declined && !a->placement->is_publish_subscribe)
         return attempt_reject(a, a->first_decline, "%s", reason);
     if (!a->publication->is_mandatory)
         return 0;

@@ -40,7 +40,6 @@ struct placement_attempt {
     struct routing_input input;
     struct placement *placement;
     bool is_imported; /* See HEADER_IMPORT. */
-    bool is_publish_subscribe;
     int last_error, first_decline; /* The statuses for the placer's error, and for its first reason. */
 };
 

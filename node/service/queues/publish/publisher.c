@@ -67,7 +67,7 @@ struct publisher_message {
     bool has_one_log;
     bool is_for_topic;
     bool is_mandatory;
-    bool may_be_declined, needs_queue;
+    bool may_be_declined, needs_queue, is_publish_subscribe;
     uint32_t queues_left; /* Its targets that have neither declined it nor been deleted. */
     bool has_live_log; /* One of its logs has responded, and was not just deleted. */
     bool is_duplicate;
@@ -382,7 +382,7 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
     m->queues_left -= outcome->declined_by != 0 || outcome->is_log_deleted;
     bool lacks_queue = m->needs_queue && m->queues_left == 0;
     if (outcome->declined_by != 0 && m->may_be_declined && !lacks_queue &&
-        declines_may_hide(m->router, outcome, fair_hold_user(&m->hold))) {
+        declines_may_hide(m->router, outcome, fair_hold_user(&m->hold), m->is_publish_subscribe)) {
         static const struct append_outcome counted = {.text = "", .offset = -1};
         declines_log(m->router, outcome->declined_by, outcome->text);
         if (declines_add(m->router, outcome->declined_by, 1, req))
@@ -595,6 +595,7 @@ static void store(struct publisher_message *m, const struct publication *pub,
     m->has_one_log = placement->target_count == 1 && placement->decline_count == 0;
     m->partition = m->has_one_log ? placement->targets[0].partition : 0;
     m->first_offset = m->has_one_log ? placement->targets[0].first_offset : 0;
+    m->is_publish_subscribe = placement->is_publish_subscribe;
     m->needs_queue = placement->needs_queue;
     m->open_appends = m->queues_left = (uint32_t)placement->target_count;
     charge(m, placement->size * placement->target_count + placement->envelope_bytes +

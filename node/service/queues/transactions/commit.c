@@ -55,6 +55,7 @@ struct declinable {
     struct commit *commit;
     struct declinable *next;
     size_t declines_left; /* One more would leave it without the queue that it needs. */
+    bool is_publish_subscribe;
 };
 
 /* Another user, whose queues get copies through exchanges. It is used only until the commit starts. */
@@ -338,7 +339,7 @@ static struct declinable *add_declinable(struct commit *c, const struct placemen
     *m = (struct declinable){{.done = on_subscriber_appended},
                              c,
                              c->declinables,
-                             placement->target_count - placement->needs_queue};
+                             placement->target_count - placement->needs_queue, placement->is_publish_subscribe};
     c->declinables = m;
     c->bytes += sizeof *m;
     return m;
@@ -484,7 +485,7 @@ static void on_subscriber_appended(struct append_req *req, const struct append_o
     struct declinable *m = container_of(req, struct declinable, append);
     struct commit *c = m->commit;
     bool is_declined = outcome->declined_by != 0 && m->declines_left > 0 &&
-                       declines_may_hide(c->router, outcome, fair_hold_user(&c->memory));
+                       declines_may_hide(c->router, outcome, fair_hold_user(&c->memory), m->is_publish_subscribe);
     if (is_declined) {
         m->declines_left--;
         declines_log(c->router, outcome->declined_by, outcome->text);

@@ -280,6 +280,33 @@ static void test_own_storage_quota_fails_a_publish(void **state)
     assert_delivered(0);
 }
 
+static void test_full_stream_of_another_user_declines_behind_a_topic_exchange(void **state)
+{
+    const struct acl rule = alice_may(ACL_ALL, ACL_TOPIC, "s");
+    const struct topic_config_entry entries[] = {{.name = "retention.messages", .value = "1"},
+                                                 {.name = "retention.discard", .value = "new"}};
+    struct admin_req grant = {0}, change = {0};
+    (void)state;
+    admin_create_acls(&admin->session, &grant, &rule, 1, on_granted);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    visitor_declare(&alice, "s", "stream=true");
+    admin_alter_topic(&alice.session, &change, &(struct topic_spec){.name = "s", .config = entries, .config_count = 2}, on_granted);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    visitor_bind(&alice, "amq.topic", "s", "#");
+    message.record.header_count = 1;
+    assert_int_equal(publish(message), 0);
+    assert_result(0);
+    assert_int_equal(all_declined(), 2);
+    assert_delivered(3);
+
+    visitor_bind(&alice, "amq.direct", "s", "k");
+    visitor_bind(admin, "amq.direct", "q", "k");
+    assert_int_equal(publish((struct publication){"amq.direct", .routing_key = "k"}), ERR_QUEUE_FULL);
+    publisher_destroy(p->publisher);
+    test_publisher_open(p, &alice, (struct publisher_options){0});
+    assert_int_equal(publish(message), ERR_QUEUE_FULL);
+}
+
 /* ---- attached queues ---- */
 
 static const struct topic_meta *create_readable_topic(void)
@@ -483,6 +510,7 @@ int main(void)
         TEST(test_each_final_error_of_a_leader_is_counted_or_reported),
         TEST(test_reject_publish_fails_a_commit_whose_declines_then_do_not_count),
         TEST(test_direct_exchange_reports_why_no_queue_takes_a_message),
+        TEST(test_full_stream_of_another_user_declines_behind_a_topic_exchange),
         TEST(test_own_storage_quota_fails_a_publish),
         cmocka_unit_test(test_thousands_of_simple_selectors_fit_at_any_rate),
         TEST(test_reader_cannot_hold_records_against_the_quota_of_another),
