@@ -102,7 +102,8 @@ static void bind_queues(struct attack *a)
     for (unsigned i = 0; i < SCRIPT_BOUND_QUEUES; i++) {
         char name[32];
         snprintf(name, sizeof name, SCRIPT_QUEUE "%u", i);
-        visitor_declare(&v, name, "");
+        /* The first messages wait for the inbox of the attached queue, and are then copied together. */
+        visitor_declare(&v, name, i == 0 ? "topic=" HOSTILE_TOPIC : "");
         visitor_bind(&v, "amq.fanout", name, "");
     }
 }

@@ -17,7 +17,7 @@ enum script_queue {
     MANY_SMALL,
     LARGE_STREAM,
     SMALL_STREAM,
-    BOUND_QUEUES, /* SCRIPT_BOUND_QUEUES empty queues, which are bound to amq.fanout. */
+    BOUND_QUEUES, /* SCRIPT_BOUND_QUEUES queues, which are bound to amq.fanout. */
 };
 #define SCRIPT_QUEUE "large"
 enum { SCRIPT_QUEUES = 18, SCRIPT_BOUND_QUEUES = 200 };

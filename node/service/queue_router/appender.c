@@ -347,7 +347,8 @@ static void defer(struct outgoing_batch *b, size_t first, size_t end)
 /* Lets a stream decline what the limits of its topic reject, or cannot check behind an open transaction. */
 static struct append_outcome mark_back_pressure(const struct outgoing_batch *b, struct append_outcome outcome)
 {
-    if (b->is_for_all_queues && (outcome.status == ERR_QUEUE_FULL || outcome.status == ERR_INVALID_TRANSACTION_STATE)) {
+    if (b->is_for_all_queues &&
+        (outcome.status == ERR_QUEUE_FULL || outcome.status == ERR_INVALID_TRANSACTION_STATE)) {
         outcome.declined_by = b->appender->queue_id;
         outcome.is_back_pressure = true;
     }
@@ -378,7 +379,8 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
             defer(b, i, count);
             break;
         }
-        struct append_outcome rejection = mark_back_pressure(b, rejection_of(b->appender->client.router->env, result, i));
+        struct append_outcome rejection =
+            mark_back_pressure(b, rejection_of(b->appender->client.router->env, result, i));
         rejection.is_dead_letter = result->error == 0;
         if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT)
             rejection.declined_by = b->appender->queue_id;
@@ -488,7 +490,8 @@ static void handle_declined(struct appender *a, struct outgoing_batch *b, const 
     if (a->transactional_id != NULL && (!b->was_repeated || result->error == ERR_STORAGE_QUOTA_EXCEEDED))
         renumber(a, b->sequence);
     complete_batch(b, (struct append_outcome){result->error, log_result_text(result), .offset = -1,
-                                              .declined_by = a->queue_id, .is_back_pressure = rejects_transactions(b, result->error)});
+                                              .declined_by = a->queue_id,
+                                              .is_back_pressure = rejects_transactions(b, result->error)});
 }
 
 static void handle_error(struct appender *a, struct outgoing_batch *b, const Flotilla__QueueResult *result)

@@ -133,17 +133,20 @@ static void put_uncommitted(struct attacker *c, struct bytes *out)
     put_message(c, out, channel, 0);
 }
 
-/* The number of messages is limited, because the simulated disk keeps every copy. */
+/* Each message arrives in several steps, so that all have begun before the first is copied. There are few,
+ * because the simulated disk keeps every copy. */
 static void put_fan_out(struct attacker *c, struct bytes *out)
 {
-    enum { MESSAGES = 32, BODY_BYTES = 70 * 1000 };
-    if (c->sent > 0 || c->index >= MESSAGES)
+    enum { MESSAGES = 16, CHANNEL = 2, STEPS = 8, STEP_BYTES = 20 * 1000 };
+    if (c->sent >= STEPS || c->index >= MESSAGES)
         return;
-    uint16_t channel = open_channel(c, out);
-    amqp_method_encode(out, channel, METHOD(BASIC_PUBLISH, .exchange = TEXT("amq.fanout")));
-    amqp_content_encode(out, channel, &(struct amqp_content){.body_size = BODY_BYTES});
-    amqp_frame_store_head(bytes_extend(out, AMQP_FRAME_HEAD_SIZE), AMQP_FRAME_BODY, channel, BODY_BYTES);
-    script_send_text(c, out, BODY_BYTES);
+    if (c->sent == 0) {
+        amqp_method_encode(out, CHANNEL, METHOD(CHANNEL_OPEN));
+        amqp_method_encode(out, CHANNEL, METHOD(BASIC_PUBLISH, .exchange = TEXT("amq.fanout")));
+        amqp_content_encode(out, CHANNEL, &(struct amqp_content){.body_size = STEPS * STEP_BYTES});
+    }
+    amqp_frame_store_head(bytes_extend(out, AMQP_FRAME_HEAD_SIZE), AMQP_FRAME_BODY, CHANNEL, STEP_BYTES);
+    script_send_text(c, out, STEP_BYTES);
     bytes_put_u8(out, AMQP_FRAME_END);
 }
 

@@ -39,7 +39,7 @@ struct placement_attempt {
     const struct placement_history *history;
     struct routing_input input;
     struct placement *placement;
-    bool is_imported; /* See HEADER_IMPORT. */
+    bool is_imported;              /* See HEADER_IMPORT. */
     int last_error, first_decline; /* The statuses for the placer's error, and for its first reason. */
 };
 

@@ -57,7 +57,7 @@ struct publisher_message {
     size_t size;           /* The memory that is charged for the message. */
     struct fair_hold hold; /* Counts `size` for the user. */
     struct fair_hold copies; /* In the router's `copies`. Closed unless it has several targets. */
-    size_t copy_bytes; /* What the end of one append releases of that. */
+    size_t copy_bytes;       /* What the end of one append releases of that. */
     uint32_t open_appends; /* The number of appenders that are not done with it. */
     int status;
     char *error;
@@ -138,7 +138,8 @@ static void place_held(struct publisher *p);
 static bool is_waiting(const struct publisher *p)
 {
     return p->catch_up_sequence != 0 || p->inbox_sequence != 0 || routing_wait_is_pending(&p->lease_wait) ||
-           !publish_check_is_empty(&p->check) || pace_is_waiting(&p->pace) || p->claim != NULL || p->copies_wait.message != NULL;
+           !publish_check_is_empty(&p->check) || pace_is_waiting(&p->pace) || p->claim != NULL ||
+           p->copies_wait.message != NULL;
 }
 
 static void stop_claim(struct publisher *p)
@@ -258,7 +259,8 @@ static void release_copies(struct publisher_message *m, uint64_t bytes)
 
 /* Returns true if the message's copies may be allocated. Otherwise starts to wait for that. The owner of a
  * diverted message accounts for them itself. */
-static bool reserve_copies(struct publisher *p, struct publisher_message *m, const struct placement *placement)
+static bool reserve_copies(struct publisher *p, struct publisher_message *m,
+                           const struct placement *placement)
 {
     struct queue_router *r = p->router;
     if (placement->target_count <= 1 || p->divert != NULL)

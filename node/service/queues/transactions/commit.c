@@ -339,7 +339,8 @@ static struct declinable *add_declinable(struct commit *c, const struct placemen
     *m = (struct declinable){{.done = on_subscriber_appended},
                              c,
                              c->declinables,
-                             placement->target_count - placement->needs_queue, placement->is_publish_subscribe};
+                             placement->target_count - placement->needs_queue,
+                             placement->is_publish_subscribe};
     c->declinables = m;
     c->bytes += sizeof *m;
     return m;
@@ -484,8 +485,9 @@ static void on_subscriber_appended(struct append_req *req, const struct append_o
 {
     struct declinable *m = container_of(req, struct declinable, append);
     struct commit *c = m->commit;
-    bool is_declined = outcome->declined_by != 0 && m->declines_left > 0 &&
-                       declines_may_hide(c->router, outcome, fair_hold_user(&c->memory), m->is_publish_subscribe);
+    bool is_declined =
+        outcome->declined_by != 0 && m->declines_left > 0 &&
+        declines_may_hide(c->router, outcome, fair_hold_user(&c->memory), m->is_publish_subscribe);
     if (is_declined) {
         m->declines_left--;
         declines_log(c->router, outcome->declined_by, outcome->text);

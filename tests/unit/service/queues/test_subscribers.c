@@ -290,7 +290,8 @@ static void test_full_stream_of_another_user_declines_behind_a_topic_exchange(vo
     admin_create_acls(&admin->session, &grant, &rule, 1, on_granted);
     assert_int_equal(await_call(cluster, &outcome), 0);
     visitor_declare(&alice, "s", "stream=true");
-    admin_alter_topic(&alice.session, &change, &(struct topic_spec){.name = "s", .config = entries, .config_count = 2}, on_granted);
+    admin_alter_topic(&alice.session, &change,
+                      &(struct topic_spec){.name = "s", .config = entries, .config_count = 2}, on_granted);
     assert_int_equal(await_call(cluster, &outcome), 0);
     visitor_bind(&alice, "amq.topic", "s", "#");
     message.record.header_count = 1;
@@ -396,7 +397,8 @@ static void test_concurrent_fan_outs_wait_for_memory(void **state)
     message.record.value_size = BYTES;
     assert_int_equal(publish(message), 0);
     for (unsigned i = 0; i < PUBLISHERS; i++) {
-        test_publisher_open(&publishers[i], admin, (struct publisher_options){.timeout_ms = i == PUBLISHERS - 1});
+        test_publisher_open(&publishers[i], admin,
+                            (struct publisher_options){.timeout_ms = i == PUBLISHERS - 1});
         publishers[i].sent++;
         publisher_send(publishers[i].publisher, &message);
     }
