@@ -19,6 +19,7 @@
 #include "node/monitor/monitor.h"
 #include "node/service/queue_access.h"
 #include "proto/security/base64.h"
+#include "proto/util/units.h"
 #include "tests/unit/frontend/access/passive_requests.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/seed.h"
