@@ -57,8 +57,8 @@ int monitor_each_node(struct monitor *m, const struct session *session,
 /* Visits the samples after `since_ms`, oldest first. */
 int monitor_each_sample(struct monitor *m, const struct session *session, int64_t since_ms,
                         sample_visitor each, void *data);
-/* Visits at most ALERTS_MAX firing alerts: the errors and then the warnings, each oldest first. They stay
- * valid until control returns to the event loop. */
+/* Visits at most ALERTS_MAX firing alerts: the errors and then the warnings, each oldest first. An alert is
+ * valid only during its visit. */
 int monitor_each_alert(struct monitor *m, const struct session *session,
                        void (*each)(void *data, const struct alert *alert), void *data);
 

@@ -303,7 +303,7 @@ static void test_publish_that_repeats_a_rejected_id_is_not_confirmed(void **stat
 static void find_disk_alert(void *message, const struct alert *alert)
 {
     if (strcmp(alert->rule->code, "disk_full") == 0)
-        *(const char **)message = alert->message;
+        strcpy(message, alert->message);
 }
 
 static void test_backlog_of_transient_queue_fills_the_disk_and_arrives(void **state)
@@ -320,10 +320,10 @@ static void test_backlog_of_transient_queue_fills_the_disk_and_arrives(void **st
     assert_int_equal(p->status[p->sent - 1], ERR_READ_ONLY);
     assert_true(local_nodes_metric(cluster, f.leader, "flotilla_queue_transient_disk_bytes") > 32 * MIB);
 
-    const char *message = "";
+    char message[ALERT_MESSAGE_SIZE] = "";
     router_fixture_run(&f, 10000);
     monitor_each_alert(monitoring_of(f.at[f.follower].session.service)->monitor, &f.at[f.follower].session,
-                       find_disk_alert, &message);
+                       find_disk_alert, message);
     assert_non_null(strstr(message, "the largest data: queue 'x' in vhost '/'"));
 
     test_consume(r, &f.at[f.leader], queue_id, 0);
