@@ -4,7 +4,7 @@
 #include "tests/sim/backup/audit.h"
 #include "tests/sim/backup/phases.h"
 
-enum { REPAIR_MS = 60000, CORRUPTED_BYTE = 100 };
+enum { REPAIR_MS = 60000, CHECKED_PASSES = 3, CORRUPTED_BYTE = 100 };
 
 struct victim {
     char name[BUCKET_NAME_SIZE];
@@ -14,6 +14,7 @@ struct victim {
     bool was_reported;
     int64_t verified_ms;
     unsigned passes; /* That have ended since the damage, and one more. */
+    uint64_t deadline_ms; /* Each checked pass extends it, because its duration follows the archive's size. */
 };
 
 static struct archive_audit *audit_window(struct run *r)
@@ -82,9 +83,12 @@ static bool check_report(struct run *r, const struct backup *b, struct victim *v
         backup_status(b)->restore_point_ms >= v->restore_point_ms)
         history_fail(&r->history, "the window includes %s, which needs the damaged %s", v->cut, v->name);
     v->was_reported |= is_reported;
-    v->passes += v->verified_ms != backup_status(b)->verified_ms;
+    if (v->verified_ms != backup_status(b)->verified_ms && ++v->passes <= CHECKED_PASSES) {
+        run_note(r, "await the next verification of the archive");
+        v->deadline_ms = run_now_ms(r) + REPAIR_MS;
+    }
     v->verified_ms = backup_status(b)->verified_ms;
-    return v->passes > 3 && list->n_damage == 0 && !damage_summarize(b).has_suspects &&
+    return v->passes > CHECKED_PASSES && list->n_damage == 0 && !damage_summarize(b).has_suspects &&
            sim_bucket_find(bucket, v->cut) == NULL;
 }
 
@@ -103,7 +107,7 @@ void backup_check_repair(struct run *r)
     damage_object(r, &catalog, &v);
     lose_page(r, &catalog, &v);
     catalog_clear(&catalog);
-    for (uint64_t end_ms = run_now_ms(r) + REPAIR_MS; run_step(r);) {
+    for (v.deadline_ms = run_now_ms(r) + REPAIR_MS; run_step(r);) {
         const struct sim_node *n = cluster_controller_node(&r->cluster);
         if (n != NULL && n->node->service.backup->coordinator != NULL &&
             check_report(r, n->node->service.backup, &v)) {
@@ -113,7 +117,7 @@ void backup_check_repair(struct run *r)
             archive_audit_entries(audit_window(r), &r->checks);
             return;
         }
-        if (run_now_ms(r) >= end_ms)
+        if (run_now_ms(r) >= v.deadline_ms)
             history_fail(&r->history, "no progress: the damage of %s %s is not %s after %d s", v.name, v.page,
                          v.was_reported ? "repaired" : "found", REPAIR_MS / 1000);
     }
