@@ -30,14 +30,14 @@ def check_search_merges_partitions(c, api):
         api("POST", "/topics", {"name": topic, "partitions": partitions, "replicas": 1})
         for n in range(45):
             api("POST", f"/topics/{topic}/records", {"key": f"k{n % 4}", "value": json.dumps({"n": n}), "partition": n * n % partitions})
-            time.sleep(0.002)  # The timestamps must differ.
+            time.sleep(0.006)  # The timestamps must differ, and the cluster time can stand still for 4 ms.
 
         def search(path="records", **query):
             return [json.loads(value)["n"] for value in values(pages(api, f"/topics/{topic}/{path}", "records", **query))]
 
         first = api("GET", f"/topics/{topic}/records")
         assert first["scanned"] == 45
-        assert search(limit=7) == search("search", limit=1) == list(range(44, -1, -1))
+        assert search(limit=7) == search("search", limit=1) == list(range(44, -1, -1)), first
         assert search(limit=7, order="oldest") == list(range(45))
         assert search(limit=2, key="k1", filter="body.n < 20") == [17, 13, 9, 5, 1]
         time_ms = first["records"][44 - 20]["timestamp_ms"]
