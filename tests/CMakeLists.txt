@@ -182,7 +182,7 @@ foreach(name imported passwords sessions signatures tokens)
 endforeach()
 # All programs in each of these folders share its fixture.c.
 set(fixture_folders app/definitions app/remote app/removal archive/backup archive/remote archive/restore
-                    frontend/access/all_protocols frontend/pulsar/consumers)
+                    frontend/access/all_protocols frontend/pulsar/consumers frontend/sqs/sns)
 drop_omitted_protocols(fixture_folders)
 foreach(folder ${fixture_folders})
   string(REPLACE / _ prefix unit/${folder})
