@@ -17,6 +17,8 @@ bool commit_awaits_memory(const struct commit *c);
 /* Copies the message for each of its logs. Returns 0, or an error and its explanation. */
 int commit_add_message(struct commit *c, const char *routing_key, const struct placement *placement,
                        const char **error);
+/* Returns true if a repeated duplicate id in one of the added messages would fail the commit. */
+bool commit_detects_repetition(const struct commit *c);
 /* Adds the acknowledgement of a message that the holder has. */
 void commit_add_acknowledgement(struct commit *c, const struct receiver_holder *h, struct message_ref ref);
 /* `done` runs once, never from inside this call, with a result of `committed` in queue_transaction.h.

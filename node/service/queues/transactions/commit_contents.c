@@ -235,6 +235,14 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
     return 0;
 }
 
+bool commit_detects_repetition(const struct commit *c)
+{
+    LIST_FOR_EACH (node, &c->copies)
+        if (LIST_ITEM(node, struct commit_copy, node)->must_be_new)
+            return true;
+    return false;
+}
+
 void commit_add_acknowledgement(struct commit *c, const struct receiver_holder *h, struct message_ref ref)
 {
     if (is_transient(h->client.log_id))

@@ -305,6 +305,19 @@ static bool route(struct queue_transaction *t)
     return t->routed == t->sent && (t->status != 0 || t->sent == message_count(t));
 }
 
+/* A sender may rely on one duplicate id for the entire transaction. If a repetition committed, the queues
+ * would drop only the messages with ids, and store the others twice. */
+static void check_duplicate_ids(struct queue_transaction *t)
+{
+    size_t with_id = 0;
+    for (size_t i = 0; i < message_count(t); i++)
+        with_id += message_at(t, i)->publication->needs_dedup;
+    if (with_id > 0 && with_id < message_count(t) && !commit_detects_repetition(t->commit))
+        fail(t, ERR_UNSUPPORTED,
+             "a repetition of this transaction could not be detected, because no duplicate id goes to a "
+             "durable queue or to the sender's own durable subscription; give each message a duplicate id");
+}
+
 static void on_task(struct env_task *task)
 {
     struct queue_transaction *t = container_of(task, struct queue_transaction, task);
@@ -317,6 +330,8 @@ static void on_task(struct env_task *task)
         fail(t, ERR_NOT_PRIMARY, rejection);
     if (t->router->is_stopped)
         fail(t, ERR_SHUTTING_DOWN, error_text(ERR_SHUTTING_DOWN));
+    if (t->status == 0)
+        check_duplicate_ids(t);
     if (t->status == 0)
         add_acknowledgements(t);
     if (t->status == 0) {

@@ -22,7 +22,8 @@ struct queue_transaction_options {
      *   0                     Everything has taken effect, and no failure can undo it.
      *   ERR_OUTCOME_UNKNOWN   Everything or nothing takes effect. The frontend must not report a rollback.
      *   any other error       Nothing has taken effect, as after queue_transaction_rollback. The errors are
-     *                         those of struct publish_result, ERR_LEASE_LOST, and
+     *                         those of struct publish_result, ERR_LEASE_LOST, ERR_EXISTS for a repeated
+     *                         duplicate id, ERR_UNSUPPORTED if that could not be detected, and
      *                         ERR_TRANSACTION_FAILED after a timeout.
      * `message` explains an error, is never NULL, and is valid during the call. */
     void (*committed)(void *data, int status, const char *message);

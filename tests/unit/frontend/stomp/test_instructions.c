@@ -431,6 +431,29 @@ static void test_transient_subscriber_drops_the_duplicate_of_a_transaction(void 
     expect_bodies(&a, "1");
 }
 
+static void test_transaction_that_could_be_repeated_in_part_is_rejected(void **state)
+{
+    enum { NONE, TRANSIENT, DURABLE };
+    (void)state;
+    for (int subscriber = NONE; subscriber <= DURABLE; subscriber++) {
+        begin_case("queue");
+        subscribe(&b, "\n");
+        call(&sender, "BEGIN", "transaction:t\n\n");
+        publish("transaction:t\n\n2");
+        snprintf(to, sizeof to, "/topic/partial%d", subscriber);
+        if (subscriber != NONE)
+            subscribe(&a, "%s\n", subscriber == DURABLE ? "durable-subscription-name:partial\n" : "");
+        publish("transaction:t\n_AMQ_DUPL_ID:x\n\n1");
+        start(&sender, "COMMIT", "transaction:t\n\n");
+        if (subscriber == DURABLE)
+            expect(&sender, "RECEIPT");
+        else
+            expect_error(&sender, "give each message");
+        expect_bodies(&a, subscriber == DURABLE ? "1" : "");
+        expect_bodies(&b, subscriber == DURABLE ? "2" : "");
+    }
+}
+
 static void test_queue_of_a_topic_never_exists_without_its_binding(void **state)
 {
     (void)state;
@@ -482,6 +505,7 @@ int main(void)
         cmocka_unit_test(test_stalled_queue_survives_a_short_pause_of_its_node),
         cmocka_unit_test(test_frozen_requester_gets_an_error_and_delays_its_reply_briefly),
         cmocka_unit_test(test_transient_subscriber_drops_the_duplicate_of_a_transaction),
+        cmocka_unit_test(test_transaction_that_could_be_repeated_in_part_is_rejected),
         cmocka_unit_test(test_queue_of_a_topic_never_exists_without_its_binding),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);

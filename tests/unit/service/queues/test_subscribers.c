@@ -531,6 +531,23 @@ static void test_duplicate_fails_a_commit_only_in_the_senders_queue(void **state
     assert_delivered(1);
 }
 
+static void test_duplicate_id_for_another_users_queue_cannot_cover_other_messages(void **state)
+{
+    (void)state;
+    visitor_declare(&alice, "s", "");
+    visitor_bind(&alice, "amq.topic", "s", "#");
+    struct queue_transaction *t = queue_transaction_create(
+        &admin->session, &(struct queue_transaction_options){"/", .committed = on_committed});
+    assert_int_equal(queue_transaction_send(t, &message), 0);
+    message.needs_dedup = true;
+    headers[0] = header("token", "b"); /* Only alice's queue selects it. */
+    assert_int_equal(queue_transaction_send(t, &message), 0);
+    queue_transaction_commit(t);
+    assert_int_equal(await_call(cluster, &outcome), ERR_UNSUPPORTED);
+    queue_transaction_destroy(t);
+    assert_delivered(0);
+}
+
 static void test_ordinary_duplicate_does_not_fail_a_commit_with_a_duplicate_id(void **state)
 {
     (void)state;
@@ -590,6 +607,7 @@ int main(void)
         TEST(test_costly_filter_policy_is_counted_for_its_user_alone),
         TEST(test_duplicate_fails_a_commit_only_in_the_senders_queue),
         TEST(test_ordinary_duplicate_does_not_fail_a_commit_with_a_duplicate_id),
+        TEST(test_duplicate_id_for_another_users_queue_cannot_cover_other_messages),
         TEST(test_duplicate_id_is_obeyed_by_an_attached_queue_and_rejected_by_a_stream),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
