@@ -42,6 +42,8 @@ static void complete_append(struct queue_engine *e, struct append *a, int status
         result.verdicts = (ProtobufCBinaryData){s->verdicts.size, s->verdicts.data};
         result.originals = (int64_t *)s->originals.data;
         result.n_originals = s->originals.size / sizeof *result.originals;
+        result.original_nonces = (uint64_t *)s->nonces.data;
+        result.n_original_nonces = s->nonces.size / sizeof *result.original_nonces;
     }
     engine_send_result(e, &a->from, &result);
 

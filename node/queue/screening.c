@@ -8,12 +8,14 @@ void screening_clear(struct screening *s)
 {
     bytes_clear(&s->verdicts);
     bytes_clear(&s->originals);
+    bytes_clear(&s->nonces);
 }
 
 void screening_close(struct screening *s)
 {
     bytes_close(&s->verdicts);
     bytes_close(&s->originals);
+    bytes_close(&s->nonces);
 }
 
 void screening_defer_repeated_ids(struct screening *s)

@@ -10,6 +10,7 @@
 struct screening {
     struct bytes verdicts;  /* An AppendVerdict for each record, or empty if all are accepted. */
     struct bytes originals; /* An int64_t (original.h) for each record, or empty if none is a duplicate. */
+    struct bytes nonces; /* A uint64_t for each record: its original's message_id_nonce. It may be empty. */
 };
 void screening_clear(struct screening *s);
 void screening_close(struct screening *s);

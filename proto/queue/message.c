@@ -299,3 +299,40 @@ size_t record_run_to_batch(const struct record_run *run, const void *bytes, size
     bytes_close(&visible);
     return header.size;
 }
+
+/* ---- reproducible ids ---- */
+
+/* The digits of the nonce and of the hash, each from the lowest, in a UUID of version 4. */
+static const char id_layout[MESSAGE_ID_TEXT_SIZE] = "nnnnnnnn-nnnn-4nnn-8hhh-hhhhhhhhhhhh";
+
+uint64_t message_dedup_hash(const struct record *record)
+{
+    const struct record_header *id = message_header(record, HEADER_DEDUP_ID);
+    return id != NULL ? hash_key(id->value, id->value_size) : 0;
+}
+
+void message_id_format(uint64_t nonce, uint64_t dedup_hash, char id[MESSAGE_ID_TEXT_SIZE])
+{
+    memcpy(id, id_layout, sizeof id_layout);
+    for (; *id != '\0'; id++) {
+        if (*id != 'n' && *id != 'h')
+            continue;
+        uint64_t *digits = *id == 'n' ? &nonce : &dedup_hash;
+        *id = "0123456789abcdef"[*digits % 16];
+        *digits /= 16;
+    }
+}
+
+uint64_t message_id_nonce(const struct record *record)
+{
+    char expected[MESSAGE_ID_TEXT_SIZE];
+    const struct record_header *id = message_header(record, HEADER_MESSAGE_ID);
+    if (id == NULL || id->value_size != sizeof expected - 1)
+        return 0;
+    uint64_t nonce = 0; /* The comparison rejects invalid digits. */
+    for (size_t i = id->value_size; i-- > 0;)
+        if (id_layout[i] == 'n')
+            nonce = nonce * 16 + (uint64_t)(id->value[i] - (id->value[i] >= 'a' ? 'a' - 10 : '0'));
+    message_id_format(nonce, message_dedup_hash(record), expected);
+    return memcmp(id->value, expected, id->value_size) == 0 ? nonce : 0;
+}

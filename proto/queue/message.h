@@ -109,6 +109,14 @@ bool message_header_number(const struct record_header *header, int64_t *value);
 bool message_header_has_name(const struct record_header *header, const char *name);
 bool message_header_is_reserved(const struct record_header *header);
 
+/* A *reproducible id* is a UUID in HEADER_MESSAGE_ID that consists of 60 bits of a random nonce and a hash of
+ * HEADER_DEDUP_ID. A log remembers the nonce for its window, so the sender of a duplicate can compute the id
+ * of the original (decision 201). */
+enum { MESSAGE_ID_TEXT_SIZE = 37 };
+uint64_t message_dedup_hash(const struct record *record); /* Returns 0 without HEADER_DEDUP_ID. */
+void message_id_format(uint64_t nonce, uint64_t dedup_hash, char id[MESSAGE_ID_TEXT_SIZE]);
+uint64_t message_id_nonce(const struct record *record); /* Returns 0 unless its id is reproducible. */
+
 /* A run is a sequence of consecutive, uncompressed records of one batch, encoded as in that batch. Nodes pass
  * messages to each other as runs, because a run is a byte range that needs no re-encoding. */
 struct record_run {

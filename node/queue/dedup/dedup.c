@@ -167,7 +167,9 @@ bool dedup_check_start(struct dedup *d, struct dedup_check *check, const struct 
         bytes_put_u8(&check->has_id, header != NULL);
         if (header != NULL) {
             struct recent_id id = id_of(header->value, header->value_size);
+            const uint64_t nonce = message_id_nonce(&record);
             bytes_append(&check->search.ids, &id, sizeof id);
+            bytes_append(&check->nonces, &nonce, sizeof nonce);
         }
     }
     batch_reader_close(&reader);
@@ -180,6 +182,7 @@ void dedup_check_close(struct dedup_check *check)
         list_remove(&check->search.node);
     bytes_close(&check->search.ids);
     bytes_close(&check->has_id);
+    bytes_close(&check->nonces);
 }
 
 /* ---- screening ---- */
@@ -241,21 +244,22 @@ static int judge_repetition(const struct dedup *d, const struct facts *c, const 
 }
 
 /* Judges the record at `position`, whose search had the result `id`. Returns an AppendVerdict or
- * ERR_QUEUE_LOADING. Sets `original` for a duplicate. */
-static int judge(struct dedup *d, const struct facts *c, struct recent_id id, size_t position,
-                 int64_t *original)
+ * ERR_QUEUE_LOADING. Sets `original` for a duplicate, with an offset as in original.h. */
+static int judge(struct dedup *d, const struct facts *c, struct recent_id id, size_t position, uint64_t nonce,
+                 struct recent_id *original)
 {
     if (id_ring_find(&d->proposed, id.digest) != NULL || c->searched_end < recent_ids_sealed_end(&d->ids))
         return ERR_QUEUE_LOADING;
     if (find_original(d, c, &id)) {
-        *original = id.offset;
+        *original = id;
         return judge_repetition(d, c, &id);
     }
     if (c->has_search_failed)
         return FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNCHECKED;
     const struct recent_id *earlier = id_ring_find(&d->admitted, id.digest);
     if (earlier != NULL) {
-        *original = original_in_batch((uint64_t)earlier->offset);
+        *original = *earlier;
+        original->offset = original_in_batch((uint64_t)earlier->offset);
         return FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE;
     }
     if (id_ring_count(&d->admitted) >= c->capacity) {
@@ -265,6 +269,7 @@ static int judge(struct dedup *d, const struct facts *c, struct recent_id id, si
     }
     id.time_ms = c->window.now_ms;
     id.offset = (int64_t)position;
+    id.nonce = nonce;
     id_ring_push(&d->admitted, id);
     return FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED;
 }
@@ -274,17 +279,19 @@ static int judge_records(struct dedup *d, const struct facts *c, const struct de
                          struct screening *s)
 {
     const struct recent_id *ids = (const struct recent_id *)check->search.ids.data;
+    const uint64_t *nonces = (const uint64_t *)check->nonces.data;
     bool has_duplicates = false, has_rejections = false;
     for (size_t i = 0; i < check->has_id.size; i++) {
-        int64_t original = ORIGINAL_NONE;
-        int verdict = check->has_id.data[i] ? judge(d, c, *ids++, i, &original)
+        struct recent_id original = {.offset = ORIGINAL_NONE};
+        int verdict = check->has_id.data[i] ? judge(d, c, *ids++, i, *nonces++, &original)
                                             : FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED;
         if (verdict < 0)
             return verdict;
         has_duplicates |= verdict == FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE;
         has_rejections |= verdict > FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE;
         bytes_put_u8(&s->verdicts, (uint8_t)verdict);
-        bytes_append(&s->originals, &original, sizeof original);
+        bytes_append(&s->originals, &original.offset, sizeof original.offset);
+        bytes_append(&s->nonces, &original.nonce, sizeof original.nonce);
     }
     if (has_rejections)
         screening_defer_repeated_ids(s);
@@ -397,11 +404,12 @@ int dedup_admit_key(struct dedup *d, struct produce_req *req, const struct batch
     struct recent_id id = id_of(&key, sizeof key), found = id;
     found.offset = req->key.offset;
     found.time_ms = req->key.time_ms;
-    switch (judge(d, &c, found, 0, &req->base_offset)) {
+    switch (judge(d, &c, found, 0, 0, &found)) {
     case FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED:
         encode_admitted(d, &c.window);
         return 0;
     case FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE:
+        req->base_offset = found.offset;
         return KEY_IS_STORED;
     case ERR_QUEUE_LOADING:
         hold_key(d, req, batch, id);

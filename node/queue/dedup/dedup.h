@@ -38,6 +38,7 @@ void dedup_set_leading(struct dedup *d, bool leads);
 struct dedup_check {
     struct id_search search;
     struct bytes has_id; /* A byte for each record. It is empty if the batch is unreadable. */
+    struct bytes nonces; /* A uint64_t for each id: that of its own record. */
     int64_t end_offset;  /* The search has considered the ids below this offset. */
 };
 /* Fills in a zeroed check for a router's uncompressed batch. Returns true if it is complete. Otherwise `cb`

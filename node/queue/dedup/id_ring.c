@@ -11,7 +11,7 @@
 enum {
     CAPACITY_MIN = 16,
     UNKEYED_CAPACITY_MAX = 64, /* A chain of this length does no harm. */
-    ENCODED_ID_MIN = ID_DIGEST_SIZE + 2,
+    ENCODED_ID_MIN = ID_DIGEST_SIZE + 3,
 };
 
 void id_ring_clear(struct id_ring *r)
@@ -137,10 +137,11 @@ void id_ring_encode(const struct id_ring *r, uint32_t count, struct bytes *out)
     bytes_put_u32(out, count);
     for (uint32_t i = 0; i < count; i++) {
         const struct recent_id *id = id_ring_at(r, i);
-        unsigned char *at = bytes_extend(out, ID_DIGEST_SIZE + 2 * VARINT_MAX_SIZE);
+        unsigned char *at = bytes_extend(out, ID_DIGEST_SIZE + 3 * VARINT_MAX_SIZE);
         memcpy(at, id->digest, ID_DIGEST_SIZE);
         at = varint_store(at + ID_DIGEST_SIZE, id->offset - previous.offset);
         at = varint_store(at, id->time_ms - previous.time_ms);
+        at = varint_store(at, (int64_t)id->nonce);
         out->size = (size_t)(at - out->data);
         previous = *id;
     }
@@ -158,6 +159,7 @@ void id_ring_decode(struct id_ring *r, struct reader *in)
     for (; count > 0; count--) {
         const unsigned char *digest = reader_bytes(in, ID_DIGEST_SIZE);
         int64_t distance = reader_varint(in), later_ms = reader_varint(in);
+        id.nonce = (uint64_t)reader_varint(in);
         in->failed |= distance < 1 || __builtin_add_overflow(id.offset, distance, &id.offset) ||
                       __builtin_add_overflow(id.time_ms, later_ms, &id.time_ms) || id.time_ms < 0;
         if (in->failed)

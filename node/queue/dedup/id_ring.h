@@ -1,5 +1,5 @@
-/* A queue of message ids in the order of their offsets, with a hash index. An id needs 36 bytes of the ring's
- * capacity, and about 14 when it is encoded. */
+/* A queue of message ids in the order of their offsets, with a hash index. An id needs 44 bytes of the ring's
+ * capacity, and about 15 when it is encoded, or 23 with a nonce. */
 #ifndef QUEUE_DEDUP_ID_RING_H
 #define QUEUE_DEDUP_ID_RING_H
 
@@ -13,6 +13,7 @@ struct recent_id {
     uint32_t older;  /* Private. */
     int64_t time_ms; /* The start of its window, or 0 if its transaction has aborted. */
     int64_t offset;
+    uint64_t nonce; /* The message_id_nonce of its record. */
 };
 
 /* A zeroed ring is empty. */

@@ -14,7 +14,7 @@
 /* The layout of a bucket. With 32 ids, its filter errs for one search in a thousand. */
 enum { FILTER_BITS = 512, FILTER_PROBES = 7 };
 enum { FIRST_AT = FILTER_BITS / 8, END_AT = 68, IDS_CRC_AT = 72, CRC_AT = 76, BUCKET_SIZE = 80 };
-enum { OFFSET_AT = ID_DIGEST_SIZE, TIME_AT = 20, ID_SIZE = 28 };
+enum { OFFSET_AT = ID_DIGEST_SIZE, TIME_AT = 20, NONCE_AT = 28, ID_SIZE = 36 };
 enum {
     READ_BUCKETS_MAX = 1024,
     READ_GAP_BUCKETS = 48, /* Reading this many unneeded buckets costs less than another system call. */
@@ -128,6 +128,7 @@ static void encode_part(const struct id_directory *d, const struct id_writer *w,
         unsigned char *at = memcpy(out + (size_t)next[b]++ * ID_SIZE, ids[i].digest, ID_DIGEST_SIZE);
         store_be64(at + OFFSET_AT, (uint64_t)ids[i].offset);
         store_be64(at + TIME_AT, (uint64_t)ids[i].time_ms);
+        store_be64(at + NONCE_AT, ids[i].nonce);
         filter_add(buckets + b * BUCKET_SIZE, &ids[i]);
     }
     for (size_t b = 0, first = 0; b < n; first = next[b++], buckets += BUCKET_SIZE) {
@@ -239,7 +240,8 @@ static void read_ids(struct run_reader *r, uint64_t first, uint64_t end, struct 
             return;
         for (; from < stop; from++, at += ID_SIZE) {
             struct recent_id id = {.offset = (int64_t)load_be64(at + OFFSET_AT),
-                                   .time_ms = (int64_t)load_be64(at + TIME_AT)};
+                                   .time_ms = (int64_t)load_be64(at + TIME_AT),
+                                   .nonce = load_be64(at + NONCE_AT)};
             memcpy(id.digest, at, ID_DIGEST_SIZE);
             bytes_append(out, &id, sizeof id);
         }

@@ -28,6 +28,7 @@ enum { BATCH_TARGET_BYTES = 512 * 1024, BATCH_RECORDS_MAX = 4096 };
 struct entry {
     struct append_req *req;
     int64_t record; /* The message's record or its original, encoded as in original.h. */
+    uint64_t original_nonce;
 };
 
 struct req_array {
@@ -89,13 +90,13 @@ static void send_soon(struct appender *a)
 
 /* ---- batches ---- */
 
-static void req_array_push(struct req_array *array, struct append_req *req, int64_t record)
+static void req_array_push(struct req_array *array, struct entry entry)
 {
     if (array->count == array->capacity) {
         array->capacity = array->capacity > 0 ? 2 * array->capacity : 8;
         array->items = memory_realloc(array->items, array->capacity * sizeof *array->items);
     }
-    array->items[array->count++] = (struct entry){req, record};
+    array->items[array->count++] = entry;
 }
 
 /* The offset of `outcome` is that of the batch's first record, or -1. */
@@ -108,6 +109,7 @@ static void req_array_complete(struct req_array *array, struct append_outcome ou
             outcome.offset = base_offset >= 0 ? base_offset + (int64_t)original_index(e->record) : -1;
         else
             outcome.offset = outcome.status == 0 ? e->record : -1;
+        outcome.original_nonce = e->original_nonce;
         e->req->done(e->req, &outcome);
     }
     array->count = 0;
@@ -135,8 +137,10 @@ static void confirm_stored_duplicates(struct req_array *array)
         if (original_is_in_batch(e.record) || e.record == ORIGINAL_NONE)
             array->items[kept++] = e;
         else
-            e.req->done(e.req,
-                        &(struct append_outcome){.text = "", .offset = e.record, .is_duplicate = true});
+            e.req->done(e.req, &(struct append_outcome){.text = "",
+                                                        .offset = e.record,
+                                                        .original_nonce = e.original_nonce,
+                                                        .is_duplicate = true});
     }
     array->count = kept;
 }
@@ -306,6 +310,12 @@ static int64_t original_of(const Flotilla__QueueResult *result, size_t index)
     return original_is_in_batch(original) && original_index(original) >= index ? ORIGINAL_NONE : original;
 }
 
+static struct entry duplicate_entry(struct append_req *req, const Flotilla__QueueResult *result, size_t index)
+{
+    return (struct entry){req, original_of(result, index),
+                          index < result->n_original_nonces ? result->original_nonces[index] : 0};
+}
+
 static struct append_outcome rejection_of(struct env *env, const Flotilla__QueueResult *result, size_t index)
 {
     static const char *const texts[] = {
@@ -345,7 +355,8 @@ static void defer(struct outgoing_batch *b, size_t first, size_t end)
     later->is_window_implied = b->is_window_implied;
     later->is_for_all_queues = b->is_for_all_queues;
     for (size_t i = first; i < end; i++)
-        req_array_push(&later->reqs, b->reqs.items[i].req, original_in_batch(i - first));
+        req_array_push(&later->reqs,
+                       (struct entry){b->reqs.items[i].req, .record = original_in_batch(i - first)});
 }
 
 /* Lets a stream decline what the limits of its topic reject, or cannot check behind an open transaction. */
@@ -369,10 +380,10 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
     const uint8_t *verdicts = result->verdicts.data;
     /* Another node may have stored the id of an original since the last screening. */
     for (size_t i = 0; i < b->duplicates.count; i++) {
-        int64_t *record = &b->duplicates.items[i].record;
-        if (original_is_in_batch(*record) &&
-            verdicts[original_index(*record)] == FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE)
-            *record = original_of(result, original_index(*record));
+        struct entry *e = &b->duplicates.items[i];
+        if (original_is_in_batch(e->record) &&
+            verdicts[original_index(e->record)] == FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE)
+            *e = duplicate_entry(e->req, result, original_index(e->record));
     }
     b->reqs.count = b->blocked_count = 0;
     bool may_lose_original = false;
@@ -389,9 +400,9 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
         if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT)
             rejection.declined_by = b->appender->queue_id;
         if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
-            req_array_push(&b->reqs, req, original_in_batch(i));
+            req_array_push(&b->reqs, (struct entry){req, .record = original_in_batch(i)});
         else if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE)
-            req_array_push(&b->duplicates, req, original_of(result, i));
+            req_array_push(&b->duplicates, duplicate_entry(req, result, i));
         else
             req->done(req, &rejection);
     }
@@ -738,7 +749,7 @@ void appender_add_to(struct appender *a, const struct append_target *target, con
     b->is_window_implied = target->is_window_implied;
     b->is_for_all_queues |= target->is_for_all_queues;
     add_record(b, record, &target->conditions);
-    req_array_push(&b->reqs, req, original_in_batch(b->reqs.count));
+    req_array_push(&b->reqs, (struct entry){req, .record = original_in_batch(b->reqs.count)});
 }
 
 const char *appender_rejection(const struct appender *a)

@@ -17,6 +17,7 @@ struct append_outcome {
     bool is_dead_letter; /* With ERR_QUEUE_FULL: the queue has stored the message to dead-letter it. */
     bool is_log_deleted; /* The message succeeded only in the sense of appenders_check_logs. */
     int64_t offset;      /* As in struct publish_result. */
+    uint64_t original_nonce; /* Likewise. */
     /* The queue, if the error follows from its own settings or its owner's quota (declines.h). Otherwise 0.
      */
     uint64_t declined_by;

@@ -145,6 +145,8 @@ static void on_completed(void *data, const struct publish_result *result)
         if (id != sent.id && t->offsets[id] == result->offset)
             message_history_fail(h, "%s confirms the ids %u and %u with the same offset", t->removal->name,
                                  id, sent.id);
+    if (result->original_nonce != (result->is_duplicate ? sent.id : 0))
+        message_history_fail(h, "%s reports a wrong nonce for the id %u", t->removal->name, sent.id);
     if (t->offsets[sent.id] != result->offset)
         t->confirmed_ms[sent.id] = message_history_now_ms(h);
     t->offsets[sent.id] = result->offset;
@@ -166,17 +168,19 @@ static void publish(struct id_publisher *p, struct target *t)
     const struct removal *r = t->removal;
     bool repeats = t->id_count == IDS_MAX || (t->id_count > 0 && draw(all, 2) == 0);
     unsigned id = repeats ? draw(all, t->id_count) : t->id_count++;
-    char text[16], subject[] = {(char)('a' + draw(all, 3)), '\0'};
+    char text[16], uuid[MESSAGE_ID_TEXT_SIZE], subject[] = {(char)('a' + draw(all, 3)), '\0'};
     size_t size = (size_t)snprintf(text, sizeof text, "%u", id);
     const struct record_header headers[] = {
         {HEADER_DEDUP_ID, strlen(HEADER_DEDUP_ID), (const unsigned char *)text, size},
+        {HEADER_MESSAGE_ID, strlen(HEADER_MESSAGE_ID), (const unsigned char *)uuid, sizeof uuid - 1},
         {HEADER_ROLLUP, strlen(HEADER_ROLLUP), (const unsigned char *)(id % 2 == 0 ? "sub" : "all"), 3}};
     const struct record record = {.key = (const unsigned char *)subject,
                                   .key_size = 1,
                                   .value = body,
                                   .value_size = draw(all, BODY_MAX),
                                   .headers = headers,
-                                  .header_count = draw(all, 4) == 0 ? 2 : 1};
+                                  .header_count = draw(all, 4) == 0 ? 3 : 2};
+    message_id_format(id, message_dedup_hash(&record), uuid);
     p->pending[p->sent++ % PENDING_MAX] = (struct sent_id){t, id};
     publisher_send(p->publisher,
                    &(struct publication){.exchange = "",

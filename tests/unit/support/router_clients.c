@@ -137,6 +137,7 @@ static void on_completed(void *data, const struct publish_result *result)
     p->status[p->completed] = result->status;
     p->partition[p->completed] = result->partition;
     p->offset[p->completed] = result->offset;
+    p->original_nonce[p->completed] = result->original_nonce;
     p->is_duplicate[p->completed++] = result->is_duplicate;
 }
 

@@ -47,6 +47,7 @@ struct test_publisher {
     struct publisher *publisher;
     unsigned sent, completed; /* A message's number is the count of the earlier ones. */
     int status[RECORDED_MAX];
+    uint64_t original_nonce[RECORDED_MAX];
     bool is_duplicate[RECORDED_MAX];
     uint32_t partition[RECORDED_MAX];
     int64_t offset[RECORDED_MAX];

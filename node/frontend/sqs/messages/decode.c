@@ -210,6 +210,14 @@ bool sqs_message_decode(struct sqs_message *m, json_t *entry, const char *id,
     return is_valid;
 }
 
+void sqs_message_set_id(struct sqs_message *m, const char *id)
+{
+    struct record_header *first = (struct record_header *)m->headers.data;
+    first->value_size = strlen(id);
+    first->value = memcpy(allocate(m, first->value_size), id, first->value_size);
+    json_object_set_new(m->result, "MessageId", json_string(id));
+}
+
 void sqs_message_close(struct sqs_message *m)
 {
     void **allocations = (void **)m->allocations.data;

@@ -34,6 +34,8 @@ struct sqs_message {
  * Returns false if the message is invalid. The caller closes `m` in both cases. */
 bool sqs_message_decode(struct sqs_message *m, json_t *entry, const char *id,
                         const struct sqs_send_options *options, struct sqs_error *error);
+/* Replaces the id of a valid message. */
+void sqs_message_set_id(struct sqs_message *m, const char *id);
 /* Returns the request's X-Amzn-Trace-Id if it can be an AWSTraceHeader, and otherwise NULL. */
 const char *sqs_trace_header(const struct http_request *request);
 /* Also accepts a zeroed message. */

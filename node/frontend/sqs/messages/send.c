@@ -17,6 +17,7 @@ struct send {
     struct sqs_batch batch;
     struct publisher *publisher;
     struct sqs_entry *sent[SQS_BATCH_MAX]; /* In the publisher's order. */
+    uint64_t dedup_hashes[SQS_BATCH_MAX];  /* Likewise. */
     bool is_fifo, is_canceled;
 };
 
@@ -69,6 +70,11 @@ static void decode_entry(struct sqs_entry *entry, const struct queue_meta *q,
         !check_deduplication_id(entry->input, q, &entry->error) ||
         !sqs_get_seconds(entry->input, "DelaySeconds", SQS_DELAY_MAX_S, &decoded->delay_ms, &entry->error))
         return;
+    const uint64_t dedup_hash = message_dedup_hash(&decoded->message.record);
+    if (dedup_hash != 0) {
+        message_id_format(load_be64(random), dedup_hash, id);
+        sqs_message_set_id(&decoded->message, id);
+    }
     /* The service limits only the body, while SQS also counts the attributes. */
     int64_t setting = q->settings.max_message_bytes;
     size_t limit = setting != QUEUE_NO_LIMIT && setting < SEND_BYTES_MAX ? (size_t)setting : SEND_BYTES_MAX;
@@ -127,6 +133,11 @@ static void on_published(void *data, const struct publish_result *result)
         sqs_error_from_status(&entry->error, result->status, result->message);
     else if (s->is_fifo && result->offset >= 0) /* HEADER_CC can add queues, which leaves no one offset. */
         json_object_set_new(entry->output, "SequenceNumber", sqs_sequence_number(result->offset));
+    if (result->original_nonce != 0) {
+        char id[MESSAGE_ID_TEXT_SIZE];
+        message_id_format(result->original_nonce, s->dedup_hashes[result->sequence - 1], id);
+        json_object_set_new(entry->output, "MessageId", json_string(id));
+    }
     finish_if_done(s);
 }
 
@@ -158,7 +169,9 @@ static void publish(struct send *s, const struct decoded_entry *decoded)
                                           .has_delay = !s->is_fifo && decoded[i].delay_ms != QUEUE_DELAY,
                                           .is_mandatory = true};
         entry->output = json_incref(decoded[i].message.result);
-        s->sent[publisher_send(s->publisher, &publication) - 1] = entry;
+        const uint64_t index = publisher_send(s->publisher, &publication) - 1;
+        s->sent[index] = entry;
+        s->dedup_hashes[index] = message_dedup_hash(&publication.record);
     }
     call->cancel = cancel;
 }

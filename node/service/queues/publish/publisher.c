@@ -151,6 +151,7 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
         publisher_message_set_error(m, ERR_UNKNOWN_TOPIC, "the topic has been deleted");
     if (m->has_one_log && !outcome->is_log_deleted)
         m->offset = outcome->offset >= 0 ? m->first_offset + outcome->offset : -1;
+    m->original_nonce = m->offset >= 0 ? outcome->original_nonce : 0;
     m->rejection = outcome->rejection;
     m->is_duplicate |= outcome->is_duplicate && !m->is_claimed; /* Another node may have sent that copy. */
     m->has_live_log |= !outcome->is_log_deleted;
@@ -189,6 +190,7 @@ static struct publish_result result_of(const struct publisher_message *m)
                                     .is_duplicate = m->is_duplicate,
                                     .partition = m->partition,
                                     .offset = m->offset,
+                                    .original_nonce = m->original_nonce,
                                     .original = m->is_claimed && !m->is_repeated ? &m->copy->record : NULL};
     if (m->status == ERR_NO_ROUTE && (m->copy == NULL || !m->copy->is_mandatory))
         return result;

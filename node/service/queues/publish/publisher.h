@@ -85,6 +85,8 @@ struct publish_result {
      * if the message went to several logs, to none, or to a queue that was deleted meanwhile. */
     uint32_t partition;
     int64_t offset;
+    uint64_t
+        original_nonce; /* For a duplicate with an offset, its original's message_id_nonce. Otherwise 0. */
     const struct publication *returned;
     enum stream_rejection rejection; /* Explains ERR_CONFLICT, and ERR_QUEUE_FULL from a topic. */
     /* The message that a FIFO topic of SNS has accepted for this deduplication id, or NULL. */

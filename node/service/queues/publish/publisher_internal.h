@@ -35,6 +35,7 @@ struct publisher_message {
     bool is_duplicate;
     bool is_blocked;
     bool is_in_check;         /* True while a check reads `copy`. */
+    uint64_t original_nonce;
     struct publication *copy; /* Set if the message is or was held, or must be returned. */
     struct verdict *verdict;  /* Of the last check, while the message is held. */
     bool is_claimed;          /* If true, `copy` is the original for its id, and these are its recipients. */

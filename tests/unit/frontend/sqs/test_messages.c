@@ -279,6 +279,29 @@ static void run_s(unsigned seconds)
     sim_run_for(cluster.sim, seconds * UINT64_C(1000000000));
 }
 
+static void test_duplicate_gets_the_id_of_its_original(void **state)
+{
+    char id[SQS_UUID_TEXT_SIZE];
+    (void)state;
+    create("same.fifo", FIFO);
+    OK("SendMessageBatch", "'Entries':[{'Id':'1','MessageGroupId':'g','MessageBody':'a'},"
+                           "{'Id':'2','MessageGroupId':'g','MessageBody':'a'}]");
+    json_t *entries = json_object_get(c.output, "Successful");
+    strcpy(id, text_of(json_array_get(entries, 0), "MessageId"));
+    assert_text(json_array_get(entries, 1), "MessageId", id);
+    assert_string_equal(receive(0, ""), "a");
+    assert_text(message(0), "MessageId", id);
+    assert_string_equal(delete_message(message(0)), "");
+
+    run_s(290);
+    send_to_group("h", "a");
+    assert_text(c.output, "MessageId", id);
+    assert_text(c.output, "SequenceNumber", "10000000000000000000");
+    run_s(11);
+    send_to_group("g", "a");
+    assert_string_not_equal(text_of(c.output, "MessageId"), id);
+}
+
 static void test_first_message_of_a_group_returns_by_itself(void **state)
 {
     (void)state;
@@ -496,6 +519,7 @@ int main(void)
         cmocka_unit_test(test_receive_accepts_what_sqs_accepts_without_an_effect),
         cmocka_unit_test(test_visibility_zero_counts_towards_the_dead_letter_queue),
         cmocka_unit_test(test_fifo_queue_drops_duplicates_and_blocks_a_leased_group),
+        cmocka_unit_test(test_duplicate_gets_the_id_of_its_original),
         cmocka_unit_test(test_first_message_of_a_group_returns_by_itself),
         cmocka_unit_test(test_last_timeout_can_be_changed_until_the_next_receive),
         cmocka_unit_test(test_trace_id_of_the_request_is_the_default_trace_header),

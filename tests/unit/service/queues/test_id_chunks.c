@@ -75,18 +75,18 @@ static void elect(unsigned node)
 
 static void publish_id(unsigned number)
 {
-    char id[16];
-    const struct record_header header = {HEADER_DEDUP_ID, strlen(HEADER_DEDUP_ID), (void *)id,
-                                         (size_t)sprintf(id, "%u", number)};
-    test_publish_one(
-        publisher,
-        (struct publication){
-            .routing_key = "q",
-            .topic.name = topic,
-            .record = {.key = (const void *)"k", .key_size = 1, .headers = &header, .header_count = 1}});
+    char id[16], uuid[MESSAGE_ID_TEXT_SIZE];
+    const struct record_header headers[] = {
+        {HEADER_DEDUP_ID, strlen(HEADER_DEDUP_ID), (void *)id, (size_t)sprintf(id, "%u", number)},
+        {HEADER_MESSAGE_ID, strlen(HEADER_MESSAGE_ID), (void *)uuid, sizeof uuid - 1}};
+    const struct record record = {
+        .key = (const void *)"k", .key_size = 1, .headers = headers, .header_count = 2};
+    message_id_format(publisher->sent, message_dedup_hash(&record), uuid);
+    test_publish_one(publisher,
+                     (struct publication){.routing_key = "q", .topic.name = topic, .record = record});
 }
 
-/* Publishes all ids. The offset of a duplicate must be its number. */
+/* Publishes all ids. The offset and the nonce of a duplicate must be its number. */
 static void publish_all(bool are_duplicates)
 {
     unsigned first = publisher->sent;
@@ -101,6 +101,7 @@ static void publish_all(bool are_duplicates)
         assert_int_equal(publisher->status[first + i], 0);
         assert_int_equal(publisher->is_duplicate[first + i], are_duplicates);
         assert_true(!are_duplicates || publisher->offset[first + i] == i);
+        assert_int_equal(publisher->original_nonce[first + i], are_duplicates ? i : 0);
     }
 }
 

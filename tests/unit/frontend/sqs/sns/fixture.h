@@ -13,7 +13,7 @@
 extern struct local_nodes cluster;
 extern struct sqs_client c;
 extern struct client native;
-extern const char *topic; /* The name of the last one created. */
+extern const char *topic;      /* The name of the last one created. */
 extern char subscription[400]; /* The ARN of the last one created. */
 
 #define ARN                  "arn:aws:sns:us-east-1:000000000000:"
