@@ -679,7 +679,7 @@ uint64_t memory_log_spilled_bytes(const struct queue_log *log)
 void memory_log_budget_init(struct memory_log_budget *budget)
 {
     /* A log without files has all its recent ids in one table, which grows on the event loop. */
-    enum { ID_BYTES = 72, FEWEST_IDS = 1 << 20, MOST_IDS = 1 << 24 };
+    enum { ID_BYTES = 88, FEWEST_IDS = 1 << 20, MOST_IDS = 1 << 24 };
     limit_configure(budget->env, LIMIT_IDS_IN_MEMORY,
                     min_u64(max_u64(budget->limit_bytes / ID_BYTES, FEWEST_IDS), MOST_IDS));
     list_init(&budget->logs);
