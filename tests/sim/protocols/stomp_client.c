@@ -44,7 +44,7 @@ static void publish(struct stomp_client *c)
     bool is_for_topic = level < 3;
     unsigned number = message_history_send(
         h, is_for_topic ? (level > 0 ? TO(TO_STOMP_SUBSCRIPTION) : 0) : TO(TO_STOMP_QUEUE), 0, body);
-    const bool is_repeated = number % 4 == 0; /* Only the last copy asks for a receipt. */
+    const bool is_repeated = !is_for_topic && number % 2 == 0; /* Only the last copy asks for a receipt. */
     for (int left = is_repeated; left >= 0; left--) {
         snprintf(frame, sizeof frame, "SEND\ndestination:%s\nlevel:%u\n%s:%u\n%s:%u\n\n%s",
                  is_for_topic ? "/topic/stomp.new" : "/queue/stomp", level,

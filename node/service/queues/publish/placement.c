@@ -119,31 +119,6 @@ static void build_record(struct placement_attempt *a)
     set_record(a, record);
 }
 
-/* Artemis keeps duplicate ids for each address, and one queue can subscribe to several. The lengths keep the
- * parts from running into each other. */
-static void scope_dedup_id(struct placement_attempt *a)
-{
-    struct placer *p = a->placer;
-    const struct record *record = &a->placement->record;
-    const struct record_header *given = message_header(record, HEADER_DEDUP_ID);
-    if (given == NULL || given->value_size == 0)
-        return;
-    const char *const address[] = {a->publication->exchange, a->publication->routing_key};
-    bytes_clear(&p->dedup_id);
-    for (size_t i = 0; i < 2; i++) {
-        char length[24];
-        bytes_append(&p->dedup_id, length,
-                     (size_t)snprintf(length, sizeof length, "%zu:", strlen(address[i])));
-        bytes_append(&p->dedup_id, address[i], strlen(address[i]));
-        bytes_put_u8(&p->dedup_id, ',');
-    }
-    bytes_append(&p->dedup_id, given->value, given->value_size);
-    struct record_header *id = (struct record_header *)p->headers.data + (given - record->headers);
-    id->value = p->dedup_id.data;
-    id->value_size = p->dedup_id.size;
-    set_record(a, *record);
-}
-
 static void build_bcc(struct placement_attempt *a)
 {
     const struct publication *pub = a->publication;
@@ -290,9 +265,12 @@ static int place_in_queues(struct placement_attempt *a)
         status = route(a);
     if (status != 0)
         return status;
-    build_record(a);
     if (a->placement->needs_dedup && a->input.exchange[0] != '\0' && !is_for_fifo_topic(a))
-        scope_dedup_id(a);
+        return attempt_reject(
+            a, ERR_UNSUPPORTED,
+            "a topic or exchange cannot check a duplicate id; send the message to a queue, or "
+            "use " HEADER_DEDUP_ID " and set dedup-window on the subscribers' queues");
+    build_record(a);
     build_bcc(a);
     bytes_clear(&p->targets);
     a->placement->needs_claim = a->claimed == NULL && is_for_fifo_topic(a);
@@ -531,7 +509,6 @@ void placer_destroy(struct placer *p)
     bytes_close(&p->headers);
     bytes_close(&p->admitted);
     bytes_close(&p->bcc);
-    bytes_close(&p->dedup_id);
     bytes_close(&p->copy_headers);
     bytes_close(&p->keys);
     bytes_close(&p->cc_text);

@@ -13,7 +13,6 @@ struct placer {
     struct bytes headers;   /* An array of struct record_header. */
     struct bytes admitted;  /* Likewise. */
     struct bytes bcc;       /* The value of HEADER_BCC. */
-    struct bytes dedup_id;  /* The value of HEADER_DEDUP_ID, with its address. */
     struct bytes keys;      /* An array of pointers to the routing keys. */
     struct bytes cc_text;   /* The values of HEADER_CC, each with a terminating zero. */
     struct bytes targets;   /* An array of struct append_target. */

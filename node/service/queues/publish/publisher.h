@@ -51,7 +51,8 @@ struct publication {
     struct topic_destination topic;
     /* A message without a positive delay_ms or HEADER_DUE gets each queue's `delay`, unless this is set. */
     bool has_delay;
-    /* HEADER_DEDUP_ID applies also in a queue without dedup-window, and a duplicate fails its transaction. */
+    /* HEADER_DEDUP_ID applies also in a queue without dedup-window, and a duplicate fails its transaction.
+     * An exchange rejects the message, unless it is a FIFO topic. */
     bool needs_dedup;
     size_t own_header_count; /* The node, and not its client, has written this many of the last headers. */
     /* If true, HEADER_USER is a property of the protocol, so a wrong one fails instead of being removed. */

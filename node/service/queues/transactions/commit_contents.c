@@ -126,8 +126,6 @@ static void charge_subscriber(struct commit *c, const struct session *session, s
         s->owner = owner;
         HASH_ADD(hh, c->subscribers, owner, sizeof owner, s);
     }
-    /* Another user could fail the commit by sending the id to its own queue first. */
-    copy->must_be_new = false;
     copy->previous = s->last;
     s->last = copy;
     s->bytes += sizeof *copy + copy->size;

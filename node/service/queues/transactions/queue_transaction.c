@@ -315,7 +315,7 @@ static void check_duplicate_ids(struct queue_transaction *t)
     if (with_id > 0 && with_id < message_count(t) && !commit_detects_repetition(t->commit))
         fail(t, ERR_UNSUPPORTED,
              "a repetition of this transaction could not be detected, because no duplicate id goes to a "
-             "durable queue or to the sender's own durable subscription; give each message a duplicate id");
+             "durable queue; give each message a duplicate id");
 }
 
 static void on_task(struct env_task *task)

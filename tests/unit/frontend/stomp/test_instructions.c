@@ -206,31 +206,20 @@ static void test_every_instruction_is_in_the_reference(void **state)
 
 /* ---- other behaviour ---- */
 
-static void test_duplicate_id_applies_to_a_subscriber(void **state)
+static void test_topic_rejects_a_duplicate_id(void **state)
 {
     (void)state;
     begin_case("topic");
     subscribe(&a, "\n");
-    try_duplicate_id("_AMQ_DUPL_ID");
-}
-
-static void test_duplicate_id_applies_to_each_address_separately(void **state)
-{
-    (void)state;
-    begin_case("topic");
-    strcpy(to, "/topic/orders.*");
-    subscribe(&a, "\n");
-    for (int i = 1; i <= 4; i++) {
-        snprintf(to, sizeof to, "/topic/orders.%d", i % 2);
-        publish("_AMQ_DUPL_ID:x\n\n%d", i);
-    }
-    expect_bodies(&a, "12");
+    start(&sender, "SEND", "_AMQ_DUPL_ID:x\n\n1");
+    expect_error(&sender, "cannot check a duplicate id");
+    expect_bodies(&a, "");
 }
 
 static void test_duplicate_id_is_selected_and_delivered(void **state)
 {
     (void)state;
-    begin_case("topic");
+    begin_case("queue");
     subscribe(&a, "selector:_AMQ_DUPL_ID = 'x'\n\n");
     publish("_AMQ_DUPL_ID:x\n\n1");
     expect(&a, "MESSAGE");
@@ -418,11 +407,10 @@ static void test_frozen_requester_gets_an_error_and_delays_its_reply_briefly(voi
     }
 }
 
-static void test_transient_subscriber_drops_the_duplicate_of_a_transaction(void **state)
+static void test_temporary_queue_drops_the_duplicate_of_a_transaction(void **state)
 {
     (void)state;
-    begin_case("topic");
-    subscribe(&a, "\n");
+    begin_with_reply_queue();
     for (int i = 0; i < 2; i++) {
         call(&sender, "BEGIN", "transaction:t\n\n");
         publish("transaction:t\n_AMQ_DUPL_ID:x\n\n1");
@@ -433,25 +421,14 @@ static void test_transient_subscriber_drops_the_duplicate_of_a_transaction(void 
 
 static void test_transaction_that_could_be_repeated_in_part_is_rejected(void **state)
 {
-    enum { NONE, TRANSIENT, DURABLE };
     (void)state;
-    for (int subscriber = NONE; subscriber <= DURABLE; subscriber++) {
-        begin_case("queue");
-        subscribe(&b, "\n");
-        call(&sender, "BEGIN", "transaction:t\n\n");
-        publish("transaction:t\n\n2");
-        snprintf(to, sizeof to, "/topic/partial%d", subscriber);
-        if (subscriber != NONE)
-            subscribe(&a, "%s\n", subscriber == DURABLE ? "durable-subscription-name:partial\n" : "");
-        publish("transaction:t\n_AMQ_DUPL_ID:x\n\n1");
-        start(&sender, "COMMIT", "transaction:t\n\n");
-        if (subscriber == DURABLE)
-            expect(&sender, "RECEIPT");
-        else
-            expect_error(&sender, "give each message");
-        expect_bodies(&a, subscriber == DURABLE ? "1" : "");
-        expect_bodies(&b, subscriber == DURABLE ? "2" : "");
-    }
+    begin_with_reply_queue();
+    call(&sender, "BEGIN", "transaction:t\n\n");
+    publish("transaction:t\n_AMQ_DUPL_ID:x\n\n1");
+    publish("transaction:t\n\n2");
+    start(&sender, "COMMIT", "transaction:t\n\n");
+    expect_error(&sender, "give each message");
+    expect_bodies(&a, "");
 }
 
 static void test_queue_of_a_topic_never_exists_without_its_binding(void **state)
@@ -493,8 +470,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_instruction_is_obeyed_or_rejected),
         cmocka_unit_test(test_every_instruction_is_in_the_reference),
-        cmocka_unit_test(test_duplicate_id_applies_to_a_subscriber),
-        cmocka_unit_test(test_duplicate_id_applies_to_each_address_separately),
+        cmocka_unit_test(test_topic_rejects_a_duplicate_id),
         cmocka_unit_test(test_duplicate_id_is_selected_and_delivered),
         cmocka_unit_test(test_duplicate_id_fails_its_entire_transaction),
         cmocka_unit_test(test_queue_of_a_topic_subscribes_when_it_is_created),
@@ -504,7 +480,7 @@ int main(void)
         cmocka_unit_test(test_subscriber_survives_a_short_stall),
         cmocka_unit_test(test_stalled_queue_survives_a_short_pause_of_its_node),
         cmocka_unit_test(test_frozen_requester_gets_an_error_and_delays_its_reply_briefly),
-        cmocka_unit_test(test_transient_subscriber_drops_the_duplicate_of_a_transaction),
+        cmocka_unit_test(test_temporary_queue_drops_the_duplicate_of_a_transaction),
         cmocka_unit_test(test_transaction_that_could_be_repeated_in_part_is_rejected),
         cmocka_unit_test(test_queue_of_a_topic_never_exists_without_its_binding),
     };

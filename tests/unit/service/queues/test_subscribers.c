@@ -516,38 +516,6 @@ static void test_costly_filter_policy_is_counted_for_its_user_alone(void **state
 
 /* ---- duplicate ids ---- */
 
-static void test_duplicate_fails_a_commit_only_in_the_senders_queue(void **state)
-{
-    (void)state;
-    uint64_t id = visitor_declare(&alice, "s", "");
-    visitor_bind(&alice, "amq.topic", "s", "#");
-    message.needs_dedup = true;
-    headers[0] = header("token", "b"); /* Only alice's queue selects it. */
-    assert_int_equal(publish(message), 0);
-    headers[0] = header("token", "a");
-    assert_int_equal(commit(1), 0);
-    assert_int_equal(commit(1), ERR_EXISTS);
-    assert_int_equal(visitor_describe(admin, id).published, 1);
-    assert_delivered(1);
-}
-
-static void test_duplicate_id_for_another_users_queue_cannot_cover_other_messages(void **state)
-{
-    (void)state;
-    visitor_declare(&alice, "s", "");
-    visitor_bind(&alice, "amq.topic", "s", "#");
-    struct queue_transaction *t = queue_transaction_create(
-        &admin->session, &(struct queue_transaction_options){"/", .committed = on_committed});
-    assert_int_equal(queue_transaction_send(t, &message), 0);
-    message.needs_dedup = true;
-    headers[0] = header("token", "b"); /* Only alice's queue selects it. */
-    assert_int_equal(queue_transaction_send(t, &message), 0);
-    queue_transaction_commit(t);
-    assert_int_equal(await_call(cluster, &outcome), ERR_UNSUPPORTED);
-    queue_transaction_destroy(t);
-    assert_delivered(0);
-}
-
 static void test_ordinary_duplicate_does_not_fail_a_commit_with_a_duplicate_id(void **state)
 {
     (void)state;
@@ -556,7 +524,7 @@ static void test_ordinary_duplicate_does_not_fail_a_commit_with_a_duplicate_id(v
     assert_int_equal(publish(ordinary), 0);
     struct queue_transaction *t = queue_transaction_create(
         &admin->session, &(struct queue_transaction_options){"/", .committed = on_committed});
-    message.needs_dedup = true;
+    message = (struct publication){"", "q", .record = message.record, .needs_dedup = true};
     assert_int_equal(queue_transaction_send(t, &message), 0);
     assert_int_equal(queue_transaction_send(t, &ordinary), 0);
     queue_transaction_commit(t);
@@ -570,19 +538,14 @@ static void test_duplicate_id_is_obeyed_by_an_attached_queue_and_rejected_by_a_s
     (void)state;
     visitor_declare(admin, "s", "stream=true");
     uint64_t id = visitor_declare(admin, "attached", "topic=s");
-    visitor_bind(admin, "amq.topic", "attached", "#");
-    message.needs_dedup = true;
+    message = (struct publication){"", "attached", .record = message.record, .needs_dedup = true};
     for (int i = 0; i < 2; i++) {
         assert_int_equal(publish(message), 0);
         run_loop_for(cluster->env, 11000); /* The leader sweeps the ids. */
     }
     assert_int_equal(visitor_describe(admin, id).published, 1);
-    visitor_bind(admin, "amq.topic", "s", "#");
+    message.routing_key = "s";
     assert_int_equal(publish(message), ERR_UNSUPPORTED);
-    publisher_destroy(p->publisher);
-    test_publisher_open(p, &alice, (struct publisher_options){0});
-    assert_int_equal(publish(message), 0);
-    assert_int_equal(all_declined(), 1);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
@@ -605,9 +568,7 @@ int main(void)
         TEST(test_costly_selectors_are_counted_for_their_user_alone),
         TEST(test_costly_patterns_are_counted_for_their_user_alone),
         TEST(test_costly_filter_policy_is_counted_for_its_user_alone),
-        TEST(test_duplicate_fails_a_commit_only_in_the_senders_queue),
         TEST(test_ordinary_duplicate_does_not_fail_a_commit_with_a_duplicate_id),
-        TEST(test_duplicate_id_for_another_users_queue_cannot_cover_other_messages),
         TEST(test_duplicate_id_is_obeyed_by_an_attached_queue_and_rejected_by_a_stream),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
