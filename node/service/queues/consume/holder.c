@@ -1,9 +1,7 @@
-#include "node/service/queues/consume/holder.h"
+#include "node/service/queues/consume/holder_internal.h"
 
 #include "node/base/assert.h"
 #include "node/env/limit_usage.h"
-#include "node/env/sabotage.h"
-#include "proto/queue/attempts.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -11,15 +9,6 @@
 enum {
     SETTLEMENTS_PER_REQUEST = 32,
     RANGES_PER_SETTLEMENT = 1024, /* Adding one moves the others, and a client chooses their order. */
-};
-
-struct buffered_run {
-    struct list node;
-    struct record_run run;
-    uint32_t delivery, failures;
-    bool is_alone;
-    struct slice bytes;
-    size_t buffer_bytes; /* Of consecutive runs in one buffer, the last one counts it. */
 };
 
 /* Messages with the same outcome. */
@@ -165,7 +154,7 @@ static bool would_overtake(const struct receiver_holder *h, const struct settlem
 }
 
 /* Joins only the last settlement, because an extension must stay ahead of a later outcome of its message. */
-static void add_settlement(struct receiver_holder *h, struct lease_range range, enum message_outcome outcome,
+void holder_add_settlement(struct receiver_holder *h, struct lease_range range, enum message_outcome outcome,
                            int64_t delay_ms, const char *error)
 {
     if (h->has_ended)
@@ -316,7 +305,7 @@ int holder_settle_range(struct receiver_holder *h, struct lease_range range, enu
     }
     /* A late acknowledgement still counts unless another holder has the message. */
     if (is_held || outcome == OUTCOME_DONE)
-        add_settlement(h, range, outcome, delay_ms, error != NULL ? error : "");
+        holder_add_settlement(h, range, outcome, delay_ms, error != NULL ? error : "");
     return 0;
 }
 
@@ -329,9 +318,9 @@ int holder_acknowledge_any(struct receiver_holder *h, int64_t offset, uint32_t c
     const int64_t first = is_cumulative ? h->first_offset : offset + 1 - count;
     for (struct lease_range range; lease_set_find(&h->buffered, first, offset + 1, &range);) {
         lease_set_remove(&h->buffered, range);
-        add_settlement(h, range, OUTCOME_DONE, -1, "");
+        holder_add_settlement(h, range, OUTCOME_DONE, -1, "");
     }
-    add_settlement(h, (struct lease_range){offset + 1 - count, count, 0}, OUTCOME_DONE, -1, "");
+    holder_add_settlement(h, (struct lease_range){offset + 1 - count, count, 0}, OUTCOME_DONE, -1, "");
     struct settle_request *r = settle_request_of(list_last(&h->settlements));
     struct settlement *s = &r->settlements[r->count - 1];
     s->done_below = max_i64(s->done_below, is_cumulative ? offset - first : 0);
@@ -345,232 +334,10 @@ bool holder_has_settled(const struct receiver_holder *h, uint64_t position)
     return list_empty(&h->settlements) || settle_request_of(list_first(&h->settlements))->position > position;
 }
 
-/* ---- buffered messages ---- */
-
-static struct buffered_run *first_run(const struct receiver_holder *h)
-{
-    return LIST_ITEM(list_first(&h->runs), struct buffered_run, node);
-}
-
-static struct lease_range leases_of_run(const struct buffered_run *run)
-{
-    return (struct lease_range){run->run.first_offset, run->run.count, run->delivery};
-}
-
-static void drop_first_run(struct receiver_holder *h)
-{
-    struct buffered_run *run = first_run(h);
-    h->buffered_bytes -= run->bytes.size;
-    h->pinned_bytes -= sizeof *run + run->buffer_bytes;
-    h->owner->router->buffered_bytes -= run->bytes.size;
-    h->last_attempt_runs -= run->is_alone;
-    h->is_reading = false;
-    run_reader_close(&h->reader); /* Its array of headers can be far larger than the run. */
-    list_remove(&run->node);
-    slice_unref(&run->bytes);
-    free(run);
-}
-
-static void drop_runs(struct receiver_holder *h)
-{
-    while (!list_empty(&h->runs))
-        drop_first_run(h);
-    lease_set_clear(&h->buffered);
-}
-
-void holder_shed(struct receiver_holder *h)
-{
-    h->is_shedding = true;
-    while (!list_empty(&h->runs))
-        drop_first_run(h);
-}
-
-static void count_pinned(struct receiver_holder *h, struct buffered_run *run)
-{
-    struct buffered_run *last =
-        list_empty(&h->runs) ? NULL : LIST_ITEM(list_last(&h->runs), struct buffered_run, node);
-    run->buffer_bytes = run->bytes.owner != NULL ? run->bytes.owner->capacity : 0;
-    h->pinned_bytes += sizeof *run;
-    if (last != NULL && last->bytes.owner == run->bytes.owner)
-        last->buffer_bytes = 0;
-    else
-        h->pinned_bytes += run->buffer_bytes;
-}
-
-static void buffer_run(struct receiver_holder *h, const Flotilla__RecordRun *wire, struct slice bytes)
-{
-    struct lease_range range = checked_range(decode_offset(h, wire->first), wire->count, wire->deliveries);
-    struct buffered_run *run = memory_alloc(sizeof *run);
-    *run = (struct buffered_run){
-        .run = {range.first, range.count, wire->base_timestamp_ms, wire->is_log_append_time,
-                (uint8_t)wire->time_fraction},
-        .delivery = range.delivery,
-        .failures = wire->failures,
-        .is_alone = h->owner->isolates_attempts && attempt_is_alone(h->owner->max_attempts, wire->failures) &&
-                    !env_sabotaged(h->owner->router->env, SABOTAGE_LAST_ATTEMPT_SHARED),
-        .bytes = bytes};
-    h->last_attempt_runs += run->is_alone;
-    count_pinned(h, run);
-    list_push(&h->runs, &run->node);
-    delivery_times_add(&h->times, range, env_now_ms(h->owner->router->env), &h->held, &h->buffered);
-    lease_set_add(&h->buffered, range);
-    h->buffered_bytes += bytes.size;
-    h->owner->router->buffered_bytes += bytes.size;
-    if (h->is_shedding)
-        drop_first_run(h);
-}
-
-static void use_credit(struct receiver_holder *h, const Flotilla__RecordRun *run)
-{
-    if (log_request_is_pending(&h->poll)) {
-        h->polled_messages -= run->count < h->polled_messages ? run->count : h->polled_messages;
-        h->poll_is_empty = false;
-    } else {
-        h->credit_messages -= run->count;
-        h->credit_bytes -= run->size;
-    }
-}
-
-static void receive_messages(struct receiver_holder *h, const Flotilla__QueueDeliver *deliver,
-                             const struct slice *payload)
-{
-    size_t at = 0;
-    for (size_t i = 0; i < deliver->n_runs; i++) {
-        const Flotilla__RecordRun *run = deliver->runs[i];
-        if (run->size > payload->size - at) {
-            log_client_retry(&h->client);
-            return;
-        }
-        buffer_run(h, run, slice_sub(*payload, at, run->size));
-        at += run->size;
-        if (!deliver->is_repeated)
-            use_credit(h, run);
-    }
-}
-
-/* Counts a failure for the messages that cannot be decoded, so that they end as dead letters. */
-static void fail_rest_of_run(struct receiver_holder *h, const struct buffered_run *run)
-{
-    struct lease_range taken;
-    while (lease_set_take(&h->buffered, leases_of_run(run), &taken))
-        add_settlement(h, taken, OUTCOME_RETRY, -1, "the record cannot be decoded");
-}
-
-static bool is_waiting(const struct receiver_holder *h, const struct buffered_run *run)
-{
-    return lease_set_overlaps(&h->buffered, leases_of_run(run));
-}
-
-static bool is_waiting_last_attempt(const struct receiver_holder *h, const struct buffered_run *run)
-{
-    return run->is_alone && is_waiting(h, run);
-}
-
-bool holder_has_last_attempt(const struct receiver_holder *h)
-{
-    if (h->last_attempt_runs == 0)
-        return false;
-    LIST_FOR_EACH (node, &h->runs)
-        if (is_waiting_last_attempt(h, LIST_ITEM(node, struct buffered_run, node)))
-            return true;
-    return false;
-}
-
 void holder_extend_buffered(struct receiver_holder *h)
 {
     for (size_t i = 0; i < h->buffered.range_count && may_settle(h); i++)
-        add_settlement(h, h->buffered.ranges[i], OUTCOME_EXTEND, -1, "");
-}
-
-bool holder_take(struct receiver_holder *h, enum holder_selection selection, struct delivery *delivery)
-{
-    while (!list_empty(&h->runs)) {
-        const struct buffered_run *run = first_run(h);
-        if (selection != SELECT_ALL && is_waiting_last_attempt(h, run))
-            return false;
-        if (!h->is_reading)
-            run_reader_start(&h->reader, &run->run, run->bytes.data, run->bytes.size);
-        h->is_reading = true;
-        int status = run_reader_next(&h->reader, &delivery->record);
-        if (status < 0)
-            fail_rest_of_run(h, run);
-        if (status <= 0) {
-            drop_first_run(h);
-            continue;
-        }
-        struct lease_range range = {delivery->record.offset, 1, run->delivery};
-        if (!lease_set_take(&h->buffered, range, NULL))
-            continue; /* The lease has ended. */
-        lease_set_add(&h->held, range);
-        if (attempt_is_excusable(h->owner->max_attempts, run->failures))
-            lease_set_add(&h->excusable, range);
-        delivery->ref = (struct message_ref){h->partition, range.delivery, range.first};
-        delivery->failures = run->failures;
-        delivery->is_alone = run->is_alone;
-        delivery->owner = run->bytes.owner;
-        return true;
-    }
-    return false;
-}
-
-/* Stores a reference to the bytes of a part of the run. Returns false if the run is malformed. */
-static bool slice_run(const struct buffered_run *run, struct lease_range part, struct slice *bytes)
-{
-    struct run_reader reader = {0};
-    run_reader_start(&reader, &run->run, run->bytes.data, run->bytes.size);
-    if (run_reader_skip(&reader, (uint32_t)(part.first - run->run.first_offset)) != 0)
-        return false;
-    const unsigned char *start = run_reader_position(&reader);
-    if (run_reader_skip(&reader, part.count) != 0)
-        return false;
-    *bytes = slice_sub(run->bytes, (size_t)(start - run->bytes.data),
-                       (size_t)(run_reader_position(&reader) - start));
-    return true;
-}
-
-bool holder_take_run(struct receiver_holder *h, uint32_t max, struct delivered_run *out)
-{
-    for (; !list_empty(&h->runs); drop_first_run(h)) {
-        const struct buffered_run *run = first_run(h);
-        struct lease_range taken;
-        if (!lease_set_take(&h->buffered, leases_of_run(run), &taken))
-            continue;
-        if (taken.count > max) {
-            lease_set_add(&h->buffered,
-                          (struct lease_range){taken.first + max, taken.count - max, taken.delivery});
-            taken.count = max;
-        }
-        *out = (struct delivered_run){.partition = h->partition,
-                                      .delivery = taken.delivery,
-                                      .is_alone = run->is_alone,
-                                      .run = run->run};
-        out->run.first_offset = taken.first;
-        out->run.count = taken.count;
-        if (slice_run(run, taken, &out->bytes)) {
-            lease_set_add(&h->held, taken);
-            return true;
-        }
-        lease_set_add(&h->buffered, taken);
-        fail_rest_of_run(h, run);
-    }
-    return false;
-}
-
-void holder_release_taken(struct receiver_holder *h)
-{
-    if (h->buffered.size == 0)
-        while (!list_empty(&h->runs))
-            drop_first_run(h);
-}
-
-void holder_return_buffered(struct receiver_holder *h)
-{
-    for (size_t i = 0; i < h->buffered.range_count; i++)
-        add_settlement(h, h->buffered.ranges[i], OUTCOME_UNSENT, -1, "");
-    drop_runs(h);
-    if (h->is_shedding) /* A pending poll or drain must not take the partition for empty. */
-        h->was_polled = h->is_drained = false;
-    h->is_shedding = false;
+        holder_add_settlement(h, h->buffered.ranges[i], OUTCOME_EXTEND, -1, "");
 }
 
 static int compare_offsets(const void *a, const void *b)
@@ -586,7 +353,7 @@ static void release_set(struct receiver_holder *h, struct lease_set *set)
     if (h->owner->redelivers_in_order && set->range_count > 1)
         qsort(set->ranges, set->range_count, sizeof *set->ranges, compare_offsets);
     for (size_t i = 0; i < set->range_count; i++)
-        add_settlement(h, set->ranges[i], OUTCOME_RELEASE, 0, "");
+        holder_add_settlement(h, set->ranges[i], OUTCOME_RELEASE, 0, "");
     lease_set_clear(set);
 }
 
@@ -687,6 +454,35 @@ void holder_withdraw_credit(struct receiver_holder *h)
 void holder_begin_drain(struct receiver_holder *h)
 {
     h->is_drained = h->poll_is_empty = false;
+}
+
+static void use_credit(struct receiver_holder *h, const Flotilla__RecordRun *run)
+{
+    if (log_request_is_pending(&h->poll)) {
+        h->polled_messages -= run->count < h->polled_messages ? run->count : h->polled_messages;
+        h->poll_is_empty = false;
+    } else {
+        h->credit_messages -= run->count;
+        h->credit_bytes -= run->size;
+    }
+}
+
+static void receive_messages(struct receiver_holder *h, const Flotilla__QueueDeliver *deliver,
+                             const struct slice *payload)
+{
+    size_t at = 0;
+    for (size_t i = 0; i < deliver->n_runs; i++) {
+        const Flotilla__RecordRun *run = deliver->runs[i];
+        if (run->size > payload->size - at) {
+            log_client_retry(&h->client);
+            return;
+        }
+        struct lease_range range = checked_range(decode_offset(h, run->first), run->count, run->deliveries);
+        holder_buffer_run(h, run, range, slice_sub(*payload, at, run->size));
+        at += run->size;
+        if (!deliver->is_repeated)
+            use_credit(h, run);
+    }
 }
 
 /* ---- attaching ---- */
@@ -918,7 +714,7 @@ struct receiver_holder *holder_create(struct holder_owner *owner, struct queue_l
 void holder_destroy(struct receiver_holder *h)
 {
     holder_end(h);
-    drop_runs(h);
+    holder_drop_runs(h);
     run_reader_close(&h->reader);
     lease_set_clear(&h->held);
     lease_set_clear(&h->lost);
