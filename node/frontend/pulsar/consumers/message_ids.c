@@ -26,6 +26,18 @@ int64_t pulsar_first_offset_of(const struct consumer *k, const Pulsar__MessageId
     return id->n_ack_set > 0 ? find_bit(id, entry, entry.first, true) : entry.first;
 }
 
+static enum topic_ack kind_of(const struct consumer *k, const Pulsar__MessageId *id, struct pulsar_entry entry)
+{
+    /* A producer's id arrives without its index. The application may mean only its own part, and must not
+     * lose the parts that no consumer has seen. */
+    if (topic_consumer_got_parts(k->source, entry))
+        return id->n_ack_set == 0 && topic_consumer_shares_entry(k->source, entry) ? TOPIC_ACK_DELIVERED : TOPIC_ACK_ANY;
+    /* A frame has all unsettled messages of its batch. Its ack set repeats the earlier acknowledgements, which
+     * need not reach the leader again. */
+    const int64_t left = find_bit(id, entry, entry.first, true);
+    return left < entry.end && topic_consumer_holds(k->source, left) ? TOPIC_ACK_OWN : TOPIC_ACK_ANY;
+}
+
 /* Returns 0 or an error. `budget` limits the ranges of one command. */
 static int acknowledge_id(struct consumer *k, const Pulsar__MessageId *id, bool is_cumulative, size_t *budget)
 {
@@ -33,25 +45,18 @@ static int acknowledge_id(struct consumer *k, const Pulsar__MessageId *id, bool 
     int64_t first = entry.first, end = find_bit(id, entry, first, true);
     if (is_cumulative)
         return topic_consumer_acknowledge(k->source, first, end, TOPIC_ACK_CUMULATIVE);
-    /* A producer's id arrives without its index, and must not cover the keys of other consumers. An ack set
-     * repeats the earlier acknowledgements, which need not reach the leader again. */
-    bool is_intact = topic_consumer_got_intact(k->source, entry);
-    bool is_shared = !is_intact && id->n_ack_set == 0 && topic_consumer_shares_entry(k->source, entry);
-    bool is_own = is_shared || (end < entry.end && topic_consumer_holds(k->source, end));
-    uint64_t unacknowledged = topic_consumer_unacknowledged(k->source);
+    const enum topic_ack kind = kind_of(k, id, entry);
     int status = 0;
     while (status == 0 && (first = find_bit(id, entry, first, false)) < entry.end) {
         if ((*budget)-- == 0)
             return ERR_TOO_LARGE;
         end = find_bit(id, entry, first, true);
-        status = is_intact ? topic_consumer_acknowledge_intact(k->source, first, end)
+        status = topic_consumer_got_intact(k->source, entry) ? topic_consumer_acknowledge_intact(k->source, first, end)
                            : topic_consumer_acknowledge(k->source, first, end,
-                                                        is_own ? TOPIC_ACK_OWN : TOPIC_ACK_ANY);
+                                                        kind);
         first = end;
     }
-    return status == 0 && is_shared && topic_consumer_unacknowledged(k->source) == unacknowledged
-               ? ERR_NOT_FOUND
-               : status;
+    return status;
 }
 
 const char *pulsar_acknowledge_ids(struct consumer *k, const Pulsar__Ack *ack, Pulsar__Code *code)
@@ -63,13 +68,10 @@ const char *pulsar_acknowledge_ids(struct consumer *k, const Pulsar__Ack *ack, P
         return "transactions are not supported; acknowledge without one";
     const char *rejection = NULL;
     for (size_t i = 0; i < ack->n_ids && status == 0; i++) {
-        if (k->is_durable && pulsar_id_is_foreign(&k->topic, ack->ids[i], false)) {
+        if (k->is_durable && pulsar_id_is_foreign(&k->topic, ack->ids[i], false))
             rejection = "the id is from another topic; acknowledge the message when it arrives again";
-        } else if ((status = acknowledge_id(k, ack->ids[i], ack->is_cumulative, &budget)) == ERR_NOT_FOUND) {
-            rejection = "the consumer has no message of this batch, which consumers may share; acknowledge a "
-                        "message when it arrives again";
-            status = 0;
-        }
+        else
+            status = acknowledge_id(k, ack->ids[i], ack->is_cumulative, &budget);
     }
     if (status == 0)
         return rejection;

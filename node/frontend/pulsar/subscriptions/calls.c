@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 enum { TIMEOUT_MS = 20000 }; /* Clients give up after 30 seconds. */
-enum { GATHER_MS = 2000 };   /* How long a seek waits for those of the other partitions. */
+enum { GATHER_MS = 2000 };   /* The longest wait of a seek for those of the other partitions. */
 
 struct call {
     struct topic_call public;
@@ -211,8 +211,8 @@ static void on_settled(struct source_req *req, int status)
     if (status == 0 && kind == TOPIC_FLUSH && c->has_rejected_ack) {
         c->has_rejected_ack = false;
         complete(call, ERR_NOT_FOUND,
-                 "an acknowledged message is in a transaction, does not exist, or exceeds the limit "
-                 "skipped_ranges; acknowledge it when it arrives");
+                 "an acknowledged message is in a transaction, does not exist, exceeds the limit "
+                 "skipped_ranges, or is an undelivered part of a divided batch; acknowledge it when it arrives");
     } else if (status != 0 || kind == TOPIC_FLUSH || kind == TOPIC_FINISH) {
         complete(call, status, NULL);
     } else if (c->is_closed || c->session.service->is_stopped) {

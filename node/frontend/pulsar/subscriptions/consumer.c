@@ -455,9 +455,11 @@ int topic_consumer_acknowledge(struct topic_consumer *c, int64_t named, int64_t 
     uint32_t partition = c->options.partition;
     bool is_held = receiver_holds(c->receiver, partition, is_cumulative ? offset : named, end);
     unmark(c, named, end);
-    if (kind == TOPIC_ACK_OWN) {
+    if (kind == TOPIC_ACK_OWN || kind == TOPIC_ACK_DELIVERED) {
         settle_sent(c, named, end, OUTCOME_DONE);
-        return 0;
+        if (kind == TOPIC_ACK_OWN || is_held)
+            return 0;
+        return receiver_acknowledge_any(c->receiver, partition, offset, (uint32_t)(end - named), ACK_SCOPE_DELIVERED);
     }
     acknowledge_held(
         c, first,
@@ -469,7 +471,7 @@ int topic_consumer_acknowledge(struct topic_consumer *c, int64_t named, int64_t 
     if (is_held || (named == end && !covers_others))
         return 0;
     return receiver_acknowledge_any(c->receiver, partition, offset, (uint32_t)max_i64(end - named, 1),
-                                    is_cumulative && covers_others);
+                                    is_cumulative && covers_others ? ACK_SCOPE_CUMULATIVE : ACK_SCOPE_RANGE);
 }
 
 void topic_consumer_redeliver(struct topic_consumer *c, int64_t first, int64_t end)

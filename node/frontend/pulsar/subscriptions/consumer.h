@@ -29,12 +29,13 @@ struct entries {
     bool has_waited;
     bool divides_all;    /* Each record is an entry of its own. */
     int64_t divided_end; /* Likewise in the batch that ends here. */
+    int64_t parts_end;   /* The highest end of a batch that was divided. */
     /* The messages of shared entries that the client has got under their batch's id, and has not acknowledged
      * by that id. */
     struct lease_set intact;
 };
 
-/* What is known about the messages that the batch at the offset `first` lacks. */
+/* The result of checking the missing messages of the batch at the offset `first`. */
 enum gap_state { GAPS_UNKNOWN, GAPS_CHECKING, GAPS_SETTLED, GAPS_UNSETTLED };
 struct batch_gaps {
     enum gap_state state;

@@ -141,6 +141,18 @@ bool entries_divides(const struct topic_consumer *c, struct pulsar_entry entry)
            (c->entries.divides_all || entry.has_own_times || entry.end == c->entries.divided_end);
 }
 
+bool topic_consumer_got_parts(const struct topic_consumer *c, struct pulsar_entry entry)
+{
+    return entry.first < c->entries.parts_end;
+}
+
+/* Returns the entry of one record of a divided batch. */
+static struct pulsar_entry take_part(struct topic_consumer *c, struct pulsar_entry batch, int64_t offset)
+{
+    c->entries.parts_end = max_i64(c->entries.parts_end, batch.end);
+    return (struct pulsar_entry){.first = offset, .end = offset + 1};
+}
+
 /* ---- shared entries that the client has got in one frame ---- */
 
 static struct lease_range range_of(int64_t first, int64_t end)
@@ -169,7 +181,7 @@ int topic_consumer_acknowledge_intact(struct topic_consumer *c, int64_t first, i
         lease_set_remove(&c->entries.intact, r);
     }
     limit_intact(c);
-    return topic_consumer_acknowledge(c, first, end, TOPIC_ACK_OWN); /* The limit may have dropped them. */
+    return topic_consumer_acknowledge(c, first, end, TOPIC_ACK_OWN); /* A redelivery may have crossed. */
 }
 
 /* Returns true if the client has acknowledged, by their index, all messages of the entry that do not wait. */
@@ -232,7 +244,7 @@ static void deliver_head(struct topic_consumer *c, size_t count)
         deliver(c, entry, c->entries.records, count, last->redeliveries);
     for (size_t i = 0; is_divided && i < count && c->source != NULL; i++) {
         int64_t offset = c->entries.records[i]->offset;
-        deliver(c, (struct pulsar_entry){.first = offset, .end = offset + 1}, &c->entries.records[i], 1,
+        deliver(c, take_part(c, entry, offset), &c->entries.records[i], 1,
                 waiting_at(c, i)->redeliveries);
     }
     remove_range(c, 0, min_size(count, c->entries.count));
@@ -343,7 +355,7 @@ static struct pulsar_entry entry_for(struct topic_consumer *c, const struct reco
     if (c->receiver != NULL && entry.end - entry.first > 1 && c->entries.count == 0)
         c->entries.divides_all |= queue_divides_batches(c);
     return entries_divides(c, entry)
-               ? (struct pulsar_entry){.first = record->offset, .end = record->offset + 1}
+               ? take_part(c, entry, record->offset)
                : entry;
 }
 

@@ -92,7 +92,8 @@ uint64_t topic_consumer_unacknowledged(const struct topic_consumer *c);
 void topic_consumer_pause(struct topic_consumer *c, bool paused);
 
 enum topic_ack {
-    TOPIC_ACK_ANY,        /* Whichever consumer has got the messages. */
+    TOPIC_ACK_ANY,        /* All messages of the range. */
+    TOPIC_ACK_DELIVERED,  /* Only those that some consumer has got. The others count as rejected. */
     TOPIC_ACK_OWN,        /* Only those that this consumer has got. */
     TOPIC_ACK_CUMULATIVE, /* Also those before them. The range may be empty. */
 };
@@ -104,9 +105,11 @@ int topic_consumer_acknowledge(struct topic_consumer *c, int64_t first, int64_t 
 bool topic_consumer_holds(const struct topic_consumer *c, int64_t offset);
 /* Returns true if the entry's messages may be with several consumers. */
 bool topic_consumer_shares_entry(const struct topic_consumer *c, struct pulsar_entry entry);
-/* Returns true if the client has got such an entry in one frame, and has yet to acknowledge some of that. */
+/* Returns true if the client has got messages of this batch, or of a later one, under their own ids. */
+bool topic_consumer_got_parts(const struct topic_consumer *c, struct pulsar_entry entry);
+/* Returns true if the client has got a shared entry in one frame, and has yet to acknowledge some of that. */
 bool topic_consumer_got_intact(const struct topic_consumer *c, struct pulsar_entry entry);
-/* Works like TOPIC_ACK_ANY for a range of that frame, but skips what an earlier call has covered. */
+/* Works like TOPIC_ACK_ANY for a range of that frame, but skips the messages that an earlier call has covered. */
 int topic_consumer_acknowledge_intact(struct topic_consumer *c, int64_t first, int64_t end);
 /* Delivers the unacknowledged messages in [first, end) again. To keep the order, an exclusive or a failover
  * consumer gets all of its unacknowledged messages again, before any other. */

@@ -58,6 +58,19 @@ static void acknowledge(struct served_queue *q, struct offset_ack *a, int64_t of
     }
 }
 
+static void acknowledge_delivered(struct served_queue *q, struct offset_ack *a, int64_t offset, int64_t end)
+{
+    const int64_t unpassed = max_i64(offset, queue_state_lowest_cursor(q->state));
+    bool has_spared =
+        unpassed < end && range_set_count(&q->state->skipped, unpassed, end) < (uint64_t)(end - unpassed);
+    for (const struct range *r; offset < end && (r = range_set_from(&q->state->open, offset)) != NULL && r->first < end;) {
+        has_spared |= r->deliveries == 0;
+        offset = r->deliveries == 0 ? r->end : settle_open(q, a, r, offset, end);
+    }
+    if (has_spared)
+        output_add_lost(a->result, end - 1, end, 0);
+}
+
 /* The set includes `last`, because the router learns of a failure only by an offset that it has named. */
 static void acknowledge_cumulatively(struct served_queue *q, struct offset_ack *a, int64_t last)
 {
@@ -75,9 +88,13 @@ void offset_acks_receive(struct served_queue *q, const Flotilla__QueueSettle *se
         const Flotilla__QueueSettlement *s = settle->settlements[i];
         if (s->outcome != OUTCOME_DONE)
             continue;
-        for (size_t j = 0; j < s->n_ranges; j++)
-            if (s->ranges[j]->delivery == 0)
-                acknowledge(q, &a, s->ranges[j]->first, s->ranges[j]->first + s->ranges[j]->count);
+        for (size_t j = 0; j < s->n_ranges; j++) {
+            const Flotilla__LeaseRange *r = s->ranges[j];
+            if (r->delivery == 0 && s->spares_undelivered)
+                acknowledge_delivered(q, &a, r->first, r->first + r->count);
+            else if (r->delivery == 0)
+                acknowledge(q, &a, r->first, r->first + r->count);
+        }
         if (s->done_below > 0)
             acknowledge_cumulatively(q, &a, s->done_below);
     }

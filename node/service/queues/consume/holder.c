@@ -18,6 +18,7 @@ struct settlement {
     int64_t delay_ms;
     char *error;
     int64_t done_below; /* As in QueueSettlement. */
+    bool spares_undelivered; /* Likewise. */
 };
 
 struct settle_request {
@@ -154,8 +155,8 @@ static bool would_overtake(const struct receiver_holder *h, const struct settlem
 }
 
 /* Joins only the last settlement, because an extension must stay ahead of a later outcome of its message. */
-void holder_add_settlement(struct receiver_holder *h, struct lease_range range, enum message_outcome outcome,
-                           int64_t delay_ms, const char *error)
+static void add_settlement(struct receiver_holder *h, struct lease_range range, enum message_outcome outcome,
+                           int64_t delay_ms, const char *error, bool spares_undelivered)
 {
     if (h->has_ended)
         return;
@@ -163,6 +164,7 @@ void holder_add_settlement(struct receiver_holder *h, struct lease_range range, 
         list_empty(&h->settlements) ? NULL : settle_request_of(list_last(&h->settlements));
     bool is_open = r != NULL && r->attempts == 0;
     if (!is_open || !matches(&r->settlements[r->count - 1], outcome, delay_ms, error) ||
+        r->settlements[r->count - 1].spares_undelivered != spares_undelivered ||
         would_overtake(h, &r->settlements[r->count - 1], range)) {
         if (!is_open || r->count == SETTLEMENTS_PER_REQUEST) {
             r = memory_zalloc(sizeof *r);
@@ -172,11 +174,17 @@ void holder_add_settlement(struct receiver_holder *h, struct lease_range range, 
             h->settle_count++;
         }
         r->settlements[r->count++] =
-            (struct settlement){.outcome = outcome, .delay_ms = delay_ms, .error = copy_error(error)};
+            (struct settlement){.outcome = outcome, .delay_ms = delay_ms, .error = copy_error(error), .spares_undelivered = spares_undelivered};
     }
     lease_set_add(&r->settlements[r->count - 1].leases, range);
     if (outcome == OUTCOME_UNSENT)
         h->unsent_position = r->position;
+}
+
+void holder_add_settlement(struct receiver_holder *h, struct lease_range range, enum message_outcome outcome,
+                           int64_t delay_ms, const char *error)
+{
+    add_settlement(h, range, outcome, delay_ms, error, false);
 }
 
 static void remove_settle_request(struct receiver_holder *h, struct settle_request *r)
@@ -241,6 +249,7 @@ static void send_settle_request(struct receiver_holder *h, struct settle_request
             settlements[i].ranges[j]->delivery = 0;
         settlements[i].outcome = s->outcome;
         settlements[i].done_below = s->done_below;
+        settlements[i].spares_undelivered = s->spares_undelivered;
         settlements[i].delay_ms = s->delay_ms;
         if (s->error != NULL)
             settlements[i].error = s->error;
@@ -309,18 +318,19 @@ int holder_settle_range(struct receiver_holder *h, struct lease_range range, enu
     return 0;
 }
 
-int holder_acknowledge_any(struct receiver_holder *h, int64_t offset, uint32_t count, bool is_cumulative)
+int holder_acknowledge_any(struct receiver_holder *h, int64_t offset, uint32_t count, enum ack_scope scope)
 {
     if (h->has_ended)
         return 0;
     if (h->foreign_acks >= PREFETCH_MAX || !may_settle(h))
         return ERR_OVERLOADED;
+    const bool is_cumulative = scope == ACK_SCOPE_CUMULATIVE, spares = scope == ACK_SCOPE_DELIVERED;
     const int64_t first = is_cumulative ? h->first_offset : offset + 1 - count;
-    for (struct lease_range range; lease_set_find(&h->buffered, first, offset + 1, &range);) {
+    for (struct lease_range range; !spares && lease_set_find(&h->buffered, first, offset + 1, &range);) {
         lease_set_remove(&h->buffered, range);
         holder_add_settlement(h, range, OUTCOME_DONE, -1, "");
     }
-    holder_add_settlement(h, (struct lease_range){offset + 1 - count, count, 0}, OUTCOME_DONE, -1, "");
+    add_settlement(h, (struct lease_range){offset + 1 - count, count, 0}, OUTCOME_DONE, -1, "", spares);
     struct settle_request *r = settle_request_of(list_last(&h->settlements));
     struct settlement *s = &r->settlements[r->count - 1];
     s->done_below = max_i64(s->done_below, is_cumulative ? offset - first : 0);

@@ -149,7 +149,7 @@ int holder_settle(struct receiver_holder *h, struct message_ref ref, enum messag
 int holder_settle_range(struct receiver_holder *h, struct lease_range range, enum message_outcome outcome,
                         int64_t delay_ms, const char *error);
 /* Works like receiver_acknowledge_any. */
-int holder_acknowledge_any(struct receiver_holder *h, int64_t offset, uint32_t count, bool is_cumulative);
+int holder_acknowledge_any(struct receiver_holder *h, int64_t offset, uint32_t count, enum ack_scope scope);
 /* Returns true if the settlements up to this value of `settle_position` are committed or dropped. */
 bool holder_has_settled(const struct receiver_holder *h, uint64_t position);
 

@@ -742,7 +742,7 @@ int receiver_settle_range(struct receiver *r, uint32_t partition, int64_t first,
 }
 
 int receiver_acknowledge_any(struct receiver *r, uint32_t partition, int64_t offset, uint32_t count,
-                             bool is_cumulative)
+                             enum ack_scope scope)
 {
     if (r->goal == HOLDER_LEAVE)
         return 0;
@@ -750,7 +750,7 @@ int receiver_acknowledge_any(struct receiver *r, uint32_t partition, int64_t off
     if (h == NULL || offset - h->first_offset >= INBOX_FIRST_OFFSET || count > offset + 1 - h->first_offset)
         return ERR_INVALID_ARGUMENT;
     receiver_wake(r);
-    return holder_acknowledge_any(h, offset, count, is_cumulative);
+    return holder_acknowledge_any(h, offset, count, scope);
 }
 
 void receiver_rewind(struct receiver *r)

@@ -129,12 +129,17 @@ bool receiver_holds(const struct receiver *r, uint32_t partition, int64_t first,
  * holds, whatever their delivery numbers. It skips the others. */
 int receiver_settle_range(struct receiver *r, uint32_t partition, int64_t first, int64_t end,
                           enum message_outcome outcome, const char *error);
-/* Acknowledges the `count` messages up to `offset`, which this receiver does not hold, and with
- * `is_cumulative` all messages before them in their log. They need not have been delivered. If the leader
+
+enum ack_scope {
+    ACK_SCOPE_RANGE,
+    ACK_SCOPE_DELIVERED,  /* The leader rejects the messages that it has never delivered to any receiver. */
+    ACK_SCOPE_CUMULATIVE, /* Also all earlier messages of their log. */
+};
+/* Acknowledges the `count` messages up to `offset`, which this receiver does not hold. If the leader
  * rejects one, `lease_lost` reports it with the delivery number 0. Returns 0, ERR_INVALID_ARGUMENT, or
  * ERR_OVERLOADED while too many of these wait for their commit. */
 int receiver_acknowledge_any(struct receiver *r, uint32_t partition, int64_t offset, uint32_t count,
-                             bool is_cumulative);
+                             enum ack_scope scope);
 /* Returns the unsettled messages of a consumer with `has_credit` without a failure. They precede its later
  * messages, unless another consumer gets them. */
 void receiver_rewind(struct receiver *r);

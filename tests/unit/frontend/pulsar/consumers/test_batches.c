@@ -3,7 +3,8 @@
 #include "proto/queue/message.h"
 #include "tests/unit/frontend/pulsar/consumers/fixture.h"
 
-enum { COMPLETE = 0 };
+#define ALPHABET "abcdefghijklmnopqrstuvwxyz"
+enum { COMPLETE = 0, ALL_LETTERS = (1 << 26) - 1 };
 
 /* Sends a batch through `b`, with a message for each one-letter key, and returns its id. */
 static Pulsar__MessageId send_at(const char *keys, int64_t time_ms)
@@ -198,28 +199,75 @@ static void test_cumulative_acknowledgement_ends_before_or_within_a_batch(void *
     assert_int_equal(last_id(a)->acknowledged->entry, second.entry);
 }
 
-static void test_divided_batch_is_acknowledged_only_for_the_consumers_own_keys(void **state)
+/* Returns the offsets that the client gets under their own ids, as bits. */
+static uint32_t receive_parts(struct pulsar_client *c)
 {
-    (void)state;
-    Pulsar__MessageId id = send_batch("abcdefghijklmnopqrstuvwxyz");
+    sim_run_for(cluster->sim, NS_PER_S);
+    uint32_t got = 0;
+    pulsar_client_send(c, TYPE(PING), &(Pulsar__Empty)PULSAR__EMPTY__INIT);
+    for (const Pulsar__Delivery *d; (d = receive(c)->delivery) != NULL;)
+        got |= 1u << pulsar_entry_of(d->id).first;
+    return got;
+}
+
+/* Gives `a` its part of the batch, and returns that of `b`, which has no permits. */
+static uint32_t divide_alphabet(void)
+{
     subscribe(b, SUBSCRIPTION(KEY_SHARED), 0);
     subscribe(a, SUBSCRIPTION(KEY_SHARED), 100);
-    flow(b, 100);
-    sim_run_for(cluster->sim, NS_PER_S);
-    uint32_t got[2] = {0};
-    for (unsigned i = 0; i < 2; i++) {
-        pulsar_client_send(&clients[i], TYPE(PING), &(Pulsar__Empty)PULSAR__EMPTY__INIT);
-        for (const Pulsar__Delivery *d; (d = receive(&clients[i])->delivery) != NULL;)
-            got[i] |= 1u << pulsar_entry_of(d->id).first;
-    }
-    assert_true(got[0] != 0 && got[1] != 0 && got[0] + got[1] == (1u << 26) - 1);
-    assert_true(acknowledge_id(a, id, false));
+    const uint32_t own = receive_parts(a), other = ALL_LETTERS - own;
+    assert_true(own != 0 && other != 0);
+    return other;
+}
+
+static void test_id_of_a_divided_batch_covers_its_parts_once_they_are_delivered(void **state)
+{
+    (void)state;
+    Pulsar__MessageId id = send_batch(ALPHABET);
+    const uint32_t other = divide_alphabet();
     assert_false(acknowledge_id(a, id, false));
+    flow(b, 100);
+    assert_int_equal(receive_parts(b), other);
+    assert_true(acknowledge_id(a, id, false));
     close_consumer(b);
-    for (unsigned offset = 0; offset < 26; offset++)
-        if (got[1] >> offset & 1)
-            expect_delivery(a, offset);
+    redeliver(a, -1, 0);
     expect_silence(a);
+}
+
+/* Acknowledges a complete delivery after a reconnect has divided the batch. */
+static void acknowledge_after_division(bool leaves_one)
+{
+    Pulsar__MessageId id = send_batch(ALPHABET);
+    subscribe(a, SUBSCRIPTION(KEY_SHARED), 1);
+    expect_batch(a, id, COMPLETE);
+    close_consumer(a);
+    const uint32_t other = divide_alphabet(), left = leaves_one ? 1u << __builtin_ctz(~other) : 0;
+    assert_true(acknowledge_id(a, leaves_one ? leaving(id, left) : id, false));
+    close_consumer(a);
+    flow(b, 100);
+    assert_int_equal(receive_parts(b), left);
+}
+
+static void test_id_from_before_a_reconnect_covers_the_divided_batch(void **state)
+{
+    (void)state;
+    acknowledge_after_division(false);
+}
+
+static void test_ack_set_from_before_a_reconnect_covers_exactly_its_indexes(void **state)
+{
+    (void)state;
+    acknowledge_after_division(true);
+}
+
+static void test_producers_id_removes_an_undelivered_batch_with_several_keys(void **state)
+{
+    (void)state;
+    Pulsar__MessageId first = send_batch("abc"), second = send_batch("abc");
+    subscribe(a, SUBSCRIPTION(KEY_SHARED), 0);
+    assert_true(acknowledge_id(a, first, false));
+    flow(a, 100);
+    expect_batch(a, second, COMPLETE);
 }
 
 static void test_reader_that_starts_in_a_divided_batch_continues_with_its_ids(void **state)
@@ -251,7 +299,7 @@ static void test_last_id_is_not_below_those_of_a_divided_batch(void **state)
 static void test_id_of_a_complete_delivery_still_covers_the_divided_batch(void **state)
 {
     (void)state;
-    Pulsar__MessageId id = send_batch("abcdefghijklmnopqrstuvwxyz");
+    Pulsar__MessageId id = send_batch(ALPHABET);
     subscribe(a, SUBSCRIPTION(KEY_SHARED), 1);
     expect_batch(a, id, COMPLETE);
     subscribe(b, SUBSCRIPTION(KEY_SHARED), 0);
@@ -397,7 +445,10 @@ int main(void)
         BATCH_TEST(test_redelivery_keeps_the_id_and_omits_acknowledged_indexes),
         BATCH_TEST(test_producers_id_acknowledges_its_batch_through_any_consumer),
         BATCH_TEST(test_cumulative_acknowledgement_ends_before_or_within_a_batch),
-        BATCH_TEST(test_divided_batch_is_acknowledged_only_for_the_consumers_own_keys),
+        BATCH_TEST(test_id_of_a_divided_batch_covers_its_parts_once_they_are_delivered),
+        BATCH_TEST(test_id_from_before_a_reconnect_covers_the_divided_batch),
+        BATCH_TEST(test_ack_set_from_before_a_reconnect_covers_exactly_its_indexes),
+        BATCH_TEST(test_producers_id_removes_an_undelivered_batch_with_several_keys),
         BATCH_TEST(test_reader_that_starts_in_a_divided_batch_continues_with_its_ids),
         BATCH_TEST(test_last_id_is_not_below_those_of_a_divided_batch),
         BATCH_TEST(test_id_of_a_complete_delivery_still_covers_the_divided_batch),
