@@ -262,6 +262,7 @@ static struct output *seek(struct served_queue *q, const struct leader_request *
         totals_note_estimate(q);
     if (r->unsubscribes) /* Under this flag, the skipped messages count as purged. */
         served_queue_set_flag(q, QUEUE_UNSUBSCRIBED, true);
+    PLAN(q, OPERATION_COUNT, .count = {TOTAL_SEEKS, 1});
     o->result.findings = restart_backlog(q, OPERATION_SEEK, offset, skipped);
     o->result.count = removed[QUEUE_RULE_SEEK] + removed[QUEUE_RULE_PURGE] - before;
     served_queue_set_flag(q, QUEUE_UNSUBSCRIBED, r->unsubscribes && r->evicts);

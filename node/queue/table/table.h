@@ -45,7 +45,8 @@ enum queue_total {
     TOTAL_ESTIMATED,     /* 1 once a total contains an estimate. */
     TOTAL_REMOVED,       /* Plus an enum queue_rule. */
     TOTAL_REPORTED = TOTAL_REMOVED + QUEUE_RULES, /* Likewise: the part that a leader has logged. */
-    QUEUE_TOTALS = TOTAL_REPORTED + QUEUE_RULES,
+    TOTAL_SEEKS = TOTAL_REPORTED + QUEUE_RULES,
+    QUEUE_TOTALS,
 };
 
 enum { DEFERRED_SPANS_MAX = 32, MESSAGES_PER_RANGE = 4 };

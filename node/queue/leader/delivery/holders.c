@@ -616,6 +616,11 @@ static bool claims_unsettled(const struct served_queue *q, const Flotilla__Queue
     return false;
 }
 
+static uint64_t seek_epoch(const struct served_queue *q)
+{
+    return q->state->totals[TOTAL_SEEKS] + 1;
+}
+
 static bool has_space_for_holder(const struct served_queue *q, const char *user)
 {
     struct env *env = q->leader->log->env;
@@ -633,6 +638,11 @@ static int check_attach(const struct served_queue *q, const struct holder *h,
     const struct holders *hs = q->holders;
     if (!lease_ranges_are_valid(attach->held, attach->n_held) || attach->affinity > KEY_AFFINITY_BALANCED)
         return ERR_INVALID_ARGUMENT;
+    /* Its client would take the repeated messages for duplicates. */
+    if (attach->is_evictable && attach->seek_epoch != 0 && attach->seek_epoch != seek_epoch(q)) {
+        *reason = "a seek has restarted the queue while the consumer was unreachable; subscribe again";
+        return ERR_LEASE_LOST;
+    }
     /* A seek may have evicted it, and its acknowledgements would then settle later deliveries. */
     if (h == NULL && attach->is_evictable && claims_unsettled(q, attach)) {
         *reason = "the consumer has lost its messages while it was unreachable; subscribe again";
@@ -700,6 +710,7 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     inactivity_note_use(q);
 
     struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    result->result.count = seek_epoch(q);
     reconcile(q, h, attach, result);
     choose_active(q);
     outputs_push(&q->leader->outputs, result);

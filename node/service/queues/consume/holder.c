@@ -511,6 +511,7 @@ static void on_attached(struct log_request *req, const Flotilla__QueueResult *re
         fail(h, result->error, log_result_text(result));
     } else if (check_result(h, result)) {
         h->is_attached = h->was_attached = h->has_work = true;
+        h->seek_epoch = result->count;
         lose_leases(h, result->lost, result->n_lost, ERR_LEASE_LOST);
     }
 }
@@ -554,6 +555,7 @@ static void on_connected(struct log_client *c)
     attach.affinity = h->owner->affinity;
     attach.is_failover = h->owner->is_failover;
     attach.ignores_delays = h->owner->ignores_delays;
+    attach.seek_epoch = h->seek_epoch;
     attach.is_evictable = h->owner->is_topic_consumer;
     Flotilla__FailoverSpread spread = FLOTILLA__FAILOVER_SPREAD__INIT;
     spread.name = h->owner->spread_name;

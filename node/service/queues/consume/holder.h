@@ -56,6 +56,7 @@ struct receiver_holder {
     UT_hash_handle hh;
 
     uint32_t attachment;
+    uint64_t seek_epoch; /* As in QueueAttach. */
     struct log_request attach, poll, cancel, detach;
     bool is_attached;
     bool was_attached;

@@ -71,6 +71,30 @@ static void test_acknowledgement_repeated_after_a_seek_has_no_effect(void **stat
     acknowledge_across_a_seek(true);
 }
 
+static void test_empty_consumer_that_missed_a_seek_is_closed(void **state)
+{
+    (void)state;
+    publish(2);
+    subscribe(a, SUBSCRIPTION(FAILOVER), 100);
+    EXPECT(a, 0, 1);
+    assert_true(acknowledge(a, 1, true));
+    subscribe(b, SUBSCRIPTION(FAILOVER), 0);
+    struct sim_host *absent = cluster->hosts[(leader + 1) % 3];
+    sim_link_cut(absent, cluster->hosts[leader]);
+    sim_link_cut(cluster->hosts[leader], absent);
+    sim_link_reset(absent, cluster->hosts[leader]);
+    Pulsar__MessageId id = id_of(0);
+    seek(b, &id, 0);
+    sim_heal_all(cluster->sim);
+    assert_non_null(receive(a)->close_consumer);
+    subscribe(a, SUBSCRIPTION(FAILOVER), 100);
+    EXPECT(a, 0, 1);
+    assert_true(acknowledge(a, 1, true));
+    local_nodes_kill_node(cluster, leader); /* An election alone closes no consumer. */
+    sim_run_for(cluster->sim, 10 * NS_PER_S);
+    expect_silence(a);
+}
+
 static void test_acknowledgement_overtaken_by_a_seek_has_no_effect(void **state)
 {
     (void)state;
@@ -291,6 +315,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_seek_disconnects_all_consumers),
         TEST(test_acknowledgement_repeated_after_a_seek_has_no_effect),
+        TEST(test_empty_consumer_that_missed_a_seek_is_closed),
         TEST(test_acknowledgement_overtaken_by_a_seek_has_no_effect),
         TEST(test_unsubscribe_needs_all_partitions_and_no_other_consumer),
         TEST(test_ids_of_a_deleted_topic_precede_those_of_its_successor),
