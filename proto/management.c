@@ -161,6 +161,7 @@ static const struct rule_name {
     {RULE_ENDS_WHEN_STALLED, "ends-when-stalled"},
     {RULE_KEEPS_BATCHES, "keeps-batches"},
     {RULE_REAPPLIES_DELAY, "reapplies-delay"},
+    {RULE_RESETS_FAILURES, "resets-failures"},
     {RULE_COUNTS_MEMORY_SIZE, "counts-memory-size"},
     {RULE_CREATED_FOR_STREAM, "created-for-stream"},
     {0},

@@ -129,7 +129,7 @@ class Session(BaseSession):
         return codes
 
     def attach(self, partition, name, kind, first=None, **fields):
-        self.tolerate(differences.COUNT_SURVIVES, (partition, name) in self.redelivered and not self.members(partition, name))
+        self.tolerate(differences.COUNT_SURVIVES, (partition, name) in self.redelivered & self.abandoned)
         number = next(self.numbers)
         consumer = Consumer(self.connections[2 + number % 2], partition, name, kind)
         consumer.start, consumer.connection.consumers[consumer.id] = first, consumer.on_command

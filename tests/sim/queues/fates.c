@@ -441,7 +441,9 @@ void fates_open(struct queue_model *q, int64_t offset, const struct range *range
         c->is_being_relocated = false;
         return;
     }
-    if (range->failures < c->failures || range->failures > c->failures + was_leased)
+    const bool is_reset = (q->definition->rules & RULE_RESETS_FAILURES) != 0 && range->failures == 0 &&
+                          !was_leased && (int)range->state == c->fate;
+    if ((range->failures < c->failures && !is_reset) || range->failures > c->failures + was_leased)
         replay_fail(q, offset, "goes from %u to %u failures", c->failures, range->failures);
     if (was_leased && range->state != MESSAGE_LEASED)
         end_lease(q, offset);

@@ -98,7 +98,7 @@ static void create(const struct creation *arguments, const struct topic_consumer
                                              {"backoff-on", "none"}};
     /* A client has only prefetched most of its messages, so its loss is no failure. */
     const uint32_t rules = RULE_FORGIVES_DISCONNECTS | RULE_KEEPS_BATCHES | RULE_KEEPS_OVERDUE_IN_PLACE |
-                           RULE_AWAITS_BEST_CONSUMER;
+                           RULE_AWAITS_BEST_CONSUMER | RULE_RESETS_FAILURES;
     _Static_assert(sizeof settings == sizeof n->settings, "the declaration takes all of them");
     memcpy(n->settings, settings, sizeof settings);
     const struct topic_meta *topic = view_visible_topic(&n->session, o->topic, strlen(o->topic));

@@ -666,6 +666,24 @@ static int check_attach(const struct served_queue *q, const struct holder *h,
     return 0;
 }
 
+static void reset_failures(struct served_queue *q)
+{
+    const uint64_t retried = q->state->totals[TOTAL_RETRIED];
+    if (!served_queue_has(q, RULE_RESETS_FAILURES) || q->settings.max_attempts != QUEUE_NO_LIMIT ||
+        retried == q->holders->retried_at_reset)
+        return;
+    q->holders->retried_at_reset = retried;
+    struct range range = {0};
+    for (const struct range *r; (r = range_set_from(&q->state->open, range.end)) != NULL;) {
+        range = *r;
+        if (range.failures == 0 || range.state == MESSAGE_LEASED || range.state == MESSAGE_MOVING)
+            continue;
+        range.failures = 0;
+        PLAN(q, OPERATION_PUT, .range = range);
+        plan_checkpoint(&q->leader->plan);
+    }
+}
+
 static void on_attach(struct served_queue *q, struct holder *h, const struct holder_id *id,
                       const struct recipient *from, const Flotilla__QueueAttach *attach)
 {
@@ -681,6 +699,8 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
         respond(q, from, status, reason);
         return;
     }
+    if (attach->is_consumer && attach->seek_epoch == 0 && hs->all.count == 0)
+        reset_failures(q);
     if (h == NULL)
         h = add_holder(q, hs, id);
     fair_table_open(&h->share, q->leader->log->env, LIMIT_QUEUE_CONSUMERS, q, attach->user);

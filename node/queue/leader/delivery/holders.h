@@ -72,6 +72,7 @@ struct holders {
     uint32_t consumers;                          /* Number of attached consumers. */
     uint32_t members[KEY_AFFINITY_BALANCED + 1]; /* Their number, by their affinity. */
     uint32_t failovers;
+    uint64_t retried_at_reset; /* TOTAL_RETRIED when this leader last applied RULE_RESETS_FAILURES. */
     int32_t best_priority; /* The highest one with which a holder has attached. */
     struct {
         bool is_used; /* The last failover consumer to attach had a FailoverSpread. */

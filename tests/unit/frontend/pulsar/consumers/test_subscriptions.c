@@ -57,6 +57,21 @@ static void test_redelivery_keeps_the_order_and_takes_the_new_epoch(void **state
     expect_silence(a);
 }
 
+static void test_redelivery_count_ends_with_the_last_consumer(void **state)
+{
+    (void)state;
+    publish(1);
+    for (unsigned round = 0; round < 3; round++) {
+        subscribe(a, SUBSCRIPTION(SHARED), 100);
+        EXPECT(a, 0);
+        redeliver(a, 0, 0);
+        assert_int_equal(expect_delivery(a, 0)->redelivery_count, 1);
+        close_consumer(a);
+        if (round == 1)
+            local_nodes_kill_node(cluster, leader);
+    }
+}
+
 static void test_only_negative_acknowledgements_count_as_redeliveries(void **state)
 {
     (void)state;
@@ -209,6 +224,7 @@ int main(void)
         TEST(test_exclusive_consumer_gets_its_permits_and_its_successor_the_rest),
         TEST(test_standby_continues_in_order_after_an_election),
         TEST(test_redelivery_keeps_the_order_and_takes_the_new_epoch),
+        TEST(test_redelivery_count_ends_with_the_last_consumer),
         TEST(test_only_negative_acknowledgements_count_as_redeliveries),
         TEST(test_lower_priority_level_gets_only_what_the_best_one_has_no_permits_for),
         TEST(test_acknowledgement_counts_from_any_consumer),
