@@ -212,7 +212,7 @@ static void on_caught_up(struct admin_req *req, int status)
         resolve(call);
 }
 
-/* Clients do not ask again for what is missing, and its creation may still be completing on another node. */
+/* Clients do not ask again for a missing topic, and another node may still be creating it. */
 static void catch_up(struct pulsar_call *call)
 {
     call->is_busy = call->has_caught_up = true;

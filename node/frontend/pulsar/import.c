@@ -64,7 +64,7 @@ struct importer {
     const Pulsar__Metadata *metadata;
     bool is_compacted;
     char batch[PULSAR_BATCH_HEADER_SIZE]; /* The value of HEADER_BATCH, or empty. */
-    struct arena arena; /* Holds what one message needs. */
+    struct arena arena; /* It is reset for each message. */
     struct bytes value;
     struct record_header *headers;
     struct record record;

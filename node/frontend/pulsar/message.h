@@ -36,7 +36,7 @@ struct pulsar_import {
     bool is_compacted;
     int64_t stored_id; /* A batch's leading messages up to this sequence id are left out, except its last. */
     uint64_t last_id;  /* It is raised to the highest sequence id. */
-    uint32_t skipped;  /* The result: how many messages were left out. */
+    uint32_t skipped;  /* The result: the number of messages that were left out. */
     struct pulsar_entry entry; /* The result: the other messages, from offset 0. */
 };
 

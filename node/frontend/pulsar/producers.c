@@ -20,7 +20,7 @@ enum {
     PRODUCER_BYTES = 4096, /* The memory of an idle producer and its sequencer. */
     PRODUCER_NAME_MAX = 255,
     INLINE_EXPANSION_BYTES = 16 * 1024,
-    RECORD_OVERHEAD_BYTES = 190, /* What a message's headers add to it, apart from the producer's name. */
+    RECORD_OVERHEAD_BYTES = 190, /* The size of a message's headers, without the producer's name. */
 };
 
 struct pulsar_producer {

@@ -37,7 +37,7 @@ static uint32_t key_value_identity_of(const Pulsar__Schema *schema)
     return crc;
 }
 
-/* Returns a checksum of what must not change in a schema that the registry cannot compare. */
+/* Returns a checksum of the parts that must not change in a schema that the registry cannot compare. */
 static uint32_t identity_of(const Pulsar__Schema *schema)
 {
     static const char root[] = "\"rootMessageTypeName\"";

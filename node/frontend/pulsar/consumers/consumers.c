@@ -398,7 +398,7 @@ static void choose_start(struct consumer *k, const Pulsar__Subscribe *s, struct 
     o->start_at = offset;
 }
 
-/* Java's consumer of several partitions discards what arrives before the last of its seeks has returned. */
+/* Java's consumer of several partitions discards messages that arrive before its last seek has returned. */
 static bool drops_messages_during_seeks(const struct pulsar_connection *c)
 {
     return strstr(c->base.session.client_id, "Pulsar-Java") != NULL;

@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* How long a saved cursor is safe from eviction. A node that fails cannot report the disconnect. */
+/* The time for which a saved cursor is safe from eviction. A node that fails cannot report the disconnect. */
 enum { DISCONNECTED_MS = 2 * 60 * 1000, CONNECTED_MS = 7 * 24 * 60 * 60 * 1000 };
 
 static uint64_t hash(uint64_t seed, const char *text)
