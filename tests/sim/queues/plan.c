@@ -123,8 +123,10 @@ static uint32_t draw_rules(const struct plan *p, const struct slot *s)
         excluded |= RULE_REDELIVERS_IN_ORDER;
     if (s->is_sink)
         excluded |= RULE_KEEPS_ORIGINAL_PACE;
-    return (p->favored_rules != 0 ? p->favored_rules : draw(p, RULE_ENDS_WHEN_STALLED) & RULES_OF_QUEUES) &
-           ~excluded;
+    uint32_t rules = p->favored_rules != 0 ? p->favored_rules : draw(p, RULE_ENDS_WHEN_STALLED) & RULES_OF_QUEUES;
+    if ((rules & RULE_FORGIVES_DISCONNECTS) != 0) /* Pulsar's subscriptions have both. */
+        rules |= RULE_RESETS_FAILURES;
+    return rules & ~excluded;
 }
 
 void plan_renew(struct plan *p, struct slot *s)
