@@ -28,6 +28,8 @@ const char *pulsar_check_metadata(const Pulsar__Metadata *m)
         return "geo-replication is not supported";
     if (m->has_batch_size && (m->batch_size < 1 || m->batch_size > PULSAR_BATCH_MESSAGES_MAX))
         return "a batch must have 1 to 32768 messages";
+    if (m->producer_name.len > PULSAR_PRODUCER_NAME_MAX) /* Each record of a batch gets a copy. */
+        return "a producer's name has at most 255 bytes";
     if (m->schema_version.len != 0 && m->schema_version.len != PULSAR_VERSION_SIZE)
         return "the message's schema version is not one of this cluster";
     return NULL;
@@ -64,7 +66,7 @@ struct importer {
     const Pulsar__Metadata *metadata;
     bool is_compacted;
     char batch[PULSAR_BATCH_HEADER_SIZE]; /* The value of HEADER_BATCH, or empty. */
-    struct arena arena; /* It is reset for each message. */
+    struct arena arena;                   /* It is reset for each message. */
     struct bytes value;
     struct record_header *headers;
     struct record record;

@@ -22,6 +22,7 @@
 
 enum {
     PULSAR_VERSION_SIZE = 8,
+    PULSAR_PRODUCER_NAME_MAX = 255,
     PULSAR_AVRO_PREFIX_SIZE = 5, /* A zero and the schema's id, as Kafka's serializers write them. */
     PULSAR_METADATA_MEMORY_MAX = 2 * 1024 * 1024, /* For a decoded command, or the metadata of a message. */
 };

@@ -12,14 +12,15 @@
 #include "proto/error.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 enum {
     PRODUCER_BYTES = 4096, /* The memory of an idle producer and its sequencer. */
-    PRODUCER_NAME_MAX = 255,
     INLINE_EXPANSION_BYTES = 16 * 1024,
+    BATCH_ITEM_MIN_BYTES = 6,
     RECORD_OVERHEAD_BYTES = 190, /* The size of a message's headers, without the producer's name. */
 };
 
@@ -37,7 +38,7 @@ struct pulsar_producer {
     int64_t inherited_id;
     Pulsar__ProducerSuccess success;
     unsigned char version[PULSAR_VERSION_SIZE];
-    bool is_new, is_open, is_closing, is_compacted;
+    bool is_new, is_open, is_closing;
     UT_hash_handle hh;
     char name[];
 };
@@ -208,7 +209,9 @@ static void on_completed(void *data, const struct group_result *result)
 
 static size_t stored_bytes(const Pulsar__Metadata *metadata, size_t payload_bytes)
 {
-    size_t count = metadata->has_batch_size ? (size_t)metadata->batch_size : 1;
+    size_t count = metadata->has_batch_size
+                       ? min_size((size_t)metadata->batch_size, payload_bytes / BATCH_ITEM_MIN_BYTES)
+                       : 1;
     return payload_bytes + pulsar__metadata__get_packed_size(metadata) +
            count * (RECORD_OVERHEAD_BYTES + metadata->producer_name.len);
 }
@@ -221,8 +224,11 @@ static void submit(struct pulsar_producer *p, const Pulsar__Send *send, const Pu
     struct request *r = request_create(base, &p->sends, slice_none(), 0);
     r->correlation = send->sequence_id;
     struct send_state *state = request_state(r, sizeof *state);
-    struct pulsar_import import = {
-        .is_compacted = p->is_compacted, .stored_id = p->inherited_id, .last_id = send->sequence_id};
+    const struct topic_meta *topic = sequencer_topic(p->sequencer);
+    struct pulsar_import import = {.is_compacted =
+                                       topic != NULL && (topic->config.cleanup & TOPIC_CLEANUP_COMPACT) != 0,
+                                   .stored_id = p->inherited_id,
+                                   .last_id = send->sequence_id};
     struct group_end end = {0};
     if (fault == NULL) {
         request_hold(r, stored_bytes(metadata, reader_left(&payload)));
@@ -374,7 +380,7 @@ static const char *check_producer(const struct pulsar_connection *c, const Pulsa
         return "exclusive access for producers is not supported; use the access mode Shared";
     if (request->is_encrypted)
         return "encrypted messages are not supported; encrypt the value in the application";
-    if (request->name != NULL && strlen(request->name) > PRODUCER_NAME_MAX)
+    if (request->name != NULL && strlen(request->name) > PULSAR_PRODUCER_NAME_MAX)
         return "a producer's name has at most 255 bytes";
     if (!limit_admits(c->base.server->env, LIMIT_PULSAR_PRODUCERS, HASH_CNT(hh, c->producers->by_id) + 1))
         return limit_message(c->base.server->env, LIMIT_PULSAR_PRODUCERS);
@@ -390,7 +396,7 @@ static struct pulsar_producer *create(const struct pulsar_call *call)
 {
     const Pulsar__Producer *request = call->command->producer;
     struct pulsar_connection *c = call->connection;
-    char name[PRODUCER_NAME_MAX + 1];
+    char name[PULSAR_PRODUCER_NAME_MAX + 1];
     if (has_name(request))
         strcpy(name, request->name);
     else
@@ -452,7 +458,6 @@ void pulsar_producer_open(const struct pulsar_call *call, const struct topic_met
         free(p);
         return;
     }
-    p->is_compacted = (topic->config.cleanup & TOPIC_CLEANUP_COMPACT) != 0;
     p->is_new = !options.is_resending && options.ticket == 0;
     HASH_ADD(hh, c->producers->by_id, id, sizeof p->id, p);
     limit_report(c->base.server->env, LIMIT_PULSAR_PRODUCERS, c, HASH_CNT(hh, c->producers->by_id));

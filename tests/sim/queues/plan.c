@@ -123,7 +123,8 @@ static uint32_t draw_rules(const struct plan *p, const struct slot *s)
         excluded |= RULE_REDELIVERS_IN_ORDER;
     if (s->is_sink)
         excluded |= RULE_KEEPS_ORIGINAL_PACE;
-    uint32_t rules = p->favored_rules != 0 ? p->favored_rules : draw(p, RULE_ENDS_WHEN_STALLED) & RULES_OF_QUEUES;
+    uint32_t rules =
+        p->favored_rules != 0 ? p->favored_rules : draw(p, RULE_ENDS_WHEN_STALLED) & RULES_OF_QUEUES;
     if ((rules & RULE_FORGIVES_DISCONNECTS) != 0) /* Pulsar's subscriptions have both. */
         rules |= RULE_RESETS_FAILURES;
     return rules & ~excluded;

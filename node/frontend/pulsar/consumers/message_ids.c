@@ -26,14 +26,16 @@ int64_t pulsar_first_offset_of(const struct consumer *k, const Pulsar__MessageId
     return id->n_ack_set > 0 ? find_bit(id, entry, entry.first, true) : entry.first;
 }
 
-static enum topic_ack kind_of(const struct consumer *k, const Pulsar__MessageId *id, struct pulsar_entry entry)
+static enum topic_ack kind_of(const struct consumer *k, const Pulsar__MessageId *id,
+                              struct pulsar_entry entry)
 {
     /* A producer's id arrives without its index. The application may mean only its own part, and must not
      * lose the parts that no consumer has seen. */
     if (topic_consumer_got_parts(k->source, entry))
-        return id->n_ack_set == 0 && topic_consumer_shares_entry(k->source, entry) ? TOPIC_ACK_DELIVERED : TOPIC_ACK_ANY;
-    /* A frame has all unsettled messages of its batch. Its ack set repeats the earlier acknowledgements, which
-     * need not reach the leader again. */
+        return id->n_ack_set == 0 && topic_consumer_shares_entry(k->source, entry) ? TOPIC_ACK_DELIVERED
+                                                                                   : TOPIC_ACK_ANY;
+    /* A frame has all unsettled messages of its batch. Its ack set repeats the earlier acknowledgements,
+     * which need not reach the leader again. */
     const int64_t left = find_bit(id, entry, entry.first, true);
     return left < entry.end && topic_consumer_holds(k->source, left) ? TOPIC_ACK_OWN : TOPIC_ACK_ANY;
 }
@@ -51,9 +53,9 @@ static int acknowledge_id(struct consumer *k, const Pulsar__MessageId *id, bool 
         if ((*budget)-- == 0)
             return ERR_TOO_LARGE;
         end = find_bit(id, entry, first, true);
-        status = topic_consumer_got_intact(k->source, entry) ? topic_consumer_acknowledge_intact(k->source, first, end)
-                           : topic_consumer_acknowledge(k->source, first, end,
-                                                        kind);
+        status = topic_consumer_got_intact(k->source, entry)
+                     ? topic_consumer_acknowledge_intact(k->source, first, end)
+                     : topic_consumer_acknowledge(k->source, first, end, kind);
         first = end;
     }
     return status;

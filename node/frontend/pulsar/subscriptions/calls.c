@@ -210,9 +210,10 @@ static void on_settled(struct source_req *req, int status)
     enum topic_call_kind kind = call->public.kind;
     if (status == 0 && kind == TOPIC_FLUSH && c->has_rejected_ack) {
         c->has_rejected_ack = false;
-        complete(call, ERR_NOT_FOUND,
-                 "an acknowledged message is in a transaction, does not exist, exceeds the limit "
-                 "skipped_ranges, or is an undelivered part of a divided batch; acknowledge it when it arrives");
+        complete(
+            call, ERR_NOT_FOUND,
+            "an acknowledged message is in a transaction, does not exist, exceeds the limit "
+            "skipped_ranges, or is an undelivered part of a divided batch; acknowledge it when it arrives");
     } else if (status != 0 || kind == TOPIC_FLUSH || kind == TOPIC_FINISH) {
         complete(call, status, NULL);
     } else if (c->is_closed || c->session.service->is_stopped) {

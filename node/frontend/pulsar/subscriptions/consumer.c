@@ -459,7 +459,8 @@ int topic_consumer_acknowledge(struct topic_consumer *c, int64_t named, int64_t 
         settle_sent(c, named, end, OUTCOME_DONE);
         if (kind == TOPIC_ACK_OWN || is_held)
             return 0;
-        return receiver_acknowledge_any(c->receiver, partition, offset, (uint32_t)(end - named), ACK_SCOPE_DELIVERED);
+        return receiver_acknowledge_any(c->receiver, partition, offset, (uint32_t)(end - named),
+                                        ACK_SCOPE_DELIVERED);
     }
     acknowledge_held(
         c, first,

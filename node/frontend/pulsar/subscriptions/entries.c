@@ -244,8 +244,7 @@ static void deliver_head(struct topic_consumer *c, size_t count)
         deliver(c, entry, c->entries.records, count, last->redeliveries);
     for (size_t i = 0; is_divided && i < count && c->source != NULL; i++) {
         int64_t offset = c->entries.records[i]->offset;
-        deliver(c, take_part(c, entry, offset), &c->entries.records[i], 1,
-                waiting_at(c, i)->redeliveries);
+        deliver(c, take_part(c, entry, offset), &c->entries.records[i], 1, waiting_at(c, i)->redeliveries);
     }
     remove_range(c, 0, min_size(count, c->entries.count));
 }
@@ -354,9 +353,7 @@ static struct pulsar_entry entry_for(struct topic_consumer *c, const struct reco
     struct pulsar_entry entry = pulsar_entry_of_record(record);
     if (c->receiver != NULL && entry.end - entry.first > 1 && c->entries.count == 0)
         c->entries.divides_all |= queue_divides_batches(c);
-    return entries_divides(c, entry)
-               ? take_part(c, entry, record->offset)
-               : entry;
+    return entries_divides(c, entry) ? take_part(c, entry, record->offset) : entry;
 }
 
 static void insert(struct topic_consumer *c, struct waiting_record *w)

@@ -109,7 +109,8 @@ bool topic_consumer_shares_entry(const struct topic_consumer *c, struct pulsar_e
 bool topic_consumer_got_parts(const struct topic_consumer *c, struct pulsar_entry entry);
 /* Returns true if the client has got a shared entry in one frame, and has yet to acknowledge some of that. */
 bool topic_consumer_got_intact(const struct topic_consumer *c, struct pulsar_entry entry);
-/* Works like TOPIC_ACK_ANY for a range of that frame, but skips the messages that an earlier call has covered. */
+/* Works like TOPIC_ACK_ANY for a range of that frame, but skips the messages that an earlier call has
+ * covered. */
 int topic_consumer_acknowledge_intact(struct topic_consumer *c, int64_t first, int64_t end);
 /* Delivers the unacknowledged messages in [first, end) again. To keep the order, an exclusive or a failover
  * consumer gets all of its unacknowledged messages again, before any other. */

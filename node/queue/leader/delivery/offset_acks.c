@@ -63,7 +63,8 @@ static void acknowledge_delivered(struct served_queue *q, struct offset_ack *a, 
     const int64_t unpassed = max_i64(offset, queue_state_lowest_cursor(q->state));
     bool has_spared =
         unpassed < end && range_set_count(&q->state->skipped, unpassed, end) < (uint64_t)(end - unpassed);
-    for (const struct range *r; offset < end && (r = range_set_from(&q->state->open, offset)) != NULL && r->first < end;) {
+    for (const struct range *r;
+         offset < end && (r = range_set_from(&q->state->open, offset)) != NULL && r->first < end;) {
         has_spared |= r->deliveries == 0;
         offset = r->deliveries == 0 ? r->end : settle_open(q, a, r, offset, end);
     }

@@ -173,8 +173,10 @@ static void add_settlement(struct receiver_holder *h, struct lease_range range, 
             list_push(&h->settlements, &r->node);
             h->settle_count++;
         }
-        r->settlements[r->count++] =
-            (struct settlement){.outcome = outcome, .delay_ms = delay_ms, .error = copy_error(error), .spares_undelivered = spares_undelivered};
+        r->settlements[r->count++] = (struct settlement){.outcome = outcome,
+                                                         .delay_ms = delay_ms,
+                                                         .error = copy_error(error),
+                                                         .spares_undelivered = spares_undelivered};
     }
     lease_set_add(&r->settlements[r->count - 1].leases, range);
     if (outcome == OUTCOME_UNSENT)

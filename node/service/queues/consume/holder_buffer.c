@@ -64,7 +64,8 @@ static void count_pinned(struct receiver_holder *h, struct buffered_run *run)
         h->pinned_bytes += run->buffer_bytes;
 }
 
-void holder_buffer_run(struct receiver_holder *h, const Flotilla__RecordRun *wire, struct lease_range range, struct slice bytes)
+void holder_buffer_run(struct receiver_holder *h, const Flotilla__RecordRun *wire, struct lease_range range,
+                       struct slice bytes)
 {
     struct buffered_run *run = memory_alloc(sizeof *run);
     *run = (struct buffered_run){

@@ -88,6 +88,11 @@ static void stop(struct sequencer *s, int status, const char *message)
     advance_soon(s);
 }
 
+const struct topic_meta *sequencer_topic(const struct sequencer *s)
+{
+    return metadata_topic(router_metadata(s->client.router), s->topic);
+}
+
 /* ---- groups ---- */
 
 static struct group *group_at(struct sequencer *s, struct list *node)
@@ -162,7 +167,7 @@ static void add_record(struct batch_builder *b, const struct record *r)
  * the topic's limits keeps the leader from rejecting the group. */
 static int64_t choose_timestamp(const struct sequencer *s, int64_t claimed_ms, int64_t now_ms)
 {
-    const struct topic_meta *topic = metadata_topic(router_metadata(s->client.router), s->topic);
+    const struct topic_meta *topic = sequencer_topic(s);
     if (topic == NULL)
         return now_ms;
     const int64_t limits_ms[] = {topic->config.retention_ms, topic->config.timestamp_before_max_ms,
@@ -428,7 +433,7 @@ static void on_poll(struct env_timer *timer)
 
 static bool has_outdated_mode(const struct sequencer *s)
 {
-    const struct topic_meta *topic = metadata_topic(router_metadata(s->client.router), s->topic);
+    const struct topic_meta *topic = sequencer_topic(s);
     return topic != NULL && (topic->config.dedup_window_ms > 0) != s->is_strict;
 }
 
@@ -561,9 +566,13 @@ bool sequencer_add(struct sequencer *s, const struct record *record, size_t own_
     struct group *g = open_group(s);
     g->size +=
         batch_record_size_bound(record->key_size, record->value_size, record->headers, record->header_count);
+    if (g->size > s->max_batch_bytes && sequencer_topic(s) != NULL) /* The limit may have been raised. */
+        s->max_batch_bytes = sequencer_topic(s)->config.max_message_bytes;
     if (g->size > s->max_batch_bytes) {
         char message[400];
-        snprintf(message, sizeof message, "the message or batch is over max.message.bytes=%zu of topic '%s'",
+        snprintf(message, sizeof message,
+                 "the message or batch is over max.message.bytes=%zu of topic '%s'; send less, or raise that "
+                 "setting",
                  s->max_batch_bytes, s->topic);
         fail_group(g, ERR_TOO_LARGE, message);
     }

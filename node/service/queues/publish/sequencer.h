@@ -56,6 +56,8 @@ struct sequencer *sequencer_create(const struct session *session, const struct t
                                    uint32_t partition, const struct sequencer_options *options);
 /* Ends the callbacks. The groups that have not been reported may be stored or not. */
 void sequencer_destroy(struct sequencer *s);
+/* Returns the topic's current metadata, which must not be kept, or NULL if it is deleted. */
+const struct topic_meta *sequencer_topic(const struct sequencer *s);
 
 /* Copies a message into the next group. Returns false once the group has failed, as by being too large.
  * `own_header_count` is as in struct publication. All records of a group get the timestamp of its first one,

@@ -482,13 +482,13 @@ static void on_altered(struct cluster_op *op)
     assert_int_equal(op->status, 0);
 }
 
-static void set_dedup_window(const char *value)
+static void set_config(const char *key, const char *value)
 {
     struct visitor visitor;
     struct cluster_op op = {0};
     visitor_init(&visitor, &cluster, 0, NULL);
     cluster_alter_topic(visitor.session.service->cluster, &op, "t", 0,
-                        &(struct topic_config_entry){"dedup.window.ms", .value = value}, 1, on_altered);
+                        &(struct topic_config_entry){key, .value = value}, 1, on_altered);
     run_loop_for(cluster.env, 1000);
 }
 
@@ -500,9 +500,9 @@ static void test_end_of_deduplication_fences_no_producer(void **state)
     send_batch(&first, 0, 0, 1);
     expect_receipt(&first, 0, 0);
     close_producer(&first);
-    set_dedup_window("60000");
+    set_config("dedup.window.ms", "60000");
     open_producer(&second, 0);
-    set_dedup_window("0");
+    set_config("dedup.window.ms", "0");
     assert_non_null(reconnect(&second, 1, ticket)->producer_success);
     send_batch(&second, 0, 1, 1);
     expect_receipt(&second, 0, 1);
@@ -513,7 +513,7 @@ static void test_new_dedup_window_applies_to_a_connected_producer(void **state)
     (void)state;
     open_cluster("");
     open_producer(&first, 0);
-    set_dedup_window("60000");
+    set_config("dedup.window.ms", "60000");
     send_batch(&first, 0, 0, 1);
     assert_non_null(pulsar_client_receive(&first)->close_producer);
     assert_non_null(present_ticket(&first, ticket)->producer_success);
@@ -728,6 +728,52 @@ static void test_missing_topic_is_created_without_partitions(void **state)
     assert_string_equal(topics->topics[0], request.topic);
 }
 
+static void send_message(const Pulsar__Metadata *metadata, const char *value)
+{
+    struct bytes frame = {0};
+    pulsar_put_frame(&frame, PULSAR__COMMAND__TYPE__SEND, &(Pulsar__Send)PULSAR__SEND__INIT, metadata, value,
+                     strlen(value));
+    pulsar_client_write(&first, &frame);
+}
+
+static void test_raised_size_limit_applies_to_a_connected_producer(void **state)
+{
+    (void)state;
+    open_cluster("");
+    set_config("max.message.bytes", "2048");
+    open_producer(&first, 0);
+    const char *value = memset((char[4000]){0}, 'v', 3999);
+    send_message(&(Pulsar__Metadata)PULSAR__METADATA__INIT, value);
+    expect_send_error(&first, "max.message.bytes=2048");
+    set_config("max.message.bytes", "8192");
+    send_message(&(Pulsar__Metadata)PULSAR__METADATA__INIT, value);
+    expect_receipt(&first, 0, 0);
+}
+
+static void test_new_compaction_applies_to_a_connected_producer(void **state)
+{
+    (void)state;
+    open_cluster("");
+    open_producer(&first, 0);
+    set_config("cleanup.policy", "compact");
+    Pulsar__Metadata metadata = PULSAR__METADATA__INIT;
+    metadata.has_ordering_key = true;
+    metadata.ordering_key = PULSAR_BYTES("k");
+    send_message(&metadata, "v");
+    expect_send_error(&first, "ordering key must equal");
+}
+
+static void test_message_with_a_long_producer_name_is_rejected(void **state)
+{
+    (void)state;
+    open_cluster("");
+    open_producer(&first, 0);
+    Pulsar__Metadata metadata = PULSAR__METADATA__INIT;
+    metadata.producer_name = (ProtobufCBinaryData){256, (uint8_t[256]){0}};
+    send_message(&metadata, "v");
+    expect_send_error(&first, "255 bytes");
+}
+
 static void test_created_topic_accepts_the_announced_size(void **state)
 {
     enum { SIZE = 2 << 20 };
@@ -866,6 +912,9 @@ int main(void)
         cmocka_unit_test_teardown(test_name_of_a_silent_client_is_released_once_it_is_contested, tear_down),
         cmocka_unit_test_teardown(test_producer_of_a_frozen_node_continues_through_another, tear_down),
         cmocka_unit_test_teardown(test_displaced_producer_waits_for_its_name_by_default, tear_down),
+        cmocka_unit_test_teardown(test_raised_size_limit_applies_to_a_connected_producer, tear_down),
+        cmocka_unit_test_teardown(test_new_compaction_applies_to_a_connected_producer, tear_down),
+        cmocka_unit_test_teardown(test_message_with_a_long_producer_name_is_rejected, tear_down),
         cmocka_unit_test_teardown(test_created_topic_accepts_the_announced_size, tear_down),
         cmocka_unit_test_teardown(test_schemas_follow_the_rules_of_pulsar, tear_down),
         cmocka_unit_test_teardown(test_reconnect_without_ticket_gets_no_receipt_for_an_old_id, tear_down),
