@@ -12,11 +12,13 @@ enum role { PRODUCER, MOVER, CONSUMER, ROLES };
 enum { SENDER, RECEIVER, COORDINATOR }; /* Handles. */
 enum { WINDOW = 4, MOVE_BATCH = 4, IDLE_TIMEOUT_MS = 800, HEARTBEAT_MS = 10000, SEEDS_ONE_IN = 3 };
 enum { HEADER_SECTION = 0x70, DATA_SECTION = 0x75, FIRST_ACQUIRER = 3, DELIVERY_COUNT, HEADER_FIELDS };
+enum { TRANSFER_MORE = 5 };
 enum { FAILURES_MAX = 4 };
 
 struct client {
     struct client_socket socket;
     struct bytes out;
+    struct bytes message; /* A node that is short of memory sends even a small one in several frames. */
     struct connection_state {
         bool has_started, has_header, is_closing;
         unsigned attached;
@@ -70,7 +72,7 @@ static void on_transfer(struct client *c, const struct amqp1_frame *frame)
     uint32_t id = (uint32_t)amqp1_field_number(&frame->fields[1]);
     struct amqp1_field section = {0}, header[HEADER_FIELDS] = {0};
     struct reader r;
-    reader_init(&r, frame->payload.data, frame->payload.size);
+    reader_init(&r, c->message.data, c->message.size);
     while (section.descriptor != DATA_SECTION && amqp1_field_read(&r, &section))
         if (section.descriptor == HEADER_SECTION)
             amqp1_field_split(&section, header, HEADER_FIELDS);
@@ -137,7 +139,11 @@ static bool on_frame(struct client *c, const struct amqp1_frame *frame)
     }
     if (frame->kind != AMQP1_TRANSFER)
         return true;
+    bytes_append(&c->message, frame->payload.data, frame->payload.size);
+    if (amqp1_field_number(&fields[TRANSFER_MORE]))
+        return true;
     on_transfer(c, frame);
+    bytes_clear(&c->message);
     if (c->socket.history->has_ended || draw(c, 32) != 0 || c->is_careful)
         return true;
     amqp1_wire_frame(&c->out, AMQP1_CLOSE, NULL, "[]");
@@ -185,6 +191,7 @@ static void step(struct client *c)
         client_socket_close(&c->socket);
         c->s = (struct connection_state){0};
         bytes_clear(&c->out);
+        bytes_clear(&c->message);
     }
     if (!c->socket.is_open)
         return;
