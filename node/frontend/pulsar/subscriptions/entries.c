@@ -289,6 +289,20 @@ static void on_drained(void *data)
     entries_deliver(c);
 }
 
+/* A drain withdraws the credit, so consumers of a lower priority get the messages meanwhile. A redelivery
+ * needs none if the client has acknowledged the rest of the batch. */
+static void find_end(struct topic_consumer *c, struct waiting_record *last)
+{
+    const enum gap_state gaps = c->receiver != NULL && last->is_repeated ? gaps_check(c, last->entry) : GAPS_UNKNOWN;
+    if (gaps == GAPS_SETTLED) {
+        last->is_last = true;
+        entries_deliver(c);
+    } else if (gaps != GAPS_CHECKING) {
+        gaps_forget(c);
+        source_drain(c->source, on_drained);
+    }
+}
+
 /* One consumer may exceed its user's share, so that a batch of any size can be delivered. */
 static bool has_memory(struct fair_hold *hold)
 {
@@ -302,7 +316,7 @@ static bool has_memory(struct fair_hold *hold)
 static void on_wait_ended(struct env_timer *timer)
 {
     struct topic_consumer *c = container_of(timer, struct topic_consumer, entries.timer);
-    const struct waiting_record *last = waiting_at(c, head_count(c) - 1);
+    struct waiting_record *last = waiting_at(c, head_count(c) - 1);
     if (last->is_last && may_deliver(c)) {
         entries_deliver(c);
     } else if (!has_memory(&c->entries.memory)) {
@@ -312,7 +326,7 @@ static void on_wait_ended(struct env_timer *timer)
         c->entries.has_waited = true;
         wait_for(c, LONG_WAIT_MS);
     } else if (may_deliver(c)) {
-        source_drain(c->source, on_drained);
+        find_end(c, last);
     }
 }
 
@@ -394,6 +408,8 @@ void entries_add(struct topic_consumer *c, const struct record *record, uint32_t
                                      env_sabotaged(c->session.service->env, SABOTAGE_PULSAR_BATCH_DIVIDED)};
     w->record = record_copy(record, w->memory);
     insert(c, w);
+    if (entry.first == c->gaps.first) /* A check may have found this record missing. */
+        gaps_forget(c);
     stop_waiting(c);
     entries_deliver(c);
 }

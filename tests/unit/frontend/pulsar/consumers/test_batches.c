@@ -161,6 +161,51 @@ static void test_redelivery_keeps_the_id_and_omits_acknowledged_indexes(void **s
     EXPECT(b, 5, 6);
 }
 
+static void redeliver_batch(Pulsar__MessageId id)
+{
+    Pulsar__Redeliver command = PULSAR__REDELIVER__INIT;
+    command.n_ids = 1;
+    command.ids = (Pulsar__MessageId *[]){&id};
+    pulsar_client_send(a, TYPE(REDELIVER), &command);
+}
+
+/* Returns a complete batch in each phase of the redelivery of another, which lacks one of three messages. */
+static void expect_priority_despite_gap(int64_t ack_set, uint32_t spare_permits)
+{
+    Pulsar__MessageId partial = send_batch("abc"), complete = send_batch("abc");
+    Pulsar__Subscribe lower = SUBSCRIPTION(SHARED);
+    lower.has_priority_level = true;
+    lower.priority_level = 1;
+    subscribe(a, SUBSCRIPTION(SHARED), 6 + 2 + spare_permits);
+    expect_batch(a, partial, COMPLETE);
+    expect_batch(a, complete, COMPLETE);
+    subscribe(b, lower, 100);
+    assert_true(acknowledge_id(a, leaving(partial, ack_set), false));
+    sim_network_latency(cluster->sim, NS_PER_MS, NS_PER_MS);
+    for (uint64_t interval_ns = 0; interval_ns < 15 * NS_PER_MS; interval_ns += NS_PER_MS / 2) {
+        redeliver_batch(partial);
+        sim_run_for(cluster->sim, interval_ns);
+        flow(a, 3 + 2);
+        sim_run_for(cluster->sim, NS_PER_MS / 10);
+        redeliver_batch(complete);
+        expect_silence(b);
+        expect_batch(a, partial, ack_set);
+        expect_batch(a, complete, COMPLETE);
+    }
+}
+
+static void test_consumer_keeps_its_priority_while_its_gaps_are_checked(void **state)
+{
+    (void)state;
+    expect_priority_despite_gap(0x5, 0);
+}
+
+static void test_consumer_keeps_its_priority_while_a_batch_lacks_its_end(void **state)
+{
+    (void)state;
+    expect_priority_despite_gap(0x3, 100);
+}
+
 static void test_producers_id_acknowledges_its_batch_through_any_consumer(void **state)
 {
     (void)state;
@@ -443,6 +488,8 @@ int main(void)
         BATCH_TEST(test_acknowledgement_spares_the_rest_that_the_queue_could_not_lease),
         BATCH_TEST(test_id_of_a_redelivery_covers_no_message_that_the_client_still_holds),
         BATCH_TEST(test_redelivery_keeps_the_id_and_omits_acknowledged_indexes),
+        BATCH_TEST(test_consumer_keeps_its_priority_while_its_gaps_are_checked),
+        BATCH_TEST(test_consumer_keeps_its_priority_while_a_batch_lacks_its_end),
         BATCH_TEST(test_producers_id_acknowledges_its_batch_through_any_consumer),
         BATCH_TEST(test_cumulative_acknowledgement_ends_before_or_within_a_batch),
         BATCH_TEST(test_id_of_a_divided_batch_covers_its_parts_once_they_are_delivered),
