@@ -227,6 +227,21 @@ if(NOT FLOTILLA_SANITIZE) # Sabotage (a deliberately injected bug) tests the che
   test(sim/cluster_sabotage LONG HEAVY COMMAND sim --sabotage --runs 200 --jobs 2)
 endif()
 
+# Each rule of managed objects has a test on simulated nodes that fails without it.
+if(NOT FLOTILLA_SANITIZE AND NOT FLOTILLA_PRODUCTION) # Link-time optimization bypasses --wrap.
+  add_library(rule_sabotage OBJECT rules/sabotage.c)
+  target_link_libraries(rule_sabotage PRIVATE test_support)
+  target_link_options(rule_sabotage INTERFACE -Wl,--wrap=management_merge,--wrap=gaps_check,--wrap=receiver_acknowledge_any)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS rules/table.txt)
+  file(READ rules/table.txt text)
+  string(REGEX MATCHALL "unit_[a-z0-9_]+" targets "${text}")
+  list(REMOVE_DUPLICATES targets)
+  foreach(target ${targets})
+    target_link_libraries(${target} PRIVATE rule_sabotage)
+  endforeach()
+  test(sim/rule_sabotage LONG NEEDS ${targets} COMMAND rules/run ${BUILD})
+endif()
+
 # The scale test compares the cost of each operation at two sizes of state: see docs/internals/testing.md.
 file(GLOB SCALE_SOURCES CONFIGURE_DEPENDS scale/*.c)
 add_executable(scale ${SCALE_SOURCES})

@@ -67,6 +67,37 @@ static void test_backoff_sets_the_wait_of_each_delivery(void **state)
     assert_pull("{'batch':9,'expires':6" SECONDS "}", "a:3.1.3.0 408");
 }
 
+static void test_backoff_may_exceed_the_limit_on_leases(void **state)
+{
+    (void)state;
+    publish("a");
+    CREATE(DURABLE ",'max_deliver':3,'backoff':[1" SECONDS ",200000" SECONDS "]");
+    assert_pull("{'batch':9,'expires':3" SECONDS "}", "a:1.1.1.0 a:2.1.2.0 408");
+}
+
+static void test_redeliveries_follow_the_order_of_their_naks(void **state)
+{
+    (void)state;
+    publish("ab");
+    CREATE(DURABLE);
+    assert_pull(ALL, "a:1.1.1.1 b:1.2.2.0 408");
+    assert_true(ack(acks[2], "-NAK") && ack(acks[1], "-NAK"));
+    assert_pull(ALL, "b:2.2.3.0 a:2.1.4.0 408");
+}
+
+static void test_ack_floor_goes_by_first_deliveries(void **state)
+{
+    (void)state;
+    publish("abc");
+    CREATE(DURABLE);
+    assert_pull(ALL, "a:1.1.1.2 b:1.2.2.1 c:1.3.3.0 408");
+    assert_true(ack(acks[2], "-NAK"));
+    assert_pull(ALL, "b:2.2.4.0 408");
+    assert_true(ack(acks[1], ""));
+    call("INFO");
+    assert_int_equal(number("ack_floor", "consumer_seq"), 1);
+}
+
 static void test_pull_reports_its_unused_credit(void **state)
 {
     (void)state;
@@ -560,6 +591,9 @@ int main(void)
         TEST(test_last_attempts_share_a_batch_and_block_nothing),
         TEST(test_acknowledgements_settle_at_another_node),
         TEST(test_backoff_sets_the_wait_of_each_delivery),
+        TEST(test_backoff_may_exceed_the_limit_on_leases),
+        TEST(test_redeliveries_follow_the_order_of_their_naks),
+        TEST(test_ack_floor_goes_by_first_deliveries),
         TEST(test_pull_reports_its_unused_credit),
         TEST(test_pull_without_subscriber_takes_no_message),
         TEST(test_deleted_consumer_rejects_acknowledgements),
