@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests that no exemption can hide a difference in messages."""
+"""Tests that no exemption or repetition can hide a difference in messages."""
 import sys
 import unittest
 
@@ -7,6 +7,8 @@ sys.dont_write_bytecode = True  # Keep the source tree clean.
 
 import differences  # noqa: E402
 from lockstep.exemptions import Exemption, Messages, differing  # noqa: E402
+from lockstep.sequences import Pace, Run, confirm  # noqa: E402
+from lockstep.session import BaseSession  # noqa: E402
 
 EVERYTHING = [Exemption(".*", "Anything.")]
 
@@ -29,6 +31,36 @@ class Exemptions(unittest.TestCase):
         for field, is_covered in ("timestamp", True), ("value", False), ("offset", False):
             responses = [{"records": [{"batch": [{field: value}]}]} for value in (1, 2)]
             self.assertEqual(differences.Intended(*"*****").covers(differences.compare("Fetch", "x", *responses, {})), is_covered)
+
+
+class Scripted(BaseSession):
+    """Observes one word of its script after the other, and then keeps the last. "-" is no message, and "!" raises an exception."""
+
+    def __init__(self, script, name):
+        self.words, self.name = script.split(), name
+
+    def observe(self):
+        word = self.words.pop(0) if self.words[1:] else self.words[0]
+        if word == "!":
+            raise ConnectionError()
+        return {self.name: Messages(word.strip("-"))}
+
+    def close(self):
+        pass
+
+
+class Repetitions(unittest.TestCase):
+    def start(self, original, flotilla, converge_s=0):
+        return Run(Scripted, (original, flotilla), [["close", {}]], Pace(0, converge_s))
+
+    def test_matching_repetition_excuses_only_the_original(self):
+        for original, flotilla in ("ab", "ba"), ("ab", "-"), ("ab", "!"), ("a", "b"), ("ba", "ab"), ("!", "ab"):
+            run = self.start(original, flotilla).finish()
+            self.assertIs(confirm(run, lambda *_: self.start("ab", "ab")), None if flotilla == "ab" else run)
+
+    def test_step_waits_for_late_brokers(self):
+        run = self.start("- ab", "- - a ab", converge_s=600).finish()
+        self.assertEqual((run.fields, run.message_count), ([], 2))
 
 
 unittest.main()

@@ -27,7 +27,8 @@ __attribute__((constructor)) static void read_environment(void)
 
 /* Every object gets its rules here. */
 int __wrap_management_merge(struct merged_management *result, const struct management *stored,
-                            const struct management *change, uint32_t allowed, char *reason, size_t reason_size)
+                            const struct management *change, uint32_t allowed, char *reason,
+                            size_t reason_size)
 {
     int rc = __real_management_merge(result, stored, change, allowed, reason, reason_size);
     if (rc == 0)
@@ -42,7 +43,8 @@ enum gap_state __wrap_gaps_check(struct topic_consumer *c, struct pulsar_entry e
     return strcmp(selected, "gaps-never-settled") == 0 ? GAPS_UNSETTLED : __real_gaps_check(c, entry);
 }
 
-int __wrap_receiver_acknowledge_any(struct receiver *r, uint32_t partition, int64_t offset, uint32_t count, bool is_cumulative)
+int __wrap_receiver_acknowledge_any(struct receiver *r, uint32_t partition, int64_t offset, uint32_t count,
+                                    bool is_cumulative)
 {
     if (strcmp(selected, "early-ack-dropped") == 0)
         return 0;

@@ -113,7 +113,10 @@ class Comparison:
             print("Repeating %s, which differs at step %d: %s: %.600r" % (name, len(run.done), run.kind(), run.fields[0][1:3]), flush=True)
         for name, run in zip(suspects, self.each(lambda run: confirm(run, self.start), suspects.values())):
             if run:
-                kinds.setdefault(run.kind() + ", only with faults" * (run.pace is WITH_FAULTS), {})[name] = run
+                condition = ", only with faults" if run.pace is WITH_FAULTS else ", only in some runs of Flotilla"
+                kinds.setdefault(run.kind() + condition * run.varies, {})[name] = run
+            else:
+                print("In %s, only the outcome of %s varies." % (name, self.original))
         shortest = [min(found.values(), key=lambda run: len(run.done)) for found in kinds.values()]
         for kind, run in zip(kinds, self.each(lambda run: shrink(run, self.start, options.shrink), shortest)):
             self.problems.append("%s (%s):\n%s" % (kind, ", ".join(kinds[kind]), run.report(self.original)))

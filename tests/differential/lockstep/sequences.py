@@ -9,10 +9,20 @@ import uuid
 
 from lockstep.exemptions import Field, differing, messages_in
 
-# Neither broker reports that it has finished reacting to a step. So each step is followed by a pause, and then by up to
-# `converge_s` in which the states must become equal. A reaction that is later than the pause on both races with the next step.
+# Neither broker reports that it has finished reacting to a step, and their states are also equal while both are late. So they
+# must be equal twice in a row, each time after a pause. An observation takes round trips, so a busy machine extends this wait.
+# Only a difference waits for all of `converge_s`.
 Pace = collections.namedtuple("Pace", "pause_s converge_s")
-FAST, CAREFUL, WITH_FAULTS = Pace(0.01, 2), Pace(0.15, 6), Pace(0.04, 40)
+FAST, CAREFUL, WITH_FAULTS, SHRINKING = Pace(0.01, 10), Pace(0.1, 10), Pace(0.02, 40), Pace(0.01, 2)
+
+
+def without_name(value, name):
+    """Returns a copy of an observation that can be compared with that of another run."""
+    if isinstance(value, dict):
+        return dict(without_name(item, name) for item in value.items())
+    if isinstance(value, (list, tuple)):
+        return (type(value) if isinstance(value, list) else tuple)(without_name(item, name) for item in value)
+    return value.replace(name, "") if isinstance(value, str) else value
 
 
 class Run:
@@ -21,27 +31,37 @@ class Run:
     def __init__(self, session_class, addresses, steps, pace, has_faults=False, reproduced=None):
         self.steps, self.pace, self.has_faults, self.name = steps, pace, has_faults, "d" + uuid.uuid4().hex[:7]
         self.done, self.fields, self.message_count = [], [], 0
-        self.history = []  # The original broker's messages after each step.
+        self.outcome = {}  # Flotilla's response and state in the last step.
+        self.varies = False  # Flotilla had another outcome in a repetition.
         self.sessions = self.original, self.flotilla = [session_class(nodes, self.name) for nodes in addresses]
         for session in self.sessions:
             session.has_faults, session.reproduced = has_faults, reproduced
 
+    def record(self, path, function, *arguments):
+        self.outcome[path] = "exception"  # This remains if the function raises one.
+        self.outcome[path] = function(*arguments)
+        return self.outcome[path]
+
     def compare(self, path, actual, expected):
-        self.messages[path] = messages_in(expected)
         fields = differing(path, expected, actual, self.original.exemptions)
         return [field for field in fields if field.has_messages or not self.original.reproduced]
 
     def run_step(self, step):
         self.original.wait_s = 0
-        actual = self.flotilla.run(*step)
+        actual = self.record("response", self.flotilla.run, *step)
         if self.flotilla.is_rejection(step[1], actual):
             return []
         if fields := self.compare("response", actual, self.original.run(*step)):
             return fields
-        time.sleep(self.pace.pause_s + self.original.wait_s)
-        deadline, pause_s = time.monotonic() + self.pace.converge_s, self.pace.pause_s
-        while (fields := self.compare("state", self.flotilla.observe(), self.original.observe())) and time.monotonic() < deadline:
-            time.sleep(pause_s := min(2 * pause_s, 0.3))
+        time.sleep(self.original.wait_s)
+        deadline, pause_s, matches = time.monotonic() + self.pace.converge_s, self.pace.pause_s, 0
+        while matches < 2:
+            time.sleep(pause_s)
+            is_last = time.monotonic() > deadline
+            fields = self.compare("state", self.record("state", self.flotilla.observe), self.original.observe())
+            if fields and is_last:
+                break
+            matches, pause_s = (0, min(2 * pause_s, 0.3)) if fields else (matches + 1, self.pace.pause_s)
         for session in self.sessions:
             session.end_step(self.flotilla)
         return fields
@@ -52,14 +72,13 @@ class Run:
             if self.fields or step[0] == until:
                 break
             self.done.append(step)
-            self.messages = {}
+            self.outcome = {}
             try:
                 self.fields = self.run_step(step)
             except Exception as error:  # Each client library has errors of its own.
                 calls = " ".join("%s:%d" % (frame.name, frame.lineno) for frame in traceback.extract_tb(error.__traceback__))
                 self.fields = [Field("exception", None, "%r in %s" % (error, calls), False)]
-            self.history.append(repr(self.messages).replace(self.name, ""))
-            self.message_count += sum(map(len, messages_in(self.messages)))
+            self.message_count += sum(map(len, messages_in(self.outcome)))
 
     def finish(self):
         self.advance()
@@ -79,21 +98,23 @@ class Run:
 
 
 def confirm(run, start):
-    """Returns a run that shows the difference, or None if it was a race between steps. start(steps, pace, has_faults) creates a Run.
+    """Returns a run that shows the difference, or None if only the original broker's outcome varies.
 
-    A repetition cannot have the same faults. So it excuses a run with faults only if the original broker has behaved differently."""
+    start(steps, pace, has_faults) creates a Run. The repetition is slower, and no node fails during it."""
     repeated = start(run.done, CAREFUL, run.has_faults).finish()
     if repeated.fields:
         return repeated
-    return run if run.pace is WITH_FAULTS and (repeated.history == run.history or run.fields[0].path == "exception") else None
+    first, second = (without_name(each.outcome, each.name) for each in (run, repeated))
+    run.varies = any(differing(path, second.get(path), first[path], run.original.exemptions) for path in first)
+    return run if run.varies else None
 
 
 def shrink(run, start, seconds):
     """Leaves out ever smaller ranges of steps, as long as the same kind of difference remains."""
     deadline, size = time.monotonic() + seconds, len(run.done)
-    while run.pace is not WITH_FAULTS and (size := size // 2):
+    while not run.varies and (size := size // 2):
         for end in range(len(run.done) - 1, 1, -size):
             if end < len(run.done) and time.monotonic() < deadline:
-                shorter = start(run.done[:max(1, end - size)] + run.done[end:], FAST, run.has_faults).finish()
+                shorter = start(run.done[:max(1, end - size)] + run.done[end:], SHRINKING, run.has_faults).finish()
                 run = shorter if shorter.fields and shorter.kind() == run.kind() else run
     return run

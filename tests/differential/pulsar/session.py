@@ -89,6 +89,7 @@ class Session(BaseSession):
         self.sent = collections.defaultdict(dict)  # By partition and body.
         self.numbers, self.abandoned, self.redelivered = itertools.count(), set(), set()
         self.clock_ms = itertools.count(int(time.time() - 600) * 1000, 10)  # The producer's clock differs from the broker's.
+        self.awaited_partition = None  # Each of its subscriptions must get a delayed message in this step.
         self.connect()
 
     def connect(self):
@@ -99,12 +100,22 @@ class Session(BaseSession):
         for connection in self.connections:
             connection.close()
 
+    def has_delivered(self):
+        """A timer can be late on both brokers, and Pulsar then lets the next message overtake the delayed one."""
+        return all(any(member.received for member in self.members(consumer.partition, consumer.name))
+                   for consumer in self.consumers if consumer.partition == self.awaited_partition)
+
     def observe(self):
-        for connection in self.connections[2:]:
-            connection.drain()
+        deadline = time.monotonic() + RESPONSE_S
+        while True:
+            for connection in self.connections[2:]:
+                connection.drain()
+            if self.has_delivered() or time.monotonic() > deadline:
+                break
         return {"%s %d" % (consumer.kind, i): consumer.observe(self.sent[consumer.partition]) for i, consumer in enumerate(self.consumers)}
 
     def end_step(self, flotilla):
+        self.awaited_partition = None
         for consumer in self.consumers:
             consumer.received = []
 
@@ -203,7 +214,8 @@ class Session(BaseSession):
                 return {"error": receipt}
             for i, body in enumerate(bodies):
                 self.sent[partition][body] = Sent(Id(receipt["id"]["ledger"], receipt["id"]["entry"], i if batch else -1, batch), time_ms)
-        self.wait_s = SHORT_MS / 1000 if delay_ms == SHORT_MS else 0
+        if delay_ms == SHORT_MS:
+            self.wait_s, self.awaited_partition = SHORT_MS / 1000, partition
         ids = [sent.id for sent in self.sent[partition].values()]
         return {"ids_rise": ids == sorted(set(ids))}
 

@@ -293,7 +293,8 @@ static void on_drained(void *data)
  * needs none if the client has acknowledged the rest of the batch. */
 static void find_end(struct topic_consumer *c, struct waiting_record *last)
 {
-    const enum gap_state gaps = c->receiver != NULL && last->is_repeated ? gaps_check(c, last->entry) : GAPS_UNKNOWN;
+    const enum gap_state gaps =
+        c->receiver != NULL && last->is_repeated ? gaps_check(c, last->entry) : GAPS_UNKNOWN;
     if (gaps == GAPS_SETTLED) {
         last->is_last = true;
         entries_deliver(c);
