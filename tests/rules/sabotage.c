@@ -44,10 +44,11 @@ enum gap_state __wrap_gaps_check(struct topic_consumer *c, struct pulsar_entry e
 }
 
 int __wrap_receiver_acknowledge_any(struct receiver *r, uint32_t partition, int64_t offset, uint32_t count,
-                                    bool is_cumulative)
+                                    enum ack_scope scope)
 {
     if (strcmp(selected, "early-ack-dropped") == 0)
         return 0;
-    is_cumulative |= strcmp(selected, "early-ack-cumulative") == 0;
-    return __real_receiver_acknowledge_any(r, partition, offset, count, is_cumulative);
+    if (strcmp(selected, "early-ack-cumulative") == 0)
+        scope = ACK_SCOPE_CUMULATIVE;
+    return __real_receiver_acknowledge_any(r, partition, offset, count, scope);
 }
