@@ -25,6 +25,8 @@
     X(TARGET_DENIES, "the target does not allow this source", "change its Policy or RedriveAllowPolicy")     \
     X(SOURCE_DENIES, "this queue's Policy denies reading, or its dead letters' author may not read it",      \
       "change that Policy, or set dead-letter again as an administrator")                                    \
+    X(ROUTE_MISSING, "a dead letter has no route, or only a cycle, and the strategy at-least-once keeps it", \
+      "declare the dead-letter exchange, and bind another queue with the dead letter's routing key")         \
     X(ROUTE_TOO_COSTLY, "routing a message takes too long",                                                  \
       "simplify the bindings of the dead-letter exchange")                                                   \
     X(ROUTE_TO_SUBSCRIPTION, "the dead-letter exchange leads to an SNS topic",                               \

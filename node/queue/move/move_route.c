@@ -338,7 +338,7 @@ static enum visit visit_unroutable(struct mover *m, const struct routed *r)
         LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because it has no route, or only a cycle",
             "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), q->name),
             (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
-    return postpone(m, r, OBSTACLE_TARGET_MISSING, 0);
+    return postpone(m, r, OBSTACLE_ROUTE_MISSING, 0);
 }
 
 /* Returns VISIT_ROUTED if it has chosen all queues. */
