@@ -13,6 +13,12 @@ static const char *type_name(int letter)
                                       : "string";
 }
 
+bool amqp_is_condition_type(struct amqp_text name)
+{
+    return name.size >= AMQP_CONDITION_TYPE_PREFIX_SIZE &&
+           memcmp(name.data, AMQP_CONDITION_TYPE_PREFIX, AMQP_CONDITION_TYPE_PREFIX_SIZE) == 0;
+}
+
 const char *amqp_condition_type(struct amqp_text name, enum amqp_type type, struct amqp_text text)
 {
     unsigned char buffer[8];
@@ -32,23 +38,39 @@ bool amqp_header_has_type(const struct record_header *header, int letter, struct
     return !is_property && (amqp_text_is(type, "any") || amqp_text_is(type, type_name(letter)));
 }
 
+enum { TYPE_KEY_SIZE = AMQP_CONDITION_TYPE_PREFIX_SIZE + AMQP_SHORT_STRING_MAX + 1 };
+
+/* Returns false if the name is too long to have a type. */
+static bool write_type_key(char key[TYPE_KEY_SIZE], const char *name)
+{
+    return snprintf(key, TYPE_KEY_SIZE, AMQP_CONDITION_TYPE_PREFIX "%s", name) < TYPE_KEY_SIZE;
+}
+
+static const char *implied_type(const char *name, const json_t *value, const char *text)
+{
+    enum amqp_type given = json_is_integer(value)   ? AMQP_INT64
+                           : json_is_boolean(value) ? AMQP_BOOLEAN
+                           : text != NULL           ? AMQP_STRING
+                                                    : AMQP_VOID;
+    const char *type = amqp_condition_type(amqp_text_of(name), given, amqp_text_of(text != NULL ? text : ""));
+    return type != NULL ? type : AMQP_CONDITION_UNTYPED;
+}
+
 json_t *amqp_conditions_from_json(const json_t *arguments)
 {
     json_t *stored = json_object(), *value;
     const char *name;
     bool is_valid = true;
     json_object_foreach ((json_t *)arguments, name, value) {
-        char number[AMQP_NUMBER_TEXT_SIZE], key[AMQP_CONDITION_TYPE_PREFIX_SIZE + AMQP_SHORT_STRING_MAX + 1];
+        char number[AMQP_NUMBER_TEXT_SIZE], key[TYPE_KEY_SIZE];
         const char *text = amqp_binding_argument_text(value, number, &is_valid);
+        if (amqp_is_condition_type(amqp_text_of(name)) && text != NULL &&
+            strcmp(text, AMQP_CONDITION_UNTYPED) == 0)
+            continue;
         json_object_set_new(stored, name, text != NULL ? json_string(text) : json_null());
-        enum amqp_type given = json_is_integer(value)   ? AMQP_INT64
-                               : json_is_boolean(value) ? AMQP_BOOLEAN
-                               : text != NULL           ? AMQP_STRING
-                                                        : AMQP_VOID;
-        const char *type =
-            amqp_condition_type(amqp_text_of(name), given, amqp_text_of(text != NULL ? text : ""));
-        if (type != NULL &&
-            snprintf(key, sizeof key, AMQP_CONDITION_TYPE_PREFIX "%s", name) < (int)sizeof key)
+        const char *type = implied_type(name, value, text);
+        if (strcmp(type, AMQP_CONDITION_UNTYPED) != 0 && write_type_key(key, name) &&
+            json_object_get(arguments, key) == NULL)
             json_object_set_new(stored, key, json_string(type));
     }
     if (is_valid)
@@ -57,22 +79,26 @@ json_t *amqp_conditions_from_json(const json_t *arguments)
     return NULL;
 }
 
+/* A type remains an argument only if the JSON value does not imply it. */
 json_t *amqp_conditions_to_json(const json_t *stored)
 {
     json_t *arguments = json_copy((json_t *)stored), *value;
-    const char *key;
-    json_object_foreach ((json_t *)stored, key, value) {
-        if (strncmp(key, AMQP_CONDITION_TYPE_PREFIX, AMQP_CONDITION_TYPE_PREFIX_SIZE) != 0 ||
-            !json_is_string(value))
+    const char *name;
+    json_object_foreach ((json_t *)stored, name, value) {
+        char key[TYPE_KEY_SIZE];
+        if (!write_type_key(key, name))
             continue;
-        const char *name = key + AMQP_CONDITION_TYPE_PREFIX_SIZE,
-                   *text = json_string_value(json_object_get(stored, name));
-        json_t *typed = text != NULL && strcmp(json_string_value(value), "string") != 0
+        const char *text = json_string_value(value), *type = json_string_value(json_object_get(stored, key));
+        json_t *typed = text != NULL && type != NULL && strcmp(type, "string") != 0
                             ? json_loads(text, JSON_DECODE_ANY, NULL)
                             : NULL;
         if (typed != NULL)
             json_object_set_new(arguments, name, typed);
-        json_object_del(arguments, key);
+        type = type != NULL ? type : AMQP_CONDITION_UNTYPED;
+        if (strcmp(type, implied_type(name, typed != NULL ? typed : value, text)) == 0)
+            json_object_del(arguments, key);
+        else
+            json_object_set_new(arguments, key, json_string(type));
     }
     return arguments;
 }

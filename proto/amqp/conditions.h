@@ -11,8 +11,12 @@
 #include <jansson.h>
 
 #define AMQP_CONDITION_TYPE_PREFIX "x-flotilla-type-"
+/* A client can give that argument itself. This value stands for a native condition, which is stored without a
+ * type. */
+#define AMQP_CONDITION_UNTYPED "text"
 enum { AMQP_CONDITION_TYPE_PREFIX_SIZE = sizeof AMQP_CONDITION_TYPE_PREFIX - 1 };
 
+bool amqp_is_condition_type(struct amqp_text name); /* Returns true if the name has the prefix. */
 /* Returns the static name of the type that a condition must record, or NULL if it needs none. `text` is the
  * text form of its value. */
 const char *amqp_condition_type(struct amqp_text name, enum amqp_type type, struct amqp_text text);

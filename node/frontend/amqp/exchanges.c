@@ -111,8 +111,23 @@ struct binding {
     char destination[QUEUE_NAME_MAX + 1], routing_key[QUEUE_NAME_MAX + 1];
     struct record_header arguments[BINDING_ARGUMENTS_MAX];
     char numbers[BINDING_ARGUMENTS_MAX][AMQP_NUMBER_TEXT_SIZE];
-    char type_names[BINDING_ARGUMENTS_MAX / 2][AMQP_CONDITION_TYPE_PREFIX_SIZE + AMQP_SHORT_STRING_MAX];
+    char type_names[BINDING_ARGUMENTS_MAX / 2 + 1]
+                   [AMQP_CONDITION_TYPE_PREFIX_SIZE + AMQP_SHORT_STRING_MAX + 1];
 };
+
+/* Removes the conditions' types, or only those with the value `only`. Returns true if there were any. */
+static bool remove_types(struct binding *b, const char *only)
+{
+    const size_t count = b->meta.argument_count;
+    b->meta.argument_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct record_header a = b->arguments[i];
+        if (!amqp_is_condition_type((struct amqp_text){a.key, a.key_size}) ||
+            (only != NULL && !amqp_text_is((struct amqp_text){(const char *)a.value, a.value_size}, only)))
+            b->arguments[b->meta.argument_count++] = a;
+    }
+    return b->meta.argument_count < count;
+}
 
 /* The arguments take the same text form as the headers of a message, with which a headers exchange compares
  * them. Returns false if there are too many. */
@@ -132,13 +147,18 @@ static bool convert_arguments(struct binding *b, struct amqp_text table)
         const char *type = amqp_condition_type(name, value.type, text);
         if (type == NULL)
             continue;
+        char *key = b->type_names[typed];
+        memcpy(stpcpy(key, AMQP_CONDITION_TYPE_PREFIX), name.data, name.size);
+        key[AMQP_CONDITION_TYPE_PREFIX_SIZE + name.size] = '\0';
+        if (amqp_table_find(table, key, &value))
+            continue;
         if (++i == BINDING_ARGUMENTS_MAX)
             return false;
-        char *key = b->type_names[typed++];
-        memcpy(stpcpy(key, AMQP_CONDITION_TYPE_PREFIX), name.data, name.size);
+        typed++;
         b->arguments[i] = (struct record_header){key, AMQP_CONDITION_TYPE_PREFIX_SIZE + name.size,
                                                  (const unsigned char *)type, strlen(type)};
     }
+    remove_types(b, AMQP_CONDITION_UNTYPED);
     return true;
 }
 
@@ -150,12 +170,23 @@ static enum amqp_method_kind binding_response(enum amqp_method_kind kind)
                                         : AMQP_EXCHANGE_UNBIND_OK;
 }
 
+static bool is_bind(const struct amqp_call *call)
+{
+    return call->method.kind == AMQP_QUEUE_BIND || call->method.kind == AMQP_EXCHANGE_BIND;
+}
+
 static void on_binding_changed(struct definition_req *req, int status)
 {
     struct amqp_call *call = amqp_call_resume(req->data);
     if (call == NULL)
         return;
-    const struct binding *b = call->state;
+    struct binding *b = call->state;
+    /* A native binding with the same text would still route the messages that the client has unbound. */
+    if (status == 0 && !is_bind(call) && remove_types(b, NULL)) {
+        binding_remove(amqp_call_session(call), amqp_call_definition(call), call->vhost, &b->meta,
+                       on_binding_changed);
+        return;
+    }
     if (status == 0) {
         amqp_call_respond(call, &(struct amqp_method){.kind = binding_response(call->method.kind)});
         return;
@@ -197,7 +228,7 @@ void amqp_handle_binding(struct amqp_call *call)
     struct binding *b = amqp_call_state(call, sizeof(*b), NULL);
     if (!describe_binding(call, b))
         return;
-    if (call->method.kind == AMQP_QUEUE_BIND || call->method.kind == AMQP_EXCHANGE_BIND)
+    if (is_bind(call))
         binding_add(amqp_call_session(call), amqp_call_definition(call), call->vhost, &b->meta,
                     on_binding_changed);
     else

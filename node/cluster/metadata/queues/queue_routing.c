@@ -464,12 +464,6 @@ static int compare_type_name(const void *key, const void *item)
                : memcmp(condition->key, argument->key + prefix, condition->key_size);
 }
 
-static bool is_type_name(struct word name)
-{
-    return name.size >= AMQP_CONDITION_TYPE_PREFIX_SIZE &&
-           memcmp(name.text, AMQP_CONDITION_TYPE_PREFIX, AMQP_CONDITION_TYPE_PREFIX_SIZE) == 0;
-}
-
 static bool has_text(const struct record_header *h, const struct record_header *condition)
 {
     return words_equal(name_of(h), name_of(condition)) &&
@@ -510,7 +504,8 @@ static bool matches_headers(const struct binding_meta *b, const struct record *r
     for (size_t i = 0; i < b->argument_count; i++) {
         struct word name = name_of(&b->arguments[i]);
         bool is_x = name.size >= 2 && memcmp(name.text, "x-", 2) == 0;
-        if (is_x && (!match.includes_x || word_is(name, "x-match") || is_type_name(name)))
+        if (is_x && (!match.includes_x || word_is(name, "x-match") ||
+                     amqp_is_condition_type((struct amqp_text){name.text, name.size})))
             continue;
         if (meets(record, b, &b->arguments[i]) != match.needs_all)
             return !match.needs_all;

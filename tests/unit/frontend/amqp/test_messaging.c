@@ -1,4 +1,5 @@
 /* Tests how AMQP clients declare, route, consume and settle. */
+#include "proto/amqp/conditions.h"
 #include "proto/queue/message.h"
 #include "tests/unit/support/protocols/amqp_node.h"
 #include <setjmp.h>
@@ -544,6 +545,25 @@ static unsigned count_kept(const char *queue, const char *more, bool has_cycle)
     return amqp_client_call(c, METHOD(QUEUE_PURGE, Q))->message_count;
 }
 
+static void test_dead_letter_without_a_route_is_reported_as_such(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "jobs",
+                        "x-queue-type=quorum x-message-ttl=0 x-dead-letter-exchange=amq.direct "
+                        "x-overflow=reject-publish x-dead-letter-strategy=at-least-once");
+    amqp_client_publish(c, "", "jobs", "m");
+    amqp_client_expect_nothing(c, 15000);
+    struct client native;
+    json_t *result;
+    local_nodes_connect(&node.cluster, 0, &native);
+    assert_int_equal(client_run(&native, &result, "getQueue", "{'queue': 'jobs'}"), 0);
+    char *text = json_dumps(result, 0);
+    assert_non_null(strstr(text, "has no route"));
+    free(text);
+    json_decref(result);
+    client_close(&native);
+}
+
 static void test_at_least_once_keeps_a_dead_letter_until_it_has_a_route(void **state)
 {
     (void)state;
@@ -779,6 +799,45 @@ static void test_headers_exchange_tells_types_and_properties_apart(void **state)
     }
 }
 
+static void test_unbind_also_removes_a_native_binding_with_the_same_text(void **state)
+{
+    (void)state;
+    const struct amqp_text tables[] = {TEXT("\1nb\7"), TEXT("\1nS\0\0\0\0017"),
+                                       TEXT("\1nb\7\21x-flotilla-type-nS\0\0\0\4text")};
+    const struct amqp_content content = {.properties[AMQP_HEADERS] = TEXT("\1nb\7")};
+    struct client native;
+    local_nodes_connect(&node.cluster, 0, &native);
+    for (size_t i = 0; i < 6; i++) {
+        assert_int_equal(client_run(&native, NULL, "bind",
+                                    "{'exchange': 'amq.match', 'destination': 'q', 'arguments': {'n': '7'}}"),
+                         0);
+        if (i % 2 == 1)
+            amqp_client_call(
+                c, METHOD(QUEUE_BIND, Q, .exchange = TEXT("amq.match"), .arguments = tables[i / 2]));
+        publish_with("amq.match", "", &content, "bound");
+        amqp_client_call(c,
+                         METHOD(QUEUE_UNBIND, Q, .exchange = TEXT("amq.match"), .arguments = tables[i / 2]));
+        publish_with("amq.match", "", &content, "unbound");
+        assert_int_equal(amqp_client_call(c, METHOD(QUEUE_PURGE, Q))->message_count, 1);
+    }
+    client_close(&native);
+}
+
+static void test_conditions_keep_their_types_through_json(void **state)
+{
+    (void)state;
+    const char *const types[] = {"integer", "string", "timestamp", NULL};
+    for (size_t i = 0; i < 4; i++) {
+        json_t *stored = json_pack("{ss ss ss*}", "plain", "a", "n", "7", "x-flotilla-type-n", types[i]);
+        json_t *exported = amqp_conditions_to_json(stored), *imported = amqp_conditions_from_json(exported);
+        assert_true(json_equal(imported, stored));
+        assert_int_equal(json_object_size(exported), i < 2 ? 2 : 3);
+        json_decref(stored);
+        json_decref(exported);
+        json_decref(imported);
+    }
+}
+
 static void test_unacknowledged_get_does_not_keep_a_classic_queue(void **state)
 {
     (void)state;
@@ -856,6 +915,7 @@ int main(void)
         TEST(test_expiry_is_precise_and_dead_letter_has_history),
         TEST(test_retry_loop_counts_deaths_also_after_republishing),
         TEST(test_message_published_again_with_its_history_is_no_cycle),
+        TEST(test_dead_letter_without_a_route_is_reported_as_such),
         TEST(test_at_least_once_keeps_a_dead_letter_until_it_has_a_route),
         TEST(test_dead_letter_cycle_without_rejection_ends),
         TEST(test_nack_counts_against_delivery_limit_unless_retries_are_delayed),
@@ -869,6 +929,8 @@ int main(void)
         TEST(test_quorum_queue_keeps_only_messages_at_its_default_limit),
         TEST(test_quorum_queue_without_a_limit_requeues_at_the_back),
         TEST(test_headers_exchange_tells_types_and_properties_apart),
+        TEST(test_unbind_also_removes_a_native_binding_with_the_same_text),
+        TEST(test_conditions_keep_their_types_through_json),
         TEST(test_unacknowledged_get_does_not_keep_a_classic_queue),
         TEST(test_requeue_drops_the_head_only_of_a_full_queue),
         TEST(test_delivery_times_out_after_half_an_hour_by_default),
