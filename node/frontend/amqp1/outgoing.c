@@ -333,11 +333,11 @@ static void flush_reported(struct amqp1_link *l)
 }
 
 /* A client that leaves the delivery unsettled takes the node's settlement for the outcome's commit. */
-static void settle(struct amqp1_delivery *d, enum message_outcome outcome, const char *error)
+static void settle(struct amqp1_delivery *d, enum message_outcome outcome, int64_t delay_ms,
+                   const char *error)
 {
     /* This fails only if the receiver has ended, and the message is then no longer this client's. */
-    (void)receiver_settle(d->link->consumer->receiver, d->ref, outcome, outcome == OUTCOME_RELEASE ? 0 : -1,
-                          error);
+    (void)receiver_settle(d->link->consumer->receiver, d->ref, outcome, delay_ms, error);
     if (d->pn == NULL || pn_delivery_settled(d->pn)) {
         settle_endpoint(d, outcome);
         destroy_delivery(d);
@@ -348,6 +348,12 @@ static void settle(struct amqp1_delivery *d, enum message_outcome outcome, const
     list_remove(&d->node);
     list_push(&d->link->consumer->reported, &d->node);
     flush_reported(d->link);
+}
+
+/* Settles in the client's place. Unlike after the client's own release, the message keeps its turn. */
+static void take_back(struct amqp1_delivery *d, enum message_outcome outcome)
+{
+    settle(d, outcome, outcome == OUTCOME_RELEASE ? 0 : -1, NULL);
 }
 
 void amqp1_outgoing_discharge(struct amqp1_delivery *d, int status)
@@ -365,7 +371,7 @@ void amqp1_outgoing_discharge(struct amqp1_delivery *d, int status)
         /* A rollback must never consume the message, whatever the default outcome is. */
         bool releases = l->consumer->default_outcome == OUTCOME_RELEASE ||
                         queue_transaction_excuses(l->consumer->receiver, d->ref, status);
-        settle(d, releases ? OUTCOME_RELEASE : OUTCOME_RETRY, NULL);
+        take_back(d, releases ? OUTCOME_RELEASE : OUTCOME_RETRY);
     }
     amqp1_link_wake(l);
 }
@@ -427,9 +433,9 @@ static void apply_state(struct amqp1_delivery *d, uint64_t transaction_id, enum 
             settle_planned_endpoint(d);
     } else if (transaction_id == 0) {
         if (outcome == OUTCOME_RELEASE && is_listener_failure(d))
-            settle(d, OUTCOME_RETRY, "the JMS listener has thrown an exception");
+            settle(d, OUTCOME_RETRY, -1, "the JMS listener has thrown an exception");
         else if (outcome != 0 || is_settled)
-            settle(d, outcome != 0 ? outcome : l->consumer->default_outcome, error);
+            settle(d, outcome != 0 ? outcome : l->consumer->default_outcome, -1, error);
     } else if (outcome != 0 || is_settled) {
         plan(d, transaction_id, outcome != 0 ? outcome : l->consumer->default_outcome);
     }
@@ -761,13 +767,13 @@ void amqp1_outgoing_stop(struct amqp1_link *l)
         if (d->planned != 0)
             continue;
         if (!was_sent)
-            settle(d, OUTCOME_UNSENT, NULL);
+            take_back(d, OUTCOME_UNSENT);
         else if (!was_written) /* It may still precede the detach. */
-            settle(d, OUTCOME_RELEASE, NULL);
+            take_back(d, OUTCOME_RELEASE);
         else if (l->is_orderly && k->default_outcome != OUTCOME_RETRY)
-            settle(d, k->default_outcome, NULL);
+            take_back(d, k->default_outcome);
         else
-            settle(d, is_blameless ? OUTCOME_RELEASE : OUTCOME_RETRY, NULL);
+            take_back(d, is_blameless ? OUTCOME_RELEASE : OUTCOME_RETRY);
     }
     if (partial != NULL)
         pn_delivery_abort(partial);

@@ -36,7 +36,8 @@ class Client:
         self.channel = self.connection.channel()
         self.channel.confirm_delivery()
         self.channel.add_on_cancel_callback(lambda frame: self.on_cancelled(frame.method.consumer_tag))
-        self.consumers = set()  # A consumer's tag is the name of its queue.
+        self.consumers = {}  # Maps a queue to its consumer's tag.
+        self.holders = {}  # Maps a delivery tag to its consumer's tag, or to None for basic.get.
         self.unacknowledged = {}  # Maps (queue, body) to delivery tags, because the order across queues is arbitrary.
 
     def name(self, name):
@@ -66,16 +67,21 @@ class Client:
             if self.channel.is_closed:  # Otherwise pika repeats an error that a step has reported.
                 raise
 
-    def on_cancelled(self, queue):
-        self.consumers.discard(queue)
+    def on_cancelled(self, tag):
+        queue = tag.partition(".")[0]
+        self.consumers.pop(queue, None)
         self.events[queue].append(("cancelled", {}))
 
     def receive(self, queue, method, properties, body, auto_ack):
         if not auto_ack:
             self.unacknowledged.setdefault((queue, summary_of(body)), []).append(method.delivery_tag)
+            self.holders[method.delivery_tag] = getattr(method, "consumer_tag", None)
         deaths = [(death["queue"], death["reason"], death["count"]) for death in (properties.headers or {}).get("x-death", [])]
         return summary_of(body), {"route": (method.exchange, method.routing_key), "deaths": deaths,
                                   "is_dead_letter_redelivered" if deaths else "is_redelivered": method.redelivered}
+
+    def holders_of(self, queue):
+        return {self.holders[tag] for key, tags in self.unacknowledged.items() if key[0] == queue for tag in tags}
 
     def take_tag(self, index):
         queue, body = sorted(self.unacknowledged)[index % len(self.unacknowledged)]
@@ -137,12 +143,11 @@ class Client:
             self.events[queue].append(self.receive(queue, method, properties, body, auto_ack))
 
         self.channel.basic_qos(prefetch_count=prefetch)
-        self.channel.basic_consume(self.name(queue), on_message, auto_ack, consumer_tag=queue)
-        self.consumers.add(queue)
+        tag = "%s.%d" % (queue, len(self.holders))  # It differs from that of a cancelled consumer that holds messages.
+        self.consumers[queue] = self.channel.basic_consume(self.name(queue), on_message, auto_ack, consumer_tag=tag)
 
     def cancel(self, queue):
-        self.consumers.remove(queue)
-        self.channel.basic_cancel(queue)
+        self.channel.basic_cancel(self.consumers.pop(queue))
 
     def get(self, queue, auto_ack):
         method, properties, body = self.channel.basic_get(self.name(queue), auto_ack)
@@ -200,9 +205,13 @@ class Session(BaseSession):
                                                         self.declared.get(queue, {}).get("x-overflow") == "drop-head"):
             return False
         if method in ("consume", "get") and self.declared.get(queue, {}).get("x-queue-type") == "quorum":
-            # Channels that end together race to return their messages in RabbitMQ too. Within one channel only Flotilla leaves the
-            # order open, which docs/reference/amqp.md lists as a difference.
-            return not (is_consumed or is_held)
+            if any(queue in other.consumers or other.holders_of(queue) for other in self.clients if other is not client):
+                return False  # Channels that end together race to return their messages in RabbitMQ too.
+            # docs/reference/amqp.md lists the order of several gets, and that of the next case, as differences.
+            if method == "get" and None in client.holders_of(queue):
+                return False
+        if method == "recover":
+            return not any(len(client.holders_of(name)) > 1 for name, flags in self.declared.items() if flags.get("x-queue-type") == "quorum")
         if method == "declare_queue":
             return not self.avoids(differences.DECLARED_AGAIN, arguments.get("auto_delete") and is_consumed and queue not in client.consumers)
         if method == "delete_queue" and arguments.get("if_empty"):  # Only Flotilla rejects this one and the next.
@@ -230,9 +239,7 @@ class Session(BaseSession):
             self.tolerate(exemption, declared.get("x-queue-type") == "quorum")
         if method == "consume" and self.avoids(differences.REQUEUE_WHEN_FULL, declared.get("x-overflow") == "drop-head"):
             arguments["prefetch"] = 1
-            # The queue's deletion would race with the overflow. For an exclusive queue it does so in RabbitMQ too. For an auto-delete
-            # queue it is a difference, which docs/reference/amqp.md lists.
-            arguments["auto_ack"] |= declared.get("auto_delete", False) or declared.get("exclusive", False)
+            arguments["auto_ack"] |= declared.get("exclusive", False)  # Its deletion races with the overflow in RabbitMQ too.
         return client.execute(method, arguments) if self.is_possible(client, method, arguments) else None
 
     def reconnect(self):

@@ -11,6 +11,10 @@ enum {
     RANGES_PER_SETTLEMENT = 1024, /* Adding one moves the others, and a client chooses their order. */
 };
 
+/* A leader returns a lost node's messages in the order of the holders' ids. This bit puts the consumers
+ * first, as when a channel closes. */
+#define POLLER_ID_BIT (UINT64_C(1) << 48)
+
 /* Messages with the same outcome. */
 struct settlement {
     struct lease_set leases;
@@ -688,7 +692,7 @@ void holder_advance(struct receiver_holder *h, enum holder_goal goal, bool is_aw
     if (goal == HOLDER_CANCEL && h->is_canceled && h->owner->hands_over_on_cancel && !h->has_handed_over)
         send_handover(h);
     if (goal == HOLDER_LEAVE && h->is_canceled && !h->is_detached && !log_request_is_pending(&h->poll) &&
-        !log_request_is_pending(&h->detach))
+        !log_request_is_pending(&h->detach) && !h->owner->delays_detach)
         send_detach(h);
 }
 
@@ -717,7 +721,7 @@ struct receiver_holder *holder_create(struct holder_owner *owner, struct queue_l
     h->owner = owner;
     h->partition = log.partition;
     h->first_offset = log.first_offset;
-    h->id = ++r->last_id;
+    h->id = ++r->last_id | (owner->redelivers_in_order && !owner->is_consumer ? POLLER_ID_BIT : 0);
     list_init(&h->runs);
     list_init(&h->settlements);
     HASH_ADD(hh, r->holders, id, sizeof h->id, h);

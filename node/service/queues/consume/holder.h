@@ -25,6 +25,7 @@ struct holder_owner {
     uint64_t lease_ms;
     int64_t max_attempts;
     bool redelivers_in_order; /* The queue has that rule. */
+    bool delays_detach;       /* Another receiver must return its messages first. */
     bool isolates_attempts;
     bool is_lost;    /* As in struct session. */
     bool prefetches; /* The client has not asked for each poll. */

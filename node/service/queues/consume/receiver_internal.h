@@ -37,6 +37,7 @@ struct receiver {
     struct source_req *poll; /* Its `position` is the number of messages that it asks for. */
     size_t poll_max_bytes;
 
+    struct receiver *earlier, *later; /* See receiver_return_after. */
     enum holder_goal goal;
     bool is_opened, is_closed;
     bool is_excused;    /* See queue_transaction_excuse. */

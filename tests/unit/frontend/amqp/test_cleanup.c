@@ -170,6 +170,56 @@ static void test_declaration_by_the_consumer_does_not_delay_cleanup(void **state
     stop();
 }
 
+static void test_last_consumer_returns_no_overflow_to_an_auto_delete_queue(void **state)
+{
+    (void)state;
+    for (int kills = 0; kills < 2; kills++) {
+        start(METHOD(QUEUE_DECLARE, Q, .auto_delete = true, .durable = true,
+                     .arguments = TEXT("\14x-max-lengthb\1\26x-dead-letter-exchangeS\0\0\0\12amq.fanout")));
+        amqp_client_declare(&second, "dead", "x-max-length=1 x-overflow=reject-publish");
+        amqp_client_bind(&second, "dead", "amq.fanout", "");
+        for (int i = 0; i < 5; i++) {
+            amqp_client_publish(&first, "", "q", "m");
+            uint64_t tag = amqp_client_delivery(&first, "m");
+            if (i < 2) /* The second dead letter waits, and delays the deletion. */
+                amqp_client_send(&first, METHOD(BASIC_REJECT, .delivery_tag = tag));
+        }
+        run_loop_for(client_env, 1000);
+        (kills ? kill_node : close_socket)();
+        run_loop_for(client_env, 10000);
+        amqp_client_consume(&second, "dead", "tag");
+        run_loop_for(client_env, 5000);
+        amqp_client_delivery(&second, "m");
+        amqp_client_delivery(&second, "m");
+        amqp_client_expect_nothing(&second, 10000);
+        stop();
+    }
+}
+
+static void test_channel_returns_messages_by_consumer_and_then_those_of_get(void **state)
+{
+    (void)state;
+    for (int kills = 0; kills < 2; kills++) {
+        start(kind_of_queue(0));
+        amqp_client_declare(&first, "jobs", "x-queue-type=quorum");
+        amqp_client_call(&first, METHOD(BASIC_QOS, .prefetch_count = 1));
+        amqp_client_publish(&first, "", "jobs", "get");
+        amqp_client_get(&first, "jobs", "get");
+        const char *const order[] = {"older", "newer", "get"};
+        for (size_t i = 0; i < 2; i++) {
+            amqp_client_consume(&first, "jobs", order[i]);
+            amqp_client_publish(&first, "", "jobs", order[i]);
+            amqp_client_delivery(&first, order[i]);
+        }
+        amqp_client_call(&first, METHOD(BASIC_CANCEL, .consumer_tag = TEXT("newer")));
+        (kills ? kill_node : close_socket)();
+        run_loop_for(client_env, 10000);
+        for (size_t i = 0; i < 3; i++)
+            amqp_client_get(&second, "jobs", order[i]);
+        stop();
+    }
+}
+
 static void test_rejected_declaration_does_not_delay_cleanup(void **state)
 {
     (void)state;
@@ -215,6 +265,8 @@ int main(void)
         cmocka_unit_test(test_declarations_after_cancel_give_a_new_queue),
         cmocka_unit_test(test_cancel_deletes_what_a_publisher_has_declared_before),
         cmocka_unit_test(test_declaration_by_the_consumer_does_not_delay_cleanup),
+        cmocka_unit_test(test_last_consumer_returns_no_overflow_to_an_auto_delete_queue),
+        cmocka_unit_test(test_channel_returns_messages_by_consumer_and_then_those_of_get),
         cmocka_unit_test(test_rejected_declaration_does_not_delay_cleanup),
         cmocka_unit_test(test_exclusive_queue_of_live_connection_stays_locked),
         cmocka_unit_test(test_stall_that_deletes_exclusive_queue_closes_its_connection),

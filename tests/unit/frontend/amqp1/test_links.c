@@ -174,6 +174,23 @@ static void test_burst_of_aborted_transfers_leaves_little_memory_in_proton(void 
     assert_in_range(mallinfo2().uordblks, 0, before + 1024 * 1024);
 }
 
+static void test_release_puts_a_message_last_in_a_quorum_queue_without_a_limit(void **state)
+{
+    (void)state;
+    amqp_client_declare(&node.client, "jobs", "x-queue-type=quorum x-delivery-limit=-1");
+    amqp_client_publish(&node.client, "", "jobs", "poison");
+    amqp_client_publish(&node.client, "", "jobs", "next");
+    assert_int_equal(amqp_client_count(&node.client, "jobs"), 2);
+    amqp1_wire_attach(out, OTHER, true, "jobs");
+    amqp1_wire_flow(out, OTHER, 0, 1, false);
+    EXPECT(ATTACH, "");
+    EXPECT(TRANSFER, "poison");
+    SEND(DISPOSITION, "[oInoDL[]]", true, 0, false, D(RELEASED));
+    EXPECT(DISPOSITION, "");
+    amqp_client_get(&node.client, "jobs", "next");
+    amqp_client_get(&node.client, "jobs", "poison");
+}
+
 static void test_only_failures_and_lost_connections_use_attempts(void **state)
 {
     (void)state;
@@ -947,6 +964,7 @@ int main(void)
         ON_THREE_NODES(test_unsettled_outcome_is_confirmed_after_its_commit),
         ON_ONE_NODE(test_message_that_an_exchange_cannot_route_is_released),
         ON_ONE_NODE(test_burst_of_aborted_transfers_leaves_little_memory_in_proton),
+        ON_ONE_NODE(test_release_puts_a_message_last_in_a_quorum_queue_without_a_limit),
         ON_ONE_NODE(test_only_failures_and_lost_connections_use_attempts),
         ON_ONE_NODE(test_parts_are_joined_unless_aborted_or_too_large),
         ON_ONE_NODE(test_closed_session_window_holds_back_a_large_message),
