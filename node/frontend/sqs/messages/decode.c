@@ -214,7 +214,9 @@ void sqs_message_set_id(struct sqs_message *m, const char *id)
 {
     struct record_header *first = (struct record_header *)m->headers.data;
     first->value_size = strlen(id);
-    first->value = memcpy(allocate(m, first->value_size), id, first->value_size);
+    unsigned char *value = allocate(m, first->value_size);
+    memcpy(value, id, first->value_size);
+    first->value = value;
     json_object_set_new(m->result, "MessageId", json_string(id));
 }
 
