@@ -45,6 +45,7 @@ class Consumer:
         self.id, self.epoch, self.start, self.is_closed, self.has_permits = next(connection.ids), 0, None, False, False
         self.is_ordered = kind in ("Exclusive", "Failover")
         self.received, self.held = [], {}  # The second maps unacknowledged bodies to their ids.
+        self.counts = {}  # The last redelivery count of each id.
 
     def call(self, command, repeated=(), /, **fields):
         return call(self.connection, command, repeated, consumer_id=self.id, **fields)
@@ -62,10 +63,10 @@ class Consumer:
             is_left_out = item.get("is_compacted_out") or size and not command.get("ack_set", [-1])[0] >> index & 1
             if is_left_out or self.start and self.start[:2] == message_id[:2] and index < self.start.index:
                 continue
-            self.held[body] = message_id
+            self.held[body], self.counts[message_id] = message_id, command.get("redelivery_count", 0)
             self.received.append((body, Sent(message_id, metadata["publish_time_ms"]), dict(
                 key=item.get("key"), producer=metadata["producer_name"], sequence_id=item.get("sequence_id"),
-                redeliveries=command.get("redelivery_count", 0))))
+                redeliveries=self.counts[message_id])))
 
     def observe(self, sent):
         """Key_Shared defines an order only within each key."""
@@ -234,6 +235,7 @@ class Session(BaseSession):
         chosen, is_cumulative = consumer.select(index), is_cumulative and consumer.is_ordered
         consumer.release(lambda other: other <= chosen if is_cumulative else other == chosen)
         remaining = sum(1 << other.index for other in consumer.held.values() if other[:2] == chosen[:2])
+        self.tolerate(differences.COUNT_PER_MESSAGE, remaining and consumer.counts[chosen])
         partial = dict(ack_set=[remaining], batch_size=chosen.size) if remaining else {}
         return outcome(consumer.call("ack", is_cumulative=is_cumulative, ids=[entry_of(chosen, **partial)]))
 

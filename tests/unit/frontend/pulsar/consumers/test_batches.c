@@ -169,6 +169,19 @@ static void redeliver_batch(Pulsar__MessageId id)
     pulsar_client_send(a, TYPE(REDELIVER), &command);
 }
 
+static void test_redelivery_count_survives_the_acknowledgement_of_another_index(void **state)
+{
+    (void)state;
+    Pulsar__MessageId id = send_batch("abc");
+    subscribe(a, SUBSCRIPTION(SHARED), 100);
+    expect_batch(a, id, COMPLETE);
+    redeliver_batch(id);
+    assert_int_equal(expect_batch(a, id, COMPLETE)->redelivery_count, 1);
+    assert_true(acknowledge_id(a, leaving(id, 0x5), false));
+    redeliver_batch(id);
+    assert_int_equal(expect_batch(a, id, 0x5)->redelivery_count, 2);
+}
+
 /* Returns a complete batch in each phase of the redelivery of another, which lacks one of three messages. */
 static void expect_priority_despite_gap(int64_t ack_set, uint32_t spare_permits)
 {
@@ -488,6 +501,7 @@ int main(void)
         BATCH_TEST(test_acknowledgement_spares_the_rest_that_the_queue_could_not_lease),
         BATCH_TEST(test_id_of_a_redelivery_covers_no_message_that_the_client_still_holds),
         BATCH_TEST(test_redelivery_keeps_the_id_and_omits_acknowledged_indexes),
+        BATCH_TEST(test_redelivery_count_survives_the_acknowledgement_of_another_index),
         BATCH_TEST(test_consumer_keeps_its_priority_while_its_gaps_are_checked),
         BATCH_TEST(test_consumer_keeps_its_priority_while_a_batch_lacks_its_end),
         BATCH_TEST(test_producers_id_acknowledges_its_batch_through_any_consumer),
