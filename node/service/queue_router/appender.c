@@ -760,10 +760,13 @@ const char *appender_rejection(const struct appender *a)
 void appender_close(struct appender *a, int status)
 {
     struct queue_router *r = a->client.router;
-    const struct append_outcome outcome = {
+    struct append_outcome outcome = {
         .status = status, .text = error_text(status), .is_log_deleted = status == 0, .offset = -1};
-    while (!list_empty(&a->batches))
-        complete_batch(batch_of(list_first(&a->batches)), outcome);
+    while (!list_empty(&a->batches)) {
+        struct outgoing_batch *b = batch_of(list_first(&a->batches));
+        outcome.may_be_stored = b->request.may_have_effect || log_request_is_pending(&b->request);
+        complete_batch(b, outcome);
+    }
     if (a->transactional_id == NULL)
         HASH_DEL(r->appenders, a);
     log_client_close(&a->client);

@@ -16,6 +16,7 @@ struct append_outcome {
     bool is_duplicate;
     bool is_dead_letter; /* With ERR_QUEUE_FULL: the queue has stored the message to dead-letter it. */
     bool is_log_deleted; /* The message succeeded only in the sense of appenders_check_logs. */
+    bool may_be_stored;  /* With is_log_deleted: the outcome of an attempt is unknown. */
     int64_t offset;      /* As in struct publish_result. */
     uint64_t original_nonce; /* Likewise. */
     /* The queue, if the error follows from its own settings or its owner's quota (declines.h). Otherwise 0.

@@ -155,13 +155,14 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
     m->rejection = outcome->rejection;
     m->is_duplicate |= outcome->is_duplicate && !m->is_claimed; /* Another node may have sent that copy. */
     m->has_live_log |= !outcome->is_log_deleted;
+    m->is_returnable &= !outcome->may_be_stored;
     m->open_appends--;
     publisher_release_copies(m);
     if (m->open_appends > 0)
         return;
     /* The message may have waited at the fence of a queue that was then deleted as empty. */
     if (!m->has_live_log || lacks_queue)
-        publisher_message_set_error(m, m->is_mandatory ? ERR_UNKNOWN_QUEUE : ERR_NO_ROUTE,
+        publisher_message_set_error(m, m->is_mandatory && !m->is_returnable ? ERR_UNKNOWN_QUEUE : ERR_NO_ROUTE,
                                     "the queue was deleted before it confirmed the message");
     if (m->publisher != NULL)
         publisher_message_note_done(m);

@@ -46,6 +46,8 @@ struct publication {
     struct record record;
     int64_t delay_ms;  /* If positive, the publisher sets HEADER_DUE by the cluster's clock. */
     bool is_mandatory; /* Report ERR_NO_ROUTE instead of success if no queue gets the message. */
+    /* With is_mandatory: keep a copy, to return it also if its queues are deleted before they store it. */
+    bool keeps_copy;
     /* If `topic.name` is not NULL, the message is not routed, and needs the right to write to that topic.
      * `exchange` must then be "". `routing_key` is only stored, unless it is "" too. */
     struct topic_destination topic;
@@ -63,7 +65,8 @@ struct publish_result {
     uint64_t sequence; /* Counts the publisher's messages from 1. */
     /* 0 once every queue has committed or declined the message, or:
      *   ERR_NO_ROUTE          `returned` is the message
-     *   ERR_UNKNOWN_QUEUE     the message is mandatory, and all of its queues were deleted while it waited
+     *   ERR_UNKNOWN_QUEUE     the message is mandatory, and all of its queues were deleted while it waited;
+     *                         with keeps_copy, only if one of them may have stored it
      *   ERR_QUEUE_FULL        at least one queue, or the topic, rejected it
      *   ERR_UNKNOWN_EXCHANGE, ERR_UNKNOWN_VHOST, ERR_TOO_LARGE, a denial
      *   ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION, ERR_INVALID_TOPIC for an internal topic

@@ -29,6 +29,7 @@ struct publisher_message {
     bool has_one_log;
     bool is_for_topic;
     bool is_mandatory;
+    bool is_returnable; /* It has keeps_copy, and no deleted queue can have stored it. */
     bool may_be_declined, needs_queue, is_publish_subscribe;
     uint32_t queues_left; /* Its targets that have neither declined it nor been deleted. */
     bool has_live_log;    /* One of its logs has responded, and was not just deleted. */
@@ -36,7 +37,7 @@ struct publisher_message {
     bool is_blocked;
     bool is_in_check;         /* True while a check reads `copy`. */
     uint64_t original_nonce;
-    struct publication *copy; /* Set if the message is or was held, or must be returned. */
+    struct publication *copy; /* Set if the message is or was held, or may be returned. */
     struct verdict *verdict;  /* Of the last check, while the message is held. */
     bool is_claimed;          /* If true, `copy` is the original for its id, and these are its recipients. */
     struct bytes recipients;

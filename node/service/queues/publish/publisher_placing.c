@@ -85,6 +85,7 @@ static void store(struct publisher_message *m, const struct publication *pub,
     }
     m->is_for_topic = pub->topic.name != NULL;
     m->is_mandatory = pub->is_mandatory;
+    m->is_returnable = pub->keeps_copy;
     m->may_be_declined = placement_allows_declines(placement);
     m->has_one_log = placement->target_count == 1 && placement->decline_count == 0;
     m->partition = m->has_one_log ? placement->targets[0].partition : 0;
@@ -241,7 +242,7 @@ static bool place(struct publisher *p, struct publisher_message *m, const struct
         store(m, pub, &placement);
     else
         publisher_message_set_error(m, status, placement.error);
-    if (status == ERR_NO_ROUTE && pub->is_mandatory && m->copy == NULL) {
+    if ((status == ERR_NO_ROUTE || m->is_returnable) && pub->is_mandatory && m->copy == NULL) {
         m->copy = publication_copy(pub);
         publisher_message_charge(m, publication_size(pub));
     }

@@ -8,6 +8,7 @@
 #include "node/queue/runtime_internal.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/partition_query.h"
+#include "node/service/queue_router/appender.h"
 #include "node/service/queue_router/router.h"
 #include "node/service/queues/consume/leases.h"
 #include "node/service/queues/definitions/policies.h"
@@ -411,6 +412,32 @@ static void test_either_the_message_or_the_deletion_succeeds(void **state)
     assert_true(kept > 0);
 }
 
+static void test_message_that_waits_at_the_fence_is_returned(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    start_deletion(IF_EMPTY);
+    freeze_at_fence();
+    test_publish_one(p, (struct publication){"", "q", .is_mandatory = true, .keeps_copy = true});
+    router_fixture_run(&f, SETTLE_MS);
+    assert_int_equal(thaw(), 0);
+    assert_int_equal(test_publisher_await(p), ERR_NO_ROUTE);
+}
+
+static void test_message_that_a_deleted_queue_may_have_stored_is_not_returned(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    fill(1);
+    struct queue_router *router = f.at[f.follower].session.service->queue_router;
+    sim_host_freeze(cluster->hosts[f.leader]);
+    test_publish_one(p, (struct publication){"", "q", .is_mandatory = true, .keeps_copy = true});
+    router_fixture_run(&f, 5);
+    appender_close(router->appenders, 0); /* As if the deletion had overtaken the response. */
+    sim_host_thaw(cluster->hosts[f.leader]);
+    assert_int_equal(test_publisher_await(p), ERR_UNKNOWN_QUEUE);
+}
+
 static void test_commit_that_waits_at_the_fence_fails(void **state)
 {
     (void)state;
@@ -708,6 +735,8 @@ int main(void)
         TEST(test_auto_delete_queue_does_not_revive_during_moves),
         TEST(test_partitioned_queue_does_not_revive_during_moves),
         TEST(test_either_the_message_or_the_deletion_succeeds),
+        TEST(test_message_that_waits_at_the_fence_is_returned),
+        TEST(test_message_that_a_deleted_queue_may_have_stored_is_not_returned),
         TEST(test_commit_that_waits_at_the_fence_fails),
         TEST(test_frozen_node_neither_keeps_its_fence_nor_deletes_later),
         TEST(test_topic_fence_outlasts_its_leader_and_is_lifted),
