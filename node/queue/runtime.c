@@ -445,6 +445,10 @@ static void reject(struct queue_runtime *runtime, struct queue_peer from, const 
     if (request->request_id == 0)
         return;
     result.error = queue_was_deleted(runtime, request->queue_id) ? ERR_UNKNOWN_QUEUE : ERR_NOT_LEADER;
+    /* As at the fence before the deletion, this error tells the sender that the attempt had no effect. */
+    if (request->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND && result.error == ERR_NOT_LEADER &&
+        metadata_queue_log_was_deleted(runtime_metadata(runtime), request->log_id))
+        result.error = ERR_OVERLOADED;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_RESULT;
     frame.result = &result;
     queue_link_send(runtime->link, from, &frame, NULL, 0);

@@ -267,7 +267,7 @@ static void publish_message(struct amqp_channel *ch, const struct amqp_message *
                                             .delay_ms = is_delayed ? import->delay_ms : 0,
                                             .has_user_property = true,
                                             .is_mandatory = message->is_mandatory,
- .keeps_copy = true};
+                                            .keeps_copy = true};
     if (ch->mode == AMQP_MODE_TRANSACTION) {
         amqp_transaction_add(ch, &publication, sizeof *message + message->header.size + message->body.size);
         return;

@@ -78,6 +78,7 @@ struct appender {
     int32_t next_sequence;
     struct cluster_op allocation;
     bool is_allocating;
+    bool is_log_deleted; /* The appender ends with the next result or sweep. */
     bool is_closed; /* The appender only waits for `allocation`. */
 };
 
@@ -538,7 +539,9 @@ static void on_result(struct log_request *req, const Flotilla__QueueResult *resu
     (void)payload;
     struct outgoing_batch *b = container_of(req, struct outgoing_batch, request);
     struct appender *a = b->appender;
-    if (&b->node != list_first(&a->batches)) {
+    if (a->is_log_deleted) {
+        appender_close(a, 0);
+    } else if (&b->node != list_first(&a->batches)) {
         stop_pipeline(a, &b->node);
     } else if (result->error != 0 && result->error != ERR_DUPLICATE_SEQUENCE) {
         stop_pipeline(a, &b->node);
@@ -781,7 +784,14 @@ void appenders_check_log(struct queue_router *r, uint64_t log_id)
 {
     struct appender *a;
     HASH_FIND(hh, r->appenders, &log_id, sizeof log_id, a);
-    if (a != NULL && metadata_queue_log_was_deleted(router_metadata(r), log_id))
+    if (a == NULL || !metadata_queue_log_was_deleted(router_metadata(r), log_id))
+        return;
+    /* The result of a pending attempt can prove that its messages were not stored. */
+    const struct log_request *first =
+        list_empty(&a->batches) ? NULL : &batch_of(list_first(&a->batches))->request;
+    if (!a->is_log_deleted && first != NULL && log_request_is_pending(first) && !first->may_have_effect)
+        a->is_log_deleted = true;
+    else
         appender_close(a, 0);
 }
 

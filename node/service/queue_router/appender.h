@@ -76,7 +76,8 @@ void appender_add_to(struct appender *a, const struct append_target *target, con
 const char *appender_rejection(const struct appender *a); /* As in struct log_client. */
 void appender_close(struct appender *a, int status);
 
-/* Frees the appenders of deleted logs. Their messages complete with `is_log_deleted`. */
+/* Frees the appenders of deleted logs, after at most a second's wait for a pending result. Their messages
+ * complete with `is_log_deleted`. */
 void appenders_check_logs(struct queue_router *r);
 void appenders_check_log(struct queue_router *r, uint64_t log_id);
 /* Fails all messages with ERR_SHUTTING_DOWN, and frees the appenders. */

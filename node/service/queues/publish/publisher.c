@@ -162,7 +162,8 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
         return;
     /* The message may have waited at the fence of a queue that was then deleted as empty. */
     if (!m->has_live_log || lacks_queue)
-        publisher_message_set_error(m, m->is_mandatory && !m->is_returnable ? ERR_UNKNOWN_QUEUE : ERR_NO_ROUTE,
+        publisher_message_set_error(m,
+                                    m->is_mandatory && !m->is_returnable ? ERR_UNKNOWN_QUEUE : ERR_NO_ROUTE,
                                     "the queue was deleted before it confirmed the message");
     if (m->publisher != NULL)
         publisher_message_note_done(m);
