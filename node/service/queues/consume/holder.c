@@ -516,6 +516,10 @@ static void on_attached(struct log_request *req, const Flotilla__QueueResult *re
         h->owner->changed(h->owner);
         fail(h, result->error, log_result_text(result));
     } else if (check_result(h, result)) {
+        /* Resent leases use no credit, so they must arrive before the consumer asks for more. They precede
+         * the result of this poll. */
+        if (h->was_attached && h->owner->is_consumer)
+            holder_withdraw_credit(h);
         h->is_attached = h->was_attached = h->has_work = true;
         h->seek_epoch = result->count;
         lose_leases(h, result->lost, result->n_lost, ERR_LEASE_LOST);

@@ -126,6 +126,25 @@ static void restart_with_seed(uint64_t seed)
     router_fixture_open(&f, seed, false);
 }
 
+/* An excess lease would keep its message from other consumers for as long as this one is busy. */
+static void test_resent_lease_counts_against_the_prefetch(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    test_consume(r, &f.at[f.other_follower], f.queue_id, 1);
+    router_fixture_run(&f, 100);
+    sim_host_isolate(cluster->hosts[f.other_follower]);
+    p->padding = 500000; /* The delivery then arrives well after the result of the attachment. */
+    test_publish(p, "q", 3);
+    test_publisher_confirm(p);
+    router_fixture_run(&f, 20);
+    local_nodes_kill_node(cluster, f.leader);
+    sim_heal_all(cluster->sim);
+    test_receiver_expect(r, 1);
+    router_fixture_run(&f, 1000);
+    assert_int_equal(visitor_describe(&f.at[f.follower], f.queue_id).in_flight, 1);
+}
+
 /* No fault lasts as long as HOLDER_GRACE_MS, and the client's node keeps running. */
 static void inject_fault(void)
 {
@@ -331,6 +350,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_leader_stopped_and_restarted_loses_and_repeats_nothing, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_leases_outlive_the_leader, set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_resent_lease_counts_against_the_prefetch, set_up,
+                                        router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_node_death_returns_its_leases, set_up, router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_long_isolation_is_reported_as_lost_leases, set_up,
                                         router_fixture_tear_down),
