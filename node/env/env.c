@@ -290,6 +290,12 @@ int env_file_allocate(struct env_file *file, uint64_t position, uint64_t size)
     return file->ops->allocate(file, position, size);
 }
 
+void env_file_start_writeback(struct env_file *file, uint64_t position, uint64_t size)
+{
+    if (file->ops->start_writeback != NULL)
+        file->ops->start_writeback(file, position, size);
+}
+
 void env_file_discard(struct env_file *file, uint64_t position, uint64_t size)
 {
     if (file->ops->discard != NULL)

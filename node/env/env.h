@@ -124,6 +124,9 @@ bool env_file_read_cached(struct env_file *file, void *data, size_t size, uint64
 enum { ENV_TO_THE_END = 0 }; /* As `size`, selects the rest of the file. */
 void env_file_drop_cache(struct env_file *file, uint64_t position, uint64_t size);
 int env_file_write(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position);
+/* Starts writing the range to the disk (sync_file_range), so that a later sync is short. It makes nothing
+ * durable, and leaves any error to that sync. */
+void env_file_start_writeback(struct env_file *file, uint64_t position, uint64_t size);
 /* Calls fdatasync. After an error the state of the unsynced data is unknown, so the caller must not retry and
  * trust a later success. */
 int env_file_sync(struct env_file *file);

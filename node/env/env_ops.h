@@ -103,6 +103,7 @@ struct env_file_ops {
     bool (*try_read)(struct env_file *file, void *data, size_t size, uint64_t position);
     void (*drop_cache)(struct env_file *file, uint64_t position, uint64_t size);
     int (*write)(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position);
+    void (*start_writeback)(struct env_file *file, uint64_t position, uint64_t size); /* May be NULL. */
     int (*sync)(struct env_file *file);
     int (*allocate)(struct env_file *file, uint64_t position, uint64_t size);
     void (*discard)(struct env_file *file, uint64_t position, uint64_t size); /* May be NULL. */

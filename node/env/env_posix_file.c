@@ -76,6 +76,12 @@ static void file_drop_cache(struct env_file *file, uint64_t position, uint64_t s
     (void)posix_fadvise(fd_of(file), (off_t)position, (off_t)size, POSIX_FADV_DONTNEED);
 }
 
+/* A flag that waits would consume the error that the next sync must report. */
+static void file_start_writeback(struct env_file *file, uint64_t position, uint64_t size)
+{
+    (void)sync_file_range(fd_of(file), (off_t)position, (off_t)size, SYNC_FILE_RANGE_WRITE);
+}
+
 /* Calls pwritev until all of `iov` is written, modifying `iov` as it goes. Returns 0 or an error. */
 static int write_all(int fd, struct iovec *iov, int n, uint64_t position)
 {
@@ -214,6 +220,7 @@ static const struct env_file_ops file_ops = {
     .is_cached = file_is_cached,
     .try_read = file_try_read,
     .drop_cache = file_drop_cache,
+    .start_writeback = file_start_writeback,
     .write = file_write,
     .sync = file_sync,
     .allocate = file_allocate,

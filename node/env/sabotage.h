@@ -116,6 +116,11 @@
     X(WAL_NOT_SYNCED, "an append is acknowledged before the WAL is synced")                                  \
     X(WAL_FREED_EARLY, "a WAL file is freed before the segments that it covers are synced")                  \
     X(WAL_FENCE_SKIPPED, "a truncation leaves the log's records in the WAL valid")                           \
+    X(WAL_ROLL_BLOCKS, "appends wait for the rolls, trims and swaps of their log")                           \
+    X(WAL_ROLL_NOT_SYNCED, "a segment is created before its predecessor is synced")                          \
+    X(WAL_ROLL_NOT_REPLAYED, "the replay skips the records of a segment that has no file yet")               \
+    X(WAL_TORN_ROLL_REPLAYED, "the replay creates a segment after a torn record of its predecessor")         \
+    X(WAL_OLD_SEGMENT_REPLAYED, "the replay writes to segments that were deleted or compacted")              \
     X(WAL_STALE_FRAME, "a frame from a WAL file's previous use is taken for a current one")                  \
     X(WAL_LOSS_IGNORED, "the replicas that lost records in a corrupt WAL keep voting")                       \
     X(WEBHOOK_UNCONFIRMED, "a webhook's message is acknowledged without a response")                         \

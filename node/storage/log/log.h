@@ -7,7 +7,8 @@
  * without changing any index or offset. The log knows nothing about elections, commits or clients.
  *
  * A small append becomes durable through the node's write-ahead log (wal/wal.h), and is written to its
- * segment later. Any other operation is flushed and synced directly.
+ * segment later. It does not wait for rolls, trims and swaps, which run in the background. Any other
+ * operation is flushed and synced directly.
  *
  * Ordering: append, truncate_suffix, truncate_prefix and reset take effect in submission order. Append
  * callbacks run strictly in order, and never from inside the submitting call. Reads see all submitted

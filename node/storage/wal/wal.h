@@ -64,12 +64,14 @@ const struct wal_stats *wal_stats(const struct wal *w);
 
 /* ---- appending ---- */
 
+enum { WAL_CLIENT_RECORDS = 8 }; /* The limit on the records of one client in a frame. */
+
 struct wal_client;
 struct wal_client_callbacks {
-    /* The client may add one record to the next frame. If the WAL has become unavailable, it must not. */
+    /* The client may add records to the next frame. If the WAL has become unavailable, it must not. */
     void (*collect)(struct wal_client *client);
-    /* Reports the result for the client's record. After a transient error (transient.h), the client syncs the
-     * bytes in its segment instead. */
+    /* Reports the result for the client's records. After a transient error (transient.h), the client syncs
+     * the bytes in its segment instead. */
     void (*synced)(struct wal_client *client, int status);
     /* The client must soon sync its segment, and then call wal_move_pin. Called once for each pin. */
     void (*checkpoint)(struct wal_client *client);
@@ -89,11 +91,11 @@ static inline bool wal_client_is_busy(const struct wal_client *client)
     return !list_empty(&client->node);
 }
 
-/* Returns the largest record that the WAL accepts now, in bytes, or 0 if it is unavailable. */
+/* Returns how many bytes the records of one client may have in a frame, or 0 if the WAL is unavailable. */
 size_t wal_record_max(struct wal *w);
 /* Queues a client that is not busy for the next frame. `collect` is called in a later task. */
 void wal_submit(struct wal *w, struct wal_client *client);
-/* Begins the client's record, from `collect`. The size and CRC in `record` are ignored. Pins the frame unless
+/* Begins a client's record, from `collect`. The size and CRC in `record` are ignored. Pins the frame unless
  * the client has a pin already, and returns the frame's number. */
 uint64_t wal_add_record(struct wal *w, struct wal_client *client, const struct wal_record *record);
 /* Copies bytes to the end of that record. */

@@ -42,7 +42,7 @@ bool wal_writer_has_room(const struct wal *w)
 {
     struct wal_frame larger = w->writer.frame;
 
-    larger.record_count++;
+    larger.record_count += WAL_CLIENT_RECORDS;
     larger.record_bytes += (uint32_t)wal_writer_record_max(w);
     return larger.file != 0 && wal_frame_end(&larger) <= w->files.bytes;
 }
@@ -68,11 +68,12 @@ uint64_t wal_add_record(struct wal *w, struct wal_client *client, const struct w
     struct wal_writer *writer = &w->writer;
     struct wal_record empty = *record;
 
-    ASSERT(!writer->is_running && wal_writer_has_room(w));
+    ASSERT(!writer->is_running && (wal_client_is_busy(client) || wal_writer_has_room(w)));
     empty.size = 0;
     bytes_append(&writer->records, &empty, sizeof(empty));
     writer->frame.record_count++;
-    list_push(&writer->clients, &client->node);
+    if (!wal_client_is_busy(client))
+        list_push(&writer->clients, &client->node);
     if (client->pinned_frame == 0)
         wal_move_pin(w, client, writer->frame.number);
     return writer->frame.number;
