@@ -254,6 +254,9 @@
     X(PULSAR_ABANDONED_CONSUMER_STAYS,                                                                       \
       "a consumer that Pulsar's client for Go has abandoned keeps its messages")                             \
     X(PULSAR_ACK_TOO_FAR, "a cumulative acknowledgement of Pulsar also settles the next message")            \
+    X(WAL_CHECKPOINTS_BY_AGE, "every log syncs its segment in each checkpoint interval")                     \
+    X(WAL_FRAME_UNSHARED, "a frame has the appends of only one log")                                         \
+    X(WAL_INCARNATION_LATE, "a log's first append waits for its incarnation to be stored")                   \
     X(LIMIT_RETRIED, "a router repeats a request that has met a limit, instead of reporting that")           \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \

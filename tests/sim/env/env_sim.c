@@ -356,7 +356,7 @@ static void work_run(struct sim_event *event)
     sim_event_schedule(sim, event, sim->now_ns + cost_ns + wake_ns, p, work_done, work_drop);
 }
 
-static void work(struct env *env, struct env_work *job)
+static void submit(struct env *env, struct env_work *job, uint64_t delay_ns)
 {
     struct sim_process *p = sim_process_of(env);
     if (p->dead)
@@ -368,8 +368,18 @@ static void work(struct env *env, struct env_work *job)
     sim_syncs_init(&w->syncs, p->host->disk);
     list_push(&p->works, &w->node);
     p->works_pending++;
-    sim_event_schedule(sim, &w->event, sim->now_ns + sim_random_between(sim, 2000, 20000), p, work_run,
-                       work_drop);
+    sim_event_schedule(sim, &w->event, sim->now_ns + delay_ns + sim_random_between(sim, 2000, 20000), p,
+                       work_run, work_drop);
+}
+
+static void work(struct env *env, struct env_work *job)
+{
+    submit(env, job, sim_host_of(env)->job_delay_ns);
+}
+
+static void compute(struct env *env, struct env_work *job)
+{
+    submit(env, job, 0);
 }
 
 /* Simulates jobs that a power loss interrupts. Each pending job runs with probability 1/2, but its syncs have
@@ -560,6 +570,7 @@ static const struct env_ops process_ops = {
     .random_bytes = random_bytes,
     .memory_bytes = memory_bytes,
     .work = work,
+    .compute = compute,
     .post = post,
     .file_open = sim_file_or_key_open,
     .dir_create = sim_dir_create,
@@ -611,6 +622,16 @@ uint64_t sim_host_iterations(const struct sim_host *host)
 uint64_t sim_host_received_bytes(const struct sim_host *host)
 {
     return host->received_bytes;
+}
+
+struct sim_calls sim_host_calls(const struct sim_host *host)
+{
+    return host->calls;
+}
+
+void sim_host_delay_jobs(struct sim_host *host, uint64_t ns)
+{
+    host->job_delay_ns = ns;
 }
 
 struct env *sim_host_env(struct sim_host *host)

@@ -59,6 +59,15 @@ const char *sim_host_name(const struct sim_host *host);
 uint64_t sim_host_iterations(const struct sim_host *host);
 /* Returns the total number of bytes that the host has read from all connections. */
 uint64_t sim_host_received_bytes(const struct sim_host *host);
+struct sim_calls {
+    uint64_t file_writes, stream_writes;
+    uint64_t creations;  /* Of files and directories. */
+    uint64_t loop_syncs; /* Syncs outside a worker job. */
+};
+/* Returns the numbers of system calls that the host's processes have made. */
+struct sim_calls sim_host_calls(const struct sim_host *host);
+/* Makes each further job of env_work start `ns` late, as if slow jobs occupied all of its threads. */
+void sim_host_delay_jobs(struct sim_host *host, uint64_t ns);
 /* Returns the env of the running process, or NULL if there is none. env_destroy ends a process gracefully. */
 struct env *sim_host_env(struct sim_host *host);
 /* Adds an event loop to the running process, and returns its env. May be called from a callback. */

@@ -138,6 +138,7 @@ static int file_write(struct env_file *file, const struct env_iovec *iov, unsign
 {
     struct sim_file *f = file_of(file);
     int rv = may_write(f);
+    f->process->host->calls.file_writes++;
     for (unsigned i = 0; i < n && rv == 0; i++) {
         if (iov[i].size == 0)
             continue;
@@ -158,6 +159,8 @@ static int sync_begin(struct sim_process *p)
     p->job_cost_ns += sim_random_between(disk->sim, disk->sync_min_ns, disk->sync_max_ns);
     if (p->job_syncs != NULL)
         disk->busy_until_ns = now_ns + p->job_cost_ns;
+    else
+        p->host->calls.loop_syncs++;
     disk->sync_count++;
     return p->losing_power || sim_disk_fails(disk, disk->failing_syncs) ? ERR_IO : 0;
 }
@@ -335,12 +338,13 @@ static const struct env_file_ops file_ops = {
 
 /* Checks the open flags against the lookup result, and creates or truncates the file if they request it.
  * Returns 0 or an error. */
-static int file_prepare(struct sim_disk *disk, struct lookup *lookup, int flags)
+static int file_prepare(struct sim_host *host, struct lookup *lookup, int flags)
 {
     if (lookup->inode == NULL) {
         if ((flags & ENV_CREATE) == 0)
             return ERR_NOT_FOUND;
-        lookup->inode = sim_inode_create(disk, false);
+        host->calls.creations++;
+        lookup->inode = sim_inode_create(host->disk, false);
         sim_dir_set(lookup->directory, lookup->name, lookup->inode);
         sim_inode_unref(lookup->inode); /* The directory entry now holds the reference. */
         return 0;
@@ -358,7 +362,7 @@ int sim_file_open(struct env *env, const char *path, int flags, struct env_file 
     struct lookup lookup;
     int rv = p->dead ? ERR_CLOSED : locate(p->host->disk, path, &lookup);
     if (rv == 0)
-        rv = file_prepare(p->host->disk, &lookup, flags);
+        rv = file_prepare(p->host, &lookup, flags);
     if (rv != 0)
         return rv;
     struct sim_file *f = memory_zalloc(sizeof(*f));
@@ -399,6 +403,7 @@ int sim_dir_create(struct env *env, const char *path)
     rv = locate(sim_process_of(env)->host->disk, path, &lookup);
     if (rv != 0)
         return rv; /* The parent directory is missing. */
+    sim_host_of(env)->calls.creations++;
     struct sim_inode *directory = sim_inode_create(lookup.directory->disk, true);
     sim_dir_set(lookup.directory, lookup.name, directory);
     sim_inode_unref(directory);

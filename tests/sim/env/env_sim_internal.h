@@ -102,7 +102,8 @@ struct sim_host {
     int32_t drift_ppm;
     uint64_t iterations;
     uint64_t received_bytes;
-    uint64_t send_delay_ns;
+    struct sim_calls calls;
+    uint64_t send_delay_ns, job_delay_ns;
     uint16_t next_port; /* Next ephemeral port, for outgoing connections and listeners on port 0. */
 };
 

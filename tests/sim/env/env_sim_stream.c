@@ -137,6 +137,7 @@ static int stream_write(struct env_stream *stream, struct env_write *req, const 
     struct sim_stream *s = stream_of(stream);
     if (s->process->dead || s->closing || (s->side == NULL && !s->broken))
         return ERR_CLOSED;
+    s->process->host->calls.stream_writes++;
     req->cb = cb;
     req->slices = memory_dup(slices, n * sizeof(*slices));
     req->n = n;
