@@ -10,10 +10,11 @@
 enum {
     ZEROS_BYTES = 64 * 1024,
     /* A frame's sync waits for whatever the disk is writing, so a new file is synced in steps. */
-    STEP_BYTES = 1024 * 1024,
+    STEP_BYTES = 256 * 1024,
+    STEP_DOUBLINGS_MAX = 5,
 };
 
-static const uint64_t steps_max_ns = 100 * NS_PER_MS;
+static const uint64_t step_doubling_ns = 40 * NS_PER_MS;
 
 static int unless_missing(int status)
 {
@@ -169,8 +170,8 @@ static int write_zeros(const struct wal_file *f, uint64_t begin, uint64_t end)
     return status;
 }
 
-/* Fills the next file with durable zeros. If the steps are slow, it syncs the rest together, because all
- * appends would wait if the current file ran out. */
+/* Fills the next file with durable zeros. If the steps are slow, they grow, because all appends would wait if
+ * the current file ran out. */
 static int fill_next(const struct wal *w)
 {
     const struct wal_file *f = &w->files.next;
@@ -179,8 +180,8 @@ static int fill_next(const struct wal *w)
     int status = 0;
 
     for (uint64_t at = 0, end; at < w->files.bytes && status == 0; at = end) {
-        bool is_late = env_clock_ns(w->options.env) - start_ns > steps_max_ns;
-        end = is_late ? w->files.bytes : min_u64(at + STEP_BYTES, w->files.bytes);
+        uint64_t doublings = (env_clock_ns(w->options.env) - start_ns) / step_doubling_ns;
+        end = min_u64(at + ((uint64_t)STEP_BYTES << min_u64(doublings, STEP_DOUBLINGS_MAX)), w->files.bytes);
         uint64_t ticket = syncs != NULL ? group_sync_begin(syncs) : 0;
         status = write_zeros(f, at, end);
         if (status == 0)

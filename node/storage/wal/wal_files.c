@@ -5,7 +5,6 @@
 #include "node/env/cores/core_count.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/util/memory.h"
-#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {
@@ -14,9 +13,6 @@ enum {
     FILE_MIN_BYTES = 16 * 1024,
     PAGE_BYTES = 4096,
 };
-
-/* Under a steady load, each round of checkpoints frees the files that the next one needs. */
-static const uint64_t spare_ns = 120 * NS_PER_S;
 
 void wal_files_init(struct wal *w)
 {
@@ -145,10 +141,10 @@ static bool needs_next(const struct wal *w)
            wal_is_enabled(w) && !is_at_limit(w) && !wal_disk_is_low(w);
 }
 
+/* Spare files stay while there is space, so that the next burst need not compete with new zeros. */
 static bool has_excess_spare(const struct wal *w)
 {
-    return w->files.first_spare < w->state.first_file && w->closed == NULL &&
-           (wal_disk_is_low(w) || env_now_ns(w->options.env) - w->files.spare_since_ns >= spare_ns);
+    return w->files.first_spare < w->state.first_file && w->closed == NULL && wal_disk_is_low(w);
 }
 
 static uint64_t first_frame_of(const struct wal *w, uint64_t file)
@@ -171,8 +167,6 @@ static void free_files(struct wal *w)
 
     if (first == w->state.first_file)
         return;
-    if (w->files.first_spare == w->state.first_file)
-        w->files.spare_since_ns = env_now_ns(w->options.env);
     w->state.first_file = first;
     wal_store_state(w);
 }

@@ -37,7 +37,6 @@ struct wal_files {
     uint64_t count_max; /* 0 if the WAL is disabled. */
     uint64_t bytes;     /* Size of each file. */
     uint64_t first_spare;
-    uint64_t spare_since_ns;
     uint64_t *first_frames; /* The first frame of each file in use, at its number modulo `count_max`. */
     struct wal_file next;   /* The prepared file, if the journal knows of it durably and `chore` has ended. */
     bool needs_clearing;

@@ -76,7 +76,7 @@ static void test_checkpoints_keep_a_steady_load_within_a_few_recycled_files(void
     crash_and_check(t);
 }
 
-static void test_idle_wal_is_checkpointed_by_age_and_gives_up_its_spare_files(void **state)
+static void test_idle_wal_is_checkpointed_by_age_and_keeps_its_spare_files(void **state)
 {
     struct wal_test *t = *state;
 
@@ -87,10 +87,7 @@ static void test_idle_wal_is_checkpointed_by_age_and_gives_up_its_spare_files(vo
     assert_true(wal_test_count_files(t, "/data/wal", ".wal") > 2);
     sim_run_for(t->sim, 200 * NS_PER_S);
     assert_int_equal(flusher_stats(t->flusher)->flushes, WAL_TEST_LOGS);
-    assert_true(wal_test_count_files(t, "/data/wal", ".wal") <= 2);
-    uint64_t iterations = sim_host_iterations(t->host);
-    sim_run_for(t->sim, 10 * NS_PER_S);
-    assert_int_equal(sim_host_iterations(t->host), iterations);
+    assert_true(wal_test_count_files(t, "/data/wal", ".wal") > 2);
     crash_and_check(t);
 }
 
@@ -307,14 +304,14 @@ static uint64_t syncs_until_first_append(uint64_t file_bytes, uint64_t sync_ns)
 
 static uint64_t extra_syncs_of_large_file(uint64_t sync_ns)
 {
-    return syncs_until_first_append(8 << 20, sync_ns) - syncs_until_first_append(1 << 20, sync_ns);
+    return syncs_until_first_append(8 << 20, sync_ns) - syncs_until_first_append(256 << 10, sync_ns);
 }
 
 static void test_new_file_is_synced_in_steps_unless_the_disk_is_slow(void **state)
 {
     (void)state;
-    assert_int_equal(extra_syncs_of_large_file(NS_PER_MS), 7);
-    assert_int_equal(extra_syncs_of_large_file(60 * NS_PER_MS), 2);
+    assert_int_equal(extra_syncs_of_large_file(NS_PER_MS / 4), 31);
+    assert_int_equal(extra_syncs_of_large_file(60 * NS_PER_MS), 4);
 }
 
 static void test_logs_that_fill_together_write_behind_at_different_times(void **state)
@@ -343,7 +340,7 @@ int main(void)
         WAL_TEST(test_large_append_bypasses_the_wal_and_syncs_the_earlier_ones),
         WAL_TEST(test_replay_neither_revives_truncated_entries_nor_overwrites_newer_ones),
         WAL_TEST(test_checkpoints_keep_a_steady_load_within_a_few_recycled_files),
-        WAL_TEST(test_idle_wal_is_checkpointed_by_age_and_gives_up_its_spare_files),
+        WAL_TEST(test_idle_wal_is_checkpointed_by_age_and_keeps_its_spare_files),
         WAL_TEST(test_logs_that_start_together_have_their_checkpoints_spread_out),
         WAL_TEST(test_logs_that_fill_together_write_behind_at_different_times),
         cmocka_unit_test(test_new_file_is_synced_in_steps_unless_the_disk_is_slow),
