@@ -115,6 +115,17 @@ static void note_damaged_files(struct inspect *in, const char *directory, const 
                         l->corrupt);
 }
 
+/* Advances the chain past the segments that a replay would create. */
+static void skip_segments_without_files(struct inspect_chain *chain)
+{
+    for (uint64_t base_index = 0; chain->at.index > base_index;) {
+        struct log_position at = {0};
+        base_index = chain->at.index;
+        while (inspect_skip_wal_range(chain->replica, base_index, &at))
+            chain->at = at;
+    }
+}
+
 static int inspect_group(struct inspect *in, const char *directory, const struct listing *l)
 {
     struct inspect_chain chain = {0};
@@ -143,8 +154,7 @@ static int inspect_group(struct inspect *in, const char *directory, const struct
         }
         status = inspect_segment(in, directory, l->segments[i], &chain);
     }
-    if (l->segment_count == 0) /* A new log has no file until its first checkpoint. */
-        (void)inspect_skip_wal_range(chain.replica, 1, &chain.at);
+    skip_segments_without_files(&chain);
     if (status == 0 && chain.recorded_durable_index >= chain.at.index &&
         (chain.known || l->segment_count == 0))
         inspect_problem(in, INSPECT_CORRUPTION, directory, 0,

@@ -1,5 +1,6 @@
 /* Executes the file operations of one flush on a worker thread. */
 #include "node/storage/log/flush.h"
+#include "node/env/sabotage.h"
 #include "node/storage/segment/swap.h"
 #include "node/storage/transient.h"
 #include "proto/util/memory.h"
@@ -9,6 +10,7 @@
 
 enum {
     FLUSH_IOV_MAX = 1024,
+    JOINED_MAX_BYTES = 1024 * 1024,
     /* Zeros are written after the records of a flush up to this size (see segment_file_zeros). */
     SMALL_FLUSH_BYTES = 16 * 1024,
 };
@@ -43,6 +45,7 @@ struct write_buffer {
     uint64_t position; /* File position of iov[0]. */
     unsigned n;
     unsigned written; /* Number of operations that are complete. */
+    struct bytes joined; /* The content of iov[0] after write_buffer_join. */
     /* Only the first `n` elements are initialized, because most flushes need few. */
     struct env_iovec iov[FLUSH_IOV_MAX];
 };
@@ -58,7 +61,17 @@ static int write_buffer_write(struct write_buffer *g)
     r->write_ns += env_clock_ns(r->env) - start_ns;
     g->position = r->unsynced.end;
     g->n = 0;
+    bytes_clear(&g->joined);
     return status;
+}
+
+/* Copies all slices into one, because a write behind can have more than a system call accepts. */
+static void write_buffer_join(struct write_buffer *g)
+{
+    for (unsigned i = g->joined.size > 0; i < g->n; i++)
+        bytes_append(&g->joined, g->iov[i].data, g->iov[i].size);
+    g->iov[0] = (struct env_iovec){g->joined.data, g->joined.size};
+    g->n = 1;
 }
 
 static int flush_sync(struct flush *r)
@@ -107,6 +120,19 @@ static int write_buffer_finish(struct write_buffer *g, unsigned operations, bool
     return status;
 }
 
+/* Returns the file position after `op` and the logged writes that continue it. Those get their space
+ * together. Any other write gets its own, so a full disk fails as few appends as possible. */
+static uint64_t end_of_logged_writes(const struct flush *r, const struct log_operation *op)
+{
+    while (op->node.next != &r->operations) {
+        const struct log_operation *next = LIST_ITEM(op->node.next, struct log_operation, node);
+        if (next->kind != OPERATION_WRITE || !next->is_logged)
+            break;
+        op = next;
+    }
+    return op->position + op->bytes;
+}
+
 static int write_buffer_prepare(struct write_buffer *g, const struct log_operation *op, unsigned before)
 {
     struct unsynced_range *unsynced = &g->flush->unsynced;
@@ -116,8 +142,8 @@ static int write_buffer_prepare(struct write_buffer *g, const struct log_operati
         status = write_buffer_finish(g, before, true);
     if (status == 0)
         status = segment_file_open(op->segment, g->flush->directory);
-    if (status == 0)
-        status = segment_file_reserve(op->segment, op->position + op->bytes, op->limit);
+    if (status == 0 && op->position + op->bytes > op->segment->writer.allocated)
+        status = segment_file_reserve(op->segment, end_of_logged_writes(g->flush, op), op->limit);
     if (status != 0)
         return status;
     if (unsynced->segment == NULL)
@@ -139,7 +165,9 @@ static int write_buffer_add(struct write_buffer *g, const struct log_operation *
         return finished != 0 ? finished : status;
     }
     for (unsigned i = 0; i < op->n && status == 0; i++) {
-        if (g->n == FLUSH_IOV_MAX)
+        if (g->n == FLUSH_IOV_MAX && g->flush->unsynced.end - g->position <= JOINED_MAX_BYTES)
+            write_buffer_join(g);
+        else if (g->n == FLUSH_IOV_MAX)
             status = write_buffer_write(g);
         g->iov[g->n++] = (struct env_iovec){op->slices[i].data, op->slices[i].size};
         g->flush->unsynced.end += op->slices[i].size;
@@ -202,7 +230,11 @@ static int flush_operations(struct flush *r, struct write_buffer *g)
         if (op->kind == OPERATION_WRITE) {
             status = write_buffer_add(g, op, i);
         } else {
-            status = write_buffer_finish(g, i, true);
+            bool syncs = op->kind != OPERATION_SEAL || !op->is_logged ||
+                         !env_sabotaged(r->env, SABOTAGE_WAL_ROLL_NOT_SYNCED);
+            status = write_buffer_finish(g, i, syncs);
+            if (!syncs)
+                r->unsynced.segment = NULL;
             if (status == 0)
                 status = flush_file_operation(r, op);
             if (status == 0)
@@ -230,10 +262,15 @@ void flush_run(struct flush *r)
 
     memset(g, 0, offsetof(struct write_buffer, iov));
     g->flush = r;
+    bytes_init(&g->joined);
     r->is_indexed = false;
     r->status = flush_operations(r, g);
     r->done = r->status == 0 || flush_can_retry(r, r->status) ? g->written : 0;
     if (r->status == 0 && r->syncs && r->active != NULL)
         flush_note_synced(r);
+    if (r->status == 0 && r->unsynced.segment != NULL)
+        env_file_start_writeback(r->unsynced.segment->writer.file, r->unsynced.begin,
+                                 r->unsynced.end - r->unsynced.begin);
+    bytes_close(&g->joined);
     free(g);
 }

@@ -29,6 +29,9 @@ struct log_operation {
     /* The journal sequence that must be durable before the operation starts. */
     uint64_t journal_sequence;
     uint64_t wal_frame; /* The WAL frame that has the operation, or 0. */
+    /* True if later appends may become durable before this change of the files has run. */
+    bool is_background;
+    bool is_logged; /* True once the operation has entered log_wal.logged. */
     /* The next two fields are accessed only on the loop. Truncating the log may lower them. */
     uint64_t last_index;        /* For WRITE, the last index that the operation makes durable. */
     uint64_t written_end;       /* For WRITE, the segment's readable size after the operation. */

@@ -13,7 +13,7 @@ enum {
 };
 
 static const unsigned lane_concurrency[FLUSHER_LANES] = {
-    [FLUSHER_WRITE_BEHIND] = 2, [FLUSHER_CHECKPOINT] = 2, [FLUSHER_CLOSE] = 1};
+    [FLUSHER_WRITE_BEHIND] = 2, [FLUSHER_CHECKPOINT] = 2, [FLUSHER_MAINTENANCE] = 1, [FLUSHER_CLOSE] = 1};
 
 struct lane {
     struct list waiting;

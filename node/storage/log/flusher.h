@@ -40,7 +40,8 @@ void flusher_finished(struct flusher *f, const struct flush_result *result);
 enum flusher_lane {
     FLUSHER_WRITE_BEHIND,
     FLUSHER_CHECKPOINT,
-    FLUSHER_CLOSE, /* Releasing preallocated space. */
+    FLUSHER_MAINTENANCE, /* Rolls, trims and swaps. */
+    FLUSHER_CLOSE,       /* Releasing preallocated space. */
     FLUSHER_LANES
 };
 /* These are like the functions above. */

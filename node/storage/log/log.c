@@ -141,7 +141,7 @@ void log_fail(struct log *log, int status, const char *action)
     log->retry_waits = false;
     journal_wait_stop(&log->journal_wait);
     log->journal_waits = false;
-    if (!list_empty(&log->waiting))
+    if (!list_empty(&log->waiting) || log->rewrite != NULL)
         log_wake_waiting_later(log);
     if (log->options.failed != NULL)
         log->options.failed(log->options.data, status);

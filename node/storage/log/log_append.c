@@ -16,6 +16,7 @@ static void log_seal_segment(struct log *log, struct segment *s)
     struct log_operation *op = operation_create(OPERATION_SEAL, s, 0);
 
     op->position = s->end.position;
+    op->is_background = true;
     segment_finish_index(s, &op->image);
     log_push_operation(log, op);
 }
@@ -36,7 +37,10 @@ void log_start_segment(struct log *log)
     if (old != NULL && old->end.position > log->options.segment_bytes / 2)
         s->writer.step = old->writer.step;
     log_add_segment(log, s);
-    log_push_operation(log, operation_create(OPERATION_CREATE, s, 0));
+    struct log_operation *op = operation_create(OPERATION_CREATE, s, 0);
+    /* The replay can create any segment except the first one after a reset. */
+    op->is_background = old != NULL || segment_is_the_very_first(s);
+    log_push_operation(log, op);
 }
 
 /* Returns true if the batch deletes or evicts all existing records. The segment must then be

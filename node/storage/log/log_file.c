@@ -1,6 +1,7 @@
 /* Code shared by all file reads: waiting for writes, and handling failed reads. */
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 
 /* ---- waiting for entries to be written ---- */
@@ -43,6 +44,7 @@ void log_wake_waiting(struct log *log)
 {
     struct list all;
 
+    log_abort_logged_swap(log);
     list_move(&log->waiting, &all);
     while (!list_empty(&all)) {
         struct log_wait *wait = LIST_ITEM(list_first(&all), struct log_wait, node);
@@ -75,7 +77,8 @@ void log_read_ended(struct log *log)
 
 struct log_position log_position_after(const struct log *log, uint64_t index)
 {
-    const struct tail_entry *next = tail_find(&log->tail, index + 1);
+    /* A trim can drop entries that are not written yet. */
+    const struct tail_entry *next = tail_find(&log->tail, max_u64(index + 1, log_first_index(log)));
 
     return next != NULL ? next->at : log->end;
 }

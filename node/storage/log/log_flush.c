@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 
 static const uint64_t retry_ns = 200 * NS_PER_MS;
@@ -76,6 +77,11 @@ static bool log_needs_checkpoint(const struct log *log)
     return log->status == 0 && log->wal.needs_checkpoint;
 }
 
+static bool log_needs_maintenance(const struct log *log)
+{
+    return log->status == 0 && log->wal.file_changes > 0;
+}
+
 void log_schedule(struct log *log)
 {
     log_patch_resume(log);
@@ -88,6 +94,8 @@ void log_schedule(struct log *log)
         flusher_submit_background(log->options.flusher, &log->write_client, FLUSHER_WRITE_BEHIND);
     if (log_needs_checkpoint(log))
         flusher_submit_background(log->options.flusher, &log->checkpoint_client, FLUSHER_CHECKPOINT);
+    if (log_needs_maintenance(log))
+        flusher_submit_background(log->options.flusher, &log->maintenance_client, FLUSHER_MAINTENANCE);
 }
 
 void log_request_write(struct log *log)
@@ -100,67 +108,68 @@ void log_request_write(struct log *log)
 
 /* ---- starting a flush ---- */
 
-static bool creates_segment(const struct log_operation *op, uint64_t base_index)
+/* Moves the trims and swaps into the flush that may overtake the earlier operations. On a full disk, they
+ * free the space that those wait for. The earlier ones must concern only later segments, and the next segment
+ * must exist: the remaining files must form a valid log, and a replay would overwrite a rewritten segment
+ * that is the newest. Only entries below `*limit_index` are removed, and each operation that stays lowers it.
+ */
+static void take_removals(struct list *operations, struct flush *r, uint64_t *limit_index)
 {
-    return op->kind == OPERATION_CREATE && op->segment->header.base_index == base_index;
-}
-
-/* Returns true if a swap may run before earlier operations, which holds if they concern only later segments.
- * It frees disk space, like a removal. The next segment must exist, because a replay of the WAL would
- * overwrite a rewritten segment that is the newest. */
-static bool log_swap_may_overtake(const struct log *log, const struct log_operation *op)
-{
-    for (const struct list *node = list_first(&log->operations); node != &op->node; node = node->next) {
-        const struct log_operation *before = LIST_ITEM(node, struct log_operation, node);
-        if (before->segment->header.base_index < op->swap_end_index ||
-            creates_segment(before, op->swap_end_index))
-            return false;
-    }
-    return true;
-}
-
-/* Returns true if a segment removal may run before earlier operations. On a full disk, deleting the oldest
- * segments frees the space that those operations wait for. This is safe if the next segment already exists,
- * so the remaining files still form a valid log. */
-static bool log_may_overtake(const struct log *log, const struct log_operation *op)
-{
-    if (op->kind == OPERATION_SWAP)
-        return log_swap_may_overtake(log, op);
-    if (op->kind != OPERATION_REMOVE || op->journal_sequence != 0 ||
-        op->segment->end.index > log_first_index(log))
-        return false;
-    LIST_FOR_EACH (node, &log->operations) {
-        const struct log_operation *before = LIST_ITEM(node, struct log_operation, node);
-        if (before == op)
-            return true;
-        if (before->segment == op->segment || creates_segment(before, op->segment->end.index))
-            return false;
-    }
-    return false;
-}
-
-static void log_fill_with_removals(struct log *log, struct flush *r)
-{
-    struct list *next;
-
-    for (struct list *node = list_first(&log->operations); node != &log->operations; node = next) {
+    for (struct list *node = list_first(operations), *next; node != operations; node = next) {
+        const struct log_operation *op = LIST_ITEM(node, struct log_operation, node);
+        uint64_t end_index = op->kind == OPERATION_SWAP ? op->swap_end_index : op->segment->end.index;
         next = node->next;
-        if (log_may_overtake(log, LIST_ITEM(node, struct log_operation, node))) {
+        if (op->is_background && (op->kind == OPERATION_REMOVE || op->kind == OPERATION_SWAP) &&
+            end_index <= *limit_index) {
             list_remove(node);
             list_push(&r->operations, node);
+        } else {
+            *limit_index =
+                min_u64(*limit_index, op->segment->header.base_index - (op->kind == OPERATION_CREATE));
         }
     }
+}
+
+/* Moves the logged operations up to the last roll into the flush. */
+static void log_take_rolls(struct log *log, struct flush *r)
+{
+    struct list *logged = &log->wal.logged, *end = list_first(logged);
+
+    LIST_FOR_EACH (node, logged) {
+        const struct log_operation *op = LIST_ITEM(node, struct log_operation, node);
+        if (op->kind == OPERATION_CREATE && log_operation_is_maintenance(op))
+            end = node->next;
+    }
+    while (list_first(logged) != end) {
+        struct list *node = list_first(logged);
+        list_remove(node);
+        list_push(&r->operations, node);
+    }
+}
+
+static void log_fill_background_flush(struct log *log, struct flush *r, enum flush_kind kind)
+{
+    uint64_t limit_index = UINT64_MAX;
+
+    if (kind == FLUSH_MAINTENANCE && !log->no_space)
+        log_take_rolls(log, r);
+    if (kind == FLUSH_MAINTENANCE || log->no_space)
+        take_removals(&log->wal.logged, r, &limit_index);
+    if (list_empty(&r->operations))
+        list_move(&log->wal.logged, &r->operations);
 }
 
 /* Moves the logged operations into the flush, and then queued ones up to FORMAT_FLUSH_MAX_BYTES. A single
  * larger operation is flushed alone. Returns false if the first queued operation must wait. */
 static bool log_fill_direct_flush(struct log *log, struct flush *r)
 {
-    uint64_t bytes = 0;
+    uint64_t bytes = 0, limit_index = UINT64_MAX;
 
     list_init(&r->operations);
-    if (log->no_space)
-        log_fill_with_removals(log, r);
+    if (log->no_space) {
+        take_removals(&log->wal.logged, r, &limit_index);
+        take_removals(&log->operations, r, &limit_index);
+    }
     if (!list_empty(&r->operations))
         return true;
     if (list_empty(&log->operations) ||
@@ -189,6 +198,13 @@ static void log_flush_work(struct env_work *job)
 
 static void log_flush_done(struct env_work *job);
 
+/* A failed flush returns its unfinished operation to the head of a queue. */
+static bool may_be_half_done(const struct list *operations)
+{
+    return !list_empty(operations) &&
+           LIST_ITEM(list_first(operations), struct log_operation, node)->kind != OPERATION_WRITE;
+}
+
 /* Runs the operations in log->flush. */
 static void log_run_flush(struct log *log, enum flush_kind kind)
 {
@@ -201,9 +217,8 @@ static void log_run_flush(struct log *log, enum flush_kind kind)
     r->bytes = r->write_ns = r->sync_ns = 0;
     r->sync_failed = false;
     log->flush_kind = kind;
-    r->may_mark =
-        list_empty(&log->operations) ||
-        LIST_ITEM(list_first(&log->operations), struct log_operation, node)->kind == OPERATION_WRITE;
+    r->may_mark = !may_be_half_done(&log->wal.logged) && !may_be_half_done(&log->wal.logging) &&
+                  !may_be_half_done(&log->operations);
     log_index_begin_flush(log);
     log->wal.needs_write = log->wal.needs_write && !list_empty(&log->wal.logged);
     env_work(log->options.env, &log->flush_job, log_flush_work, log_flush_done);
@@ -227,6 +242,8 @@ static void log_start_direct_flush(struct flusher_client *client)
 
 static enum flusher_lane lane_of(enum flush_kind kind)
 {
+    if (kind == FLUSH_MAINTENANCE)
+        return FLUSHER_MAINTENANCE;
     return kind == FLUSH_CHECKPOINT ? FLUSHER_CHECKPOINT : FLUSHER_WRITE_BEHIND;
 }
 
@@ -236,7 +253,7 @@ static void log_start_background_flush(struct log *log, enum flush_kind kind, bo
         flusher_background_finished(log->options.flusher, lane_of(kind), NULL);
         return;
     }
-    list_move(&log->wal.logged, &log->flush.operations);
+    log_fill_background_flush(log, &log->flush, kind);
     log_run_flush(log, kind);
 }
 
@@ -252,6 +269,13 @@ static void log_start_checkpoint(struct flusher_client *client)
     struct log *log = container_of(client, struct log, checkpoint_client);
 
     log_start_background_flush(log, FLUSH_CHECKPOINT, log_needs_checkpoint(log));
+}
+
+static void log_start_maintenance(struct flusher_client *client)
+{
+    struct log *log = container_of(client, struct log, maintenance_client);
+
+    log_start_background_flush(log, FLUSH_MAINTENANCE, log_needs_maintenance(log));
 }
 
 /* ---- the open file ---- */
@@ -295,6 +319,7 @@ void log_flush_init(struct log *log)
     flusher_client_init(&log->flusher_client, log_start_direct_flush);
     flusher_client_init(&log->write_client, log_start_write_behind);
     flusher_client_init(&log->checkpoint_client, log_start_checkpoint);
+    flusher_client_init(&log->maintenance_client, log_start_maintenance);
     flusher_file_init(&log->file, log_close_file);
     list_init(&log->journal_wait.node);
 }
@@ -315,7 +340,7 @@ static void complete_all(struct list *operations, int status)
 
 static void log_uncount(struct log *log, const struct log_operation *op)
 {
-    if (op->wal_frame != 0)
+    if (op->is_logged)
         log_wal_count(log, op, -1);
     else
         log->pending_bytes -= op->bytes;
@@ -354,7 +379,7 @@ static void log_take_done(struct log *log, unsigned n, struct list *done)
     while (!list_empty(&log->flush.operations)) {
         struct log_operation *op = LIST_ITEM(list_last(&log->flush.operations), struct log_operation, node);
         list_remove(&op->node);
-        list_push_front(op->wal_frame != 0 ? &log->wal.logged : &log->operations, &op->node);
+        list_push_front(op->is_logged ? &log->wal.logged : &log->operations, &op->node);
     }
 }
 
@@ -368,12 +393,26 @@ static void abort_all(struct log *log, struct list *operations, int status)
     complete_all(&all, status);
 }
 
+void log_abort_logged_swap(struct log *log)
+{
+    if (log->status == 0)
+        return;
+    LIST_FOR_EACH (node, &log->wal.logged) {
+        struct log_operation *op = LIST_ITEM(node, struct log_operation, node);
+        struct log_append_req *req = op->req;
+        op->req = NULL;
+        if (req != NULL)
+            req->cb(req, log->status);
+    }
+}
+
 void log_abort_operations(struct log *log, int status)
 {
     if (log->status == 0)
         /* The abandoned operations would leave a gap, so no later operation may run. */
         log->status = status;
     flusher_withdraw(log->options.flusher, &log->flusher_client);
+    log_abort_logged_swap(log);
     /* Earlier operations complete first, and then call this function again. */
     if (list_empty(&log->wal.logging) && log->flush_kind != FLUSH_DIRECT)
         abort_all(log, &log->operations, status);
@@ -384,6 +423,7 @@ void log_flush_close(struct log *log)
     flusher_withdraw(log->options.flusher, &log->flusher_client);
     flusher_withdraw_background(&log->write_client);
     flusher_withdraw_background(&log->checkpoint_client);
+    flusher_withdraw_background(&log->maintenance_client);
     flusher_release_file(log->options.flusher, &log->file);
     log_close_file(&log->file);
     abort_all(log, &log->wal.logged, log->status);

@@ -21,8 +21,9 @@ struct log_wal {
     struct wal_client client;
     uint64_t incarnation;   /* 0 if the log has no valid records. */
     struct list logging;    /* The operations in the frame that is being written. */
-    struct list logged;     /* The operations that are durable, but neither written nor in a flush. */
+    struct list logged;     /* The durable writes and the background operations that await a flush. */
     uint64_t logged_memory; /* Of the durable operations that are not written, including those in a flush. */
+    unsigned file_changes;  /* The number of rolls, trims and swaps among them, in operations. */
     bool needs_write;
     bool needs_checkpoint;
 };
@@ -45,6 +46,7 @@ enum flush_kind {
     FLUSH_DIRECT,       /* Continues with the queued operations, and syncs. */
     FLUSH_WRITE_BEHIND, /* Syncs only if the file cannot stay open. */
     FLUSH_CHECKPOINT,
+    FLUSH_MAINTENANCE, /* Runs rolls, trims and swaps, and leaves the writes after the last roll. */
 };
 
 struct log {
@@ -76,7 +78,7 @@ struct log {
     uint64_t durable_index;
     /* The entries up to this index are durable and in the files. The tail cache has the rest. */
     uint64_t written_index;
-    struct flusher_client flusher_client, write_client, checkpoint_client;
+    struct flusher_client flusher_client, write_client, checkpoint_client, maintenance_client;
     struct flusher_file file; /* The permission to keep `open_segment` open. */
     /* The segment whose file is open for writing, or NULL. Holds one reference. */
     struct segment *open_segment;
@@ -158,6 +160,7 @@ bool log_journal_ready(const struct log *log, const struct log_operation *op);
 bool log_await_journal(struct log *log, const struct log_operation *op);
 void log_flush_close(struct log *log); /* Leaves the flusher, and drops the entries that are not written. */
 void log_abort_operations(struct log *log, int status); /* Fails the queued operations in order. */
+void log_abort_logged_swap(struct log *log);            /* Completes its request if the log has failed. */
 void log_reject(struct log *log, struct log_append_req *req);
 void log_record_durable_index(struct log *log);   /* Records the current durable index in the journal. */
 void log_schedule_durable_index(struct log *log); /* Schedules log_record_durable_index. */
@@ -203,11 +206,12 @@ void log_wal_init(struct log *log);
 void log_wal_close(struct log *log);
 /* Counts (1) or uncounts (-1) the memory and the future disk space of a durable, unwritten operation. */
 void log_wal_count(struct log *log, const struct log_operation *op, int sign);
+bool log_operation_is_maintenance(const struct log_operation *op);
 bool log_wal_accepts(struct log *log); /* Returns true if the WAL can take all queued operations. */
 void log_wal_submit(struct log *log);
 void log_wal_note_synced(struct log *log); /* A flush has synced everything that was written. */
-/* Queues an OPERATION_FENCE if the log has valid records. It must precede any removal of the newest entries,
- * because a replay would bring them back. */
+/* Queues an OPERATION_FENCE if the log has valid records or logged operations. It must precede any removal
+ * of the newest entries, because a replay would bring them back. */
 void log_wal_push_fence(struct log *log);
 void log_wal_fence(struct log *log); /* Completes that operation. */
 

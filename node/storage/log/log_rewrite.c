@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 enum {
-    /* Appends wait while a swap removes the files of its run. */
+    /* Large appends wait while a swap removes the files of its run. */
     RUN_SEGMENTS_MAX = 64,
     /* An unchanged segment is copied for a merge only if it is small, or at most this many times as large as
      * its neighbour. Otherwise each rewrite would copy it again to add a few bytes. */
@@ -148,6 +148,7 @@ static void swap(struct rewrite *r)
     rewriter_close(&r->rewriter);
     r->next_index = op->swap_end_index = op->segment->end.index;
     r->swap_req.cb = on_swapped;
+    op->is_background = true;
     op->req = &r->swap_req;
     log_push_operation(log, op);
     log_schedule(log);

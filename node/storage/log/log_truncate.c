@@ -76,21 +76,24 @@ static void log_cap_operations(struct log *log, const struct segment *s, uint64_
         log->written_index = last_index;
 }
 
-static void log_push_file_operation(struct log *log, enum operation_kind kind, struct segment *s,
-                                    uint64_t position, uint64_t journal_sequence)
+static struct log_operation *log_push_file_operation(struct log *log, enum operation_kind kind,
+                                                     struct segment *s, uint64_t position,
+                                                     uint64_t journal_sequence)
 {
     struct log_operation *op = operation_create(kind, s, 0);
 
     op->position = position;
     op->journal_sequence = journal_sequence;
     log_push_operation(log, op);
+    return op;
 }
 
-static void log_remove_segment(struct log *log, struct segment *s, uint64_t journal_sequence)
+static struct log_operation *log_remove_segment(struct log *log, struct segment *s, uint64_t journal_sequence)
 {
     log_interrupt_rewrite(log, s->header.base_index, s->end.index);
-    log_push_file_operation(log, OPERATION_REMOVE, s, 0, journal_sequence);
+    struct log_operation *op = log_push_file_operation(log, OPERATION_REMOVE, s, 0, journal_sequence);
     log_drop_segment(s);
+    return op;
 }
 
 void log_truncate_suffix(struct log *log, uint64_t index)
@@ -152,8 +155,8 @@ void log_reset(struct log *log, uint64_t next_index, uint64_t previous_term, int
 static bool has_removal(const struct list *operations)
 {
     LIST_FOR_EACH (node, operations) {
-        enum operation_kind kind = LIST_ITEM(node, struct log_operation, node)->kind;
-        if (kind == OPERATION_TRUNCATE || kind == OPERATION_REMOVE)
+        const struct log_operation *op = LIST_ITEM(node, struct log_operation, node);
+        if (op->kind == OPERATION_TRUNCATE || (op->kind == OPERATION_REMOVE && !op->is_background))
             return true;
     }
     return false;
@@ -211,7 +214,7 @@ void log_truncate_prefix_keeping(struct log *log, int64_t offset, uint64_t limit
             s->end.index > limit_index || s->end.index > kept_index)
             break;
         tail_drop_through(&log->tail, s->end.index - 1);
-        log_remove_segment(log, s, 0);
+        log_remove_segment(log, s, 0)->is_background = true;
         log->generation++;
         log_clear_cursors(log);
     }

@@ -1,8 +1,9 @@
 /* Makes a log's small appends durable through the WAL (docs/internals/wal.md).
  *
  * An operation passes through three queues: `operations`, `wal.logging` while its frame is written, and
- * `wal.logged` until a flush writes it to the segment. The WAL takes operations only if nothing else is
- * queued, and a direct flush starts only while no frame has any, so all take effect in order. */
+ * `wal.logged` until a flush writes it to the segment. Background operations take the same way, but
+ * have no record. The WAL takes operations only if nothing else is queued, and a direct flush starts only
+ * while no frame has any, so all take effect in order. */
 #include "node/env/sabotage.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/transient.h"
@@ -18,21 +19,29 @@ static uint64_t operation_memory(const struct log_operation *op)
     return sizeof(*op) + op->bytes + op->capacity * sizeof(op->slices[0]) + op->n * sizeof(struct tail_entry);
 }
 
+/* The creation of a log's very first segment can wait for its first write. */
+bool log_operation_is_maintenance(const struct log_operation *op)
+{
+    return op->is_background && (op->kind != OPERATION_CREATE || !segment_is_the_very_first(op->segment));
+}
+
 void log_wal_count(struct log *log, const struct log_operation *op, int sign)
 {
     enum { NEW_LOG_BYTES = 3 * 4096 }; /* The directory, the index and the segment each begin a block. */
     int64_t disk_bytes = op->kind == OPERATION_CREATE ? NEW_LOG_BYTES : (int64_t)op->bytes;
 
     log->wal.logged_memory += (uint64_t)(sign * (int64_t)operation_memory(op));
+    if (log_operation_is_maintenance(op))
+        log->wal.file_changes += (unsigned)sign;
     if (log->options.reserve != NULL)
         disk_reserve_note_unwritten(log->options.reserve, sign * disk_bytes);
 }
 
-/* A log's very first segment can be derived from a record, so its files need not exist yet. */
-static bool can_be_logged(const struct log_operation *op)
+static bool can_be_logged(const struct log *log, const struct log_operation *op)
 {
-    return op->kind == OPERATION_WRITE ||
-           (op->kind == OPERATION_CREATE && segment_is_the_very_first(op->segment));
+    if (log_operation_is_maintenance(op) && env_sabotaged(log->options.env, SABOTAGE_WAL_ROLL_BLOCKS))
+        return false;
+    return op->kind == OPERATION_WRITE || op->is_background;
 }
 
 bool log_wal_accepts(struct log *log)
@@ -45,35 +54,58 @@ bool log_wal_accepts(struct log *log)
     size_t bytes_max = wal_record_max(log->options.wal);
     LIST_FOR_EACH (node, &log->operations) {
         bytes += operation_at(node)->bytes;
-        if (!can_be_logged(operation_at(node)) || bytes > bytes_max)
+        if (!can_be_logged(log, operation_at(node)) || bytes > bytes_max)
             return false;
     }
-    return bytes > 0;
+    return bytes_max > 0 && !list_empty(&log->operations);
 }
 
 /* ---- appending ---- */
 
-static const struct log_operation *first_write(const struct log *log)
+/* Returns NULL if the queue has no write. */
+static const struct log_operation *first_write(const struct list *operations)
 {
-    const struct log_operation *op = operation_at(list_first(&log->operations));
+    LIST_FOR_EACH (node, operations)
+        if (operation_at(node)->kind == OPERATION_WRITE)
+            return operation_at(node);
+    return NULL;
+}
 
-    return op->kind == OPERATION_WRITE ? op : operation_at(op->node.next);
+static void move_to_logged(struct log *log, struct log_operation *op)
+{
+    list_remove(&op->node);
+    list_push(&log->wal.logged, &op->node);
+    op->is_logged = true;
+    log_wal_count(log, op, 1);
 }
 
 void log_wal_submit(struct log *log)
 {
+    const struct log_operation *first = first_write(&log->operations);
+
+    if (first == NULL) {
+        while (!list_empty(&log->operations) &&
+               log_await_journal(log, operation_at(list_first(&log->operations))))
+            move_to_logged(log, operation_at(list_first(&log->operations)));
+        return;
+    }
     if (log->wal.incarnation == 0) {
         log->wal.incarnation = env_random(log->options.env) | 1;
         log->journal_barrier =
             journal_put_incarnation(log->options.journal, log->options.raft_group_id, log->wal.incarnation);
     }
-    if (log_await_journal(log, first_write(log)))
+    if (log_await_journal(log, first))
         wal_submit(log->options.wal, &log->wal.client);
 }
 
-static void add_record(struct log *log)
+/* Adds the queued operations up to the writes of the next segment. Returns false if no write is ready. */
+static bool add_record(struct log *log)
 {
-    const struct log_operation *first = first_write(log);
+    const struct log_operation *first = first_write(&log->operations);
+
+    if (first == NULL || !log_journal_ready(log, first))
+        return false;
+    struct list *added = list_first(&log->operations);
     struct wal_record record = {.raft_group_id = log->options.raft_group_id,
                                 .incarnation = log->wal.incarnation,
                                 .segment_index = first->segment->header.base_index,
@@ -82,12 +114,15 @@ static void add_record(struct log *log)
     while (!list_empty(&log->operations) &&
            log_journal_ready(log, operation_at(list_first(&log->operations)))) {
         struct log_operation *op = operation_at(list_first(&log->operations));
+        if (op->kind == OPERATION_WRITE && op->segment != first->segment)
+            break;
         list_remove(&op->node);
         list_push(&log->wal.logging, &op->node);
-        record.last_index = op->last_index;
+        if (op->kind == OPERATION_WRITE)
+            record.last_index = op->last_index;
     }
     uint64_t frame = wal_add_record(log->options.wal, &log->wal.client, &record);
-    LIST_FOR_EACH (node, &log->wal.logging) {
+    for (struct list *node = added; node != &log->wal.logging; node = node->next) {
         struct log_operation *op = operation_at(node);
         op->wal_frame = frame;
         /* Preallocation speeds up only frequent syncs, and thousands of logs would fill the disk with it. */
@@ -95,14 +130,17 @@ static void add_record(struct log *log)
         for (unsigned i = 0; i < op->n; i++)
             wal_add_bytes(log->options.wal, op->slices[i].data, op->slices[i].size);
     }
+    return true;
 }
 
 static void on_collect(struct wal_client *client)
 {
     struct log *log = container_of(client, struct log, wal.client);
 
-    if (log_wal_accepts(log)) {
-        add_record(log);
+    if (log_wal_accepts(log) && add_record(log)) {
+        unsigned records = 1;
+        while (records < WAL_CLIENT_RECORDS && add_record(log))
+            records++;
         return;
     }
     log_schedule(log);
@@ -114,9 +152,9 @@ static void take_logged(struct log *log, struct list *done)
 {
     while (!list_empty(&log->wal.logging)) {
         struct log_operation *op = operation_at(list_first(&log->wal.logging));
-        list_remove(&op->node);
-        list_push(&log->wal.logged, &op->node);
-        log_wal_count(log, op, 1);
+        move_to_logged(log, op);
+        if (op->kind != OPERATION_WRITE)
+            continue;
         log->pending_bytes -= op->bytes;
         if (op->last_index > log->durable_index)
             log->durable_index = op->last_index;
@@ -174,17 +212,18 @@ static void on_checkpoint(struct wal_client *client)
 
 void log_wal_note_synced(struct log *log)
 {
-    const struct list *unsynced = list_empty(&log->wal.logged) ? &log->wal.logging : &log->wal.logged;
+    const struct log_operation *unsynced = first_write(&log->wal.logged);
 
+    if (unsynced == NULL)
+        unsynced = first_write(&log->wal.logging);
     log->wal.needs_checkpoint = false;
     if (log->wal.client.pinned_frame != 0)
-        wal_move_pin(log->options.wal, &log->wal.client,
-                     list_empty(unsynced) ? 0 : operation_at(list_first(unsynced))->wal_frame);
+        wal_move_pin(log->options.wal, &log->wal.client, unsynced == NULL ? 0 : unsynced->wal_frame);
 }
 
 void log_wal_push_fence(struct log *log)
 {
-    if (log->wal.incarnation != 0 && log->status == 0)
+    if ((log->wal.incarnation != 0 || log->wal.logged_memory > 0) && log->status == 0)
         log_push_operation(log, operation_create(OPERATION_FENCE, log_active(log), 0));
 }
 

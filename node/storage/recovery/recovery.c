@@ -443,6 +443,7 @@ static int recovery_segment(struct recovery *r, unsigned i, const struct clean_m
     r->files[i].unsynced = c.body_trusted ? c.covered : segment_begin(c.segment);
     r->files[i].has_checkpoint = c.body_trusted;
     r->files[i].has_excess = c.has_excess;
+    r->files[i].has_slack = c.size > c.segment->end.position;
     c.segment->written = c.segment->end.position;
     r->end = c.segment->end;
     r->kept_count = i + 1;

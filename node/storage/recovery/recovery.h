@@ -46,6 +46,7 @@ struct recovery_file {
     bool header_missing; /* True if no usable index header gives the segment's base offset and term. */
     bool has_checkpoint; /* True if the index has a trusted checkpoint, which is at `unsynced`. */
     bool has_excess;     /* True if the index file may have other records than those up to it. */
+    bool has_slack;      /* True if the segment file is longer than its valid batches. */
     /* Start of the data that may be unsynced. An index covers only synced data. */
     struct log_position unsynced;
 };

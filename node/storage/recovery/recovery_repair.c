@@ -169,7 +169,7 @@ static int repair_segment(struct recovery *r, const struct segment *s, const str
         return repair_failed(r, status, "open", path);
     if (last && r->needs_truncation && r->report.corrupt)
         status = repair_save_corrupt_bytes(r, s, file);
-    if (status == 0 && last && r->needs_truncation)
+    if (status == 0 && (!last || r->needs_truncation))
         status = env_file_truncate(file, s->end.position);
     if (status == 0)
         status = repair_rewrite(r, s, file, unsynced);
@@ -185,10 +185,11 @@ static int repair_segments(struct recovery *r)
         return 0;
     LIST_FOR_EACH (node, &r->segments) {
         const struct segment *s = LIST_ITEM(node, struct segment, node);
-        const struct log_position *unsynced = &r->files[i++].unsynced;
+        const struct recovery_file *file = &r->files[i++];
         bool last = &s->node == list_last(&r->segments);
         bool may_be_unsynced = s->end.index > r->recorded_durable_index + 1 || (last && !r->is_synced);
-        int status = may_be_unsynced ? repair_segment(r, s, unsynced, last) : 0;
+        bool is_unsealed = !last && file->has_slack;
+        int status = may_be_unsynced || is_unsealed ? repair_segment(r, s, &file->unsynced, last) : 0;
         if (status != 0)
             return status;
     }

@@ -15,6 +15,9 @@ enum {
     ALLOCATE_MAX = 16 * 1024 * 1024,
     ALLOCATE_PAGE = 4096,
     ZEROS_MAX = 64 * 1024,
+    /* Up to this many gaps between index entries, a scan after a power loss is cheaper than a sync of the
+       index. */
+    RESCANNED_GAPS = 16,
 };
 /* The preallocation step doubles if it is used up within a second, and halves if it lasts more than a
  * minute. */
@@ -437,12 +440,10 @@ int segment_file_seal(struct segment *s, const char *directory, uint64_t size, c
 
     if (status == 0)
         status = env_file_truncate(s->writer.file, size);
-    if (status == 0)
-        status = note_sync(&s->writer.sync_failed, env_file_sync(s->writer.file));
     if (status != 0)
         return status;
     s->writer.allocated = size;
-    status = segment_append_index(s, directory, image, true);
+    status = segment_append_index(s, directory, image, size > RESCANNED_GAPS * segment_index_gap(s->env));
     if (status == 0)
         segment_writer_close(s);
     return status;

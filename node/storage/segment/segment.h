@@ -116,8 +116,8 @@ uint64_t segment_file_zeros(struct segment *s, uint64_t end);
 /* Evicts old data from the page cache after the range [begin, end) was synced (decision 25). About as many
  * bytes are evicted as were written, and the last few MiB of the file stay cached. */
 void segment_file_drop_behind(struct segment *s, uint64_t begin, uint64_t end);
-/* Truncates the file to `size`, appends `image` (see segment_finish_index) to the index, syncs
- * both, and closes the writer. */
+/* Truncates the file to `size`, appends `image` (see segment_finish_index) to the index, and closes the
+ * writer. The batches must be synced. Recovery repeats whatever a crash undoes. */
 int segment_file_seal(struct segment *s, const char *directory, uint64_t size, const struct bytes *image);
 /* Releases preallocated space and writes the index, without syncing. Called when the log closes. */
 int segment_file_close_clean(struct segment *s, const char *directory, const struct bytes *image);

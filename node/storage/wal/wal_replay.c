@@ -1,5 +1,6 @@
 /* Copies the WAL's records to their segments (see wal_replay.h). */
 #include "node/storage/wal/wal_replay.h"
+#include "node/env/sabotage.h"
 #include "node/storage/segment/segment.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -53,39 +54,95 @@ static void note_segment(void *data, const char *name)
     replica->is_synced |= strcmp(name, FORMAT_SYNCED_NAME) == 0;
 }
 
-/* Opens the newest segment. Only a log's very first segment can have records before its file exists. */
-static int open_segment(struct wal_replay *r, struct wal_replica *replica, const struct wal_record *record)
+static int open_file(struct wal_replay *r, struct wal_replica *replica, const char *directory)
 {
-    char directory[FORMAT_PATH_MAX], path[FORMAT_PATH_MAX];
-    struct env *env = r->scan.env;
+    char path[FORMAT_PATH_MAX];
 
-    replica->is_located = true;
-    data_dir_group_path(r->data_dir, replica->raft_group_id, directory, sizeof(directory));
-    int status = env_dir_list(env, directory, note_segment, replica);
-    if (status != 0 && status != ERR_NOT_FOUND)
-        return status;
-    if (replica->segment_index == 0 && record->segment_index != 1)
-        return 0;
-    if (replica->segment_index == 0) {
-        replica->segment_index = 1;
-        status =
-            replica->is_synced ? segment_mark_synced(env, directory, false) : env_dir_create(env, directory);
-        replica->is_synced = false;
-    }
     format_segment_path(path, directory, replica->segment_index, ".log");
-    if (status == 0)
-        status = env_file_open(env, path, ENV_WRITE | ENV_CREATE, &replica->file);
+    int status = env_file_open(r->scan.env, path, ENV_WRITE | ENV_CREATE, &replica->file);
     if (status != 0)
         replica->file = NULL;
     return status == ERR_NOT_A_FILE ? 0 : status; /* The log's recovery reports it. */
 }
 
+static int open_newest_segment(struct wal_replay *r, struct wal_replica *replica)
+{
+    char directory[FORMAT_PATH_MAX];
+
+    replica->is_located = true;
+    data_dir_group_path(r->data_dir, replica->raft_group_id, directory, sizeof(directory));
+    int status = env_dir_list(r->scan.env, directory, note_segment, replica);
+    if (status != 0 && status != ERR_NOT_FOUND)
+        return status;
+    return replica->segment_index != 0 ? open_file(r, replica, directory) : 0;
+}
+
+static int sync_segment(struct wal_replay *r, struct wal_replica *replica, const char *directory)
+{
+    int status = env_file_sync(replica->file);
+
+    return status == 0 && !replica->is_synced ? env_dir_sync(r->scan.env, directory) : status;
+}
+
+/* Derives a segment's header from its first batch, so that recovery finds the log's end even if an earlier
+ * segment is corrupt. If that batch begins a term, recovery corrects the previous term. */
+static int write_header(const struct wal_replay *r, const char *directory, const struct wal_record *record,
+                        const unsigned char *bytes)
+{
+    struct batch_header first;
+
+    if (record->segment_index == 1 || record->position != 0 ||
+        batch_header_decode(bytes, record->size, record->size, &first) != 0)
+        return 0;
+    const struct segment_header header = {.base_index = record->segment_index,
+                                          .base_offset = first.base_offset,
+                                          .previous_term = (uint64_t)first.leader_epoch,
+                                          .created_ms = r->now_ms,
+                                          .raft_group_id = record->raft_group_id};
+    struct segment *s = segment_create(r->scan.env, &header);
+    int status = segment_write_header(s, directory, true);
+    segment_unref(s);
+    return status;
+}
+
+/* Syncs the predecessor first, because a repeated replay no longer writes to it. Recovery seals it. */
+static int create_segment(struct wal_replay *r, struct wal_replica *replica, const struct wal_record *record,
+                          const unsigned char *bytes)
+{
+    char directory[FORMAT_PATH_MAX];
+    struct env *env = r->scan.env;
+
+    data_dir_group_path(r->data_dir, replica->raft_group_id, directory, sizeof(directory));
+    int status = replica->file != NULL ? sync_segment(r, replica, directory) : env_dir_create(env, directory);
+    if (status == 0 && replica->is_synced)
+        status = segment_mark_synced(env, directory, false);
+    if (status == 0)
+        status = write_header(r, directory, record, bytes);
+    if (status != 0)
+        return status;
+    if (replica->file != NULL)
+        env_file_close(env, replica->file);
+    replica->is_synced = false;
+    replica->segment_index = record->segment_index;
+    return open_file(r, replica, directory);
+}
+
 /* An older segment was synced before its successor was created, and may have been compacted or deleted since.
- * A newer one is missing, which the log's recovery detects from the durable index. */
+ * If a later one has no predecessor, files were lost, which recovery detects from the durable index. */
+static bool needs_creation(const struct wal_replay *r, const struct wal_replica *replica, uint64_t base_index)
+{
+    if (replica->file == NULL)
+        return replica->segment_index == 0 && base_index == 1;
+    if (base_index < replica->segment_index)
+        return env_sabotaged(r->scan.env, SABOTAGE_WAL_OLD_SEGMENT_REPLAYED);
+    return base_index > replica->segment_index && !env_sabotaged(r->scan.env, SABOTAGE_WAL_ROLL_NOT_REPLAYED);
+}
+
 static int write_record(struct wal_replay *r, struct wal_replica *replica, const struct wal_record *record,
                         const unsigned char *bytes)
 {
-    int status = replica->is_located ? 0 : open_segment(r, replica, record);
+    int status =
+        needs_creation(r, replica, record->segment_index) ? create_segment(r, replica, record, bytes) : 0;
 
     if (status != 0 || replica->file == NULL || record->segment_index != replica->segment_index)
         return status;
@@ -98,9 +155,16 @@ static int visit(void *data, const struct wal_frame *frame, const struct wal_rec
 {
     struct wal_replay *r = data;
     struct wal_replica *replica = replica_of(r, record);
+    int status = replica->is_located ? 0 : open_newest_segment(r, replica);
 
-    /* A log adds a record only after its previous one was synced. */
-    if (replica->invalid_frame != 0)
+    if (status != 0 && replica_failed(r, replica, status) != 0)
+        return status;
+    /* The frame may be torn, and a new segment would make the gap before it look like corruption. */
+    if (replica->invalid_frame == frame->number && record->segment_index > replica->segment_index &&
+        !env_sabotaged(r->scan.env, SABOTAGE_WAL_TORN_ROLL_REPLAYED))
+        bytes = NULL;
+    /* A frame is written only after the previous one was synced. */
+    if (replica->invalid_frame != 0 && replica->invalid_frame != frame->number)
         replica->durable_index = replica->invalid_index;
     replica->invalid_frame = bytes == NULL ? frame->number : 0;
     replica->invalid_index = record->last_index;
@@ -110,7 +174,7 @@ static int visit(void *data, const struct wal_frame *frame, const struct wal_rec
         return 0;
     replica->last_frame = frame->number;
     replica->durable_index = record->last_index;
-    int status = replica->lacks_space ? 0 : write_record(r, replica, record, bytes);
+    status = replica->lacks_space ? 0 : write_record(r, replica, record, bytes);
     return status != 0 ? replica_failed(r, replica, status) : 0;
 }
 
@@ -119,15 +183,12 @@ static int visit(void *data, const struct wal_frame *frame, const struct wal_rec
 static int sync_replica(struct wal_replay *r, struct wal_replica *replica)
 {
     char directory[FORMAT_PATH_MAX];
-    int status = env_file_sync(replica->file);
 
-    /* Nothing has synced the directory entries if this is the log's first checkpoint. */
     data_dir_group_path(r->data_dir, replica->raft_group_id, directory, sizeof(directory));
-    if (status == 0 && replica->segment_index == 1 && !replica->is_synced) {
-        status = env_dir_sync(r->scan.env, directory);
-        if (status == 0)
-            (void)segment_mark_synced(r->scan.env, directory, true);
-    }
+    int status = sync_segment(r, replica, directory);
+    /* The header of any other segment is left for recovery to sync. */
+    if (status == 0 && replica->segment_index == 1 && !replica->is_synced)
+        (void)segment_mark_synced(r->scan.env, directory, true);
     return status != 0 ? replica_failed(r, replica, status) : 0;
 }
 

@@ -100,7 +100,7 @@ void crash_open_log(struct crash_test *t)
                                   .journal = t->process.journal,
                                   .raft_group_id = GROUP,
                                   .directory = directory,
-                                  .segment_bytes = t->has_wal ? 20000 : 4000,
+                                  .segment_bytes = t->has_wal ? 1250u << prng_below(&t->prng, 5) : 4000,
                                   .cache_bytes = 2000,
                                   .max_batch_bytes = 1 << 20,
                                   .failed = on_failed,

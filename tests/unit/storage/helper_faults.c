@@ -112,6 +112,14 @@ static int fault_write(struct env_file *file, const struct env_iovec *iov, unsig
     return f->real->ops->write(f->real, iov, n, position);
 }
 
+static void fault_start_writeback(struct env_file *file, uint64_t position, uint64_t size)
+{
+    struct fault_file *f = fault_file(file);
+
+    f->faults->writebacks++;
+    env_file_start_writeback(f->real, position, size);
+}
+
 static int fault_sync(struct env_file *file)
 {
     struct fault_file *f = fault_file(file);
@@ -131,6 +139,7 @@ static int fault_allocate(struct env_file *file, uint64_t position, uint64_t siz
     struct fault_file *f = fault_file(file);
 
     int error = fault_of(f, f->faults->allocate_error);
+    f->faults->allocations += error == 0;
     return error != 0 ? error : f->real->ops->allocate(f->real, position, size);
 }
 
@@ -162,6 +171,7 @@ static const struct env_file_ops fault_ops = {
     .is_cached = fault_is_cached,
     .drop_cache = fault_drop_cache,
     .write = fault_write,
+    .start_writeback = fault_start_writeback,
     .sync = fault_sync,
     .allocate = fault_allocate,
     .truncate = fault_truncate,

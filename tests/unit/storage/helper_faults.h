@@ -27,6 +27,8 @@ struct faults {
     _Atomic unsigned writes; /* The counters include only calls that reached the real file. */
     /* Writes that extend past all earlier writes since the file was opened. */
     _Atomic unsigned extending_writes;
+    _Atomic unsigned allocations;
+    _Atomic unsigned writebacks;
     _Atomic unsigned syncs;
     _Atomic unsigned dir_syncs;
     _Atomic unsigned reads;

@@ -35,6 +35,7 @@ int wal_test_create(void **state)
     t->checkpoint_ms = 3600 * 1000;
     t->cache_bytes = 64 << 20;
     t->wal_bytes = 16 * WAL_TEST_FILE_BYTES;
+    t->segment_bytes = 1 << 20;
     t->files_max = WAL_TEST_LOGS;
     t->directory = "/data";
     return 0;
@@ -96,7 +97,7 @@ void wal_test_open_log(struct wal_test *t, unsigned i)
                                         .wal = t->wal,
                                         .raft_group_id = i + 1,
                                         .directory = directory,
-                                        .segment_bytes = 1 << 20,
+                                        .segment_bytes = t->segment_bytes,
                                         .cache_bytes = 1 << 20,
                                         .failed = on_log_failed,
                                         .data = l};
@@ -129,7 +130,7 @@ static void open_journal(struct wal_test *t)
     assert_int_equal(journal_open(&options, &t->journal, t->message, sizeof(t->message)), 0);
 }
 
-int wal_test_try_start(struct wal_test *t)
+int wal_test_open_wal(struct wal_test *t)
 {
     remember_process(t);
     t->env = sim_host_env(t->host) != NULL ? sim_host_env(t->host) : sim_host_restart(t->host);
@@ -146,7 +147,13 @@ int wal_test_try_start(struct wal_test *t)
                                         .core = t->core,
                                         .failed = on_wal_failed,
                                         .data = t};
-    int status = wal_open(&options, &t->wal, t->message, sizeof(t->message));
+    return wal_open(&options, &t->wal, t->message, sizeof(t->message));
+}
+
+int wal_test_try_start(struct wal_test *t)
+{
+    int status = wal_test_open_wal(t);
+
     if (status != 0)
         return status;
     t->flusher = flusher_create(t->env, 4);
@@ -258,7 +265,7 @@ void wal_test_check_log(struct wal_test *t, unsigned i)
     assert_int_equal(l->open_status, 0);
     assert_false(wal_test_is_corrupt(t, i));
     assert_int_equal(log_last_index(l->log), l->acknowledged);
-    assert_int_equal(log_load(l->log, 1, l->acknowledged, check_entry, &i), 0);
+    assert_int_equal(log_load(l->log, log_first_index(l->log), l->acknowledged, check_entry, &i), 0);
 }
 
 void wal_test_check_logs(struct wal_test *t)

@@ -25,7 +25,7 @@ struct wal_test {
     struct sim *sim;
     struct sim_host *host;
     /* These settings apply from the next start. */
-    uint64_t checkpoint_ms, cache_bytes, wal_bytes;
+    uint64_t checkpoint_ms, cache_bytes, wal_bytes, segment_bytes;
     unsigned files_max;
     const char *directory;
     struct wal_shared *shared; /* Several fixtures may use one host, as its cores. */
@@ -48,6 +48,7 @@ int wal_test_create(void **state);
 int wal_test_destroy(void **state);
 #define WAL_TEST(name) cmocka_unit_test_setup_teardown(name, wal_test_create, wal_test_destroy)
 
+int wal_test_open_wal(struct wal_test *t); /* The blocking first step of wal_test_try_start. */
 /* Starts a process, and opens all logs unless the WAL cannot be opened. Returns the result of wal_open. */
 int wal_test_try_start(struct wal_test *t);
 void wal_test_start(struct wal_test *t);

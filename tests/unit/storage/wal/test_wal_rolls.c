@@ -1,0 +1,400 @@
+/* Tests that appends pass rolls, trims and swaps, and that the replay completes what a crash interrupts. */
+#include "node/storage/inspect/inspect.h"
+#include "node/storage/log/log_internal.h"
+#include "node/storage/log/log_rewrite.h"
+#include "node/storage/wal/wal_scan.h"
+#include "tests/unit/storage/helper_faults.h"
+#include "tests/unit/storage/helper_wal.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+#define DIRECTORY     "/data/groups/0000000000000001"
+#define FIRST_SEGMENT DIRECTORY "/00000000000000000001.log"
+
+enum { PER_SEGMENT = 3, SEGMENT_BYTES = 1000, STALL_S = 100 };
+
+static struct faults faults;
+
+static struct log *start(struct wal_test *t)
+{
+    t->segment_bytes = SEGMENT_BYTES;
+    wal_test_start(t);
+    return t->logs[0].log;
+}
+
+/* Affects only the files that are opened later, so the journal and the WAL's first file are exempt. */
+static void install_faults(struct wal_test *t)
+{
+    sim_run_for(t->sim, 3 * NS_PER_S);
+    faults = (struct faults){0};
+    faults_install(&faults, t->env);
+}
+
+static void write_behind(struct wal_test *t, unsigned i)
+{
+    log_request_write(t->logs[i].log);
+    sim_run_for(t->sim, NS_PER_S);
+}
+
+/* Occupies the lane with a roll of the last log, whose sync takes longer than wal_test_settle waits. */
+static void stall_maintenance(struct wal_test *t)
+{
+    const unsigned i = WAL_TEST_LOGS - 1;
+    char path[FORMAT_PATH_MAX];
+
+    wal_test_append(t, i, 1, SEGMENT_BYTES);
+    wal_test_settle(t);
+    write_behind(t, i);
+    format_segment_path(path, t->logs[i].log->directory, 1, ".log");
+    sim_disk_stall_next_sync(t->host, path, STALL_S * NS_PER_S);
+    wal_test_append(t, i, 1, SEGMENT_BYTES);
+    wal_test_settle(t);
+}
+
+static void trim(struct log *log)
+{
+    log_truncate_prefix(log, log_end_offset(log), log_durable_index(log));
+}
+
+static unsigned segments(struct wal_test *t)
+{
+    return wal_test_count_files(t, DIRECTORY, ".log");
+}
+
+static void restart_and_check(struct wal_test *t)
+{
+    struct inspect_summary summary;
+
+    assert_int_equal(inspect_path(sim_host_restart(t->host), "/data", &(struct inspect_callbacks){0}, NULL,
+                                  &summary, t->message, sizeof(t->message)),
+                     0);
+    assert_int_equal(summary.corruptions, 0);
+    bool had_pending = t->logs[0].pending > 0;
+    wal_test_start(t);
+    if (had_pending && log_last_index(t->logs[0].log) > t->logs[0].acknowledged)
+        t->logs[0].acknowledged = log_last_index(t->logs[0].log);
+    wal_test_check_logs(t);
+}
+
+static void crash_and_check(struct wal_test *t)
+{
+    sim_host_crash(t->host);
+    restart_and_check(t);
+}
+
+/* ---- counts ---- */
+
+static void test_appends_pass_the_stalled_rolls_and_trims_of_their_log(void **state)
+{
+    struct wal_test *t = *state;
+    struct log *log = start(t);
+
+    wal_test_fill(t, 1, 1);
+    write_behind(t, 0);
+    sim_disk_stall_next_sync(t->host, FIRST_SEGMENT, STALL_S * NS_PER_S);
+    for (unsigned round = 1; round <= 5; round++) {
+        for (unsigned i = 0; i < round * PER_SEGMENT; i++)
+            wal_test_append(t, 0, 1, WAL_TEST_ENTRY_BYTES);
+        wal_test_settle(t);
+        trim(log);
+        assert_int_equal(wal_stats(t->wal)->sync_ns.count, 1 + round);
+        assert_false(log_is_removing(log));
+        assert_int_equal(log_position_after(log, log->written_index).index, log_first_index(log));
+        wal_test_check_log(t, 0);
+    }
+    assert_int_equal(flusher_stats(t->flusher)->flushes, 0);
+    sim_run_for(t->sim, 2 * STALL_S * NS_PER_S);
+    assert_int_equal(segments(t), 1);
+    crash_and_check(t);
+    assert_int_equal(segments(t), 1);
+}
+
+static void test_logs_that_roll_together_take_turns_and_are_replayed(void **state)
+{
+    struct wal_test *t = *state;
+
+    start(t);
+    stall_maintenance(t);
+    wal_test_fill(t, WAL_TEST_LOGS, 3 * PER_SEGMENT);
+    sim_run_for(t->sim, 3 * NS_PER_S); /* The journal's durable indexes get ahead of the files. */
+    assert_int_equal(wal_test_count_files(t, "/data/groups", ""), 1);
+    assert_int_equal(env_dir_create(t->env, DIRECTORY), 0); /* The inspector checks only those that exist. */
+    sim_host_kill(t->host);
+    restart_and_check(t);
+    assert_int_equal(segments(t), 3);
+    crash_and_check(t);
+}
+
+static void test_roll_and_trim_take_four_syncs(void **state)
+{
+    struct wal_test *t = *state;
+    struct log *log = start(t);
+
+    wal_test_fill(t, 1, 1);
+    install_faults(t);
+    for (unsigned round = 0; round < 2; round++) {
+        faults.syncs = faults.dir_syncs = 0;
+        wal_test_fill(t, 1, PER_SEGMENT);
+        trim(log);
+        sim_run_for(t->sim, NS_PER_S);
+    }
+    assert_int_equal(faults.syncs + faults.dir_syncs, 4);
+    assert_int_equal(wal_test_count_files(t, DIRECTORY, FORMAT_SYNCED_NAME), 1);
+}
+
+static void test_write_behind_makes_one_call_of_each_kind(void **state)
+{
+    enum { ROUNDS = 5, APPENDS = 500 }; /* More than twice as many as pwritev accepts. */
+    struct wal_test *t = *state;
+
+    t->wal_bytes = 64 << 20;
+    wal_test_start(t);
+    struct log *log = t->logs[0].log;
+    wal_test_fill(t, 1, 1);
+    install_faults(t);
+    write_behind(t, 0);
+    /* A slow checkpoint holds the write behind back. */
+    sim_disk_stall_next_sync(t->host, FIRST_SEGMENT, 2 * NS_PER_S);
+    log->wal.needs_checkpoint = true;
+    log_schedule(log);
+    sim_run_for(t->sim, NS_PER_S);
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        for (unsigned i = 0; i < APPENDS; i++)
+            wal_test_append(t, 0, 1, 8);
+        wal_test_settle(t);
+    }
+    faults.writes = faults.allocations = faults.writebacks = 0;
+    sim_run_for(t->sim, 2 * NS_PER_S);
+    assert_int_equal(log->written_index, log_last_index(log));
+    assert_int_equal(faults.writes, 1);
+    assert_int_equal(faults.allocations, 1);
+    assert_int_equal(faults.writebacks, 1);
+    wal_test_check_log(t, 0);
+}
+
+/* ---- swaps ---- */
+
+static enum log_verdict drop(void *data, const struct batch_header *header, const void *batch,
+                             struct bytes *replacement)
+{
+    (void)data, (void)header, (void)batch, (void)replacement;
+    return LOG_DROP;
+}
+
+static void note_rewritten(struct log_rewrite_req *req, int status)
+{
+    *(int *)req->data = status;
+}
+
+/* Leaves a swap that merges the first two segments queued behind a stalled roll. */
+static struct log *queue_swap(struct wal_test *t, int *status)
+{
+    static struct log_rewrite_req req;
+    struct log *log = start(t);
+
+    wal_test_fill(t, 1, 2 * PER_SEGMENT + 1);
+    stall_maintenance(t);
+    log_configure(log, 2 * SEGMENT_BYTES, 0);
+    *status = 1;
+    req = (struct log_rewrite_req){
+        .data = status, .below_offset = INT64_MAX, .limit_index = UINT64_MAX, .filter = drop};
+    log_rewrite(log, &req, note_rewritten);
+    sim_run_for(t->sim, NS_PER_S);
+    wal_test_fill(t, 1, 1);
+    assert_int_equal(wal_test_count_files(t, DIRECTORY, ".new"), 2);
+    assert_int_equal(*status, 1);
+    return log;
+}
+
+static void test_append_passes_a_swap_and_the_replay_keeps_its_result(void **state)
+{
+    struct wal_test *t = *state;
+    int status;
+
+    queue_swap(t, &status);
+    sim_run_for(t->sim, STALL_S * NS_PER_S);
+    assert_int_equal(status, 0);
+    crash_and_check(t);
+    assert_int_equal(segments(t), 2);
+}
+
+static void test_queued_swap_ends_when_its_log_fails(void **state)
+{
+    struct wal_test *t = *state;
+    int status;
+
+    log_fail(queue_swap(t, &status), ERR_IO, "read");
+    sim_run_for(t->sim, NS_PER_S);
+    assert_int_equal(status, ERR_IO);
+}
+
+/* ---- failures ---- */
+
+static void test_trim_overtakes_a_roll_that_waits_for_space(void **state)
+{
+    struct wal_test *t = *state;
+    struct log *log = start(t);
+
+    wal_test_fill(t, 1, 1);
+    install_faults(t);
+    wal_test_fill(t, 1, PER_SEGMENT);
+    stall_maintenance(t);
+    wal_test_fill(t, 1, PER_SEGMENT);
+    trim(log);
+    faults.allocate_error = ERR_NO_SPACE;
+    sim_run_for(t->sim, (STALL_S + 2) * NS_PER_S);
+    assert_int_equal(wal_test_count_files(t, DIRECTORY, "01.log"), 0);
+    assert_int_equal(wal_test_count_files(t, DIRECTORY, "04.log"), 1); /* It has no successor yet. */
+    crash_and_check(t);
+}
+
+static void test_log_whose_roll_fails_is_restored_from_the_wal(void **state)
+{
+    struct wal_test *t = *state;
+
+    start(t);
+    wal_test_fill(t, 1, 1);
+    write_behind(t, 0);
+    stall_maintenance(t);
+    wal_test_fill(t, 1, 3 * PER_SEGMENT);
+    sim_disk_fail_next_sync(t->host, FIRST_SEGMENT);
+    sim_run_for(t->sim, (STALL_S + 1) * NS_PER_S);
+    assert_int_equal(t->logs[0].failure, ERR_IO);
+    wal_test_close_log(t, 0);
+    wal_test_open_log(t, 0);
+    wal_test_check_log(t, 0);
+    crash_and_check(t);
+}
+
+static bool select_all(void *data, const struct wal_record *record)
+{
+    (void)data, (void)record;
+    return true;
+}
+
+static int note_frame(void *data, const struct wal_frame *frame, const struct wal_record *record,
+                      const unsigned char *bytes)
+{
+    (void)record, (void)bytes;
+    *(struct wal_frame *)data = *frame;
+    return 0;
+}
+
+/* Writes a last frame with the records of two segments, damages the first one, and restarts. */
+static void damage_record_before_roll(struct wal_test *t, uint64_t wait_ns)
+{
+    struct wal_frame frame;
+    char path[FORMAT_PATH_MAX];
+
+    start(t);
+    stall_maintenance(t);
+    wal_test_fill(t, 1, 1);
+    for (unsigned i = 0; i < PER_SEGMENT; i++)
+        wal_test_append(t, 0, 1, WAL_TEST_ENTRY_BYTES);
+    wal_test_settle(t);
+    sim_run_for(t->sim, wait_ns);
+    struct wal_scan scan = {.env = t->env,
+                            .directory = "/data/wal",
+                            .state = journal_get_wal(t->journal),
+                            .selects = select_all,
+                            .visit = note_frame,
+                            .data = &frame};
+    assert_int_equal(wal_scan_run(&scan), 0);
+    assert_int_equal(frame.record_count, 2);
+    wal_file_path(path, scan.directory, frame.file);
+    sim_host_kill(t->host);
+    assert_int_equal(sim_disk_flip(t->host, path, wal_frame_bytes_position(&frame)), 0);
+    wal_test_start(t);
+}
+
+static void test_torn_record_before_a_roll_is_not_corruption(void **state)
+{
+    struct wal_test *t = *state;
+
+    damage_record_before_roll(t, 0);
+    t->logs[0].acknowledged = 1;
+    wal_test_check_logs(t);
+}
+
+static void test_invalid_synced_record_before_a_roll_is_corruption(void **state)
+{
+    damage_record_before_roll(*state, 3 * NS_PER_S);
+    assert_true(wal_test_is_corrupt(*state, 0));
+}
+
+static void test_corrupt_log_knows_its_end_in_a_replayed_segment(void **state)
+{
+    struct wal_test *t = *state;
+
+    start(t);
+    wal_test_fill(t, 1, 2 * PER_SEGMENT);
+    stall_maintenance(t);
+    wal_test_append(t, 0, 2, WAL_TEST_ENTRY_BYTES);
+    wal_test_settle(t);
+    sim_host_kill(t->host);
+    assert_int_equal(sim_disk_corrupt(t->host, FIRST_SEGMENT, 100, SIM_TRUNCATED_FILE), 0);
+    wal_test_start(t);
+    assert_true(wal_test_is_corrupt(t, 0));
+    assert_int_equal(t->logs[0].recovery.known_end_index, t->logs[0].acknowledged);
+    assert_int_equal(t->logs[0].recovery.known_end_term, 2);
+}
+
+/* ---- crashes ---- */
+
+static void replay(void *data)
+{
+    assert_int_equal(wal_test_open_wal(data), 0);
+}
+
+/* All syncs take equally long, so the crashes hit each one several times. Some also interrupt the replay. */
+static void test_crash_at_any_step_of_rolls_and_trims_loses_nothing(void **state)
+{
+    enum { STEPS_PER_SYNC = 6 };
+    struct wal_test *t = *state;
+
+    start(t);
+    sim_disk_latency(t->host, NS_PER_MS, NS_PER_MS);
+    for (unsigned step = 0, term = 1, is_done = false; !is_done; step++) {
+        struct log *log = t->logs[0].log;
+        trim(log);
+        wal_test_append(t, 0, term, WAL_TEST_ENTRY_BYTES);
+        sim_run_for(t->sim, 100 * NS_PER_MS);
+        for (unsigned i = 0; i < 3 * PER_SEGMENT; i++)
+            wal_test_append(t, 0, ++term, WAL_TEST_ENTRY_BYTES);
+        log_truncate_prefix(log, 0, log_last_index(log) - PER_SEGMENT);
+        sim_run_for(t->sim, step * NS_PER_MS / STEPS_PER_SYNC);
+        is_done = t->logs[0].pending == 0 && log->wal.file_changes == 0;
+        if (step % 3 == 0)
+            sim_host_kill(t->host);
+        else
+            sim_host_crash(t->host);
+        if (step % 2 == 0) {
+            sim_host_restart(t->host);
+            sim_host_crash_during(t->host, replay, t);
+        }
+        restart_and_check(t);
+        crash_and_check(t);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        WAL_TEST(test_appends_pass_the_stalled_rolls_and_trims_of_their_log),
+        WAL_TEST(test_logs_that_roll_together_take_turns_and_are_replayed),
+        WAL_TEST(test_roll_and_trim_take_four_syncs),
+        WAL_TEST(test_write_behind_makes_one_call_of_each_kind),
+        WAL_TEST(test_append_passes_a_swap_and_the_replay_keeps_its_result),
+        WAL_TEST(test_queued_swap_ends_when_its_log_fails),
+        WAL_TEST(test_trim_overtakes_a_roll_that_waits_for_space),
+        WAL_TEST(test_log_whose_roll_fails_is_restored_from_the_wal),
+        WAL_TEST(test_torn_record_before_a_roll_is_not_corruption),
+        WAL_TEST(test_invalid_synced_record_before_a_roll_is_corruption),
+        WAL_TEST(test_corrupt_log_knows_its_end_in_a_replayed_segment),
+        WAL_TEST(test_crash_at_any_step_of_rolls_and_trims_loses_nothing),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
