@@ -165,6 +165,7 @@
     X(EDIT_IGNORED, "an edited dead letter is redriven in its original form")                                \
     X(EXACT_TIME_REPEATED, "a batch of a stream gets the time of the previous record")                       \
     X(LAST_ATTEMPT_SHARED, "a message's last attempt is delivered together with other messages")             \
+    X(READER_POSITION_IGNORED, "a new leader continues at the saved position of a reader that is ahead")     \
     X(PUSHED_UNHEARD, "a push consumer continues its batch after its subscriber has left")                   \
     X(WAITING_NOT_PENDING, "a message that waits for its retry does not count against max_ack_pending")      \
     X(ADVISORY_UNSTORED, "a new leader drops the messages whose advisories are not stored yet")              \
