@@ -19,6 +19,7 @@ struct node_metrics {
     struct metric insecure;
     struct metric write, sync;
     struct metric rounds, bytes, failures;
+    struct metric cpu, frame_syncs, other_syncs;
     struct metric log_cache;
     struct metric wal[WAL_METRICS];
     struct metric guards[CONSENSUS_GUARDS];
@@ -151,6 +152,32 @@ static void add_resources(struct node *n, struct node_metrics *m)
                           n);
 }
 
+static double read_cpu(void *data)
+{
+    return (double)process_usage(data)->cpu_ns / 1e9;
+}
+
+static double read_frame_syncs(void *data)
+{
+    return (double)env_sync_count(data, ENV_SYNC_FRAME);
+}
+
+static double read_other_syncs(void *data)
+{
+    return (double)env_sync_count(data, ENV_SYNC_OTHER);
+}
+
+static void add_work(struct node *n, struct node_metrics *m)
+{
+    const char *help = "Syncs of files and directories, by kind: frame (of the write-ahead log) or other.";
+    metrics_add_computed_counter(&n->metrics, &m->frame_syncs, "flotilla_disk_syncs_total", help,
+                                 "kind=\"frame\"", read_frame_syncs, n->env);
+    metrics_add_computed_counter(&n->metrics, &m->other_syncs, "flotilla_disk_syncs_total", help,
+                                 "kind=\"other\"", read_other_syncs, n->env);
+    metrics_add_computed_counter(&n->metrics, &m->cpu, "flotilla_cpu_seconds_total",
+                                 "CPU time of the process.", "", read_cpu, n);
+}
+
 /* ---- lower layers ---- */
 
 static double read_log_cache(void *data)
@@ -234,6 +261,7 @@ void node_metrics_add(struct node *n)
                       read_insecure, n);
     add_resources(n, m);
     m->memory = memory_metrics_create(n->env, &n->metrics, &n->config);
+    add_work(n, m);
     add_flusher(n, m);
     add_wal(n, m->wal);
     add_guards(n, m);
@@ -243,8 +271,9 @@ void node_metrics_add(struct node *n)
 void node_metrics_remove(struct node *n)
 {
     struct node_metrics *m = n->registered;
-    struct metric *all[] = {&m->build,  &m->uptime, &m->insecure, &m->write,    &m->sync,
-                            &m->rounds, &m->bytes,  &m->failures, &m->log_cache};
+    struct metric *all[] = {&m->build,     &m->uptime, &m->insecure,    &m->write,
+                            &m->sync,      &m->rounds, &m->bytes,       &m->failures,
+                            &m->log_cache, &m->cpu,    &m->frame_syncs, &m->other_syncs};
     for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++)
         metrics_remove(all[i]);
     for (unsigned i = 0; i < CONSENSUS_GUARDS; i++)

@@ -88,6 +88,16 @@ void metrics_add_gauge(struct metrics *m, struct metric *metric, const char *nam
     metric->gauge.data = data;
 }
 
+void metrics_add_computed_counter(struct metrics *m, struct metric *metric, const char *name,
+                                  const char *help, const char *labels, double (*read)(void *data),
+                                  void *data)
+{
+    add(m, metric, METRIC_COUNTER, name, help, labels);
+    metric->kind = METRIC_GAUGE; /* It is read like a gauge. The family has the exported type. */
+    metric->gauge.read = read;
+    metric->gauge.data = data;
+}
+
 void metrics_add_histogram(struct metrics *m, struct metric *metric, const char *name, const char *help,
                            const char *labels, const struct histogram *h)
 {

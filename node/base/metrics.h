@@ -80,6 +80,9 @@ void metrics_add_counter(struct metrics *m, struct metric *metric, const char *n
                          const char *labels, const uint64_t *value);
 void metrics_add_gauge(struct metrics *m, struct metric *metric, const char *name, const char *help,
                        const char *labels, double (*read)(void *data), void *data);
+void metrics_add_computed_counter(struct metrics *m, struct metric *metric, const char *name,
+                                  const char *help, const char *labels, double (*read)(void *data),
+                                  void *data);
 void metrics_add_histogram(struct metrics *m, struct metric *metric, const char *name, const char *help,
                            const char *labels, const struct histogram *h);
 /* Gives labels to a metric that was registered with NULL, without copying them, so that many metrics can

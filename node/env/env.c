@@ -244,7 +244,10 @@ void env_post(struct env *env, struct env_post *post, void (*cb)(struct env_post
 int env_file_open(struct env *env, const char *path, int flags, struct env_file **file)
 {
     ASSERT((flags & (ENV_READ | ENV_WRITE)) != 0);
-    return env->ops->file_open(env, path, flags, file);
+    int status = env->ops->file_open(env, path, flags, file);
+    if (status == 0)
+        (*file)->env = env;
+    return status;
 }
 
 void env_file_close(struct env *env, struct env_file *file)
@@ -280,8 +283,26 @@ int env_file_write(struct env_file *file, const struct env_iovec *iov, unsigned 
     return file->ops->write(file, iov, n, position);
 }
 
+static void count_sync(struct env *env, enum env_sync_kind kind)
+{
+    if (env != NULL)
+        atomic_fetch_add_explicit(&env->syncs[kind], 1, memory_order_relaxed);
+}
+
+uint64_t env_sync_count(struct env *env, enum env_sync_kind kind)
+{
+    return atomic_load_explicit(&env->syncs[kind], memory_order_relaxed);
+}
+
+int env_file_sync_frame(struct env_file *file)
+{
+    count_sync(file->env, ENV_SYNC_FRAME);
+    return file->ops->sync(file);
+}
+
 int env_file_sync(struct env_file *file)
 {
+    count_sync(file->env, ENV_SYNC_OTHER);
     return file->ops->sync(file);
 }
 
@@ -334,7 +355,10 @@ int env_dir_create(struct env *env, const char *path)
 
 int env_dir_sync(struct env *env, const char *path)
 {
-    return env->ops->dir_sync(env, path);
+    int status = env->ops->dir_sync(env, path);
+    if (status != ERR_NOT_FOUND)
+        count_sync(env, ENV_SYNC_OTHER);
+    return status;
 }
 
 int env_dir_list(struct env *env, const char *path, void (*each)(void *data, const char *name), void *data)

@@ -130,6 +130,11 @@ void env_file_start_writeback(struct env_file *file, uint64_t position, uint64_t
 /* Calls fdatasync. After an error the state of the unsynced data is unknown, so the caller must not retry and
  * trust a later success. */
 int env_file_sync(struct env_file *file);
+/* Works like env_file_sync for a frame of the write-ahead log, whose syncs are counted separately. */
+int env_file_sync_frame(struct env_file *file);
+enum env_sync_kind { ENV_SYNC_FRAME, ENV_SYNC_OTHER, ENV_SYNC_KINDS };
+/* Returns the number of syncs of directories and of the files that this env has opened. */
+uint64_t env_sync_count(struct env *env, enum env_sync_kind kind);
 /* Allocates zero-filled space for the range and extends the file size (fallocate). On ERR_NO_SPACE the file
  * is unchanged. */
 int env_file_allocate(struct env_file *file, uint64_t position, uint64_t size);
@@ -182,6 +187,7 @@ struct env_process_usage {
     uint64_t resident_bytes; /* Excludes file-backed pages, which the kernel can reclaim. */
     uint64_t open_fds;
     uint64_t max_fds;
+    uint64_t cpu_ns; /* Of all threads, in user and kernel mode. */
 };
 void env_process_usage(struct env *env, struct env_process_usage *usage);
 

@@ -82,6 +82,7 @@ struct env {
     const void *accounts;
     struct decode_pool decode_pool;
     struct read_permits read_permits;
+    _Atomic uint64_t syncs[ENV_SYNC_KINDS];
     unsigned core_count; /* See cores/core_count.h. */
 };
 
@@ -116,6 +117,7 @@ struct env_file_ops {
 
 struct env_file {
     const struct env_file_ops *ops;
+    struct env *env; /* Counts the syncs. NULL unless the file is a result of env_file_open. */
 };
 
 struct env_stream_ops {

@@ -267,7 +267,7 @@ int posix_file_open(struct env *env, const char *path, int flags, struct env_fil
         close(fd);
         return rv;
     }
-    struct posix_file *f = memory_alloc(sizeof(*f));
+    struct posix_file *f = memory_zalloc(sizeof(*f));
     f->base.ops = &file_ops;
     f->fd = fd;
     *file = &f->base;

@@ -1,8 +1,10 @@
 /* Reads this process's resource usage from /proc. */
 #include "node/base/heap_trim.h"
 #include "node/env/env_posix.h"
+#include "proto/util/units.h"
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <time.h>
 
 static void count_entry(void *data, const char *name)
 {
@@ -28,6 +30,9 @@ static uint64_t count_fds(struct env *env, uint64_t max_fds)
 void posix_process_usage(struct env *env, struct env_process_usage *usage)
 {
     struct rlimit limit;
+    struct timespec cpu;
+    if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu) == 0)
+        usage->cpu_ns = (uint64_t)cpu.tv_sec * NS_PER_S + (uint64_t)cpu.tv_nsec;
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
         usage->max_fds = limit.rlim_cur;
     usage->open_fds = count_fds(env, usage->max_fds);

@@ -79,6 +79,11 @@ void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metr
         metrics_add_histogram(registry, next++, "flotilla_produce_seconds",
                               "Time of a produce request by stage; store and commit count from the proposal",
                               stage_labels[i], &m->stages[i]);
+    loop_lag_init(&m->loop_lag, b->env);
+    metrics_add_histogram(
+        registry, next++, "flotilla_event_loop_lag_seconds",
+        "Time that an event waits for the event loop, sampled while the core accepts records", "",
+        &m->loop_lag.lag_ns);
     for (unsigned i = 0; i < PRODUCE_DURABILITIES; i++)
         metrics_add_counter(registry, next++, "flotilla_produce_acks_total",
                             "Successful produce responses by the durability that they guarantee",
@@ -119,6 +124,7 @@ void broker_metrics_close(struct broker_metrics *m)
 {
     for (unsigned i = 0; i < BROKER_METRICS; i++)
         metrics_remove(&m->metrics[i]);
+    loop_lag_close(&m->loop_lag);
     error_counters_close(&m->produce_errors);
     error_counters_close(&m->fetch_errors);
 }

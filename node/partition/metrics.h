@@ -3,6 +3,7 @@
 #define PARTITION_METRICS_H
 
 #include "node/base/metrics.h"
+#include "node/env/work/loop_lag.h"
 
 struct partition;
 struct broker;
@@ -11,14 +12,11 @@ struct broker;
 enum produce_stage {
     /* From arrival until the proposal, including the wait for a worker, validation and recompression. */
     STAGE_VALIDATE,
-    /* From the proposal until the batch is durable on the leader's disk. Not recorded if the batch commits
-     * first. */
+    /* From the proposal until the batch is durable on the leader's disk, or committed if that is earlier. */
     STAGE_STORE,
-    /* From durability on the leader's disk until the batch is committed and applied. Not recorded if the
-     * batch commits first. */
-    STAGE_REPLICATE,
-    STAGE_COMMIT, /* From the proposal until the batch is durable on a quorum and applied. */
-    STAGE_ACK,    /* From arrival in this module until the response. */
+    STAGE_REPLICATE, /* From the end of STAGE_STORE until the batch is committed and applied. */
+    STAGE_COMMIT,    /* From the proposal until the batch is durable on a quorum and applied. */
+    STAGE_ACK,       /* From arrival in this module until the response. */
     PRODUCE_STAGES
 };
 
@@ -43,9 +41,10 @@ enum verification_result {
     VERIFICATION_RESULTS
 };
 
-enum { BROKER_METRICS = PRODUCE_STAGES + PRODUCE_DURABILITIES + VERIFICATION_RESULTS + 10 };
+enum { BROKER_METRICS = PRODUCE_STAGES + PRODUCE_DURABILITIES + VERIFICATION_RESULTS + 11 };
 struct broker_metrics {
     struct histogram stages[PRODUCE_STAGES];
+    struct loop_lag loop_lag;
     /* Successful responses, by the durability that they guarantee. */
     uint64_t acks[PRODUCE_DURABILITIES];
     uint64_t verifications[VERIFICATION_RESULTS];

@@ -125,8 +125,9 @@ static void on_committed(struct proposal *proposal, int status)
     if (status == 0) {
         uint64_t now_ns = env_clock_ns(b->env);
         histogram_record(&b->metrics.stages[STAGE_COMMIT], now_ns - f->proposed_ns);
-        if (f->stored)
-            histogram_record(&b->metrics.stages[STAGE_REPLICATE], now_ns - f->stored_ns);
+        if (!f->stored)
+            histogram_record(&b->metrics.stages[STAGE_STORE], now_ns - f->proposed_ns);
+        histogram_record(&b->metrics.stages[STAGE_REPLICATE], f->stored ? now_ns - f->stored_ns : 0);
         p->metrics.records_in += (uint64_t)f->record_count;
         p->metrics.bytes_in += f->size;
         if (!p->is_internal)
@@ -429,6 +430,7 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
     if (f->table != NULL)
         producers_note_user(p, header->producer_id, req->user);
     histogram_record(&p->broker->metrics.stages[STAGE_VALIDATE], f->proposed_ns - req->started_ns);
+    loop_lag_keep_sampling(&p->broker->metrics.loop_lag);
     await_durability(f, req);
     return 0;
 }

@@ -102,7 +102,7 @@ static void lead(struct group_sync *g, struct env *env, struct env_file *file)
     g->begun++;
     pthread_mutex_unlock(&g->lock);
     const uint64_t start_ns = env_clock_ns(env);
-    const int status = env_file_sync(file);
+    const int status = env_file_sync_frame(file);
     const uint64_t end_ns = env_clock_ns(env);
     pthread_mutex_lock(&g->lock);
     g->ended++;

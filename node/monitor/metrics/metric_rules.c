@@ -57,6 +57,7 @@ const struct metric_rule_row metric_rule_rows[] = {
     {"clock_offset_seconds", RULE_FIRST},
     {"cores", RULE_FIRST},
     {"cores_wanted", RULE_FIRST},
+    {"cpu_seconds_total", RULE_FIRST},
     {"disk_free_bytes", RULE_FIRST},
     {"disk_reserve_bytes", RULE_FIRST},
     {"disk_size_bytes", RULE_FIRST},
@@ -133,6 +134,7 @@ const struct metric_rule_row metric_rule_rows[] = {
     /* The event loops. */
     {"throttle_rate_bytes_per_second", RULE_MEAN},
     {"event_loop_iteration_seconds", RULE_PER_CORE},
+    {"event_loop_lag_seconds", RULE_PER_CORE},
     {"event_loop_stalls_total", RULE_PER_CORE},
     {"event_loop_utilization_ratio", RULE_PER_CORE},
     {0},

@@ -140,7 +140,7 @@ static int write_and_sync(const struct wal *w, const struct env_iovec *parts, un
         return status;
     if (syncs != NULL)
         return group_sync_commit(syncs, w->options.env, w->options.core, f->file, ticket);
-    return env_sabotaged(w->options.env, SABOTAGE_WAL_NOT_SYNCED) ? 0 : env_file_sync(f->file);
+    return env_sabotaged(w->options.env, SABOTAGE_WAL_NOT_SYNCED) ? 0 : env_file_sync_frame(f->file);
 }
 
 static void write_frame(struct env_work *job)

@@ -460,6 +460,6 @@ int sim_file_or_key_open(struct env *env, const char *path, int flags, struct en
     int rv = sim_file_open(env, path, flags, file);
     if (rv != ERR_NOT_FOUND || !sim_process_of(env)->host->has_archive_key || strcmp(path, KEY_PATH) != 0)
         return rv;
-    *file = memory_dup(&(struct env_file){&key_ops}, sizeof **file);
+    *file = memory_dup(&(struct env_file){.ops = &key_ops}, sizeof **file);
     return 0;
 }

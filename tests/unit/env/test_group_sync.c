@@ -58,7 +58,7 @@ static int fake_sync(struct env_file *file)
     return fails ? ERR_IO : 0;
 }
 
-static struct env_file file = {&(const struct env_file_ops){.sync = fake_sync}};
+static struct env_file file = {.ops = &(const struct env_file_ops){.sync = fake_sync}};
 
 static int set_up(void **state)
 {
