@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { RESOURCE_GAUGES = 8, WAL_METRICS = 6 };
+enum { RESOURCE_GAUGES = 8, WAL_METRICS = 7 };
 
 struct node_metrics {
     struct metric resources[RESOURCE_GAUGES];
@@ -232,6 +232,10 @@ static void add_wal(struct node *n, struct metric m[WAL_METRICS])
     metrics_add_gauge(&n->metrics, &m[5], "flotilla_wal_limit_bytes",
                       "Size at which the write-ahead log is full, and each partition syncs its own files.",
                       "", read_wal_limit, n->wal);
+    metrics_add_counter(
+        &n->metrics, &m[6], "flotilla_wal_relogged_bytes_total",
+        "Bytes that slow partitions wrote to the write-ahead log again instead of syncing them.", "",
+        &stats->relogged_bytes);
 }
 
 static void add_guards(struct node *n, struct node_metrics *m)

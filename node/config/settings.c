@@ -216,8 +216,9 @@ static const struct setting table[] = {
      "Disk space that the write-ahead log may use, but at most 1/16 of the disk. Small appends of all "
      "partitions share its syncs. With 0, every partition syncs its own files."},
     {"wal-checkpoint", SETTING_DURATION, FIELD(wal_checkpoint_ms), 10, 60 * MINUTE, "30s", NULL,
-     "Time after which a partition syncs the records in the write-ahead log to its own files. A longer time "
-     "needs fewer syncs, and lengthens the start after a crash."},
+     "Age from which a partition's records in the write-ahead log are synced to its own files. The node "
+     "spends at most 150 syncs on that in each such interval, evenly spaced, and further partitions wait "
+     "their turn. A longer time needs fewer syncs, and lengthens a stop and the start after a crash."},
     {"cores", SETTING_CORES, FIELD(cores), 1, HOST_CORES_MAX, "",
      "auto for a new data directory, or 1 behind mapped ports; afterwards the number of the last start",
      "Number of event loops. Core N adds N to the peer, native and Kafka ports. auto is the number of CPUs "

@@ -115,6 +115,8 @@
     X(EVENTS_UNREAD, "a new leader of __events ignores the events of its predecessors")                      \
     X(WAL_NOT_SYNCED, "an append is acknowledged before the WAL is synced")                                  \
     X(WAL_FREED_EARLY, "a WAL file is freed before the segments that it covers are synced")                  \
+    X(WAL_RELOG_INCOMPLETE, "a log relogs without the bytes that it has written but not synced")             \
+    X(WAL_RELOG_NOT_AWAITED, "a pin moves before the frame with the relogged bytes is durable")              \
     X(WAL_FENCE_SKIPPED, "a truncation leaves the log's records in the WAL valid")                           \
     X(WAL_ROLL_BLOCKS, "appends wait for the rolls, trims and swaps of their log")                           \
     X(WAL_ROLL_NOT_SYNCED, "a segment is created before its predecessor is synced")                          \

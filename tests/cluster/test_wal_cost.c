@@ -128,8 +128,8 @@ static bool checkpoints_are_complete(void *s)
 
 static void test_keyed_load_on_many_partitions_needs_few_syncs(void **state)
 {
-    /* The load fills more than half of the WAL once, so its size, and not time, causes the checkpoints. */
-    static const char *const options[] = {"--wal-bytes=192MiB", "--wal-checkpoint=1h",
+    /* The load almost fills the WAL once, so its size, and not time, causes the checkpoints. */
+    static const char *const options[] = {"--wal-bytes=128MiB", "--wal-checkpoint=1h",
                                           "--memory-bytes=512MiB"};
     (void)state;
     struct scenario *s = start(PARTITIONS, options, sizeof(options) / sizeof(options[0]));

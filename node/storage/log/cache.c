@@ -8,6 +8,7 @@ struct log_cache {
     uint64_t limit_bytes;
     uint64_t bytes;
     struct list users; /* Those that hold memory, in the order of their turns. */
+    uint64_t user_count;
 };
 
 struct log_cache *log_cache_create(uint64_t limit_bytes)
@@ -44,6 +45,7 @@ void log_cache_account(struct log_cache *cache, struct cache_user *user, uint64_
         list_remove(&user->node);
     else if (user->bytes == 0)
         list_push(&cache->users, &user->node);
+    cache->user_count += (uint64_t)((bytes != 0) - (user->bytes != 0));
     cache->bytes += bytes - user->bytes;
     user->bytes = bytes;
 }
@@ -63,6 +65,8 @@ void log_cache_enforce(struct log_cache *cache)
         uint64_t before = user->bytes;
         list_remove(&user->node);
         list_push(&cache->users, &user->node);
+        if (before < cache->bytes / cache->user_count / 2)
+            continue;
         user->shrink(user);
         if (user->bytes >= before)
             return;

@@ -3,7 +3,8 @@
  * Above half of the limit, the logs take turns to give up half of their cached bytes. Each then keeps an
  * amount in proportion to its rate, so all cover about the same span of time. A log that has nothing to evict
  * writes its entries to the segment first. The other half of the limit absorbs the appends during those
- * writes. */
+ * writes. A log with less than half of the average skips its turn, which would cost a write and later a sync
+ * for a few bytes. */
 #ifndef STORAGE_LOG_CACHE_H
 #define STORAGE_LOG_CACHE_H
 

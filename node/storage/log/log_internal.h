@@ -215,6 +215,11 @@ void log_wal_note_synced(struct log *log); /* A flush has synced everything that
 void log_wal_push_fence(struct log *log);
 void log_wal_fence(struct log *log); /* Completes that operation. */
 
+/* ---- log_relog.c ---- */
+/* These implement struct wal_client_callbacks. */
+size_t log_relog_size(struct wal_client *client);
+void log_relog(struct wal_client *client);
+
 /* ---- log_patch.c ---- */
 /* Starts a patch of the corruption at `at`, unless one is in progress. Returns true if the read should be
  * repeated after it. */

@@ -4,10 +4,12 @@
 #include "node/storage/segment/walker.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
+#include <string.h>
 
 struct range_read {
     struct read_plan plan;
     struct log_wait wait;
+    struct env_task task;
     struct log_range_req *req;
     struct buf *buf;
     struct log_position first;   /* Log position before the first batch returned. */
@@ -143,6 +145,42 @@ static void range_done(struct env_work *job)
         range_start(r);
 }
 
+static void range_copied(struct env_task *task)
+{
+    struct range_read *r = container_of(task, struct range_read, task);
+    int status = r->req->log->closing ? ERR_CANCELED : 0;
+
+    if (status == 0)
+        range_deliver(r);
+    range_finish(r, status);
+}
+
+/* Copies durable entries that are not written yet from the tail cache. A backup would otherwise make every
+ * active log write a few bytes, and later sync them. */
+static void range_copy_unwritten(struct range_read *r, const struct segment *s)
+{
+    const struct log_range_req *req = r->req;
+    struct log *log = req->log;
+
+    r->first = r->stopped = tail_find(&log->tail, req->from_index)->at;
+    while (r->stopped.index <= req->to_index && r->stopped.index <= log->durable_index &&
+           r->stopped.index < s->end.index) {
+        const struct tail_entry *e = tail_find(&log->tail, r->stopped.index);
+        uint64_t size = r->stopped.position - r->first.position;
+        if (size > 0 && size + e->bytes.size > req->max_bytes)
+            break;
+        r->stopped.index = e->next_index;
+        r->stopped.position += e->bytes.size;
+    }
+    r->buf = buf_create((size_t)(r->stopped.position - r->first.position));
+    for (uint64_t index = r->first.index; index < r->stopped.index;) {
+        const struct tail_entry *e = tail_find(&log->tail, index);
+        memcpy(r->buf->data + (e->at.position - r->first.position), e->bytes.data, e->bytes.size);
+        index = e->next_index;
+    }
+    env_defer(log->options.env, &r->task, range_copied);
+}
+
 /* Resumes the read after its first entry was written or truncated. */
 static void range_ready(struct log_wait *wait, int status)
 {
@@ -163,11 +201,14 @@ static void range_start(struct range_read *r)
         range_finish(r, ERR_NOT_FOUND);
         return;
     }
+    struct segment *s = log_segment_of_index(log, req->from_index);
     if (req->from_index > log->written_index) {
-        log_wait_written(log, &r->wait, req->from_index);
+        if (req->from_index <= log->durable_index && log->status == 0)
+            range_copy_unwritten(r, s);
+        else
+            log_wait_written(log, &r->wait, req->from_index);
         return;
     }
-    struct segment *s = log_segment_of_index(log, req->from_index);
     log_plan_read(log, &r->plan, s, index_key_of(req->from_index));
     r->buf = buf_create(range_at_most(r, &r->plan.from, range_size(req)));
     env_work(log->options.env, &req->job, range_work, range_done);

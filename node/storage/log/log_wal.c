@@ -202,12 +202,22 @@ static void on_synced(struct wal_client *client, int status)
 
 /* ---- checkpoints and fences ---- */
 
-static void on_checkpoint(struct wal_client *client)
+/* A new log also syncs its directory and the parent. During a flush, the worker owns the segment's writer. */
+static unsigned checkpoint_syncs(const struct log *log)
+{
+    return log->directory_missing ||
+                   (log->flush_kind == FLUSH_NONE && log_active(log)->writer.parent_unsynced)
+               ? 3
+               : 1;
+}
+
+static unsigned on_checkpoint(struct wal_client *client)
 {
     struct log *log = container_of(client, struct log, wal.client);
 
     log->wal.needs_checkpoint = true;
     log_schedule(log);
+    return checkpoint_syncs(log);
 }
 
 void log_wal_note_synced(struct log *log)
@@ -241,7 +251,8 @@ void log_wal_fence(struct log *log)
 
 void log_wal_init(struct log *log)
 {
-    static const struct wal_client_callbacks callbacks = {on_collect, on_synced, on_checkpoint};
+    static const struct wal_client_callbacks callbacks = {on_collect, on_synced, on_checkpoint,
+                                                          log_relog_size, log_relog};
 
     wal_client_init(&log->wal.client, &callbacks);
     list_init(&log->wal.logging);

@@ -55,6 +55,7 @@ static void destroy(struct wal *w)
         wal_drop_orphan(w, LIST_ITEM(list_first(&w->orphans), struct wal_orphan, node));
     env_task_stop(w->options.env, &w->task);
     env_timer_stop(w->options.env, &w->timer);
+    env_timer_stop(w->options.env, &w->release.timer);
     wal_writer_close(w);
     wal_files_close(w);
     free(w);
@@ -81,7 +82,6 @@ static void on_tick(struct env_timer *timer)
     if (recorded.synced_frame != w->state.synced_frame || recorded.first_frame != w->state.first_frame)
         journal_put_wal_lazy(w->options.journal, &w->state);
     wal_drop_deleted_orphans(w);
-    wal_pins_spread_checkpoints(w);
     wal_wake(w);
 }
 
@@ -130,6 +130,7 @@ int wal_open(const struct wal_options *options, struct wal **wal, char *message,
     list_init(&w->queue);
     list_init(&w->pins);
     list_init(&w->due_pins);
+    list_init(&w->release.by_age);
     list_init(&w->orphans);
     wal_writer_init(w);
     wal_files_init(w);

@@ -3,8 +3,9 @@
  * their segments later. Only recovery reads the WAL.
  *
  * A *record* is a range of bytes of one segment file, and a *frame* holds the records of one sync. A log
- * *pins* the oldest frame that has bytes which its segment has not synced. The WAL asks for a *checkpoint*
- * when a pin gets old, and reuses the files before the oldest pin.
+ * *pins* the oldest frame that has bytes which its segment has not synced. The WAL reuses the files before
+ * the oldest pin. To move a pin, it asks the log for a *checkpoint*, or to *relog* those bytes in a new
+ * frame.
  *
  * A record is valid only while the journal has its *incarnation*. A log *fences* its records, by clearing the
  * incarnation, before it removes entries that they contain.
@@ -24,6 +25,8 @@
 struct wal;
 struct wal_shared;
 
+enum { WAL_AGE_SYNCS = 150 }; /* The syncs that age may cause on a host in each `checkpoint_ms`. */
+
 struct wal_options {
     struct env *env;
     struct logger *logger;
@@ -31,7 +34,7 @@ struct wal_options {
     struct journal *journal;
     struct disk_reserve *reserve; /* May be NULL. */
     uint64_t bytes;               /* Limit on the size of all files. With 0, the WAL is only replayed. */
-    uint64_t checkpoint_ms;       /* Age at which a pin causes a checkpoint. */
+    uint64_t checkpoint_ms;       /* Age from which unsynced records cause a checkpoint. */
     unsigned replay_files;        /* Number of segment files that the replay may keep open; at least 1. */
     /* If not NULL, the files are regions of the host's shared file (wal_shared.h). Core 0 must have it
      * whenever other cores run. */
@@ -56,6 +59,7 @@ struct wal_stats {
     struct histogram sync_ns; /* The write and the sync of each frame. */
     uint64_t records;
     uint64_t bytes;       /* Includes the frames' directories and padding. */
+    uint64_t relogged_bytes;
     uint64_t checkpoints; /* Requests to sync a segment. */
     uint64_t used_bytes;  /* Size of the files that cannot be reused yet. */
     uint64_t limit_bytes;
@@ -73,16 +77,22 @@ struct wal_client_callbacks {
     /* Reports the result for the client's records. After a transient error (transient.h), the client syncs
      * the bytes in its segment instead. */
     void (*synced)(struct wal_client *client, int status);
-    /* The client must soon sync its segment, and then call wal_move_pin. Called once for each pin. */
-    void (*checkpoint)(struct wal_client *client);
+    /* The client must soon sync its segment, and then call wal_move_pin. Called once for each pin.
+     * Returns the expected number of syncs. */
+    unsigned (*checkpoint)(struct wal_client *client);
+    /* Returns the size of one record with all of the client's unsynced bytes, or 0 if it cannot make one. */
+    size_t (*relog_size)(struct wal_client *client);
+    /* The client, which is not busy, must add that record. The WAL moves the pin before it calls `synced`. */
+    void (*relog)(struct wal_client *client);
 };
 
 struct wal_client {
     uint64_t pinned_frame;                        /* Read-only; 0 if there is no pin. */
     const struct wal_client_callbacks *callbacks; /* private from here */
     struct list node;                             /* In the queue for the next frame, or in a frame. */
-    struct list pin_node;
-    uint64_t pinned_ns;
+    struct list pin_node, age_node;
+    uint64_t pinned_ns; /* Relogging does not change it. */
+    bool is_relogging;
 };
 void wal_client_init(struct wal_client *client, const struct wal_client_callbacks *callbacks);
 /* Returns true from wal_submit until `collect`, and from wal_add_record until `synced`. */
@@ -101,7 +111,7 @@ uint64_t wal_add_record(struct wal *w, struct wal_client *client, const struct w
 /* Copies bytes to the end of that record. */
 void wal_add_bytes(struct wal *w, const void *data, size_t size);
 /* Reports that the segment is synced up to the client's record in `frame`, exclusively. With 0, it holds all
- * of the client's records. */
+ * of the client's records. A pin that relogging has moved beyond `frame` stays there. */
 void wal_move_pin(struct wal *w, struct wal_client *client, uint64_t frame);
 
 /* ---- incarnations ---- */

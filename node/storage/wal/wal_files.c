@@ -216,20 +216,9 @@ bool wal_files_take_next(struct wal *w, uint64_t first_frame, struct wal_file *n
     return true;
 }
 
-uint64_t wal_files_due_frame(const struct wal *w)
+uint64_t wal_files_first_of_newest(const struct wal *w, uint64_t count)
 {
-    uint64_t current = w->writer.frame.file, kept = w->files.count_max / 2;
+    uint64_t current = w->writer.frame.file;
 
-    return current >= w->state.first_file + kept && kept > 0 ? first_frame_of(w, current - kept + 1) : 0;
-}
-
-double wal_files_fill_since(const struct wal *w, uint64_t frame)
-{
-    const struct wal_frame *current = &w->writer.frame;
-    uint64_t kept = w->files.count_max / 2;
-
-    if (current->file == 0 || kept == 0 || frame >= first_frame_of(w, current->file))
-        return 0;
-    uint64_t bytes = (current->file - wal_files_find(w, frame)) * w->files.bytes + current->position;
-    return (double)bytes / (double)(kept * w->files.bytes);
+    return current >= w->state.first_file + count ? first_frame_of(w, current - count + 1) : 0;
 }

@@ -52,6 +52,16 @@ struct wal_files {
     bool waits;
 };
 
+/* The pace at which the pins in `wal.pins` are released. */
+struct wal_release {
+    struct list by_age; /* The same pins, in the order of `pinned_ns`. */
+    uint64_t pin_count;
+    uint64_t next_ns; /* Age causes no checkpoint before this time. */
+    struct env_timer timer;
+    uint64_t peak_pin_count; /* Since the sweep last found no due pin. */
+    uint64_t next_bytes;     /* The sweep releases no pin before `stats.bytes` has reached this. */
+};
+
 struct wal {
     struct wal_options options;
     char directory[FORMAT_PATH_MAX];
@@ -64,6 +74,7 @@ struct wal {
     struct wal_files files;
     /* The pins in the order of their frames. They move to `due_pins` when a checkpoint is requested. */
     struct list pins, due_pins;
+    struct wal_release release;
     struct list orphans; /* struct wal_orphan */
     /* The replay at startup has left orphans. The WAL is unavailable until they are gone, and its files stay
      * as `inherited` describes them. */
@@ -114,11 +125,8 @@ bool wal_files_have_next(const struct wal *w);
 bool wal_files_take_next(struct wal *w, uint64_t first_frame, struct wal_file *next);
 /* Returns the file in use that has the frame. */
 uint64_t wal_files_find(const struct wal *w, uint64_t frame);
-/* Returns the frame below which pins must move to keep the files in use at half of their limit. */
-uint64_t wal_files_due_frame(const struct wal *w);
-/* Returns how much has been written since the start of the frame's file. At 1, a pin of the frame is due. For
- * the current file it returns 0, because a checkpoint would not move the pin to a later one. */
-double wal_files_fill_since(const struct wal *w, uint64_t frame);
+/* Returns the first frame of the newest `count` files, or 0 if no older file is in use. */
+uint64_t wal_files_first_of_newest(const struct wal *w, uint64_t count);
 /* Frees the files before `state.first_frame`, and starts the next chore. */
 void wal_files_advance(struct wal *w);
 /* Declares all files unused, and has them removed. */
@@ -130,13 +138,20 @@ int wal_run_chore(struct wal *w); /* Runs `files.chore`, and returns 0 or an I/O
 /* ---- wal_pins.c ---- */
 /* Requests the checkpoints that are due, and updates `state.first_frame`. */
 void wal_pins_advance(struct wal *w);
-/* Requests checkpoints early if too many would be due together. It visits every pin. */
-void wal_pins_spread_checkpoints(struct wal *w);
+unsigned wal_request_checkpoint(struct wal *w, struct wal_client *client); /* Returns the expected syncs. */
+/* Moves the pin to `frame`, which is durable and has all of the client's unsynced bytes. */
+void wal_note_relogged(struct wal *w, struct wal_client *client, uint64_t frame);
 bool wal_has_pins(const struct wal *w);
 struct wal_orphan *wal_find_orphan(const struct wal *w, uint64_t raft_group_id);
 void wal_add_orphan(struct wal *w, uint64_t raft_group_id, uint64_t frame);
 void wal_drop_orphan(struct wal *w, struct wal_orphan *orphan);
 void wal_drop_deleted_orphans(struct wal *w);
+
+/* ---- wal_release.c ---- */
+void wal_release_advance(struct wal *w); /* Requests the checkpoints that age or a lack of space demands. */
+/* Releases some pins of old files. It may add records to the frame, whose appends must have been collected.
+ */
+void wal_release_sweep(struct wal *w);
 
 /* ---- wal_recover.c ---- */
 int wal_recover(struct wal *w, char *message, size_t message_size);

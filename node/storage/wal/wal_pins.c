@@ -2,7 +2,7 @@
 #include "node/env/sabotage.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/util/memory.h"
-#include "proto/util/units.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 static struct wal_client *client_of(struct list *pin_node)
@@ -20,14 +20,40 @@ static void insert_pin(struct list *pins, struct wal_client *client)
     list_push_front(before, &client->pin_node);
 }
 
+/* Returns true if the client has a pin for which no checkpoint has been requested. */
+static bool awaits_release(const struct wal_client *client)
+{
+    return !list_empty(&client->age_node);
+}
+
+static void remove_pin(struct wal *w, struct wal_client *client)
+{
+    w->release.pin_count -= awaits_release(client);
+    list_remove(&client->age_node);
+    list_remove(&client->pin_node);
+}
+
 void wal_move_pin(struct wal *w, struct wal_client *client, uint64_t frame)
 {
+    remove_pin(w, client);
+    client->pinned_frame = frame != 0 ? max_u64(frame, client->pinned_frame) : 0;
+    client->pinned_ns = env_now_ns(w->options.env);
+    if (frame != 0) {
+        insert_pin(&w->pins, client);
+        list_push(&w->release.by_age, &client->age_node);
+        w->release.pin_count++;
+    }
+    wal_wake(w);
+}
+
+/* A checkpoint may have begun or ended while the frame was written. */
+void wal_note_relogged(struct wal *w, struct wal_client *client, uint64_t frame)
+{
+    if (!awaits_release(client))
+        return;
     list_remove(&client->pin_node);
     client->pinned_frame = frame;
-    client->pinned_ns = env_now_ns(w->options.env);
-    if (frame != 0)
-        insert_pin(&w->pins, client);
-    wal_wake(w);
+    insert_pin(&w->pins, client);
 }
 
 bool wal_has_pins(const struct wal *w)
@@ -42,67 +68,19 @@ static uint64_t oldest_frame(const struct list *pins, uint64_t otherwise)
     return frame < otherwise ? frame : otherwise;
 }
 
-static void request_oldest_checkpoint(struct wal *w)
+unsigned wal_request_checkpoint(struct wal *w, struct wal_client *client)
 {
-    struct wal_client *client = client_of(list_first(&w->pins));
-
-    list_remove(&client->pin_node);
+    remove_pin(w, client);
     insert_pin(&w->due_pins, client);
     w->stats.checkpoints++;
-    client->callbacks->checkpoint(client);
-}
-
-static void request_checkpoints(struct wal *w)
-{
-    uint64_t due_frame = wal_disk_is_low(w) ? UINT64_MAX : wal_files_due_frame(w);
-    uint64_t now_ns = env_now_ns(w->options.env);
-
-    while (!list_empty(&w->pins)) {
-        struct wal_client *client = client_of(list_first(&w->pins));
-        if (client->pinned_frame >= due_frame &&
-            now_ns - client->pinned_ns < w->options.checkpoint_ms * NS_PER_MS)
-            return;
-        request_oldest_checkpoint(w);
-    }
-}
-
-/* Returns how far the pin is from its checkpoint, by age or by the bytes after it: 1 for a new pin, and 0 for
- * a due one. */
-static double time_left(const struct wal *w, const struct wal_client *client)
-{
-    double by_age = (double)(env_now_ns(w->options.env) - client->pinned_ns) /
-                    (double)(w->options.checkpoint_ms * NS_PER_MS);
-    double by_bytes = wal_files_fill_since(w, client->pinned_frame);
-    double used = by_age > by_bytes ? by_age : by_bytes;
-
-    return used < 1 ? 1 - used : 0;
-}
-
-/* Keyed traffic pins all logs at about the same time, and thousands of checkpoints in a row would take the
- * CPU and the disk from the appends. This function requests just enough of them early that the others meet
- * their deadlines at a steady rate. The rate is a third above the average, so logs that are already spread
- * over the interval are left alone. */
-void wal_pins_spread_checkpoints(struct wal *w)
-{
-    enum { BURST = 8 }; /* So many checkpoints in a row are harmless. */
-    size_t count = 0, position = 0, early = 0;
-
-    LIST_FOR_EACH (node, &w->pins)
-        count++;
-    LIST_FOR_EACH (node, &w->pins) {
-        size_t in_time = BURST + (size_t)(time_left(w, client_of(node)) * (double)count * 4 / 3);
-        if (++position > in_time + early)
-            early = position - in_time;
-    }
-    for (; early > 0 && !list_empty(&w->pins); early--)
-        request_oldest_checkpoint(w);
+    return client->callbacks->checkpoint(client);
 }
 
 void wal_pins_advance(struct wal *w)
 {
     if (w->writer.frame.file == 0)
         return;
-    request_checkpoints(w);
+    wal_release_advance(w);
     w->state.first_frame = oldest_frame(&w->pins, w->state.synced_frame + 1);
     if (!env_sabotaged(w->options.env, SABOTAGE_WAL_FREED_EARLY))
         w->state.first_frame = oldest_frame(&w->due_pins, w->state.first_frame);

@@ -54,6 +54,7 @@ void wal_client_init(struct wal_client *client, const struct wal_client_callback
     *client = (struct wal_client){.callbacks = callbacks};
     list_init(&client->node);
     list_init(&client->pin_node);
+    list_init(&client->age_node);
 }
 
 void wal_submit(struct wal *w, struct wal_client *client)
@@ -211,6 +212,9 @@ static void on_written(struct env_work *job)
     wal_wake(w);
     while (!list_empty(&writer->clients)) {
         struct wal_client *client = pop_client(&writer->clients);
+        if (client->is_relogging && status == 0)
+            wal_note_relogged(w, client, w->state.synced_frame);
+        client->is_relogging = false;
         client->callbacks->synced(client, status);
     }
 }
@@ -236,6 +240,7 @@ static void start_frame(struct wal *w)
     }
     if (writer->frame.record_count == 0)
         return;
+    wal_release_sweep(w);
     writer->is_running = true;
     env_work(w->options.env, &writer->job, write_frame, on_written);
 }

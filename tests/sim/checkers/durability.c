@@ -1,5 +1,7 @@
 /* Compares each replica before and after a restart; see durability.h. */
 #include "tests/sim/checkers/durability.h"
+#include "node/storage/log/log_internal.h"
+#include "node/storage/wal/wal_internal.h"
 #include "tests/sim/checkers/probe.h"
 #include <inttypes.h>
 
@@ -36,6 +38,16 @@ static void check_restart(const struct durability *d, struct history *history, c
     }
 }
 
+/* A power loss would reveal this only if the journal overtook the frame. */
+static void check_pin(struct history *history, const char *name, const struct sim_node *n,
+                      const struct log *log)
+{
+    if (log->durable_index > log->written_index &&
+        log->wal.client.pinned_frame > n->node->wal->state.synced_frame)
+        history_fail(history, "%s: the durable entries on node %u depend on a WAL frame that is not synced",
+                     name, n->id);
+}
+
 void durability_check(struct durability *d, struct history *history, const char *name,
                       const struct sim_node *n, const struct raft_group *g, bool disk_is_faulty)
 {
@@ -43,6 +55,7 @@ void durability_check(struct durability *d, struct history *history, const char 
         return;
     if (d->was_intact && d->incarnation != n->incarnation && d->wipe_count == n->wipe_count)
         check_restart(d, history, name, n, g, disk_is_faulty);
+    check_pin(history, name, n, raft_group_log(g));
     uint64_t durable = log_durable_index(raft_group_log(g)), committed = raft_group_commit_index(g);
     bool is_repair_durable = journal_durable(n->node->journal) >= probe_repair_sequence(g);
     *d = (struct durability){.was_intact = !probe_needs_repair(g) && is_repair_durable,

@@ -348,6 +348,9 @@ void run_expose_sabotage(struct sim_storage_options *o, enum sabotage sabotage)
     /* The records of truncated entries must stay in the WAL until the next restart. */
     if (sabotage == SABOTAGE_WAL_FENCE_SKIPPED)
         *o = (struct sim_storage_options){.wal_bytes = 8 * 1024 * 1024};
+    /* Pins must become due by space, and some logs must have written behind by then. */
+    if (is_between(sabotage, SABOTAGE_WAL_RELOG_INCOMPLETE, SABOTAGE_WAL_RELOG_NOT_AWAITED))
+        *o = (struct sim_storage_options){.wal_bytes = 1024 * 1024, .log_cache_bytes = 64 * 1024};
     /* The replay completes every torn write of entries that the WAL has. */
     if (sabotage == SABOTAGE_TORN_TAIL_ACCEPTED)
         o->wal_bytes = 0;

@@ -52,6 +52,7 @@ static uint64_t run_load(struct wal_test *t, unsigned poll_batches)
     int64_t offset = 0;
 
     t->checkpoint_ms = 30000;
+    t->wal_bytes = 16 << 20;
     wal_test_start(t);
     wal_test_fill(t, 1, 1);
     for (unsigned i = 0; i < SECONDS * BATCHES_PER_S; i++) {

@@ -91,27 +91,6 @@ static void test_idle_wal_is_checkpointed_by_age_and_keeps_its_spare_files(void 
     crash_and_check(t);
 }
 
-static void test_logs_that_start_together_have_their_checkpoints_spread_out(void **state)
-{
-    enum { INTERVAL_S = 30, INTERVALS = 4 };
-    struct wal_test *t = *state;
-
-    t->checkpoint_ms = INTERVAL_S * 1000;
-    wal_test_start(t);
-    const struct wal_stats *stats = wal_stats(t->wal);
-    for (unsigned second = 1; second <= INTERVALS * INTERVAL_S; second++) {
-        uint64_t before = stats->checkpoints;
-        if (second % 10 == 1)
-            wal_test_fill(t, WAL_TEST_LOGS, 1);
-        sim_run_for(t->sim, NS_PER_S);
-        assert_true(stats->checkpoints - before <= WAL_TEST_LOGS / 4);
-        if (second == INTERVAL_S + 1)
-            assert_true(stats->checkpoints >= WAL_TEST_LOGS);
-    }
-    assert_true(stats->checkpoints <= (INTERVALS + 1) * WAL_TEST_LOGS);
-    crash_and_check(t);
-}
-
 static void test_memory_and_open_files_stay_within_their_limits(void **state)
 {
     enum { OTHER_FILES = 3 + 3 + 6 }; /* The lock and the journal, the WAL, and the running flushes. */
@@ -341,7 +320,6 @@ int main(void)
         WAL_TEST(test_replay_neither_revives_truncated_entries_nor_overwrites_newer_ones),
         WAL_TEST(test_checkpoints_keep_a_steady_load_within_a_few_recycled_files),
         WAL_TEST(test_idle_wal_is_checkpointed_by_age_and_keeps_its_spare_files),
-        WAL_TEST(test_logs_that_start_together_have_their_checkpoints_spread_out),
         WAL_TEST(test_logs_that_fill_together_write_behind_at_different_times),
         cmocka_unit_test(test_new_file_is_synced_in_steps_unless_the_disk_is_slow),
         WAL_TEST(test_memory_and_open_files_stay_within_their_limits),
