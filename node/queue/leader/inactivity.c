@@ -167,7 +167,7 @@ static void follow_use(struct served_queue *q)
         s->phase = USE_ONGOING;
     } else if (s->phase == USE_ONGOING) {
         s->phase = USE_COMMITTING;
-        s->last_entry = plan_position(&q->leader->plan);
+        s->last_entry = q->leader->plan.required;
     }
     if (s->phase == USE_COMMITTING && q->leader->plan.committed >= s->last_entry) {
         s->phase = USE_ENDED;

@@ -7,6 +7,7 @@
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/offset_acks.h"
 #include "node/queue/leader/delivery/prepared.h"
+#include "node/queue/leader/delivery/reader.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/fence.h"
@@ -27,6 +28,7 @@
 enum {
     LAZY_COMMIT_MS =
         2, /* Time for which an acknowledgement that is not awaited waits for other operations. */
+    DEFERRED_COMMIT_MS = 1000, /* Likewise for the progress of a reader. */
     PROPOSE_RETRY_MS = 20,
     CLOCK_CHECK_MS = 1000, /* Limit on a wait for the log's clock, which slews. */
     /* Limits on the records that one step of a pass reads: for all queues together, and for each at least. */
@@ -295,8 +297,9 @@ static int propose(struct leader *l)
 {
     uint64_t now_ns = env_now_ns(l->log->env);
     if (!l->plan.is_urgent && plan_is_pending(&l->plan)) {
-        if (l->lazy_until_ns == 0)
-            l->lazy_until_ns = now_ns + LAZY_COMMIT_MS * NS_PER_MS;
+        const uint64_t wait_ms = plan_is_deferrable(&l->plan) ? DEFERRED_COMMIT_MS : LAZY_COMMIT_MS;
+        if (l->lazy_until_ns == 0 || l->lazy_until_ns > now_ns + wait_ms * NS_PER_MS)
+            l->lazy_until_ns = now_ns + wait_ms * NS_PER_MS;
         if (now_ns < l->lazy_until_ns) {
             leader_wake_in(l, l->lazy_until_ns - now_ns);
             return 0;
@@ -410,12 +413,14 @@ static void on_start_searched(void *data)
     leader_read_definitions(data);
 }
 
-static void on_operation(void *data, const struct operation *op)
+static bool on_operation(void *data, const struct operation *op)
 {
     retention_note_operation(data, op);
     struct served_queue *q = leader_find_queue(data, op->queue_id);
-    if (q != NULL)
-        searches_note_operation(q, op);
+    if (q == NULL)
+        return false;
+    searches_note_operation(q, op);
+    return queue_reader_note_operation(q, op);
 }
 
 struct leader *leader_create(struct queue_replica *replica, uint64_t term, const struct queue_table *table)

@@ -253,6 +253,7 @@ void outputs_init(struct outputs *outputs, struct queue_plan *plan, struct queue
 {
     *outputs = (struct outputs){.plan = plan, .log = log, .runtime = runtime};
     list_init(&outputs->waiting);
+    list_init(&outputs->early);
 }
 
 static struct output *oldest_output(const struct outputs *outputs)
@@ -310,12 +311,10 @@ static void count_payload(struct outputs *outputs, size_t bytes)
     outputs->denied_since_ns = 0;
 }
 
-void outputs_close(struct outputs *outputs)
+static void fail_all(struct outputs *outputs, struct list *list)
 {
-    outputs->runtime->transit->bytes -= outputs->payload_bytes;
-    outputs->payload_bytes = 0;
-    while (!list_empty(&outputs->waiting)) {
-        struct output *o = oldest_output(outputs);
+    while (!list_empty(list)) {
+        struct output *o = LIST_ITEM(list_first(list), struct output, node);
         list_remove(&o->node);
         if (o->kind == FLOTILLA__QUEUE_FRAME__BODY_RESULT ||
             o->kind == FLOTILLA__QUEUE_FRAME__BODY_DETACHED) {
@@ -326,6 +325,14 @@ void outputs_close(struct outputs *outputs)
         }
         output_destroy(o);
     }
+}
+
+void outputs_close(struct outputs *outputs)
+{
+    outputs->runtime->transit->bytes -= outputs->payload_bytes;
+    outputs->payload_bytes = 0;
+    fail_all(outputs, &outputs->early);
+    fail_all(outputs, &outputs->waiting);
 }
 
 /* Copies the records that are a small part of their buffer. They count only with their own size, and would
@@ -344,17 +351,28 @@ static void release_large_buffers(struct output *o)
     }
 }
 
-void outputs_push(struct outputs *outputs, struct output *o)
+static void enqueue(struct outputs *outputs, struct list *list, struct output *o)
 {
     release_large_buffers(o);
+    if (o->payload_bytes > 0)
+        count_payload(outputs, o->payload_bytes);
+    list_push(list, &o->node);
+}
+
+void outputs_push_early(struct outputs *outputs, struct output *o, int64_t records_end)
+{
+    o->records_end = records_end;
+    enqueue(outputs, &outputs->early, o);
+}
+
+void outputs_push(struct outputs *outputs, struct output *o)
+{
     o->entry = plan_position(outputs->plan);
     if (o->kind == FLOTILLA__QUEUE_FRAME__BODY_DELIVER &&
         env_sabotaged(outputs->log->env, SABOTAGE_LEASE_UNCOMMITTED))
         o->entry = 0;
-    if (o->payload_bytes > 0)
-        count_payload(outputs, o->payload_bytes);
-    outputs->plan->is_urgent = true;
-    list_push(&outputs->waiting, &o->node);
+    plan_require(outputs->plan);
+    enqueue(outputs, &outputs->waiting, o);
 }
 
 void outputs_push_result(struct outputs *outputs, const struct recipient *to, int error, const char *message)
@@ -365,13 +383,22 @@ void outputs_push_result(struct outputs *outputs, const struct recipient *to, in
     outputs_push(outputs, o);
 }
 
+static void send_queued(struct outputs *outputs, struct output *o)
+{
+    list_remove(&o->node);
+    outputs->payload_bytes -= o->payload_bytes;
+    outputs->runtime->transit->bytes -= o->payload_bytes;
+    outputs_send_now(outputs, o);
+}
+
 void outputs_flush(struct outputs *outputs)
 {
-    while (!list_empty(&outputs->waiting) && oldest_output(outputs)->entry <= outputs->plan->committed) {
-        struct output *o = oldest_output(outputs);
-        list_remove(&o->node);
-        outputs->payload_bytes -= o->payload_bytes;
-        outputs->runtime->transit->bytes -= o->payload_bytes;
-        outputs_send_now(outputs, o);
+    while (!list_empty(&outputs->waiting) && oldest_output(outputs)->entry <= outputs->plan->committed)
+        send_queued(outputs, oldest_output(outputs));
+    for (struct list *node = list_first(&outputs->early), *next; node != &outputs->early; node = next) {
+        next = node->next;
+        struct output *o = LIST_ITEM(node, struct output, node);
+        if (o->records_end <= outputs->log->ops->stable_offset(outputs->log))
+            send_queued(outputs, o);
     }
 }

@@ -1,5 +1,6 @@
 /* The frames that the leader sends to routers. Each waits for the commit of the operations that preceded it,
- * so a router never learns of a state that an election can undo. The frames leave in order. */
+ * so a router never learns of a state that an election can undo. The frames leave in order. Only the
+ * results for a reader (delivery/reader.h) leave early. */
 #ifndef QUEUE_LEADER_OUTPUTS_H
 #define QUEUE_LEADER_OUTPUTS_H
 
@@ -37,6 +38,7 @@ struct output {
     struct bytes ranges, runs, slices, holders; /* This field and the following ones are private. */
     struct list node;
     uint64_t entry;
+    int64_t records_end;
 };
 
 struct output *output_create(const struct recipient *to, Flotilla__QueueFrame__BodyCase kind);
@@ -56,7 +58,7 @@ struct outputs {
     struct queue_plan *plan; /* This field and the following ones are private. */
     struct queue_log *log;
     const struct queue_engine_runtime *runtime;
-    struct list waiting;
+    struct list waiting, early;
     size_t last_bytes;        /* The payload of the last frame that had one. */
     uint64_t denied_since_ns; /* 0 unless it has waited for room since that frame. */
 };
@@ -72,9 +74,11 @@ bool outputs_have_room(struct outputs *outputs);
 bool outputs_may_reach(const struct outputs *outputs, uint32_t node_id);
 /* Takes ownership of the output, and makes the plan urgent. */
 void outputs_push(struct outputs *outputs, struct output *o);
+/* Takes ownership of an output that waits only for the commit of the records below `records_end`. */
+void outputs_push_early(struct outputs *outputs, struct output *o, int64_t records_end);
 /* Pushes a result that has only an error, which may be 0, and a message, which may be NULL. */
 void outputs_push_result(struct outputs *outputs, const struct recipient *to, int error, const char *message);
-/* Sends the frames whose entries are committed. */
+/* Sends the frames whose entries or records are committed. */
 void outputs_flush(struct outputs *outputs);
 /* Sends and frees the output without waiting for the plan's commit or for earlier outputs. */
 void outputs_send_now(struct outputs *outputs, struct output *o);

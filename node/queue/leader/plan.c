@@ -40,18 +40,18 @@ void plan_close(struct queue_plan *p)
 
 void plan_add(struct queue_plan *p, const struct operation *op)
 {
-    if (p->observer != NULL)
-        p->observer(p->observer_data, op);
+    const bool is_deferrable = p->observer != NULL && p->observer(p->observer_data, op);
     operation_encode(op, &p->table_operations);
     int status = queue_table_execute(&p->ahead, op);
     ASSERT(status == 0);
-    p->is_urgent = true;
+    if (!is_deferrable)
+        plan_require(p);
 }
 
 void plan_add_mover_operations(struct queue_plan *p, const void *operations, size_t size)
 {
     bytes_append(&p->mover_operations, operations, size);
-    p->is_urgent = true;
+    plan_require(p);
 }
 
 static size_t unsealed_bytes(const struct queue_plan *p)
@@ -84,6 +84,22 @@ void plan_checkpoint(struct queue_plan *p)
 uint64_t plan_position(const struct queue_plan *p)
 {
     return p->sealed + (unsealed_bytes(p) > 0);
+}
+
+uint64_t plan_next_position(const struct queue_plan *p)
+{
+    return p->sealed + 1;
+}
+
+void plan_require(struct queue_plan *p)
+{
+    p->required = plan_position(p);
+    p->is_urgent = true;
+}
+
+bool plan_is_deferrable(const struct queue_plan *p)
+{
+    return p->required <= p->sealed && list_empty(&p->unproposed);
 }
 
 bool plan_is_pending(const struct queue_plan *p)

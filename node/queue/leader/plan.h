@@ -13,9 +13,11 @@
 struct queue_plan {
     struct queue_table ahead; /* Read-only. */
     uint64_t committed;       /* Public: number of the last committed entry. */
-    bool is_urgent;           /* Public: set by every operation, and cleared by plan_propose. */
-    /* Public: unless it is NULL, it sees each operation before that takes effect, and may add others. */
-    void (*observer)(void *data, const struct operation *op);
+    bool is_urgent;           /* Public: set by plan_require, and cleared by plan_propose. */
+    uint64_t required;        /* Read-only: the position at the last plan_require. */
+    /* Public: unless it is NULL, it sees each operation before that takes effect, and may add others. It
+     * returns true if the operation is deferrable. All others imply plan_require. */
+    bool (*observer)(void *data, const struct operation *op);
     void *observer_data;
 
     struct queue_log *log; /* This field and the following ones are private. */
@@ -35,6 +37,12 @@ void plan_add_mover_operations(struct queue_plan *p, const void *operations, siz
 void plan_checkpoint(struct queue_plan *p);
 /* Returns the number of the entry whose commit covers all operations so far. */
 uint64_t plan_position(const struct queue_plan *p);
+/* Returns the number of the entry that the next operation will join. */
+uint64_t plan_next_position(const struct queue_plan *p);
+/* Records that something waits for the commit of all operations so far. */
+void plan_require(struct queue_plan *p);
+/* Returns true if the pending operations are all deferrable, and fill no entry. */
+bool plan_is_deferrable(const struct queue_plan *p);
 /* Returns true if there are operations that the log has not accepted yet. */
 bool plan_is_pending(const struct queue_plan *p);
 /* Proposes the entries that are complete. Returns 0 or the log's error. */

@@ -6,6 +6,7 @@
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/offset_acks.h"
+#include "node/queue/leader/delivery/reader.h"
 #include "node/queue/leader/fence.h"
 #include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/limits.h"
@@ -262,6 +263,7 @@ static struct output *seek(struct served_queue *q, const struct leader_request *
         totals_note_estimate(q);
     if (r->unsubscribes) /* Under this flag, the skipped messages count as purged. */
         served_queue_set_flag(q, QUEUE_UNSUBSCRIBED, true);
+    queue_reader_set(q, (struct holder_id){0}); /* Its position must not undo the seek. */
     PLAN(q, OPERATION_COUNT, .count = {TOTAL_SEEKS, 1});
     o->result.findings = restart_backlog(q, OPERATION_SEEK, offset, skipped);
     o->result.count = removed[QUEUE_RULE_SEEK] + removed[QUEUE_RULE_PURGE] - before;

@@ -10,6 +10,7 @@
 #include "node/queue/leader/delivery/listing.h"
 #include "node/queue/leader/delivery/offset_acks.h"
 #include "node/queue/leader/delivery/prepared.h"
+#include "node/queue/leader/delivery/reader.h"
 #include "node/queue/leader/delivery/replay.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/takes.h"
@@ -181,6 +182,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     replay_start(q, meta);
     holders_inherit_trip(q);
     removals_inherit(q);
+    queue_reader_inherit(q);
     return q;
 }
 
@@ -283,7 +285,8 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     is_waiting |= run_step(q, records, limits_count);
     is_waiting |= run_step(q, records, offset_acks_plan);
     is_waiting |= run_step(q, records, limits_drop_requeued);
-    q->is_dispatching = offset_acks_block_deliveries(q) || run_step(q, records, dispatch_messages);
+    q->is_dispatching = offset_acks_block_deliveries(q) || run_step(q, records, queue_reader_resume) ||
+                        run_step(q, records, dispatch_messages);
     if (!unused_is_awaited(q)) {
         is_waiting |= run_step(q, records, backlog_expire);
         is_waiting |= run_step(q, records, limits_enforce);

@@ -68,6 +68,16 @@ struct inactivity_state {
     uint64_t cause_version;
 };
 
+/* Private to delivery/reader.c. */
+struct reader_state {
+    bool may_be_ahead;         /* An earlier leader may have delivered more than the state shows. */
+    uint64_t awaited_until_ns; /* Limit on the wait of takes for the next position. */
+    uint64_t required_entry;   /* No result precedes its commit. */
+    int64_t checked_end;       /* The earlier results have waited for the removals below it. */
+    uint64_t resume_sequence;  /* Not 0 while the queue catches up with a position. */
+    int64_t resume_offset, resume_end;
+};
+
 struct served_queue {
     struct leader *leader;
     uint64_t id;
@@ -125,6 +135,7 @@ struct served_queue {
     } reports;                 /* Private to totals.c. */
     uint64_t fence_overdue_ns; /* Private to fence.c. */
     struct inactivity_state inactivity;
+    struct reader_state reader;
     struct relocation relocation;
     struct relocation_waits relocation_waits;
     struct holders *holders;

@@ -130,6 +130,6 @@ void unused_check(struct served_queue *q)
     } else if (!inactivity_awaits_moves(q)) {
         served_queue_set_flag(q, QUEUE_DOOMED, true);
         q->unused.doomed_entry = plan_position(&q->leader->plan);
-        q->leader->plan.is_urgent = true;
+        plan_require(&q->leader->plan);
     }
 }

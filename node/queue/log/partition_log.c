@@ -455,6 +455,12 @@ static uint64_t op_count_removed(const struct queue_log *log, int64_t first, int
     return partition_count_removed(partition_of(log), REMOVALS_AHEAD, first, end);
 }
 
+static bool op_is_removing(const struct queue_log *log, int64_t first, int64_t end)
+{
+    return first < end && op_count_removed(log, first, end) >
+                              partition_count_removed(partition_of(log), REMOVALS_COMMITTED, first, end);
+}
+
 static bool op_may_remove(const struct queue_log *log, int64_t first, int64_t end)
 {
     return partition_may_remove(partition_of(log), first, end);
@@ -508,6 +514,7 @@ static const struct queue_log_ops ops = {
     .remove = op_remove,
     .skip_removed = op_skip_removed,
     .count_removed = op_count_removed,
+    .is_removing = op_is_removing,
     .may_remove = op_may_remove,
     .note_silent = op_note_silent,
     .release_silent = op_release_silent,

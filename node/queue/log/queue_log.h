@@ -189,6 +189,8 @@ struct queue_log_ops {
     int64_t (*skip_removed)(const struct queue_log *log, int64_t offset);
     uint64_t (*count_removed)(const struct queue_log *log, int64_t first, int64_t end);
     bool (*may_remove)(const struct queue_log *log, int64_t first, int64_t end); /* partition_may_remove */
+    /* Returns true if the removal of one of these offsets is not committed yet. */
+    bool (*is_removing)(const struct queue_log *log, int64_t first, int64_t end);
     /* These work like partition_note_silent and partition_release_silent. `removing` may call the first. */
     void (*note_silent)(struct queue_log *log, int64_t first, int64_t end);
     void (*release_silent)(struct queue_log *log);

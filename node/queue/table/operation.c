@@ -9,6 +9,7 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     [OPERATION_PURGE] = 2,  [OPERATION_RELOCATION] = 4, [OPERATION_OWNER] = 4,   [OPERATION_SEEK] = 2,
     [OPERATION_RETAIN] = 3, [OPERATION_MARK] = 5,       [OPERATION_REWIND] = 1,  [OPERATION_UNASSIGN] = 1,
     [OPERATION_FENCE] = 2,  [OPERATION_CONSUMER] = 4,   [OPERATION_BACKLOG] = 5, [OPERATION_UNDEFER] = 2,
+    [OPERATION_READER] = 3,
 };
 
 /* X(bit in the mask, field, type, highest value). A field is stored only if it is not 0. */
@@ -108,7 +109,7 @@ int operation_decode(struct reader *r, struct operation *op)
     op->queue_id = get_number(r, UINT64_MAX);
     if (has_range(op->type))
         decode_range(r, &op->range);
-    bool names_holder = type == OPERATION_OWNER || type == OPERATION_CONSUMER;
+    bool names_holder = type == OPERATION_OWNER || type == OPERATION_CONSUMER || type == OPERATION_READER;
     for (unsigned i = 0; i < argument_counts[type]; i++)
         op->arguments[i] = (int64_t)get_number(r, names_holder ? UINT64_MAX : INT64_MAX);
     return r->failed ? ERR_CORRUPT : 0;

@@ -31,6 +31,7 @@ enum operation_type {
     OPERATION_CONSUMER,   /* Adds a holder to the queue's consumers, or removes it. */
     OPERATION_BACKLOG,    /* Replaces the stored count of the backlog. */
     OPERATION_UNDEFER,    /* Takes the `count` deferred records below an offset from the timer. */
+    OPERATION_READER,     /* Names the router whose takes need no commit. */
     OPERATION_TYPES,
 };
 
@@ -64,7 +65,7 @@ struct fence {
     int64_t stops_appends; /* A boolean. */
 };
 
-/* No number is negative, except that those of an owner or a consumer are unsigned. */
+/* No number is negative, except that those of an owner, a consumer or a reader are unsigned. */
 struct operation {
     enum operation_type type;
     uint64_t queue_id;
@@ -110,6 +111,9 @@ struct operation {
         struct {
             int64_t node_id, boot, number, adds;
         } consumer;
+        struct {
+            int64_t node_id, boot, number;
+        } reader;
         struct queue_marks marks;
         struct fence fence;
         struct backlog_count backlog;

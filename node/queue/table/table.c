@@ -443,6 +443,10 @@ static int change(struct queue_state *q, const struct operation *op)
     case OPERATION_CONSUMER:
         set_consumer(q, op);
         return 0;
+    case OPERATION_READER:
+        q->reader = (struct holder_id){(uint32_t)op->reader.node_id, (uint64_t)op->reader.boot,
+                                       (uint64_t)op->reader.number};
+        return 0;
     case OPERATION_OWNER:
         q->owner = (struct holder_id){(uint32_t)op->owner.node_id, (uint64_t)op->owner.boot,
                                       (uint64_t)op->owner.number};
@@ -530,6 +534,9 @@ static void snapshot_queue(const struct queue_state *q, bool has_open, struct by
         ENCODE(OPERATION_FENCE, .fence = q->fence);
     if (memcmp(&q->marks, &(struct queue_marks){0}, sizeof q->marks) != 0)
         ENCODE(OPERATION_MARK, .marks = q->marks);
+    if (q->reader.node_id != 0)
+        ENCODE(OPERATION_READER,
+               .reader = {q->reader.node_id, (int64_t)q->reader.boot, (int64_t)q->reader.number});
 #undef ENCODE
     struct operation owner = queue_owner_operation(q->id, q->owner, q->owner_is_exclusive);
     if (q->owner.node_id != 0)

@@ -28,6 +28,13 @@ static struct output *remove_ack(struct offset_ack *a)
     return result;
 }
 
+/* `a` is NULL if there is no request. */
+static void report_lost(struct offset_ack *a, int64_t first, int64_t end)
+{
+    if (a != NULL)
+        output_add_lost(a->result, first, end, 0);
+}
+
 /* Settles the part of an open range within [first, end), and returns the end of that part. */
 static int64_t settle_open(struct served_queue *q, struct offset_ack *a, const struct range *r, int64_t first,
                            int64_t end)
@@ -35,7 +42,7 @@ static int64_t settle_open(struct served_queue *q, struct offset_ack *a, const s
     first = max_i64(first, r->first);
     end = min_i64(end, r->end);
     if (r->prepared_by != 0) { /* Only its transaction decides. */
-        output_add_lost(a->result, first, end, 0);
+        report_lost(a, first, end);
     } else if (r->state != MESSAGE_MOVING) {
         PLAN(q, OPERATION_SETTLE, .settle = {first, end, TOTAL_ACKNOWLEDGED});
         holders_note_done(q, (uint64_t)(end - first));
@@ -140,7 +147,7 @@ static int64_t settle_next(struct served_queue *q, struct offset_ack *a, int64_t
         return after;
     }
     if (!backlog_start_removal(q, end, &run) && !may_skip(q)) {
-        output_add_lost(a->result, end - 1, end, 0);
+        report_lost(a, end - 1, end);
         return end;
     }
     do
@@ -148,6 +155,13 @@ static int64_t settle_next(struct served_queue *q, struct offset_ack *a, int64_t
     while (run_find_more(q, &run));
     run_take(q, &run);
     return settle_open(q, a, &run.range, offset, end);
+}
+
+bool offset_acks_settle(struct served_queue *q, int64_t *offset, int64_t end)
+{
+    for (int64_t next; *offset < end && (next = settle_next(q, NULL, *offset, end)) > *offset;)
+        *offset = next;
+    return *offset >= end;
 }
 
 void offset_acks_plan(struct served_queue *q)

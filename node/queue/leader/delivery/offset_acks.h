@@ -20,5 +20,8 @@ int64_t offset_acks_next_offset(const struct served_queue *q);
 void offset_acks_drop(struct served_queue *q, const struct holder_id *holder);
 /* Ends the pending requests. `error` is 0 if a seek has made them obsolete. */
 void offset_acks_end(struct served_queue *q, int error);
+/* Acknowledges the messages from `*offset` to before `end` without a request, and advances `*offset`. Returns
+ * false if the step must wait. */
+bool offset_acks_settle(struct served_queue *q, int64_t *offset, int64_t end);
 
 #endif

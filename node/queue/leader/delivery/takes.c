@@ -3,6 +3,7 @@
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/reader.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/suspects.h"
 #include "node/queue/leader/inactivity.h"
@@ -30,6 +31,7 @@ struct take {
     struct output *result; /* Set in the pass that responds. The outputs send it after takes_finish. */
     struct lease_terms terms;
     struct credit credit;
+    struct holder_id reader;       /* From queue_reader_of. */
     int64_t log_end;               /* When the take arrived. */
     uint64_t leased, leased_first; /* The second counts first deliveries. */
     bool takes_key_runs, isolates_attempts, lists_takes, is_immediate;
@@ -110,6 +112,9 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
     t->credit = (struct credit){.messages = request->messages,
                                 .bytes = request->bytes < INT64_MAX ? (int64_t)request->bytes : INT64_MAX,
                                 .is_used = request->has_others};
+    t->reader = queue_reader_of(q, from->peer, request->position);
+    if (request->position != NULL)
+        queue_reader_report(q, from->peer, request->position);
     t->log_end = served_queue_end(q);
     t->is_immediate = request->is_immediate;
     t->takes_key_runs = request->takes_key_runs;
@@ -192,11 +197,13 @@ static int on_settle(struct served_queue *q, const struct recipient *from,
 
 void takes_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame)
 {
-    int status;
+    int status = 0;
     if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_TAKE)
         status = on_take(q, from, frame->take);
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_WATCH)
         status = on_watch(q, from, frame->watch);
+    else if (frame->settle_detached->position != NULL)
+        queue_reader_report(q, from->peer, frame->settle_detached->position);
     else
         status = on_settle(q, from, frame->settle_detached);
     if (status != 0)
@@ -243,16 +250,20 @@ static bool look_ahead(struct served_queue *q, struct take *t, struct run *run)
 static bool serve(struct served_queue *q, struct take *t)
 {
     struct run run;
-    if (awaits_count(q, t) || !dispatch_has_capacity(q, t->from.peer.node_id) ||
+    if (!queue_reader_admit(q, t->reader) || awaits_count(q, t) ||
+        !dispatch_has_capacity(q, t->from.peer.node_id) ||
         !dispatch_find(q, NULL, t->terms.is_visibility, &run) || !look_ahead(q, t, &run))
         return false;
     t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
-    struct range lease;
+    queue_reader_set(q, t->reader);
+    struct range lease = {0};
+    bool is_in_order = true;
     do {
         uint64_t allowed =
             t->isolates_attempts ? suspects_pull_allowance(q, &t->credit, &run.range) : UINT64_MAX;
         if (allowed == 0)
             break;
+        is_in_order &= run.range.first >= lease.end;
         lease = dispatch_lease(q, &t->terms, &t->credit, t->result, &run, allowed);
         if (t->isolates_attempts)
             suspects_add_to_pull(q, &t->credit, &lease);
@@ -263,7 +274,10 @@ static bool serve(struct served_queue *q, struct take *t)
     } while (credit_is_left(&t->credit) && !output_is_full(t->result) &&
              dispatch_find(q, t->takes_key_runs ? &lease : NULL, t->terms.is_visibility, &run));
     t->result->result.delivered = stats_delivered(q);
-    outputs_push(&q->leader->outputs, t->result);
+    if (is_in_order)
+        queue_reader_push(q, t->result, t->leased, lease.end);
+    else
+        outputs_push(&q->leader->outputs, t->result);
     return true;
 }
 
@@ -358,7 +372,7 @@ static void respond_without_messages(struct served_queue *q, struct list *list)
         struct take *t = take_of(node);
         if (t->result == NULL) {
             t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
-            outputs_push(&q->leader->outputs, t->result);
+            queue_reader_push_empty(q, t->result);
         }
     }
 }

@@ -57,6 +57,7 @@ static void on_flush(struct env_task *task)
     for (uint32_t i = 0; i < c->logs.count; i++) {
         if (log_client_is_connected(&c->partitions[i]->log)) {
             settlements_send(c->partitions[i]);
+            settlements_report(c->partitions[i]);
             polls_watch(c->partitions[i]);
         }
     }
@@ -70,6 +71,7 @@ void lease_client_wake(struct lease_client *c)
 static void on_connected(struct log_client *log)
 {
     struct lease_partition *p = container_of(log, struct lease_partition, log);
+    p->must_report = p->position.reader != 0;
     polls_connected(p);
     lease_client_wake(p->client);
 }
@@ -91,6 +93,7 @@ static void add_new_partitions(struct lease_client *c)
         p->client = c;
         p->index = c->logs.count - 1;
         p->ref = log;
+        flotilla__reader_position__init(&p->position);
         list_init(&p->takers);
         list_init(&p->batches);
         log_client_open(&p->log, c->router, log.id, &callbacks);
@@ -103,6 +106,10 @@ static void add_new_partitions(struct lease_client *c)
 static void destroy_client(struct lease_client *c, int status)
 {
     polls_fail(c, status);
+    for (uint32_t i = 0; i < c->logs.count; i++) {
+        c->partitions[i]->position.is_final = true;
+        c->partitions[i]->must_report = c->partitions[i]->position.reader != 0;
+    }
     on_flush(&c->flush);
     for (uint32_t i = 0; i < c->logs.count; i++) {
         polls_withdraw_watch(c->partitions[i]);
@@ -121,8 +128,10 @@ static void on_idle_check(struct env_timer *timer)
 {
     struct lease_client *c = container_of(timer, struct lease_client, idle_check);
     bool is_idle = list_empty(&c->polls);
-    for (uint32_t i = 0; i < c->logs.count; i++)
-        is_idle &= list_empty(&c->partitions[i]->batches);
+    for (uint32_t i = 0; i < c->logs.count; i++) {
+        const struct lease_partition *p = c->partitions[i];
+        is_idle &= list_empty(&p->batches) && (p->position.reader == 0 || log_client_is_connected(&p->log));
+    }
     if (is_idle)
         destroy_client(c, 0);
     else

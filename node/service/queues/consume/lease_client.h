@@ -25,6 +25,8 @@ struct lease_partition {
     uint64_t ready, undelivered, delivered; /* According to the last response. */
     struct list takers;                     /* The polls with a pending take. */
     struct list batches;                    /* Of uncommitted settlements, oldest first. */
+    Flotilla__ReaderPosition position;      /* Its `reader` is 0 until a take has carried it. */
+    bool must_report;                       /* The leader may not know it. */
 };
 
 struct lease_client {
@@ -68,6 +70,8 @@ void polls_each(struct queue_router *r, uint64_t queue_id,
 void settlements_return(struct lease_partition *p, uint64_t take, const struct message_ref *message);
 /* Sends the batches that are not pending. The partition must be connected. */
 void settlements_send(struct lease_partition *p);
+/* Sends the position if `must_report` is set. The partition must be connected. */
+void settlements_report(struct lease_partition *p);
 void settlements_fail(struct lease_partition *p, int status);
 
 #endif

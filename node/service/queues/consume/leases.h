@@ -16,7 +16,7 @@
 
 enum {
     LEASE_RECEIVE_MAX = 1024, /* Messages for one request of a client. */
-    /* For a caller that receives continuously, and waits for a commit each time. The leader reads this many
+    /* For a caller that receives continuously, and waits for the leader each time. The leader reads this many
      * records in one step. */
     LEASE_BATCH_MAX = 4096,
     LEASE_MAX_MS =
@@ -46,6 +46,9 @@ struct lease_receive {
      * leased again until all of these leases have ended. */
     bool takes_key_runs;
     bool isolates_attempts; /* As in struct receiver_options. */
+    /* Each message that `deliver` accepts is acknowledged. If the queue can have a reader (decision 210), the
+     * receive then waits for no commit. */
+    bool settles_on_delivery;
     /* The leases are visibility timeouts of SQS. Such a lease can be extended after its end, and does not
      * keep another such receive from the earlier messages of its key. */
     bool is_visibility;

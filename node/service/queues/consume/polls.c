@@ -25,6 +25,7 @@ struct taken_run {
     uint64_t take;
     struct record_run run;
     uint32_t delivery, failures;
+    uint64_t sequence; /* Of its first message if a position settles it, and otherwise 0. */
     struct slice bytes;
 };
 
@@ -133,6 +134,25 @@ static void destroy_poll(struct lease_poll *poll)
     free(poll);
 }
 
+/* If the acknowledgement fails, the message is delivered again after its lease. */
+static void settle_delivered(struct lease_poll *poll, const struct taken_run *run, struct message_ref message)
+{
+    struct lease_partition *p = run->partition;
+    if (run->sequence == 0) {
+        const struct lease_settlement settlement = {{p->client->queue_id, message},
+                                                    OUTCOME_DONE,
+                                                    .delay_ms = LEASE_FROM_SETTINGS,
+                                                    .completes_delivery = true};
+        lease_settle(&poll->session, &settlement, NULL, NULL);
+        return;
+    }
+    p->position.end = message.offset + 1 - p->ref.first_offset;
+    p->position.sequence = run->sequence + (uint64_t)(message.offset - run->run.first_offset);
+    if (!p->must_report)
+        lease_client_wake(p->client);
+    p->must_report = true;
+}
+
 /* Offers the messages while `is_wanted`, and returns the size of the accepted ones. A message that cannot be
  * decoded stays leased, so that it fails at its deadline and ends as a dead letter. */
 static size_t deliver_run(struct lease_poll *poll, const struct taken_run *run, bool *is_wanted)
@@ -148,6 +168,8 @@ static size_t deliver_run(struct lease_poll *poll, const struct taken_run *run, 
             settlements_return(run->partition, run->take, &d.ref);
             continue;
         }
+        if (poll->req->settles_on_delivery)
+            settle_delivered(poll, run, d.ref);
         poll->client->router->counters.delivered++;
         bytes += batch_record_size_bound(d.record.key_size, d.record.value_size, d.record.headers,
                                          d.record.header_count);
@@ -213,6 +235,9 @@ static int keep_runs(struct lease_poll *poll, const Flotilla__QueueResult *resul
                      const struct slice *payload)
 {
     size_t at = 0;
+    uint64_t sequence = result->delivered + 1;
+    for (size_t i = 0; i < result->n_runs; i++)
+        sequence -= result->runs[i]->count;
     for (size_t i = 0; i < result->n_runs; i++) {
         const Flotilla__RecordRun *wire = result->runs[i];
         if (wire->size > payload->size - at || wire->count > poll->req->max_messages - poll->messages ||
@@ -226,9 +251,11 @@ static int keep_runs(struct lease_poll *poll, const Flotilla__QueueResult *resul
                                           (uint8_t)wire->time_fraction},
                                   .delivery = wire->deliveries,
                                   .failures = wire->failures,
+                                  .sequence = result->settles_by_position ? sequence : 0,
                                   .bytes = slice_sub(*payload, at, wire->size)};
         list_push(&poll->runs, &run->node);
         at += wire->size;
+        sequence += wire->count;
         poll->messages += wire->count;
         poll->bytes += wire->size;
         fair_hold_set(&poll->read_ahead, poll->bytes);
@@ -332,6 +359,12 @@ static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64
     take.attempt = poll->req->attempt;
     take.isolates_attempts = poll->req->isolates_attempts;
     take.has_others = poll->messages > 0;
+    /* With several logs, a poll could keep a result through an election, and deliver it after the report. */
+    if (poll->req->settles_on_delivery && p->client->logs.count == 1) {
+        take.position = &p->position;
+        if (p->position.reader == 0)
+            p->position.reader = ++p->client->router->last_id;
+    }
     poll->lists_takes = takers_claim_list(p->client->router->takers, p->client->queue_id, p->ref.id,
                                           env_now_ms(env_of(poll)));
     take.lists_takes = poll->lists_takes;

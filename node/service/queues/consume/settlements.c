@@ -155,6 +155,20 @@ void settlements_send(struct lease_partition *p)
         send_batch(batch_of(node));
 }
 
+void settlements_report(struct lease_partition *p)
+{
+    if (!p->must_report)
+        return;
+    Flotilla__QueueSettleDetached settle = FLOTILLA__QUEUE_SETTLE_DETACHED__INIT;
+    settle.position = &p->position;
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.queue_id = p->client->queue_id;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SETTLE_DETACHED;
+    frame.settle_detached = &settle;
+    p->must_report = false;
+    log_client_send(&p->log, &frame, NULL);
+}
+
 static void add(struct lease_partition *p, struct settlement *s)
 {
     struct queue_router *r = p->client->router;

@@ -51,18 +51,15 @@ struct subject_message js_delivery_message(struct js_delivery *delivery, const s
     return message;
 }
 
-/* If this settlement fails, the message is delivered again after the queue's lease. */
 void js_delivery_sent(const struct js_delivery *delivery, const struct session *session)
 {
-    struct lease_settlement settlement = {delivery->ack.ref, OUTCOME_DONE, .delay_ms = LEASE_FROM_SETTINGS,
-                                          .completes_delivery = true};
-    if (delivery->needs_acks) {
-        uint32_t number = settlement.ref.message.delivery;
-        const struct queue_meta *q = number > 1 ? view_queue(session, settlement.ref.queue_id) : NULL;
-        settlement.outcome = OUTCOME_EXTEND;
-        settlement.delay_ms = q != NULL ? js_consumer_backoff_ms(q, number) : 0;
-    }
+    const struct lease_ref ref = delivery->ack.ref;
+    const struct queue_meta *q =
+        delivery->needs_acks && ref.message.delivery > 1 ? view_queue(session, ref.queue_id) : NULL;
+    const int64_t delay_ms = q != NULL ? js_consumer_backoff_ms(q, ref.message.delivery) : 0;
     /* An unchanged lease ends together with those of its batch, which keeps their order. */
-    if (settlement.delay_ms != 0 && settlement.delay_ms != delivery->ack_wait_ms)
-        lease_settle(session, &settlement, NULL, NULL);
+    if (delay_ms != 0 && delay_ms != delivery->ack_wait_ms)
+        lease_settle(session,
+                     &(struct lease_settlement){ref, OUTCOME_EXTEND, delay_ms, .completes_delivery = true},
+                     NULL, NULL);
 }

@@ -21,7 +21,7 @@ void js_delivery_configure(struct js_delivery *delivery, const struct queue_meta
  * into `delivery` and `buffer`. */
 struct subject_message js_delivery_message(struct js_delivery *delivery, const struct lease_receive *receive,
                                            uint32_t index, const struct delivery *d, struct bytes *buffer);
-/* Applies ack_policy none and `backoff` to the last message, after it has been sent. */
+/* Applies `backoff` to the last message, after it has been sent. */
 void js_delivery_sent(const struct js_delivery *delivery, const struct session *session);
 
 #endif

@@ -221,6 +221,7 @@ static int receive(struct pull *p, uint64_t now_ns)
         wait_ms = min_u64(wait_ms, (uint64_t)q->settings.expires_ms / 10 + 1);
     if (q != NULL)
         js_delivery_configure(&p->delivery, q);
+    p->receive.settles_on_delivery = !p->delivery.needs_acks;
     p->receive.wait_ms = may_wait(p) ? wait_ms : 0;
     p->receive.max_messages = (uint32_t)min_u64((uint64_t)p->messages_left, LEASE_RECEIVE_MAX);
     p->receive.max_bytes =

@@ -315,6 +315,7 @@ static int receive(struct pusher *p, uint64_t max_bytes)
         .max_bytes = max_bytes,
         .wait_ms = run->has_queried ? RECEIVE_WAIT_MS : 0,
         .lease_ms = LEASE_FROM_SETTINGS,
+        .settles_on_delivery = !p->delivery.needs_acks,
         .data = p,
         .deliver = on_delivery,
         .done = on_received};
