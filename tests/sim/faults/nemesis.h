@@ -36,6 +36,7 @@
     X(MISDIRECTED, "misdirected-write", 2)     /* Sectors get other sectors' data. */                        \
     X(TRUNCATE_LOG, "truncate-log", 2)         /* A stopped node's log tail is truncated. */                 \
     X(CRASH_CHECKPOINT, "crash-checkpoint", 1) /* A node loses power during a checkpoint. */                 \
+    X(CRASH_ROLL, "crash-roll", 1)             /* A node loses power during a roll, trim or swap. */         \
     X(CRASH_REPLAY, "crash-replay", 1)         /* A node loses power again during the replay. */             \
     X(STALL_CHECKPOINT, "stall-checkpoint", 2) /* A segment's sync stalls, so the WAL fills up. */           \
     X(WAL_SYNC_ERROR, "wal-sync-error", 1)     /* One sync of a frame or a checkpoint fails. */              \
@@ -95,6 +96,8 @@ struct truncation_point {
 /* The pending faults of the write-ahead log. */
 struct wal_faults {
     struct sim_node *crashes_in_checkpoint; /* The node that loses power in its next checkpoint, or NULL. */
+    struct sim_node *crashes_in_roll;       /* The same for a roll, trim or swap. */
+    bool tears_roll;                        /* That crash waits for a frame with two segments of one log. */
     bool awaits_corruption; /* The faulty disk's WAL is corrupted as soon as the cluster can tolerate it. */
     /* The newest frame that the journal on the faulty disk durably records as synced. `next_frame` replaces
      * it once the journal is durable up to `journal_sequence`. */

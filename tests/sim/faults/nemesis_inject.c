@@ -264,6 +264,7 @@ void nemesis_inject(struct nemesis *n, enum fault f, struct sim_node *v)
         [FAULT_MISDIRECTED] = misdirect_write,
         [FAULT_TRUNCATE_LOG] = truncate_log,
         [FAULT_CRASH_CHECKPOINT] = nemesis_crash_in_checkpoint,
+        [FAULT_CRASH_ROLL] = nemesis_crash_in_roll,
         [FAULT_CRASH_REPLAY] = nemesis_crash_in_replay,
         [FAULT_STALL_CHECKPOINT] = nemesis_stall_checkpoint,
         [FAULT_WAL_SYNC_ERROR] = nemesis_fail_wal_sync,

@@ -52,6 +52,7 @@ void nemesis_truncate_logs(struct nemesis *n);
 
 void nemesis_step_wal(struct nemesis *n);
 void nemesis_crash_in_checkpoint(struct nemesis *n, struct sim_node *v);
+void nemesis_crash_in_roll(struct nemesis *n, struct sim_node *v);
 void nemesis_crash_in_replay(struct nemesis *n, struct sim_node *v);
 void nemesis_stall_checkpoint(struct nemesis *n, struct sim_node *v);
 void nemesis_fail_wal_sync(struct nemesis *n, struct sim_node *v);

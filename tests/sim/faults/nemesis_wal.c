@@ -60,6 +60,41 @@ static void interrupt_checkpoint(struct nemesis *n, struct sim_node *node)
     cluster_crash(node, nemesis_draw_down_ns(n));
 }
 
+void nemesis_crash_in_roll(struct nemesis *n, struct sim_node *v)
+{
+    n->wal.crashes_in_roll = v;
+    n->wal.tears_roll = nemesis_draw(n, 2) == 0;
+}
+
+struct roll_search {
+    bool is_in_frame, is_in_background;
+};
+
+static void find_roll(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
+{
+    struct roll_search *s = data;
+    const struct log *log = raft_group_log(g);
+    (void)node, (void)p;
+    if (log == NULL)
+        return;
+    s->is_in_background |= log->wal.file_changes > 0;
+    LIST_FOR_EACH (op, &log->wal.logging)
+        s->is_in_frame |= op != list_first(&log->wal.logging) &&
+                          LIST_ITEM(op, struct log_operation, node)->kind == OPERATION_SEAL;
+}
+
+static void interrupt_roll(struct nemesis *n, struct sim_node *node)
+{
+    struct roll_search s = {false, false};
+    cluster_each_group(node, find_roll, &s);
+    if (!s.is_in_frame && (n->wal.tears_roll || !s.is_in_background || nemesis_draw(n, 4) != 0))
+        return;
+    n->wal.crashes_in_roll = NULL;
+    report(n, node, s.is_in_frame ? "wal_crashes_in_frame_of_roll" : "wal_crashes_in_roll");
+    node->interrupted_starts = nemesis_draw(n, 4) == 0;
+    cluster_crash(node, nemesis_draw_down_ns(n));
+}
+
 void nemesis_crash_in_replay(struct nemesis *n, struct sim_node *v)
 {
     counters_add(n->counters, "wal_crashes_in_replay", wal_has_pins(v->node->wal));
@@ -343,6 +378,8 @@ void nemesis_step_wal(struct nemesis *n)
         track_recorded_frame(&n->wal, n->faulty_disk);
     if (n->wal.crashes_in_checkpoint != NULL && cluster_node_is_up(n->wal.crashes_in_checkpoint))
         interrupt_checkpoint(n, n->wal.crashes_in_checkpoint);
+    if (n->wal.crashes_in_roll != NULL && cluster_node_is_up(n->wal.crashes_in_roll))
+        interrupt_roll(n, n->wal.crashes_in_roll);
     /* Each attempt may read the whole WAL, so most steps make none. */
     if (n->wal.awaits_corruption && nemesis_draw(n, 16) == 0 && nemesis_inject_wal_corruption(n))
         n->wal.awaits_corruption = false;

@@ -218,7 +218,7 @@ bool run_has_compaction(const struct run_options *o)
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return is_between(o->sabotage, SABOTAGE_HORIZON_BY_TIME, SABOTAGE_TOMBSTONE_REMOVED_EARLY) ||
                is_between(o->sabotage, SABOTAGE_COMPRESSED_UNTRACED, SABOTAGE_TRACE_FAILURE_HIDDEN) ||
-               o->sabotage == SABOTAGE_REMOTE_HOLE_FAILS;
+               o->sabotage == SABOTAGE_REMOTE_HOLE_FAILS || o->sabotage == SABOTAGE_WAL_OLD_SEGMENT_REPLAYED;
     return o->seed / 16 % 2 == 0 && takes_part(o, COMPACTION);
 }
 
@@ -345,8 +345,9 @@ void run_expose_sabotage(struct sim_storage_options *o, enum sabotage sabotage)
 {
     if (is_between(sabotage, SABOTAGE_WAL_NOT_SYNCED, SABOTAGE_WAL_LOSS_IGNORED) && o->wal_bytes == 0)
         o->wal_bytes = 1024 * 1024;
-    /* The records of truncated entries must stay in the WAL until the next restart. */
-    if (sabotage == SABOTAGE_WAL_FENCE_SKIPPED)
+    /* The records of removed entries and of rolls must stay in the WAL until the next restart. */
+    if (sabotage == SABOTAGE_WAL_FENCE_SKIPPED ||
+        is_between(sabotage, SABOTAGE_WAL_ROLL_NOT_SYNCED, SABOTAGE_WAL_OLD_SEGMENT_REPLAYED))
         *o = (struct sim_storage_options){.wal_bytes = 8 * 1024 * 1024};
     /* Pins must become due by space, and some logs must have written behind by then. */
     if (is_between(sabotage, SABOTAGE_WAL_RELOG_INCOMPLETE, SABOTAGE_WAL_RELOG_NOT_AWAITED))
