@@ -175,13 +175,14 @@ foreach(name keys restore topic_copy)
   test(unit/archive/remote/${name}_long LONG SIMULATED COMMAND unit_archive_remote_${name} --long)
 endforeach()
 test(unit/frontend/access/work_shares_long LONG COMMAND unit_frontend_access_work_shares --long)
+test(unit/app/small_appends/syncs_long LONG COMMAND unit_app_small_appends_syncs --long)
 add_library(login_attempt OBJECT unit/session/login/attempt.c)
 target_link_libraries(login_attempt PRIVATE test_support)
 foreach(name imported passwords sessions signatures tokens)
   target_link_libraries(unit_session_login_${name} PRIVATE login_attempt)
 endforeach()
 # All programs in each of these folders share its fixture.c.
-set(fixture_folders app/definitions app/remote app/removal archive/backup archive/remote archive/restore
+set(fixture_folders app/definitions app/remote app/removal app/small_appends archive/backup archive/remote archive/restore
                     frontend/access/all_protocols frontend/pulsar/consumers frontend/sqs/sns)
 drop_omitted_protocols(fixture_folders)
 foreach(folder ${fixture_folders})
