@@ -1,6 +1,7 @@
 /* Collects the clients' records into frames, and writes one frame at a time (group commit). */
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
+#include "node/env/work/compute.h"
 #include "node/storage/transient.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/crc32c.h"
@@ -107,6 +108,8 @@ static struct wal_client *pop_client(struct list *clients)
 /* Returns true if the next client need not wait: the frame has room for it, or the WAL is unavailable. */
 static bool may_collect(struct wal *w)
 {
+    if (env_sabotaged(w->options.env, SABOTAGE_WAL_FRAME_UNSHARED) && w->writer.frame.record_count > 0)
+        return false;
     return wal_writer_has_room(w) ? w->writer.frame.record_bytes < FRAME_BYTES : wal_record_max(w) == 0;
 }
 
@@ -242,7 +245,8 @@ static void start_frame(struct wal *w)
         return;
     wal_release_sweep(w);
     writer->is_running = true;
-    env_work(w->options.env, &writer->job, write_frame, on_written);
+    /* Checkpoints and reads may occupy all threads of env_work. */
+    env_compute(w->options.env, &writer->job, write_frame, on_written);
 }
 
 /* During the sync of another core, the appends queue up as they do during this core's own. */
