@@ -46,15 +46,19 @@ static bool can_be_logged(const struct log *log, const struct log_operation *op)
 
 bool log_wal_accepts(struct log *log)
 {
-    uint64_t bytes = 0;
+    enum { SMALL_ENTRY_BYTES = 4096 };
+    uint64_t bytes = 0, bulk_bytes = 0;
 
     if (log->options.wal == NULL || log->status != 0 || log->closing || log->no_space ||
         log_cache_is_full(log->options.cache))
         return false;
     size_t bytes_max = wal_record_max(log->options.wal);
     LIST_FOR_EACH (node, &log->operations) {
-        bytes += operation_at(node)->bytes;
-        if (!can_be_logged(log, operation_at(node)) || bytes > bytes_max)
+        const struct log_operation *op = operation_at(node);
+        bytes += op->bytes;
+        if (op->bytes > (uint64_t)op->n * SMALL_ENTRY_BYTES)
+            bulk_bytes += op->bytes;
+        if (!can_be_logged(log, op) || bulk_bytes > bytes_max || bytes > wal_backlog_max(log->options.wal))
             return false;
     }
     return bytes_max > 0 && !list_empty(&log->operations);

@@ -6,11 +6,14 @@
 #include "node/storage/wal/wal_internal.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 
 enum {
     /* A larger append is synced in its segment, so its bytes are written only once (decision 69). */
     RECORD_MAX_BYTES = 64 * 1024,
     RECORDS_PER_FILE_MIN = 8,
+    BACKLOG_MAX_BYTES = 512 * 1024, /* Up to this much of each file stays unused. */
+    BACKLOGS_PER_FILE_MIN = 6,
     FRAME_BYTES = 2 * 1024 * 1024, /* No record is added to a frame that has this many bytes. */
 };
 
@@ -39,12 +42,17 @@ size_t wal_writer_record_max(const struct wal *w)
     return share < RECORD_MAX_BYTES ? (size_t)share : RECORD_MAX_BYTES;
 }
 
+size_t wal_backlog_max(const struct wal *w)
+{
+    return (size_t)min_u64(w->files.bytes / BACKLOGS_PER_FILE_MIN, BACKLOG_MAX_BYTES);
+}
+
 bool wal_writer_has_room(const struct wal *w)
 {
     struct wal_frame larger = w->writer.frame;
 
     larger.record_count += WAL_CLIENT_RECORDS;
-    larger.record_bytes += (uint32_t)wal_writer_record_max(w);
+    larger.record_bytes += (uint32_t)wal_backlog_max(w);
     return larger.file != 0 && wal_frame_end(&larger) <= w->files.bytes;
 }
 
@@ -91,7 +99,7 @@ void wal_add_bytes(struct wal *w, const void *data, size_t size)
     struct wal_writer *writer = &w->writer;
     struct wal_record *record = &records_of(writer)[writer->frame.record_count - 1];
 
-    ASSERT(record->size + size <= wal_writer_record_max(w));
+    ASSERT(record->size + size <= wal_backlog_max(w));
     bytes_append(&writer->bytes, data, size);
     record->size += (uint32_t)size;
     writer->frame.record_bytes += (uint32_t)size;
