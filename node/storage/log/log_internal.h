@@ -20,6 +20,7 @@ struct log_cursor {
 struct log_wal {
     struct wal_client client;
     uint64_t incarnation;   /* 0 if the log has no valid records. */
+    uint64_t next_incarnation; /* In the journal, but not used yet; or 0. */
     struct list logging;    /* The operations in the frame that is being written. */
     struct list logged;     /* The durable writes and the background operations that await a flush. */
     uint64_t logged_memory; /* Of the durable operations that are not written, including those in a flush. */

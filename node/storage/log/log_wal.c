@@ -64,6 +64,23 @@ bool log_wal_accepts(struct log *log)
     return bytes_max > 0 && !list_empty(&log->operations);
 }
 
+/* ---- incarnations ---- */
+
+static void store_incarnation(struct log *log)
+{
+    log->wal.next_incarnation = env_random(log->options.env) | 1;
+    log->journal_barrier =
+        journal_put_incarnation(log->options.journal, log->options.raft_group_id, log->wal.next_incarnation);
+}
+
+/* Stores the next incarnation before an append has to wait for it (decision 209). */
+static void prepare_incarnation(struct log *log)
+{
+    if (!log->closing && wal_record_max(log->options.wal) > 0 &&
+        !env_sabotaged(log->options.env, SABOTAGE_WAL_INCARNATION_LATE))
+        store_incarnation(log);
+}
+
 /* ---- appending ---- */
 
 /* Returns NULL if the queue has no write. */
@@ -94,9 +111,10 @@ void log_wal_submit(struct log *log)
         return;
     }
     if (log->wal.incarnation == 0) {
-        log->wal.incarnation = env_random(log->options.env) | 1;
-        log->journal_barrier =
-            journal_put_incarnation(log->options.journal, log->options.raft_group_id, log->wal.incarnation);
+        if (log->wal.next_incarnation == 0)
+            store_incarnation(log);
+        log->wal.incarnation = log->wal.next_incarnation;
+        log->wal.next_incarnation = 0;
     }
     if (log_await_journal(log, first))
         wal_submit(log->options.wal, &log->wal.client);
@@ -249,6 +267,7 @@ void log_wal_fence(struct log *log)
     wal_move_pin(log->options.wal, &log->wal.client, 0);
     wal_fence(log->options.wal, log->options.raft_group_id);
     log->journal_barrier = wal_fence_sequence(log->options.wal);
+    prepare_incarnation(log);
 }
 
 /* ---- open and close ---- */
@@ -261,14 +280,19 @@ void log_wal_init(struct log *log)
     wal_client_init(&log->wal.client, &callbacks);
     list_init(&log->wal.logging);
     list_init(&log->wal.logged);
-    if (log->options.wal != NULL)
-        log->journal_barrier = wal_fence_sequence(log->options.wal);
+    if (log->options.wal == NULL)
+        return;
+    log->journal_barrier = wal_fence_sequence(log->options.wal);
+    if (log_active(log) != NULL) /* The first entry of a new log waits for its term anyway. */
+        prepare_incarnation(log);
 }
 
 void log_wal_close(struct log *log)
 {
     if (log->wal.client.pinned_frame != 0)
         wal_adopt_pin(log->options.wal, &log->wal.client, log->options.raft_group_id);
+    else if (log->wal.next_incarnation != 0)
+        wal_fence(log->options.wal, log->options.raft_group_id);
     else
         log_wal_fence(log);
 }
