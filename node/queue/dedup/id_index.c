@@ -1,5 +1,5 @@
-/* One job is in flight at a time, so no file changes during a search. A merge advances by one part per job,
- * and alternates with the searches. */
+/* One job changes files at a time, and one search runs beside it, so that a publish waits for no sync. Runs are
+ * immutable, and none is removed during a search. A chunk is searched in memory while its run is written. */
 #include "node/queue/dedup/id_index.h"
 
 #include "node/base/assert.h"
@@ -33,6 +33,13 @@ struct job {
     struct bytes runs, ids, entry;
 };
 
+struct search_job {
+    struct env_work work;
+    int status;
+    struct id_run unreadable;
+    struct bytes runs, ids;
+};
+
 struct id_index {
     struct queue_log *log;
     const struct recent_ids *ids;
@@ -47,7 +54,9 @@ struct id_index {
     struct env_task task;
     struct env_timer tick;
     struct job job;
-    bool is_busy, is_listed, has_listing_failed, leads, may_carry, searched_last, is_rebuilding;
+    struct id_ring building; /* The ids of the job's chunk while its run is written. It is read-only then. */
+    struct search_job search;
+    bool is_busy, is_searching, is_listed, has_listing_failed, leads, may_carry, is_rebuilding;
     uint64_t carried_index; /* The entry whose copy was last proposed in this term. */
     uint64_t carry_from;    /* The chunks whose entries are below this index are missing in this term. */
     bool has_build_failed;  /* A chunk could not be indexed, and the index is still incomplete. */
@@ -122,7 +131,7 @@ static void prune(struct id_index *x, const struct id_run *unwanted)
     uint64_t end = 0;
     for (size_t i = 0; i < run_count(&x->runs); i++) {
         const struct id_run run = *run_at(&x->runs, i);
-        if (run.first < end || !is_current(x, &run) || (unwanted != NULL && unwanted->first == run.first)) {
+        if (run.first < end || !is_current(x, &run) || (unwanted != NULL && memcmp(unwanted, &run, sizeof run) == 0)) {
             bytes_append(&x->obsolete, &run, sizeof run);
         } else {
             *run_at(&x->runs, kept++) = run;
@@ -157,6 +166,7 @@ static void end_job(struct id_index *x)
     bytes_close(&x->job.runs);
     bytes_close(&x->job.ids);
     bytes_close(&x->job.entry);
+    id_ring_clear(&x->building);
     x->job = (struct job){0};
     x->is_busy = false;
     prune(x, NULL);
@@ -170,18 +180,22 @@ static void on_work(struct env_work *work)
     x->job.status = x->job.run(x);
 }
 
+static void note_file_error(struct id_index *x, int status, const struct id_run *unreadable)
+{
+    LOG(x->logger, status == ERR_NO_SPACE || status == ERR_TOO_MANY_FILES ? LOG_DEBUG : LOG_WARN,
+        "cannot use a file of the index of recent ids; building it again", "group=%s error=%s",
+        x->log->name, error_name(status));
+    if (unreadable->count > 0 && status != ERR_TOO_MANY_FILES)
+        prune(x, unreadable);
+    tick_later(x);
+}
+
 static void on_work_done(struct env_work *work)
 {
     struct id_index *x = container_of(work, struct id_index, job.work);
     int status = x->job.status;
-    if (status != 0) {
-        LOG(x->logger, status == ERR_NO_SPACE || status == ERR_TOO_MANY_FILES ? LOG_DEBUG : LOG_WARN,
-            "cannot use a file of the index of recent ids; building it again", "group=%s error=%s",
-            x->log->name, error_name(status));
-        if (x->job.unreadable.count > 0 && status != ERR_TOO_MANY_FILES)
-            prune(x, &x->job.unreadable);
-        tick_later(x);
-    }
+    if (status != 0)
+        note_file_error(x, status, &x->job.unreadable);
     if (x->job.done != NULL)
         x->job.done(x, status);
     end_job(x);
@@ -249,7 +263,7 @@ static int remove_runs(struct id_index *x)
 
 static bool start_removal(struct id_index *x)
 {
-    if (x->obsolete.size == 0)
+    if (x->obsolete.size == 0 || x->is_searching)
         return false;
     bytes_append(&x->job.runs, x->obsolete.data, x->obsolete.size);
     bytes_clear(&x->obsolete);
@@ -262,14 +276,9 @@ static bool start_removal(struct id_index *x)
 static int build_run(struct id_index *x)
 {
     struct job *j = &x->job;
-    struct id_ring ids = {0};
-    struct chunk_entry head;
-    int status = chunk_entry_decode(j->entry.data, j->entry.size, &head, &ids);
-    for (uint32_t i = 0; i < id_ring_count(&ids); i++)
-        bytes_append(&j->ids, id_ring_at(&ids, i), sizeof(struct recent_id));
-    id_ring_clear(&ids);
-    if (status == 0)
-        status = id_run_write(&x->directory, &(struct id_writer){.run = j->chunk_run}, &j->ids);
+    for (uint32_t i = 0; i < id_ring_count(&x->building); i++)
+        bytes_append(&j->ids, id_ring_at(&x->building, i), sizeof(struct recent_id));
+    int status = id_run_write(&x->directory, &(struct id_writer){.run = j->chunk_run}, &j->ids);
     if (status != 0)
         id_run_remove(&x->directory, &j->chunk_run);
     return status;
@@ -298,9 +307,13 @@ static void note_missing_entry(struct id_index *x, const struct id_chunk *c)
 static void on_read_for_run(void *data, int status, const void *entry, size_t size)
 {
     struct id_index *x = data;
+    struct chunk_entry head;
     status = take_chunk(x, status, entry, size);
+    if (status == 0)
+        status = chunk_entry_decode(entry, size, &head, &x->building);
     if (status == 0) {
         start_job(x, build_run, on_built);
+        step_soon(x);
         return;
     }
     const struct id_chunk *c = recent_ids_chunk(x->ids, x->job.chunk_run.first);
@@ -491,23 +504,55 @@ void id_index_add_kept(const struct id_index *x, struct kept_entries *kept)
 
 /* ---- searching ---- */
 
-static int search_runs(struct id_index *x)
+static void search_runs(struct env_work *work)
 {
-    struct job *j = &x->job;
-    if (j->runs.size == 0)
-        return 0;
-    return id_runs_search(&x->directory, run_at(&j->runs, 0), run_count(&j->runs), &j->ids, &j->unreadable);
+    struct id_index *x = container_of(work, struct id_index, search.work);
+    struct search_job *j = &x->search;
+    if (j->runs.size > 0)
+        j->status = id_runs_search(&x->directory, run_at(&j->runs, 0), run_count(&j->runs), &j->ids, &j->unreadable);
 }
 
-static void on_searched(struct id_index *x, int status)
+/* May destroy the index. */
+static void end_search(struct id_index *x, bool has_failed)
 {
     while (!list_empty(&x->searching)) {
         struct id_search *s = LIST_ITEM(list_first(&x->searching), struct id_search, node);
         list_remove(&s->node);
-        memcpy(s->ids.data, x->job.ids.data + s->position, s->ids.size);
-        s->has_failed = status != 0;
+        memcpy(s->ids.data, x->search.ids.data + s->position, s->ids.size);
+        s->has_failed = has_failed;
         s->cb(s);
     }
+    bytes_close(&x->search.runs);
+    bytes_close(&x->search.ids);
+    x->search = (struct search_job){0};
+    x->is_searching = false;
+    step_soon(x);
+    x->log->ops->unref(x->log);
+}
+
+static void on_searched(struct env_work *work)
+{
+    struct id_index *x = container_of(work, struct id_index, search.work);
+    if (x->search.status != 0)
+        note_file_error(x, x->search.status, &x->search.unreadable);
+    end_search(x, x->search.status != 0);
+}
+
+static void search_building(struct id_index *x)
+{
+    struct recent_id *ids = (struct recent_id *)x->search.ids.data;
+    for (size_t i = 0; i < x->search.ids.size / sizeof *ids; i++) {
+        const struct recent_id *found = id_ring_find(&x->building, ids[i].digest);
+        if (found != NULL && found->offset > ids[i].offset)
+            ids[i] = *found;
+    }
+}
+
+static bool builds_first_missing(const struct id_index *x)
+{
+    const struct id_run *run = &x->job.chunk_run;
+    return id_ring_count(&x->building) > 0 && run->first == next_unindexed(x, 0) &&
+           recent_ids_chunk(x->ids, run->first) != NULL && is_current(x, run);
 }
 
 /* Counts the chunks without a run, but stops above AWAITED_CHUNKS_MAX. */
@@ -523,25 +568,28 @@ static unsigned count_missing(const struct id_index *x)
 /* Executes or fails all waiting searches, unless a few more jobs will complete the index. */
 static bool start_search(struct id_index *x)
 {
+    bool is_building = builds_first_missing(x);
     unsigned missing = count_missing(x);
-    bool waits = missing > 0 && missing <= AWAITED_CHUNKS_MAX && x->build_from == 0 && x->is_listed;
-    if (waits || list_empty(&x->waiting))
+    bool is_complete = missing == (is_building ? 1 : 0);
+    bool waits = x->is_listed ? missing <= AWAITED_CHUNKS_MAX && x->build_from == 0 : !x->has_listing_failed;
+    if ((waits && !is_complete) || x->is_searching || list_empty(&x->waiting))
         return false;
     while (!list_empty(&x->waiting)) {
         struct id_search *s = LIST_ITEM(list_first(&x->waiting), struct id_search, node);
         list_remove(&s->node);
         list_push(&x->searching, &s->node);
-        s->position = x->job.ids.size;
-        bytes_append(&x->job.ids, s->ids.data, s->ids.size);
+        s->position = x->search.ids.size;
+        bytes_append(&x->search.ids, s->ids.data, s->ids.size);
     }
-    x->is_busy = x->searched_last = true;
-    if (missing > 0) {
-        on_searched(x, ERR_QUEUE_LOADING);
-        end_job(x);
-    } else {
-        bytes_append(&x->job.runs, x->runs.data, x->runs.size);
-        start_job(x, search_runs, on_searched);
+    x->is_searching = true;
+    if (!is_complete) {
+        end_search(x, true);
+        return true;
     }
+    if (is_building)
+        search_building(x);
+    bytes_append(&x->search.runs, x->runs.data, x->runs.size);
+    env_work(x->log->env, &x->search.work, search_runs, on_searched);
     return true;
 }
 
@@ -564,25 +612,37 @@ static void report_rebuilding(struct id_index *x, bool is_rebuilding)
 
 static bool start_maintenance(struct id_index *x)
 {
-    x->searched_last = false;
-    return x->is_listed && (start_removal(x) || start_build(x) || start_carry(x) || start_merge(x));
+    if (x->is_busy || x->has_listing_failed)
+        return false;
+    if (!x->is_listed) {
+        start_job(x, list_runs, on_listed);
+        return true;
+    }
+    /* A new run can have the name of an obsolete one. */
+    return x->obsolete.size > 0 ? start_removal(x) : start_build(x) || start_carry(x) || start_merge(x);
+}
+
+/* Gives a reference to the log to the job that `start` may begin. */
+static void try_start(struct id_index *x, bool (*start)(struct id_index *x))
+{
+    if (x->log->ops->ref(x->log) && !start(x))
+        x->log->ops->unref(x->log);
 }
 
 static void on_step(struct env_task *task)
 {
     struct id_index *x = container_of(task, struct id_index, task);
-    if (x->is_busy)
-        return;
     unsigned missing = count_missing(x);
     x->has_build_failed &= missing > 0;
     x->has_logged_lack &= x->has_build_failed && x->leads;
     report_rebuilding(x, missing > AWAITED_CHUNKS_MAX || x->has_build_failed);
-    if (!x->log->ops->ref(x->log))
+    if (!x->log->ops->ref(x->log)) {
         tick_later(x);
-    else if (!x->is_listed && !x->has_listing_failed)
-        start_job(x, list_runs, on_listed);
-    else if ((x->searched_last || !start_search(x)) && !start_maintenance(x) && !start_search(x))
-        x->log->ops->unref(x->log);
+        return;
+    }
+    try_start(x, start_maintenance);
+    try_start(x, start_search);
+    x->log->ops->unref(x->log);
 }
 
 void id_index_update(struct id_index *x, bool leads)
@@ -599,7 +659,7 @@ void id_index_update(struct id_index *x, bool leads)
 struct id_index *id_index_create(struct queue_log *log, const struct recent_ids *ids, struct logger *logger)
 {
     struct id_index *x = memory_alloc(sizeof *x);
-    *x = (struct id_index){.log = log, .ids = ids, .logger = logger};
+    *x = (struct id_index){.log = log, .ids = ids, .logger = logger, .building.env = log->env};
     x->directory = (struct id_directory){
         log->env, memory_dup(log->directory, strlen(log->directory) + 1),
         ids->kind == ID_OF_MESSAGE ? ".ids" : ".keys",
@@ -613,7 +673,7 @@ void id_index_destroy(struct id_index *x)
 {
     env_task_stop(x->log->env, &x->task);
     env_timer_stop(x->log->env, &x->tick);
-    ASSERT(!x->is_busy);
+    ASSERT(!x->is_busy && !x->is_searching);
     report_rebuilding(x, false);
     bytes_close(&x->runs);
     bytes_close(&x->obsolete);
