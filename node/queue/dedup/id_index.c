@@ -1,5 +1,6 @@
-/* One job changes files at a time, and one search runs beside it, so that a publish waits for no sync. Runs are
- * immutable, and none is removed during a search. A chunk is searched in memory while its run is written. */
+/* One job changes files at a time, and one search runs beside it, so that a publish waits for no sync. Runs
+ * are immutable, and none is removed during a search. A chunk is searched in memory while its run is written.
+ */
 #include "node/queue/dedup/id_index.h"
 
 #include "node/base/assert.h"
@@ -131,7 +132,8 @@ static void prune(struct id_index *x, const struct id_run *unwanted)
     uint64_t end = 0;
     for (size_t i = 0; i < run_count(&x->runs); i++) {
         const struct id_run run = *run_at(&x->runs, i);
-        if (run.first < end || !is_current(x, &run) || (unwanted != NULL && memcmp(unwanted, &run, sizeof run) == 0)) {
+        if (run.first < end || !is_current(x, &run) ||
+            (unwanted != NULL && memcmp(unwanted, &run, sizeof run) == 0)) {
             bytes_append(&x->obsolete, &run, sizeof run);
         } else {
             *run_at(&x->runs, kept++) = run;
@@ -183,8 +185,8 @@ static void on_work(struct env_work *work)
 static void note_file_error(struct id_index *x, int status, const struct id_run *unreadable)
 {
     LOG(x->logger, status == ERR_NO_SPACE || status == ERR_TOO_MANY_FILES ? LOG_DEBUG : LOG_WARN,
-        "cannot use a file of the index of recent ids; building it again", "group=%s error=%s",
-        x->log->name, error_name(status));
+        "cannot use a file of the index of recent ids; building it again", "group=%s error=%s", x->log->name,
+        error_name(status));
     if (unreadable->count > 0 && status != ERR_TOO_MANY_FILES)
         prune(x, unreadable);
     tick_later(x);
@@ -509,7 +511,8 @@ static void search_runs(struct env_work *work)
     struct id_index *x = container_of(work, struct id_index, search.work);
     struct search_job *j = &x->search;
     if (j->runs.size > 0)
-        j->status = id_runs_search(&x->directory, run_at(&j->runs, 0), run_count(&j->runs), &j->ids, &j->unreadable);
+        j->status =
+            id_runs_search(&x->directory, run_at(&j->runs, 0), run_count(&j->runs), &j->ids, &j->unreadable);
 }
 
 /* May destroy the index. */

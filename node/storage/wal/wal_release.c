@@ -43,6 +43,8 @@ static void checkpoint_by_age(struct wal *w)
             return;
         }
         unsigned syncs = wal_request_checkpoint(w, client);
+        if (env_sabotaged(env, SABOTAGE_WAL_CHECKPOINTS_BY_AGE))
+            continue;
         r->next_ns = (now_ns - due_ns > timer_slack_ns ? now_ns : due_ns) +
                      syncs * age_ns * env_core_count(env) / WAL_AGE_SYNCS;
     }

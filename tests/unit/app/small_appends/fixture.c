@@ -49,7 +49,8 @@ struct client *leader_of(uint64_t raft_group_id)
 struct target target_of(const char *topic, uint32_t partition)
 {
     const struct topic_meta *meta = metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), topic);
-    struct target target = {.partition = partition, .raft_group_id = meta->partitions[partition].raft_group_id};
+    struct target target = {.partition = partition,
+                            .raft_group_id = meta->partitions[partition].raft_group_id};
     memcpy(target.topic_id, meta->id, sizeof(target.topic_id));
     return target;
 }

@@ -1,5 +1,6 @@
-/* Tests that a node's syncs and system calls follow its load, and not its number of partitions. The settings and
- * thresholds of the storage are those of production. With --long, the test compares 100 and 10,000 logs. */
+/* Tests that a node's syncs and system calls follow its load, and not its number of partitions. The settings
+ * and thresholds of the storage are those of production. With --long, the test compares 100 and 10,000 logs.
+ */
 #include "tests/unit/app/small_appends/fixture.h"
 
 enum { NODES = 3, RECORD_BYTES = 100, CREATIONS_PER_S_MAX = 100 };
@@ -107,7 +108,8 @@ static struct counts measure(const struct load *load, unsigned logs, enum sabota
     load->create(logs);
     run_ms(100);
     struct counts c = run_load(load, logs);
-    print_message("%5u %s: %" PRIu64 " syncs of frames, %" PRIu64 " others, at most %" PRIu64 " new files/s\n",
+    print_message("%5u %s: %" PRIu64 " syncs of frames, %" PRIu64 " others, at most %" PRIu64
+                  " new files/s\n",
                   logs, load->name, c.frames, c.syncs - c.frames, c.creations_per_s);
     close_cluster();
     return c;
@@ -118,6 +120,8 @@ static void check_load(const struct load *load)
     struct counts few = measure(load, size.few_logs, SABOTAGE_NONE);
     struct counts many = measure(load, size.many_logs, SABOTAGE_NONE);
     assert_in_range(many.syncs, 1, few.syncs * 3 / 2);
+    /* A queue's three frames for each message would hide a checkpoint for each. */
+    assert_in_range(many.syncs - many.frames, 0, size.seconds * size.records_per_s / 2);
     assert_in_range(many.creations_per_s, 0, CREATIONS_PER_S_MAX);
 }
 
@@ -146,7 +150,7 @@ static void test_sabotaged_checkpoints_exceed_both_limits(void **state)
 
 /* One frame has the batches that a node leads, and the next one has those that it follows. The journal's two
  * copies may come in between. */
-enum { BURST_SYNCS_MAX = 4, BURST_SENDS_MAX = 20, SYNC_MS = 5 };
+enum { BURST_SYNCS_MAX = 4, BURST_SENDS_MAX = 40, SYNC_MS = 5 };
 
 struct burst {
     uint64_t syncs, writes, sends; /* The most that any node begins until the last acknowledgement. */
@@ -168,7 +172,8 @@ static struct burst measure_burst(unsigned logs, enum sabotage sabotage)
         struct sim_calls calls = sim_host_calls(cluster.hosts[i]);
         sim_disk_latency(cluster.hosts[i], SYNC_MS * NS_PER_MS, SYNC_MS * NS_PER_MS);
         sim_disk_serialize_syncs(cluster.hosts[i]);
-        before[i] = (struct burst){sim_disk_sync_count(cluster.hosts[i]), calls.file_writes, calls.stream_writes};
+        before[i] =
+            (struct burst){sim_disk_sync_count(cluster.hosts[i]), calls.file_writes, calls.stream_writes};
     }
     for (unsigned i = 0; i < logs; i++)
         await_record(pending[i]);
@@ -178,8 +183,8 @@ static struct burst measure_burst(unsigned logs, enum sabotage sabotage)
         most.writes = max_u64(most.writes, calls.file_writes - before[i].writes);
         most.sends = max_u64(most.sends, calls.stream_writes - before[i].sends);
     }
-    print_message("%5u appends: %" PRIu64 " syncs, %" PRIu64 " file writes, %" PRIu64 " network writes\n", logs,
-                  most.syncs, most.writes, most.sends);
+    print_message("%5u appends: %" PRIu64 " syncs, %" PRIu64 " file writes, %" PRIu64 " network writes\n",
+                  logs, most.syncs, most.writes, most.sends);
     close_cluster();
     free(pending);
     return most;
@@ -192,7 +197,7 @@ static void test_appends_of_a_frame_share_their_system_calls(void **state)
         struct burst b = measure_burst(logs, SABOTAGE_NONE);
         assert_in_range(b.syncs, 1, BURST_SYNCS_MAX);
         assert_in_range(b.writes, 1, BURST_SYNCS_MAX);
-        assert_in_range(b.sends, 1, BURST_SENDS_MAX + logs / 20);
+        assert_in_range(b.sends, 1, BURST_SENDS_MAX);
     }
 }
 
@@ -200,7 +205,7 @@ static void test_sabotaged_frames_exceed_all_limits(void **state)
 {
     (void)state;
     struct burst b = measure_burst(100, SABOTAGE_WAL_FRAME_UNSHARED);
-    assert_true(b.syncs > BURST_SYNCS_MAX && b.writes > BURST_SYNCS_MAX && b.sends > 2 * BURST_SENDS_MAX);
+    assert_true(b.syncs > BURST_SYNCS_MAX && b.writes > BURST_SYNCS_MAX && b.sends > BURST_SENDS_MAX);
 }
 
 int main(int argc, char **argv)

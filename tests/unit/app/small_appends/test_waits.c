@@ -1,8 +1,8 @@
 /* Tests that a small append waits only for the running sync of the WAL and for its own.
  *
- * The test needs no list of what else it could wait for. Every sync takes the same simulated time, so a latency is
- * a number of syncs. Every job of env_work, which is all file I/O except for frames, starts many syncs late. The
- * cluster has two nodes, so no replica can hide behind a majority of others. */
+ * The test needs no list of what else it could wait for. Every sync takes the same simulated time, so a
+ * latency is a number of syncs. Every job of env_work, which is all file I/O except for frames, starts many
+ * syncs late. The cluster has two nodes, so no replica can hide behind a majority of others. */
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/consensus/image.h"
 #include "node/env/thresholds.h"
@@ -92,7 +92,8 @@ static const struct log *log_at(unsigned host, uint64_t raft_group_id)
 /* Runs a request while a sync for another partition has just begun. */
 static void measure(void (*request)(const char *name), const char *name)
 {
-    struct pending other = send_record(target_of("other", (uint32_t)sim_random(cluster.sim, NODES * cores)), 1);
+    struct pending other =
+        send_record(target_of("other", (uint32_t)sim_random(cluster.sim, NODES * cores)), 1);
     sim_run_for(cluster.sim, NS_PER_MS / 2);
     uint64_t start_ns = sim_now_ns(cluster.sim);
     request(name);
@@ -109,7 +110,9 @@ static void call(struct client *c, uint16_t type, const char *text)
     const struct target topic = target_of("other", 0);
     const struct text_variable variables[] = {{"$ID", topic.topic_id, sizeof(topic.topic_id)}, {0}};
     arena_reset(&arena);
-    if (client_call_status(c, type, native_message_from_text(&arena, dispatch_request_descriptor(type), text, variables)) != 0)
+    if (client_call_status(
+            c, type, native_message_from_text(&arena, dispatch_request_descriptor(type), text, variables)) !=
+        0)
         fail_msg("%s: %s", text, c->message);
 }
 
@@ -131,7 +134,8 @@ static void produce_many(const char *topic)
 static void commit_offset(const char *group)
 {
     char text[128];
-    snprintf(text, sizeof(text), "group=%s offsets.topic_id=$ID offsets.offset=%" PRIu64, group, sim_now_ns(cluster.sim));
+    snprintf(text, sizeof(text), "group=%s offsets.topic_id=$ID offsets.offset=%" PRIu64, group,
+             sim_now_ns(cluster.sim));
     call(leader_of(target_of("__consumer_offsets", 0).raft_group_id), FRAME_COMMIT_OFFSETS, text);
 }
 
@@ -169,7 +173,8 @@ static void acknowledge(const char *queue)
     snprintf(text, sizeof(text),
              "mode=%d settlements.outcome=%d settlements.refs.partitions=0 settlements.refs.offsets=%" PRId64
              " settlements.refs.deliveries=%u",
-             FLOTILLA__QUEUES__SETTLE_MODE__FLUSH, OUTCOME_DONE, d->messages->refs->offsets[0], d->messages->refs->deliveries[0]);
+             FLOTILLA__QUEUES__SETTLE_MODE__FLUSH, OUTCOME_DONE, d->messages->refs->offsets[0],
+             d->messages->refs->deliveries[0]);
     call(client_of(1), FRAME_QUEUE_SETTLE, text);
     protobuf_c_message_free_unpacked(&d->base, NULL);
     received_free(r);
@@ -182,9 +187,11 @@ static void create_logs(void)
     add_topic("by-size", 1, "'segment.bytes': '65536', 'retention.bytes': '65536'");
     add_topic("by-time", 1, "'segment.ms': '1000', 'retention.ms': '1000'");
     add_topic("indexed", 1, "'segment.bytes': '65536', 'retention.messages': '10'");
-    add_topic("tiered", 1, "'segment.bytes': '65536', 'remote.storage.enable': 'true', 'local.retention.bytes': '65536'");
+    add_topic("tiered", 1,
+              "'segment.bytes': '65536', 'remote.storage.enable': 'true', 'local.retention.bytes': '65536'");
     add_topic("compacted", 1, "'segment.bytes': '65536', 'cleanup.policy': 'compact'");
-    assert_int_equal(client_run(client_of(1), NULL, "putQueue", "{'queue': 'q', 'settings': {'dedup-window': '1d'}}"), 0);
+    assert_int_equal(
+        client_run(client_of(1), NULL, "putQueue", "{'queue': 'q', 'settings': {'dedup-window': '1d'}}"), 0);
     amqp_client_call(&amqp, METHOD(CONFIRM_SELECT, .no_wait = false));
     open_receiver();
     /* A node's first publish obtains a producer id from the metadata log. */
@@ -272,7 +279,8 @@ static void test_appends_that_queue_up_behind_a_sync_share_the_next(void **state
     assert_int_equal(close_cluster(), SYNCS_MAX);
 }
 
-/* The search for a duplicate reads files, so it needs a worker. It must not wait for the syncs of the index. */
+/* The search for a duplicate reads files, so it needs a worker. It must not wait for the syncs of the index.
+ */
 static void test_publishes_pass_the_indexing_of_ids(void **state)
 {
     (void)state;
