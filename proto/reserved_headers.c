@@ -76,6 +76,8 @@ const size_t reserved_header_count = sizeof reserved_headers / sizeof reserved_h
 
 const struct reserved_header *reserved_header_find(const struct record_header *h)
 {
+    /* Unrolled, the table's names and sizes become constants. A Pulsar message needs four searches. */
+#pragma GCC unroll 64
     for (size_t i = 0; i < reserved_header_count; i++) {
         const struct reserved_header *row = &reserved_headers[i];
         bool is_prefix = row->name[row->name_size - 1] == '-';

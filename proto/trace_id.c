@@ -28,7 +28,8 @@ enum trace_header trace_header_of(const char *name, size_t size)
         {"xrequestid", TRACE_HEADER_REQUEST_ID},
     };
     char folded[NAME_SIZE_MAX] = {0};
-    if (size > sizeof(folded))
+    /* Every header of every replica's records passes here, and the last letter rules out most of them. */
+    if (size == 0 || size > sizeof(folded) || strchr("dDtT-_.", name[size - 1]) == NULL)
         return TRACE_HEADER_NONE;
     for (size_t i = 0, n = 0; i < size; i++)
         if (name[i] != '-' && name[i] != '_' && name[i] != '.')
