@@ -15,7 +15,7 @@
 
 enum {
     RUNNING_MAX = 8, /* Includes the abandoned jobs, so it also limits their memory. */
-    CHUNK_BYTES = 1024 * 1024,
+    CHUNK_BYTES = 512 * 1024,
     LIST_MAX = 10000,
     CLEAN_INTERVAL_S = 3600,
     ABANDONED_AGE_S = 24 * 3600,
@@ -84,12 +84,14 @@ static int write_temporary(struct job *j, const char *path)
     int rv = env_file_open(j->store->env, path, ENV_WRITE | ENV_CREATE | ENV_EXCLUSIVE, &file);
     if (rv != 0)
         return rv;
-    for (size_t at = 0; rv == 0 && at < body.size; at += CHUNK_BYTES, j->progress++)
+    /* The directory may share a disk or a link with the logs, whose syncs would wait behind a whole object.
+     */
+    for (size_t at = 0; rv == 0 && at < body.size; at += CHUNK_BYTES, j->progress++) {
         rv = env_file_write(file, &(struct env_iovec){body.data + at, min_size(CHUNK_BYTES, body.size - at)},
                             1, at);
-    if (rv == 0)
-        rv = env_file_sync(file);
-    j->progress++;
+        if (rv == 0)
+            rv = env_file_sync(file);
+    }
     env_file_drop_cache(file, 0, ENV_TO_THE_END); /* The logs need the page cache more. */
     env_file_close(j->store->env, file);
     return rv;

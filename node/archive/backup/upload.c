@@ -1,5 +1,9 @@
 /* Reads ranges of the local logs, and packs them into data objects. The ranges of many Raft groups share an
- * object, so the number of requests depends on the bytes and not on the partitions. */
+ * object, so the number of requests depends on the bytes and not on the partitions.
+ *
+ * All nodes begin together, and at full speed they would take the CPUs and the network from the clients. An
+ * upload is therefore paced, but only for a part of the interval, so that the backup keeps up with any load.
+ */
 #include "node/archive/backup/internal.h"
 #include "node/base/assert.h"
 #include "node/cluster/cluster.h"
@@ -16,6 +20,10 @@ enum {
     OBJECT_BYTES = 8 << 20, /* Only a single batch or snapshot makes an object larger. */
     SMALL_OBJECT_BYTES = 32 << 10,
     READS_PER_OBJECT = 8,
+    PACED_READ_BYTES = 128 << 10,
+    PACED_NS_PER_BYTE_MIN = 16, /* 62 MB/s. The maximum is twice as long. */
+    PACED_INTERVAL_DIVISOR = 4,
+    PACED_MAX_MS = 2500,
     PUTS_MAX = 2,
     COMMIT_POLL_MS = 5,
     COMMIT_WAIT_MS = 3000,
@@ -46,6 +54,9 @@ struct upload {
     void (*done)(void *data, Flotilla__Archive__Uploaded *result);
     void *data;
     uint64_t began_ms;
+    uint64_t
+        paced_ns_per_byte; /* Random, so that the nodes encrypt and send their objects at different times. */
+    uint64_t owed_pause_ns;
     struct env_timer timer;
 
     size_t range;        /* The range that is being read. */
@@ -266,6 +277,28 @@ static void add_entries(struct upload *u, const struct log_range_req *req)
         next_range(u);
 }
 
+static bool is_paced(const struct upload *u)
+{
+    const struct backup_options *o = &u->backup->options;
+    return env_now_ms(o->env) - u->began_ms <
+           min_u64(o->config->interval_ms / PACED_INTERVAL_DIVISOR, PACED_MAX_MS);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    advance(container_of(timer, struct upload, timer));
+}
+
+/* Small reads share a pause, because a timer would round each one up. */
+static void pause_after(struct upload *u, size_t read_bytes)
+{
+    u->owed_pause_ns += read_bytes * u->paced_ns_per_byte;
+    if (!is_paced(u) || u->owed_pause_ns < NS_PER_MS)
+        return;
+    env_timer_start(u->backup->options.env, &u->timer, u->owed_pause_ns, on_timer);
+    u->owed_pause_ns = 0;
+}
+
 static void on_read(struct log_range_req *req, int status)
 {
     struct read *read = container_of(req, struct read, req);
@@ -276,6 +309,7 @@ static void on_read(struct log_range_req *req, int status)
             add_entries(u, req);
         else
             skip_range(u, "could not be read");
+        pause_after(u, req->bytes.size);
     }
     slice_unref(&req->bytes);
     free(read);
@@ -288,19 +322,16 @@ static void read_entries(struct upload *u, struct raft_group *g)
     const Flotilla__Archive__Range *range = current_range(u);
     if (u->next_index == 0)
         u->next_index = range->first_index;
+    size_t max_bytes =
+        min_size(object_bytes(u) / READS_PER_OBJECT, is_paced(u) ? PACED_READ_BYTES : SIZE_MAX);
     u->read = memory_zalloc(sizeof *u->read);
     u->read->upload = u;
-    if (log_read_range(raft_group_log(g), &u->read->req, u->next_index, range->last_index,
-                       object_bytes(u) / READS_PER_OBJECT, on_read) == 0)
+    if (log_read_range(raft_group_log(g), &u->read->req, u->next_index, range->last_index, max_bytes,
+                       on_read) == 0)
         return;
     free(u->read);
     u->read = NULL;
     skip_range(u, "was trimmed during the upload");
-}
-
-static void on_timer(struct env_timer *timer)
-{
-    advance(container_of(timer, struct upload, timer));
 }
 
 static void continue_range(struct upload *u)
@@ -352,6 +383,7 @@ struct upload *backup_upload_start(struct backup *b, const Flotilla__Archive__Up
                          .done = done,
                          .data = data,
                          .began_ms = env_now_ms(b->options.env)};
+    u->paced_ns_per_byte = PACED_NS_PER_BYTE_MIN + env_random(b->options.env) % (PACED_NS_PER_BYTE_MIN + 1);
     env_timer_start(b->options.env, &u->timer, 0, on_timer);
     return u;
 }

@@ -290,6 +290,15 @@ static void test_written_object_survives_a_power_failure(void **state)
     }
 }
 
+static void test_large_object_is_synced_in_chunks(void **state)
+{
+    (void)state;
+    assert_int_equal(put("data/first", 1), 0);
+    uint64_t syncs = sim_disk_sync_count(host);
+    assert_int_equal(put("data/large", 2 << 20), 0);
+    assert_int_equal(sim_disk_sync_count(host) - syncs, 5 + 1 /* The folder. */);
+}
+
 static void test_object_without_its_last_frame_is_corrupt(void **state)
 {
     (void)state;
@@ -363,6 +372,7 @@ int main(void)
         ON_S3(test_outage_ends_a_request_after_the_patience),
         ON_S3(test_corruption_affects_only_its_frame),
         ON_DIRECTORY(test_written_object_survives_a_power_failure),
+        ON_DIRECTORY(test_large_object_is_synced_in_chunks),
         ON_DIRECTORY(test_object_without_its_last_frame_is_corrupt),
         ON_DIRECTORY(test_missing_mount_is_no_empty_archive),
         ON_DIRECTORY(test_hung_directory_occupies_a_limited_number_of_its_own_workers),

@@ -48,6 +48,44 @@ static void test_many_partitions_share_one_object_per_node(void **state)
                     (status()->restore_point - cuts) * (NODES + 1));
 }
 
+/* Uploads a backlog of 2 MB. Returns the number of milliseconds in which the leader has read a part of it. */
+static unsigned count_upload_steps(uint32_t interval_ms)
+{
+    enum { BATCHES = 64, RECORDS = 1000, STEP_MIN_BYTES = 64 * 1024 };
+    for (unsigned i = 0; i < NODES; i++) {
+        cluster->configs[i].archive.interval_ms = interval_ms;
+        cluster->configs[i].trace_index_percent = 0;
+    }
+    restart_nodes();
+    run_ms(SETTLE_MS);
+    unsigned leader = find_leader(&client, "t", 0, 0) - 1, steps = 0;
+    client_close(&client);
+    local_nodes_connect(cluster, leader, &client);
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){.is_down = true});
+    for (unsigned i = 0; i < BATCHES; i++)
+        assert_int_equal(produce(&client, topic_id, 0, "twenty-bytes-of-text", RECORDS, -1, NULL), 0);
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){0});
+    for (unsigned ms = 0; ms < BUCKET_PATIENCE_MS; ms++) {
+        uint64_t before = sim_disk_read_bytes(cluster->hosts[leader]);
+        run_ms(1);
+        steps += sim_disk_read_bytes(cluster->hosts[leader]) - before >= STEP_MIN_BYTES;
+    }
+    assert_int_equal(archived_records(now_ms(), false), BATCHES * RECORDS);
+    return steps;
+}
+
+static void test_upload_reads_in_small_steps(void **state)
+{
+    (void)state;
+    assert_in_range(count_upload_steps(INTERVAL_MS), 13, 22);
+}
+
+static void test_upload_short_of_time_reads_in_large_steps(void **state)
+{
+    (void)state;
+    assert_in_range(count_upload_steps(40), 2, 8);
+}
+
 static void test_outage_delays_only_backup_and_leaves_gap(void **state)
 {
     (void)state;
@@ -327,6 +365,8 @@ int main(void)
         TEST(test_each_time_finds_newest_restore_point_before_it),
         TEST(test_idle_cluster_only_lists_and_is_not_behind),
         TEST(test_many_partitions_share_one_object_per_node),
+        TEST(test_upload_reads_in_small_steps),
+        TEST(test_upload_short_of_time_reads_in_large_steps),
         TEST(test_outage_delays_only_backup_and_leaves_gap),
         TEST(test_partition_without_leader_makes_cuts_stale),
         TEST(test_healthy_partitions_are_archived_and_swept_beside_stale_one),
