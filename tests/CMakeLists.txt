@@ -316,17 +316,17 @@ add_dependencies(disk_fault clock_fault)
 
 set(LONG_CLUSTER_TESTS
     address_change alerts amplification apply backup_commands balance bucket catchup cli console console_login dashboard demo_keep dev disk disk_errors disk_snapshot disk_state
-    drill_copy encoded_messages forgery freeze groups host_commands http_decoding http_faults http_fuzz http_streams init inspection instructions join keyed_bench
+    drill_copy encoded_messages forgery freeze groups host_commands http_decoding http_faults http_fuzz http_streams init inspection instructions join
     kill leave many_partitions memory monitor namespaces one_answer operator_mistakes overload peer_attack peer_rotation pipe_faults protocol_defaults
-    queue_limits reassign remote_commands remote_storage replaced restore restored_clients revocation runbooks schema_cli secrets secure_running shared_ports shares site_loss sqs_listener testssl token_roles trace users_and_acls wal
+    queue_limits reassign remote_commands remote_storage replaced restore restored_clients revocation runbooks schema_cli secrets secure_running shared_ports shares site_loss sqs_listener steady_bench testssl token_roles trace users_and_acls wal
     text_search wal_cost webhook_faults)
-set(HEAVY_CLUSTER_TESTS amplification demo demo_keep instructions keyed_bench many_partitions memory queue_limits remote_storage site_loss wal_cost)
+set(HEAVY_CLUSTER_TESTS amplification demo demo_keep instructions many_partitions memory queue_limits remote_storage site_loss steady_bench wal_cost)
 set(ALONE_CLUSTER_TESTS overload)
 file(GLOB sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} cluster/test_*.c cluster/test_*.py cluster/test_*.sh)
 foreach(source ${sources})
   string(REGEX REPLACE "^cluster/test_(.*)\\.[a-z]+$" "\\1" name ${source})
   set(options NEEDS ${PROGRAMS} ${PRELOADED} examples)
-  if(name MATCHES "^(instructions|keyed_bench)$")
+  if(name MATCHES "^(instructions|steady_bench)$")
     list(APPEND options bench_cluster)
   endif()
   foreach(option LONG HEAVY ALONE)
@@ -505,7 +505,7 @@ target_link_libraries(bench_groups PRIVATE test_support)
 test(bench/groups COMMAND bench_groups 0.2 10)
 
 # The cluster benchmark (./run bench) finds flotillad in its own directory.
-file(GLOB BENCH_CLUSTER_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/cluster/*.c)
+file(GLOB_RECURSE BENCH_CLUSTER_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/cluster/*.c)
 add_executable(bench_cluster ${BENCH_CLUSTER_SOURCES} bench/raw_producer.c cluster/support/raw.c cluster/support/scrape.c
                              cluster/support/users.c)
 target_link_libraries(bench_cluster PRIVATE cli PkgConfig::CURL)
@@ -527,11 +527,12 @@ test(bench/many_cores LONG SIMULATED COMMAND bench_large_cluster 17 136 8)
 # The queue benchmark (./run bench queues) is built only if rabbitmq-c is installed.
 if(RABBITMQ_FOUND)
   file(GLOB BENCH_QUEUES_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/queues/*.c)
-  add_executable(bench_queues ${BENCH_QUEUES_SOURCES} bench/host.c)
-  target_link_libraries(bench_queues PRIVATE cli PkgConfig::RABBITMQ)
+  add_executable(bench_queues ${BENCH_QUEUES_SOURCES} bench/host.c bench/cluster/steady/nodes.c cluster/support/scrape.c
+                              cluster/support/users.c)
+  target_link_libraries(bench_queues PRIVATE cli PkgConfig::CURL PkgConfig::RABBITMQ)
   set_target_properties(bench_queues PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   test(bench/queues LONG HEAVY NEEDS bench_queues flotillad
-       COMMAND bench/queues/with_perftest.sh ${BUILD} --duration 2s --queues 5 --kills 1 --delayed 100000)
+       COMMAND bench/queues/with_perftest.sh ${BUILD} --duration 2s --no-warm-up --queues 5 --kills 1 --delayed 100000)
 endif()
 
 test(bench/features LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench/features/run --build ${BUILD} --smoke)

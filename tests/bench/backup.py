@@ -140,10 +140,6 @@ def compare(*bench):
 def measure_cost():
     for subject, rate in zip((US, "no backup"), compare("produce", "^sustained", "MB/s")):
         report.add(subject, "throughput", rate, "MB/s", Target("at least", 0.85, is_ratio=True))
-    with_backup, without = compare("e2e", "ack.*p99$", "ms")
-    for subject, p99_ms in [(US, with_backup), ("no backup", without)]:
-        report.add(subject, "p99 of an acknowledgement at 10,000 records/s", p99_ms, "ms")
-    report.add(US, "  added by the backup", with_backup - without, "ms", Target("at most", 5))
 
 
 def count_requests(c):

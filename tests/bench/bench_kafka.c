@@ -71,7 +71,7 @@ static void produce_at_rate(struct meter *m)
     char *value = meter_random_value(1024);
     meter_begin(m);
     double start = meter_now_s();
-    for (uint64_t n = 0; (double)n < (m->seconds + WARM_UP_S) * RATE_PER_S; n++) {
+    for (uint64_t n = 0; (double)n < (m->latency_seconds + WARM_UP_S) * RATE_PER_S; n++) {
         double intended = start + (double)n / RATE_PER_S;
         while (meter_now_s() < intended)
             rd_kafka_poll(client, 1);
@@ -90,7 +90,7 @@ static void one_in_flight(struct meter *m)
     rd_kafka_t *client = meter_client(m, RD_KAFKA_PRODUCER, "0");
     char *value = meter_random_value(1024);
     meter_begin(m);
-    for (double end = meter_now_s() + m->seconds + WARM_UP_S; meter_now_s() < end;) {
+    for (double end = meter_now_s() + m->latency_seconds + WARM_UP_S; meter_now_s() < end;) {
         uint64_t before = m->acked + m->failed;
         meter_send(client, topic, value, 1024, meter_now_s());
         while (m->acked + m->failed == before)
@@ -132,8 +132,10 @@ enum figure_id {
     PRODUCE_100,
     RATE_P50,
     RATE_P99,
+    RATE_P999,
     SINGLE_P50,
     SINGLE_P99,
+    SINGLE_P999,
     KILL_P50,
     KILL_P99,
     FIGURES
@@ -155,8 +157,10 @@ static struct figure figures[FIGURES] = {
     [PRODUCE_100] = {"produce 100 B, 12 partitions", "records/s", false, {0}},
     [RATE_P50] = {"10,000 records/s, p50", "ms", true, {0}},
     [RATE_P99] = {"10,000 records/s, p99", "ms", true, {0}},
+    [RATE_P999] = {"10,000 records/s, p99.9", "ms", true, {0}},
     [SINGLE_P50] = {"one in flight, p50", "ms", true, {0}},
     [SINGLE_P99] = {"one in flight, p99", "ms", true, {0}},
+    [SINGLE_P999] = {"one in flight, p99.9", "ms", true, {0}},
     [KILL_P50] = {"kill -9 of the leader, ack gap, p50", "ms", true, {0}},
     [KILL_P99] = {"kill -9 of the leader, ack gap, p99", "ms", true, {0}},
 };
@@ -236,15 +240,19 @@ static void measure(struct meter *meters, unsigned count, const struct kafka_stu
     for (unsigned i = 0; i < count; i++) {
         one_in_flight(&meters[i]);
         store_quantiles(&meters[i], i, SINGLE_P50, SINGLE_P99);
+        figures[SINGLE_P999].value[i] = quantile(&meters[i], 0.999);
     }
     print_figure(SINGLE_P50, both);
     print_figure(SINGLE_P99, both);
+    print_figure(SINGLE_P999, both);
     for (unsigned i = 0; i < count; i++) {
         produce_at_rate(&meters[i]);
         store_quantiles(&meters[i], i, RATE_P50, RATE_P99);
+        figures[RATE_P999].value[i] = quantile(&meters[i], 0.999);
     }
     print_figure(RATE_P50, both);
     print_figure(RATE_P99, both);
+    print_figure(RATE_P999, both);
 }
 
 static void measure_kills(struct meter *meters, unsigned count)
@@ -284,7 +292,8 @@ static bool set_option(struct meter *m, const char *name, const char *value)
 
 int main(int argc, char **argv)
 {
-    struct meter meters[2] = {{.seconds = 5, .kills = 5}, {.seconds = 5, .kills = 2}};
+    struct meter meters[2] = {{.seconds = 5, .latency_seconds = 180, .kills = 5},
+                              {.seconds = 5, .latency_seconds = 180, .kills = 2}};
     unsigned count = 0;
     bool only_kills = false;
     for (int i = 1; i < argc; i++) {
@@ -298,7 +307,8 @@ int main(int argc, char **argv)
         else if (strcmp(argv[i], "--against") == 0 && count == 1)
             meters[count++].bootstrap = argv[++i];
         else if (strcmp(argv[i], "--seconds") == 0)
-            meters[0].seconds = meters[1].seconds = atof(argv[++i]);
+            meters[0].seconds = meters[1].seconds = meters[0].latency_seconds = meters[1].latency_seconds =
+                atof(argv[++i]);
         else if (set_option(&meters[count - 1], argv[i], argv[i + 1]))
             i++;
         else

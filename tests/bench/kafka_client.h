@@ -13,7 +13,7 @@ enum { PARTITIONS = 12, REPLICAS = 3, TOPIC_SIZE = 64, POLL_MS = 100, WARM_UP_S 
 /* The settings and counters for one cluster under test. */
 struct meter {
     const char *bootstrap;
-    double seconds;
+    double seconds, latency_seconds;
     uint64_t acked;
     uint64_t failed;
     double *latencies_ms;

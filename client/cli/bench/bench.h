@@ -5,7 +5,7 @@
  * without a broker.
  *
  * Benchmarks inject faults only into a scratch cluster, which is a temporary local cluster that they started.
- * On an existing cluster, they delete the topics and consumer groups that they created. */
+ * On an existing cluster, they delete the topics, queues and consumer groups that they created. */
 #ifndef CLI_BENCH_BENCH_H
 #define CLI_BENCH_BENCH_H
 
@@ -41,6 +41,7 @@ void bench_target_at_most(struct bench_figure *f, double target);
 void bench_target_at_least(struct bench_figure *f, double target);
 /* Prints the report as a table, or as one line of JSON per row. */
 void bench_print(const struct bench_report *r, bool json);
+void bench_print_table(const struct bench_report *r, FILE *out);
 
 /* Latency samples in nanoseconds. */
 struct samples {
@@ -83,6 +84,12 @@ struct bench_baseline {
     double p99_ms;
 };
 
+/* A topic or queue that a benchmark has created on an existing cluster. */
+struct bench_object {
+    char name[64];
+    bool is_queue;
+};
+
 /* The cluster under test: the one given with --bootstrap, or else a scratch cluster. */
 struct bench_cluster {
     const struct cli_command *command;
@@ -94,9 +101,9 @@ struct bench_cluster {
     double idle_mib; /* Largest resident memory of a scratch node right after start-up. */
     char bootstrap[256];
     struct flotilla_client *client;
-    pthread_mutex_t lock; /* Protects `topics` and `topic_count`, which the Ctrl-C cleanup reads. */
-    char (*topics)[64];   /* Topics that the benchmark created on an existing cluster. */
-    size_t topic_count;
+    pthread_mutex_t lock; /* Protects `objects` and `object_count`, which the Ctrl-C cleanup reads. */
+    struct bench_object *objects;
+    size_t object_count;
     struct bench_baseline disk;
     struct bench_baseline path;
 };
@@ -107,7 +114,7 @@ bool bench_cluster_open_scratch(struct bench_cluster *b, const struct cli_comman
 /* Opens a scratch cluster whose nodes have `cores` cores, or one if that is 0. */
 bool bench_cluster_open_with_cores(struct bench_cluster *b, const struct cli_command *command,
                                    unsigned cores);
-/* Destroys a scratch cluster, or deletes the benchmark's topics and groups from an existing cluster. If a
+/* Destroys a scratch cluster, or deletes the benchmark's objects and groups from an existing cluster. If a
  * scratch cluster has lost a node, it keeps the files, prints an error and exits the process. */
 void bench_cluster_close(struct bench_cluster *b);
 /* Returns true for a scratch cluster. Otherwise prints an error and returns false. */
@@ -123,6 +130,8 @@ bool bench_measure_path_baseline(struct bench_cluster *b);
 /* Creates a topic with a unique name, which is written to `name`. Returns false after printing an error. */
 bool bench_create_unique_topic(struct bench_cluster *b, const char *purpose, uint32_t partitions, char *name,
                                size_t size);
+/* Does the same for a queue with default settings. */
+bool bench_create_unique_queue(struct bench_cluster *b, char *name, size_t size);
 /* Returns the CPU time used by the nodes of a scratch cluster, or 0 for any other cluster. */
 double bench_server_cpu_seconds(const struct bench_cluster *b);
 double bench_client_cpu_seconds(void);
@@ -159,6 +168,9 @@ struct bench_load {
     uint64_t rate; /* Records per second of an open-loop load, or 0 to send as fast as possible. */
     /* If not NULL, an open-loop load ends early when this flag becomes true. */
     const _Atomic bool *until;
+    /* If not NULL, only the records that are due from this time on (cli_now_ns) give latency samples. The
+     * producer then does not linger, and the nodes' events are not counted, because that slows them down. */
+    const _Atomic uint64_t *from_ns;
     bool one_in_flight;
     bool has_keys;       /* Whether records have keys and are partitioned by key. */
     bool has_ids;        /* Whether each record has the correlation id of bench_record_id. */
@@ -181,6 +193,7 @@ struct bench_load_result {
     struct samples received;
     char error[512];
 };
+void bench_wait_until(uint64_t due_ns); /* Sleeps until cli_now_ns reaches that time. */
 enum { BENCH_ID_SIZE = 32 };
 /* Writes the id of the record with this position in its load, without a terminator. */
 void bench_record_id(uint64_t number, char id[BENCH_ID_SIZE]);

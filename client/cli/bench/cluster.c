@@ -4,6 +4,7 @@
 #include "client/cli/util/operation.h"
 #include "proto/util/memory.h"
 
+#include "flotilla_queues.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -67,18 +68,22 @@ static void delete_groups(struct bench_cluster *b, const json_t *groups, const c
     }
 }
 
-static void delete_topics(struct bench_cluster *b)
+static void delete_objects(struct bench_cluster *b)
 {
     char error[512] = "";
     json_t *groups = NULL;
     int timeout_ms = (int)b->target.timeout_ms;
-    if (b->topic_count > 0) {
+    if (b->object_count > 0) {
         group_list_fetch(b->client, false, timeout_ms, &groups, NULL, 0);
     }
-    for (size_t i = 0; i < b->topic_count; i++) {
-        delete_groups(b, cli_member(groups, "items"), b->topics[i]);
-        if (flotilla_topic_delete(b->client, b->topics[i], timeout_ms, error, sizeof(error)) != 0) {
-            cli_error(b->command, "cannot delete the benchmark topic %s: %s", b->topics[i], error);
+    for (size_t i = 0; i < b->object_count; i++) {
+        const struct bench_object *o = &b->objects[i];
+        delete_groups(b, cli_member(groups, "items"), o->name);
+        int status = o->is_queue
+                         ? flotilla_queue_delete(b->client, o->name, 0, timeout_ms, error, sizeof(error))
+                         : flotilla_topic_delete(b->client, o->name, timeout_ms, error, sizeof(error));
+        if (status != 0) {
+            cli_error(b->command, "cannot delete %s: %s", o->name, error);
         }
     }
     json_decref(groups);
@@ -97,7 +102,7 @@ static void on_interrupt(void *data)
 {
     struct bench_cluster *b = data;
     pthread_mutex_lock(&b->lock);
-    delete_topics(b);
+    delete_objects(b);
     destroy_cluster(b);
 }
 
@@ -166,14 +171,14 @@ bool bench_cluster_open_with_cores(struct bench_cluster *b, const struct cli_com
 void bench_cluster_close(struct bench_cluster *b)
 {
     guard_stop(&b->guard);
-    delete_topics(b);
+    delete_objects(b);
     flotilla_client_destroy(b->client);
     if (!local_check_none_lost(&b->local)) {
         cli_error(b->command, "the results are invalid: %s", b->local.error);
         exit(CLI_FAILED);
     }
     destroy_cluster(b);
-    free(b->topics);
+    free(b->objects);
 }
 
 bool bench_require_scratch(const struct bench_cluster *b)
@@ -185,27 +190,43 @@ bool bench_require_scratch(const struct bench_cluster *b)
     return b->scratch;
 }
 
-static void remember_topic(struct bench_cluster *b, const char *name)
+static void remember(struct bench_cluster *b, const char *name, bool is_queue)
 {
-    b->topics = memory_realloc(b->topics, (b->topic_count + 1) * sizeof(b->topics[0]));
-    snprintf(b->topics[b->topic_count++], sizeof(b->topics[0]), "%s", name);
+    b->objects = memory_realloc(b->objects, (b->object_count + 1) * sizeof(b->objects[0]));
+    struct bench_object *o = &b->objects[b->object_count++];
+    snprintf(o->name, sizeof(o->name), "%s", name);
+    o->is_queue = is_queue;
+}
+
+static bool create_unique(struct bench_cluster *b, const char *purpose, bool is_queue, uint32_t partitions,
+                          char *name, size_t size)
+{
+    char error[512] = "";
+    snprintf(name, size, "bench-%s-%llx", purpose, (unsigned long long)cli_now_ns());
+    pthread_mutex_lock(&b->lock);
+    int timeout_ms = (int)b->target.timeout_ms;
+    bool ok =
+        (is_queue ? flotilla_queue_create(b->client, name, NULL, 0, timeout_ms, NULL, error, sizeof(error))
+                  : flotilla_topic_create(b->client, name, partitions, 0, NULL, 0, timeout_ms, error,
+                                          sizeof(error))) == 0;
+    if (!ok) {
+        cli_error(b->command, "cannot create %s: %s", name, error);
+    } else if (!b->scratch) {
+        remember(b, name, is_queue);
+    }
+    pthread_mutex_unlock(&b->lock);
+    return ok;
 }
 
 bool bench_create_unique_topic(struct bench_cluster *b, const char *purpose, uint32_t partitions, char *name,
                                size_t size)
 {
-    char error[512] = "";
-    snprintf(name, size, "bench-%s-%llx", purpose, (unsigned long long)cli_now_ns());
-    pthread_mutex_lock(&b->lock);
-    bool ok = flotilla_topic_create(b->client, name, partitions, 0, NULL, 0, (int)b->target.timeout_ms, error,
-                                    sizeof(error)) == 0;
-    if (!ok) {
-        cli_error(b->command, "cannot create %s: %s", name, error);
-    } else if (!b->scratch) {
-        remember_topic(b, name);
-    }
-    pthread_mutex_unlock(&b->lock);
-    return ok;
+    return create_unique(b, purpose, false, partitions, name, size);
+}
+
+bool bench_create_unique_queue(struct bench_cluster *b, char *name, size_t size)
+{
+    return create_unique(b, "queue", true, 1, name, size);
 }
 
 bool bench_wait_for_replicas(struct bench_cluster *b, bool in_sync)

@@ -27,6 +27,11 @@ static uint64_t intended_ns(const void *opaque)
     return (uint64_t)(uintptr_t)opaque;
 }
 
+static bool is_sampled(const struct bench_load *load, uint64_t due_ns)
+{
+    return load->from_ns != NULL ? due_ns >= *load->from_ns : load->rate != 0 || load->one_in_flight;
+}
+
 /* Runs on the library's I/O thread. The caller reads `result` only after the flush, so no lock is needed. */
 static void on_delivery(void *data, const struct flotilla_delivery *d)
 {
@@ -36,7 +41,7 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
         if (run->result->failed++ == 0) {
             snprintf(run->result->error, sizeof(run->result->error), "%s", d->message);
         }
-    } else if (run->load->rate != 0 || run->load->one_in_flight) {
+    } else if (is_sampled(run->load, intended_ns(d->opaque))) {
         samples_add(&run->result->acknowledged, now - intended_ns(d->opaque));
     }
     run->last_ns = now;
@@ -48,7 +53,7 @@ static struct flotilla_options *load_options(const struct bench_load *load)
     struct flotilla_options *options = flotilla_options_create();
     flotilla_options_set(options, "delivery.thread", "io", NULL, 0);
     flotilla_options_set(options, "acks", load->acks, NULL, 0);
-    if (load->one_in_flight) {
+    if (load->one_in_flight || load->from_ns != NULL) {
         flotilla_options_set(options, "linger.ms", "0", NULL, 0);
     }
     if (load->fail_when_full) {
@@ -95,7 +100,7 @@ static int send_one_in_flight(struct load_run *run, struct flotilla_producer *pr
     return status;
 }
 
-static void wait_until(uint64_t due_ns)
+void bench_wait_until(uint64_t due_ns)
 {
     struct timespec due = {(time_t)(due_ns / 1000000000u), (long)(due_ns % 1000000000u)};
     while (cli_now_ns() < due_ns) {
@@ -129,7 +134,7 @@ static int send_open_loop(struct load_run *run, struct flotilla_producer *produc
     const _Atomic bool *until = run->load->until;
     for (uint64_t i = 0; status == 0 && i < records && (until == NULL || !*until); i++) {
         uint64_t due = begin + (uint64_t)((double)i * 1e9 / (double)run->load->rate);
-        wait_until(due);
+        bench_wait_until(due);
         status = send_or_count(run, producer, topic, value, due, i == 0);
     }
     return status;
@@ -187,8 +192,10 @@ bool bench_produce(struct bench_cluster *b, const char *topic, const struct benc
     char *value = record_value(load->record_size);
     double server_cpu = bench_server_cpu_seconds(b), client_cpu = bench_client_cpu_seconds();
     double written = bench_server_written_bytes(b);
-    struct bench_counters work;
-    bench_counters_begin(&work, b);
+    struct bench_counters work = {.files = 0};
+    if (load->from_ns == NULL) {
+        bench_counters_begin(&work, b);
+    }
     run.first_ns = cli_now_ns();
     status = load->one_in_flight ? send_one_in_flight(&run, producer, topic, value)
              : load->rate != 0   ? send_open_loop(&run, producer, topic, value)

@@ -79,7 +79,7 @@ static void figure_cell(struct cli_table *t, double figure)
     cli_table_cell(t, figure >= 1000 ? "%.0f" : figure >= 10 ? "%.1f" : "%.2f", figure);
 }
 
-static void print_table(const struct bench_report *r)
+void bench_print_table(const struct bench_report *r, FILE *out)
 {
     static const char *const headings[] = {"MEASUREMENT", "VALUE",  "UNIT", "RATIO",
                                            "AGAINST",     "TARGET", "MET"};
@@ -95,14 +95,14 @@ static void print_table(const struct bench_report *r)
         cli_table_cell(t, "%s", f->target);
         cli_table_cell(t, "%s", f->met < 0 ? "" : f->met ? "yes" : "no");
     }
-    cli_table_print(t, stdout);
+    cli_table_print(t, out);
     cli_table_destroy(t);
 }
 
 void bench_print(const struct bench_report *r, bool json)
 {
     if (!json) {
-        print_table(r);
+        bench_print_table(r, stdout);
         return;
     }
     for (size_t i = 0; i < r->count; i++) {

@@ -5,19 +5,6 @@
 
 #include "client/cli/bench/bench.h"
 
-enum { KEYED_RATE = 10000 };
-struct keyed_benchmark {
-    double seconds;       /* Duration of each load. */
-    uint32_t partitions;  /* 0 runs three loads, on 12, 120 and 1,000 partitions. */
-    int64_t sync_limit;   /* Syncs per second that each node's disk completes, or 0 for no limit. */
-    unsigned cores;       /* Of each node; 0 for one. */
-    uint64_t rate;        /* Records per second. */
-    double idle_seconds;  /* If not 0, the memory is measured again this long after each load. */
-    const char *baseline; /* If not NULL, each load is repeated with this flotillad. */
-};
-/* Produces keyed records of 1 KiB. Each load replaces `b` with a new scratch cluster. */
-bool bench_keyed(struct bench_cluster *b, struct bench_report *r, const struct keyed_benchmark *plan);
-
 enum { SCALING_STEPS_MAX = 16 };
 struct scaling_benchmark {
     unsigned cores[SCALING_STEPS_MAX]; /* The first is the reference of the others. */

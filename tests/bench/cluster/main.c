@@ -6,15 +6,14 @@
 #include "client/cli/util/interrupt.h"
 #include "proto/node_id.h"
 #include "tests/bench/cluster/benchmarks.h"
+#include "tests/bench/cluster/steady/steady.h"
 
 #include <sched.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 enum {
-    KEYED_SECONDS = 40, /* Long enough to include a checkpoint of every partition. */
     SCALING_SECONDS = 10,
     SCALING_RATE = 5000,
     SALE_SECONDS = 10,
@@ -30,12 +29,6 @@ enum {
 #define START_BYTES      ((int64_t)10 << 30)
 
 /* ---- steps ---- */
-
-static bool step_keyed(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
-{
-    (void)o;
-    return bench_keyed(b, r, &(struct keyed_benchmark){.seconds = KEYED_SECONDS, .rate = KEYED_RATE});
-}
 
 static bool step_background(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
@@ -78,15 +71,13 @@ static bool step_scale(struct bench_cluster *b, const struct bench_options *o, s
     return bench_scale(b, r, (uint32_t)o->partitions);
 }
 
-/* Runs all measurements that can share one cluster. Latency is measured first, because after gigabytes of
- * load some requests take 100 ms or more. */
+/* Runs all measurements that can share one cluster. */
 static bool loads(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
-    struct bench_load load = bench_load_of(o), small = load, open = load;
+    struct bench_load load = bench_load_of(o), small = load;
     small.record_size = 100;
-    open.rate = 10000;
-    return measure_one_in_flight(b, r, &load) && measure_e2e(b, r, &open) && measure_sustained(b, r, &load) &&
-           measure_read_back(b, r, &load) && measure_sustained(b, r, &small);
+    return measure_sustained(b, r, &load) && measure_read_back(b, r, &load) &&
+           measure_sustained(b, r, &small);
 }
 
 /* Returns how often to repeat the drain, stop and SIGSTOP measurements, which take longer than a kill. The
@@ -137,8 +128,7 @@ static int run_all(const struct cli_command *self, int argc, char **argv)
      * journal, creating a file is slow for a minute after many files were deleted, because it scans every
      * deleted inode. */
     const struct bench_step steps[] = {
-        {"keyed load over 12, 120 and 1,000 partitions", step_keyed},
-        {"latency, throughput, reading", loads},
+        {"throughput and reading", loads},
         {"drain, stop, kill -9 and SIGSTOP of leaders", faults},
         {"flash sale", step_sale},
         {"a thousand partitions", standard_scale},
@@ -152,51 +142,6 @@ static int run_all(const struct cli_command *self, int argc, char **argv)
     }
     return scratch ? bench_run_steps(self, &o, steps, CLI_COUNT(steps))
                    : bench_run_steps(self, &o, &(struct bench_step){"", loads}, 1);
-}
-
-static int run_keyed(const struct cli_command *self, int argc, char **argv)
-{
-    struct keyed_benchmark plan = {.baseline = NULL};
-    int64_t duration_ms = KEYED_SECONDS * 1000, partitions = 0, cores = 0, rate = KEYED_RATE, idle_ms = 0;
-    bool json = false;
-    const struct cli_option options[] = {
-        {"duration", 'd', CLI_DURATION, &duration_ms, "TIME", "duration of each load", 100, 3600000},
-        {"partitions", 'p', CLI_NUMBER, &partitions, "N", "run only one load, on N partitions", 1, 10000},
-        {"sync-limit", 0, CLI_NUMBER, &plan.sync_limit, "N", "limit each node's disk to N syncs per second",
-         1, 1000000},
-        {"cores", 'c', CLI_NUMBER, &cores, "N", "event loops of each node (default: 1)", 1, 64},
-        {"rate", 'r', CLI_NUMBER, &rate, "N", "records per second", 1, 1000000},
-        {"idle", 0, CLI_DURATION, &idle_ms, "TIME",
-         "report the memory after each load, and again this much later", 100, 3600000},
-        {"baseline", 0, CLI_TEXT, &plan.baseline, "FLOTILLAD",
-         "repeat each load with this program of another build", 0, 0},
-        {"json", 0, CLI_FLAG, &json, NULL, "print JSON instead of text", 0, 0}};
-    char **rest = NULL;
-    int count = 0;
-    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
-    if (status >= 0) {
-        return status;
-    }
-    if (plan.baseline != NULL && access(plan.baseline, X_OK) != 0) {
-        cli_error(self, "--baseline takes the path of a flotillad, but %s is not a program", plan.baseline);
-        return CLI_USAGE;
-    }
-    const char *other = getenv(LOCAL_NODE_PROGRAM);
-    if (plan.baseline != NULL && other != NULL && other[0] != 0) {
-        cli_error(self, "--baseline compares with this build; unset " LOCAL_NODE_PROGRAM);
-        return CLI_USAGE;
-    }
-    plan.seconds = (double)duration_ms / 1000;
-    plan.partitions = (uint32_t)partitions;
-    plan.cores = (unsigned)cores;
-    plan.rate = (uint64_t)rate;
-    plan.idle_seconds = (double)idle_ms / 1000;
-    struct bench_cluster b;
-    struct bench_report report = {.count = 0};
-    bool ok = bench_cluster_open_scratch(&b, self, false) && bench_keyed(&b, &report, &plan);
-    bench_cluster_close(&b);
-    bench_print(&report, json);
-    return ok ? CLI_OK : CLI_FAILED;
 }
 
 /* Parses a list such as "1,2,8". Without one, the numbers double up to the CPUs that this process may use. */
@@ -349,20 +294,9 @@ static int run_trace(const struct cli_command *self, int argc, char **argv)
 static const struct cli_command cmd_all = {
     .name = "bench all",
     .arguments = "",
-    .summary = "Run every benchmark except scaling, security and trace (the default)",
+    .summary = "Run every benchmark except steady, scaling, security and trace (the default)",
     .examples = "  ./run bench all\n  ./run bench all --json --kills 10",
     .run = run_all,
-};
-
-static const struct cli_command cmd_keyed = {
-    .name = "bench keyed",
-    .arguments = "",
-    .summary = "Produce 10,000 keyed records/s of 1 KiB to 12, 120 and 1,000 partitions",
-    .examples = "  ./run bench keyed\n  ./run bench keyed --sync-limit 500 --partitions 1000 --json\n"
-                "  ./run bench keyed --sync-limit 500 --partitions 48 --rate 1000 --cores 8\n"
-                "  ./run bench keyed --partitions 120 --duration 10s --idle 1m\n"
-                "  ./run bench keyed --baseline ../previous/build/production/flotillad --json",
-    .run = run_keyed,
 };
 
 static const struct cli_command cmd_scaling = {
@@ -439,10 +373,12 @@ static const struct cli_command cmd_bench_trace = {
 };
 
 static const struct cli_command *const commands[] = {
-    &cmd_all,           &cmd_keyed,         &cmd_scaling,       &bench_commands[0],
-    &bench_commands[1], &bench_commands[2], &bench_commands[3], bench_groups_commands,
-    &cmd_background,    &cmd_growth,        &cmd_sale,          &cmd_start,
-    &cmd_scale,         &cmd_instructions,  &cmd_security,      &cmd_bench_trace};
+    &cmd_all,           &cmd_steady,        &cmd_warm_up,
+    &cmd_scaling,       &bench_commands[0], &bench_commands[1],
+    &bench_commands[2], &bench_commands[3], bench_groups_commands,
+    &cmd_background,    &cmd_growth,        &cmd_sale,
+    &cmd_start,         &cmd_scale,         &cmd_instructions,
+    &cmd_security,      &cmd_bench_trace};
 
 static const char *short_name(const struct cli_command *command)
 {

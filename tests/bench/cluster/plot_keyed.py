@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Plots the output of `./run bench keyed --json` as SVG, with gnuplot. Each file becomes one row of panels."""
+"""Plots the output of `./run bench steady --json` as SVG, with gnuplot. Each file becomes one row of panels."""
 import argparse
 import json
 import re
@@ -57,7 +57,7 @@ def script(rows, names):
     yield f"set terminal svg size {PANEL_WIDTH * len(PANELS)},{height} font 'sans-serif,12' noenhanced background 'white'"
     yield f"set encoding utf8; unset key; set border 1; set style fill solid noborder; set boxwidth {BAR_WIDTH * 0.92}"
     yield "unset ytics; set xtics nomirror scale 0; set xlabel 'partitions' offset 0,0.5; set lmargin 4; set rmargin 1"
-    yield f"set label '10,000 keyed records/s of 1 KiB, three nodes, acks=all' at screen 0.01,{header_y} font ',15'"
+    yield f"set label 'Keyed records of 1 KiB, three nodes, acks=all' at screen 0.01,{header_y} font ',15'"
     for x, name in zip((0.7, 0.85), (name for name in COLORS if any(name in figures["p99"] for _, figures in rows))):
         text = names[name].replace("'", "''")
         yield f"set label '{text}' at screen {x},{header_y} point pointtype 5 pointsize 1.5 linecolor '{COLORS[name]}' offset 1,-0.1"
@@ -81,7 +81,7 @@ def main():
         try:
             rows.append(read(path))
         except (OSError, ValueError, KeyError, TypeError) as error:
-            sys.exit(f"cannot read {path}: {error}; expected the output of ./run bench keyed --json")
+            sys.exit(f"cannot read {path}: {error}; expected the output of ./run bench steady --json")
     commands = "\n".join(script(rows, {"build": options.name, "baseline": options.baseline_name}))
     try:
         sys.exit(subprocess.run(["gnuplot"], input=commands.encode()).returncode)

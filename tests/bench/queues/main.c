@@ -1,5 +1,6 @@
 /* The program behind `./run bench queues`. with_perftest.sh starts it with PerfTest on the class path. */
 #include "client/cli/util/interrupt.h"
+#include "tests/bench/cluster/steady/nodes.h"
 #include "tests/bench/queues/queues.h"
 
 #include <signal.h>
@@ -40,7 +41,7 @@ static int run_steps(const struct cli_command *self, const struct queue_plan *pl
 
 static int run(const struct cli_command *self, int argc, char **argv)
 {
-    struct queue_plan plan = {.duration_ms = 10000, .queues = 200, .kills = 10, .delayed = 10000000};
+    struct queue_plan plan = {.queues = 200, .kills = 10, .delayed = 10000000};
     const char *only = NULL, *pids = NULL;
     bool json = false;
     const struct cli_option options[] = {
@@ -49,8 +50,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
         {"pids", 0, CLI_TEXT, &pids, "P,...", "that broker's processes, to report their CPU time", 0, 0},
         {"only", 0, CLI_TEXT, &only, "STEP", "latency, throughput, many, failover, native, burst or delayed",
          0, 0},
-        {"duration", 'd', CLI_DURATION, &plan.duration_ms, "TIME", "measured time of each load", 1000,
-         3600000},
+        {"duration", 'd', CLI_DURATION, &plan.duration_ms, "TIME",
+         "measured time of each load (default: 3m for latencies, otherwise 10s)", 1000, 3600000},
+        {"no-warm-up", 0, CLI_FLAG, &plan.skips_warm_up, NULL,
+         "do not wait until the WAL has recycled a file", 0, 0},
         {"queues", 0, CLI_NUMBER, &plan.queues, "N", "number of lightly used queues", 1, 10000},
         {"kills", 'k', CLI_NUMBER, &plan.kills, "N", "number of leaders to kill", 1, 10000},
         {"delayed", 0, CLI_NUMBER, &plan.delayed, "N", "number of delayed messages", 1, 1000000000},
@@ -61,6 +64,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
+    plan.latency_duration_ms = plan.duration_ms > 0 ? plan.duration_ms : STEADY_DURATION_MS;
+    plan.duration_ms = plan.duration_ms > 0 ? plan.duration_ms : 10000;
     if (pids != NULL && (plan.against == NULL || !host_processes_parse(&plan.against_processes, pids))) {
         cli_error(self, "--pids needs --against, and takes process ids such as 1234,1235");
         return CLI_USAGE;

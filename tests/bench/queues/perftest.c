@@ -5,6 +5,7 @@
  * exclude the declarations and the warm-up of the JVM. */
 #include "tests/bench/queues/queues.h"
 
+#include "tests/bench/cluster/steady/nodes.h"
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -98,7 +99,8 @@ static bool run_perftest(struct bench_cluster *b, const struct queue_plan *plan,
                          const struct broker *broker, struct result *result)
 {
     char prefix[32], rate[32] = "", command[512];
-    unsigned seconds = (unsigned)(plan->duration_ms / 1000), warm_up_s = (seconds + 1) / 2;
+    unsigned seconds = (unsigned)((load->rate > 0 ? plan->latency_duration_ms : plan->duration_ms) / 1000);
+    unsigned warm_up_s = (seconds + 1) / 2;
     snprintf(prefix, sizeof(prefix), "bench-%d-", (int)getpid());
     if (load->rate > 0) {
         snprintf(rate, sizeof(rate), "--rate %u", load->rate);
@@ -139,7 +141,8 @@ static bool compare(struct bench_cluster *b, const struct queue_plan *plan, cons
         local_node_state(&b->local, node, &flotilla.processes.pids[flotilla.processes.count++]);
     }
     *theirs = (struct result){NAN, NAN, NAN, NAN, NAN};
-    return run_perftest(b, plan, load, &flotilla, ours) &&
+    return (load->rate == 0 || plan->skips_warm_up || nodes_warm_up(b, 0, NULL)) &&
+           run_perftest(b, plan, load, &flotilla, ours) &&
            (plan->against == NULL || run_perftest(b, plan, load, &other, theirs));
 }
 

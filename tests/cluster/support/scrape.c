@@ -8,28 +8,49 @@
 
 enum { TIMEOUT_MS = 10000 };
 
-static bool set_login(CURL *curl, const struct cli_profile *profile)
+static bool set_text(CURL *curl, CURLoption option, const char *text)
 {
-    char password[USER_PASSWORD_SIZE];
-    return user_read_password(profile, password) &&
-           curl_easy_setopt(curl, CURLOPT_CAINFO, profile->ca_file) == CURLE_OK &&
-           curl_easy_setopt(curl, CURLOPT_USERNAME, profile->user) == CURLE_OK &&
-           curl_easy_setopt(curl, CURLOPT_PASSWORD, password) == CURLE_OK;
+    return text[0] == 0 || curl_easy_setopt(curl, option, text) == CURLE_OK;
 }
 
-char *scrape(const struct local_node *node, const struct cli_profile *profile, const char *path, int *status)
+static bool set_token(CURL *curl, const char *path)
 {
-    bool is_secure = profile != NULL && profile->ca_file[0] != 0;
-    char url[300], *text = NULL;
+    char token[16384];
+    FILE *file = fopen(path, "re");
+    bool ok = file != NULL && fscanf(file, "%16383s", token) == 1;
+    if (file != NULL) {
+        fclose(file);
+    }
+    return ok && set_text(curl, CURLOPT_XOAUTH2_BEARER, token) &&
+           curl_easy_setopt(curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER) == CURLE_OK;
+}
+
+static bool set_login(CURL *curl, const struct cli_profile *p)
+{
+    char password[USER_PASSWORD_SIZE] = "";
+    return set_text(curl, CURLOPT_CAINFO, p->ca_file) && set_text(curl, CURLOPT_SSLCERT, p->cert_file) &&
+           set_text(curl, CURLOPT_SSLKEY, p->key_file) && set_text(curl, CURLOPT_USERNAME, p->user) &&
+           (p->token_file[0] == 0 || set_token(curl, p->token_file)) &&
+           (p->password_file[0] == 0 || user_read_password(p, password)) &&
+           set_text(curl, CURLOPT_PASSWORD, password[0] != 0 ? password : p->password);
+}
+
+char *scrape_address(const char *address, const struct cli_profile *profile, const char *path, int *status)
+{
+    bool is_secure = profile != NULL;
+    char url[2048], route[512], *text = NULL;
     size_t size;
+    struct curl_slist routes = {.data = route};
     long code = 0;
     CURL *curl = curl_easy_init();
     FILE *body = open_memstream(&text, &size);
     if (curl == NULL || body == NULL) {
         abort();
     }
-    snprintf(url, sizeof(url), "%s://%s:%u%s", is_secure ? "https" : "http", node->host,
-             local_port(node, "http"), path);
+    snprintf(url, sizeof(url), "%s://%s%s", is_secure ? "https" : "http",
+             is_secure && profile->server_name[0] != 0 ? profile->server_name : address, path);
+    snprintf(route, sizeof(route), "::%s", address);
+    curl_easy_setopt(curl, CURLOPT_CONNECT_TO, &routes);
     curl_easy_setopt(curl, CURLOPT_URL, url);
     curl_easy_setopt(curl, CURLOPT_PROXY, "");
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
@@ -48,20 +69,34 @@ char *scrape(const struct local_node *node, const struct cli_profile *profile, c
     return text;
 }
 
-double scrape_metric(const struct local_node *node, const struct cli_profile *profile, const char *series)
+char *scrape(const struct local_node *node, const struct cli_profile *profile, const char *path, int *status)
 {
-    char *text = scrape(node, profile, "/metrics", NULL), *rest = NULL;
+    char address[32];
+    snprintf(address, sizeof(address), "%s:%u", node->host, local_port(node, "http"));
+    return scrape_address(address, profile != NULL && profile->ca_file[0] != 0 ? profile : NULL, path,
+                          status);
+}
+
+double scrape_sum(const char *page, const char *series)
+{
     double sum = 0;
     bool found = false;
     size_t length = strlen(series);
-    for (char *line = text != NULL ? strtok_r(text, "\n", &rest) : NULL; line != NULL;
-         line = strtok_r(NULL, "\n", &rest)) {
-        bool name_matches = strchr(series, '{') != NULL || line[length] == ' ' || line[length] == '{';
-        if (strncmp(line, series, length) == 0 && name_matches && strrchr(line, ' ') != NULL) {
-            sum += strtod(strrchr(line, ' ') + 1, NULL);
+    for (const char *line = page, *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
+        const char *value = memrchr(line, ' ', (size_t)(end - line));
+        if (value != NULL && strncmp(line, series, length) == 0 &&
+            (strchr(series, '{') != NULL || line[length] == ' ' || line[length] == '{')) {
+            sum += strtod(value, NULL);
             found = true;
         }
     }
-    free(text);
     return found ? sum : -1;
+}
+
+double scrape_metric(const struct local_node *node, const struct cli_profile *profile, const char *series)
+{
+    char *page = scrape(node, profile, "/metrics", NULL);
+    double sum = page != NULL ? scrape_sum(page, series) : -1;
+    free(page);
+    return sum;
 }
