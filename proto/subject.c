@@ -14,6 +14,8 @@ static bool is_valid(const char *text, bool allows_wildcards)
 {
     if (!subject_literal_is_valid(text))
         return false;
+    if (strpbrk(text, "*>") == NULL)
+        return true;
     while (text != NULL) {
         struct subject_token token = subject_token_next(&text);
         if ((token.wildcard != 0 && !allows_wildcards) || (token.wildcard == '>' && text != NULL))

@@ -174,14 +174,14 @@ static char *put_argument(char *at, const char *text)
 
 char *nats_put_number(char *at, char separator, uint64_t number)
 {
-    char digits[24], *first = digits + sizeof(digits);
-    *--first = '\0';
-    do {
-        *--first = (char)('0' + number % 10);
-        number /= 10;
-    } while (number > 0);
-    *--first = separator;
-    return stpcpy(at, first);
+    char *end = at + 2;
+    for (uint64_t power = 1; power <= number / 10; power *= 10)
+        end++;
+    for (char *digit = end - 1; digit > at; digit--, number /= 10)
+        *digit = (char)('0' + number % 10);
+    *at = separator;
+    *end = '\0';
+    return end;
 }
 
 size_t nats_delivery_line(const struct nats_delivery *delivery, char line[NATS_DELIVERY_LINE_MAX_BYTES])
