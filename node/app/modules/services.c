@@ -16,6 +16,7 @@
 #include "node/service/assembly/queue_router.h"
 #include "node/service/backup/inspector.h"
 #include "node/service/data/partition_query.h"
+#include "node/service/queues/consume/events.h"
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/service/schemas/contract.h"
 #include "node/service/schemas/decoder.h"
@@ -367,6 +368,14 @@ static void transfer_leaderships(struct node *n)
     }
 }
 
+static void stop_lease_readers(struct node *n)
+{
+    if (n->clean && n->service.queue_router != NULL)
+        lease_readers_stop(n->service.queue_router, node_stop_next, n);
+    else
+        node_stop_next(n);
+}
+
 static const struct module modules[] = {
     {.start = start_queue_router, .stop = stop_queue_router},
     {.free = free_service},
@@ -396,6 +405,7 @@ static const struct module modules[] = {
     {.start = start_webhooks, .stop = stop_webhooks},
     {.stop_service = service_drain},
     {.stop_async = transfer_leaderships},
+    {.stop_async = stop_lease_readers},
     {.start = start_definitions, .stop = stop_definitions},
 };
 

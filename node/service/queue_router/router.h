@@ -37,6 +37,7 @@ struct queue_router {
     struct env_task definitions_task;
     uint64_t change_cursor; /* See metadata_read_changes. */
     bool is_stopped;
+    struct position_saving *saving; /* Set from lease_readers_stop on. */
     uint64_t last_id; /* The last id of a request or a holder. */
 
     struct known_log *logs;       /* By log id. */

@@ -95,23 +95,24 @@ static void settle_delivered(struct served_queue *q, const Flotilla__ReaderPosit
     }
 }
 
-void queue_reader_report(struct served_queue *q, struct queue_peer from,
+bool queue_reader_report(struct served_queue *q, struct queue_peer from,
                          const Flotilla__ReaderPosition *position)
 {
     struct reader_state *r = &q->reader;
     settle_delivered(q, position);
     if (holder_id_compare(&(struct holder_id){from.node_id, from.boot, position->reader},
                           &q->state->reader) != 0)
-        return;
+        return true;
     if (position->sequence > stats_delivered(q) && position->sequence <= INT64_MAX &&
         !env_sabotaged(q->leader->log->env, SABOTAGE_READER_POSITION_IGNORED)) {
         r->resume_end = min_i64(position->end, served_queue_end(q));
         r->resume_sequence = position->sequence;
-        return;
+        return false;
     }
     r->may_be_ahead = false;
     if (position->is_final)
         queue_reader_set(q, (struct holder_id){0});
+    return true;
 }
 
 /* The total comes last, so that another successor would resume too. */

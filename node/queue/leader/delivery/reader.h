@@ -17,8 +17,9 @@ struct holder_id queue_reader_of(const struct served_queue *q, struct queue_peer
 void queue_reader_inherit(struct served_queue *q);
 /* Replaces the reader. A zeroed id leaves none. */
 void queue_reader_set(struct served_queue *q, struct holder_id id);
-/* Applies a position, which may be outdated or come from a former reader. */
-void queue_reader_report(struct served_queue *q, struct queue_peer from,
+/* Applies a position, which may be outdated or come from a former reader. Returns false if
+ * queue_reader_resume must catch up first. */
+bool queue_reader_report(struct served_queue *q, struct queue_peer from,
                          const Flotilla__ReaderPosition *position);
 /* Settles the messages that earlier leaders have delivered. Nothing may be leased while this step waits. */
 void queue_reader_resume(struct served_queue *q);

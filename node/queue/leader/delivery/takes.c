@@ -195,6 +195,18 @@ static int on_settle(struct served_queue *q, const struct recipient *from,
     return 0;
 }
 
+static void on_position(struct served_queue *q, const struct recipient *from,
+                        const Flotilla__ReaderPosition *position)
+{
+    const bool is_applied = queue_reader_report(q, from->peer, position);
+    if (!position->is_final)
+        return;
+    LIST_FOR_EACH (node, &q->takes) /* They would make the sender the reader again. */
+        if (take_of(node)->reader.node_id == from->peer.node_id)
+            take_of(node)->reader = (struct holder_id){0};
+    outputs_push_result(&q->leader->outputs, from, is_applied ? 0 : ERR_QUEUE_LOADING, NULL);
+}
+
 void takes_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame)
 {
     int status = 0;
@@ -203,7 +215,7 @@ void takes_receive(struct served_queue *q, const struct recipient *from, const F
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_WATCH)
         status = on_watch(q, from, frame->watch);
     else if (frame->settle_detached->position != NULL)
-        queue_reader_report(q, from->peer, frame->settle_detached->position);
+        on_position(q, from, frame->settle_detached->position);
     else
         status = on_settle(q, from, frame->settle_detached);
     if (status != 0)

@@ -15,6 +15,9 @@ void receivers_destroy(struct queue_router *r);
 void lease_clients_check_queue(struct queue_router *r, uint64_t queue_id);
 void lease_clients_check_queues(struct queue_router *r);
 void lease_clients_check_access(struct queue_router *r);
+/* Prepares a planned stop: the router ceases to be the reader of any queue. `done` runs when the positions
+ * are committed or a second has passed, possibly inside this call. The router must not stop before that. */
+void lease_readers_stop(struct queue_router *r, void (*done)(void *data), void *data);
 void lease_clients_stop(struct queue_router *r);
 
 /* Makes the readers check their streams and their rights, and whether the router has stopped. */

@@ -9,7 +9,7 @@
 #include "proto/util/units.h"
 #include <stdlib.h>
 
-enum { IDLE_MS = 5000 };
+enum { IDLE_MS = 5000, SAVE_CHECK_MS = 2, SAVE_TIMEOUT_MS = 1000 };
 
 uint64_t lease_scramble_queue_id(const struct service *s, uint64_t queue_id)
 {
@@ -71,14 +71,15 @@ void lease_client_wake(struct lease_client *c)
 static void on_connected(struct log_client *log)
 {
     struct lease_partition *p = container_of(log, struct lease_partition, log);
-    p->must_report = p->position.reader != 0;
     polls_connected(p);
     lease_client_wake(p->client);
 }
 
 static void on_disconnected(struct log_client *log)
 {
-    polls_disconnected(container_of(log, struct lease_partition, log));
+    struct lease_partition *p = container_of(log, struct lease_partition, log);
+    p->must_report = p->position.reader != 0;
+    polls_disconnected(p);
 }
 
 static void add_new_partitions(struct lease_client *c)
@@ -102,15 +103,20 @@ static void add_new_partitions(struct lease_client *c)
 
 /* ---- life cycle ---- */
 
-/* If requests are pending, lease_check_access must already reject new ones. */
-static void destroy_client(struct lease_client *c, int status)
+static void end_reading(struct lease_client *c)
 {
-    polls_fail(c, status);
     for (uint32_t i = 0; i < c->logs.count; i++) {
         c->partitions[i]->position.is_final = true;
         c->partitions[i]->must_report = c->partitions[i]->position.reader != 0;
     }
     on_flush(&c->flush);
+}
+
+/* If requests are pending, lease_check_access must already reject new ones. */
+static void destroy_client(struct lease_client *c, int status)
+{
+    polls_fail(c, status);
+    end_reading(c);
     for (uint32_t i = 0; i < c->logs.count; i++) {
         polls_withdraw_watch(c->partitions[i]);
         log_client_close(&c->partitions[i]->log);
@@ -130,7 +136,7 @@ static void on_idle_check(struct env_timer *timer)
     bool is_idle = list_empty(&c->polls);
     for (uint32_t i = 0; i < c->logs.count; i++) {
         const struct lease_partition *p = c->partitions[i];
-        is_idle &= list_empty(&p->batches) && (p->position.reader == 0 || log_client_is_connected(&p->log));
+        is_idle &= list_empty(&p->batches) && !p->must_report;
     }
     if (is_idle)
         destroy_client(c, 0);
@@ -186,8 +192,48 @@ void lease_clients_check_access(struct queue_router *r)
         polls_check_access(c);
 }
 
+/* ---- stopping ---- */
+
+struct position_saving {
+    struct queue_router *router;
+    struct env_timer timer;
+    uint64_t until_ns;
+    void (*done)(void *data);
+    void *data;
+};
+
+static bool has_unsaved_position(const struct queue_router *r)
+{
+    for (const struct lease_client *c = r->lease_clients; c != NULL; c = c->hh.next)
+        for (uint32_t i = 0; i < c->logs.count; i++)
+            if (c->partitions[i]->must_report || log_request_is_pending(&c->partitions[i]->final_report))
+                return true;
+    return false;
+}
+
+static void check_saving(struct env_timer *timer)
+{
+    struct position_saving *s = container_of(timer, struct position_saving, timer);
+    if (has_unsaved_position(s->router) && env_now_ns(s->router->env) < s->until_ns)
+        env_timer_start(s->router->env, timer, SAVE_CHECK_MS * NS_PER_MS, check_saving);
+    else
+        s->done(s->data);
+}
+
+void lease_readers_stop(struct queue_router *r, void (*done)(void *data), void *data)
+{
+    r->saving = memory_alloc(sizeof *r->saving);
+    *r->saving = (struct position_saving){r, .until_ns = env_now_ns(r->env) + SAVE_TIMEOUT_MS * NS_PER_MS,
+                                          .done = done, .data = data};
+    for (struct lease_client *c = r->lease_clients; c != NULL; c = c->hh.next)
+        end_reading(c);
+    check_saving(&r->saving->timer);
+}
+
 void lease_clients_stop(struct queue_router *r)
 {
     while (r->lease_clients != NULL)
         destroy_client(r->lease_clients, ERR_SHUTTING_DOWN);
+    free(r->saving);
+    r->saving = NULL;
 }

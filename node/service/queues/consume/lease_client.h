@@ -26,6 +26,7 @@ struct lease_partition {
     struct list takers;                     /* The polls with a pending take. */
     struct list batches;                    /* Of uncommitted settlements, oldest first. */
     Flotilla__ReaderPosition position;      /* Its `reader` is 0 until a take has carried it. */
+    struct log_request final_report;
     bool must_report;                       /* The leader may not know it. */
 };
 

@@ -360,7 +360,7 @@ static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64
     take.isolates_attempts = poll->req->isolates_attempts;
     take.has_others = poll->messages > 0;
     /* With several logs, a poll could keep a result through an election, and deliver it after the report. */
-    if (poll->req->settles_on_delivery && p->client->logs.count == 1) {
+    if (poll->req->settles_on_delivery && p->client->logs.count == 1 && p->client->router->saving == NULL) {
         take.position = &p->position;
         if (p->position.reader == 0)
             p->position.reader = ++p->client->router->last_id;

@@ -155,6 +155,14 @@ void settlements_send(struct lease_partition *p)
         send_batch(batch_of(node));
 }
 
+static void on_reported(struct log_request *request, const Flotilla__QueueResult *result,
+                        const struct slice *payload)
+{
+    (void)payload;
+    if (result->error != 0 && log_error_is_temporary(result->error))
+        log_client_retry(&container_of(request, struct lease_partition, final_report)->log);
+}
+
 void settlements_report(struct lease_partition *p)
 {
     if (!p->must_report)
@@ -166,7 +174,11 @@ void settlements_report(struct lease_partition *p)
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SETTLE_DETACHED;
     frame.settle_detached = &settle;
     p->must_report = false;
-    log_client_send(&p->log, &frame, NULL);
+    log_request_stop(&p->log, &p->final_report);
+    if (p->position.is_final)
+        log_client_request(&p->log, &p->final_report, &frame, NULL, on_reported);
+    else
+        log_client_send(&p->log, &frame, NULL);
 }
 
 static void add(struct lease_partition *p, struct settlement *s)

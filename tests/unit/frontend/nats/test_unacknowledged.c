@@ -28,6 +28,13 @@ static void place_clients(unsigned distance)
     connect_puller(leader + distance);
 }
 
+static void replace_stream(const char *fields)
+{
+    assert_int_equal(call_stream("DELETE", "", ""), 0);
+    assert_int_equal(
+        call_stream("CREATE", "", text("{'name':'%s','subjects':['%s.*'],%s}", stream, stream, fields)), 0);
+}
+
 static const char *pull(unsigned count)
 {
     send_pull("in", text("{'batch':%u}", count));
@@ -44,6 +51,7 @@ static void begin_reading(unsigned distance)
     pass_seconds(2);
 }
 
+/* Returns the index of the last batch or entry of the queues. */
 static uint64_t count_entries(void)
 {
     const struct service *s = &cluster.nodes[leader]->service;
@@ -141,12 +149,7 @@ static void test_uncommitted_removal_is_not_passed(void **state)
 static void test_destructive_read_waits_for_its_commit(void **state)
 {
     (void)state;
-    assert_int_equal(call_stream("DELETE", "", ""), 0);
-    assert_int_equal(
-        call_stream("CREATE", "",
-                    text("{'name':'%s','subjects':['%s.*'],'num_replicas':3,'retention':'interest'}", stream,
-                         stream)),
-        0);
+    replace_stream("'num_replicas':3,'retention':'interest'");
     begin_reading(1);
     set_sync_ms(STALL_MS);
     send_pull("in", "1");
@@ -164,6 +167,33 @@ static void test_successor_continues_at_the_position_of_another_node(void **stat
     local_nodes_kill_node(&cluster, leader);
     assert_string_equal(pull(2), "d:1.4.4.1 e:1.5.5.0");
     restart_leader();
+}
+
+/* The successor needs several passes, and finds fewer messages than were delivered. */
+static void test_successor_catches_up_through_a_filter_and_a_removal(void **state)
+{
+    (void)state;
+    enum { COUNT = 6000, STRIDE = 10 };
+    for (unsigned i = 0; i < COUNT; i++)
+        nats_client_publish(&api, text("%s.%c", stream, i % STRIDE == 0 ? 'a' : 'x'), NULL, NULL, "");
+    publish("a");
+    CREATE(UNACKED ",'filter_subject':'*.a'");
+    place_clients(1);
+    pull(1);
+    pass_seconds(2);
+    const uint64_t entries = count_entries();
+    send_pull("in", text("%u", COUNT / STRIDE - 1));
+    for (unsigned i = 1; i < COUNT / STRIDE; i++)
+        nats_client_message(&puller);
+    assert_int_equal(call_stream("MSG.DELETE", "", "{'seq':11,'no_erase':true}"), 0);
+    assert_int_equal(count_entries(), entries);
+    local_nodes_kill_node(&cluster, leader);
+    send_pull("in", "1");
+    assert_string_equal(nats_client_message(&puller), "a");
+    assert_non_null(strstr(puller.reply, text(".1.%u.%u.", COUNT + 1, COUNT / STRIDE + 1)));
+    restart_leader();
+    assert_int_equal(call("INFO"), 0);
+    assert_int_equal(number(NULL, "num_pending"), 0);
 }
 
 static void test_lost_position_leaves_a_gap_in_the_sequences(void **state)
@@ -185,6 +215,7 @@ static void test_planned_stop_keeps_the_position(void **state)
     assert_string_equal(pull(2), "b:1.2.2.3 c:1.3.3.2");
     nats_client_close(&puller);
     connect_puller(leader + 1);
+    cluster.nodes[leader]->config.shutdown_timeout_ms = 0; /* It is gone before it has a successor. */
     local_nodes_stop_node(&cluster, leader, true);
     assert_string_equal(pull(1), "d:1.4.4.1");
     restart_leader();
@@ -211,6 +242,7 @@ int main(void)
         TEST(test_uncommitted_removal_is_not_passed),
         TEST(test_destructive_read_waits_for_its_commit),
         TEST(test_successor_continues_at_the_position_of_another_node),
+        TEST(test_successor_catches_up_through_a_filter_and_a_removal),
         TEST(test_lost_position_leaves_a_gap_in_the_sequences),
         TEST(test_planned_stop_keeps_the_position),
         TEST(test_idle_consumer_keeps_its_sequences_through_a_crash),
