@@ -30,6 +30,9 @@ static void sabotage_all(enum sabotage sabotage)
 static void close_cluster(void)
 {
     fixture_disconnect();
+    /* A graceful stop would create the files of all logs, which takes longer than the test. */
+    for (unsigned i = 0; i < cluster.count; i++)
+        local_nodes_kill_node(&cluster, i);
     local_nodes_close(&cluster);
 }
 
