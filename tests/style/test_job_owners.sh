@@ -6,7 +6,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 allowed=(
     'env/.*'
-    'cluster/balancer/planning' 'storage/disk_probe' # One job at a time.
+    'cluster/balancer/planning' 'storage/(disk_probe|wal/wal_writer)' # One job at a time.
     'session/login/login_mechanisms'                 # Likewise. There is no user yet, so addresses take turns.
     'bucket/(bucket|credentials)' 'remote/(cache|copier|put)' # The transfers in flight limit these.
     # Background work under the throttle.
