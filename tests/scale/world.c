@@ -6,6 +6,7 @@
 #include "node/env/env_ops.h"
 #include "node/env/thresholds.h"
 #include "node/frontend/native/dispatch.h"
+#include "node/storage/wal/wal_internal.h"
 #include "tests/scale/coverage.h"
 
 enum { SEED = 1, PERIOD_MS = 60000, POLL_MS = 10, POLLS_MAX = 1000 };
@@ -161,10 +162,20 @@ static void checkpoint_streams(struct world *w)
     set_small_limits(w, 0);
 }
 
+/* At the usual pace, the checkpoints that follow a fill would run during all measurements. */
+static void run_with_fast_checkpoints(struct world *w, uint64_t ms)
+{
+    for (unsigned i = 0; i < w->cluster.count; i++)
+        w->cluster.nodes[i]->wal->options.checkpoint_ms = 100;
+    sim_run_for(w->cluster.sim, ms * NS_PER_MS);
+    for (unsigned i = 0; i < w->cluster.count; i++)
+        w->cluster.nodes[i]->wal->options.checkpoint_ms = w->cluster.configs[i].wal_checkpoint_ms;
+}
+
 void world_settle(struct world *w, uint64_t ms)
 {
     checkpoint_streams(w);
-    sim_run_for(w->cluster.sim, ms * NS_PER_MS);
+    run_with_fast_checkpoints(w, ms);
     sim_run_for(w->cluster.sim, PERIOD_MS * NS_PER_MS - sim_now_ns(w->cluster.sim) % (PERIOD_MS * NS_PER_MS));
     nats_client_send(&w->nats, "PING\r\n");
     while (strcmp(nats_client_receive(&w->nats), "PING") == 0)
