@@ -186,10 +186,19 @@ static int sync_replica(struct wal_replay *r, struct wal_replica *replica)
 
     data_dir_group_path(r->data_dir, replica->raft_group_id, directory, sizeof(directory));
     int status = sync_segment(r, replica, directory);
-    /* The header of any other segment is left for recovery to sync. */
-    if (status == 0 && replica->segment_index == 1 && !replica->is_synced)
-        (void)segment_mark_synced(r->scan.env, directory, true);
     return status != 0 ? replica_failed(r, replica, status) : 0;
+}
+
+/* Runs after all syncs, each of which would otherwise also write the previous replica's new file. The header
+ * of any segment but the very first is left for recovery to sync. */
+static void mark_synced(const struct wal_replay *r, const struct wal_replica *replica)
+{
+    char directory[FORMAT_PATH_MAX];
+
+    if (replica->file == NULL || replica->lacks_space || replica->segment_index != 1 || replica->is_synced)
+        return;
+    data_dir_group_path(r->data_dir, replica->raft_group_id, directory, sizeof(directory));
+    (void)segment_mark_synced(r->scan.env, directory, true);
 }
 
 static int sync_replicas(struct wal_replay *r)
@@ -240,6 +249,8 @@ int wal_replay_run(struct wal_replay *r)
     if (status == 0)
         status = sync_replicas(r);
     for (struct wal_replica *replica = r->replicas; replica < r->replicas + r->replica_count; replica++) {
+        if (status == 0)
+            mark_synced(r, replica);
         if (replica->file != NULL)
             env_file_close(r->scan.env, replica->file);
         replica->file = NULL;
