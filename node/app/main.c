@@ -17,6 +17,7 @@
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/util/log_output.h"
+#include "proto/util/memory.h"
 #include "proto/util/standard_fds.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -43,8 +44,13 @@ enum exit_status {
     EXIT_EXPELLED = 4, /* The node is retired, or another process runs as this node. */
 };
 
-/* Time allowed for closing the node after its leaderships have been transferred. */
-enum { CLOSE_TIMEOUT_MS = 20000 };
+enum {
+    /* Time allowed for closing the node after its leaderships have been transferred. Thousands of logs may
+     * need a checkpoint, so it starts again if the disk has completed CLOSE_PROGRESS_SYNCS meanwhile. */
+    CLOSE_TIMEOUT_MS = 20000,
+    CLOSE_PROGRESS_SYNCS = 500,
+    CLOSE_EXTENSIONS_MAX = 14,
+};
 
 struct daemon {
     struct env *env;                          /* The loop of core 0, on the main thread. */
@@ -55,6 +61,8 @@ struct daemon {
     struct host *host;
     struct heap_trim_timer heap_trim_timer;
     struct env_timer stop_timer;
+    uint64_t stop_syncs; /* The count when `stop_timer` was started. */
+    unsigned stop_extensions;
     bool handles_signals;
     bool has_started;
     bool stopping;
@@ -70,10 +78,25 @@ static void on_stopped(void *data)
     env_stop(d->env);
 }
 
+static uint64_t count_syncs(const struct daemon *d)
+{
+    uint64_t syncs = env_sync_count(d->env, ENV_SYNC_OTHER);
+    for (uint32_t core = 1; core < HOST_CORES_MAX; core++)
+        if (d->loops[core].env != NULL)
+            syncs += env_sync_count(d->loops[core].env, ENV_SYNC_OTHER);
+    return syncs;
+}
+
 /* Exits if the shutdown hangs, which happens when the disk stays full or stops responding. */
 static void on_stop_timeout(struct env_timer *timer)
 {
-    (void)timer;
+    struct daemon *d = container_of(timer, struct daemon, stop_timer);
+    uint64_t before = d->stop_syncs;
+    d->stop_syncs = count_syncs(d);
+    if (d->stop_syncs - before >= CLOSE_PROGRESS_SYNCS && d->stop_extensions++ < CLOSE_EXTENSIONS_MAX) {
+        env_timer_start(d->env, timer, CLOSE_TIMEOUT_MS * NS_PER_MS, on_stop_timeout);
+        return;
+    }
     log_output_fatal(
         "flotillad: the files could not be closed in time: the disk is full or does not respond. "
         "No acknowledged record is lost; check the disk, then start the node again\n");
@@ -85,6 +108,7 @@ static void stop(struct daemon *d, bool planned)
     if (d->stopping)
         return;
     d->stopping = true;
+    d->stop_syncs = count_syncs(d);
     env_timer_start(d->env, &d->stop_timer, (d->config->shutdown_timeout_ms + CLOSE_TIMEOUT_MS) * NS_PER_MS,
                     on_stop_timeout);
     host_stop(d->host, planned, on_stopped, d);

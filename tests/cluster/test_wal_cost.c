@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -83,12 +84,12 @@ static void meter_path(struct scenario *s, unsigned node, char *out)
     local_node_path(&s->cluster, node, "syncs", out, CORRUPTION_PATH_MAX);
 }
 
-static void restart_with_sync_meter(struct scenario *s)
+static void restart_with_sync_meter(struct scenario *s, int syncs_per_second)
 {
     char path[CORRUPTION_PATH_MAX], limit[16];
     local_stop(&s->cluster, false, TIMEOUT_MS);
     local_program("sync_meter.so", path, sizeof(path));
-    snprintf(limit, sizeof(limit), "%d", SYNCS_PER_SECOND);
+    snprintf(limit, sizeof(limit), "%d", syncs_per_second);
     setenv("LD_PRELOAD", path, 1);
     setenv("ASAN_OPTIONS", "verify_asan_link_order=0", 1);
     setenv("SYNC_METER_LIMIT", limit, 1);
@@ -134,7 +135,7 @@ static void test_keyed_load_on_many_partitions_needs_few_syncs(void **state)
     (void)state;
     struct scenario *s = start(PARTITIONS, options, sizeof(options) / sizeof(options[0]));
     double before[NODES + 1];
-    restart_with_sync_meter(s);
+    restart_with_sync_meter(s, SYNCS_PER_SECOND);
     for (unsigned node = 1; node <= NODES; node++) {
         before[node] = syncs_besides_frames(s, node);
     }
@@ -149,11 +150,29 @@ static void test_keyed_load_on_many_partitions_needs_few_syncs(void **state)
     scenario_end(s);
 }
 
+/* Three syncs for each new partition take 24 s, and a stop without progress is given 20 s. */
+static void test_stop_on_a_slow_disk_completes_all_checkpoints(void **state)
+{
+    static const char *const options[] = {"--shutdown-timeout=0s", "--wal-checkpoint=1h", "--cores=1"};
+    char path[CORRUPTION_PATH_MAX];
+    (void)state;
+    struct scenario *s = start(1, options, sizeof(options) / sizeof(options[0]));
+    restart_with_sync_meter(s, 50);
+    s->topic = "new";
+    assert_int_equal(flotilla_topic_create(s->client, s->topic, 400, NODES, NULL, 0, TIMEOUT_MS, NULL, 0), 0);
+    scenario_wait_settled(s);
+    local_stop(&s->cluster, false, TIMEOUT_MS);
+    local_node_path(&s->cluster, 1, "data/wal", path, sizeof(path));
+    assert_int_equal(rmdir(path), 0); /* It is empty. */
+    scenario_end(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_bulk_batches_are_written_once),
         cmocka_unit_test(test_keyed_load_on_many_partitions_needs_few_syncs),
+        cmocka_unit_test(test_stop_on_a_slow_disk_completes_all_checkpoints),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
