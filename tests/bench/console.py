@@ -22,7 +22,7 @@ from browser import console
 from test_http_api import Client, cluster, eventually
 
 IDLE_PERCENT = 3
-WAL_CHECKPOINT_SECONDS = 30
+WAL_CHECKPOINT_MS = 100
 # The address of each page, and a text that appears with its data.
 PAGES = {"": "nodes are up", "topics": "orders-9", "topics/orders-0": "25 messages", "topics/orders-0?tab=partitions": "Node",
          "groups": "billing", "groups/billing": "orders-0", "queues": "mail", "flows": "billing", "trace/A17": "Published to"}
@@ -52,7 +52,7 @@ def fill(c):
 
 def wait_until_idle(pids):
     """Waits for the checkpoint that writes the new partitions' files, and returns the CPU time of the nodes after it."""
-    time.sleep(WAL_CHECKPOINT_SECONDS)
+    time.sleep(WAL_CHECKPOINT_MS / 1000)
     for _ in range(50):
         if max(idle := cpu_percent(pids)) < IDLE_PERCENT:
             return cpu_percent(pids)
@@ -65,7 +65,7 @@ def report(page, load_ms, percent):
           else f"{page:34}{load_ms:8.0f}{percent:8.2f}", flush=True)
 
 
-with cluster() as c, console("http://" + c.addresses[0]) as tab:
+with cluster("--node-option", f"--wal-checkpoint={WAL_CHECKPOINT_MS}ms") as c, console("http://" + c.addresses[0]) as tab:
     fill(c)
     pids = [pathlib.Path(path).read_text().split()[0] for path in glob.glob(c.directory + "/node-*/pid")]
     idle = wait_until_idle(pids)
