@@ -317,11 +317,13 @@ static void discard_checkpoint(struct side_index *index)
 /* Returns true if the job has written its file, which supersedes the checkpoint. */
 static bool finish_write(struct side_index *index, const struct side_job *job)
 {
-    if (job->status != 0 && !index->write_failed)
+    /* A new log has no directory while it is only in the write-ahead log. */
+    const bool has_failed = job->status != 0 && job->status != ERR_NOT_FOUND;
+    if (has_failed && !index->write_failed)
         LOG(index->logger, LOG_WARN, "cannot write a side index; keeping it in memory", "log=%s error=%s",
             index->log->name, error_name(job->status));
-    index->write_failed = job->status != 0;
-    if (index->write_failed) {
+    index->write_failed = has_failed;
+    if (job->status != 0) {
         env_timer_start(index->log->env, &index->write_retry, WRITE_RETRY_S * UINT64_C(1000000000),
                         on_write_retry);
         return false;

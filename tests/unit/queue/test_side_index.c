@@ -1,5 +1,6 @@
 /* Tests the side index against a plain array of all records. */
 #include "node/queue/records/side_index.h"
+#include "node/queue/records/side_internal.h"
 #include "proto/util/memory.h"
 #include "tests/unit/queue/helper_array_log.h"
 #include "tests/unit/seed.h"
@@ -288,6 +289,21 @@ static void test_write_on_full_disk_is_repeated_later(void **state)
     stop(f);
 }
 
+static void test_write_awaits_the_directory_of_a_new_log_without_a_warning(void **state)
+{
+    (void)state;
+    struct fixture *f = start(unit_seed(), true);
+    assert_int_equal(env_dir_remove(f->log.log.env, "/log"), 0);
+    append(f, 50000, BATCH_NONE, true);
+    array_log_run(&f->log, 2000);
+    assert_true(env_timer_running(&f->index->write_retry));
+    assert_false(f->index->write_failed);
+    assert_int_equal(env_dir_create(f->log.log.env, "/log"), 0);
+    array_log_run(&f->log, 12000);
+    assert_int_equal(list_files(f), 1);
+    stop(f);
+}
+
 static void test_plain_records_with_small_backlog_need_no_reads_and_keep_one_checkpoint(void **state)
 {
     (void)state;
@@ -397,6 +413,7 @@ int main(void)
         cmocka_unit_test(test_queries_under_restarts_and_corruption_match_sorted_array),
         cmocka_unit_test(test_restart_with_files_reads_only_what_no_file_has),
         cmocka_unit_test(test_write_on_full_disk_is_repeated_later),
+        cmocka_unit_test(test_write_awaits_the_directory_of_a_new_log_without_a_warning),
         cmocka_unit_test(test_plain_records_with_small_backlog_need_no_reads_and_keep_one_checkpoint),
         cmocka_unit_test(test_memory_with_million_delayed_records_stays_small),
         cmocka_unit_test(test_large_batch_is_indexed_in_several_steps),
