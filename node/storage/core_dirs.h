@@ -15,7 +15,8 @@ uint64_t core_dirs_list(struct env *env, const char *data_dir);
 /* Creates the directory of the core `identity->node_id`, unless it has one. Can be repeated after a crash at
  * any point. Returns 0 or an I/O error, like the next function. */
 int core_dir_create(struct env *env, const char *data_dir, const struct identity *identity);
-/* Returns true if the core's directory has no replica but the metadata log, and no discarded one. */
+/* Returns true if the core's directory has no replica but the metadata log, and no discarded one. A replica
+ * that exists only in the WAL counts too. */
 bool core_dir_is_vacant(struct env *env, const char *data_dir, uint32_t core);
 /* Durably removes the directory of a core above 0, which must not be open. */
 int core_dir_remove(struct env *env, const char *data_dir, uint32_t core);

@@ -193,11 +193,31 @@ static int inspect_identity_file(struct inspect *in, const char *directory)
     return 0;
 }
 
+static void group_path(char out[FORMAT_PATH_MAX], const char *groups, uint64_t raft_group_id)
+{
+    char name[32];
+
+    snprintf(name, sizeof(name), "%016" PRIx64, raft_group_id);
+    format_path(out, groups, name);
+}
+
+/* The WAL must have all entries of an open log that has no directory. A closed one may have been erased. */
+static void inspect_groups_without_files(struct inspect *in, const char *groups)
+{
+    char path[FORMAT_PATH_MAX];
+
+    for (const struct inspect_replica *replica = in->replicas; replica != NULL; replica = replica->hh.next) {
+        if (replica->is_inspected || replica->wal_incarnation == 0)
+            continue;
+        group_path(path, groups, replica->raft_group_id);
+        (void)inspect_group(in, path, &(struct listing){0});
+    }
+}
+
 static int inspect_groups(struct inspect *in, const char *directory)
 {
     char groups[FORMAT_PATH_MAX];
     char path[FORMAT_PATH_MAX];
-    char name[32];
     struct listing l = {0};
 
     format_path(groups, directory, "groups");
@@ -207,10 +227,14 @@ static int inspect_groups(struct inspect *in, const char *directory)
     else if (status != 0)
         inspect_failed(in, status, groups);
     for (size_t i = 0; i < l.group_count && status == 0; i++) {
-        snprintf(name, sizeof(name), "%016" PRIx64, l.groups[i]);
-        format_path(path, groups, name);
+        struct inspect_replica *replica = inspect_find_replica(in, l.groups[i]);
+        if (replica != NULL)
+            replica->is_inspected = true;
+        group_path(path, groups, l.groups[i]);
         status = inspect_group_directory(in, path);
     }
+    if (status == 0)
+        inspect_groups_without_files(in, groups);
     listing_close(&l);
     return status;
 }

@@ -153,6 +153,9 @@ struct inspect_summary {
  * ERR_INVALID_ARGUMENT for a path that is not a Flotilla file or directory. */
 int inspect_path(struct env *env, const char *path, const struct inspect_callbacks *callbacks, void *data,
                  struct inspect_summary *summary, char *message, size_t message_size);
+/* Returns false only if the journal of a core's directory shows that no replica can have entries in the WAL.
+ * It blocks. */
+bool inspect_wal_is_needed(struct env *env, const char *directory);
 /* Returns a name such as "hard_state". */
 const char *inspect_journal_type_name(enum inspect_journal_type type);
 

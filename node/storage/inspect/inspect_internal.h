@@ -23,6 +23,7 @@ struct inspect_replica {
     uint64_t wal_incarnation;
     struct inspect_wal_range *ranges;
     size_t range_count;
+    bool is_inspected;
     UT_hash_handle hh;
 };
 

@@ -1,4 +1,6 @@
 /* Tests the pace of checkpoints, and relogging. */
+#include "node/storage/core_dirs.h"
+#include "node/storage/inspect/inspect.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/wal/wal_internal.h"
 #include "tests/unit/storage/helper_wal.h"
@@ -147,6 +149,47 @@ static void test_range_of_unwritten_entries_is_read_without_a_file(void **state)
     assert_int_equal(logs_with_files(t), 0);
 }
 
+/* ---- logs without files ---- */
+
+static void test_core_whose_only_replica_is_in_the_wal_is_not_vacant(void **state)
+{
+    struct wal_test *t = *state;
+
+    assert_int_equal(env_dir_create(sim_host_env(t->host), "/data"), 0);
+    assert_int_equal(env_dir_create(sim_host_env(t->host), "/data/cores"), 0);
+    t->directory = "/data/cores/1";
+    wal_test_start(t);
+    sim_run_for(t->sim, NS_PER_S);
+    assert_true(core_dir_is_vacant(t->env, "/data", 1));
+    wal_test_fill(t, 1, 1);
+    sim_host_kill(t->host);
+    assert_false(core_dir_is_vacant(sim_host_restart(t->host), "/data", 1));
+}
+
+static uint64_t count_corruptions(struct wal_test *t)
+{
+    struct inspect_summary summary;
+
+    assert_int_equal(inspect_path(t->env, "/data", &(struct inspect_callbacks){0}, NULL, &summary, t->message,
+                                  sizeof(t->message)), 0);
+    return summary.corruptions;
+}
+
+static void test_inspector_tells_a_lost_directory_from_one_that_is_not_created_yet(void **state)
+{
+    struct wal_test *t = *state;
+
+    wal_test_start(t);
+    wal_test_fill(t, 1, 1);
+    crash_and_check(t);
+    wal_test_fill(t, 2, 1);
+    sim_run_for(t->sim, 3 * NS_PER_S);
+    assert_int_equal(logs_with_files(t), 1);
+    assert_int_equal(count_corruptions(t), 0);
+    assert_int_equal(env_dir_remove(t->env, t->logs[0].log->directory), 0);
+    assert_int_equal(count_corruptions(t), 1);
+}
+
 /* ---- faults ---- */
 
 static bool frame_is_running(void *data)
@@ -258,6 +301,8 @@ int main(void)
         WAL_TEST(test_relogging_does_not_postpone_the_checkpoint_by_age),
         WAL_TEST(test_log_with_written_unsynced_bytes_is_not_relogged),
         WAL_TEST(test_range_of_unwritten_entries_is_read_without_a_file),
+        WAL_TEST(test_core_whose_only_replica_is_in_the_wal_is_not_vacant),
+        WAL_TEST(test_inspector_tells_a_lost_directory_from_one_that_is_not_created_yet),
         WAL_TEST(test_corrupt_original_with_an_intact_copy_costs_nothing),
         WAL_TEST(test_corrupt_copy_with_intact_originals_costs_nothing),
         WAL_TEST(test_corrupt_copy_without_its_originals_costs_the_log),
