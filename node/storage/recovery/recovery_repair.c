@@ -157,7 +157,7 @@ static int repair_rewrite(const struct recovery *r, const struct segment *s, str
     return status == 0 ? env_file_sync(file) : status;
 }
 
-static int repair_segment(struct recovery *r, const struct segment *s, const struct log_position *unsynced,
+static int repair_segment(struct recovery *r, const struct segment *s, const struct recovery_file *found,
                           bool last)
 {
     char path[FORMAT_PATH_MAX];
@@ -169,10 +169,12 @@ static int repair_segment(struct recovery *r, const struct segment *s, const str
         return repair_failed(r, status, "open", path);
     if (last && r->needs_truncation && r->report.corrupt)
         status = repair_save_corrupt_bytes(r, s, file);
-    if (status == 0 && (!last || r->needs_truncation))
+    /* Even a file of the right size is truncated, because the sync of an earlier truncation may have failed. */
+    bool keeps_preallocation = last && found->has_slack && !r->needs_truncation;
+    if (status == 0 && !keeps_preallocation)
         status = env_file_truncate(file, s->end.position);
     if (status == 0)
-        status = repair_rewrite(r, s, file, unsynced);
+        status = repair_rewrite(r, s, file, &found->unsynced);
     env_file_close(r->env, file);
     return repair_failed(r, status, "cut", path);
 }
@@ -189,7 +191,7 @@ static int repair_segments(struct recovery *r)
         bool last = &s->node == list_last(&r->segments);
         bool may_be_unsynced = s->end.index > r->recorded_durable_index + 1 || (last && !r->is_synced);
         bool is_unsealed = !last && file->has_slack;
-        int status = may_be_unsynced || is_unsealed ? repair_segment(r, s, &file->unsynced, last) : 0;
+        int status = may_be_unsynced || is_unsealed ? repair_segment(r, s, file, last) : 0;
         if (status != 0)
             return status;
     }

@@ -120,7 +120,6 @@ static void test_logs_that_roll_together_take_turns_and_are_replayed(void **stat
     wal_test_fill(t, WAL_TEST_LOGS, 3 * PER_SEGMENT);
     sim_run_for(t->sim, 3 * NS_PER_S); /* The journal's durable indexes get ahead of the files. */
     assert_int_equal(wal_test_count_files(t, "/data/groups", ""), 1);
-    assert_int_equal(env_dir_create(t->env, DIRECTORY), 0); /* The inspector checks only those that exist. */
     sim_host_kill(t->host);
     restart_and_check(t);
     assert_int_equal(segments(t), 3);
@@ -268,6 +267,24 @@ static void test_log_whose_roll_fails_is_restored_from_the_wal(void **state)
     crash_and_check(t);
 }
 
+static void test_truncation_whose_sync_failed_is_durable_after_recovery(void **state)
+{
+    struct wal_test *t = *state;
+
+    start(t);
+    wal_test_fill(t, 1, PER_SEGMENT);
+    crash_and_check(t);
+    sim_disk_fail_next_sync(t->host, FIRST_SEGMENT);
+    log_truncate_suffix(t->logs[0].log, 2);
+    sim_run_for(t->sim, NS_PER_S);
+    assert_int_equal(t->logs[0].failure, ERR_IO);
+    wal_test_close_log(t, 0);
+    wal_test_open_log(t, 0);
+    t->logs[0].acknowledged = 1;
+    wal_test_check_log(t, 0);
+    crash_and_check(t);
+}
+
 static bool select_all(void *data, const struct wal_record *record)
 {
     (void)data, (void)record;
@@ -390,6 +407,7 @@ int main(void)
         WAL_TEST(test_queued_swap_ends_when_its_log_fails),
         WAL_TEST(test_trim_overtakes_a_roll_that_waits_for_space),
         WAL_TEST(test_log_whose_roll_fails_is_restored_from_the_wal),
+        WAL_TEST(test_truncation_whose_sync_failed_is_durable_after_recovery),
         WAL_TEST(test_torn_record_before_a_roll_is_not_corruption),
         WAL_TEST(test_invalid_synced_record_before_a_roll_is_corruption),
         WAL_TEST(test_corrupt_log_knows_its_end_in_a_replayed_segment),
