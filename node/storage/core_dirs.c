@@ -76,7 +76,8 @@ bool core_dir_is_vacant(struct env *env, const char *data_dir, uint32_t core)
     format_path(groups, path, "groups");
     int status = env_dir_list(env, groups, note_partition, &has_data);
     return (status == 0 || status == ERR_NOT_FOUND) &&
-           env_dir_list(env, path, note_discarded, &has_data) == 0 && !has_data && !inspect_wal_is_needed(env, path);
+           env_dir_list(env, path, note_discarded, &has_data) == 0 && !has_data &&
+           !inspect_wal_is_needed(env, path);
 }
 
 int core_dir_remove(struct env *env, const char *data_dir, uint32_t core)

@@ -108,11 +108,10 @@ void log_request_write(struct log *log)
 
 /* ---- starting a flush ---- */
 
-/* Moves the trims and swaps into the flush that may overtake the earlier operations. On a full disk, they
- * free the space that those wait for. The earlier ones must concern only later segments, and the next segment
- * must exist: the remaining files must form a valid log, and a replay would overwrite a rewritten segment
- * that is the newest. Only entries below `*limit_index` are removed, and each operation that stays lowers it.
- */
+/* Moves trims and swaps into the flush ahead of earlier operations, which may be waiting for the space that
+ * they free. `*limit_index` is the first entry that must stay. Each operation that is passed lowers it to its
+ * own segment. A pending creation also protects the preceding segment, which is still the newest file: the
+ * replay needs that file, and would overwrite a rewritten one. */
 static void take_removals(struct list *operations, struct flush *r, uint64_t *limit_index)
 {
     for (struct list *node = list_first(operations), *next; node != operations; node = next) {

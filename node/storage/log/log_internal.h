@@ -24,7 +24,7 @@ struct log_wal {
     struct list logging;    /* The operations in the frame that is being written. */
     struct list logged;     /* The durable writes and the background operations that await a flush. */
     uint64_t logged_memory; /* Of the durable operations that are not written, including those in a flush. */
-    unsigned file_changes;  /* The number of rolls, trims and swaps among them, in operations. */
+    unsigned file_changes;  /* How many of those operations belong to rolls, trims and swaps. */
     bool needs_write;
     bool needs_checkpoint;
 };

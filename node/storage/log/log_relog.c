@@ -23,7 +23,7 @@ size_t log_relog_size(struct wal_client *client)
 
     if (log->status != 0 || log->closing || list_empty(&log->wal.logged) || !has_all_unsynced(log))
         return 0;
-    /* Operations that the WAL has not taken may include a truncation, which has changed the logged ones. */
+    /* A direct flush may be queued, and must not start during a frame. It may also include a truncation. */
     if (!list_empty(&log->operations) && !wal_client_is_busy(client))
         return 0;
     const struct log_operation *last = operation_at(list_last(&log->wal.logged));

@@ -224,7 +224,8 @@ static void on_synced(struct wal_client *client, int status)
 
 /* ---- checkpoints and fences ---- */
 
-/* A new log also syncs its directory and the parent. During a flush, the worker owns the segment's writer. */
+/* Estimates the syncs of a checkpoint. A new log also syncs its directory and the parent. The segment's
+ * writer is not read during a flush, because the worker owns it then. */
 static unsigned checkpoint_syncs(const struct log *log)
 {
     return log->directory_missing ||

@@ -169,7 +169,8 @@ static int repair_segment(struct recovery *r, const struct segment *s, const str
         return repair_failed(r, status, "open", path);
     if (last && r->needs_truncation && r->report.corrupt)
         status = repair_save_corrupt_bytes(r, s, file);
-    /* Even a file of the right size is truncated, because the sync of an earlier truncation may have failed. */
+    /* Even a file of the right size is truncated, because the sync of an earlier truncation may have failed.
+     */
     bool keeps_preallocation = last && found->has_slack && !r->needs_truncation;
     if (status == 0 && !keeps_preallocation)
         status = env_file_truncate(file, s->end.position);

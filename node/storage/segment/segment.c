@@ -15,8 +15,7 @@ enum {
     ALLOCATE_MAX = 16 * 1024 * 1024,
     ALLOCATE_PAGE = 4096,
     ZEROS_MAX = 64 * 1024,
-    /* Up to this many gaps between index entries, a scan after a power loss is cheaper than a sync of the
-       index. */
+    /* A segment of at most this many index intervals is cheap to scan, so its index is not synced. */
     RESCANNED_GAPS = 16,
 };
 /* The preallocation step doubles if it is used up within a second, and halves if it lasts more than a

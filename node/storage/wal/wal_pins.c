@@ -46,7 +46,7 @@ void wal_move_pin(struct wal *w, struct wal_client *client, uint64_t frame)
     wal_wake(w);
 }
 
-/* A checkpoint may have begun or ended while the frame was written. */
+/* If a checkpoint was requested or has finished during the frame, it decides about the pin instead. */
 void wal_note_relogged(struct wal *w, struct wal_client *client, uint64_t frame)
 {
     if (!awaits_release(client))

@@ -9,7 +9,7 @@
 #include "proto/util/units.h"
 
 enum {
-    STEP_MAX_BYTES = 1024 * 1024, /* So many bytes amortize a checkpoint. */
+    STEP_MAX_BYTES = 1024 * 1024, /* One checkpoint for this many bytes costs little. */
     WINDOW_MIN_FILES = 2,
     RELOG_PART = 4, /* At most one byte in this many is relogged. */
 };
@@ -28,7 +28,7 @@ static void on_age_timer(struct env_timer *timer)
     wal_wake(container_of(timer, struct wal, release.timer));
 }
 
-/* Unused budget expires, because it would allow a burst. */
+/* Spaces the checkpoints evenly. Idle time earns no credit, which would allow a burst. */
 static void checkpoint_by_age(struct wal *w)
 {
     struct wal_release *r = &w->release;

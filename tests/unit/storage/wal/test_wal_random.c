@@ -219,8 +219,9 @@ static void crash_and_check(struct wal_test *t)
         sim_host_restart(t->host);
         sim_host_crash_during(t->host, replay, t);
     }
-    assert_int_equal(inspect_path(sim_host_restart(t->host), "/data", &(struct inspect_callbacks){.problem = on_problem}, NULL,
-                                  &summary, t->message, sizeof(t->message)),
+    assert_int_equal(inspect_path(sim_host_restart(t->host), "/data",
+                                  &(struct inspect_callbacks){.problem = on_problem}, NULL, &summary,
+                                  t->message, sizeof(t->message)),
                      0);
     wal_test_start(t);
     for (unsigned i = 0; i <= BUSY; i++)
