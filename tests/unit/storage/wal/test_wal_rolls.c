@@ -249,6 +249,23 @@ static void test_trim_overtakes_a_roll_that_waits_for_space(void **state)
     crash_and_check(t);
 }
 
+static void test_trim_keeps_a_sealed_segment_until_its_successor_exists(void **state)
+{
+    struct wal_test *t = *state;
+    struct log *log = start(t);
+
+    wal_test_fill(t, 1, PER_SEGMENT);
+    install_faults(t);
+    faults.only = "04.idx";
+    faults.write_error = ERR_NO_SPACE;
+    wal_test_fill(t, 1, 1);
+    trim(log);
+    sim_run_for(t->sim, 2 * NS_PER_S);
+    assert_int_equal(log_writable(log), ERR_NO_SPACE);
+    assert_int_equal(segments(t), 1);
+    crash_and_check(t);
+}
+
 static void test_log_whose_roll_fails_is_restored_from_the_wal(void **state)
 {
     struct wal_test *t = *state;
@@ -406,6 +423,7 @@ int main(void)
         WAL_TEST(test_append_passes_a_swap_and_the_replay_keeps_its_result),
         WAL_TEST(test_queued_swap_ends_when_its_log_fails),
         WAL_TEST(test_trim_overtakes_a_roll_that_waits_for_space),
+        WAL_TEST(test_trim_keeps_a_sealed_segment_until_its_successor_exists),
         WAL_TEST(test_log_whose_roll_fails_is_restored_from_the_wal),
         WAL_TEST(test_truncation_whose_sync_failed_is_durable_after_recovery),
         WAL_TEST(test_torn_record_before_a_roll_is_not_corruption),
