@@ -15,7 +15,7 @@
 #include "node/storage/log/log.h"
 #include "proto/schema/archive.pb-c.h"
 
-enum { ARCHIVE_FORMAT = 11 };
+enum { ARCHIVE_FORMAT = 12 };
 
 #define ARCHIVE_CUTS "cuts/"
 #define ARCHIVE_DATA "data/"
