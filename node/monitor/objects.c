@@ -89,6 +89,21 @@ static uint64_t tag_of(const struct tally *c, const char *owner)
     return limit_has_shares(c->service->env) ? user_tag(limit_account_of(c->service->env, owner)) : 0;
 }
 
+/* With equal weights, a partition that two nodes report could hide one that no node reports. */
+static uint32_t weight_of(uint64_t log_id)
+{
+    enum { WEIGHTS = 1024 };
+    return WEIGHTS + (uint32_t)(log_id % WEIGHTS);
+}
+
+static uint32_t weight_of_queue(const struct metadata *m, const struct queue_meta *q)
+{
+    uint32_t weight = q->inbox != NULL ? weight_of(queue_input_log_id(m, q, 0)) : 0;
+    for (uint32_t i = 0, count = queue_partition_count(m, q); i < count; i++)
+        weight += weight_of(queue_log_id(m, q, i));
+    return weight;
+}
+
 static void count_topic(void *data, const struct topic_meta *topic)
 {
     struct tally *c = data;
@@ -97,12 +112,16 @@ static void count_topic(void *data, const struct topic_meta *topic)
         return;
     const struct series_key key = topic_key(topic);
     struct entry *e = entry_of(&c->entries, &key);
-    e->message.partitions = (uint32_t)contribution.partitions;
-    e->message.all_partitions = topic->partition_count;
+    for (uint32_t i = 0; i < topic->partition_count; i++) {
+        struct replica_view replica;
+        uint32_t weight = weight_of(topic->partitions[i].raft_group_id);
+        e->message.partitions += view_led_replica(c->service, &topic->partitions[i], &replica) ? weight : 0;
+        e->message.all_partitions += weight;
+    }
     e->message.owner = tag_of(c, topic->owner);
     if (env_sabotaged(c->service->env,
                       SABOTAGE_CONTRIBUTIONS_UNCOUNTED)) /* One contribution then completes the point. */
-        e->message.partitions = c->service->config->node_id == 1 ? topic->partition_count : 0;
+        e->message.partitions = c->service->config->node_id == 1 ? e->message.all_partitions : 0;
     e->values[TOPIC_SERIES_APPENDED] = (uint64_t)contribution.end_offsets;
     e->values[TOPIC_SERIES_RECORDS] = (uint64_t)contribution.records;
     e->values[TOPIC_SERIES_SIZE_BYTES] = (uint64_t)contribution.size_bytes;
@@ -115,10 +134,10 @@ static void count_queue(void *data, const struct queue_meta *q, const struct que
         return;
     const struct series_key key = queue_key(q->id);
     struct entry *e = entry_of(&c->entries, &key);
-    e->message.partitions++;
+    e->message.partitions += weight_of(f->log_id);
     e->message.owner = tag_of(c, q->user);
-    e->message.all_partitions = queue_partition_count(view_metadata(c->service), q) +
-                                (q->inbox != NULL ? q->inbox->partition_count : 0);
+    if (e->message.all_partitions == 0)
+        e->message.all_partitions = weight_of_queue(view_metadata(c->service), q);
     e->values[QUEUE_SERIES_PUBLISHED] += f->published;
     e->values[QUEUE_SERIES_ACKNOWLEDGED] += f->acknowledged;
     e->values[QUEUE_SERIES_RETRIED] += f->retried;

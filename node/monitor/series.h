@@ -27,7 +27,7 @@ struct series_key {
 };
 
 struct series_contribution {
-    uint32_t partitions, all_partitions; /* Those that the contribution covers, and those that exist. */
+    uint32_t partitions, all_partitions; /* The weights of the covered ones, and of all. */
     /* The number of series that together describe the object, at least 1. Their keys have a common prefix. */
     uint32_t siblings;
     uint32_t basis; /* Counters are comparable only while this sum stays the same. */

@@ -16,6 +16,7 @@ struct queue_figures {
     int64_t first_unsettled_offset;
     uint64_t dead_letter_ms; /* The env_now_ms at which new dead letters were last found, or 0. */
     bool is_dead_letter_queue;
+    uint64_t log_id;
 };
 
 typedef void (*queue_figures_visitor)(void *data, const struct queue_meta *q, const struct queue_figures *f);

@@ -163,6 +163,7 @@ static void series_set(struct queue_series *series, const struct queue_stats *s,
     series->refreshed_ms = env_now_ms(series->env);
     figures_set(&series->figures, s);
     series->figures.is_dead_letter_queue = holds_dead_letters;
+    series->figures.log_id = series->key.log_id;
 #define X(id, name, help, value) series->gauges[GAUGE_##id] = (double)(value);
     GAUGE_TABLE(X)
 #undef X
