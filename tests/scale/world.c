@@ -2,6 +2,7 @@
 #include "tests/scale/world.h"
 #include "node/app/node_internal.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/consensus/consensus_internal.h"
 #include "node/consensus/image.h"
 #include "node/env/env_ops.h"
 #include "node/env/thresholds.h"
@@ -162,20 +163,27 @@ static void checkpoint_streams(struct world *w)
     set_small_limits(w, 0);
 }
 
-/* At the usual pace, the checkpoints that follow a fill would run during all measurements. */
-static void run_with_fast_checkpoints(struct world *w, uint64_t ms)
+/* At the usual pace, the checkpoints that follow a fill would run during all measurements. The snapshots that
+ * free its Raft entries would count for whichever append exceeds the node's budget. */
+static void finish_background_work(struct world *w, uint64_t ms)
 {
-    for (unsigned i = 0; i < w->cluster.count; i++)
-        w->cluster.nodes[i]->wal->options.checkpoint_ms = 100;
+    struct node *const *nodes = w->cluster.nodes;
+    const uint64_t entry_memory_bytes = nodes[0]->consensus->options.entry_memory_bytes;
+    for (unsigned i = 0; i < w->cluster.count; i++) {
+        nodes[i]->wal->options.checkpoint_ms = 100;
+        nodes[i]->consensus->options.entry_memory_bytes = entry_memory_bytes / 10 * 9;
+    }
     sim_run_for(w->cluster.sim, ms * NS_PER_MS);
-    for (unsigned i = 0; i < w->cluster.count; i++)
-        w->cluster.nodes[i]->wal->options.checkpoint_ms = w->cluster.configs[i].wal_checkpoint_ms;
+    for (unsigned i = 0; i < w->cluster.count; i++) {
+        nodes[i]->wal->options.checkpoint_ms = w->cluster.configs[i].wal_checkpoint_ms;
+        nodes[i]->consensus->options.entry_memory_bytes = entry_memory_bytes;
+    }
 }
 
 void world_settle(struct world *w, uint64_t ms)
 {
     checkpoint_streams(w);
-    run_with_fast_checkpoints(w, ms);
+    finish_background_work(w, ms);
     sim_run_for(w->cluster.sim, PERIOD_MS * NS_PER_MS - sim_now_ns(w->cluster.sim) % (PERIOD_MS * NS_PER_MS));
     nats_client_send(&w->nats, "PING\r\n");
     while (strcmp(nats_client_receive(&w->nats), "PING") == 0)
