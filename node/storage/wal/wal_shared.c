@@ -18,7 +18,6 @@ struct wal_shared {
 
     pthread_mutex_t lock; /* Protects the following fields, and the size of the file. */
     bool is_loaded;
-    bool is_linked; /* The file's name is durable. */
     /* In the order of their offsets. Only those of an earlier process can overlap. */
     struct wal_region *regions;
     size_t count;
@@ -156,9 +155,9 @@ static int allocate(struct wal_shared *s, struct env *env, struct wal_region *re
     for (size_t i = 0; i < s->count; i++)
         if (end_of(&s->regions[i]) > file_bytes)
             return ERR_CORRUPT;
-    if (!s->is_linked && (status = env_dir_sync(env, s->directory)) != 0)
+    /* Each job makes the file's name durable itself, so it does not depend on the job of another core. */
+    if ((status = env_dir_sync(env, s->directory)) != 0)
         return status;
-    s->is_linked = true;
     region->offset = first_fit(s, region->bytes);
     status = env_file_allocate(file, region->offset, region->bytes);
     if (status == 0)
@@ -196,7 +195,6 @@ static void free_space(struct wal_shared *s, struct env *env, const struct wal_r
 
     if (s->count == 0) {
         (void)env_remove(env, s->path);
-        s->is_linked = false;
     } else if (count > 0 && env_file_open(env, s->path, ENV_WRITE, &file) == 0) {
         for (size_t i = 0; i < count; i++)
             if (!is_in_use(s, &released[i]))

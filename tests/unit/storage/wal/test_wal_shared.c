@@ -138,6 +138,49 @@ static void test_power_loss_during_frames_of_all_cores_loses_nothing_acknowledge
     }
 }
 
+static unsigned allocations;
+
+static void allocate_region(struct env_work *job)
+{
+    struct wal_region region = {.core = allocations++, .bytes = WAL_TEST_FILE_BYTES};
+    struct wal_file file;
+
+    (void)job;
+    assert_int_equal(wal_shared_allocate(shared, cores[0].env, &region, &file), 0);
+    assert_int_equal(env_file_sync(file.file), 0);
+    wal_file_close(cores[0].env, &file);
+}
+
+static void fail_on_completion(struct env_work *job)
+{
+    (void)job;
+    fail();
+}
+
+static void test_region_survives_although_the_job_that_created_the_file_never_ends(void **state)
+{
+    (void)state;
+    cores[0].env = sim_host_env(host) != NULL ? sim_host_env(host) : sim_host_restart(host);
+    assert_int_equal(env_dir_create(cores[0].env, "/data"), 0);
+    assert_int_equal(env_dir_sync(cores[0].env, "/"), 0);
+    sim_disk_latency(host, NS_PER_S, NS_PER_S);
+    for (unsigned i = 0; i < 100; i++) {
+        struct env_work job = {0};
+        start_process(2, 0);
+        assert_int_equal(wal_shared_load(shared, cores[0].env), 0);
+        allocations = 0;
+        env_work(cores[0].env, &job, allocate_region, fail_on_completion);
+        while (allocations == 0)
+            sim_run_for(cores[0].sim, NS_PER_MS);
+        allocate_region(NULL);
+        sim_host_crash(host);
+        cores[0].env = sim_host_restart(host);
+        assert_int_equal(shared_bytes(), 2 * WAL_TEST_FILE_BYTES);
+        assert_int_equal(env_remove(cores[0].env, shared_path), 0);
+        assert_int_equal(env_dir_sync(cores[0].env, "/data"), 0);
+    }
+}
+
 static void test_core_that_starts_late_finds_its_regions_intact(void **state)
 {
     (void)state;
@@ -330,6 +373,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_regions_are_recycled_and_survive_power_losses),
         TEST(test_power_loss_during_frames_of_all_cores_loses_nothing_acknowledged),
+        TEST(test_region_survives_although_the_job_that_created_the_file_never_ends),
         TEST(test_core_that_starts_late_finds_its_regions_intact),
         TEST(test_replay_works_after_the_number_of_cores_has_changed),
         TEST(test_single_core_removes_a_shared_file_without_pointers),
