@@ -28,6 +28,27 @@ static void take_token(struct queue_model *q, int64_t offset, uint64_t term, uin
                     q->definition->settings.rate);
 }
 
+/* Returns true if the entry's first `count` operations leave the offset with the lease that `put` names. For
+ * example, a message that ends its key is leased and then put again without its affinity. */
+static bool restates_lease(const struct state_entry *entry, size_t count, const struct operation *put,
+                           int64_t offset)
+{
+    bool is_same = false;
+    struct operation op;
+    struct reader r;
+    reader_init(&r, entry->table_operations, entry->table_size);
+    for (size_t i = 0; i < count && operation_decode(&r, &op) == 0; i++) {
+        if (op.queue_id != put->queue_id)
+            continue;
+        if (op.type == OPERATION_SEEK)
+            is_same = false;
+        else if (op.type == OPERATION_PUT && op.range.first <= offset && offset < op.range.end)
+            is_same = op.range.state == MESSAGE_LEASED && op.range.deliveries == put->range.deliveries &&
+                      holder_id_compare(&op.range.holder, &put->range.holder) == 0;
+    }
+    return is_same;
+}
+
 void deliveries_proposed(struct log_model *log, uint64_t term, uint64_t now_ns, const void *bytes,
                          size_t size)
 {
@@ -37,14 +58,15 @@ void deliveries_proposed(struct log_model *log, uint64_t term, uint64_t now_ns, 
     if (state_entry_decode(bytes, size, &entry) != 0)
         return;
     reader_init(&r, entry.table_operations, entry.table_size);
-    while (reader_left(&r) > 0 && operation_decode(&r, &op) == 0) {
+    for (size_t i = 0; reader_left(&r) > 0 && operation_decode(&r, &op) == 0; i++) {
         struct queue_model *q = replay_queue(log, op.queue_id);
         if (op.type != OPERATION_PUT || op.range.state != MESSAGE_LEASED || q == NULL ||
             q->definition->settings.rate == QUEUE_NO_LIMIT)
             continue;
         for (int64_t offset = op.range.first; offset < op.range.end; offset++) {
             const struct copy *c = offset < replay_end(log) ? replay_copy(q, offset) : NULL;
-            if (c == NULL || c->fate != MESSAGE_LEASED || c->deliveries != op.range.deliveries)
+            if ((c == NULL || c->fate != MESSAGE_LEASED || c->deliveries != op.range.deliveries) &&
+                !restates_lease(&entry, i, &op, offset))
                 take_token(q, offset, term, now_ns);
         }
     }
