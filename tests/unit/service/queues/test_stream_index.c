@@ -305,7 +305,7 @@ static void publish_random(unsigned subjects)
 /* This is what all other readers obey. */
 static void check_removed(void)
 {
-    assert_true(find_newest_leader());
+    AWAIT(find_newest_leader()); /* A fault may have come after the last confirm. */
     for (int64_t i = 0; i < model.end; i++)
         if (partition_is_removed(replica(f.leader), REMOVALS_COMMITTED, i) == model.at[i].is_kept)
             fail_msg("offset %lld of %lld: the model keeps it: %d", (long long)i, (long long)model.end,
