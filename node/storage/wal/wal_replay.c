@@ -132,7 +132,7 @@ static int create_segment(struct wal_replay *r, struct wal_replica *replica, con
 static bool needs_creation(const struct wal_replay *r, const struct wal_replica *replica, uint64_t base_index)
 {
     if (replica->file == NULL)
-        return replica->segment_index == 0 && base_index == 1;
+        return replica->segment_index == 0 && base_index == 1 && !replica->has_skipped;
     if (base_index < replica->segment_index)
         return env_sabotaged(r->scan.env, SABOTAGE_WAL_OLD_SEGMENT_REPLAYED);
     return base_index > replica->segment_index && !env_sabotaged(r->scan.env, SABOTAGE_WAL_ROLL_NOT_REPLAYED);
@@ -144,6 +144,7 @@ static int write_record(struct wal_replay *r, struct wal_replica *replica, const
     int status =
         needs_creation(r, replica, record->segment_index) ? create_segment(r, replica, record, bytes) : 0;
 
+    replica->has_skipped |= replica->file == NULL;
     if (status != 0 || replica->file == NULL || record->segment_index != replica->segment_index)
         return status;
     r->bytes += record->size;

@@ -24,6 +24,8 @@ struct wal_replica {
     bool is_synced;         /* See segment_mark_synced. */
     uint64_t segment_index; /* Of the newest segment. */
     struct env_file *file;
+    /* A record had no segment. None is created afterwards, so a repeated replay skips that record too. */
+    bool has_skipped;
 };
 
 struct wal_replay {
