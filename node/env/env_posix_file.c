@@ -178,7 +178,7 @@ static int allocate_by_writing(struct env_file *file, uint64_t from, uint64_t en
 
 static int file_allocate(struct env_file *file, uint64_t position, uint64_t size)
 {
-    uint64_t before;
+    uint64_t before = 0;
     int rv = file_size(file, &before);
     if (rv != 0)
         return rv;

@@ -58,7 +58,7 @@ static bool update(struct raft_group *g)
 
 void in_sync_announce(struct raft_group *g)
 {
-    uint32_t members[IN_SYNC_MAX];
+    uint32_t members[IN_SYNC_MAX] = {0};
     size_t count = 0;
     for (unsigned i = 0; i < g->members.voter_count; i++) {
         const struct follower *f = followers_find(&g->followers, g->members.ids[i]);

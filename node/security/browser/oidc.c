@@ -160,6 +160,7 @@ void oidc_authorization_url(const struct oidc_client *c, const uint8_t flow[OIDC
 {
     char state[OIDC_DIGEST_SIZE], nonce[OIDC_DIGEST_SIZE], verifier[OIDC_DIGEST_SIZE],
         challenge[OIDC_DIGEST_SIZE];
+    ASSERT(c != NULL);
     derive(flow, STATE, state);
     derive(flow, NONCE, nonce);
     derive(flow, VERIFIER, verifier);

@@ -220,12 +220,7 @@ void settlements_return(struct lease_partition *p, uint64_t take, const struct m
 /* Keeps one byte beyond the limit, with which the leader finds the end of the last whole character. */
 static char *copy_error(const char *error)
 {
-    if (error == NULL)
-        return NULL;
-    size_t length = strnlen(error, MESSAGE_ERROR_MAX + 1);
-    char *copy = memory_dup(error, length + 1);
-    copy[length] = '\0';
-    return copy;
+    return error != NULL ? memory_checked(strndup(error, MESSAGE_ERROR_MAX + 1)) : NULL;
 }
 
 static bool is_valid(const struct queue_router *r, const struct lease_settlement *s)
