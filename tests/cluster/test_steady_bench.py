@@ -3,16 +3,13 @@
 import itertools
 import json
 import os
-import shutil
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
-from xml.etree import ElementTree
 
 SYNC_LIMIT, CPU = 100, "CPU time of all nodes per record"
 build = Path(sys.argv[1]).resolve()
-plot = Path(__file__).resolve().parents[1] / "bench" / "cluster" / "plot_keyed.py"
 
 
 def run(*command, **variables):
@@ -46,12 +43,6 @@ def test_builds_alternate_and_keep_to_the_sync_limit():
         assert 0 <= figures["syncs per node, except frames"] < figures["syncs per node"] < SYNC_LIMIT * 1.5, figures
         assert 1000 / SYNC_LIMIT <= figures["p50"] <= figures["p99"] <= figures["p99.9"], figures
         assert figures["memory of all nodes when idle"] > 0, figures
-
-
-def test_figures_give_a_plot():
-    texts = {text.strip() for text in ElementTree.fromstring(run(plot, directory / "results", "--baseline-name=it's old")).itertext()}
-    assert {"it's old", "this build", f"Disk limited to {SYNC_LIMIT} syncs/s"} <= texts, texts
-    assert subprocess.run([plot, directory / "starts"], capture_output=True).returncode == 1, "a file without figures was accepted"
 
 
 def test_only_the_backup_row_has_a_backup():
@@ -89,5 +80,3 @@ with tempfile.TemporaryDirectory() as path:
     test_existing_secure_cluster_is_warmed_up_measured_and_cleaned_up()
     test_only_the_backup_row_has_a_backup()
     test_builds_alternate_and_keep_to_the_sync_limit()
-    if shutil.which("gnuplot"):
-        test_figures_give_a_plot()

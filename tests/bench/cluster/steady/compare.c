@@ -6,8 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define BASELINE                                                                                             \
-    ", baseline" /* Follows the label in the name of a figure. plot_keyed.py parses these names. */
+#define BASELINE ", baseline" /* Follows the label in the name of a figure. */
 #define CPU "CPU time of all nodes per record"
 
 static const struct ratio_target {
