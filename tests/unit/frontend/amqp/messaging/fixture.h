@@ -1,0 +1,26 @@
+/* A simulated node with the queue "q" and two AMQP clients. */
+#ifndef TESTS_FRONTEND_AMQP_MESSAGING_FIXTURE_H
+#define TESTS_FRONTEND_AMQP_MESSAGING_FIXTURE_H
+
+#include "tests/unit/proto/helper_cmocka.h"
+#include "tests/unit/support/protocols/amqp_node.h"
+
+#define Q          .queue = TEXT("q")
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+enum { QUIET_MS = 500 };
+
+extern struct amqp_node node;
+extern struct amqp_client *const c, *const other;
+
+int set_up(void **state);
+int tear_down(void **state);
+/* Publishes one message to "q" for each character. */
+void fill(const char *bodies);
+void publish_with(const char *exchange, const char *routing_key, const struct amqp_content *content,
+                  const char *body);
+struct amqp_value field(struct amqp_text table, const char *name);
+int64_t number(struct amqp_text table, const char *name);
+struct amqp_text headers(void);
+
+#endif

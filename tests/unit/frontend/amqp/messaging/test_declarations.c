@@ -1,0 +1,100 @@
+/* Tests how AMQP queues are declared and deleted. */
+#include "tests/unit/frontend/amqp/messaging/fixture.h"
+
+static void test_declaration_ignores_unknown_arguments_and_passive_flags(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "q", "x-queue-type=classic x-queue-mode=lazy colour=red");
+    amqp_client_call(c, METHOD(QUEUE_DECLARE, Q, .passive = true, .exclusive = true, .auto_delete = true));
+    assert_amqp_text(amqp_client_call(c, METHOD(QUEUE_DECLARE, .queue = TEXT("pl\r\nain")))->queue, "plain");
+    amqp_client_publish(c, "", "plain", "m");
+    assert_int_equal(amqp_client_call(c, METHOD(QUEUE_PURGE))->message_count, 1);
+}
+
+static void test_removing_what_is_absent_succeeds(void **state)
+{
+    (void)state;
+    amqp_client_call(c, METHOD(QUEUE_DELETE, .queue = TEXT("no")));
+    amqp_client_call(c, METHOD(EXCHANGE_DELETE, .exchange = TEXT("no")));
+    amqp_client_call(c, METHOD(QUEUE_UNBIND, .queue = TEXT("no"), .exchange = TEXT("no")));
+    amqp_client_call(c, METHOD(EXCHANGE_UNBIND, .destination = TEXT("no"), .exchange = TEXT("no")));
+    amqp_client_call(c, METHOD(BASIC_CANCEL, .consumer_tag = TEXT("no")));
+}
+
+static void test_exclusive_and_auto_delete_queues_end_with_their_users(void **state)
+{
+    (void)state;
+    amqp_client_call(c, METHOD(QUEUE_DECLARE, .queue = TEXT("own"), .exclusive = true));
+    amqp_client_call(c, METHOD(QUEUE_DECLARE, .queue = TEXT("auto"), .auto_delete = true));
+    amqp_client_expect_nothing(c, QUIET_MS);
+    amqp_client_consume(c, "auto", "t");
+    amqp_client_call(c, METHOD(CONNECTION_CLOSE));
+    amqp_client_call(other, METHOD(QUEUE_DECLARE, .queue = TEXT("own"), .exclusive = true));
+    amqp_client_expect_nothing(other, QUIET_MS);
+    assert_int_equal(amqp_client_try(other, METHOD(QUEUE_DECLARE, .queue = TEXT("auto"), .passive = true)),
+                     404);
+}
+
+static void test_deleted_queue_cancels_consumers_that_accept_it(void **state)
+{
+    (void)state;
+    amqp_node_reconnect(&node, other, &(struct amqp_client_options){.lacks_capabilities = true});
+    fill("a");
+    amqp_client_consume(c, "q", "t");
+    uint64_t tag = amqp_client_delivery(c, "a");
+    amqp_client_consume(other, "q", "t");
+    amqp_client_call(other, METHOD(QUEUE_DELETE, Q));
+    assert_amqp_text(amqp_client_expect(c, AMQP_BASIC_CANCEL)->consumer_tag, "t");
+    amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = tag));
+    amqp_client_expect_nothing(c, QUIET_MS);
+    amqp_client_expect_nothing(other, QUIET_MS);
+}
+
+static void test_deleted_queue_closes_the_channel_of_a_consumer_without_cancel(void **state)
+{
+    (void)state;
+    amqp_node_reconnect(&node, other, &(struct amqp_client_options){.lacks_capabilities = true});
+    fill("");
+    amqp_client_consume(other, "q", "t");
+    amqp_client_call(c, METHOD(QUEUE_DELETE, Q));
+    assert_int_equal(amqp_client_result(other), 404);
+}
+
+static void test_attached_queue_delivers_records_of_topic(void **state)
+{
+    (void)state;
+    struct client native;
+    uint8_t id[16];
+    local_nodes_connect(&node.cluster, 0, &native);
+    create_topic(&native, "events", 1, 1, id);
+    amqp_client_declare(c, "listener", "x-topic=events");
+    assert_int_equal(produce(&native, id, 0, "e", 1, -1, NULL), 0);
+    client_close(&native);
+    amqp_client_get(c, "listener", "e-0");
+    assert_amqp_text(c->method.routing_key, "listener");
+}
+
+static void test_unacknowledged_get_does_not_keep_a_classic_queue(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "jobs", "x-expires=1000");
+    amqp_client_publish(c, "", "jobs", "a");
+    uint64_t tag = amqp_client_get(c, "jobs", "a");
+    amqp_client_expect_nothing(c, 4000);
+    amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = tag));
+    assert_int_equal(amqp_client_try(c, METHOD(QUEUE_DECLARE, .queue = TEXT("jobs"), .passive = true)), 404);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_declaration_ignores_unknown_arguments_and_passive_flags),
+        TEST(test_removing_what_is_absent_succeeds),
+        TEST(test_exclusive_and_auto_delete_queues_end_with_their_users),
+        TEST(test_deleted_queue_cancels_consumers_that_accept_it),
+        TEST(test_deleted_queue_closes_the_channel_of_a_consumer_without_cancel),
+        TEST(test_attached_queue_delivers_records_of_topic),
+        TEST(test_unacknowledged_get_does_not_keep_a_classic_queue),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
