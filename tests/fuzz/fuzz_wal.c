@@ -13,7 +13,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* The layout of a directory (docs/reference/disk-format.md). */
-enum { HEADER_SIZE = 40, COUNT_AT = 4, RECORD_SIZE = 48, SIZE_AT = 40, CRC_AT = 44, CRC_SIZE = 4 };
+enum { HEADER_SIZE = 40, COUNT_AT = 4, RECORD_SIZE = 56, SIZE_AT = 48, CRC_AT = 52, CRC_SIZE = 4 };
 
 struct node {
     struct scratch *scratch;

@@ -11,7 +11,6 @@ allowed=(
     'rpc/security' 'security/(keyring|oauth)' 'session/login/login' 'bucket/(credentials|s3_store|file_store)'
     'service/admin/clients'         # The time of a connection is only shown, and may precede the cluster time.
     'storage/log/log_(append|open)' # Rolling a segment deletes nothing.
-    'storage/wal/wal_recover'       # The same holds for the segments that the replay creates.
     'partition/cleaner/leader'      # It only finds segments that are due to roll. The minimum lag is in cluster time.
     'cluster/metadata/metadata_log' # No rule reads the timestamps of its batches.
 )

@@ -37,6 +37,7 @@ void log_relog(struct wal_client *client)
     const struct wal_record record = {.raft_group_id = log->options.raft_group_id,
                                       .incarnation = log->wal.incarnation,
                                       .segment_index = first->segment->header.base_index,
+                                      .created_ms = first->segment->header.created_ms,
                                       .position = first->position,
                                       .last_index = operation_at(list_last(&log->wal.logged))->last_index};
 

@@ -131,6 +131,7 @@ static bool add_record(struct log *log)
     struct wal_record record = {.raft_group_id = log->options.raft_group_id,
                                 .incarnation = log->wal.incarnation,
                                 .segment_index = first->segment->header.base_index,
+                                .created_ms = first->segment->header.created_ms,
                                 .position = first->position};
 
     while (!list_empty(&log->operations) &&

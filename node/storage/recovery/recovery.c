@@ -175,6 +175,9 @@ static void candidate_read_index(struct recovery *r, struct candidate *c, uint64
         c->segment->header = *header;
         c->segment->end = segment_begin(c->segment);
         candidate_read_checkpoint(c, &index);
+    } else if (!c->foreign && header->base_index == base_index) {
+        /* The replay may have guessed the previous term wrongly, but it knows the age. */
+        c->segment->header.created_ms = header->created_ms;
     }
     env_file_close(r->env, index.file);
 }

@@ -2,7 +2,7 @@
 #include "node/storage/wal/wal_format.h"
 #include "proto/crc32c.h"
 
-enum { MAGIC = 0x464c5746 /* FLWF */, HEADER_SIZE = 40, RECORD_SIZE = 48, CRC_SIZE = 4 };
+enum { MAGIC = 0x464c5746 /* FLWF */, HEADER_SIZE = 40, RECORD_SIZE = 56, CRC_SIZE = 4 };
 
 void wal_file_path(char out[FORMAT_PATH_MAX], const char *directory, uint64_t number)
 {
@@ -51,8 +51,9 @@ void wal_directory_encode(struct bytes *out, const struct wal_frame *frame, cons
         store_be64(p + 16, r->segment_index);
         store_be64(p + 24, r->position);
         store_be64(p + 32, r->last_index);
-        store_be32(p + 40, r->size);
-        store_be32(p + 44, r->crc);
+        store_be64(p + 40, (uint64_t)r->created_ms);
+        store_be32(p + 48, r->size);
+        store_be32(p + 52, r->crc);
     }
     bytes_put_u32(out, crc32c(0, out->data, out->size));
 }
@@ -66,8 +67,9 @@ struct wal_record wal_directory_record(const unsigned char *data, uint32_t i)
                                .segment_index = load_be64(p + 16),
                                .position = load_be64(p + 24),
                                .last_index = load_be64(p + 32),
-                               .size = load_be32(p + 40),
-                               .crc = load_be32(p + 44)};
+                               .created_ms = (int64_t)load_be64(p + 40),
+                               .size = load_be32(p + 48),
+                               .crc = load_be32(p + 52)};
 }
 
 bool wal_directory_has_id(const unsigned char *data, size_t size, uint64_t wal_id)

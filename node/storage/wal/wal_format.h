@@ -19,6 +19,7 @@ struct wal_record {
     uint64_t segment_index; /* The base index of the segment. */
     uint64_t position;
     uint64_t last_index; /* The entry with which the range ends. */
+    int64_t created_ms;  /* From the header of the segment. */
     uint32_t size;
     uint32_t crc;
 };

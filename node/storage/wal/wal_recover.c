@@ -14,7 +14,6 @@ static struct wal_replay replay_of(const struct wal *w, struct wal_replica *repl
 {
     return (struct wal_replay){.scan = {.env = w->options.env, .directory = w->directory, .state = w->state},
                                .data_dir = w->options.data_dir,
-                               .now_ms = env_wall_ms(w->options.env),
                                .replicas = replicas,
                                .replica_count = count};
 }

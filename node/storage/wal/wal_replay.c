@@ -91,16 +91,16 @@ static int write_header(const struct wal_replay *r, const char *directory, const
 {
     struct batch_header first;
 
-    if (record->segment_index == 1 || record->position != 0 ||
-        batch_header_decode(bytes, record->size, record->size, &first) != 0)
+    if (record->position != 0 || batch_header_decode(bytes, record->size, record->size, &first) != 0)
         return 0;
     const struct segment_header header = {.base_index = record->segment_index,
                                           .base_offset = first.base_offset,
-                                          .previous_term = (uint64_t)first.leader_epoch,
-                                          .created_ms = r->now_ms,
+                                          .previous_term =
+                                              record->segment_index == 1 ? 0 : (uint64_t)first.leader_epoch,
+                                          .created_ms = record->created_ms,
                                           .raft_group_id = record->raft_group_id};
     struct segment *s = segment_create(r->scan.env, &header);
-    int status = segment_write_header(s, directory, true);
+    int status = segment_write_header(s, directory, !segment_is_the_very_first(s));
     segment_unref(s);
     return status;
 }

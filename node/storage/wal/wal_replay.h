@@ -32,7 +32,6 @@ struct wal_replay {
     /* Inputs. The replay sets the scan's callbacks, and returns its results. */
     struct wal_scan scan;
     const struct data_dir *data_dir;
-    int64_t now_ms;               /* The creation time of new segments. */
     struct wal_replica *replicas; /* In ascending order of their ids. Each needs an open file. */
     size_t replica_count;
     bool skips_on_full_disk; /* A lack of space sets the replica's `lacks_space` instead of being an error. */

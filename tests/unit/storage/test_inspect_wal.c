@@ -27,6 +27,7 @@ static void write_frame(struct crashed_node *n, unsigned i)
                                       1,
                                       i * n->entry_bytes,
                                       i + 1,
+                                      0,
                                       (uint32_t)n->entry_bytes,
                                       crc32c(0, bytes, n->entry_bytes)};
     struct wal_frame *frame = &n->frames[i];

@@ -99,7 +99,9 @@ static void test_slow_logs_beside_a_busy_one_need_no_file_and_no_frame(void **st
     assert_int_equal(logs_with_files(t), 1);
     assert_true(stats->sync_ns.count <= 3 * (TURN + 2));
     assert_in_range(stats->relogged_bytes, 1, stats->bytes / 4);
+    const int64_t created_ms = log_active(t->logs[0].log)->header.created_ms;
     crash_and_check(t);
+    assert_int_equal(log_active(t->logs[0].log)->header.created_ms, created_ms);
 }
 
 static void test_relogging_does_not_postpone_the_checkpoint_by_age(void **state)

@@ -375,6 +375,35 @@ static void test_corrupt_log_knows_its_end_in_a_replayed_segment(void **state)
     assert_int_equal(t->logs[0].recovery.known_end_term, 2);
 }
 
+/* ---- the segments that the replay creates ---- */
+
+/* Log 0 has only its first segment. Log 1 rolls within a term, and log 2 at the start of one. */
+static void test_replayed_segment_keeps_its_age(void **state)
+{
+    enum { LOGS = 3, SEGMENT_MS = 3600 * 1000 };
+    struct wal_test *t = *state;
+
+    start(t);
+    stall_maintenance(t);
+    wal_test_fill(t, LOGS, PER_SEGMENT);
+    for (unsigned i = 1; i < LOGS; i++)
+        wal_test_append(t, i, i, WAL_TEST_ENTRY_BYTES);
+    wal_test_settle(t);
+    const int64_t created_ms = log_active(t->logs[0].log)->header.created_ms;
+    sim_host_step_wall_clock(t->host, SEGMENT_MS);
+    crash_and_check(t);
+    wal_test_stop(t);
+    wal_test_start(t);
+    for (unsigned i = 0; i < LOGS; i++) {
+        struct log *log = t->logs[i].log;
+        assert_in_range(log_active(log)->header.created_ms, created_ms, created_ms + SEGMENT_MS / 2);
+        log_configure(log, 2 * SEGMENT_BYTES, SEGMENT_MS);
+        wal_test_append(t, i, 2, WAL_TEST_ENTRY_BYTES);
+        assert_int_equal(log_active(log)->header.base_index, log_last_index(log));
+    }
+    wal_test_settle(t);
+}
+
 /* ---- crashes ---- */
 
 static void replay(void *data)
@@ -429,6 +458,7 @@ int main(void)
         WAL_TEST(test_torn_record_before_a_roll_is_not_corruption),
         WAL_TEST(test_invalid_synced_record_before_a_roll_is_corruption),
         WAL_TEST(test_corrupt_log_knows_its_end_in_a_replayed_segment),
+        WAL_TEST(test_replayed_segment_keeps_its_age),
         WAL_TEST(test_crash_at_any_step_of_rolls_and_trims_loses_nothing),
     };
 
