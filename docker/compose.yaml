@@ -18,7 +18,7 @@ x-node: &node
   image: flotilla
   pull_policy: never
   restart: unless-stopped
-  stop_grace_period: 60s
+  stop_grace_period: 330s
   depends_on: {init: {condition: service_completed_successfully}}
   # A container does not start if this exceeds the host's hard limit. For production, see docker/README.md.
   ulimits: {nofile: {soft: 20000, hard: 20000}}

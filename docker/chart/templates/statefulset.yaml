@@ -23,7 +23,7 @@ spec:
         {{- $prometheus := dict "prometheus.io/scrape" "true" "prometheus.io/scheme" "https" "prometheus.io/port" "9392" }}
         {{- mergeOverwrite $prometheus .Values.podAnnotations | toYaml | nindent 8 }}
     spec:
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 330
       automountServiceAccountToken: false
       serviceAccountName: {{ .Values.serviceAccountName | default $app | quote }}
       {{- include "flotilla.pod" . | nindent 6 }}
