@@ -2,7 +2,8 @@
 #include "node/storage/inspect/inspect.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/log/log_rewrite.h"
-#include "node/storage/wal/wal_scan.h"
+#include "node/storage/wal/wal_replay.h"
+#include "proto/util/memory.h"
 #include "tests/unit/storage/helper_faults.h"
 #include "tests/unit/storage/helper_wal.h"
 #include <setjmp.h>
@@ -404,6 +405,57 @@ static void test_replayed_segment_keeps_its_age(void **state)
     wal_test_settle(t);
 }
 
+struct raw_client {
+    struct wal_client client;
+    struct wal *wal;
+};
+
+static void add_records_out_of_order(struct wal_client *client)
+{
+    struct wal *wal = container_of(client, struct raw_client, client)->wal;
+
+    for (uint64_t index = 2; index > 0; index--) {
+        const struct wal_record record = {
+            .raft_group_id = 1, .incarnation = 1, .segment_index = index, .last_index = index};
+        (void)wal_add_record(wal, client, &record);
+        wal_add_bytes(wal, "x", 1);
+    }
+}
+
+static void expect_synced(struct wal_client *client, int status)
+{
+    (void)client;
+    assert_int_equal(status, 0);
+}
+
+/* If the first replay created segment 1, the second would also create its successor. */
+static void test_replay_of_records_out_of_order_is_repeatable(void **state)
+{
+    static const struct wal_client_callbacks callbacks = {.collect = add_records_out_of_order,
+                                                          .synced = expect_synced};
+    static struct raw_client raw;
+    struct wal_test *t = *state;
+    unsigned counts[2];
+
+    start(t);
+    raw.wal = t->wal;
+    wal_client_init(&raw.client, &callbacks);
+    wal_submit(t->wal, &raw.client);
+    sim_run_for(t->sim, 3 * NS_PER_S);
+    for (unsigned i = 0; i < 2; i++) {
+        struct wal_replica replica = {.raft_group_id = 1, .incarnation = 1};
+        struct wal_replay r = {
+            .scan = {.env = t->env, .directory = "/data/wal", .state = journal_get_wal(t->journal)},
+            .data_dir = t->data_dir,
+            .replicas = &replica,
+            .replica_count = 1};
+        assert_int_equal(wal_replay_run(&r), 0);
+        assert_int_not_equal(replica.durable_index, 0);
+        counts[i] = segments(t);
+    }
+    assert_int_equal(counts[0], counts[1]);
+}
+
 /* ---- crashes ---- */
 
 static void replay(void *data)
@@ -459,6 +511,7 @@ int main(void)
         WAL_TEST(test_invalid_synced_record_before_a_roll_is_corruption),
         WAL_TEST(test_corrupt_log_knows_its_end_in_a_replayed_segment),
         WAL_TEST(test_replayed_segment_keeps_its_age),
+        WAL_TEST(test_replay_of_records_out_of_order_is_repeatable),
         WAL_TEST(test_crash_at_any_step_of_rolls_and_trims_loses_nothing),
     };
 
