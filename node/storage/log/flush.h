@@ -24,6 +24,7 @@ struct log_operation {
     /* For WRITE, the position of the first slice. For SEAL and TRUNCATE, the file size. */
     uint64_t position;
     uint64_t bytes;   /* For WRITE, the total size of the slices. */
+    uint64_t bulk_bytes; /* The part of `bytes` in large entries, other than state entries. */
     uint64_t limit;   /* For WRITE, the segment size limit, which caps preallocation. */
     bool drop_behind; /* For WRITE, true to evict older data from the page cache afterwards. */
     /* The journal sequence that must be durable before the operation starts. */

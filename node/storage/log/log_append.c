@@ -154,6 +154,7 @@ static uint64_t log_allocation_limit(const struct log *log, const struct segment
 /* Adds the batch to the operation, the segment and the tail cache. Takes over the reference in `batch`. */
 static void log_add_batch(struct log *log, struct log_operation *op, struct slice batch)
 {
+    enum { SMALL_ENTRY_BYTES = 4096 };
     struct segment *s = op->segment;
     struct log_position before = s->end;
     struct batch_header header;
@@ -174,6 +175,9 @@ static void log_add_batch(struct log *log, struct log_operation *op, struct slic
     op->last_index = s->end.index - 1;
     op->written_end = s->end.position;
     tail_push(&log->tail, &before, &s->end, &header, batch);
+    /* Small appends cause large state entries too, and must not wait for the segment (decision 209). */
+    if (batch.size > SMALL_ENTRY_BYTES && !tail_at(&log->tail, log->tail.count - 1)->is_state)
+        op->bulk_bytes += batch.size;
 }
 
 static bool entry_continues(const struct log *log, const struct log_entry *entry, struct log_position *end)

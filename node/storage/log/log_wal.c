@@ -46,7 +46,6 @@ static bool can_be_logged(const struct log *log, const struct log_operation *op)
 
 bool log_wal_accepts(struct log *log)
 {
-    enum { SMALL_ENTRY_BYTES = 4096 };
     uint64_t bytes = 0, bulk_bytes = 0;
 
     if (log->options.wal == NULL || log->status != 0 || log->closing || log->no_space ||
@@ -56,8 +55,7 @@ bool log_wal_accepts(struct log *log)
     LIST_FOR_EACH (node, &log->operations) {
         const struct log_operation *op = operation_at(node);
         bytes += op->bytes;
-        if (op->bytes > (uint64_t)op->n * SMALL_ENTRY_BYTES)
-            bulk_bytes += op->bytes;
+        bulk_bytes += op->bulk_bytes;
         if (!can_be_logged(log, op) || bulk_bytes > bytes_max || bytes > wal_backlog_max(log->options.wal))
             return false;
     }

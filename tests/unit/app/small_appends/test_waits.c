@@ -7,6 +7,7 @@
 #include "node/consensus/image.h"
 #include "node/env/thresholds.h"
 #include "node/frontend/native/dispatch.h"
+#include "node/queue/dedup/recent_ids.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/queue/message.h"
 #include "proto/schema/client_queues.pb-c.h"
@@ -298,6 +299,45 @@ static void test_publishes_pass_the_indexing_of_ids(void **state)
     assert_int_equal(close_cluster(), SYNCS_MAX);
 }
 
+static void expect_commit(struct proposal *proposal, int status)
+{
+    (void)proposal;
+    assert_int_equal(status, 0);
+}
+
+/* The entry is a copy of a chunk that has expired, so it has the real size and no effect. */
+static void propose_chunk_and_publish(const char *queue)
+{
+    const struct metadata *m = cluster_metadata(cluster.nodes[0]->cluster);
+    const uint64_t id = queue_log_id(m, metadata_queue(m, "/", queue), 0);
+    struct id_ring ids = {0};
+    struct bytes entry = {0};
+    uint64_t term;
+    for (int64_t i = 0; i < ID_CHUNK_IDS; i++)
+        id_ring_push(&ids, (struct recent_id){.offset = i, .time_ms = 1 + i});
+    chunk_entry_begin(&(struct chunk_entry){.kind = ID_OF_MESSAGE, .is_copy = true}, &entry);
+    id_ring_encode(&ids, ID_CHUNK_IDS, &entry);
+    struct node *leader = cluster.nodes[consensus_leader_of(cluster.nodes[0]->consensus, id, &term) - 1];
+    static struct proposal proposal;
+    assert_int_equal(raft_group_propose_state(consensus_running_group(leader->consensus, id), &proposal,
+                                              entry.data, entry.size, expect_commit),
+                     0);
+    publish(queue);
+    bytes_close(&entry);
+    id_ring_clear(&ids);
+}
+
+static void test_publish_shares_a_frame_with_a_chunk_of_ids(void **state)
+{
+    (void)state;
+    open_cluster(1, SABOTAGE_NONE);
+    create_logs();
+    slow_down();
+    measure(propose_chunk_and_publish, "q");
+    measure(publish, "q");
+    assert_int_equal(close_cluster(), SYNCS_MAX);
+}
+
 /* Node 1 remains a leader, so no election appends an entry before the client does. */
 static uint64_t wait_after_restart(enum sabotage sabotage)
 {
@@ -334,6 +374,7 @@ int main(void)
         cmocka_unit_test(test_appends_pass_all_background_work_of_two_cores),
         cmocka_unit_test(test_appends_that_queue_up_behind_a_sync_share_the_next),
         cmocka_unit_test(test_publishes_pass_the_indexing_of_ids),
+        cmocka_unit_test(test_publish_shares_a_frame_with_a_chunk_of_ids),
         cmocka_unit_test(test_first_append_after_a_restart_needs_no_journal),
         cmocka_unit_test(test_sabotaged_roll_delays_an_append),
         cmocka_unit_test(test_sabotaged_incarnation_delays_an_append),

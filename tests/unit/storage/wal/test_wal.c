@@ -108,6 +108,24 @@ static void test_memory_and_open_files_stay_within_their_limits(void **state)
     crash_and_check(t);
 }
 
+static void test_steady_small_appends_never_fill_the_tail_caches(void **state)
+{
+    enum { APPENDS = 3000 }; /* They need ten times the limit. */
+    struct wal_test *t = *state;
+
+    t->cache_bytes = 128 * 1024;
+    t->wal_bytes = 64 << 20;
+    wal_test_start(t);
+    sim_disk_latency(t->host, NS_PER_MS, NS_PER_MS);
+    for (unsigned i = 0; i < APPENDS; i++) {
+        wal_test_append(t, i % WAL_TEST_LOGS, 1, WAL_TEST_ENTRY_BYTES);
+        sim_run_for(t->sim, NS_PER_S / APPENDS);
+        assert_true(log_cache_bytes(t->cache) < t->cache_bytes);
+    }
+    wal_test_settle(t);
+    assert_int_equal(flusher_stats(t->flusher)->flushes, 0);
+}
+
 static void test_checkpoint_preallocates_no_disk_space(void **state)
 {
     struct wal_test *t = *state;
@@ -323,6 +341,7 @@ int main(void)
         WAL_TEST(test_logs_that_fill_together_write_behind_at_different_times),
         cmocka_unit_test(test_new_file_is_synced_in_steps_unless_the_disk_is_slow),
         WAL_TEST(test_memory_and_open_files_stay_within_their_limits),
+        WAL_TEST(test_steady_small_appends_never_fill_the_tail_caches),
         WAL_TEST(test_checkpoint_preallocates_no_disk_space),
         WAL_TEST(test_direct_append_after_a_checkpoint_preallocates_only_the_first_step),
         WAL_TEST(test_clean_stop_leaves_no_wal),
