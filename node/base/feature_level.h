@@ -20,7 +20,7 @@
 enum {
     /* Increase it if the previous build would misread a frame or a replicated entry. The handshake rejects a
      * peer with another version (rpc/inbound.c). The clients' protocol has its own (proto/frame.h). */
-    PEER_PROTOCOL_VERSION = 23,
+    PEER_PROTOCOL_VERSION = 24,
 
     /* Increase it if the previous build would misread a file or a stored entry. A node records its version in
      * the identity file, and rejects a directory with another one without changing it (storage/data_dir.c).

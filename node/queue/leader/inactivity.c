@@ -102,9 +102,9 @@ void inactivity_note_absence(struct served_queue *q)
     q->inactivity.absent_since_ns = env_now_ns(q->leader->log->env);
 }
 
-void inactivity_note_consumer_end(struct served_queue *q, const struct holder_id *id, bool is_lost)
+void inactivity_note_consumer_end(struct served_queue *q, const struct holder_id *id, bool is_lost,
+                                  uint64_t cause_version)
 {
-    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
     if (!queue_state_has_consumer(q->state, id))
         return;
     record_consumer(q, *id, false);
@@ -114,7 +114,7 @@ void inactivity_note_consumer_end(struct served_queue *q, const struct holder_id
     /* The last client has left on purpose, so the queue waits for no other to reconnect. */
     remove_absent_consumers(q);
     served_queue_set_flag(q, QUEUE_REDECLARED, false);
-    q->inactivity.cause_version = metadata_version(runtime->metadata(runtime->data));
+    q->inactivity.cause_version = cause_version;
 }
 
 /* ---- auto-delete ---- */

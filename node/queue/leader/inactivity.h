@@ -43,7 +43,9 @@ void inactivity_note_declaration(struct served_queue *q);
 void inactivity_note_consumer(struct served_queue *q, const struct holder_id *id);
 /* Reports that a consumer is no longer attached, and may return. */
 void inactivity_note_absence(struct served_queue *q);
-/* Reports that a holder will not consume again. `is_lost` is false if the client has ended it itself. */
-void inactivity_note_consumer_end(struct served_queue *q, const struct holder_id *id, bool is_lost);
+/* Reports that a holder will not consume again. `is_lost` is false if the client has ended it itself, and
+ * `cause_version` is then the metadata version at its request. */
+void inactivity_note_consumer_end(struct served_queue *q, const struct holder_id *id, bool is_lost,
+                                  uint64_t cause_version);
 
 #endif

@@ -322,7 +322,7 @@ static void remove_holder(struct served_queue *q, struct holder *h)
 /* Removes a holder that its router will not attach again. */
 static void end_holder(struct served_queue *q, struct holder *h)
 {
-    inactivity_note_consumer_end(q, &h->id, true);
+    inactivity_note_consumer_end(q, &h->id, true, 0);
     remove_holder(q, h);
 }
 
@@ -849,7 +849,7 @@ void holders_receive(struct served_queue *q, const struct recipient *from, const
     case FLOTILLA__QUEUE_FRAME__BODY_CANCEL:
         if (h != NULL)
             on_cancel(q, h, frame->cancel);
-        inactivity_note_consumer_end(q, &id, frame->cancel->is_lost);
+        inactivity_note_consumer_end(q, &id, frame->cancel->is_lost, frame->cancel->metadata_version);
         respond(q, from, 0, NULL);
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_DETACH:

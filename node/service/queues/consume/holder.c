@@ -655,6 +655,7 @@ static void send_cancel(struct receiver_holder *h)
     Flotilla__QueueCancel cancel = FLOTILLA__QUEUE_CANCEL__INIT;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_CANCEL);
     cancel.is_lost = h->owner->is_lost;
+    cancel.metadata_version = h->owner->cancel_version;
     frame.cancel = &cancel;
     log_client_request(&h->client, &h->cancel, &frame, NULL, on_canceled);
 }

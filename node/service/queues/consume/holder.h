@@ -24,6 +24,7 @@ struct holder_owner {
     uint64_t queue_id;
     uint64_t lease_ms;
     int64_t max_attempts;
+    uint64_t cancel_version;  /* The metadata version when the client stopped consuming. */
     bool redelivers_in_order; /* The queue has that rule. */
     bool delays_detach;       /* Another receiver must return its messages first. */
     bool isolates_attempts;

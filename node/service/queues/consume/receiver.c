@@ -60,13 +60,20 @@ static void on_leave_timeout(struct env_timer *timer)
     end_holders(container_of(timer, struct receiver, leave_timeout), ERR_TIMED_OUT);
 }
 
+static void stop_consuming(struct receiver *r)
+{
+    if (r->owner.is_consumer)
+        r->owner.cancel_version = metadata_version(router_metadata(r->owner.router));
+    r->owner.is_consumer = false;
+}
+
 static void leave(struct receiver *r)
 {
     if (r->goal != HOLDER_LEAVE)
         env_timer_start(r->owner.router->env, &r->leave_timeout, LEAVE_TIMEOUT_MS * NS_PER_MS,
                         on_leave_timeout);
     r->goal = HOLDER_LEAVE;
-    r->owner.is_consumer = false;
+    stop_consuming(r);
     credit_close(r);
     receiver_wake(r);
 }
@@ -812,7 +819,7 @@ void receiver_end_deliveries(struct receiver *r, struct source_req *req, source_
 {
     if (r->goal == HOLDER_STAY)
         r->goal = HOLDER_CANCEL;
-    r->owner.is_consumer = false;
+    stop_consuming(r);
     add_request(r, req, REQUEST_CANCEL, cb);
 }
 

@@ -159,6 +159,29 @@ static void test_cancel_deletes_what_a_publisher_has_declared_before(void **stat
     stop();
 }
 
+/* The cancellation waits for the queue's next leader, so the declaration overtakes it. */
+static void test_exchange_declared_after_a_delayed_cancel_lasts(void **state)
+{
+    (void)state;
+    for (unsigned recreations = 0; recreations < LOCAL_NODES_MAX; recreations++) {
+        start(kind_of_queue(1));
+        for (unsigned i = 0; i < recreations; i++) { /* Each time, the queue gets another leader. */
+            amqp_client_call(&first, METHOD(BASIC_CANCEL, .consumer_tag = TEXT("tag")));
+            amqp_client_declare(&first, i == 0 ? "one" : "two", "");
+            declare(&first);
+            consume(&first);
+        }
+        sim_host_freeze(cluster.hosts[2]);
+        amqp_client_send(&first, METHOD(BASIC_CANCEL, .consumer_tag = TEXT("tag")));
+        run_loop_for(client_env, 10);
+        amqp_client_call(&second, METHOD(EXCHANGE_DECLARE, X, .type = TEXT("fanout"), .auto_delete = true));
+        sim_host_thaw(cluster.hosts[2]);
+        run_loop_for(client_env, 10000);
+        amqp_client_call(&second, METHOD(EXCHANGE_DECLARE, X, .passive = true));
+        stop();
+    }
+}
+
 static void test_declaration_by_the_consumer_does_not_delay_cleanup(void **state)
 {
     (void)state;
@@ -264,6 +287,7 @@ int main(void)
         cmocka_unit_test(test_declarations_during_stall_last),
         cmocka_unit_test(test_declarations_after_cancel_give_a_new_queue),
         cmocka_unit_test(test_cancel_deletes_what_a_publisher_has_declared_before),
+        cmocka_unit_test(test_exchange_declared_after_a_delayed_cancel_lasts),
         cmocka_unit_test(test_declaration_by_the_consumer_does_not_delay_cleanup),
         cmocka_unit_test(test_last_consumer_returns_no_overflow_to_an_auto_delete_queue),
         cmocka_unit_test(test_channel_returns_messages_by_consumer_and_then_those_of_get),
