@@ -34,6 +34,7 @@ NO_WAIT_AT_LIMIT = Exemption(r".*\.statuses.*", "At max_ack_pending, a pull with
 TWO_REASONS = Exemption(r"response\.error\..*", "Of two reasons to reject a request, the error may name the other one.")
 AFTER_ELECTION = Exemption(r"response\.purged|.*\.pending", "After an election, the count of purged messages and a delivery's "
                                                             "pending count can be too low.")
+SEQUENCE_GAP = Exemption(r".*\.consumer_seq", "With ack_policy none, the consumer sequences can have a gap after the client's node has failed.")
 
 # ---- known differences ----
 

@@ -103,6 +103,8 @@ class Session(BaseSession):
         self.clients = self.writer, self.worker, self.reader = [Client(self.urls[i % len(self.urls)]) for i in range(3)]
         for consumer in self.consumers.values():
             consumer.subscriptions = []
+            if consumer.config and consumer.config.get("ack_policy", "none") == "none":
+                self.tolerate(differences.SEQUENCE_GAP, self.has_faults)
         for kind in "MAX_DELIVERIES", "MSG_TERMINATED":
             self.worker.subscribe("$JS.EVENT.ADVISORY.CONSUMER.%s.%s.*" % (kind, self.stream), self.events)
         self.worker.subscribe("$JS.EVENT.METRIC.CONSUMER.ACK.%s.*" % self.stream, self.events)
