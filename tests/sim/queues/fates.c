@@ -2,6 +2,7 @@
 #include "node/queue/leader/ranks.h"
 #include "proto/queue/death.h"
 #include "proto/queue/edit.h"
+#include "proto/util/backoff.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/replay.h"
@@ -388,6 +389,19 @@ static bool may_drop(struct queue_model *q, int64_t offset, enum death_reason re
 
 /* ---- changes ---- */
 
+/* Uses the settings instead of the due time, so that a wrong due time cannot extend the time to drain. The
+ * exponential back-off is also an upper bound of the linear one. */
+static void note_backoff(const struct queue_model *q, const struct range *range)
+{
+    const struct queue_settings *s = &q->definition->settings;
+    struct queue_verifier *v = q->log->verifier;
+    uint32_t attempt = s->backoff_on == BACKOFF_ON_FAILED ? range->failures : range->deliveries;
+    uint64_t delay_ms =
+        backoff_delay((uint64_t)s->backoff_min_ms, (uint64_t)s->backoff_max_ms, max_u64(attempt, 1) - 1);
+    v->longest_backoff_ms = max_u64(v->longest_backoff_ms, delay_ms + delay_ms * s->jitter_percent / 100);
+    count(q, "queue_backoffs", true);
+}
+
 static void put_back(struct queue_model *q, int64_t offset, const struct range *range)
 {
     struct copy *c = replay_copy(q, offset);
@@ -407,7 +421,8 @@ static void put_back(struct queue_model *q, int64_t offset, const struct range *
                       ? ++q->returns + (range->time_ms >= RANK_BACK ? (uint64_t)RANK_BACK : 0)
                       : 0;
     count(q, "queue_leases_unsent", is_unsent);
-    count(q, "queue_backoffs", c->fate == MESSAGE_LEASED && range->state == MESSAGE_DELAYED);
+    if (c->fate == MESSAGE_LEASED && range->state == MESSAGE_DELAYED)
+        note_backoff(q, range);
     count(q, "queue_redrives_returned", c->fate == MESSAGE_MOVING);
 }
 

@@ -280,6 +280,11 @@ bool queue_workload_is_drained(struct queue_workload *q, char *why, size_t why_s
     return true;
 }
 
+uint64_t queue_workload_longest_backoff_ms(const struct queue_workload *q)
+{
+    return q != NULL ? q->verifier.longest_backoff_ms : 0;
+}
+
 static int replay_entry(void *data, const struct log_entry *entry)
 {
     struct log_model *model = data;

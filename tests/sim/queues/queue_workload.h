@@ -23,6 +23,9 @@ void queue_workload_end(struct queue_workload *q);
 /* Returns true if all publishes have a result and all queues are drained. Otherwise `why` describes one that
  * is not. */
 bool queue_workload_is_drained(struct queue_workload *q, char *why, size_t why_size);
+/* Returns the longest back-off that the settings have allowed a message so far. It can be minutes in a
+ * dead-letter queue that the cluster has created, which has the default settings. */
+uint64_t queue_workload_longest_backoff_ms(const struct queue_workload *q);
 /* Shows the checkers the entries of a replica up to `index` that no replica has applied yet. The caller knows
  * that they will be committed. */
 void queue_workload_replay(struct queue_workload *q, uint64_t log_id, struct log *log, uint64_t index);

@@ -26,6 +26,7 @@ struct queue_verifier {
     uint64_t policy_versions[CLUSTER_MAX_NODES];  /* The metadata_queues_version that was last checked. */
     struct tracked_transaction *last_transaction; /* The start of a list of all, or NULL. */
     bool is_stopped;                              /* If true, the taps only forward. */
+    uint64_t longest_backoff_ms;                  /* See queue_workload_longest_backoff_ms. */
 };
 
 #define VERIFIER_FAIL(v, ...) history_fail((v)->history, __VA_ARGS__)

@@ -131,7 +131,7 @@ static void converge(struct run *r)
     uint64_t lift_ms = begin_ms + RUN_CONVERGE_MS / 4, processed_ms = begin_ms;
     int64_t processed = 0;
     run_note(r, "converge");
-    while (run_now_ms(r) < end_ms && run_step(r)) {
+    while (run_now_ms(r) < end_ms + queue_workload_longest_backoff_ms(r->queues) && run_step(r)) {
         if (members_processed_count(&r->members) > processed) {
             processed = members_processed_count(&r->members);
             processed_ms = run_now_ms(r);
@@ -181,8 +181,8 @@ static void converge(struct run *r)
             return;
         }
     }
-    history_fail(&r->history, "no progress: %d s after all faults were healed, %s", RUN_CONVERGE_MS / 1000,
-                 why);
+    history_fail(&r->history, "no progress: %d s after all faults were healed, %s",
+                 (int)((run_now_ms(r) - begin_ms) / 1000), why);
 }
 
 /* Runs until the consumer groups reach the end offsets found by the audit. The audit may find records that no
