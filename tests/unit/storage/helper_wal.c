@@ -1,5 +1,6 @@
 /* Implements the fixture of the WAL's tests. */
 #include "tests/unit/storage/helper_wal.h"
+#include "node/env/env_ops.h"
 #include "proto/util/memory.h"
 #include "tests/unit/seed.h"
 #include <setjmp.h>
@@ -134,6 +135,7 @@ int wal_test_open_wal(struct wal_test *t)
 {
     remember_process(t);
     t->env = sim_host_env(t->host) != NULL ? sim_host_env(t->host) : sim_host_restart(t->host);
+    t->env->sabotage = t->sabotage;
     sim_disk_fail_writes(t->host, 0);
     open_journal(t);
     sim_disk_fail_writes(t->host, t->fails_replay ? 1000000 : 0);

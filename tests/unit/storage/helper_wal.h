@@ -3,6 +3,7 @@
 #ifndef UNIT_STORAGE_HELPER_WAL_H
 #define UNIT_STORAGE_HELPER_WAL_H
 
+#include "node/env/sabotage.h"
 #include "node/storage/log/log.h"
 #include "node/storage/wal/wal.h"
 #include "proto/util/units.h"
@@ -30,6 +31,7 @@ struct wal_test {
     const char *directory;
     struct wal_shared *shared; /* Several fixtures may use one host, as its cores. */
     uint32_t core;
+    enum sabotage sabotage;
     bool fails_replay; /* All writes fail once the journal is open. */
 
     struct env *env;

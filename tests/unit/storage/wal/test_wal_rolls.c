@@ -353,6 +353,16 @@ static void test_torn_record_before_a_roll_is_not_corruption(void **state)
     wal_test_check_logs(t);
 }
 
+/* Random faults tear such a frame too rarely for `sim --sabotage`. */
+static void test_sabotaged_replay_takes_a_torn_roll_for_corruption(void **state)
+{
+    struct wal_test *t = *state;
+
+    t->sabotage = SABOTAGE_WAL_TORN_ROLL_REPLAYED;
+    damage_record_before_roll(t, 0);
+    assert_true(wal_test_is_corrupt(t, 0));
+}
+
 static void test_invalid_synced_record_before_a_roll_is_corruption(void **state)
 {
     damage_record_before_roll(*state, 3 * NS_PER_S);
@@ -508,6 +518,7 @@ int main(void)
         WAL_TEST(test_log_whose_roll_fails_is_restored_from_the_wal),
         WAL_TEST(test_truncation_whose_sync_failed_is_durable_after_recovery),
         WAL_TEST(test_torn_record_before_a_roll_is_not_corruption),
+        WAL_TEST(test_sabotaged_replay_takes_a_torn_roll_for_corruption),
         WAL_TEST(test_invalid_synced_record_before_a_roll_is_corruption),
         WAL_TEST(test_corrupt_log_knows_its_end_in_a_replayed_segment),
         WAL_TEST(test_replayed_segment_keeps_its_age),
