@@ -25,7 +25,7 @@ enum {
     /* Increase it if the previous build would misread a file or a stored entry. A node records its version in
      * the identity file, and rejects a directory with another one without changing it (storage/data_dir.c).
      */
-    DATA_FORMAT_VERSION = 22,
+    DATA_FORMAT_VERSION = 23,
 
     /* The feature levels that this binary supports. A new cluster starts at the lowest. */
     FEATURE_LEVEL_MIN = 10,
