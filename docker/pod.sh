@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Starts the node of a pod of the Helm chart. All pods have the same template, so this script decides whether the node
-# founds the cluster or joins it. docs/how-to/kubernetes.md explains the rules. The chart sets:
+# founds the cluster or joins it. A new cluster forms only if every pod is empty. The chart sets:
 #   PODS_DOMAIN     the DNS name of the headless Service
 #   PODS_FOUNDERS   the number of pods that found the cluster
 #   PODS_REPLICAS   the current number of pods

@@ -9,5 +9,5 @@ for program; do
     symbols=$(nm "$program")
     [ -n "$symbols" ] || die "$program cannot be checked for sabotage, because it has no symbols; link it without -s"
     ! grep -qw env_sabotaged <<<"$symbols" ||
-        die "$program is not for shipping, because it contains the simulator's deliberate bugs; use a production build (docs/how-to/deploy.md)"
+        die "$program is not for shipping, because it contains the simulator's deliberate bugs; use a production build (docker/README.md)"
 done

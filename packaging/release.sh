@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # release.sh BUILD_DIR OUTPUT_DIR [IMAGE]: makes all files of a release from one set of built programs, and publishes nothing.
-# IMAGE is the name of the image, which the chart then refers to. docker/README.md lists the files.
+# IMAGE is the name of the image, which the chart then refers to.
 set -euo pipefail
 build=$(realpath "$1") output=$(realpath -m "$2") source=$(realpath "$(dirname "$0")/..")
 . "$source/packaging/libraries.sh"

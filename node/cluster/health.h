@@ -61,7 +61,7 @@ enum problem_severity {
     X(DISKS_UNENCRYPTED, "disks_unencrypted", WARNING,                                                       \
       "Encrypt the node's disks and set disks-encrypted, or turn require-encryption off.")                   \
     X(SUPERSEDED, "superseded", UNHEALTHY,                                                                   \
-      "Send all clients to the promoted standby. Topics stay readable. See docs/how-to/back-up.md.")         \
+      "Send all clients to the promoted standby. Topics stay readable. See docs/how-to/standby.md.")         \
     X(WAITING_FOR_ARCHIVE, "waiting_for_archive", UNHEALTHY,                                                 \
       "Make the archive readable. If no standby has been promoted, run flotilla backup accept-writes.")      \
     X(UNASSIGNED, "unassigned", WARNING,                                                                     \
@@ -89,7 +89,7 @@ enum problem_severity {
     X(UPGRADE_INCOMPLETE, "upgrade_incomplete", WARNING,                                                     \
       "Start all nodes with the new version, and run flotilla cluster upgrade again.")                       \
     X(RESTORE_STUCK, "restore_stuck", UNHEALTHY,                                                             \
-      "Remove the cause that flotilla restore status shows. See docs/how-to/back-up.md.")                    \
+      "Remove the cause that flotilla restore status shows. See docs/how-to/restore.md.")                    \
     X(DEFINITIONS_FAILED, "definitions_failed", UNHEALTHY,                                                   \
       "Correct definitions-file and restart the node, or remove the cause. The node tries again every "      \
       "minute.")                                                                                             \

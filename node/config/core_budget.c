@@ -1,4 +1,4 @@
-/* The parts of a core. docs/how-to/deploy.md lists them for operators. */
+/* The parts of a core. docs/reference/sizing.md lists them for operators. */
 #include "node/config/core_budget.h"
 #include "node/config/memory_budget.h"
 #include "proto/error.h"

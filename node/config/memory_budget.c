@@ -1,4 +1,4 @@
-/* The shares of memory-bytes. docs/how-to/deploy.md lists them for operators. */
+/* The shares of memory-bytes. docs/reference/sizing.md lists them for operators. */
 #include "node/config/memory_budget.h"
 #include "node/config/core_budget.h"
 #include "proto/util/minmax.h"

@@ -575,7 +575,7 @@ def check_pages(more_metrics):
         fail("docs/reference/metrics.md is out of date; run test_alerts.py BUILD_DIR --write")
     runbook = open(f"{source}/docs/how-to/monitor.md").read()
     for alert in rules:
-        if f"| `{alert}` |" not in runbook:
+        if not re.search(rf"^\|[^|]*`{alert}`", runbook, re.M):
             fail(f"docs/how-to/monitor.md has no runbook for {alert}")
 
 

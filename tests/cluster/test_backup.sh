@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the procedures of docs/how-to/back-up.md: copying a topic's records to another topic, copying data
+# Tests the procedures of docs/how-to/copy-data.md: copying a topic's records to another topic, copying data
 # directories, and copying schemas.
 set -euo pipefail
 export PATH=$1:$PATH
@@ -43,7 +43,7 @@ for topic in orders odd; do
 done
 
 # Copy the schemas with the guide's commands, here into the same registry after it was emptied.
-guide=$(sed -n '/^```sh/,/^```$/{/^```/!p}' "$(dirname "$0")/../../docs/how-to/back-up.md")
+guide=$(sed -n '/^```sh/,/^```$/{/^```/!p}' "$(dirname "$0")/../../docs/how-to/copy-data.md")
 registry() { curl -sS --fail-with-body "$FLOTILLA_HTTP$1" "${@:2}"; }
 has_schemas() { registry '/schemas?deleted=true' | cmp -s - "$directory/schemas.json" || fail "the schemas differ $1"; }
 (

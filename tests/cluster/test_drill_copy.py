@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""test_drill_copy.py BUILD_DIR [CASE...]: follows "Make a safe copy for a drill" of docs/how-to/back-up.md.
+"""test_drill_copy.py BUILD_DIR [CASE...]: follows "Make a safe copy for a drill" of docs/how-to/copy-data.md.
 
 Production is idle meanwhile, so a copy that could write to the archive would win it. The copy runs in network and mount
 namespaces of its own, and the test is skipped where those are not permitted."""

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the commands of docs/how-to/back-up.md that restore a cluster, keep a standby, switch over and fail back.
+# Tests the commands of docs/how-to/restore.md and docs/how-to/standby.md.
 set -euo pipefail
 export PATH=$1:$PATH
 directory=$(mktemp -d)

@@ -32,7 +32,7 @@ def outside_listeners(text):
 
 
 compose = yaml.safe_load(open(f"{source}/docker/compose.yaml"))
-CORES = 4  # as docker/README.md promises
+CORES = 4  # as the comment on x-cores promises
 ids, published = set(), []
 init = compose["services"].pop("init")
 operator_volume, keys_volume = init["volumes"]

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# test_three_hosts.sh BUILD_DIR: runs the commands of "Three hosts" in docker/README.md on three hosts, each with its
+# test_three_hosts.sh BUILD_DIR: runs the commands of docs/how-to/deploy.md on three hosts, each with its
 # own name, address and systemd, and on a fourth host with only the tool. Then it runs the upgrade procedure of
 # docs/how-to/upgrade.md while a producer writes. Skipped (77) where no host can be booted.
 set -euo pipefail
@@ -9,14 +9,13 @@ self=$(realpath "$0") build=$(realpath "$1") source=$(realpath "$(dirname "$0")/
 nodes=(ten eleven twelve)
 declare -A address=([ten]=10.78.0.10 [eleven]=10.78.0.11 [twelve]=10.78.0.12 [client]=10.78.0.13)
 
-# These functions extract commands from the documents. The test fails if they find none.
-step() {
-    awk -v step="**$1." '/^##/ { on = /^## Three hosts$/ } /^\*\*/ { this = index($0, step) == 1 } on && this' \
-        "$source/docker/README.md" | grep '^    '
+# commands GUIDE HEADING: prints the commands of a section, without sudo. It fails if there are none.
+commands() {
+    awk -v heading="## $2" '/^##/ { on = $0 == heading } on' "$source/docs/how-to/$1.md" | grep '^    ' | sed -E 's/^ +(sudo )?//'
 }
-upgrade() { awk '/^##/ { on = /^## Restart a node$/ } on' "$source/docs/how-to/upgrade.md" | grep '^    '; }
 
-type_on() { on "$1" bash -euo pipefail -c "$(cat)" </dev/null; }
+type_on() { on "$1" env HOME=/root bash -euo pipefail -c "$(cat)" </dev/null; }
+step() { commands deploy "$2" | grep -vx './run deb' | type_on "$1" || fail "\"$2\" on $1"; }
 tool() { on client env FLOTILLA_CONTEXT=/packages/flotilla-cluster/admin/context.json flotilla "$@"; }
 
 plug_in() {
@@ -32,27 +31,27 @@ plug_in() {
     done
 }
 
-create_keys() {
-    quietly on client dpkg --install flotilla-tool_*.deb
-    step 2 | grep '^ *flotilla init ' | quietly type_on client || fail "step 2 on the client"
-}
-
-set_up_node() {
-    local host=$1 id
-    step 1 | grep -vE '^ *(\./run deb|scp )' | quietly type_on "$host" || fail "step 1 on $host"
-    id=$(step 2 | sed -nE "s/.*[ ,]([0-9]+)@$host:.*/\1/p")
-    cp -r "client/root/packages/flotilla-cluster/node-$id" "$host/root/packages/node"
-    step 2 | grep -vE '^ *(flotilla init|scp) ' | quietly type_on "$host" || fail "step 2 on $host"
-    step 3 | quietly type_on "$host" || fail "step 3 on $host"
+# The hosts have no SSH server, so the guide's scp commands write to their file systems.
+scp() {
+    local target=${*: -1}
+    cp "${@:1:$#-1}" "../../../${target%:}/root/packages/"
 }
 
 all_is_up() {
     tool cluster status >status && grep -q ' 0 without leader, 0 under-replicated' status && [ "$(grep -cE ' up +[a-z]+:9192' status)" -eq 3 ]
 }
 
-verify_cluster() {
+deploy() {
+    local host
+    rm ./*/root/packages/*.deb
+    install -D -m 644 -t client/root/packages/build/deb ./*.deb # as ./run deb leaves them
+    quietly step client "Build the packages"
+    quietly step client "Create the keys and settings"
+    (cd client/root/packages && eval "$(commands deploy "Copy them to the hosts")")
+    for host in "${nodes[@]}"; do step "$host" "Start the nodes"; done
     wait_until "all nodes are up" all_is_up # the last node has only just started
-    step 4 | type_on client | tee seen || fail "step 4"
+    step client "Check the cluster"
+    step client "Send the first message" | tee seen
     grep -q hello seen || fail "the record was not read back"
 }
 
@@ -73,7 +72,7 @@ upgrade_under_load() {
     for host in "${nodes[@]}"; do
         wait_until "all nodes are up" all_is_up
         before=$(on "$host" pgrep --exact flotillad)
-        upgrade | quietly type_on "$host" || fail "the upgrade of $host"
+        commands upgrade "Restart a node" | quietly type_on "$host" || fail "the upgrade of $host"
         [ "$(on "$host" pgrep --exact flotillad)" != "$before" ] || fail "$host runs the old program"
     done
     touch upgraded
@@ -98,7 +97,5 @@ for host in "${!address[@]}"; do
     host_boot "$host" || skip "systemd does not boot here"
 done
 trap '[ $? -eq 0 ] || for host in "${nodes[@]}"; do on "$host" journalctl --unit flotilla --lines 20; done' EXIT
-create_keys
-for host in "${nodes[@]}"; do set_up_node "$host"; done
-verify_cluster
+deploy
 upgrade_under_load

@@ -156,7 +156,7 @@ static void print_reader_notice(const json_t *status)
            "before a group returns, run this for each partition without an offset in `flotilla group "
            "describe`:\n"
            "  flotilla group reset GROUP --topic TOPIC --partition N --to %s\n"
-           "for other readers, see docs/how-to/back-up.md#readers-without-a-position\n",
+           "for other readers, see docs/how-to/restore.md#readers-without-a-position\n",
            restore_point_of(time, status));
 }
 
@@ -226,7 +226,7 @@ static void print_lost_login(const json_t *last_status)
         print_left_out(last_status);
     printf("this login has ended, as it does when the cluster switches to the archive's users and rights\n"
            "log in as on the old primary, and confirm the result with `flotilla %s status --wait`\n"
-           "without that password, see docs/how-to/back-up.md#what-the-new-site-keeps\n",
+           "without that password, see docs/how-to/restore.md#what-the-new-site-keeps\n",
            is_standby ? "standby" : "restore");
 }
 

@@ -7,8 +7,6 @@ import { resource } from '../core/resource.js';
 import { link, manualLink, route } from '../core/route.js';
 import { component, html } from '../core/view.js';
 
-const GUIDE = 'how-to/back-up.md';
-
 const MODES = {
   paused: 'This cluster was restored. Retention, expiry and webhooks are paused until you finish the restore.',
   restoring: 'This cluster is being restored, and accepts no writes.',
@@ -28,9 +26,9 @@ export const modeBanner = mode => html`
 const STATES = {
   starting: { tone: 'warn', text: 'The backup is starting.' },
   current: { tone: 'good', text: 'The backup is current.' },
-  damaged: { tone: 'bad', text: 'The newest restore point is damaged.', runbook: `${GUIDE}#an-object-is-damaged` },
-  behind: { tone: 'bad', text: 'The backup is behind.', runbook: `${GUIDE}#the-backup-is-behind` },
-  conflict: { tone: 'bad', text: 'The backup is in conflict.', runbook: `${GUIDE}#two-clusters-use-one-archive` },
+  damaged: { tone: 'bad', text: 'The newest restore point is damaged.', runbook: 'how-to/back-up.md#an-object-is-damaged' },
+  behind: { tone: 'bad', text: 'The backup is behind.', runbook: 'how-to/back-up.md#the-backup-is-behind' },
+  conflict: { tone: 'bad', text: 'The backup is in conflict.', runbook: 'how-to/back-up.md#two-clusters-use-one-archive' },
 };
 
 /** Shows a message of the cluster, whose commands are in backticks. */
@@ -151,7 +149,7 @@ const askToAcceptWrites = () => ask({
   submit: () => change('POST', 'backup/accept-writes').then(() => 'The cluster accepts writes.'),
 });
 
-const waitReport = ({ obstacle = '' }) => finding('warn', explain(obstacle), `${GUIDE}#a-cluster-starts`, remedy('Accept writes', askToAcceptWrites));
+const waitReport = ({ obstacle = '' }) => finding('warn', explain(obstacle), 'how-to/standby.md#a-cluster-starts', remedy('Accept writes', askToAcceptWrites));
 
 const askToFinish = () => ask({
   title: 'Finish the restore?', action: 'Finish restore', danger: true,
@@ -253,7 +251,7 @@ const remoteCopyReport = ({ sources, old_keys, done_bytes, total_bytes, obstacle
     ${sources.length > 0 && html`
       <p class="note warn" role="status">
         This cluster still depends on ${sources.join(' and ')}. Keep what is listed here, and its keys.
-        <a href=${manualLink(`${GUIDE}#restore-remote-records`)}>Guide</a>
+        <a href=${manualLink('how-to/restore.md#restore-remote-records')}>Guide</a>
       </p>`}
     ${old_keys && html`<p class="note warn" role="status">Some remote records may still need an old key. Keep it in the key file.</p>`}
     ${(total_bytes > 0 || obstacle) && html`
@@ -324,7 +322,7 @@ const backupReport = (backup, { tone, text, runbook }) => html`
     STATES.conflict.runbook, remedy('Release the claim', askToRelease))}
   ${backup.damage.length > 0 && backup.state !== 'damaged' && finding('warn', 'Some restore points are damaged.', STATES.damaged.runbook)}
   ${backup.stale && finding('warn', `These partitions are stale: ${staleNames(backup.stale)}. All others have a lag of ${fmt.duration(backup.healthy_lag_ms)}.`,
-    `${GUIDE}#partitions-without-a-leader`)}
+    'how-to/restore.md#partitions-without-a-leader')}
   <dl class="figures">
     ${keyFigure('Lag', fmt.duration(backup.lag_ms))}
     ${keyFigure('Newest point', fmt.ago(backup.newest_ms))}
@@ -347,7 +345,7 @@ const askToShorten = settings => ask({
 });
 
 const keptHistory = backup => finding('warn', `The cluster keeps ${describeHistory(backup)}, although this node has a shorter setting.`,
-  `${GUIDE}#shorten-the-history`, remedy('Shorten the history', () => askToShorten(backup.shorter_settings)));
+  'how-to/back-up.md#shorten-the-history', remedy('Shorten the history', () => askToShorten(backup.shorter_settings)));
 
 export const Backup = component(() => {
   const backup = resource(() => 'backup', { everyMs: 2000 });
@@ -358,7 +356,7 @@ export const Backup = component(() => {
       ${data.shorter_settings && keptHistory(data)}
       ${data.remote_copy && remoteCopyReport(data.remote_copy)}
       ${data.state === 'off' && !data.cluster_mode && emptyState('This cluster has no backup',
-        html`Give all nodes this setting, and any recent point can be restored. <a href=${manualLink(GUIDE)}>Read the guide</a>.`,
+        html`Give all nodes this setting, and any recent point can be restored. <a href=${manualLink('how-to/back-up.md')}>Read the guide</a>.`,
         'archive: s3://BUCKET/PREFIX')}
       ${STATES[data.state] && backupReport(data, STATES[data.state])}
       ${data.oldest_ms > 0 && SingleRestore()}

@@ -549,7 +549,7 @@ static void plan_demotion(struct restore_change *c)
         succeed(c);
     else if (role == ROLE_SUPERSEDED)
         finish(c, ERR_CONFLICT,
-               "a standby has taken this cluster's place; see docs/how-to/back-up.md for how to fail back");
+               "a standby has taken this cluster's place; see docs/how-to/standby.md for how to fail back");
     else if (role == ROLE_STANDBY || role == ROLE_RESTORING)
         finish(c, ERR_CONFLICT, "this cluster is not the primary; run the command on the primary");
     else if (demotes && !has_archive)
