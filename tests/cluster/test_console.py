@@ -414,6 +414,42 @@ def check_manual_has_its_pictures(c, tab, api):
         assert tab.main.locator("article img").evaluate("image => image.decode().then(() => image.naturalWidth)") > 800
 
 
+def check_manual_has_no_dead_link(c, tab, api):
+    tab.open("docs")
+    tab.shows("Contents")
+    links, dead = tab.page.evaluate("""async () => {
+        const { listPages, loadSections, readFile } = await import('./console/core/manual.js');
+        const { manualLink } = await import('./console/core/route.js'), { renderFile } = await import('./console/pages/docs.js');
+        const elements = view => Array.isArray(view) ? view.flatMap(elements) : view?.tag ? [view, ...elements(view.children)] : [];
+        const targets = new Set(), links = new Set((await loadSections()).map(section => manualLink(section.target))), dead = [];
+        await Promise.all((await listPages()).map(async page => {
+            targets.add(manualLink(page));
+            for (const { tag, props } of elements(renderFile(page, await readFile(page)))) {
+                if (props.id) targets.add(manualLink(props.id.replace('at-', page + '#')));
+                if (tag === 'a' && !/^(http|mailto)/.test(props.href)) links.add(props.href);
+            }
+        }));
+        for (const link of [...links].filter(link => !targets.has(link)))
+            if (link.includes('?') || !await readFile(decodeURIComponent(link.replace('#/docs/', ''))).catch(() => false)) dead.push(link);
+        return [links.size, dead];
+    }""")
+    assert links > 500 and not dead, dead
+    tab.open("docs/" + quote("../client/include/flotilla.h"))
+    tab.shows("#include")
+
+
+def check_manual_search(c, tab, api):
+    tab.open("docs/" + quote("reference/amqp-1.0.md"))
+    expect(tab.main.get_by_role("heading", level=1)).to_contain_text("AMQP 1.0")
+    tab.page.keyboard.type("/HEADERS which count")
+    best = tab.main.locator(".results a").first
+    expect(best).to_have_text("Which headers count")
+    best.click()
+    expect(tab.main.get_by_role("article").get_by_role("heading", name="Which headers count")).to_be_in_viewport()
+    tab.fill({"Search the manual": "headers (" + HOSTILE}, tab.main)
+    tab.shows("No matches")
+
+
 def check_hostile_text_stays_text(c, tab, api):
     name = quote(HOSTILE)
     api("PUT", f"/queues/{name}", {"settings": {"max-attempts": "1"}})
@@ -594,7 +630,8 @@ def test_pages():
                       check_search_tail_and_export,
                       check_browser, check_reset_has_preview, check_change_and_delete, check_redrive_of_one_and_some,
                       check_hostile_text_stays_text, check_connection_can_be_closed, check_holder_is_found_and_closed,
-                      check_edit_and_history, check_edit_of_encoded_message, check_manual_has_its_pictures, check_keyboard, check_narrow_screen,
+                      check_edit_and_history, check_edit_of_encoded_message, check_manual_has_its_pictures,
+                      check_manual_has_no_dead_link, check_manual_search, check_keyboard, check_narrow_screen,
                       check_tombstone_and_binary_id, check_virtual_hosts, check_charts_and_flows, check_subjects_of_a_stream,
                       check_selectors_and_subscriptions, check_other_site_cannot_attack):
             check(c, tab, Client(c.addresses[0]))

@@ -14,4 +14,5 @@ forbid 'DOMParser|createContextualFragment|(inner|outer|insertAdjacent)HTML|docu
 forbid '\beval\(|new Function' "run text as code"
 forbid '(?<!function )\bhtml\(' "have a template that is not a constant"
 forbid 'https?://(?!www\.w3\.org/2000/svg)' "refer to another host"
+forbid '\}#[a-z]|manualLink\(`' "compose a link to the manual, which test_links.py then cannot check"
 exit $((failures > 0))

@@ -3,19 +3,24 @@
 
 In Markdown files, every relative link must name an existing file and heading, and every source path in backticks must exist.
 A path may omit leading directories. In all files, every path under docs/ must exist, and so must its anchor. The same applies to
-the quoted pages of the manual that alerts and the console link to, and to the number in "decision N"."""
+the quoted pages of the manual that alerts and the console link to, and to the number in "decision N".
+
+The console's manual must contain every file that its pages link to, and the console's own links must name its sections and tabs."""
 import os
 import pathlib
 import re
+import subprocess
 import sys
+import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+CONSOLE = ROOT / "client/console"
 SOURCE_DIRECTORIES = ("client", "docker", "docs", "node", "packaging", "proto", "tests")
 
 LINK = re.compile(r"\]\(([^)\s]+)\)|^\[[^\]]+\]: (\S+)$", re.M)
 SOURCE_PATH = re.compile(r"`((?:%s)/[a-z0-9_./-]*|[a-z0-9_][a-z0-9_./-]*\.(?:c|h|def|proto|py|sh|cmake))`"
                          % "|".join(SOURCE_DIRECTORIES))
-DOCUMENT_PATH = re.compile(r"(?:(?<![\w-])docs/|[\"'](?=(?:how-to|queues|reference)/))([\w/-]+\.md)(?:#([\w-]+))?")
+DOCUMENT_PATH = re.compile(r"(?:(?<![\w-])docs/|manualLink\('|[\"'](?=(?:how-to|queues|reference|tutorials)/))(\w[\w./-]*\.md)(?:#([\w-]+))?")
 DECISIONS = re.compile(r"\b[Dd]ecisions?[\s*#/]+(\d+(?:(?:,|,? and)[\s*#/]+\d+)*)\b")
 
 
@@ -38,7 +43,14 @@ def anchors(path):
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-def broken_links(path):
+def manual_files():
+    """Returns the files that the build embeds as the console's manual."""
+    with tempfile.TemporaryDirectory() as directory:
+        subprocess.run(["cmake", "-DOUTPUT_DIR=" + directory, "-P", CONSOLE / "list_files.cmake"], check=True)
+        return {ROOT / name for name in pathlib.Path(directory, "manual.txt").read_text().split()}
+
+
+def broken_links(path, manual):
     for match in LINK.finditer(prose(path)):
         link = match[1] or match[2]
         if "://" in link:
@@ -49,6 +61,18 @@ def broken_links(path):
             yield f"the link {link} names a missing file"
         elif anchor and target.suffix == ".md" and anchor not in anchors(target):
             yield f"the link {link} names a missing heading"
+        elif path in manual and target.resolve() not in manual:
+            yield f"the link {link} is dead in the console's manual; link to a file, or write the path in backticks"
+
+
+def broken_console_links():
+    sections = re.findall(r"\{ id: '(\w*)'", (CONSOLE / "main.js").read_text())
+    for path in CONSOLE.rglob("*.js"):
+        for section, tab in re.findall(r"\b(?:link|go)\('(\w+)'(?:[^)]*\btab: '(\w+)')?", path.read_text()):
+            if section not in sections:
+                yield f"{path.relative_to(ROOT)}: the console has no section {section}"
+            elif tab and not re.search(rf"pageTabs\([^`]*\b{tab}: '", (CONSOLE / f"pages/{section}.js").read_text()):
+                yield f"{path.relative_to(ROOT)}: the section {section} has no tab {tab}"
 
 
 def missing_sources(path, suffixes):
@@ -76,10 +100,11 @@ def missing_decisions(path):
 def main():
     files = project_files()
     suffixes = {"/".join(file.parts[i:]) for file in files for i in range(len(file.parts))}
-    problems = []
+    manual = manual_files()
+    problems = list(broken_console_links())
     for file in files:
         path = ROOT / file
-        found = list(broken_links(path)) if file.suffix == ".md" else []
+        found = list(broken_links(path, manual)) if file.suffix == ".md" else []
         found += missing_documents(path)
         found += missing_decisions(path)
         if file.suffix == ".md":
