@@ -309,7 +309,9 @@ endif()
 # tests/cluster runs real processes. The test_*.c files are cmocka programs that use harness.c; the scripts use
 # the command-line tool.
 add_library(cluster_harness OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c cluster/support/users.c cluster/support/membership.c)
-target_link_libraries(cluster_harness PUBLIC cli PkgConfig::CURL ${CMOCKA_LIBRARY})
+add_library(consumer_workload STATIC cluster/support/consumer_workload.c cluster/support/consumer_workload_member.c)
+target_link_libraries(consumer_workload PUBLIC cli)
+target_link_libraries(cluster_harness PUBLIC consumer_workload cli PkgConfig::CURL ${CMOCKA_LIBRARY})
 # Tests preload these libraries into a node. They use no sanitizers, whose runtime would have to be loaded first.
 set(PRELOADED clock_fault crash_fault disk_fault sync_meter)
 foreach(name ${PRELOADED})
@@ -321,7 +323,7 @@ endforeach()
 add_dependencies(disk_fault clock_fault)
 
 set(LONG_CLUSTER_TESTS
-    address_change alerts amplification apply backup_commands balance bucket catchup cli console console_login dashboard demo_keep dev disk disk_errors disk_snapshot disk_state
+    address_change alerts amplification apply backup_commands balance bench bucket catchup cli console console_login dashboard demo_keep dev disk disk_errors disk_snapshot disk_state
     drill_copy encoded_messages forgery freeze groups host_commands http_decoding http_faults http_fuzz http_streams init inspection instructions join
     kill leave many_partitions memory monitor namespaces one_answer operator_mistakes overload peer_attack peer_rotation pipe_faults protocol_defaults
     queue_limits reassign remote_commands remote_storage replaced restore restored_clients revocation runbooks schema_cli secrets secure_running shared_ports shares site_loss sqs_listener steady_bench testssl token_roles trace users_and_acls wal
@@ -510,13 +512,18 @@ add_executable(bench_groups bench/bench_groups.c)
 target_link_libraries(bench_groups PRIVATE test_support)
 test(bench/groups COMMAND bench_groups 0.2 10)
 
-# The cluster benchmark (./run bench) finds flotillad in its own directory.
+file(GLOB BENCH_SUPPORT_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/support/*.c)
+add_library(bench_support STATIC ${BENCH_SUPPORT_SOURCES} bench/host.c cluster/support/scrape.c cluster/support/users.c)
+target_link_libraries(bench_support PUBLIC cli PkgConfig::CURL)
+
+# The cluster benchmark finds flotillad in its own directory.
 file(GLOB_RECURSE BENCH_CLUSTER_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/cluster/*.c)
-add_executable(bench_cluster ${BENCH_CLUSTER_SOURCES} bench/raw_producer.c cluster/support/raw.c cluster/support/scrape.c
-                             cluster/support/users.c)
-target_link_libraries(bench_cluster PRIVATE cli PkgConfig::CURL)
+add_executable(bench_cluster ${BENCH_CLUSTER_SOURCES} bench/raw_producer.c cluster/support/raw.c)
+target_link_libraries(bench_cluster PRIVATE bench_support consumer_workload)
 set_target_properties(bench_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 add_dependencies(bench_cluster sync_meter)
+test(bench/produce LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster produce --one-in-flight --duration 200ms)
+test(bench/failover LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster failover --kills 1)
 test(bench/background LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster background --fill 16MiB)
 test(bench/security LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster security --fill 8MiB --rounds 1 --kills 1 --clients 50)
 test(bench/growth LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster growth --fill 16MiB)
@@ -533,9 +540,8 @@ test(bench/many_cores LONG SIMULATED COMMAND bench_large_cluster 17 136 8)
 # The queue benchmark (./run bench queues) is built only if rabbitmq-c is installed.
 if(RABBITMQ_FOUND)
   file(GLOB BENCH_QUEUES_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/queues/*.c)
-  add_executable(bench_queues ${BENCH_QUEUES_SOURCES} bench/host.c bench/cluster/steady/nodes.c cluster/support/scrape.c
-                              cluster/support/users.c)
-  target_link_libraries(bench_queues PRIVATE cli PkgConfig::CURL PkgConfig::RABBITMQ)
+  add_executable(bench_queues ${BENCH_QUEUES_SOURCES} bench/cluster/steady/nodes.c)
+  target_link_libraries(bench_queues PRIVATE bench_support PkgConfig::RABBITMQ)
   set_target_properties(bench_queues PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   test(bench/queues LONG HEAVY NEEDS bench_queues flotillad
        COMMAND bench/queues/with_perftest.sh ${BUILD} --duration 2s --no-warm-up --queues 5 --kills 1 --delayed 100000)

@@ -114,9 +114,8 @@ def measure_loss():
     report.add(US, "data lost with the site, at worst", max(ages), "s", Target("at most", 15))
 
 
-def bench_figure(c, command, pattern, unit, *more):
-    rows = map(json.loads, c.tool("bench", command, "--duration", f"{options.seconds}s", "--json", *more).splitlines())
-    return next(row["figure"] for row in rows if re.search(pattern, row["name"]) and row["unit"] == unit)
+def bench_figure(c, select, *words):
+    return select(json.loads(c.tool("bench", *words, "--duration", f"{options.seconds}s", "--json")))
 
 
 def run_bench(url, *bench):
@@ -138,7 +137,7 @@ def compare(*bench):
 
 
 def measure_cost():
-    for subject, rate in zip((US, "no backup"), compare("produce", "^sustained", "MB/s")):
+    for subject, rate in zip((US, "no backup"), compare(lambda result: result["bytes_per_second"] / 1e6, "produce")):
         report.add(subject, "throughput", rate, "MB/s", Target("at least", 0.85, is_ratio=True))
 
 
@@ -300,7 +299,8 @@ def measure_remote():
         replay(c, "replay from the bucket", download_rate)
 
         restart(c, s3.endpoint)
-        bench, name = (c, "e2e", "ack.*p99$", "ms", "--rate", "1000"), "p99 of an acknowledgement at 1,000 records/s during a replay"
+        bench = c, lambda result: result["ack_latency_ms"]["p99"], "e2e", "--rate", "1000"
+        name = "p99 of an acknowledgement at 1,000 records/s during a replay"
         report.add("no replay", name, bench_figure(*bench), "ms", Target("at most", 2, is_ratio=True))
         with ThreadPoolExecutor() as pool:
             p99_ms = pool.submit(bench_figure, *bench)

@@ -263,26 +263,6 @@ expect 1 "binary has no partition 99" flotilla produce binary --partition 99 <<<
 eventually 3 'a node.s client port is 9192' flotilla topic list --bootstrap "${KAFKA_BOOTSTRAP%%,*}" --timeout 1s
 expect 3 'no response from 127.0.0.1:[0-9]+ yet' script -qec "flotilla topic list --bootstrap ${FLOTILLA_HTTP#*//} --timeout 1500ms" /dev/null
 expect 2 'out of range: 1 ms to 1 d' flotilla topic list --timeout 0
-expect 2 'unknown option' flotilla bench produce --kills 3
-expect 2 'is not one of: all 1 0' flotilla bench produce --acks 3
-expect 1 'only on a temporary cluster' flotilla bench failover --fill 1GiB
-expect 2 'requires --fault kill' flotilla bench failover --leads 5 --fault pause
-expect '[01]' 'loopback' flotilla bench e2e --duration 200ms
-expect '[01]' 'loopback.*"ratio":null,"against":null,"target":null,"met":null' flotilla bench e2e --duration 200ms --json
-# Waits until no benchmark topic is listed. Another node may list a deleted topic for a moment.
-no_benchmark_topic() {
-    local i
-    for ((i = 0; i < 100; i++)); do flotilla topic list --no-counts | grep bench >/dev/null || return 0; done
-    return 1
-}
-no_benchmark_topic || fail "a benchmark leaves its topic behind"
-flotilla bench produce --duration 5m 2>"$directory/interrupted" &
-until flotilla topic list --no-counts | grep -q bench-produce; do kill -0 $! || fail "the benchmark exited early: $(cat "$directory/interrupted")"; done
-kill -TERM $!
-rc=0
-wait $! || rc=$?
-[ $rc -eq 130 ] || fail "an interrupted benchmark ended with $rc: $(cat "$directory/interrupted")"
-no_benchmark_topic || fail "an interrupted benchmark leaves its topic behind: $(cat "$directory/interrupted")"
 for command in 'topic create' produce consume 'cluster status' 'local start' 'bench produce' 'log dump' demo; do
     # shellcheck disable=SC2086
     expect 0 'Examples:' flotilla $command --help

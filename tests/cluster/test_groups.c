@@ -1,7 +1,7 @@
 /* Tests consumer groups on real nodes. Every acknowledged record must be processed despite member and
  * coordinator failures. If members join and leave cleanly, no record may be processed twice. */
 #include "client/cli/local/local.h"
-#include "client/cli/workload/consumer_workload.h"
+#include "tests/cluster/support/consumer_workload.h"
 #include "tests/cluster/support/harness.h"
 
 #include <setjmp.h>

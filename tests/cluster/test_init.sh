@@ -135,8 +135,6 @@ flotilla bench e2e --rate 100 --duration 100ms --partitions 1 >out 2>&1 || fail 
 # Temporary clusters are open, so their clients must ignore the variables and contexts.
 FLOTILLA_CONTEXT="$PWD/secure one/security/admin/context.json" flotilla demo --count 2000 >out 2>&1 ||
     fail "demo with credentials in the environment: $(cat out)"
-env -u FLOTILLA_BOOTSTRAP FLOTILLA_CONTEXT="$PWD/secure one/security/admin/context.json" \
-    flotilla bench failover --kills 1 >out 2>&1 || fail "bench with credentials in the environment: $(cat out)"
 
 flotilla local start --nodes 1 --dir open >/dev/null
 flotilla local destroy --dir "secure one"

@@ -1,16 +1,16 @@
 /* Load generators: sustained, one record in flight, open loop with a concurrent consumer, and consume
  * only. */
-#include "client/cli/bench/bench.h"
+#include "client/cli/bench/load.h"
+#include "client/cli/cli.h"
 #include "proto/util/memory.h"
 
-#include <math.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-enum { FLUSH_TIMEOUT_MS = 60000, CONSUME_IDLE_MS = 5000 };
+enum { FLUSH_TIMEOUT_MS = 60000, DESCRIBE_TIMEOUT_MS = 30000, CONSUME_IDLE_MS = 5000 };
 
 struct load_run {
     const struct bench_load *load;
@@ -76,13 +76,14 @@ static int send_record(struct load_run *run, struct flotilla_producer *producer,
     const struct bench_load *load = run->load;
     char id[BENCH_ID_SIZE];
     const struct flotilla_header header = {"correlation-id", strlen("correlation-id"), id, sizeof(id)};
+    uint64_t number = run->next_id++;
     if (load->has_ids) {
-        bench_record_id(run->next_id++, id);
+        bench_record_id(number, id);
     }
     memcpy(value, &when_ns, sizeof(when_ns) < load->record_size ? sizeof(when_ns) : load->record_size);
-    const void *key = load->has_keys ? &when_ns : NULL;
+    const void *key = load->has_keys ? &number : NULL;
     return flotilla_produce(producer, topic, FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW, key,
-                            key != NULL ? sizeof(when_ns) : 0, value, load->record_size, &header,
+                            key != NULL ? sizeof(number) : 0, value, load->record_size, &header,
                             load->has_ids ? 1 : 0, (void *)(uintptr_t)when_ns);
 }
 
@@ -176,36 +177,25 @@ static bool finish_load(struct load_run *run, struct flotilla_producer *producer
     return status == 0 && flushed == 0 && r->failed == 0;
 }
 
-bool bench_produce(struct bench_cluster *b, const char *topic, const struct bench_load *load,
+bool bench_produce(struct flotilla_client *client, const char *topic, const struct bench_load *load,
                    struct bench_load_result *result)
 {
     struct load_run run = {.load = load, .result = result};
     struct flotilla_producer *producer = NULL;
     struct flotilla_options *options = load_options(load);
     memset(result, 0, sizeof(*result));
-    int status = flotilla_producer_create(&producer, b->client, options, on_delivery, &run, result->error,
+    int status = flotilla_producer_create(&producer, client, options, on_delivery, &run, result->error,
                                           sizeof(result->error));
     flotilla_options_destroy(options);
     if (status != 0) {
         return false;
     }
     char *value = record_value(load->record_size);
-    double server_cpu = bench_server_cpu_seconds(b), client_cpu = bench_client_cpu_seconds();
-    double written = bench_server_written_bytes(b);
-    struct bench_counters work = {.files = 0};
-    if (load->from_ns == NULL) {
-        bench_counters_begin(&work, b);
-    }
     run.first_ns = cli_now_ns();
     status = load->one_in_flight ? send_one_in_flight(&run, producer, topic, value)
              : load->rate != 0   ? send_open_loop(&run, producer, topic, value)
                                  : send_sustained(&run, producer, topic, value);
     bool ok = finish_load(&run, producer, status);
-    bench_counters_end(&work);
-    memcpy(result->work, work.count, sizeof(result->work));
-    result->server_cpu_seconds = bench_server_cpu_seconds(b) - server_cpu;
-    result->client_cpu_seconds = bench_client_cpu_seconds() - client_cpu;
-    result->server_written_bytes = bench_server_written_bytes(b) - written;
     flotilla_producer_destroy(producer);
     free(value);
     return ok;
@@ -215,13 +205,6 @@ void bench_load_close(struct bench_load_result *result)
 {
     samples_close(&result->acknowledged);
     samples_close(&result->received);
-}
-
-double bench_write_amplification(const struct bench_cluster *b, const struct bench_load_result *result)
-{
-    /* Every node of a scratch cluster has a replica of every partition. */
-    double replicated_bytes = result->bytes_per_s * result->seconds * b->local.count;
-    return result->server_written_bytes > 0 ? result->server_written_bytes / replicated_bytes : NAN;
 }
 
 /* ---- reading ---- */
@@ -254,13 +237,13 @@ static void *read_until_stopped(void *argument)
     return NULL;
 }
 
-struct flotilla_consumer *bench_consumer(struct bench_cluster *b, const char *topic, char *error,
+struct flotilla_consumer *bench_consumer(struct flotilla_client *client, const char *topic, char *error,
                                          size_t error_size)
 {
     struct flotilla_consumer *consumer = NULL;
     struct flotilla_options *options = flotilla_options_create();
     flotilla_options_set(options, "report.end", "true", NULL, 0);
-    if (flotilla_consumer_create(&consumer, b->client, options, error, error_size) == 0 &&
+    if (flotilla_consumer_create(&consumer, client, options, error, error_size) == 0 &&
         flotilla_consumer_subscribe(consumer, topic, FLOTILLA_PARTITION_ALL, FLOTILLA_START_BEGINNING, 0,
                                     error, error_size) != 0) {
         flotilla_consumer_destroy(consumer);
@@ -270,17 +253,17 @@ struct flotilla_consumer *bench_consumer(struct bench_cluster *b, const char *to
     return consumer;
 }
 
-bool bench_e2e(struct bench_cluster *b, const char *topic, const struct bench_load *load,
+bool bench_e2e(struct flotilla_client *client, const char *topic, const struct bench_load *load,
                struct bench_load_result *result)
 {
     struct samples received = {NULL, 0, 0, false};
     struct reader r = {.received = &received};
     memset(result, 0, sizeof(*result));
-    r.consumer = bench_consumer(b, topic, result->error, sizeof(result->error));
+    r.consumer = bench_consumer(client, topic, result->error, sizeof(result->error));
     if (r.consumer == NULL || pthread_create(&r.thread, NULL, read_until_stopped, &r) != 0) {
         return false;
     }
-    bool ok = bench_produce(b, topic, load, result);
+    bool ok = bench_produce(client, topic, load, result);
     uint64_t deadline = cli_now_ns() + CONSUME_IDLE_MS * 1000000ull;
     int64_t lag = 1;
     while (ok && lag > 0 && cli_now_ns() < deadline) {
@@ -297,11 +280,11 @@ bool bench_e2e(struct bench_cluster *b, const char *topic, const struct bench_lo
     return ok;
 }
 
-static size_t partition_count(struct bench_cluster *b, const char *topic)
+static size_t partition_count(struct flotilla_client *client, const char *topic)
 {
     const struct flotilla_topic_info *info = NULL;
     size_t count = 0;
-    if (flotilla_topic_describe(b->client, topic, (int)b->target.timeout_ms, &info, NULL, 0) == 0) {
+    if (flotilla_topic_describe(client, topic, DESCRIBE_TIMEOUT_MS, &info, NULL, 0) == 0) {
         count = info->partition_count;
         flotilla_result_free(info);
     }
@@ -319,14 +302,13 @@ static uint64_t count_bytes(struct flotilla_batch *batch, uint64_t *records)
     return bytes;
 }
 
-bool bench_consume(struct bench_cluster *b, const char *topic, double seconds,
+bool bench_consume(struct flotilla_client *client, const char *topic, double seconds,
                    struct bench_load_result *result)
 {
     memset(result, 0, sizeof(*result));
-    size_t partitions = partition_count(b, topic), ended = 0;
-    double server_cpu = bench_server_cpu_seconds(b), client_cpu = bench_client_cpu_seconds();
+    size_t partitions = partition_count(client, topic), ended = 0;
     uint64_t begin = cli_now_ns(), bytes = 0;
-    struct flotilla_consumer *c = bench_consumer(b, topic, result->error, sizeof(result->error));
+    struct flotilla_consumer *c = bench_consumer(client, topic, result->error, sizeof(result->error));
     bool ok = c != NULL && partitions > 0;
     bool *at_end = calloc(partitions + 1, sizeof(*at_end));
     while (ok && ended < partitions && (seconds == 0 || (double)(cli_now_ns() - begin) / 1e9 < seconds)) {
@@ -351,8 +333,6 @@ bool bench_consume(struct bench_cluster *b, const char *topic, double seconds,
     free(at_end);
     flotilla_consumer_destroy(c);
     result->seconds = (double)(cli_now_ns() - begin) / 1e9;
-    result->server_cpu_seconds = bench_server_cpu_seconds(b) - server_cpu;
-    result->client_cpu_seconds = bench_client_cpu_seconds() - client_cpu;
     result->records_per_s = (double)result->records / result->seconds;
     result->bytes_per_s = (double)bytes / result->seconds;
     return ok;

@@ -17,9 +17,8 @@ static const struct cli_command *const files[] = {
     remove_node_commands,   recover_commands,        backup_commands,
     restore_commands,       cluster_config_commands, context_commands,
     init_commands,          cert_node_commands,      cert_commands,
-    local_commands,         bench_commands,          bench_groups_commands,
-    log_commands,           doctor_commands,         completion_commands,
-    migrate_commands};
+    local_commands,         bench_commands,          log_commands,
+    doctor_commands,        completion_commands,     migrate_commands};
 
 const struct cli_group cli_groups[] = {
     {"dev, demo, local", "Run one node, see a failover, or run a cluster", "Try"},

@@ -15,8 +15,8 @@ extern const struct cli_command demo_commands[], top_commands[], trace_commands[
     acl_commands[], acl_explain_commands[], quota_commands[], api_commands[], apply_commands[],
     cluster_commands[], monitor_commands[], history_commands[], balance_commands[], remove_node_commands[],
     recover_commands[], cluster_config_commands[], context_commands[], init_commands[], cert_node_commands[],
-    cert_commands[], local_commands[], bench_commands[], bench_groups_commands[], log_commands[],
-    doctor_commands[], completion_commands[], restore_commands[];
+    cert_commands[], local_commands[], bench_commands[], log_commands[], doctor_commands[],
+    completion_commands[], restore_commands[];
 
 /* A line of `flotilla help`. An array of groups ends with {0}. */
 struct cli_group {

@@ -1,5 +1,5 @@
 /* Checks of the data directory: ownership, write access, file system type, free space and sync latency. */
-#include "client/cli/bench/bench.h"
+#include "client/cli/bench/disk.h"
 #include "client/cli/doctor/doctor.h"
 #include "node/config/identify.h"
 #include "node/storage/data_dir.h"

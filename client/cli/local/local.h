@@ -108,12 +108,8 @@ const char *local_describe_end(const struct local_cluster *c, unsigned id, char 
 /* Returns false if the cluster has ever lost a node, even one that runs again. A node is lost if it ends by a
  * signal that local_signal did not send, or with a status that flotillad does not use. */
 bool local_check_none_lost(struct local_cluster *c);
-/* Returns the total CPU time of the running nodes. */
-double local_cpu_seconds(const struct local_cluster *c);
 /* Returns the memory of the machine, or the limit of the control group if that is lower. */
 uint64_t local_host_memory_bytes(void);
-/* Returns the total resident memory of the running nodes. */
-double local_memory_bytes(const struct local_cluster *c);
 bool local_signal(struct local_cluster *c, unsigned id, int signal);
 /* Waits until the node's process has exited. Returns false after `timeout_ms`. */
 bool local_wait_down(struct local_cluster *c, unsigned id, int64_t timeout_ms);

@@ -53,39 +53,6 @@ static struct process inspect_process(pid_t pid)
     return p;
 }
 
-struct usage {
-    unsigned long ticks;
-    unsigned long pages;
-};
-
-static struct usage total_usage(const struct local_cluster *c)
-{
-    struct usage all = {0, 0};
-    for (unsigned i = 0; i < c->count; i++) {
-        char text[1024];
-        pid_t pid = 0;
-        unsigned long user = 0, system = 0, pages = 0;
-        if (local_node_state(c, c->nodes[i].id, &pid) == LOCAL_DOWN) {
-            continue;
-        }
-        const char *at = process_stat(pid, text, sizeof(text));
-        if (at != NULL &&
-            sscanf(at,
-                   "%*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu %*d %*d %*d %*d %*d %*d "
-                   "%*u %*u %lu",
-                   &user, &system, &pages) == 3) {
-            all.ticks += user + system;
-            all.pages += pages;
-        }
-    }
-    return all;
-}
-
-double local_cpu_seconds(const struct local_cluster *c)
-{
-    return (double)total_usage(c).ticks / (double)sysconf(_SC_CLK_TCK);
-}
-
 uint64_t local_host_memory_bytes(void)
 {
     struct sysinfo info;
@@ -101,11 +68,6 @@ uint64_t local_host_memory_bytes(void)
         fclose(f);
     }
     return group > 0 && group < machine ? group : machine;
-}
-
-double local_memory_bytes(const struct local_cluster *c)
-{
-    return (double)total_usage(c).pages * (double)sysconf(_SC_PAGESIZE);
 }
 
 enum local_state local_node_state(const struct local_cluster *c, unsigned id, pid_t *pid)

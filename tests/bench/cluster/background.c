@@ -42,7 +42,7 @@ static bool replay(struct background *bg)
     if (reader.client == NULL) {
         return false;
     }
-    bool ok = bench_consume(&reader, bg->old_topic, 0, &result);
+    bool ok = bench_consume(reader.client, bg->old_topic, 0, &result);
     if (!ok) {
         cli_error(reader.command, "replay: %s", result.error);
     }
@@ -107,7 +107,7 @@ static bool produce(struct background *bg, const char *topic, const struct bench
 {
     struct bench_load_result result;
     struct samples counted = {0};
-    bool ok = bench_produce(bg->cluster, topic, load, &result);
+    bool ok = bench_produce(bg->cluster->client, topic, load, &result);
     if (!ok) {
         cli_error(bg->cluster->command, "producing to %s: %s", topic, result.error);
     }

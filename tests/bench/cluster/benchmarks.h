@@ -3,7 +3,9 @@
 #ifndef BENCH_CLUSTER_BENCHMARKS_H
 #define BENCH_CLUSTER_BENCHMARKS_H
 
-#include "client/cli/bench/bench.h"
+#include "tests/bench/support/bench.h"
+
+extern const struct cli_command load_commands[];
 
 enum { SCALING_STEPS_MAX = 16 };
 struct scaling_benchmark {

@@ -1,6 +1,6 @@
 /* Counts the nodes' user-space instructions per record with valgrind's callgrind, because most virtual
- * machines lack the hardware counter that client/cli/bench/counters.c reads. See "Callgrind Monitor Commands"
- * and "Callgrind Format Specification" in the Valgrind manual. */
+ * machines lack the hardware counter that tests/bench/support/counters.c reads. See "Callgrind Monitor
+ * Commands" and "Callgrind Format Specification" in the Valgrind manual. */
 #include "tests/bench/cluster/benchmarks.h"
 
 #include <fcntl.h>
@@ -91,7 +91,7 @@ static double collect_count(struct callgrind *counter)
 static double count_load(struct callgrind *counter, const char *topic, const struct bench_load *load)
 {
     struct bench_load_result result;
-    bool ok = bench_produce(counter->bench, topic, load, &result);
+    bool ok = bench_produce(counter->bench->client, topic, load, &result);
     bench_load_close(&result);
     double count = ok ? collect_count(counter) : NAN;
     if (isnan(count)) {

@@ -1,11 +1,10 @@
-/* The program behind `./run bench`: all cluster benchmarks, including those of `flotilla bench`. */
-#include "client/cli/bench/groups.h"
-#include "client/cli/bench/measure.h"
-#include "client/cli/bench/runner.h"
-#include "client/cli/commands/commands.h"
+/* Runs the benchmarks that use libflotilla on real nodes. tests/bench/benchmarks.sh lists them. */
 #include "client/cli/util/interrupt.h"
 #include "proto/node_id.h"
 #include "tests/bench/cluster/benchmarks.h"
+#include "tests/bench/cluster/groups/groups.h"
+#include "tests/bench/cluster/measure.h"
+#include "tests/bench/cluster/runner.h"
 #include "tests/bench/cluster/steady/steady.h"
 
 #include <sched.h>
@@ -294,7 +293,7 @@ static int run_trace(const struct cli_command *self, int argc, char **argv)
 static const struct cli_command cmd_all = {
     .name = "bench all",
     .arguments = "",
-    .summary = "Run every benchmark except steady, scaling, security and trace (the default)",
+    .summary = "Run most benchmarks of throughput, failover, groups and start-up",
     .examples = "  ./run bench all\n  ./run bench all --json --kills 10",
     .run = run_all,
 };
@@ -373,12 +372,10 @@ static const struct cli_command cmd_bench_trace = {
 };
 
 static const struct cli_command *const commands[] = {
-    &cmd_all,           &cmd_steady,        &cmd_warm_up,
-    &cmd_scaling,       &bench_commands[0], &bench_commands[1],
-    &bench_commands[2], &bench_commands[3], bench_groups_commands,
-    &cmd_background,    &cmd_growth,        &cmd_sale,
-    &cmd_start,         &cmd_scale,         &cmd_instructions,
-    &cmd_security,      &cmd_bench_trace};
+    &cmd_all,          &cmd_steady,       &cmd_warm_up,      &cmd_scaling, &load_commands[0],
+    &load_commands[1], &load_commands[2], &load_commands[3], &cmd_groups,  &cmd_background,
+    &cmd_growth,       &cmd_sale,         &cmd_start,        &cmd_scale,   &cmd_instructions,
+    &cmd_security,     &cmd_bench_trace};
 
 static const char *short_name(const struct cli_command *command)
 {
@@ -397,19 +394,11 @@ int main(int argc, char **argv)
 {
     signal(SIGPIPE, SIG_IGN);
     interrupt_init();
-    if (argc < 2 || argv[1][0] == '-') {
-        return run_command(&cmd_all, argc, argv);
-    }
-    for (size_t i = 0; i < CLI_COUNT(commands); i++) {
+    for (size_t i = 0; argc > 1 && i < CLI_COUNT(commands); i++) {
         if (strcmp(argv[1], short_name(commands[i])) == 0) {
             return run_command(commands[i], argc - 1, argv + 1);
         }
     }
-    bool wants_help = strcmp(argv[1], "help") == 0;
-    FILE *out = wants_help ? stdout : stderr;
-    fprintf(out, "Usage: ./run bench [NAME] [OPTIONS]\n\n");
-    for (size_t i = 0; i < CLI_COUNT(commands); i++) {
-        fprintf(out, "  %-14s %s\n", short_name(commands[i]), commands[i]->summary);
-    }
-    return wants_help ? CLI_OK : CLI_USAGE;
+    fprintf(stderr, "usage: bench_cluster NAME [OPTIONS]; ./run bench help lists the names\n");
+    return CLI_USAGE;
 }

@@ -64,7 +64,7 @@ static bool worker_start(struct worker *w, struct bench_cluster *b, const char *
 {
     memset(w, 0, sizeof(*w));
     w->began_ns = cli_now_ns();
-    w->consumer = bench_consumer(b, topic, w->error, sizeof(w->error));
+    w->consumer = bench_consumer(b->client, topic, w->error, sizeof(w->error));
     if (w->consumer == NULL) {
         return false;
     }
@@ -136,7 +136,7 @@ bool bench_flash_sale(struct bench_cluster *b, struct bench_report *r, const str
         cli_error(b->command, "flash sale: %s", w.error);
         return false;
     }
-    (void)bench_produce(b, topic, &sale, &result);
+    (void)bench_produce(b->client, topic, &sale, &result);
     uint64_t backlog = result.records - (w.done < result.records ? w.done : result.records);
     report_sale(b, r, &result, backlog);
     double drained_s = drain(&w, result.records);

@@ -114,7 +114,7 @@ static void read_loop_seconds(const struct scaled_node *n, double seconds[HOST_C
 static bool measure(struct scaled_node *n, double seconds, double rate, struct scaling_result *result)
 {
     double before[HOST_CORES_MAX] = {0}, after[HOST_CORES_MAX] = {0}, all = 0, busiest = 0, records = 0;
-    double node_seconds = local_cpu_seconds(&n->local), own_seconds = bench_client_cpu_seconds();
+    double node_seconds = bench_nodes_cpu_seconds(&n->local), own_seconds = bench_client_cpu_seconds();
     uint64_t began_ns = cli_now_ns();
     unsigned started = 0;
     read_loop_seconds(n, before);
@@ -138,12 +138,12 @@ static bool measure(struct scaled_node *n, double seconds, double rate, struct s
         if (after[core] - before[core] > busiest)
             busiest = after[core] - before[core];
     }
-    *result =
-        (struct scaling_result){.records_per_s = records / took,
-                                .node_us = (local_cpu_seconds(&n->local) - node_seconds) * 1e6 / records,
-                                .senders_us = (bench_client_cpu_seconds() - own_seconds) * 1e6 / records,
-                                .busiest_share = busiest / all,
-                                .busiest_load = busiest / took};
+    *result = (struct scaling_result){
+        .records_per_s = records / took,
+        .node_us = (bench_nodes_cpu_seconds(&n->local) - node_seconds) * 1e6 / records,
+        .senders_us = (bench_client_cpu_seconds() - own_seconds) * 1e6 / records,
+        .busiest_share = busiest / all,
+        .busiest_load = busiest / took};
     if (!ok)
         cli_error(n->command, "a sender could not start, or its records were not acknowledged in time");
     return ok;

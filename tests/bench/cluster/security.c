@@ -2,8 +2,8 @@
  */
 #include "tests/bench/cluster/benchmarks.h"
 
-#include "client/cli/bench/measure.h"
 #include "tests/bench/cluster/login_storm.h"
+#include "tests/bench/cluster/measure.h"
 #include "tests/cluster/support/scrape.h"
 #include "tests/cluster/support/users.h"
 #include <stdatomic.h>
@@ -36,12 +36,12 @@ static bool become_user(struct bench_cluster *b)
 }
 
 static void record(struct comparison *c, enum direction direction, enum mode mode, unsigned round,
-                   const struct bench_load_result *result)
+                   const struct bench_load_result *result, const struct bench_costs *costs)
 {
     double gigabytes = result->bytes_per_s * result->seconds / 1e9;
     c->values[direction][THROUGHPUT][mode][round] = result->bytes_per_s / 1e6;
-    c->values[direction][NODE_CPU][mode][round] = result->server_cpu_seconds / gigabytes;
-    c->values[direction][CLIENT_CPU][mode][round] = result->client_cpu_seconds / gigabytes;
+    c->values[direction][NODE_CPU][mode][round] = costs->server_cpu_seconds / gigabytes;
+    c->values[direction][CLIENT_CPU][mode][round] = costs->client_cpu_seconds / gigabytes;
     fprintf(stderr, "round %u, %s: %s %.0f MB/s\n", round + 1, mode == SECURE ? "secure" : "plain",
             direction == PRODUCE ? "produced" : "consumed", result->bytes_per_s / 1e6);
 }
@@ -56,15 +56,19 @@ static bool produce_and_consume(struct bench_cluster *b, struct comparison *c, e
         (mode == SECURE && !become_user(b))) {
         return false;
     }
-    bool ok = bench_produce(b, topic, &load, &produced);
+    struct bench_costs producing = bench_costs_begin(b);
+    bool ok = bench_produce(b->client, topic, &load, &produced);
+    bench_costs_end(&producing, b);
     bench_load_close(&produced);
-    if (!ok || !bench_consume(b, topic, 0, &consumed)) {
+    struct bench_costs consuming = bench_costs_begin(b);
+    if (!ok || !bench_consume(b->client, topic, 0, &consumed)) {
         cli_error(b->command, "cannot %s: %s", ok ? "consume" : "produce",
                   ok ? consumed.error : produced.error);
         return false;
     }
-    record(c, PRODUCE, mode, round, &produced);
-    record(c, CONSUME, mode, round, &consumed);
+    bench_costs_end(&consuming, b);
+    record(c, PRODUCE, mode, round, &produced, &producing);
+    record(c, CONSUME, mode, round, &consumed, &consuming);
     return true;
 }
 
@@ -134,7 +138,7 @@ struct producer {
 static void *producer_main(void *argument)
 {
     struct producer *p = argument;
-    p->ok = bench_produce(p->cluster, p->topic, &p->load, &p->result);
+    p->ok = bench_produce(p->cluster->client, p->topic, &p->load, &p->result);
     return NULL;
 }
 

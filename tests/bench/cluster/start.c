@@ -34,7 +34,7 @@ static bool fill(struct bench_cluster *b, const struct bench_load *load, uint64_
     if (!bench_create_unique_topic(b, "start", sustained.partitions, topic, sizeof(topic))) {
         return false;
     }
-    bool ok = bench_produce(b, topic, &sustained, &result);
+    bool ok = bench_produce(b->client, topic, &sustained, &result);
     if (!ok) {
         cli_error(b->command, "cannot fill the topic: %s", result.error);
     }

@@ -43,7 +43,7 @@ static bool produce(struct bench_cluster *b, struct bench_load load, struct benc
 {
     load.has_ids = true;
     load.rate = 0;
-    bool ok = bench_produce(b, TOPIC, &load, result);
+    bool ok = bench_produce(b->client, TOPIC, &load, result);
     if (!ok)
         cli_error(b->command, "cannot produce: %s", result->error);
     bench_load_close(result);
@@ -121,12 +121,14 @@ static bool add_round(const struct cli_command *command, const struct bench_load
         setenv(INDEX_SETTING, "0", 1);
     bool ok = open_with_topic(&b, command, load, 3) && produce(&b, *load, &result);
     double before = ok ? metric_sum(&b, "flotilla_trace_indexed_bytes_total") : 0;
+    struct bench_costs costs = bench_costs_begin(&b);
     ok = ok && produce(&b, *load, &result);
+    bench_costs_end(&costs, &b);
     if (ok) {
         t->indexed_bytes += (metric_sum(&b, "flotilla_trace_indexed_bytes_total") - before) / b.local.count;
         t->records += (double)result.records;
         t->seconds += result.seconds;
-        t->cpu_seconds += result.server_cpu_seconds;
+        t->cpu_seconds += costs.server_cpu_seconds;
     }
     bench_cluster_close(&b);
     unsetenv(INDEX_SETTING);

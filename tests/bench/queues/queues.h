@@ -3,8 +3,8 @@
 #ifndef BENCH_QUEUES_QUEUES_H
 #define BENCH_QUEUES_QUEUES_H
 
-#include "client/cli/bench/bench.h"
 #include "tests/bench/host.h"
+#include "tests/bench/support/bench.h"
 
 #include <amqp.h>
 

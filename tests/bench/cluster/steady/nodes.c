@@ -126,7 +126,7 @@ static bool add_load(struct bench_cluster *b, struct warm_up *w)
         !bench_create_unique_topic(b, "warm-up", load.partitions, w->topic, sizeof(w->topic))) {
         return false;
     }
-    bool ok = bench_produce(b, w->topic, &load, &result);
+    bool ok = bench_produce(b->client, w->topic, &load, &result);
     if (!ok) {
         cli_error(b->command, "the load of the warm-up has failed: %s", result.error);
     }

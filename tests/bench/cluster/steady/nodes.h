@@ -3,7 +3,7 @@
 #ifndef BENCH_CLUSTER_STEADY_NODES_H
 #define BENCH_CLUSTER_STEADY_NODES_H
 
-#include "client/cli/bench/bench.h"
+#include "tests/bench/support/bench.h"
 
 enum {
     STEADY_DURATION_MS = 180000, /* The default measured time of a latency run. */

@@ -2,9 +2,9 @@
  * warm-up and the measured time. */
 #include "tests/bench/cluster/steady/steady.h"
 
-#include "client/cli/bench/measure.h"
 #include "client/cli/init/cluster_files.h"
 #include "proto/util/minmax.h"
+#include "tests/bench/cluster/measure.h"
 #include "tests/bench/cluster/steady/nodes.h"
 #include <inttypes.h>
 #include <math.h>
@@ -252,7 +252,7 @@ static void *run_load(void *data)
     struct row_run *run = data;
     run->has_failed = run->queues != NULL
                           ? !queue_load_run(run->queues, &run->load, &run->result)
-                          : !bench_produce(run->cluster, run->topic, &run->load, &run->result);
+                          : !bench_produce(run->cluster->client, run->topic, &run->load, &run->result);
     return NULL;
 }
 
@@ -343,11 +343,11 @@ static bool measure_bulk(struct row_run *run)
     if (!create_topic(run, BULK_PARTITIONS)) {
         return false;
     }
-    if (!bench_produce(run->cluster, run->topic, &load, &run->result)) {
+    if (!bench_produce(run->cluster->client, run->topic, &load, &run->result)) {
         return load_failed(run);
     }
     add(run, "produce", run->result.bytes_per_s / 1e6, "MB/s");
-    if (!bench_consume(run->cluster, run->topic, 0, &run->result)) {
+    if (!bench_consume(run->cluster->client, run->topic, 0, &run->result)) {
         return load_failed(run);
     }
     add(run, "consume", run->result.bytes_per_s / 1e6, "MB/s");

@@ -3,7 +3,7 @@
 #ifndef BENCH_CLUSTER_STEADY_STEADY_H
 #define BENCH_CLUSTER_STEADY_STEADY_H
 
-#include "client/cli/bench/bench.h"
+#include "tests/bench/support/bench.h"
 
 enum {
     STEADY_RECORD_BYTES = 1024,

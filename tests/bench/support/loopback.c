@@ -1,5 +1,5 @@
 /* The network baseline: loopback round-trip time without a broker. */
-#include "client/cli/bench/bench.h"
+#include "tests/bench/support/bench.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>

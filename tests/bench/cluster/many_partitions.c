@@ -1,5 +1,5 @@
 /* Benchmarks with many partitions: topic creation, and failover of a node that leads many partitions. */
-#include "client/cli/bench/bench.h"
+#include "tests/bench/support/bench.h"
 
 #include <signal.h>
 #include <stdatomic.h>

@@ -1,6 +1,5 @@
-/* The command `flotilla bench groups`. */
-#include "client/cli/bench/groups.h"
-#include "client/cli/commands/commands.h"
+/* The command `./run bench groups`. */
+#include "tests/bench/cluster/groups/groups.h"
 
 #include <string.h>
 
@@ -64,13 +63,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return ok ? CLI_OK : CLI_FAILED;
 }
 
-const struct cli_command bench_groups_commands[] = {
-    {
-        .name = "bench groups",
-        .arguments = "",
-        .summary = "Measure consumer group rebalances, failover and commits",
-        .examples = "  flotilla bench groups\n  flotilla bench groups --part churn --rounds 5",
-        .run = run,
-    },
-    {0},
+const struct cli_command cmd_groups = {
+    .name = "bench groups",
+    .arguments = "",
+    .summary = "Measure consumer group rebalances, failover and commits",
+    .examples = "  ./run bench groups\n  ./run bench groups --part churn --rounds 5",
+    .run = run,
 };

@@ -1,14 +1,27 @@
 /* Reads the CPU time of the nodes and of this process, and the nodes' memory usage and disk writes. */
-#include "client/cli/bench/bench.h"
+#include "tests/bench/host.h"
+#include "tests/bench/support/bench.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
+double bench_nodes_cpu_seconds(const struct local_cluster *c)
+{
+    double total = 0;
+    for (unsigned i = 0; i < c->count; i++) {
+        struct host_processes node = {.count = 1};
+        if (local_node_state(c, c->nodes[i].id, &node.pids[0]) != LOCAL_DOWN) {
+            total += host_cpu_s(&node);
+        }
+    }
+    return total;
+}
+
 double bench_server_cpu_seconds(const struct bench_cluster *b)
 {
-    return b->scratch ? local_cpu_seconds(&b->local) : 0;
+    return b->scratch ? bench_nodes_cpu_seconds(&b->local) : 0;
 }
 
 double bench_client_cpu_seconds(void)
@@ -64,6 +77,19 @@ double bench_server_written_bytes(const struct bench_cluster *b)
         total += node_field(b, b->local.nodes[i].id, "io", "write_bytes:");
     }
     return total;
+}
+
+struct bench_costs bench_costs_begin(const struct bench_cluster *b)
+{
+    return (struct bench_costs){bench_server_cpu_seconds(b), bench_client_cpu_seconds(),
+                                bench_server_written_bytes(b)};
+}
+
+void bench_costs_end(struct bench_costs *costs, const struct bench_cluster *b)
+{
+    costs->server_cpu_seconds = bench_server_cpu_seconds(b) - costs->server_cpu_seconds;
+    costs->client_cpu_seconds = bench_client_cpu_seconds() - costs->client_cpu_seconds;
+    costs->server_written_bytes = bench_server_written_bytes(b) - costs->server_written_bytes;
 }
 
 static double largest_mib(const struct bench_cluster *b, const char *name)

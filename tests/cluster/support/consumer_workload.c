@@ -1,5 +1,5 @@
 /* The consumer workload's producer, membership changes and bookkeeping. */
-#include "client/cli/workload/consumer_workload.h"
+#include "tests/cluster/support/consumer_workload.h"
 #include "client/cli/util/operation.h"
 
 #include "client/cli/cli.h"
@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/wait.h>
 
-#include "client/cli/workload/consumer_workload_member.h"
+#include "tests/cluster/support/consumer_workload_member.h"
 
 enum { STABLE_EVERY_MS = 2, DESCRIBE_TIMEOUT_MS = 1000, FLUSH_TIMEOUT_MS = 30000 };
 

@@ -1,8 +1,8 @@
 /* The interface between consumer_workload.c and the members in consumer_workload_member.c. */
-#ifndef CLI_WORKLOAD_CONSUMER_WORKLOAD_MEMBER_H
-#define CLI_WORKLOAD_CONSUMER_WORKLOAD_MEMBER_H
+#ifndef CLUSTER_SUPPORT_CONSUMER_WORKLOAD_MEMBER_H
+#define CLUSTER_SUPPORT_CONSUMER_WORKLOAD_MEMBER_H
 
-#include "client/cli/workload/consumer_workload.h"
+#include "tests/cluster/support/consumer_workload.h"
 
 /* Starts the member as a thread. Returns false after setting m->error. */
 bool consumer_workload_member_run(struct consumer_workload_member *m);

@@ -3,7 +3,7 @@
  * A client sends 1 KiB over loopback to a leader, which forwards it to two followers. All three append it to
  * a file and sync the file. The leader acknowledges the record once it and one follower have synced. Each
  * member is one thread that makes only blocking system calls. */
-#include "client/cli/bench/bench.h"
+#include "tests/bench/support/bench.h"
 
 #include <poll.h>
 #include <pthread.h>

@@ -1,6 +1,6 @@
 /* Consumer group benchmarks with many members, many groups or many commits. */
-#include "client/cli/bench/groups.h"
 #include "proto/util/memory.h"
+#include "tests/bench/cluster/groups/groups.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -143,7 +143,7 @@ static double measure_node_cores(const struct bench_cluster *b)
 static bool measure_idle(struct crowd *c, struct bench_report *r, const char *topic, unsigned groups,
                          unsigned members)
 {
-    double memory = local_memory_bytes(&c->b->local);
+    double memory_mib = bench_total_resident_mib(c->b);
     uint64_t since = cli_now_ns();
     for (unsigned i = 0; i < groups * members; i++) {
         char group[128];
@@ -163,7 +163,7 @@ static bool measure_idle(struct crowd *c, struct bench_report *r, const char *to
                                        "%u idle groups of %u members: CPU time of all nodes", groups,
                                        members),
                              10);
-        bench_target_at_most(bench_add(r, (local_memory_bytes(&c->b->local) - memory) / (1 << 20), "MiB",
+        bench_target_at_most(bench_add(r, bench_total_resident_mib(c->b) - memory_mib, "MiB",
                                        "%u idle groups of %u members: memory of all nodes", groups, members),
                              64);
     }

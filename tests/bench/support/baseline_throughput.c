@@ -4,9 +4,9 @@
  * followers, and writes it to one of 12 preallocated files. The followers compute the CRC and write too.
  * Every member syncs its dirty files in parallel. A frame is acknowledged when two of the three members have
  * it on disk. */
-#include "client/cli/bench/bench.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
+#include "tests/bench/support/bench.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -4,8 +4,8 @@
  * A struct consumer_workload records, for every offset, whether it was acknowledged and how often it was
  * processed. It also records the gaps in each partition's delivery. The members and the producer update this
  * state under `lock`. All functions must be called from one thread. */
-#ifndef CLI_WORKLOAD_CONSUMER_WORKLOAD_H
-#define CLI_WORKLOAD_CONSUMER_WORKLOAD_H
+#ifndef CLUSTER_SUPPORT_CONSUMER_WORKLOAD_H
+#define CLUSTER_SUPPORT_CONSUMER_WORKLOAD_H
 
 #include "client/cli/util/profile.h"
 #include "flotilla.h"

@@ -1,5 +1,5 @@
 /* Measures the CPU cost of the client library at 100,000 small records per second. */
-#include "client/cli/bench/bench.h"
+#include "tests/bench/support/bench.h"
 
 #include <stdlib.h>
 #include <string.h>

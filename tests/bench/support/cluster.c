@@ -1,8 +1,8 @@
 /* Starts, restarts and cleans up the cluster under test, and measures its latency baselines. */
-#include "client/cli/bench/bench.h"
 #include "client/cli/topics/group_list.h"
 #include "client/cli/util/operation.h"
 #include "proto/util/memory.h"
+#include "tests/bench/support/bench.h"
 
 #include "flotilla_queues.h"
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Counts the nodes' instructions, system calls and context switches with the kernel's per-thread performance
  * counters. These counts hardly depend on other load on the machine. */
-#include "client/cli/bench/bench.h"
+#include "tests/bench/support/bench.h"
 
 #include <dirent.h>
 #include <fcntl.h>

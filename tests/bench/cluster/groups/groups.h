@@ -1,8 +1,10 @@
 /* Consumer group benchmarks. Each adds its results to the report and returns false on an error. */
-#ifndef CLI_BENCH_GROUPS_H
-#define CLI_BENCH_GROUPS_H
+#ifndef BENCH_CLUSTER_GROUPS_H
+#define BENCH_CLUSTER_GROUPS_H
 
-#include "client/cli/bench/bench.h"
+#include "tests/bench/support/bench.h"
+
+extern const struct cli_command cmd_groups;
 
 /* Measures rebalances while a producer writes and members join, leave, freeze and crash. */
 bool bench_groups_churn(struct bench_cluster *b, struct bench_report *r, unsigned rounds);

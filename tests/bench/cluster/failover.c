@@ -1,6 +1,6 @@
 /* Measures how long a producer waits when the partition's leader is killed, frozen, stopped or drained. */
-#include "client/cli/bench/bench.h"
 #include "client/cli/util/operation.h"
+#include "tests/bench/support/bench.h"
 
 #include <pthread.h>
 #include <signal.h>

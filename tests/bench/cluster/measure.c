@@ -1,14 +1,10 @@
 /* Runs the individual measurements and compares their results with the baselines and targets. */
-#include "client/cli/bench/measure.h"
+#include "tests/bench/cluster/measure.h"
 
 enum { LOOPBACK_SAMPLES = 5000, READ_FILL_SECONDS = 60, FILL_SECONDS = 600 };
 static const uint64_t DISK_BYTES = 256ull << 20;
 static const uint64_t BASELINE_BYTES = 512ull << 20;
 enum { BASELINE_FRAME_BYTES = 256 * 1024 }; /* The client's default batch.bytes. */
-/* The best results of other brokers on a comparable machine. They were measured once, alongside an earlier
- * version of Flotilla. */
-static const double KAFKA_BYTES_PER_S = 48e6;
-static const double OPEN_LOOP_BEST_MS = 37;
 
 void measure_disk(const struct bench_cluster *b, struct bench_report *r)
 {
@@ -32,19 +28,36 @@ static bool load_failed(struct bench_cluster *b, const char *label, const struct
     return false;
 }
 
+/* Runs a load on a new topic, and records its costs and the nodes' events. Returns false after printing an
+ * error. */
+static bool produce(struct bench_cluster *b, const struct bench_load *load, struct bench_load_result *result,
+                    struct bench_costs *costs, struct bench_counters *events)
+{
+    char topic[64];
+    if (!bench_create_unique_topic(b, "produce", load->partitions, topic, sizeof(topic))) {
+        return false;
+    }
+    *costs = bench_costs_begin(b);
+    bench_counters_begin(events, b);
+    bool ok = bench_produce(b->client, topic, load, result);
+    bench_counters_end(events);
+    bench_costs_end(costs, b);
+    return ok || load_failed(b, "produce", result);
+}
+
 bool measure_one_in_flight(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load)
 {
     struct bench_load one = *load;
     struct bench_load_result result;
-    char topic[64];
+    struct bench_costs costs;
+    struct bench_counters events;
     one.one_in_flight = true;
     one.partitions = 1;
     if (!bench_measure_path_baseline(b)) {
         return false;
     }
-    if (!bench_create_unique_topic(b, "one", 1, topic, sizeof(topic)) ||
-        !bench_produce(b, topic, &one, &result)) {
-        return load_failed(b, "one in flight", &result);
+    if (!produce(b, &one, &result, &costs, &events)) {
+        return false;
     }
     double p50 = samples_ms(&result.acknowledged, 0.5), p99 = samples_ms(&result.acknowledged, 0.99);
     uint64_t records = result.records;
@@ -64,24 +77,24 @@ bool measure_one_in_flight(struct bench_cluster *b, struct bench_report *r, cons
                     "the baseline");
     bench_set_ratio(bench_add(r, p99, "ms", "  compared with the baseline, p99"), p99 / b->path.p99_ms,
                     "the baseline");
-    bench_report_counters(r, result.work, records, "one in flight");
+    bench_report_counters(r, events.count, records, "one in flight");
     return true;
 }
 
 /* Reports CPU time per gigabyte. Unlike throughput, it hardly depends on other load on the machine. */
 static void report_cpu(struct bench_report *r, const char *label, const struct bench_load_result *result,
-                       double target)
+                       const struct bench_costs *costs, double target)
 {
     double gigabytes = result->bytes_per_s * result->seconds / 1e9;
-    if (result->server_cpu_seconds > 0 && gigabytes > 0) {
+    if (costs->server_cpu_seconds > 0 && gigabytes > 0) {
         struct bench_figure *f =
-            bench_add(r, result->server_cpu_seconds / gigabytes, "s/GB", "%s: CPU time of all nodes", label);
+            bench_add(r, costs->server_cpu_seconds / gigabytes, "s/GB", "%s: CPU time of all nodes", label);
         if (target > 0) {
             bench_target_at_most(f, target);
         }
     }
     if (gigabytes > 0) {
-        bench_add(r, result->client_cpu_seconds / gigabytes, "s/GB", "%s: CPU time of the client", label);
+        bench_add(r, costs->client_cpu_seconds / gigabytes, "s/GB", "%s: CPU time of the client", label);
     }
 }
 
@@ -94,19 +107,12 @@ static void report_sustained(struct bench_report *r, const struct bench_load *lo
     if (load->record_size >= 1024 && baseline > 0) {
         bench_set_ratio(f, result->bytes_per_s / baseline, "the baseline");
         bench_target_at_least(f, 0.6);
-        f = bench_add(r, result->bytes_per_s / 1e6, "MB/s", "  compared with Kafka without fsync");
-        bench_set_ratio(f, result->bytes_per_s / KAFKA_BYTES_PER_S, "48 MB/s, as recorded");
-        bench_target_at_least(f, 6);
     }
     f = bench_add(r, result->records_per_s, "records/s", "sustained, %zu B, %u partitions, acks=%s",
                   load->record_size, load->partitions, load->acks);
     if (load->record_size <= 100) {
         bench_target_at_least(f, 1e6);
     }
-    report_cpu(r, "produce", result, load->record_size >= 1024 ? 6 : 0);
-    char label[32];
-    snprintf(label, sizeof(label), "sustained, %zu B", load->record_size);
-    bench_report_counters(r, result->work, result->records, label);
 }
 
 static void report_loaded_memory(const struct bench_cluster *b, struct bench_report *r)
@@ -120,11 +126,14 @@ static void report_loaded_memory(const struct bench_cluster *b, struct bench_rep
 /* Large batches must reach each replica's disk only once. Keys make the batches small, and small records have
  * a large share of headers. */
 static void report_writes(const struct bench_cluster *b, struct bench_report *r,
-                          const struct bench_load *load, const struct bench_load_result *result)
+                          const struct bench_load *load, const struct bench_load_result *result,
+                          const struct bench_costs *costs)
 {
-    if (result->server_written_bytes > 0) {
+    if (costs->server_written_bytes > 0) {
+        /* Every node of a scratch cluster has a replica of every partition. */
+        double replicated_bytes = result->bytes_per_s * result->seconds * b->local.count;
         struct bench_figure *f =
-            bench_add(r, bench_write_amplification(b, result), "B/B",
+            bench_add(r, costs->server_written_bytes / replicated_bytes, "B/B",
                       "sustained, %zu B: bytes written per replicated byte", load->record_size);
         if (load->record_size >= 1024 && !load->has_keys) {
             bench_target_at_most(f, 1.1);
@@ -141,18 +150,22 @@ static double measure_throughput_baseline(const struct bench_cluster *b)
 bool measure_sustained(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load)
 {
     struct bench_load_result result;
-    char topic[64];
+    struct bench_costs costs;
+    struct bench_counters events;
+    char label[32];
     double before = measure_throughput_baseline(b);
-    if (!bench_create_unique_topic(b, "produce", load->partitions, topic, sizeof(topic)) ||
-        !bench_produce(b, topic, load, &result)) {
-        return load_failed(b, "sustained", &result);
+    if (!produce(b, load, &result, &costs, &events)) {
+        return false;
     }
     double after = measure_throughput_baseline(b), baseline = before > after ? before : after;
     bench_add(r, bench_disk_throughput(bench_disk_directory(b), 12, DISK_BYTES) / 1e6, "MB/s",
               "disk: 12 files in parallel, fdatasync every 256 KiB");
     bench_add(r, baseline / 1e6, "MB/s", "baseline: 256 KiB frames to three replicas, no broker");
     report_sustained(r, load, &result, baseline);
-    report_writes(b, r, load, &result);
+    report_cpu(r, "produce", &result, &costs, load->record_size >= 1024 ? 6 : 0);
+    snprintf(label, sizeof(label), "sustained, %zu B", load->record_size);
+    bench_report_counters(r, events.count, result.records, label);
+    report_writes(b, r, load, &result, &costs);
     report_loaded_memory(b, r);
     bench_load_close(&result);
     return true;
@@ -161,14 +174,16 @@ bool measure_sustained(struct bench_cluster *b, struct bench_report *r, const st
 bool measure_consume(struct bench_cluster *b, struct bench_report *r, const char *topic)
 {
     struct bench_load_result result;
-    if (!bench_consume(b, topic, 0, &result)) {
+    struct bench_costs costs = bench_costs_begin(b);
+    if (!bench_consume(b->client, topic, 0, &result)) {
         return load_failed(b, "consume", &result);
     }
+    bench_costs_end(&costs, b);
     struct bench_figure *f =
         bench_add(r, result.bytes_per_s / 1e6, "MB/s", "reading a topic from the beginning");
     bench_target_at_least(f, 1000);
     bench_add(r, result.records_per_s, "records/s", "reading a topic from the beginning");
-    report_cpu(r, "reading", &result, 0);
+    report_cpu(r, "reading", &result, &costs, 0);
     return true;
 }
 
@@ -180,7 +195,7 @@ bool measure_read_back(struct bench_cluster *b, struct bench_report *r, const st
     fill.bytes = MEASURE_READ_BYTES;
     fill.seconds = READ_FILL_SECONDS;
     if (!bench_create_unique_topic(b, "read", fill.partitions, topic, sizeof(topic)) ||
-        !bench_produce(b, topic, &fill, &result)) {
+        !bench_produce(b->client, topic, &fill, &result)) {
         return load_failed(b, "filling a topic", &result);
     }
     bench_load_close(&result);
@@ -193,7 +208,7 @@ bool measure_e2e(struct bench_cluster *b, struct bench_report *r, const struct b
     char topic[64];
     double steal_seconds = bench_steal_seconds();
     if (!bench_create_unique_topic(b, "e2e", load->partitions, topic, sizeof(topic)) ||
-        !bench_e2e(b, topic, load, &result)) {
+        !bench_e2e(b->client, topic, load, &result)) {
         return load_failed(b, "e2e", &result);
     }
     steal_seconds = bench_steal_seconds() - steal_seconds;
@@ -208,9 +223,6 @@ bool measure_e2e(struct bench_cluster *b, struct bench_report *r, const struct b
                       load->record_size, quantiles[i].name);
         if (quantiles[i].quantile == 0.99) {
             bench_target_at_most(f, 5);
-            f = bench_add(r, f->figure, "ms", "  compared with the best other broker (NATS)");
-            bench_set_ratio(f, f->figure / OPEN_LOOP_BEST_MS, "37 ms, as recorded");
-            bench_target_at_most(f, 0.125);
         }
     }
     for (size_t i = 0; i < 3; i++) {
@@ -267,7 +279,7 @@ bool measure_fill(struct bench_cluster *b, const struct bench_load *load, uint64
     fill_load.bytes = bytes;
     fill_load.seconds = FILL_SECONDS;
     if (!bench_create_unique_topic(b, "fill", fill_load.partitions, topic, sizeof(topic)) ||
-        !bench_produce(b, topic, &fill_load, &result)) {
+        !bench_produce(b->client, topic, &fill_load, &result)) {
         return load_failed(b, "filling", &result);
     }
     bench_load_close(&result);

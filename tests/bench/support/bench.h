@@ -1,4 +1,4 @@
-/* The benchmark framework behind `flotilla bench` and tests/bench/cluster.
+/* The framework of the benchmarks in tests/bench/cluster and tests/bench/queues.
  *
  * A benchmark runs a load against a struct bench_cluster and adds its results to a struct bench_report. Where
  * possible, a result is compared with a baseline: the same disk or network operation measured on this machine
@@ -6,9 +6,11 @@
  *
  * Benchmarks inject faults only into a scratch cluster, which is a temporary local cluster that they started.
  * On an existing cluster, they delete the topics, queues and consumer groups that they created. */
-#ifndef CLI_BENCH_BENCH_H
-#define CLI_BENCH_BENCH_H
+#ifndef BENCH_SUPPORT_BENCH_H
+#define BENCH_SUPPORT_BENCH_H
 
+#include "client/cli/bench/disk.h"
+#include "client/cli/bench/load.h"
 #include "client/cli/local/guard.h"
 #include "client/cli/local/local.h"
 #include "client/cli/util/connect.h"
@@ -43,26 +45,9 @@ void bench_target_at_least(struct bench_figure *f, double target);
 void bench_print(const struct bench_report *r, bool json);
 void bench_print_table(const struct bench_report *r, FILE *out);
 
-/* Latency samples in nanoseconds. */
-struct samples {
-    uint64_t *values;
-    size_t count;
-    size_t capacity;
-    bool sorted;
-};
-void samples_add(struct samples *s, uint64_t ns);
-double samples_ms(struct samples *s, double quantile);
-void samples_close(struct samples *s);
-
-/* Disk baselines, measured in `directory`. bench_disk_latency appends `size` bytes at a time to a
- * preallocated file, with an fdatasync after each append; it returns false on an I/O error.
- * bench_disk_throughput writes and syncs 256 KiB chunks to `files` files in parallel; it returns bytes per
- * second, or -1 on an error. */
-bool bench_disk_latency(const char *directory, size_t size, unsigned count, struct samples *s);
+/* Writes and syncs 256 KiB chunks to `files` files in parallel. Returns bytes per second, or -1 on an error.
+ */
 double bench_disk_throughput(const char *directory, unsigned files, uint64_t bytes);
-
-/* Creates a preallocated, unlinked file of `size` bytes. Returns its descriptor, or -1 on an error. */
-int bench_scratch_file(const char *directory, uint64_t size);
 
 /* Measures `count` round trips of 1 KiB between two threads over loopback TCP. Returns false on an error. */
 bool bench_loopback(unsigned count, struct samples *s);
@@ -132,6 +117,8 @@ bool bench_create_unique_topic(struct bench_cluster *b, const char *purpose, uin
                                size_t size);
 /* Does the same for a queue with default settings. */
 bool bench_create_unique_queue(struct bench_cluster *b, char *name, size_t size);
+/* Returns the total CPU time of the running nodes. */
+double bench_nodes_cpu_seconds(const struct local_cluster *c);
 /* Returns the CPU time used by the nodes of a scratch cluster, or 0 for any other cluster. */
 double bench_server_cpu_seconds(const struct bench_cluster *b);
 double bench_client_cpu_seconds(void);
@@ -159,61 +146,13 @@ void bench_report_counters(struct bench_report *r, const double count[BENCH_EVEN
 
 /* ---- measurements ---- */
 
-struct bench_load {
-    uint32_t partitions;
-    size_t record_size;
-    double seconds;
-    uint64_t bytes; /* Limit on the value bytes that a sustained load sends, or 0 for no limit. */
-    const char *acks;
-    uint64_t rate; /* Records per second of an open-loop load, or 0 to send as fast as possible. */
-    /* If not NULL, an open-loop load ends early when this flag becomes true. */
-    const _Atomic bool *until;
-    /* If not NULL, only the records that are due from this time on (cli_now_ns) give latency samples. The
-     * producer then does not linger, and the nodes' events are not counted, because that slows them down. */
-    const _Atomic uint64_t *from_ns;
-    bool one_in_flight;
-    bool has_keys;       /* Whether records have keys and are partitioned by key. */
-    bool has_ids;        /* Whether each record has the correlation id of bench_record_id. */
-    bool fail_when_full; /* Whether a record fails instead of waiting when the producer's buffer is full. */
+/* What a load has cost. The values are valid after bench_costs_end. Those of the nodes are 0 unless the
+ * cluster is a scratch cluster. */
+struct bench_costs {
+    double server_cpu_seconds, client_cpu_seconds, server_written_bytes;
 };
-struct bench_load_result {
-    uint64_t records; /* Number of records acknowledged or consumed. */
-    uint64_t failed;
-    double seconds;
-    double records_per_s;
-    double bytes_per_s;
-    double server_cpu_seconds; /* CPU time of the nodes; 0 unless the cluster is a scratch cluster. */
-    double client_cpu_seconds;
-    double server_written_bytes; /* As bench_server_written_bytes. Only loads that produce record it. */
-    double work[BENCH_EVENTS];   /* Event counts of the nodes, or NAN if they are unavailable. */
-    /* Latency from the intended send time to the acknowledgement. Only open-loop and one-in-flight loads
-     * record it. */
-    struct samples acknowledged;
-    /* Latency from the intended send time to the consumer. Only bench_e2e records it. */
-    struct samples received;
-    char error[512];
-};
-void bench_wait_until(uint64_t due_ns); /* Sleeps until cli_now_ns reaches that time. */
-enum { BENCH_ID_SIZE = 32 };
-/* Writes the id of the record with this position in its load, without a terminator. */
-void bench_record_id(uint64_t number, char id[BENCH_ID_SIZE]);
-bool bench_produce(struct bench_cluster *b, const char *topic, const struct bench_load *load,
-                   struct bench_load_result *result);
-/* Runs an open-loop load while a consumer reads the topic. Returns false if a record failed. */
-bool bench_e2e(struct bench_cluster *b, const char *topic, const struct bench_load *load,
-               struct bench_load_result *result);
-/* Reads a topic from the beginning to the end, for at most `seconds` (0 for no limit). Returns false on an
- * error. */
-bool bench_consume(struct bench_cluster *b, const char *topic, double seconds,
-                   struct bench_load_result *result);
-void bench_load_close(struct bench_load_result *result);
-/* Returns the bytes that a node wrote to its disk for each byte of a record's value, or NAN if the writes
- * were not counted. */
-double bench_write_amplification(const struct bench_cluster *b, const struct bench_load_result *result);
-
-/* Returns a consumer that reads the topic from the beginning, or NULL on an error. The caller destroys it. */
-struct flotilla_consumer *bench_consumer(struct bench_cluster *b, const char *topic, char *error,
-                                         size_t error_size);
+struct bench_costs bench_costs_begin(const struct bench_cluster *b);
+void bench_costs_end(struct bench_costs *costs, const struct bench_cluster *b);
 
 /* Waits until every partition has a leader and all replicas are in sync. If `in_sync` is false, it waits for
  * at least one replica to be out of sync instead. On a timeout, sets b->local.error. */

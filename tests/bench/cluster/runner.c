@@ -1,6 +1,6 @@
 /* Parses the options that benchmarks share and runs their steps. */
-#include "client/cli/bench/runner.h"
-#include "client/cli/bench/measure.h"
+#include "tests/bench/cluster/runner.h"
+#include "tests/bench/cluster/measure.h"
 
 #include <string.h>
 

@@ -1,9 +1,8 @@
-/* The command line of a benchmark: parses its options, runs its steps and prints one report. Shared by
- * `flotilla bench` and the program in tests/bench/cluster. */
-#ifndef CLI_BENCH_RUNNER_H
-#define CLI_BENCH_RUNNER_H
+/* The command line of a benchmark: parses its options, runs its steps and prints one report. */
+#ifndef BENCH_CLUSTER_RUNNER_H
+#define BENCH_CLUSTER_RUNNER_H
 
-#include "client/cli/bench/bench.h"
+#include "tests/bench/support/bench.h"
 
 struct bench_options {
     struct cli_target target;

@@ -1,5 +1,5 @@
 /* Runs one member of the consumer workload as a thread or as a child process. */
-#include "client/cli/workload/consumer_workload_member.h"
+#include "tests/cluster/support/consumer_workload_member.h"
 
 #include "client/cli/cli.h"
 #include "client/cli/local/local.h"

@@ -1,7 +1,7 @@
 /* The churn benchmark. While a producer writes, a consumer group is resized gracefully to 1, 2, 3, 6, 12, 3
  * and 1 members. Then one member is killed, one is frozen, and the coordinator's node is killed. */
-#include "client/cli/bench/groups.h"
-#include "client/cli/workload/consumer_workload.h"
+#include "tests/bench/cluster/groups/groups.h"
+#include "tests/cluster/support/consumer_workload.h"
 
 #include <signal.h>
 #include <stdlib.h>

@@ -1,9 +1,9 @@
 /* Individual measurements. Each adds its results to the report; those that can fail return false after
  * printing an error. */
-#ifndef CLI_BENCH_MEASURE_H
-#define CLI_BENCH_MEASURE_H
+#ifndef BENCH_CLUSTER_MEASURE_H
+#define BENCH_CLUSTER_MEASURE_H
 
-#include "client/cli/bench/bench.h"
+#include "tests/bench/support/bench.h"
 
 /* Size of the topic for read benchmarks, large enough for a stable result. */
 #define MEASURE_READ_BYTES (UINT64_C(1) << 30)
