@@ -20,7 +20,7 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 330s
   depends_on: {init: {condition: service_completed_successfully}}
-  # A container does not start if this exceeds the host's hard limit. For production, see docker/README.md.
+  # A container does not start if this exceeds the host's hard limit. For production, see docs/reference/sizing.md.
   ulimits: {nofile: {soft: 20000, hard: 20000}}
 
 services:

@@ -48,7 +48,7 @@ deploy() {
     quietly step client "Build the packages"
     quietly step client "Create the keys and settings"
     (cd client/root/packages && eval "$(commands deploy "Copy them to the hosts")")
-    for host in "${nodes[@]}"; do step "$host" "Start the nodes"; done
+    for host in "${nodes[@]}"; do quietly step "$host" "Start the nodes"; done
     wait_until "all nodes are up" all_is_up # the last node has only just started
     step client "Check the cluster"
     step client "Send the first message" | tee seen
