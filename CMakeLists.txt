@@ -32,6 +32,9 @@ add_compile_options(-Wall -Wextra -Wconversion -Wshadow
 # Line tables (-g1) are enough for stack traces and profiles. Full debug information makes the build 20 % slower.
 set(CMAKE_C_FLAGS_RELEASE "-O2 -g1")
 set(CMAKE_CXX_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")
+# The build type Dev has no optimization, which halves the time to compile (decision 217).
+set(CMAKE_C_FLAGS_DEV "-O0 -g1")
+set(CMAKE_CXX_FLAGS_DEV "${CMAKE_C_FLAGS_DEV}")
 if(FLOTILLA_SANITIZE)
   add_compile_options(-fsanitize=${FLOTILLA_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${FLOTILLA_SANITIZE})

@@ -222,7 +222,8 @@ if(FLOTILLA_SANITIZE) # --ci would take more than an hour.
 else()
   test(sim/cluster LONG HEAVY SIMULATED COMMAND sim --ci --jobs 2) # also runs new seeds
 endif()
-test(sim/cluster_sample HEAVY SIMULATED COMMAND sim --seeds 1..24 --jobs 2)
+test(sim/first_seeds HEAVY SIMULATED COMMAND sim --seeds 1..4 --jobs 2)
+test(sim/cluster_sample HEAVY SIMULATED COMMAND sim --seeds 5..24 --jobs 2)
 test(sim/cores_lost_majority LONG HEAVY SIMULATED
      COMMAND sim --cores 2 --scenario lost-majority --seeds 1..12 --nodes 3 --duration-ms 1500 --jobs 2 --no-reduce)
 test(sim/pauses LONG HEAVY SIMULATED COMMAND sim --pauses --seeds 1..8 --nodes 3 --jobs 2 --no-reduce)
@@ -660,3 +661,5 @@ test(packaging/release LONG HEAVY NEEDS ${INSTALLED} COMMAND packaging/test_rele
 # These run ninja, cpack or `cmake --install`, which write to the build directory.
 set_tests_properties(packaging/debian packaging/dist packaging/install packaging/release packaging/three_hosts
                      PROPERTIES RESOURCE_LOCK build_directory)
+
+include(cross_section.cmake)
