@@ -1,4 +1,4 @@
-"""The scenarios for a secure cluster. They are written once, here; docs/reference/kafka.md describes each.
+"""The scenarios for a secure cluster. They are written once, here; README.md describes each.
 
 A client's program gets its security settings from the directory COMPAT_SECURITY, which holds the same settings
 as java.properties and as librdkafka.properties. Other libraries translate the second file. The program runs one

@@ -1,4 +1,4 @@
-"""Compares observations, and reads the table of intended differences in docs/reference/kafka.md."""
+"""Compares observations, and reads the table of intended differences in docs/internals/kafka-differences.md."""
 import re
 from typing import NamedTuple
 

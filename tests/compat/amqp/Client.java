@@ -1,4 +1,4 @@
-// Tests RabbitMQ's Java client. docs/reference/amqp-clients.md describes the features.
+// Tests RabbitMQ's Java client. tests/compat/amqp/README.md describes the features.
 import com.rabbitmq.client.*;
 import com.rabbitmq.client.AMQP.BasicProperties;
 import com.rabbitmq.client.impl.LongStringHelper;

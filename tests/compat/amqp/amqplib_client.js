@@ -1,4 +1,4 @@
-// Tests amqplib's promise API. docs/reference/amqp-clients.md describes the features.
+// Tests amqplib's promise API. tests/compat/amqp/README.md describes the features.
 "use strict";
 const amqp = require("amqplib");
 const assert = require("assert/strict");

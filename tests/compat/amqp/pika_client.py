@@ -1,4 +1,4 @@
-"""Tests pika's blocking connection. docs/reference/amqp-clients.md describes the features."""
+"""Tests pika's blocking connection. tests/compat/amqp/README.md describes the features."""
 import contextlib
 import datetime
 import decimal

@@ -1,4 +1,4 @@
-"""Tests AMQP 1.0 through python-qpid-proton. docs/reference/amqp-clients.md describes the features."""
+"""Tests AMQP 1.0 through python-qpid-proton. tests/compat/amqp/README.md describes the features."""
 import itertools
 import time
 import uuid

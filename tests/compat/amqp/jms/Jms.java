@@ -1,4 +1,4 @@
-// Tests the JMS API through rabbitmq-jms. docs/reference/amqp-clients.md describes the features.
+// Tests the JMS API through rabbitmq-jms. tests/compat/amqp/README.md describes the features.
 import com.rabbitmq.jms.admin.RMQConnectionFactory;
 import com.rabbitmq.jms.admin.RMQDestination;
 import jakarta.jms.*;

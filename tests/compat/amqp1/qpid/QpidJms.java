@@ -1,4 +1,4 @@
-// Tests the JMS API through Qpid JMS. docs/reference/amqp-clients.md describes the features.
+// Tests the JMS API through Qpid JMS. tests/compat/amqp/README.md describes the features.
 import jakarta.jms.*;
 import jakarta.jms.Queue;
 import java.net.URI;
