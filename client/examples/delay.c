@@ -1,4 +1,4 @@
-/* Delayed delivery: messages arrive in the order of their due times (docs/queues/work-queue.md).
+/* Delayed delivery: messages arrive in the order of their due times (docs/queues/schedule.md).
  *
  *     example_delay 127.0.0.1:9192 */
 #include <flotilla_queues.h>

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the limits of docs/queues/operations.md on three real nodes, through AMQP.
+"""Checks the limits of docs/reference/queues.md on three real nodes, through AMQP.
 
 Usage: test_queue_limits.py BUILD [TEST...]. DELAYED_MESSAGES sets the number of delayed messages."""
 import contextlib

@@ -298,7 +298,7 @@ static void print_verification(const json_t *r)
         display_field("", "and %" PRId64 " more", omitted);
     if (has_remote)
         puts("\nAn object under remote/ is repaired only while its records are still on a disk. Otherwise,\n"
-             "see docs/how-to/topics.md#an-object-of-a-topic-is-damaged.");
+             "see docs/how-to/remote-storage.md#an-object-of-a-topic-is-damaged.");
     if (has_other)
         puts("\nThe archive's cluster replaces cuts and data objects by itself; see `flotilla backup status` "
              "there.\n"

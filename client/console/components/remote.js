@@ -16,7 +16,7 @@ export function remoteNote(settings) {
   const text = modeOf(settings) === 'keep' ? 'No more records move to the bucket.'
     : limits.length ? `Records beyond ${limits.join(' or ')} of a partition are kept only in the bucket.`
       : 'The topic has no local limit, so the disks keep all its records.';
-  return html`<p><span class="badge info">Remote storage</span> ${text} <a href=${manualLink('how-to/topics.md#keep-old-records-in-the-bucket')}>How it works</a></p>`;
+  return html`<p><span class="badge info">Remote storage</span> ${text} <a href=${manualLink('how-to/remote-storage.md')}>How it works</a></p>`;
 }
 
 function settingsFor({ mode, age = SAME_AS_TOTAL, size = SAME_AS_TOTAL }) {

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Sends one welcome mail for each registration. See docs/how-to/transactions.md.
+"""Sends one welcome mail for each registration. See docs/how-to/outbox.md.
 
 Reads KAFKA_BOOTSTRAP, DATABASE_URL and MAIL_URL. Exits if the database or the mail service fails; a restart is always safe."""
 import json

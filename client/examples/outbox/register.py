@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Registers a user: register.py EMAIL. Connects to the database in DATABASE_URL. See docs/how-to/transactions.md."""
+"""Registers a user: register.py EMAIL. Connects to the database in DATABASE_URL. See docs/how-to/outbox.md."""
 import os
 import sys
 

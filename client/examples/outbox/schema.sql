@@ -1,4 +1,4 @@
--- The tables of the outbox example. See docs/how-to/transactions.md.
+-- The tables of the outbox example. See docs/how-to/outbox.md.
 
 CREATE TABLE users (
     id    bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,

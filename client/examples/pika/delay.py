@@ -1,4 +1,4 @@
-"""Delayed delivery with a RabbitMQ client (docs/queues/work-queue.md)."""
+"""Delayed delivery with a RabbitMQ client (docs/queues/schedule.md)."""
 import os
 
 import pika

@@ -8,11 +8,10 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 
 prints() { # TEXT COMMAND
     local output attempts=1
-    # A breaker takes effect, and a dead letter arrives, shortly after the command that caused it.
-    [[ $2 =~ ^flotilla\ queue\ (describe|dead\ list) ]] && attempts=300
+    # A breaker trips, a dead letter arrives and a group rebalances shortly after the command that caused it.
+    [[ $2 =~ ^flotilla\ (queue\ describe|queue\ dead\ list|group\ describe) ]] && attempts=300
     while ((attempts-- > 0)); do
-        output=$(eval "$2" 2>&1) || break
-        if [[ $(tr -s ' \n' ' ' <<<"$output") == *"$1"* ]]; then
+        if output=$(eval "$2" 2>&1) && [[ $(tr -s ' \n' ' ' <<<"$output") == *"$1"* ]]; then
             echo "$output"
             return
         fi

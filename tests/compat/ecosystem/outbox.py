@@ -1,4 +1,4 @@
-"""Runs the files of docs/how-to/transactions.md: PostgreSQL, Debezium and the mailer.
+"""Runs the files of docs/how-to/outbox.md: PostgreSQL, Debezium and the mailer.
 
 Each committed registration must cause exactly one mail, and a registration that was rolled back none."""
 import collections
