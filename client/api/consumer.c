@@ -69,7 +69,6 @@ void flotilla_consumer_destroy(struct flotilla_consumer *consumer)
 {
     if (consumer == NULL || client_check_process(consumer->client, NULL, 0) != 0)
         return;
-    flotilla_batch_release(atomic_exchange(&consumer->uncommitted, NULL));
     if (atomic_load(&consumer->is_member))
         consumer_leave(consumer, consumer->settings.instance_id[0] != '\0', CLOSE_TIMEOUT_MS, NULL, 0);
     else if (client_settings_auto_commit(&consumer->settings) && inbox_has_finished(consumer->inbox))
@@ -236,23 +235,11 @@ static int remaining_ms(uint64_t end)
     return now < end ? (int)((end - now + 999999) / 1000000) : 0;
 }
 
-/* Returns the batch whose at-most-once commit failed in an earlier poll, or NULL. The batch is dropped if its
- * partition has been repositioned or lost since then. */
-static struct flotilla_batch *take_uncommitted(struct flotilla_consumer *consumer)
-{
-    struct flotilla_batch *batch = atomic_exchange(&consumer->uncommitted, NULL);
-
-    if (batch == NULL || inbox_batch_is_current(batch))
-        return batch;
-    flotilla_batch_release(batch);
-    return NULL;
-}
-
 /* Waits for the next batch while running automatic commits and rebalance callbacks. Returns NULL if no batch
  * arrives by `end`. Callbacks may extend the wait. */
 static struct flotilla_batch *next_batch(struct flotilla_consumer *consumer, uint64_t end, bool forever)
 {
-    struct flotilla_batch *batch = take_uncommitted(consumer);
+    struct flotilla_batch *batch = NULL;
 
     while (batch == NULL) {
         int until_commit = commit_when_due(consumer);
@@ -271,7 +258,6 @@ struct failed_commit {
     struct flotilla_batch *batch;
     int status;
     char message[2 * CORE_MESSAGE_SIZE];
-    bool is_redelivered;
 };
 
 static void redeliver(struct core *core, void *data)
@@ -279,28 +265,26 @@ static void redeliver(struct core *core, void *data)
     struct failed_commit *f = data;
 
     (void)core;
-    f->is_redelivered = core_consumer_redeliver(f->consumer->core, f->batch, f->status, f->message);
+    core_consumer_redeliver(f->consumer->core, f->batch, f->status, f->message);
 }
 
 /* Commits a batch before delivery in at-most-once mode. Returns true if the batch may be delivered. After a
- * failure the batch is kept for the next poll, unless this member no longer owns the partition, or the core
- * will deliver the batch again. */
+ * failure the batch is released unread, so a later poll tries it again. */
 static bool commit_before_delivery(struct flotilla_consumer *consumer, struct flotilla_batch *batch,
                                    int wait_ms)
 {
     if (consumer->settings.processing != AT_MOST_ONCE || consumer->settings.group[0] == '\0' ||
-        batch->kind != FLOTILLA_BATCH_RECORDS)
+        batch->kind != FLOTILLA_BATCH_RECORDS || batch->is_committed)
         return true;
     struct failed_commit f = {.consumer = consumer, .batch = batch};
     f.status = flotilla_consumer_commit_offset(
         consumer, flotilla_batch_topic(batch), flotilla_batch_partition(batch), batch->next_offset, NULL,
         wait_ms > MIN_COMMIT_TIMEOUT_MS ? wait_ms : MIN_COMMIT_TIMEOUT_MS, f.message, sizeof(f.message));
-    if (f.status == 0)
+    batch->is_committed = f.status == 0;
+    if (batch->is_committed)
         return true;
     driver_call(consumer->client->driver, redeliver, &f);
-    if (f.is_redelivered || f.status == ERR_FENCED_MEMBER || f.status == ERR_UNKNOWN_MEMBER ||
-        (batch = atomic_exchange(&consumer->uncommitted, batch)) != NULL)
-        flotilla_batch_release(batch);
+    flotilla_batch_release(batch);
     return false;
 }
 

@@ -13,8 +13,6 @@ struct flotilla_consumer {
     struct core_consumer *core; /* Used only on the background thread. */
     struct driver_source source;
     atomic_ullong next_commit_ns;
-    /* In at-most-once mode, the batch that is withheld from the application until its offset is committed. */
-    _Atomic(struct flotilla_batch *) uncommitted;
     atomic_bool is_member;
     flotilla_rebalance_cb rebalance_cb;
     void *rebalance_data;

@@ -52,18 +52,6 @@ void flotilla_batch_release(struct flotilla_batch *batch)
         inbox_release(batch);
 }
 
-static void batch_set_error(struct flotilla_batch *batch, int status)
-{
-    char message[CORE_MESSAGE_SIZE];
-
-    if (batch->message != NULL)
-        return;
-    snprintf(message, sizeof(message), "%s/%d: batch at offset %lld: %s", flotilla_batch_topic(batch),
-             flotilla_batch_partition(batch), (long long)batch->first_offset, error_text(status));
-    batch->status = status;
-    batch->message = strdup(message);
-}
-
 static void use_headers(struct flotilla_batch *batch, const struct record *from)
 {
     if (from->header_count > batch->header_capacity) {
@@ -99,8 +87,7 @@ static bool start_reading(struct flotilla_batch *batch)
 {
     int rc = batch_reader_init(&batch->reader, batch->data, batch->size, MAX_UNCOMPRESSED);
 
-    if (rc != 0)
-        batch_set_error(batch, rc);
+    batch->status = rc;
     batch->is_reading = rc == 0;
     batch->records_left = rc == 0 ? batch->reader.header.record_count : 0;
     return batch->is_reading;
@@ -114,6 +101,10 @@ const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch)
     if (batch->kind != FLOTILLA_BATCH_RECORDS || batch->status != 0 ||
         (!batch->is_reading && !start_reading(batch)))
         return NULL;
+    if (batch->is_put_back) {
+        batch->is_put_back = false;
+        return &batch->record;
+    }
     if (batch->record.topic != NULL)
         atomic_store(&batch->finished, batch->record.offset + 1);
     /* Skips records before the requested offset. */
@@ -125,10 +116,15 @@ const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch)
         return use_record(batch, &record);
     batch->record.topic = NULL;
     if (rc < 0)
-        batch_set_error(batch, rc);
+        batch->status = rc;
     else
         atomic_store(&batch->finished, batch->next_offset);
     return NULL;
+}
+
+void flotilla_batch_put_back(struct flotilla_batch *batch)
+{
+    batch->is_put_back = batch->record.topic != NULL;
 }
 
 void flotilla_batch_preview(const struct flotilla_batch *batch,

@@ -92,6 +92,7 @@ int flotilla_consumer_commit_offset(struct flotilla_consumer *consumer, const ch
 
 struct async_commit {
     struct core_commit commit;
+    bool is_needed; /* With at-most-once, poll has already committed every batch. */
     flotilla_commit_cb cb;
     void *data;
 };
@@ -110,7 +111,10 @@ static void start_async(struct core *core, void *data)
     struct async_commit *async = data;
 
     (void)core;
-    core_consumer_commit(async->commit.consumer, &async->commit);
+    if (async->is_needed)
+        core_consumer_commit(async->commit.consumer, &async->commit);
+    else
+        on_async_end(async, 0, "");
 }
 
 int flotilla_consumer_commit_async(struct flotilla_consumer *consumer, flotilla_commit_cb cb, void *data)
@@ -120,6 +124,7 @@ int flotilla_consumer_commit_async(struct flotilla_consumer *consumer, flotilla_
 
     if (async == NULL)
         return rc != 0 ? rc : ERR_OUT_OF_MEMORY;
+    async->is_needed = consumer->settings.processing != AT_MOST_ONCE;
     async->cb = cb;
     async->data = data;
     async->commit.consumer = consumer->core;

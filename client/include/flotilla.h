@@ -583,9 +583,12 @@ const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch);
  * Changes nothing: they are not marked as processed, and flotilla_batch_next returns them later. */
 void flotilla_batch_preview(const struct flotilla_batch *batch,
                             int (*cb)(void *data, const struct flotilla_record *record), void *data);
-/* Releases the batch and marks the records returned so far as processed. The remaining records are skipped.
- * To receive a skipped or failed record again, call flotilla_consumer_seek with its offset before releasing
- * the batch. */
+/* Makes the record that flotilla_batch_next has just returned unread again. Call it if the record could not
+ * be processed. */
+void flotilla_batch_put_back(struct flotilla_batch *batch);
+/* Releases the batch and marks the records returned so far as processed. Unread records come first in the
+ * partition's next batch, and neither the position nor a commit passes them. Only processing=at-most-once has
+ * already committed them, and loses them if the consumer gives up the partition. Accepts NULL. */
 void flotilla_batch_release(struct flotilla_batch *batch);
 
 /* ---- committed offsets ----

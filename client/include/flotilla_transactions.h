@@ -64,7 +64,8 @@ int flotilla_transaction_begin(struct flotilla_producer *producer, struct flotil
  *
  * A revoked partition stays with the consumer until the transaction that has read from it ends. The
  * transaction fails if such a partition is lost, unsubscribed or repositioned, because its records will be
- * processed again. */
+ * processed again. It also fails if a batch has unread records although a later batch of its partition was
+ * processed. */
 int flotilla_transaction_commit(struct flotilla_producer *producer, int timeout_ms, char *error,
                                 size_t error_size);
 

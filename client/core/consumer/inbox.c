@@ -59,6 +59,7 @@ void inbox_destroy(struct inbox *inbox)
     while ((p = TAILQ_FIRST(&inbox->partitions)) != NULL) {
         TAILQ_REMOVE(&inbox->partitions, p, link);
         batches_free(&p->queued);
+        batches_free(&p->unfinished);
         free(p);
     }
     notify_close(&inbox->notify);
@@ -86,6 +87,7 @@ static struct inbox_partition *partition_create(struct inbox *inbox, const char 
     p->staged = -1;
     TAILQ_INIT(&p->queued);
     TAILQ_INIT(&p->handed_out);
+    TAILQ_INIT(&p->unfinished);
     TAILQ_INSERT_TAIL(&inbox->partitions, p, link);
     return p;
 }
@@ -134,7 +136,9 @@ static void notify_update(struct inbox *inbox)
 
 static void ready_update(struct inbox *inbox, struct inbox_partition *p)
 {
-    bool ready = !p->paused && !TAILQ_EMPTY(&p->queued);
+    /* A revoked partition keeps its unfinished batches only to limit the offset to commit. */
+    bool has_next = TAILQ_EMPTY(&p->unfinished) ? !TAILQ_EMPTY(&p->queued) : !p->is_draining;
+    bool ready = has_next && !p->paused && !p->is_blocked;
 
     if (ready == p->is_ready)
         return;
@@ -166,15 +170,18 @@ void inbox_partition_reset(struct inbox *inbox, struct inbox_partition *p, int64
 
     pthread_mutex_lock(&inbox->lock);
     p->generation++;
-    p->is_draining = false;
+    p->is_draining = p->is_blocked = false;
+    TAILQ_CONCAT(&p->queued, &p->unfinished, link);
     drop_queued(inbox, p);
     while ((batch = TAILQ_FIRST(&p->handed_out)) != NULL)
         TAILQ_REMOVE(&p->handed_out, batch, link);
     p->start_offset = p->position = position;
-    inbox->has_staged_loss |= p->staged >= 0;
+    if (p->has_unstaged)
+        inbox->loss = LOSS_UNSTAGED;
+    else if (p->staged >= 0 && inbox->loss == LOSS_NONE)
+        inbox->loss = LOSS_STAGED;
     p->released_to = p->committing = p->staged = -1;
     p->hole_start = p->hole_end = 0;
-    inbox->has_loss |= p->has_unstaged;
     p->has_unstaged = false;
     if (inbox->finish_waiters > 0)
         pthread_cond_broadcast(&inbox->changed);
@@ -227,6 +234,7 @@ void inbox_push(struct inbox *inbox, struct inbox_partition *p, struct flotilla_
     batch->inbox = inbox;
     batch->partition = p;
     batch->generation = p->generation;
+    batch->number = p->batches_pushed++;
     atomic_init(&batch->finished, batch->first_offset);
     p->held_bytes += batch->size;
     TAILQ_INSERT_TAIL(&p->queued, batch, link);
@@ -273,6 +281,53 @@ void inbox_collect(struct inbox *inbox, void (*released)(void *data, void *owner
 
 /* ---- application threads ---- */
 
+static void insert_in_order(struct flotilla_batch_list *list, struct flotilla_batch *batch)
+{
+    struct flotilla_batch *before = TAILQ_LAST(list, flotilla_batch_list);
+
+    while (before != NULL && before->number > batch->number)
+        before = TAILQ_PREV(before, flotilla_batch_list, link);
+    if (before != NULL)
+        TAILQ_INSERT_AFTER(list, before, batch, link);
+    else
+        TAILQ_INSERT_HEAD(list, batch, link);
+}
+
+/* Returns the error event for a corrupt batch. The batch stays unfinished, so that no commit passes it. */
+static struct flotilla_batch *block_partition(struct inbox_partition *p, const struct flotilla_batch *corrupt)
+{
+    struct flotilla_batch *event = inbox_batch_create(FLOTILLA_BATCH_ERROR, NULL);
+    char message[2 * CORE_MESSAGE_SIZE];
+
+    snprintf(message, sizeof(message),
+             "%s/%d: cannot read offset %lld: %s. To skip its batch, continue at offset %lld", p->topic,
+             p->index, (long long)corrupt->first_offset, error_text(corrupt->status),
+             (long long)corrupt->next_offset);
+    event->inbox = corrupt->inbox;
+    event->partition = p;
+    event->status = corrupt->status;
+    event->message = memory_strdup(message);
+    p->is_blocked = true;
+    return event;
+}
+
+static struct flotilla_batch *partition_take(struct inbox_partition *p)
+{
+    struct flotilla_batch *batch = TAILQ_FIRST(&p->unfinished);
+
+    if (batch != NULL && batch->status != 0)
+        return block_partition(p, batch);
+    if (batch != NULL) {
+        TAILQ_REMOVE(&p->unfinished, batch, link);
+        return batch;
+    }
+    batch = TAILQ_FIRST(&p->queued);
+    TAILQ_REMOVE(&p->queued, batch, link);
+    if (batch->kind == FLOTILLA_BATCH_RECORDS)
+        p->position = batch->next_offset;
+    return batch;
+}
+
 static struct flotilla_batch *take_next(struct inbox *inbox)
 {
     struct inbox_partition *p = TAILQ_FIRST(&inbox->ready);
@@ -280,11 +335,9 @@ static struct flotilla_batch *take_next(struct inbox *inbox)
     /* Batches are withheld during a rebalance event, because its callback may seek. */
     if (p == NULL || !TAILQ_EMPTY(&inbox->rebalances) || inbox->pending_callbacks > 0)
         return NULL;
-    struct flotilla_batch *batch = TAILQ_FIRST(&p->queued);
-    TAILQ_REMOVE(&p->queued, batch, link);
+    struct flotilla_batch *batch = partition_take(p);
     if (batch->kind == FLOTILLA_BATCH_RECORDS) {
-        TAILQ_INSERT_TAIL(&p->handed_out, batch, link);
-        p->position = batch->next_offset;
+        insert_in_order(&p->handed_out, batch);
         p->has_unstaged = true;
         inbox->batches_out++;
         inbox_pass_hole(p);
@@ -326,27 +379,44 @@ bool inbox_batch_is_current(struct flotilla_batch *batch)
     return current;
 }
 
+/* Records how far the application has processed a batch that it releases. Returns true if the batch is kept,
+ * because it has unread records. */
+static bool take_back(struct inbox_partition *p, struct flotilla_batch *batch)
+{
+    /* Releasing also marks the last returned record as processed. Compaction may have removed later ones. */
+    if (batch->record.topic != NULL && !batch->is_put_back) {
+        atomic_store(&batch->finished,
+                     batch->records_left == 0 ? batch->next_offset : batch->record.offset + 1);
+        batch->record.topic = NULL;
+    }
+    int64_t finished = (int64_t)atomic_load(&batch->finished);
+    TAILQ_REMOVE(&p->handed_out, batch, link);
+    if (finished > batch->first_offset)
+        p->released_to = max_i64(p->released_to, finished);
+    if (finished >= batch->next_offset && batch->status == 0) {
+        inbox_pass_hole(p);
+        return false;
+    }
+    batch->first_offset = finished;
+    insert_in_order(&p->unfinished, batch);
+    ready_update(batch->inbox, p);
+    return true;
+}
+
 void inbox_release(struct flotilla_batch *batch)
 {
     struct inbox *inbox = batch->inbox;
     struct inbox_partition *p = batch->partition;
     bool wake = false;
 
-    /* Releasing also marks the last returned record as processed. Compaction may have removed later ones. */
-    if (batch->record.topic != NULL)
-        atomic_store(&batch->finished,
-                     batch->records_left == 0 ? batch->next_offset : batch->record.offset + 1);
     pthread_mutex_lock(&inbox->lock);
     inbox->batches_out -= batch->kind == FLOTILLA_BATCH_RECORDS;
-    p->held_bytes -= batch->size;
-    if (batch->kind == FLOTILLA_BATCH_RECORDS && batch->generation == p->generation) {
-        int64_t finished = (int64_t)atomic_load(&batch->finished);
-        TAILQ_REMOVE(&p->handed_out, batch, link);
-        if (finished > p->released_to)
-            p->released_to = finished;
-        inbox_pass_hole(p);
+    bool is_kept =
+        batch->kind == FLOTILLA_BATCH_RECORDS && batch->generation == p->generation && take_back(p, batch);
+    if (!is_kept) {
+        p->held_bytes -= batch->size;
+        p->released_bytes += batch->size;
     }
-    p->released_bytes += batch->size;
     if (!p->is_released && (p->released_bytes >= p->wake_bytes ||
                             (p->held_bytes == 0 && p->released_bytes >= WAKE_WHEN_EMPTY_BYTES))) {
         wake = TAILQ_EMPTY(&inbox->released);
@@ -359,7 +429,8 @@ void inbox_release(struct flotilla_batch *batch)
     pthread_mutex_unlock(&inbox->lock);
     if (wake)
         inbox->hooks.wake(inbox->hooks.data);
-    batch_free(batch);
+    if (!is_kept)
+        batch_free(batch);
 }
 
 bool inbox_pause(struct inbox *inbox, const char *topic, int32_t index, bool paused)
@@ -384,13 +455,18 @@ void inbox_set_skips(struct inbox *inbox, struct inbox_partition *p, const int64
     pthread_mutex_unlock(&inbox->lock);
 }
 
+static int64_t position_of(const struct inbox_partition *p)
+{
+    return TAILQ_EMPTY(&p->unfinished) ? p->position : TAILQ_FIRST(&p->unfinished)->first_offset;
+}
+
 static int64_t lag_of(const struct inbox_partition *p)
 {
     if (p->position < 0 || p->high_watermark < 0)
         return -1;
-    int64_t lag = max_i64(p->high_watermark - p->position, 0);
+    int64_t lag = max_i64(p->high_watermark - position_of(p), 0);
     for (size_t i = 0; i < sizeof(p->skips) / sizeof(p->skips[0]); i++) {
-        int64_t first = max_i64(p->skips[i][0], p->position),
+        int64_t first = max_i64(p->skips[i][0], position_of(p)),
                 end = min_i64(p->skips[i][1], p->high_watermark);
         if (first < end)
             lag -= min_i64(end - first, lag);
@@ -403,7 +479,7 @@ bool inbox_progress(struct inbox *inbox, const char *topic, int32_t index, struc
     pthread_mutex_lock(&inbox->lock);
     const struct inbox_partition *p = inbox_partition_find(inbox, topic, index);
     if (p != NULL)
-        *progress = (struct inbox_progress){p->position, p->high_watermark, p->committed, lag_of(p)};
+        *progress = (struct inbox_progress){position_of(p), p->high_watermark, p->committed, lag_of(p)};
     pthread_mutex_unlock(&inbox->lock);
     return p != NULL;
 }

@@ -4,8 +4,9 @@
  *
  * Each partition has a queue of batches and a list of the batches that the application holds. A record counts
  * as processed ("finished" in identifiers) once the application requests the next one or releases the batch.
- * The offset to commit never passes an unprocessed record of a held batch. No batch is returned while a
- * rebalance event is pending or its callback is running.
+ * A batch that is released with unread records enters a third list, from which it is delivered again before
+ * any queued batch. The offset to commit never passes an unprocessed record of a held or unfinished batch. No
+ * batch is returned while a rebalance event is pending or its callback is running.
  *
  * Functions marked [app] run on application threads. Functions marked [io] run on the core's thread. */
 #ifndef CLIENT_CORE_CONSUMER_INBOX_H
@@ -25,6 +26,8 @@ struct flotilla_batch {
     struct inbox_partition *partition;
     /* The partition's generation when the batch was queued. A seek makes it stale. */
     uint64_t generation;
+    uint64_t
+        number; /* Orders the batches of a partition. Offsets cannot, because offset.reset may lower them. */
     enum flotilla_batch_kind kind;
     int status;
     char *message; /* The error message, or NULL. */
@@ -39,6 +42,8 @@ struct flotilla_batch {
 
     struct batch_reader reader;
     bool is_reading;
+    bool is_put_back;     /* `record` is unprocessed, and is the next one to return. */
+    bool is_committed;    /* An at-most-once commit has covered the batch. */
     int32_t records_left; /* Number of records that the reader has not returned. */
     struct flotilla_record record;
     struct flotilla_header *headers;
@@ -96,13 +101,13 @@ bool inbox_has_finished(struct inbox *inbox); /* [app] Returns true if there is 
 
 /* [io] Returns true if the application holds a batch of records, even a stale one. */
 bool inbox_has_batches_out(struct inbox *inbox);
-/* [io] Works like inbox_take_finished for a transaction that is about to commit. Returns false, without any
- * call, if records were lost: their partition was reset before their offsets were staged. */
+/* [io] Works like inbox_take_finished for a transaction that is about to commit. Returns false if records
+ * were processed after unread ones, so that no offset describes the transaction's input. */
 bool inbox_stage(struct inbox *inbox, void (*finished)(void *data, void *owner, int64_t offset), void *data);
-/* [io] Returns true if a partition that the last inbox_stage visited has been reset since. */
-bool inbox_has_staged_loss(struct inbox *inbox);
+/* [io] Returns true if an unsettled partition was reset, so that its records will be processed again. */
+bool inbox_has_loss(struct inbox *inbox);
 void inbox_settle(struct inbox *inbox);     /* [io] Records the staged offsets as committed. */
-void inbox_clear_loss(struct inbox *inbox); /* [io] Lets inbox_stage succeed again. */
+void inbox_clear_loss(struct inbox *inbox); /* [io] Ends the loss, once the consumer has rewound. */
 /* [io] Returns the offset from which an unsettled partition must be read again, or -1 if it is settled. */
 int64_t inbox_partition_unsettled_from(struct inbox *inbox, const struct inbox_partition *p);
 
@@ -138,7 +143,7 @@ bool inbox_wait_finished(struct inbox *inbox, const char *topic, int32_t index, 
 int inbox_fd(struct inbox *inbox); /* [app] See flotilla_consumer_fd. */
 /* [app] Returns the next batch. Returns NULL on timeout, or if a rebalance event must be handled first. */
 struct flotilla_batch *inbox_poll(struct inbox *inbox, int timeout_ms);
-/* [app] Marks the records returned so far as processed and frees the batch. */
+/* [app] Marks the records returned so far as processed. Frees the batch unless it has unread records. */
 void inbox_release(struct flotilla_batch *batch);
 /* [app] Returns true unless the partition was repositioned, unsubscribed or lost after the batch was
  * queued. */

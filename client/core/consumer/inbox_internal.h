@@ -22,6 +22,9 @@ struct inbox_partition {
     struct flotilla_batch_list queued;
     /* Batches of this generation that the application holds, in offset order. */
     struct flotilla_batch_list handed_out;
+    struct flotilla_batch_list unfinished; /* Batches that were released with unread records, in order. */
+    uint64_t batches_pushed;
+    bool is_blocked; /* The first unfinished batch is corrupt, and the application has received the error. */
     size_t held_bytes;
     size_t released_bytes; /* Bytes released since the last inbox_collect. */
     size_t wake_bytes;     /* The core is woken when released_bytes reaches this value. */
@@ -38,6 +41,13 @@ struct inbox_partition {
 };
 TAILQ_HEAD(inbox_partition_list, inbox_partition);
 
+/* The newest records that the application had received from a partition when it was reset. */
+enum inbox_loss {
+    LOSS_NONE,
+    LOSS_STAGED,   /* Harmless if the commit has already been requested, and succeeds. */
+    LOSS_UNSTAGED, /* Only a rewind ends this loss. */
+};
+
 struct inbox {
     struct inbox_hooks hooks;
     pthread_mutex_t lock; /* Protects all fields below. */
@@ -52,8 +62,7 @@ struct inbox {
     unsigned pending_callbacks; /* Number of threads that are running a rebalance callback. */
     unsigned finish_waiters;
     unsigned batches_out; /* Number of batches of records that the application holds. */
-    bool has_loss;        /* A partition was reset while `has_unstaged` was set. */
-    bool has_staged_loss; /* A partition was reset after the last inbox_stage had staged its offset. */
+    enum inbox_loss loss;
     bool wake_on_poll;    /* The next poll must wake the core. */
 };
 

@@ -9,7 +9,8 @@ void inbox_pass_hole(struct inbox_partition *p)
 
     if (p->position >= p->hole_start && p->position < p->hole_end)
         p->position = p->hole_end;
-    if (TAILQ_EMPTY(&p->handed_out) && finished >= p->hole_start && finished < p->hole_end)
+    if (TAILQ_EMPTY(&p->handed_out) && TAILQ_EMPTY(&p->unfinished) && finished >= p->hole_start &&
+        finished < p->hole_end)
         p->released_to = p->hole_end;
 }
 
@@ -29,11 +30,14 @@ void inbox_push_hole(struct inbox *inbox, struct inbox_partition *p, int64_t sta
 /* ---- offsets of processed records ---- */
 
 /* Returns the offset before which all records are processed, or -1. Batches may be released in any order, so
- * the oldest batch that the application still holds determines it. */
+ * the oldest batch that is held or unfinished determines it. */
 static int64_t partition_finished(const struct inbox_partition *p)
 {
-    const struct flotilla_batch *first = TAILQ_FIRST(&p->handed_out);
+    const struct flotilla_batch *first = TAILQ_FIRST(&p->handed_out),
+                                *unfinished = TAILQ_FIRST(&p->unfinished);
 
+    if (first == NULL || (unfinished != NULL && unfinished->number < first->number))
+        first = unfinished;
     return first != NULL ? (int64_t)atomic_load(&first->finished) : p->released_to;
 }
 
@@ -90,24 +94,23 @@ bool inbox_has_batches_out(struct inbox *inbox)
 bool inbox_stage(struct inbox *inbox, void (*finished)(void *data, void *owner, int64_t offset), void *data)
 {
     pthread_mutex_lock(&inbox->lock);
-    bool is_intact = !inbox->has_loss;
-    inbox->has_staged_loss = false;
-    for (struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions); p != NULL && is_intact;
-         p = TAILQ_NEXT(p, link)) {
+    bool has_gap = false;
+    for (struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions); p != NULL; p = TAILQ_NEXT(p, link)) {
         if (p->owner == NULL || !(p->has_unstaged || partition_has_finished(p)))
             continue;
         p->has_unstaged = false;
         p->staged = partition_finished(p);
+        has_gap |= p->staged < p->released_to;
         finished(data, p->owner, p->staged);
     }
     pthread_mutex_unlock(&inbox->lock);
-    return is_intact;
+    return !has_gap;
 }
 
-bool inbox_has_staged_loss(struct inbox *inbox)
+bool inbox_has_loss(struct inbox *inbox)
 {
     pthread_mutex_lock(&inbox->lock);
-    bool has_loss = inbox->has_staged_loss;
+    bool has_loss = inbox->loss != LOSS_NONE;
     pthread_mutex_unlock(&inbox->lock);
     return has_loss;
 }
@@ -120,13 +123,15 @@ void inbox_settle(struct inbox *inbox)
             p->start_offset = p->committed = p->staged;
         p->staged = -1;
     }
+    if (inbox->loss == LOSS_STAGED)
+        inbox->loss = LOSS_NONE;
     pthread_mutex_unlock(&inbox->lock);
 }
 
 void inbox_clear_loss(struct inbox *inbox)
 {
     pthread_mutex_lock(&inbox->lock);
-    inbox->has_loss = false;
+    inbox->loss = LOSS_NONE;
     pthread_mutex_unlock(&inbox->lock);
 }
 

@@ -42,17 +42,17 @@ bool core_consumer_stage(struct core_consumer *consumer, const Flotilla__CommitO
     s.request.group = consumer->settings.group;
     s.request.member_id = (char *)core_member_id(consumer->member);
     s.request.member_epoch = core_member_epoch(consumer->member);
-    bool is_intact = inbox_stage(consumer->inbox, add_offset, &s);
+    bool is_contiguous = inbox_stage(consumer->inbox, add_offset, &s);
     if (s.request.n_offsets > 0)
         protobuf_c_message_pack(m, bytes_extend(out, protobuf_c_message_get_packed_size(m)));
     free(s.request.offsets);
     free(s.offsets);
-    return is_intact;
+    return is_contiguous;
 }
 
-bool core_consumer_has_staged_loss(struct core_consumer *consumer)
+bool core_consumer_has_loss(struct core_consumer *consumer)
 {
-    return inbox_has_staged_loss(consumer->inbox);
+    return inbox_has_loss(consumer->inbox);
 }
 
 void core_consumer_settle(struct core_consumer *consumer)

@@ -13,12 +13,12 @@ const char *core_consumer_group(const struct core_consumer *consumer);
 /* Returns true if the application has not released a batch of records. */
 bool core_consumer_has_batches_out(struct core_consumer *consumer);
 /* Stages the offsets of the processed records, and appends their commit to `out` unless there are none.
- * `request` has the fields of the transaction. Returns false if an unsettled partition was lost. */
+ * `request` has the fields of the transaction. Returns false if records were processed after unread ones. */
 bool core_consumer_stage(struct core_consumer *consumer, const Flotilla__CommitOffsetsRequest *request,
                          struct bytes *out);
-/* Returns true if a partition was lost or repositioned after its offset was staged. Until the coordinator has
- * that offset, the partition would restart at the previous one, so the transaction must not commit. */
-bool core_consumer_has_staged_loss(struct core_consumer *consumer);
+/* Returns true if an unsettled partition was lost or repositioned. It would restart at its previous offset,
+ * so the transaction must not commit. */
+bool core_consumer_has_loss(struct core_consumer *consumer);
 /* Records that the staged offsets are committed. */
 void core_consumer_settle(struct core_consumer *consumer);
 /* Moves each unsettled partition back to its last committed offset, or to where reading started. */

@@ -23,9 +23,6 @@
 
 enum transaction_phase { IDLE, OPEN, FLUSHING, COMMITTING, FAILED, ABORTING, FENCED };
 
-static const char partition_lost[] =
-    "the consumer has lost or repositioned a partition that it has read from";
-
 /* A call in flight. It may outlive the producer. */
 struct transaction_call {
     struct core_transaction *transaction; /* NULL after the producer is destroyed. */
@@ -287,8 +284,8 @@ static void send_offsets(struct core_transaction *t)
 /* The offsets travel while the records are being delivered. */
 static void flush(struct core_transaction *t)
 {
-    if (t->consumer != NULL && core_consumer_has_staged_loss(t->consumer))
-        transaction_fail(t, partition_lost);
+    if (t->consumer != NULL && core_consumer_has_loss(t->consumer))
+        transaction_fail(t, "the consumer has lost or repositioned a partition that it has read from");
     else if (t->offsets.size > 0)
         send_offsets(t);
     else if (accumulator_is_complete(t->producer->accumulator))
@@ -391,7 +388,7 @@ static void commit_start(struct core_transaction *t)
     m.producer_id = t->producer->producer_id;
     m.producer_epoch = t->producer->producer_epoch;
     if (t->consumer != NULL && !core_consumer_stage(t->consumer, &m, &t->offsets)) {
-        transaction_fail(t, partition_lost);
+        transaction_fail(t, "a batch has unread records, but a later batch of its partition was processed");
         return;
     }
     enter(t, FLUSHING);

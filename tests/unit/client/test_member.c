@@ -629,6 +629,28 @@ static void test_member_reads_from_seek_offset_and_commits_with_metadata(void **
     consumer_stop(c);
 }
 
+static void test_revoked_partition_is_committed_before_its_unread_records(void **state)
+{
+    struct consumer *c = join(default_options, true);
+
+    (void)state;
+    consumer_append(c, 0, 10);
+    consumer_append(c, 0, 10);
+    run(c, 20);
+    struct flotilla_batch *held = assign_and_hold(c, 0x1);
+    assert_non_null(flotilla_batch_next(held));
+    c->next[0] = 10;
+    consumer_take_all(c);
+    assign(c, 0);
+    run(c, 100);
+    flotilla_batch_release(held);
+    run(c, 100);
+    assert_int_equal(c->count, 10);
+    assert_int_equal(member(c)->owned, 0);
+    assert_int_equal(committed(c, 0), 1);
+    consumer_stop(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -653,6 +675,7 @@ int main(void)
         cmocka_unit_test(test_member_with_pattern_resolves_assigned_topic_ids),
         cmocka_unit_test(test_member_waits_for_metadata_when_assigned_new_partition),
         cmocka_unit_test(test_member_reads_from_seek_offset_and_commits_with_metadata),
+        cmocka_unit_test(test_revoked_partition_is_committed_before_its_unread_records),
     };
     return cmocka_run_group_tests_name("client/member", tests, NULL, NULL);
 }

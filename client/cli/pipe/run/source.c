@@ -131,7 +131,7 @@ static bool queue_is_at_end(struct pipe_source *s)
 void pipe_source_open(struct pipe_source *s, struct pipe_instance *p, struct pipe_endpoint from,
                       const char *group, flotilla_rebalance_cb cb, void *data)
 {
-    *s = (struct pipe_source){.pipe = p, .from = from, .fd = -1, .cut_partition = -1};
+    *s = (struct pipe_source){.pipe = p, .from = from, .fd = -1};
     if (p->status != 0)
         return;
     if (from.kind == PIPE_TOPIC)
@@ -170,24 +170,14 @@ void pipe_source_preview(const struct pipe_source *s, struct pipe_steps *steps)
 
 void pipe_source_stop(struct pipe_source *s)
 {
-    if (s->batch == NULL)
-        return;
-    s->cut_partition = flotilla_batch_partition(s->batch);
     flotilla_batch_release(s->batch);
     s->batch = NULL;
 }
 
 void pipe_source_settle(struct pipe_source *s, bool has_committed)
 {
-    if (s->from.kind == PIPE_QUEUE) {
+    if (s->from.kind == PIPE_QUEUE)
         queue_settle(s, has_committed);
-    } else if (s->cut_partition >= 0) {
-        /* The committed offset is right even if another member has had the partition meanwhile. The call
-         * fails only if this member no longer reads the partition. */
-        flotilla_consumer_seek(s->consumer, s->from.name, s->cut_partition, FLOTILLA_START_COMMITTED, 0, NULL,
-                               0);
-        s->cut_partition = -1;
-    }
 }
 
 bool pipe_source_is_at_end(struct pipe_source *s)

@@ -20,7 +20,6 @@ struct pipe_source {
 
     struct flotilla_consumer *consumer; /* NULL for a queue. */
     struct flotilla_batch *batch;       /* The batch that is being read, or NULL. */
-    int32_t cut_partition;              /* The partition whose batch was released before its end, or -1. */
 
     struct flotilla_receiver *receiver;                 /* NULL for a topic. */
     const struct flotilla_message *held[PIPE_HELD_MAX]; /* Received and not acknowledged. */

@@ -545,6 +545,39 @@ static void test_consumer_waits_only_for_its_unstable_offsets(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+static void test_unread_records_belong_to_the_next_transaction(void **state)
+{
+    struct fixture *f = *state;
+
+    process_as_member(f);
+    consumer_append(f->c, 0, 3);
+    network_run(&f->c->n, 100 * MS);
+    for (int64_t offset = 5; offset < 8; offset++) {
+        struct flotilla_batch *batch = inbox_poll(f->c->n.inbox, 0);
+        assert_non_null(batch);
+        assert_int_equal(flotilla_batch_next(batch)->offset, offset);
+        flotilla_batch_release(batch);
+        assert_int_equal(step(f, CORE_COMMIT), 0);
+        assert_int_equal(f->broker->partitions[0].committed[1], offset + 1);
+        assert_int_equal(step(f, CORE_BEGIN), 0);
+    }
+}
+
+static void test_transaction_with_a_gap_in_its_input_fails(void **state)
+{
+    struct fixture *f = *state;
+
+    process_as_member(f);
+    consumer_append(f->c, 0, 3);
+    consumer_append(f->c, 0, 3);
+    network_run(&f->c->n, 100 * MS);
+    struct flotilla_batch *unread = inbox_poll(f->c->n.inbox, 0);
+    f->c->next[0] = 8;
+    consumer_take_all(f->c);
+    flotilla_batch_release(unread);
+    assert_int_equal(step(f, CORE_COMMIT), ERR_TRANSACTION_FAILED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -570,6 +603,8 @@ int main(void)
         TEST(test_consumer_skips_committed_records_if_producer_ends_before_it_learns_of_fencing),
         TEST(test_consumer_in_another_producers_transaction_is_rejected),
         TEST(test_consumer_waits_only_for_its_unstable_offsets),
+        TEST(test_unread_records_belong_to_the_next_transaction),
+        TEST(test_transaction_with_a_gap_in_its_input_fails),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -58,7 +58,7 @@ static void test_hole_after_unprocessed_records_is_passed_only_with_them(void **
     consumer_stop(c);
 }
 
-static void test_hole_after_skipped_records_is_not_committed(void **state)
+static void test_hole_after_unread_records_is_not_committed(void **state)
 {
     struct consumer *c = start();
 
@@ -108,7 +108,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_hole_after_unprocessed_records_is_passed_only_with_them),
-        cmocka_unit_test(test_hole_after_skipped_records_is_not_committed),
+        cmocka_unit_test(test_hole_after_unread_records_is_not_committed),
         cmocka_unit_test(test_partition_without_visible_records_reaches_its_end),
         cmocka_unit_test(test_thinned_batch_released_at_its_last_record_is_committed_completely),
     };
