@@ -185,7 +185,7 @@ add_executable(flotillad node/app/main.c)
 target_link_libraries(flotillad PRIVATE app console_files)
 optimise_across_files(flotillad)
 
-file(GLOB_RECURSE CLIENT_SOURCES CONFIGURE_DEPENDS client/core/*.c client/driver/*.c client/api/*.c)
+file(GLOB_RECURSE CLIENT_SOURCES CONFIGURE_DEPENDS client/core/*.c client/driver/*.c client/api/*.c client/context/*.c)
 add_library(flotilla_client STATIC ${CLIENT_SOURCES})
 target_include_directories(flotilla_client PUBLIC client/include PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(flotilla_client PUBLIC proto PkgConfig::JANSSON PkgConfig::UV PkgConfig::SSL Threads::Threads)

@@ -1,22 +1,47 @@
 /* Implements the public client's lifecycle, and the waiters, results and blocking requests that the other API
  * files use. */
 #include "client/api/client.h"
+#include "client/context/context.h"
 #include "proto/util/memory.h"
 #include <stdarg.h>
 #include <time.h>
 
-enum { DEFAULT_PORT = 9192, ARENA_LIMIT = 256 * 1024 * 1024 };
+enum { DEFAULT_PORT = 9192, ARENA_LIMIT = 256 * 1024 * 1024, STRUCT_SIZE_MAX = 4096 };
 
 int client_error(char *error, size_t error_size, int status, const char *format, ...)
 {
     va_list arguments;
 
+    status = client_public_error(status);
     if (error == NULL || error_size == 0)
         return status;
     va_start(arguments, format);
     vsnprintf(error, error_size, format, arguments);
     va_end(arguments);
     return status;
+}
+
+int client_return(int result, char *error, size_t error_size)
+{
+    return result >= 0 ? result : client_error(error, error_size, result, "%s", error_text(result));
+}
+
+int client_copy_struct(void *copy, size_t size, const void *given, char *error, size_t error_size)
+{
+    size_t given_size = given != NULL ? *(const size_t *)given : 0;
+
+    memset(copy, 0, size);
+    if (given_size < sizeof(size_t) || given_size > STRUCT_SIZE_MAX)
+        return client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                            "a struct is NULL or has no valid struct_size: initialize it with its macro");
+    for (size_t i = size; i < given_size; i++)
+        if (((const char *)given)[i] != 0)
+            return client_error(
+                error, error_size, ERR_UNSUPPORTED,
+                "a struct sets a field that libflotilla %s does not have: upgrade the library",
+                flotilla_version());
+    memcpy(copy, given, given_size < size ? given_size : size);
+    return 0;
 }
 
 int client_check_topic(const char *topic, char *error, size_t error_size)
@@ -112,7 +137,7 @@ static int add_bootstrap_list(struct driver *driver, const char *list, char *err
     int rc = 0;
 
     if (copy == NULL)
-        return ERR_OUT_OF_MEMORY;
+        return client_return(ERR_OUT_OF_MEMORY, error, error_size);
     for (char *entry = strtok_r(copy, ", ", &state); entry != NULL && rc == 0;
          entry = strtok_r(NULL, ", ", &state)) {
         char *host;
@@ -128,28 +153,36 @@ static int add_bootstrap_list(struct driver *driver, const char *list, char *err
     return rc;
 }
 
-/* ---- options ---- */
+/* ---- the environment ---- */
 
-int flotilla_options_from_environment(struct flotilla_options *options, char *error, size_t error_size)
+/* Completes `options` from the variables and the context. `profile` receives the addresses to use. */
+static int add_environment(struct flotilla_options *options, const char *bootstrap,
+                           struct client_profile *profile, char *error, size_t error_size)
 {
-    static const char *const variables[][2] = {
-        {"FLOTILLA_CA_FILE", "tls.ca.file"},
-        {"FLOTILLA_SERVER_NAME", "tls.server.name"},
-        {"FLOTILLA_CERT_FILE", "tls.cert.file"},
-        {"FLOTILLA_KEY_FILE", "tls.key.file"},
-        {"FLOTILLA_USER", "sasl.user"},
-        {"FLOTILLA_PASSWORD_FILE", "sasl.password.file"},
-        {"FLOTILLA_TOKEN_FILE", "sasl.token.file"},
-        {"FLOTILLA_MECHANISM", "sasl.mechanism"},
-    };
-    int rc = 0;
+    struct client_security own;
 
-    for (size_t i = 0; rc == 0 && i < sizeof(variables) / sizeof(variables[0]); i++) {
-        const char *value = secure_getenv(variables[i][0]);
-        if (value != NULL && value[0] != '\0')
-            rc = flotilla_options_set(options, variables[i][1], value, error, error_size);
-    }
-    return rc;
+    client_security_from(&own, options);
+    bool has_password = own.password[0] != '\0', has_token = own.token_cb != NULL;
+    client_security_wipe(&own);
+    client_profile_from_options(profile, options);
+    /* A list that is cut off here is only compared with the context's. */
+    snprintf(profile->bootstrap, sizeof(profile->bootstrap), "%s", bootstrap != NULL ? bootstrap : "");
+    profile->has_token_cb = has_token;
+    if (!client_context_resolve(profile, NULL, error, error != NULL ? error_size : 0))
+        return ERR_INVALID_ARGUMENT;
+    if (has_password)
+        profile->password_file[0] = '\0';
+    return client_profile_to_options(profile, options, error, error_size);
+}
+
+static void warn_about_context(struct core *core, void *data)
+{
+    const struct client_settings *settings = data;
+
+    (void)core;
+    if (settings->log_cb != NULL)
+        settings->log_cb(settings->log_data, FLOTILLA_LOG_WARNING,
+                         "msg=\"the context is for other addresses and is not used\"");
 }
 
 /* ---- client lifecycle ---- */
@@ -168,12 +201,11 @@ static int start_driver(struct flotilla_client *client, const struct flotilla_op
     return client_error(error, error_size, rc, "%s", problem != NULL ? problem : message);
 }
 
-int flotilla_client_create(struct flotilla_client **out, const char *bootstrap,
-                           const struct flotilla_options *options, char *error, size_t error_size)
+static int client_create(struct flotilla_client **out, const char *bootstrap,
+                         const struct flotilla_options *options, char *error, size_t error_size)
 {
     struct flotilla_client *client = calloc(1, sizeof(*client));
 
-    *out = NULL;
     if (client == NULL)
         return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
     client_settings_from(&client->settings, options);
@@ -182,13 +214,34 @@ int flotilla_client_create(struct flotilla_client **out, const char *bootstrap,
         free(client);
         return rc;
     }
-    rc = add_bootstrap_list(client->driver, bootstrap != NULL ? bootstrap : "", error, error_size);
+    rc = add_bootstrap_list(client->driver, bootstrap, error, error_size);
     if (rc != 0) {
         flotilla_client_destroy(client);
         return rc;
     }
     *out = client;
     return client_error(error, error_size, 0, "%s", "");
+}
+
+int flotilla_client_create(struct flotilla_client **out, const char *bootstrap,
+                           const struct flotilla_options *options, char *error, size_t error_size)
+{
+    struct client_profile profile;
+    struct client_settings settings;
+
+    *out = NULL;
+    client_settings_from(&settings, options);
+    if (bootstrap != NULL && !settings.environment)
+        return client_create(out, bootstrap, options, error, error_size);
+    struct flotilla_options *completed = client_options_copy(options);
+    int rc = add_environment(completed, bootstrap, &profile, error, error_size);
+    if (rc == 0)
+        rc = client_create(out, bootstrap != NULL ? bootstrap : profile.bootstrap, completed, error,
+                           error_size);
+    if (rc == 0 && profile.skipped_context)
+        driver_call((*out)->driver, warn_about_context, &settings);
+    flotilla_options_destroy(completed);
+    return rc;
 }
 
 void flotilla_client_destroy(struct flotilla_client *client)
@@ -208,17 +261,18 @@ static void fill_statistics(struct core *core, void *data)
     core_statistics(core, ((struct statistics_run *)data)->result);
 }
 
-int flotilla_client_statistics(struct flotilla_client *client, const struct flotilla_statistics **statistics)
+int flotilla_client_statistics(struct flotilla_client *client, const struct flotilla_statistics **statistics,
+                               char *error, size_t error_size)
 {
     struct statistics_run run = {NULL};
-    int forked = client_check_process(client, NULL, 0);
+    int forked = client_check_process(client, error, error_size);
 
     *statistics = NULL;
     if (forked != 0)
         return forked;
     *statistics = run.result = client_result_create(sizeof(struct flotilla_statistics));
     if (run.result == NULL)
-        return ERR_OUT_OF_MEMORY;
+        return client_return(ERR_OUT_OF_MEMORY, error, error_size);
     driver_call(client->driver, fill_statistics, &run);
     return 0;
 }

@@ -21,9 +21,19 @@ struct flotilla_client {
     struct client_settings settings;
 };
 
-/* Formats a message into `error` unless it is NULL. Returns `status`. */
+/* Replaces a code that only nodes and the client core act on with a public one of the same class. */
+int client_public_error(int code);
+/* Formats a message into `error` unless it is NULL. Returns the public code for `status`. */
 int client_error(char *error, size_t error_size, int status, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+/* Returns `result` if it is not negative. Otherwise works like client_error with the code's standard text. */
+int client_return(int result, char *error, size_t error_size);
+/* Copies a struct that starts with `struct_size` from the application, whose headers may be older or newer.
+ * Missing fields become zero. Returns 0, or an error after which `copy` is zeroed. */
+int client_copy_struct(void *copy, size_t size, const void *given, char *error, size_t error_size);
+/* Works like client_copy_struct, and validates the fields. */
+int client_copy_commit(struct flotilla_commit *copy, const struct flotilla_commit *given, char *error,
+                       size_t error_size);
 int client_check_topic(const char *topic, char *error, size_t error_size);
 /* Returns ERR_UNSUPPORTED if the client was created by the parent of this forked process, otherwise 0. */
 int client_check_process(const struct flotilla_client *client, char *error, size_t error_size);

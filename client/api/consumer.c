@@ -175,37 +175,44 @@ int flotilla_consumer_seek(struct flotilla_consumer *consumer, const char *topic
     return client_error(error, error_size, 0, "%s", "");
 }
 
-int flotilla_consumer_unsubscribe(struct flotilla_consumer *consumer, const char *topic, int32_t partition)
+int flotilla_consumer_unsubscribe(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
+                                  char *error, size_t error_size)
 {
     struct subscription s = {.consumer = consumer, .topic = topic, .partition = partition};
-    int rc = client_check_process(consumer->client, NULL, 0);
+    int rc = client_check_process(consumer->client, error, error_size);
 
     if (rc == 0)
-        rc = client_check_topic(topic, NULL, 0);
+        rc = client_check_topic(topic, error, error_size);
     if (rc == 0)
-        rc = check_not_member(consumer, NULL, 0);
+        rc = check_not_member(consumer, error, error_size);
     if (rc == 0)
         driver_call(consumer->client->driver, unsubscribe, &s);
     return rc;
 }
 
-static int set_paused(struct flotilla_consumer *consumer, const char *topic, int32_t partition, bool paused)
+static int set_paused(struct flotilla_consumer *consumer, const char *topic, int32_t partition, bool paused,
+                      char *error, size_t error_size)
 {
-    int forked = client_check_process(consumer->client, NULL, 0);
+    int forked = client_check_process(consumer->client, error, error_size);
 
     if (forked != 0)
         return forked;
-    return inbox_pause(consumer->inbox, topic, partition, paused) ? 0 : ERR_NOT_FOUND;
+    if (inbox_pause(consumer->inbox, topic, partition, paused))
+        return 0;
+    return client_error(error, error_size, ERR_NOT_FOUND, "%s/%d is not read by this consumer", topic,
+                        partition);
 }
 
-int flotilla_consumer_pause(struct flotilla_consumer *consumer, const char *topic, int32_t partition)
+int flotilla_consumer_pause(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
+                            char *error, size_t error_size)
 {
-    return set_paused(consumer, topic, partition, true);
+    return set_paused(consumer, topic, partition, true, error, error_size);
 }
 
-int flotilla_consumer_resume(struct flotilla_consumer *consumer, const char *topic, int32_t partition)
+int flotilla_consumer_resume(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
+                             char *error, size_t error_size)
 {
-    return set_paused(consumer, topic, partition, false);
+    return set_paused(consumer, topic, partition, false, error, error_size);
 }
 
 /* ---- polling ---- */
@@ -224,7 +231,7 @@ static int commit_when_due(struct flotilla_consumer *consumer)
         return (int)((next - now) / 1000000) + 1;
     if (atomic_compare_exchange_strong(&consumer->next_commit_ns, &next, now + interval) && next != 0 &&
         inbox_has_finished(consumer->inbox))
-        flotilla_consumer_commit_async(consumer, NULL, NULL);
+        flotilla_consumer_commit_async(consumer, NULL, NULL, NULL, 0);
     return (int)consumer->settings.commit_interval_ms;
 }
 
@@ -274,12 +281,15 @@ static bool commit_before_delivery(struct flotilla_consumer *consumer, struct fl
                                    int wait_ms)
 {
     if (consumer->settings.processing != AT_MOST_ONCE || consumer->settings.group[0] == '\0' ||
-        batch->kind != FLOTILLA_BATCH_RECORDS || batch->is_committed)
+        batch->kind != INBOX_RECORDS || batch->is_committed)
         return true;
     struct failed_commit f = {.consumer = consumer, .batch = batch};
+    const struct flotilla_commit commit =
+        FLOTILLA_COMMIT(.topic = flotilla_batch_topic(batch), .partition = flotilla_batch_partition(batch),
+                        .offset = batch->next_offset);
     f.status = flotilla_consumer_commit_offset(
-        consumer, flotilla_batch_topic(batch), flotilla_batch_partition(batch), batch->next_offset, NULL,
-        wait_ms > MIN_COMMIT_TIMEOUT_MS ? wait_ms : MIN_COMMIT_TIMEOUT_MS, f.message, sizeof(f.message));
+        consumer, &commit, wait_ms > MIN_COMMIT_TIMEOUT_MS ? wait_ms : MIN_COMMIT_TIMEOUT_MS, f.message,
+        sizeof(f.message));
     batch->is_committed = f.status == 0;
     if (batch->is_committed)
         return true;
@@ -288,13 +298,11 @@ static bool commit_before_delivery(struct flotilla_consumer *consumer, struct fl
     return false;
 }
 
-struct flotilla_batch *flotilla_consumer_poll(struct flotilla_consumer *consumer, int timeout_ms)
+static struct flotilla_batch *next_deliverable(struct flotilla_consumer *consumer, int timeout_ms)
 {
     uint64_t end = client_now_ns() + client_timeout_ns(timeout_ms);
     struct flotilla_batch *batch;
 
-    if (client_check_process(consumer->client, NULL, 0) != 0)
-        return NULL;
     do {
         batch = next_batch(consumer, end, timeout_ms < 0);
         if (batch == NULL || commit_before_delivery(consumer, batch, remaining_ms(end)))
@@ -303,16 +311,44 @@ struct flotilla_batch *flotilla_consumer_poll(struct flotilla_consumer *consumer
     return NULL;
 }
 
+int flotilla_consumer_poll(struct flotilla_consumer *consumer, int timeout_ms, struct flotilla_batch **out,
+                           char *error, size_t error_size)
+{
+    int rc = client_check_process(consumer->client, error, error_size);
+
+    *out = NULL;
+    if (rc != 0)
+        return rc;
+    struct flotilla_batch *batch = next_deliverable(consumer, timeout_ms);
+    if (batch == NULL)
+        return client_error(error, error_size, ERR_TIMED_OUT, "no records arrived for %d ms", timeout_ms);
+    if (batch->kind != INBOX_ERROR) {
+        *out = batch;
+        return 0;
+    }
+    rc = client_error(error, error_size, batch->status, "%s", batch->message);
+    flotilla_batch_release(batch);
+    return rc;
+}
+
 /* ---- progress ---- */
 
 static struct inbox_progress progress_of(struct flotilla_consumer *consumer, const char *topic,
                                          int32_t partition)
 {
-    struct inbox_progress progress = {-1, -1, -1, -1};
+    struct inbox_progress progress = {-1, -1, -1, -1, 0};
 
     if (client_check_process(consumer->client, NULL, 0) == 0)
         inbox_progress(consumer->inbox, topic, partition, &progress);
     return progress;
+}
+
+int flotilla_consumer_partition_error(struct flotilla_consumer *consumer, const char *topic,
+                                      int32_t partition, char *error, size_t error_size)
+{
+    int rc = client_check_process(consumer->client, error, error_size);
+
+    return rc != 0 ? rc : client_return(progress_of(consumer, topic, partition).status, error, error_size);
 }
 
 int64_t flotilla_consumer_position(struct flotilla_consumer *consumer, const char *topic, int32_t partition)
@@ -337,20 +373,23 @@ int64_t flotilla_consumer_committed(struct flotilla_consumer *consumer, const ch
 }
 
 int flotilla_consumer_wait(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
-                           int64_t offset, int timeout_ms)
+                           int64_t offset, int timeout_ms, char *error, size_t error_size)
 {
-    int forked = client_check_process(consumer->client, NULL, 0);
+    int forked = client_check_process(consumer->client, error, error_size);
 
     if (forked != 0)
         return forked;
-    return inbox_wait_finished(consumer->inbox, topic, partition, offset, timeout_ms) ? 0 : ERR_TIMED_OUT;
+    if (inbox_wait_finished(consumer->inbox, topic, partition, offset, timeout_ms))
+        return 0;
+    return client_error(error, error_size, ERR_TIMED_OUT, "%s/%d is not processed up to offset %lld yet",
+                        topic, partition, (long long)offset);
 }
 
-int flotilla_consumer_fd(struct flotilla_consumer *consumer)
+int flotilla_consumer_fd(struct flotilla_consumer *consumer, char *error, size_t error_size)
 {
-    int forked = client_check_process(consumer->client, NULL, 0);
+    int forked = client_check_process(consumer->client, error, error_size);
 
     if (forked != 0)
         return forked;
-    return inbox_fd(consumer->inbox);
+    return client_return(inbox_fd(consumer->inbox), error, error_size);
 }

@@ -8,17 +8,7 @@ enum { MAX_UNCOMPRESSED = 1 << 30 };
 
 enum flotilla_batch_kind flotilla_batch_kind(const struct flotilla_batch *batch)
 {
-    return batch->kind;
-}
-
-int flotilla_batch_status(const struct flotilla_batch *batch)
-{
-    return batch->status;
-}
-
-const char *flotilla_batch_message(const struct flotilla_batch *batch)
-{
-    return batch->message != NULL ? batch->message : "";
+    return batch->kind == INBOX_END ? FLOTILLA_BATCH_END : FLOTILLA_BATCH_RECORDS;
 }
 
 const char *flotilla_batch_topic(const struct flotilla_batch *batch)
@@ -98,8 +88,7 @@ const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch)
     struct record record;
     int rc;
 
-    if (batch->kind != FLOTILLA_BATCH_RECORDS || batch->status != 0 ||
-        (!batch->is_reading && !start_reading(batch)))
+    if (batch->kind != INBOX_RECORDS || batch->status != 0 || (!batch->is_reading && !start_reading(batch)))
         return NULL;
     if (batch->is_put_back) {
         batch->is_put_back = false;

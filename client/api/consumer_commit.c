@@ -68,26 +68,35 @@ int flotilla_consumer_commit(struct flotilla_consumer *consumer, int timeout_ms,
     return commit_and_wait(consumer, &commit, timeout_ms, error, error_size);
 }
 
-int flotilla_consumer_commit_offset(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
-                                    int64_t offset, const char *metadata, int timeout_ms, char *error,
-                                    size_t error_size)
+int client_copy_commit(struct flotilla_commit *c, const struct flotilla_commit *given, char *error,
+                       size_t error_size)
 {
-    struct core_commit commit = {.partition = partition, .offset = offset};
+    int rc = client_copy_struct(c, sizeof(*c), given, error, error_size);
+
+    if (rc == 0)
+        rc = client_check_topic(c->topic, error, error_size);
+    if (rc == 0 && (c->partition < 0 || c->offset < 0))
+        rc = client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                          "%s: the partition and offset must not be negative", c->topic);
+    if (rc == 0 && c->metadata != NULL && strlen(c->metadata) >= CORE_METADATA_SIZE)
+        rc = client_error(error, error_size, ERR_TOO_LARGE, "%s: the commit metadata exceeds %d bytes",
+                          c->topic, CORE_METADATA_SIZE - 1);
+    return rc;
+}
+
+int flotilla_consumer_commit_offset(struct flotilla_consumer *consumer, const struct flotilla_commit *commit,
+                                    int timeout_ms, char *error, size_t error_size)
+{
+    struct flotilla_commit c;
     int rc = check_may_commit(consumer, error, error_size);
 
     if (rc == 0)
-        rc = client_check_topic(topic, error, error_size);
-    if (rc == 0 && (partition < 0 || offset < 0))
-        rc = client_error(error, error_size, ERR_INVALID_ARGUMENT,
-                          "%s: the partition and offset must not be negative", topic);
-    if (rc == 0 && metadata != NULL && strlen(metadata) >= CORE_METADATA_SIZE)
-        rc = client_error(error, error_size, ERR_TOO_LARGE, "%s: the commit metadata exceeds %d bytes", topic,
-                          CORE_METADATA_SIZE - 1);
+        rc = client_copy_commit(&c, commit, error, error_size);
     if (rc != 0)
         return rc;
-    snprintf(commit.topic, sizeof(commit.topic), "%s", topic);
-    commit.metadata = metadata;
-    return commit_and_wait(consumer, &commit, timeout_ms, error, error_size);
+    struct core_commit request = {.partition = c.partition, .offset = c.offset, .metadata = c.metadata};
+    snprintf(request.topic, sizeof(request.topic), "%s", c.topic);
+    return commit_and_wait(consumer, &request, timeout_ms, error, error_size);
 }
 
 struct async_commit {
@@ -102,7 +111,7 @@ static void on_async_end(void *data, int status, const char *message)
     struct async_commit *async = data;
 
     if (async->cb != NULL)
-        async->cb(async->data, status, message);
+        async->cb(async->data, client_public_error(status), message);
     free(async);
 }
 
@@ -117,13 +126,14 @@ static void start_async(struct core *core, void *data)
         on_async_end(async, 0, "");
 }
 
-int flotilla_consumer_commit_async(struct flotilla_consumer *consumer, flotilla_commit_cb cb, void *data)
+int flotilla_consumer_commit_async(struct flotilla_consumer *consumer, flotilla_commit_cb cb, void *data,
+                                   char *error, size_t error_size)
 {
-    int rc = check_may_commit(consumer, NULL, 0);
+    int rc = check_may_commit(consumer, error, error_size);
     struct async_commit *async = rc == 0 ? calloc(1, sizeof(*async)) : NULL;
 
     if (async == NULL)
-        return rc != 0 ? rc : ERR_OUT_OF_MEMORY;
+        return rc != 0 ? rc : client_return(ERR_OUT_OF_MEMORY, error, error_size);
     async->is_needed = consumer->settings.processing != AT_MOST_ONCE;
     async->cb = cb;
     async->data = data;

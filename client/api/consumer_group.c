@@ -63,17 +63,19 @@ static int check_join(const struct flotilla_consumer *consumer, const struct cor
     return rc;
 }
 
-int flotilla_consumer_join(struct flotilla_consumer *consumer, const char *const *topics, size_t topic_count,
-                           const char *pattern, flotilla_rebalance_cb cb, void *data, char *error,
-                           size_t error_size)
+int flotilla_consumer_join(struct flotilla_consumer *consumer,
+                           const struct flotilla_subscription *subscription, char *error, size_t error_size)
 {
-    struct join j = {consumer, {topics, topic_count, pattern, cb != NULL}};
-    int rc = check_join(consumer, &j.join, error, error_size);
+    struct flotilla_subscription s;
+    int rc = client_copy_struct(&s, sizeof(s), subscription, error, error_size);
+    struct join j = {consumer, {s.topics, s.topic_count, s.pattern, s.rebalance_cb != NULL}};
 
+    if (rc == 0)
+        rc = check_join(consumer, &j.join, error, error_size);
     if (rc != 0)
         return rc;
-    consumer->rebalance_cb = cb;
-    consumer->rebalance_data = data;
+    consumer->rebalance_cb = s.rebalance_cb;
+    consumer->rebalance_data = s.data;
     atomic_store(&consumer->is_member, true);
     driver_call(consumer->client->driver, start_join, &j);
     return client_error(error, error_size, 0, "%s", "");
@@ -176,17 +178,18 @@ static void collect_membership(struct core *core, void *data)
     m->result->partitions = (const struct flotilla_partition *const *)m->partitions;
 }
 
-int flotilla_consumer_membership(struct flotilla_consumer *consumer, const struct flotilla_membership **out)
+int flotilla_consumer_membership(struct flotilla_consumer *consumer, const struct flotilla_membership **out,
+                                 char *error, size_t error_size)
 {
     struct membership m = {.consumer = consumer};
-    int forked = client_check_process(consumer->client, NULL, 0);
+    int forked = client_check_process(consumer->client, error, error_size);
 
     *out = NULL;
     if (forked != 0)
         return forked;
     *out = m.result = client_result_create(sizeof(struct flotilla_membership));
     if (m.result == NULL)
-        return ERR_OUT_OF_MEMORY;
+        return client_return(ERR_OUT_OF_MEMORY, error, error_size);
     driver_call(consumer->client->driver, collect_membership, &m);
     return 0;
 }

@@ -1,7 +1,50 @@
-/* Exposes the error table of proto/error.h through the public API. Both use the same numbers, which
- * tests/unit/client/test_basics.c verifies. */
-#include "client/include/flotilla.h"
+/* Exposes the error table of proto/error.h through the public API. A public code has its number on the wire,
+ * which tests/style/test_public_headers.py verifies. */
+#include "client/api/client.h"
 #include "proto/error.h"
+
+int client_public_error(int code)
+{
+    switch (code) {
+    case ERR_NOT_LEADER:
+    case ERR_NOT_REPLICA:
+    case ERR_FENCED_EPOCH:
+    case ERR_SHUTTING_DOWN:
+    case ERR_REPLICA_FAILED:
+    case ERR_COORDINATOR_LOADING:
+    case ERR_QUEUE_LOADING:
+    case ERR_OFFSET_NOT_AVAILABLE:
+    case ERR_TRANSACTION_UNVERIFIED:
+        return FLOTILLA_ERR_LEADER_NOT_AVAILABLE;
+    case ERR_INTERRUPTED:
+    case ERR_EARLIER_BATCH_MISSING:
+    case ERR_TRANSACTION_ENDING:
+    case ERR_UNSTABLE_OFFSET:
+    case ERR_QUEUE_STATE_FULL:
+        return FLOTILLA_ERR_OVERLOADED;
+    case ERR_NO_SPACE:
+        return FLOTILLA_ERR_READ_ONLY;
+    case ERR_ADDRESS_IN_USE:
+    case ERR_PERMISSION:
+    case ERR_LOCKED:
+    case ERR_TOO_MANY_FILES:
+    case ERR_NOT_A_FILE:
+        return FLOTILLA_ERR_IO;
+    case ERR_NODE_MISMATCH:
+        return FLOTILLA_ERR_CLUSTER_MISMATCH;
+    case ERR_OUT_OF_ORDER_SEQUENCE:
+    case ERR_DUPLICATE_SEQUENCE:
+        return FLOTILLA_ERR_PROTOCOL;
+    case ERR_UNKNOWN_PRODUCER:
+        return FLOTILLA_ERR_FENCED_PRODUCER;
+    case ERR_UNKNOWN_MEMBER:
+        return FLOTILLA_ERR_FENCED_MEMBER;
+    case ERR_UNSUPPORTED_ASSIGNOR:
+        return FLOTILLA_ERR_UNSUPPORTED;
+    default:
+        return code;
+    }
+}
 
 const char *flotilla_error_name(int code)
 {

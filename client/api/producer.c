@@ -34,6 +34,15 @@ static void stop(struct core *core, void *data)
     core_producer_destroy(producer->core);
 }
 
+static void report_delivery(void *data, const struct flotilla_delivery *delivery)
+{
+    const struct flotilla_producer *producer = data;
+    struct flotilla_delivery report = *delivery;
+
+    report.status = client_public_error(report.status);
+    producer->cb(producer->data, &report);
+}
+
 int flotilla_producer_create(struct flotilla_producer **out, struct flotilla_client *client,
                              const struct flotilla_options *options, flotilla_delivery_cb cb, void *data,
                              char *error, size_t error_size)
@@ -59,9 +68,12 @@ int flotilla_producer_create(struct flotilla_producer **out, struct flotilla_cli
         return client_error(error, error_size, ERR_INVALID_ARGUMENT,
                             "a producer with a transactional.id needs acks=all and idempotence=true");
     }
+    producer->cb = cb;
+    producer->data = data;
     producer->source.run = on_woken;
     producer->source.data = producer;
-    producer->accumulator = accumulator_create(&producer->settings, &hooks, cb, data, client_now_ns());
+    producer->accumulator = accumulator_create(
+        &producer->settings, &hooks, cb != NULL ? report_delivery : NULL, producer, client_now_ns());
     driver_call(client->driver, start, producer);
     *out = producer;
     return client_error(error, error_size, 0, "%s", "");
@@ -80,38 +92,48 @@ void flotilla_producer_destroy(struct flotilla_producer *producer)
     free(producer);
 }
 
-static int check_record(const char *topic, int64_t timestamp_ms, const struct flotilla_header *headers,
-                        size_t count)
+static int check_record(const char *topic, const struct flotilla_new_record *r, char *error,
+                        size_t error_size)
 {
-    int rc = client_check_topic(topic, NULL, 0);
-
-    if (rc == 0 && timestamp_ms < FLOTILLA_TIMESTAMP_NOW)
-        rc = ERR_INVALID_TIMESTAMP;
-    for (size_t i = 0; rc == 0 && i < count; i++)
-        if (headers[i].key == NULL)
-            rc = ERR_INVALID_ARGUMENT;
-    return rc;
+    if (r->timestamp_ms < FLOTILLA_TIMESTAMP_NOW && r->timestamp_ms != FLOTILLA_TIMESTAMP_ZERO)
+        return client_return(ERR_INVALID_TIMESTAMP, error, error_size);
+    if ((r->key == NULL && r->key_size > 0) || (r->value == NULL && r->value_size > 0) ||
+        (r->headers == NULL && r->header_count > 0))
+        return client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                            "the record's key, value or headers are NULL but have a size");
+    for (size_t i = 0; i < r->header_count; i++)
+        if (r->headers[i].key == NULL)
+            return client_error(error, error_size, ERR_INVALID_ARGUMENT, "header %zu has no key", i);
+    return client_check_topic(topic, error, error_size);
 }
 
-/* Validates a record and fills in its headers and timestamp. The header structs are copied to `on_stack`, or
- * to the heap if they do not fit; record_free releases them. Returns 0 or an error. */
+/* Validates the application's record and completes `record` from it. The header structs are copied to
+ * `on_stack`, or to the heap if they do not fit; record_free releases them. Returns 0 or an error. */
 static int record_fill(struct accumulator_record *record, struct record_header on_stack[HEADERS_ON_STACK],
-                       const struct flotilla_header *headers)
+                       const struct flotilla_new_record *given)
 {
+    struct flotilla_new_record r;
     struct record_header *copies = on_stack;
-    int rc = check_record(record->topic, record->timestamp_ms, headers, record->header_count);
+    int rc = client_copy_struct(&r, sizeof(r), given, record->error, record->error_size);
 
+    if (rc == 0)
+        rc = check_record(record->topic, &r, record->error, record->error_size);
     if (rc != 0)
         return rc;
-    if (record->header_count > HEADERS_ON_STACK &&
-        (copies = calloc(record->header_count, sizeof(*copies))) == NULL)
-        return ERR_OUT_OF_MEMORY;
-    for (size_t i = 0; i < record->header_count; i++)
-        copies[i] = (struct record_header){headers[i].key, headers[i].key_size, headers[i].value,
-                                           headers[i].value_size};
+    if (r.header_count > HEADERS_ON_STACK && (copies = calloc(r.header_count, sizeof(*copies))) == NULL)
+        return client_return(ERR_OUT_OF_MEMORY, record->error, record->error_size);
+    for (size_t i = 0; i < r.header_count; i++)
+        copies[i] = (struct record_header){r.headers[i].key, r.headers[i].key_size, r.headers[i].value,
+                                           r.headers[i].value_size};
+    record->key = r.key;
+    record->key_size = r.key_size;
+    record->value = r.value;
+    record->value_size = r.value_size;
     record->headers = copies;
-    if (record->timestamp_ms == FLOTILLA_TIMESTAMP_NOW)
-        record->timestamp_ms = client_wall_clock_ms();
+    record->header_count = r.header_count;
+    record->opaque = r.opaque;
+    if (r.timestamp_ms != FLOTILLA_TIMESTAMP_ZERO)
+        record->timestamp_ms = r.timestamp_ms > 0 ? r.timestamp_ms : client_wall_clock_ms();
     return 0;
 }
 
@@ -122,101 +144,70 @@ static void record_free(const struct accumulator_record *record, const struct re
 }
 
 int flotilla_produce(struct flotilla_producer *producer, const char *topic, int32_t partition,
-                     int64_t timestamp_ms, const void *key, size_t key_size, const void *value,
-                     size_t value_size, const struct flotilla_header *headers, size_t header_count,
-                     void *opaque)
+                     const struct flotilla_new_record *record, char *error, size_t error_size)
 {
     struct record_header on_stack[HEADERS_ON_STACK];
-    struct accumulator_record record = {
-        .topic = topic,
-        .partition = partition,
-        .timestamp_ms = timestamp_ms,
-        .key = key,
-        .key_size = key_size,
-        .value = value,
-        .value_size = value_size,
-        .header_count = header_count,
-        .opaque = opaque,
-    };
-    int rc = client_check_process(producer->client, NULL, 0);
+    struct accumulator_record r = {
+        .topic = topic, .partition = partition, .error = error, .error_size = error_size};
+    int rc = client_check_process(producer->client, error, error_size);
 
     if (rc == 0)
-        rc = record_fill(&record, on_stack, headers);
-    if (rc != 0)
-        return rc;
-    rc = accumulator_append(producer->accumulator, &record);
-    record_free(&record, on_stack);
-    return rc;
+        rc = record_fill(&r, on_stack, record);
+    if (rc == 0)
+        rc = accumulator_append(producer->accumulator, &r);
+    record_free(&r, on_stack);
+    return client_public_error(rc);
 }
 
 int flotilla_produce_sync(struct flotilla_producer *producer, const char *topic, int32_t partition,
-                          int64_t timestamp_ms, const void *key, size_t key_size, const void *value,
-                          size_t value_size, const struct flotilla_header *headers, size_t header_count,
-                          int64_t *offset, char *error, size_t error_size)
+                          const struct flotilla_new_record *record, int64_t *offset, char *error,
+                          size_t error_size)
 {
     struct record_header on_stack[HEADERS_ON_STACK];
-    struct accumulator_record record = {
-        .topic = topic,
-        .partition = partition,
-        .timestamp_ms = timestamp_ms,
-        .key = key,
-        .key_size = key_size,
-        .value = value,
-        .value_size = value_size,
-        .header_count = header_count,
-    };
+    struct accumulator_record r = {
+        .topic = topic, .partition = partition, .error = error, .error_size = error_size};
     int64_t written = -1;
+    int rc = client_check_may_block(producer->client, error, error_size);
+
+    if (rc == 0)
+        rc = record_fill(&r, on_stack, record);
+    if (rc == 0)
+        rc = accumulator_append_and_wait(producer->accumulator, &r, &written);
+    record_free(&r, on_stack);
+    if (offset != NULL)
+        *offset = written;
+    return client_public_error(rc);
+}
+
+int flotilla_producer_fd(struct flotilla_producer *producer, char *error, size_t error_size)
+{
     int forked = client_check_process(producer->client, error, error_size);
 
     if (forked != 0)
         return forked;
-    int rc = driver_is_own_thread(producer->client->driver) ? ERR_INVALID_ARGUMENT
-                                                            : record_fill(&record, on_stack, headers);
-
-    if (offset != NULL)
-        *offset = -1;
-    if (rc != 0)
-        return client_error(error, error_size, rc, "%s", error_text(rc));
-    rc = accumulator_append_and_wait(producer->accumulator, &record, &written, error, error_size);
-    record_free(&record, on_stack);
-    if (offset != NULL)
-        *offset = written;
-    return rc;
+    return client_return(accumulator_fd(producer->accumulator), error, error_size);
 }
 
-int flotilla_producer_fd(struct flotilla_producer *producer)
+int flotilla_producer_poll(struct flotilla_producer *producer, int timeout_ms, char *error, size_t error_size)
 {
-    int forked = client_check_process(producer->client, NULL, 0);
-
-    if (forked != 0)
-        return forked;
-    return accumulator_fd(producer->accumulator);
-}
-
-int flotilla_producer_poll(struct flotilla_producer *producer, int timeout_ms)
-{
-    int forked = client_check_process(producer->client, NULL, 0);
+    int forked = client_check_process(producer->client, error, error_size);
 
     if (forked != 0)
         return forked;
     return accumulator_poll(producer->accumulator, timeout_ms);
 }
 
-int flotilla_producer_flush(struct flotilla_producer *producer, int timeout_ms)
+int flotilla_producer_flush(struct flotilla_producer *producer, int timeout_ms, char *error,
+                            size_t error_size)
 {
-    int forked = client_check_process(producer->client, NULL, 0);
+    int forked = client_check_process(producer->client, error, error_size);
 
     if (forked != 0)
         return forked;
-    return accumulator_flush(producer->accumulator, timeout_ms);
+    return client_public_error(accumulator_flush(producer->accumulator, timeout_ms, error, error_size));
 }
 
 uint64_t flotilla_producer_pending(const struct flotilla_producer *producer)
 {
     return accumulator_pending(producer->accumulator);
-}
-
-void flotilla_producer_last_error(struct flotilla_producer *producer, char *error, size_t error_size)
-{
-    accumulator_last_error(producer->accumulator, error, error_size);
 }

@@ -9,6 +9,8 @@
 struct flotilla_producer {
     struct flotilla_client *client;
     struct client_settings settings;
+    flotilla_delivery_cb cb;
+    void *data;
     struct accumulator *accumulator;
     struct core_producer *core; /* Used only on the background thread. */
     struct driver_source source;

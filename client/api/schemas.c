@@ -16,12 +16,15 @@ static bool unpack_version(json_t *object, struct flotilla_schema_version *v)
     if (json_unpack(object, "{ss si si sb ss ss}", "subject", &subject, "version", &v->version, "id", &v->id,
                     "deleted", &v->deleted, "format", &format, "schema", &text) != 0)
         return false;
-    struct flotilla_schema_reference *references = client_result_alloc(v, count * sizeof(*references));
+    struct flotilla_schema *schema = client_result_alloc(v, sizeof(*schema));
+    const struct flotilla_schema_reference **references = client_result_alloc(v, count * sizeof(*references));
     v->subject = copy_text(v, subject);
-    v->schema =
+    v->schema = schema;
+    *schema =
         (struct flotilla_schema){copy_text(v, format), copy_text(v, text), strlen(text), references, count};
     for (size_t i = 0; i < count; i++) {
-        struct flotilla_schema_reference *r = &references[i];
+        struct flotilla_schema_reference *r = client_result_alloc(v, sizeof(*r));
+        references[i] = r;
         if (json_unpack(json_array_get(list, i), "{ss ss si}", "name", &r->name, "subject", &r->subject,
                         "version", &r->version) != 0)
             return false;

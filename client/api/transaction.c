@@ -76,19 +76,20 @@ static void query_error(struct core *core, void *data)
     struct error_query *query = data;
 
     (void)core;
-    client_waiter_done(&query->waiter, core_transaction_permanent_error(query->producer->core), "");
+    int status = core_transaction_permanent_error(query->producer->core);
+    client_waiter_done(&query->waiter, status, error_text(status));
 }
 
-int flotilla_transaction_permanent_error(struct flotilla_producer *producer)
+int flotilla_transaction_permanent_error(struct flotilla_producer *producer, char *error, size_t error_size)
 {
     struct error_query query = {.producer = producer};
-    int rc = client_check_may_block(producer->client, NULL, 0);
+    int rc = client_check_may_block(producer->client, error, error_size);
 
     if (rc != 0 || producer->settings.transactional_id[0] == '\0')
         return rc;
     client_waiter_init(&query.waiter);
     driver_post(producer->client->driver, query_error, &query);
-    rc = client_waiter_wait(&query.waiter, NULL, 0);
+    rc = client_waiter_wait(&query.waiter, error, error_size);
     client_waiter_close(&query.waiter);
     return rc;
 }

@@ -1,5 +1,6 @@
 /* Parses and validates the named options of flotilla.h. */
 #include "client/core/options.h"
+#include "proto/util/memory.h"
 #include "proto/util/nearest.h"
 #include "proto/util/units.h"
 #include <ctype.h>
@@ -46,6 +47,7 @@ static const struct option option_table[] = {
     {"connect.timeout.ms", OPTION_NUMBER, AT(connect_timeout_ms), "1000", 10, 60000, NULL},
     {"metadata.refresh.ms", OPTION_NUMBER, AT(metadata_refresh_ms), "30000", 100, HOUR_MS, NULL},
     FLAG("auto.create.topics", auto_create_topics, "false"),
+    FLAG("environment", environment, "false"),
     {"tls", OPTION_CHOICE, SECURITY(tls), "false", 0, 0, "false true"},
     {"tls.ca.file", OPTION_TEXT, SECURITY(ca_file), "", 0, OPTION_PATH_SIZE - 1, NULL},
     {"tls.cert.file", OPTION_TEXT, SECURITY(cert_file), "", 0, OPTION_PATH_SIZE - 1, NULL},
@@ -208,6 +210,15 @@ struct flotilla_options *flotilla_options_create(void)
         option_store(&option_table[i], &options->values, option_table[i].default_value);
     }
     return options;
+}
+
+struct flotilla_options *client_options_copy(const struct flotilla_options *options)
+{
+    struct flotilla_options *copy = memory_checked(flotilla_options_create());
+
+    if (options != NULL)
+        *copy = *options;
+    return copy;
 }
 
 void flotilla_options_destroy(struct flotilla_options *options)

@@ -25,6 +25,7 @@ struct client_settings {
     int64_t connect_timeout_ms;
     int64_t metadata_refresh_ms;
     int64_t auto_create_topics;
+    int64_t environment;
     char vhost[OPTION_TEXT_SIZE];
 
     int64_t acks;
@@ -107,6 +108,9 @@ const char *client_security_from(struct client_security *security, const struct 
 void client_security_wipe(struct client_security *security);
 /* Returns the SASL name of the mechanism, such as "SCRAM-SHA-256". */
 const char *client_security_mechanism(const struct client_security *security);
+
+/* Returns a copy of `options`, or the defaults if it is NULL. The caller destroys the copy. */
+struct flotilla_options *client_options_copy(const struct flotilla_options *options);
 
 /* Returns true if the consumer has a group and commits processed records automatically. */
 bool client_settings_auto_commit(const struct client_settings *settings);

@@ -64,10 +64,14 @@ static int work(sqlite3 *db, struct flotilla_consumer *consumer, const char *top
     static const char count[] = "SELECT count(*) FROM effects WHERE topic = ? AND partition >= ?";
 
     while (number(db, count, topic, 0) < goal) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, 1000);
-        int rc = batch != NULL && flotilla_batch_kind(batch) == FLOTILLA_BATCH_RECORDS
-                     ? apply(db, batch, topic)
-                     : SQLITE_OK;
+        struct flotilla_batch *batch;
+        char error[512];
+        int status = flotilla_consumer_poll(consumer, 1000, &batch, error, sizeof(error));
+        if (status == FLOTILLA_ERR_TIMED_OUT)
+            continue;
+        if (status != 0)
+            return failed("flotilla", error);
+        int rc = apply(db, batch, topic);
         flotilla_batch_release(batch);
         if (rc != SQLITE_OK)
             return failed("database", sqlite3_errmsg(db));
@@ -99,10 +103,12 @@ int main(int argc, char **argv)
     /* The database stores the offsets. */
     flotilla_options_set(options, "commit.interval.ms", "0", NULL, 0);
     const char *topic = argv[2];
-    if (flotilla_options_from_environment(options, error, sizeof(error)) != 0 ||
+    struct flotilla_subscription subscription =
+        FLOTILLA_SUBSCRIPTION(.topics = &topic, .topic_count = 1, .rebalance_cb = on_rebalance, .data = db);
+    if (flotilla_options_set(options, "environment", "true", error, sizeof(error)) != 0 ||
         flotilla_client_create(&client, argv[1], options, error, sizeof(error)) != 0 ||
         flotilla_consumer_create(&consumer, client, options, error, sizeof(error)) != 0 ||
-        flotilla_consumer_join(consumer, &topic, 1, NULL, on_rebalance, db, error, sizeof(error)) != 0)
+        flotilla_consumer_join(consumer, &subscription, error, sizeof(error)) != 0)
         return failed("flotilla", error);
     int rc = work(db, consumer, topic, atol(argv[4]));
     flotilla_consumer_destroy(consumer);

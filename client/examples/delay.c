@@ -27,8 +27,9 @@ static void send_timers(struct flotilla_client *client)
 
     check(flotilla_sender_create(&sender, client, NULL, NULL, NULL, error, sizeof(error)), error);
     for (size_t i = 0; i < sizeof(timers) / sizeof(timers[0]); i++) {
-        struct flotilla_outgoing message = {
-            .body = timers[i].text, .body_size = strlen(timers[i].text), .delay_ms = timers[i].delay_ms};
+        struct flotilla_outgoing message =
+            FLOTILLA_OUTGOING(.body = timers[i].text, .body_size = strlen(timers[i].text),
+                              .delay_ms = timers[i].delay_ms);
         check(flotilla_send_async(sender, "timers", &message, NULL, error, sizeof(error)), error);
     }
     check(flotilla_sender_flush(sender, -1, error, sizeof(error)), error);
@@ -46,7 +47,7 @@ static void receive_timers(struct flotilla_client *client)
     for (int i = 0; i < 3; i++) {
         check(flotilla_receive(receiver, TIMEOUT_MS, &message, error, sizeof(error)), error);
         printf("%.*s\n", (int)message->body_size, (const char *)message->body);
-        flotilla_ack(message);
+        flotilla_ack(message, NULL, 0);
     }
     flotilla_receiver_destroy(receiver);
 }
@@ -57,12 +58,12 @@ int main(int argc, char **argv)
     struct flotilla_client *client;
     char error[512];
 
-    check(flotilla_options_from_environment(options, error, sizeof(error)), error);
-    check(
-        flotilla_client_create(&client, argc > 1 ? argv[1] : "127.0.0.1:9192", options, error, sizeof(error)),
-        error);
+    check(flotilla_options_set(options, "environment", "true", error, sizeof(error)), error);
+    check(flotilla_client_create(&client, argc > 1 ? argv[1] : NULL, options, error, sizeof(error)), error);
     flotilla_options_destroy(options);
-    check(flotilla_queue_create(client, "timers", NULL, 0, TIMEOUT_MS, NULL, error, sizeof(error)), error);
+    check(flotilla_queue_create(client, &FLOTILLA_QUEUE(.name = "timers"), TIMEOUT_MS, NULL, error,
+                                sizeof(error)),
+          error);
     send_timers(client);
     receive_timers(client);
     flotilla_client_destroy(client);

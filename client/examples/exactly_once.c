@@ -37,10 +37,11 @@ static int shout(struct processor *p, const struct flotilla_record *r)
         abort();
     for (size_t i = 0; i < r->value_size; i++)
         value[i] = (char)toupper(((const unsigned char *)r->value)[i]);
-    int rc = flotilla_produce(p->producer, p->output, FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW, r->key,
-                              r->key_size, r->value != NULL ? value : NULL, r->value_size, NULL, 0, NULL);
-    if (rc != 0)
-        flotilla_producer_last_error(p->producer, p->error, sizeof(p->error));
+    struct flotilla_new_record outgoing =
+        FLOTILLA_NEW_RECORD(.key = r->key, .key_size = r->key_size, .value = r->value != NULL ? value : NULL,
+                            .value_size = r->value_size);
+    int rc = flotilla_produce(p->producer, p->output, FLOTILLA_PARTITION_ANY, &outgoing, p->error,
+                              sizeof(p->error));
     free(value);
     return rc;
 }
@@ -51,14 +52,13 @@ static int process(struct processor *p)
     int rc = 0;
 
     for (int i = 0; rc == 0 && i < BATCHES_PER_TRANSACTION; i++) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(p->consumer, i == 0 ? POLL_MS : 0);
+        struct flotilla_batch *batch;
         const struct flotilla_record *r;
-        if (batch == NULL)
-            break;
+        rc = flotilla_consumer_poll(p->consumer, i == 0 ? POLL_MS : 0, &batch, p->error, sizeof(p->error));
+        if (rc == FLOTILLA_ERR_TIMED_OUT)
+            return 0;
         while (rc == 0 && (r = flotilla_batch_next(batch)) != NULL)
             rc = shout(p, r);
-        if (rc == 0 && (rc = flotilla_batch_status(batch)) != 0)
-            snprintf(p->error, sizeof(p->error), "%s", flotilla_batch_message(batch));
         flotilla_batch_release(batch);
     }
     return rc;
@@ -83,7 +83,7 @@ static int recover(struct processor *p)
     int rc = end(p, flotilla_transaction_abort);
     if (rc != 0)
         return rc;
-    if ((rc = flotilla_transaction_permanent_error(p->producer)) != 0) {
+    if ((rc = flotilla_transaction_permanent_error(p->producer, NULL, 0)) != 0) {
         snprintf(p->error, sizeof(p->error), "stopping, because the same input would fail again");
         return rc;
     }
@@ -119,7 +119,7 @@ static int set_up(struct processor *p, struct flotilla_client **client, char **a
         {"group", "exactly-once"}, {"processing", "exactly-once"}, {"transactional.id", argv[2]}};
     const char *input = argv[3];
     struct flotilla_options *options = flotilla_options_create();
-    int rc = flotilla_options_from_environment(options, p->error, sizeof(p->error));
+    int rc = flotilla_options_set(options, "environment", "true", p->error, sizeof(p->error));
 
     for (size_t i = 0; rc == 0 && i < sizeof(settings) / sizeof(settings[0]); i++)
         rc = flotilla_options_set(options, settings[i][0], settings[i][1], p->error, sizeof(p->error));
@@ -129,8 +129,9 @@ static int set_up(struct processor *p, struct flotilla_client **client, char **a
         rc = flotilla_producer_create(&p->producer, *client, options, NULL, NULL, p->error, sizeof(p->error));
     if (rc == 0)
         rc = flotilla_consumer_create(&p->consumer, *client, options, p->error, sizeof(p->error));
+    struct flotilla_subscription subscription = FLOTILLA_SUBSCRIPTION(.topics = &input, .topic_count = 1);
     if (rc == 0)
-        rc = flotilla_consumer_join(p->consumer, &input, 1, NULL, NULL, NULL, p->error, sizeof(p->error));
+        rc = flotilla_consumer_join(p->consumer, &subscription, p->error, sizeof(p->error));
     flotilla_options_destroy(options);
     return rc;
 }

@@ -24,8 +24,9 @@ static void produce(struct flotilla_client *client)
     char error[512];
 
     check(flotilla_producer_create(&producer, client, NULL, NULL, NULL, error, sizeof(error)), error);
-    check(flotilla_produce_sync(producer, "user.registered", FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW,
-                                NULL, 0, "ada", 3, NULL, 0, NULL, error, sizeof(error)),
+    struct flotilla_new_record outgoing = FLOTILLA_NEW_RECORD(.value = "ada", .value_size = 3);
+    check(flotilla_produce_sync(producer, "user.registered", FLOTILLA_PARTITION_ANY, &outgoing, NULL, error,
+                                sizeof(error)),
           error);
     flotilla_producer_destroy(producer);
 }
@@ -39,7 +40,7 @@ static void receive_one(struct flotilla_client *client, const char *queue)
     check(flotilla_receiver_create(&receiver, client, queue, NULL, TIMEOUT_MS, error, sizeof(error)), error);
     check(flotilla_receive(receiver, TIMEOUT_MS, &message, error, sizeof(error)), error);
     printf("%s received %.*s\n", queue, (int)message->body_size, (const char *)message->body);
-    flotilla_ack(message);
+    flotilla_ack(message, NULL, 0);
     flotilla_receiver_destroy(receiver);
 }
 
@@ -49,16 +50,16 @@ int main(int argc, char **argv)
     struct flotilla_client *client;
     char error[512];
 
-    check(flotilla_options_from_environment(options, error, sizeof(error)), error);
-    check(
-        flotilla_client_create(&client, argc > 1 ? argv[1] : "127.0.0.1:9192", options, error, sizeof(error)),
-        error);
+    check(flotilla_options_set(options, "environment", "true", error, sizeof(error)), error);
+    check(flotilla_client_create(&client, argc > 1 ? argv[1] : NULL, options, error, sizeof(error)), error);
     flotilla_options_destroy(options);
 
     const char *const queues[SERVICES] = {"crm", "newsletter", "analytics"};
     const char *const attached[] = {"topic", "user.registered"};
     for (int i = 0; i < SERVICES; i++)
-        check(flotilla_queue_create(client, queues[i], attached, 1, TIMEOUT_MS, NULL, error, sizeof(error)),
+        check(flotilla_queue_create(
+                  client, &FLOTILLA_QUEUE(.name = queues[i], .settings = attached, .setting_count = 1),
+                  TIMEOUT_MS, NULL, error, sizeof(error)),
               error);
     produce(client);
     for (int i = 0; i < SERVICES; i++)

@@ -33,10 +33,12 @@ static long work(struct flotilla_consumer *consumer)
     long done = 0;
 
     while (!stopped) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, 200);
+        struct flotilla_batch *batch;
         const struct flotilla_record *r;
-        if (batch != NULL && flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
-            fprintf(stderr, "%s\n", flotilla_batch_message(batch));
+        char error[512];
+        int status = flotilla_consumer_poll(consumer, 200, &batch, error, sizeof(error));
+        if (status != 0 && status != FLOTILLA_ERR_TIMED_OUT) {
+            fprintf(stderr, "%s\n", error);
             stopped = 1;
         }
         /* Requesting the next record marks the previous one as processed. */
@@ -73,11 +75,13 @@ int main(int argc, char **argv)
     signal(SIGTERM, on_signal);
     flotilla_options_set(options, "group", argv[2], NULL, 0);
     flotilla_options_set(options, "session.timeout.ms", "6000", NULL, 0);
-    if (flotilla_options_from_environment(options, error, sizeof(error)) != 0 ||
+    struct flotilla_subscription subscription =
+        FLOTILLA_SUBSCRIPTION(.topics = topics, .topic_count = count, .pattern = pattern,
+                              .rebalance_cb = on_rebalance);
+    if (flotilla_options_set(options, "environment", "true", error, sizeof(error)) != 0 ||
         flotilla_client_create(&client, argv[1], options, error, sizeof(error)) != 0 ||
         flotilla_consumer_create(&consumer, client, options, error, sizeof(error)) != 0 ||
-        flotilla_consumer_join(consumer, topics, count, pattern, on_rebalance, NULL, error, sizeof(error)) !=
-            0) {
+        flotilla_consumer_join(consumer, &subscription, error, sizeof(error)) != 0) {
         fprintf(stderr, "%s\n", error);
         return 1;
     }

@@ -28,7 +28,7 @@ static void send_twice(struct flotilla_client *client)
 {
     char id[32];
     snprintf(id, sizeof(id), "refund-%ld", (long)getpid()); /* Each run is a different refund. */
-    struct flotilla_outgoing refund = {.body = "20 EUR", .body_size = 6, .id = id};
+    struct flotilla_outgoing refund = FLOTILLA_OUTGOING(.body = "20 EUR", .body_size = 6, .id = id);
     struct flotilla_sender *sender;
     int stored = 0;
     char error[512];
@@ -54,7 +54,7 @@ static void receive(struct flotilla_client *client, bool settles)
     check(flotilla_receive(receiver, TIMEOUT_MS, &message, error, sizeof(error)), error);
     printf("delivery %u\n", (unsigned)message->deliveries);
     if (settles) {
-        flotilla_ack(message);
+        flotilla_ack(message, NULL, 0);
         /* After a successful flush, the message is never delivered again. */
         check(flotilla_receiver_flush(receiver, TIMEOUT_MS, error, sizeof(error)), error);
     }
@@ -67,14 +67,14 @@ int main(int argc, char **argv)
     struct flotilla_client *client;
     char error[512];
 
-    check(flotilla_options_from_environment(options, error, sizeof(error)), error);
-    check(
-        flotilla_client_create(&client, argc > 1 ? argv[1] : "127.0.0.1:9192", options, error, sizeof(error)),
-        error);
+    check(flotilla_options_set(options, "environment", "true", error, sizeof(error)), error);
+    check(flotilla_client_create(&client, argc > 1 ? argv[1] : NULL, options, error, sizeof(error)), error);
     flotilla_options_destroy(options);
 
     const char *const settings[] = {"dedup-window", "1m"};
-    check(flotilla_queue_create(client, "refunds", settings, 1, TIMEOUT_MS, NULL, error, sizeof(error)),
+    check(flotilla_queue_create(client,
+                                &FLOTILLA_QUEUE(.name = "refunds", .settings = settings, .setting_count = 1),
+                                TIMEOUT_MS, NULL, error, sizeof(error)),
           error);
     send_twice(client);
     receive(client, false);

@@ -28,7 +28,7 @@ static double now_s(void)
 
 static void send_burst(struct flotilla_client *client)
 {
-    struct flotilla_outgoing order = {.body = "1 ticket", .body_size = 8};
+    struct flotilla_outgoing order = FLOTILLA_OUTGOING(.body = "1 ticket", .body_size = 8);
     struct flotilla_sender *sender;
     char error[512];
 
@@ -50,7 +50,7 @@ static void drain(struct flotilla_client *client)
           error);
     for (int i = 0; i < ORDERS; i++) {
         check(flotilla_receive(receiver, TIMEOUT_MS, &message, error, sizeof(error)), error);
-        flotilla_ack(message);
+        flotilla_ack(message, NULL, 0);
     }
     flotilla_receiver_destroy(receiver);
 }
@@ -61,14 +61,14 @@ int main(int argc, char **argv)
     struct flotilla_client *client;
     char error[512];
 
-    check(flotilla_options_from_environment(options, error, sizeof(error)), error);
-    check(
-        flotilla_client_create(&client, argc > 1 ? argv[1] : "127.0.0.1:9192", options, error, sizeof(error)),
-        error);
+    check(flotilla_options_set(options, "environment", "true", error, sizeof(error)), error);
+    check(flotilla_client_create(&client, argc > 1 ? argv[1] : NULL, options, error, sizeof(error)), error);
     flotilla_options_destroy(options);
 
     const char *const settings[] = {"rate", "200"};
-    check(flotilla_queue_create(client, "tickets", settings, 1, TIMEOUT_MS, NULL, error, sizeof(error)),
+    check(flotilla_queue_create(client,
+                                &FLOTILLA_QUEUE(.name = "tickets", .settings = settings, .setting_count = 1),
+                                TIMEOUT_MS, NULL, error, sizeof(error)),
           error);
     double start_s = now_s();
     send_burst(client);

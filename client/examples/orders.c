@@ -33,7 +33,8 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
         fprintf(stderr, "order %ld: %s\n", (long)(size_t)d->opaque, d->message);
 }
 
-static int send_step(struct flotilla_producer *producer, long order, const char *step)
+static int send_step(struct flotilla_producer *producer, long order, const char *step, char *error,
+                     size_t error_size)
 {
     char key[32];
     char value[64];
@@ -41,8 +42,11 @@ static int send_step(struct flotilla_producer *producer, long order, const char 
     int key_size = snprintf(key, sizeof(key), "order-%ld", order);
     int value_size = snprintf(value, sizeof(value), "{\"order\":%ld,\"step\":\"%s\"}", order, step);
 
-    return flotilla_produce(producer, "orders", FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW, key,
-                            (size_t)key_size, value, (size_t)value_size, &header, 1, (void *)(size_t)order);
+    struct flotilla_new_record outgoing =
+        FLOTILLA_NEW_RECORD(.key = key, .key_size = (size_t)key_size, .value = value,
+                            .value_size = (size_t)value_size, .headers = &header, .header_count = 1,
+                            .opaque = (void *)(size_t)order);
+    return flotilla_produce(producer, "orders", FLOTILLA_PARTITION_ANY, &outgoing, error, error_size);
 }
 
 static int send_orders(struct flotilla_producer *producer, long count)
@@ -51,15 +55,14 @@ static int send_orders(struct flotilla_producer *producer, long count)
 
     for (size_t step = 0; step < 3; step++) {
         for (long order = 0; order < count; order++) {
-            if (send_step(producer, order, steps[step]) != 0) {
-                flotilla_producer_last_error(producer, error, sizeof(error));
+            if (send_step(producer, order, steps[step], error, sizeof(error)) != 0) {
                 fprintf(stderr, "not accepted: %s\n", error);
                 return 1;
             }
-            flotilla_producer_poll(producer, 0);
+            flotilla_producer_poll(producer, 0, NULL, 0);
         }
     }
-    return flotilla_producer_flush(producer, 30000);
+    return flotilla_producer_flush(producer, 30000, NULL, 0);
 }
 
 int main(int argc, char **argv)
@@ -75,7 +78,7 @@ int main(int argc, char **argv)
         return 2;
     }
     flotilla_options_set(options, "compression", "lz4", NULL, 0);
-    if (flotilla_options_from_environment(options, error, sizeof(error)) != 0 ||
+    if (flotilla_options_set(options, "environment", "true", error, sizeof(error)) != 0 ||
         flotilla_client_create(&client, argv[1], options, error, sizeof(error)) != 0 ||
         flotilla_producer_create(&producer, client, options, on_delivery, &totals, error, sizeof(error)) !=
             0) {

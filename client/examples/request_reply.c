@@ -32,11 +32,11 @@ static void *serve(void *client)
 
     check(flotilla_receive(receiver, TIMEOUT_MS, &request, error, sizeof(error)), error);
     int size = snprintf(body, sizeof(body), "%zu bytes", request->body_size);
-    struct flotilla_outgoing reply = {.body = body, .body_size = (size_t)size};
+    struct flotilla_outgoing reply = FLOTILLA_OUTGOING(.body = body, .body_size = (size_t)size);
     if (flotilla_reply(sender, request, &reply, error, sizeof(error)) == 0)
-        flotilla_ack(request);
+        flotilla_ack(request, NULL, 0);
     else
-        flotilla_reject(request, error);
+        flotilla_reject(request, error, NULL, 0);
 
     flotilla_receiver_destroy(receiver);
     flotilla_sender_destroy(sender);
@@ -46,7 +46,8 @@ static void *serve(void *client)
 static void call(struct flotilla_client *client)
 {
     /* The request expires when its caller stops waiting. */
-    struct flotilla_outgoing request = {.body = "flotilla", .body_size = 8, .ttl_ms = TIMEOUT_MS};
+    struct flotilla_outgoing request =
+        FLOTILLA_OUTGOING(.body = "flotilla", .body_size = 8, .ttl_ms = TIMEOUT_MS);
     const struct flotilla_message *reply;
     struct flotilla_sender *sender;
     char error[512];
@@ -65,12 +66,12 @@ int main(int argc, char **argv)
     struct flotilla_client *client;
     char error[512];
 
-    check(flotilla_options_from_environment(options, error, sizeof(error)), error);
-    check(
-        flotilla_client_create(&client, argc > 1 ? argv[1] : "127.0.0.1:9192", options, error, sizeof(error)),
-        error);
+    check(flotilla_options_set(options, "environment", "true", error, sizeof(error)), error);
+    check(flotilla_client_create(&client, argc > 1 ? argv[1] : NULL, options, error, sizeof(error)), error);
     flotilla_options_destroy(options);
-    check(flotilla_queue_create(client, "length", NULL, 0, TIMEOUT_MS, NULL, error, sizeof(error)), error);
+    check(flotilla_queue_create(client, &FLOTILLA_QUEUE(.name = "length"), TIMEOUT_MS, NULL, error,
+                                sizeof(error)),
+          error);
 
     pthread_t service;
     check(pthread_create(&service, NULL, serve, client), "cannot start a thread");

@@ -20,7 +20,7 @@ enum { ATTEMPTS = 3 };
 
 static void send_call(struct flotilla_client *client)
 {
-    struct flotilla_outgoing call = {.body = "POST /paid", .body_size = 10};
+    struct flotilla_outgoing call = FLOTILLA_OUTGOING(.body = "POST /paid", .body_size = 10);
     struct flotilla_sender *sender;
     char error[512];
 
@@ -41,7 +41,7 @@ static void fail_every_attempt(struct flotilla_client *client)
         check(flotilla_receive(receiver, TIMEOUT_MS, &message, error, sizeof(error)), error);
         printf("attempt %u failed\n", (unsigned)message->failures + 1);
         /* For an error that no retry can fix, call flotilla_reject instead. */
-        flotilla_retry(message, FLOTILLA_QUEUE_DEFAULT, "503 Service Unavailable");
+        flotilla_retry(message, FLOTILLA_QUEUE_DEFAULT, "503 Service Unavailable", NULL, 0);
     }
     flotilla_receiver_destroy(receiver);
 }
@@ -66,7 +66,7 @@ static void receive_dead_letter(struct flotilla_client *client)
     check(flotilla_receive(receiver, TIMEOUT_MS, &message, error, sizeof(error)), error);
     print_header(message, "flotilla-dead-reason");
     print_header(message, "flotilla-dead-error");
-    flotilla_ack(message);
+    flotilla_ack(message, NULL, 0);
     flotilla_receiver_destroy(receiver);
 }
 
@@ -76,17 +76,18 @@ int main(int argc, char **argv)
     struct flotilla_client *client;
     char error[512];
 
-    check(flotilla_options_from_environment(options, error, sizeof(error)), error);
-    check(
-        flotilla_client_create(&client, argc > 1 ? argv[1] : "127.0.0.1:9192", options, error, sizeof(error)),
-        error);
+    check(flotilla_options_set(options, "environment", "true", error, sizeof(error)), error);
+    check(flotilla_client_create(&client, argc > 1 ? argv[1] : NULL, options, error, sizeof(error)), error);
     flotilla_options_destroy(options);
 
     const char *const settings[] = {"max-attempts", "3", "backoff-min", "100ms"};
-    check(flotilla_queue_create(client, "webhooks", settings, 2, TIMEOUT_MS, NULL, error, sizeof(error)),
+    check(flotilla_queue_create(client,
+                                &FLOTILLA_QUEUE(.name = "webhooks", .settings = settings, .setting_count = 2),
+                                TIMEOUT_MS, NULL, error, sizeof(error)),
           error);
     /* The first dead letter would create this queue, but a receiver needs it to exist. */
-    check(flotilla_queue_create(client, "webhooks.dead", NULL, 0, TIMEOUT_MS, NULL, error, sizeof(error)),
+    check(flotilla_queue_create(client, &FLOTILLA_QUEUE(.name = "webhooks.dead"), TIMEOUT_MS, NULL, error,
+                                sizeof(error)),
           error);
     send_call(client);
     fail_every_attempt(client);

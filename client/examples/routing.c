@@ -18,17 +18,21 @@ static void check(int status, const char *error)
 
 static void bind_queue(struct flotilla_client *client, const char *queue, const char *pattern)
 {
-    struct flotilla_binding binding = {.exchange = "logs", .destination = queue, .routing_key = pattern};
+    struct flotilla_binding binding =
+        FLOTILLA_BINDING(.exchange = "logs", .destination = queue, .routing_key = pattern);
     char error[512];
 
-    check(flotilla_queue_create(client, queue, NULL, 0, TIMEOUT_MS, NULL, error, sizeof(error)), error);
+    check(
+        flotilla_queue_create(client, &FLOTILLA_QUEUE(.name = queue), TIMEOUT_MS, NULL, error, sizeof(error)),
+        error);
     check(flotilla_bind(client, &binding, TIMEOUT_MS, error, sizeof(error)), error);
 }
 
 static void publish(struct flotilla_sender *sender, const char *routing_key, const char *text)
 {
     /* Without `mandatory`, the exchange silently discards a message that matches no binding. */
-    struct flotilla_outgoing message = {.body = text, .body_size = strlen(text), .mandatory = 1};
+    struct flotilla_outgoing message =
+        FLOTILLA_OUTGOING(.body = text, .body_size = strlen(text), .mandatory = 1);
     char error[512];
 
     int status = flotilla_publish(sender, "logs", routing_key, &message, error, sizeof(error));
@@ -47,7 +51,7 @@ static void receive_one(struct flotilla_client *client, const char *queue)
     check(flotilla_receiver_create(&receiver, client, queue, NULL, TIMEOUT_MS, error, sizeof(error)), error);
     check(flotilla_receive(receiver, TIMEOUT_MS, &message, error, sizeof(error)), error);
     printf("%s received %.*s\n", queue, (int)message->body_size, (const char *)message->body);
-    flotilla_ack(message);
+    flotilla_ack(message, NULL, 0);
     flotilla_receiver_destroy(receiver);
 }
 
@@ -57,13 +61,11 @@ int main(int argc, char **argv)
     struct flotilla_client *client;
     char error[512];
 
-    check(flotilla_options_from_environment(options, error, sizeof(error)), error);
-    check(
-        flotilla_client_create(&client, argc > 1 ? argv[1] : "127.0.0.1:9192", options, error, sizeof(error)),
-        error);
+    check(flotilla_options_set(options, "environment", "true", error, sizeof(error)), error);
+    check(flotilla_client_create(&client, argc > 1 ? argv[1] : NULL, options, error, sizeof(error)), error);
     flotilla_options_destroy(options);
 
-    struct flotilla_exchange exchange = {.name = "logs", .type = "topic"};
+    struct flotilla_exchange exchange = FLOTILLA_EXCHANGE(.name = "logs", .type = "topic");
     check(flotilla_exchange_create(client, &exchange, TIMEOUT_MS, NULL, error, sizeof(error)), error);
     bind_queue(client, "pager", "*.error");
     bind_queue(client, "shop-team", "shop.#");

@@ -30,7 +30,7 @@ static void send_jobs(struct flotilla_client *client)
     for (int i = 0; i < JOBS; i++) {
         char body[32];
         int size = snprintf(body, sizeof(body), "photo-%d.jpg", i);
-        struct flotilla_outgoing job = {.body = body, .body_size = (size_t)size};
+        struct flotilla_outgoing job = FLOTILLA_OUTGOING(.body = body, .body_size = (size_t)size);
         check(flotilla_send_async(sender, "thumbnails", &job, NULL, error, sizeof(error)), error);
     }
     check(flotilla_sender_flush(sender, -1, error, sizeof(error)),
@@ -46,7 +46,7 @@ static void *work(void *receiver)
 
     while ((status = flotilla_receive(receiver, -1, &job, error, sizeof(error))) == 0) {
         printf("resizing %.*s\n", (int)job->body_size, (const char *)job->body);
-        flotilla_ack(job); /* Acknowledge last, so that a crash cannot lose the job. */
+        flotilla_ack(job, NULL, 0); /* Acknowledge last, so that a crash cannot lose the job. */
         if (++done == JOBS)
             flotilla_receiver_stop(receiver);
     }
@@ -81,12 +81,11 @@ int main(int argc, char **argv)
     struct flotilla_client *client;
     char error[512];
 
-    check(flotilla_options_from_environment(options, error, sizeof(error)), error);
-    check(
-        flotilla_client_create(&client, argc > 1 ? argv[1] : "127.0.0.1:9192", options, error, sizeof(error)),
-        error);
+    check(flotilla_options_set(options, "environment", "true", error, sizeof(error)), error);
+    check(flotilla_client_create(&client, argc > 1 ? argv[1] : NULL, options, error, sizeof(error)), error);
     flotilla_options_destroy(options);
-    check(flotilla_queue_create(client, "thumbnails", NULL, 0, TIMEOUT_MS, NULL, error, sizeof(error)),
+    check(flotilla_queue_create(client, &FLOTILLA_QUEUE(.name = "thumbnails"), TIMEOUT_MS, NULL, error,
+                                sizeof(error)),
           error);
     send_jobs(client);
     run_workers(client);

@@ -4,15 +4,19 @@
  * transactions in flotilla_transactions.h. All long-lived types are opaque. The library starts one background
  * thread per client, keeps no global state, installs no signal handler and prints nothing. Any thread may
  * call any function, but an object must not be destroyed while another thread uses it. After fork(), only the
- * parent may use its clients. In the child, their functions immediately return FLOTILLA_ERR_UNSUPPORTED
- * (flotilla_consumer_poll returns NULL), and destroying them does nothing.
+ * parent may use its clients. In the child, their functions immediately return FLOTILLA_ERR_UNSUPPORTED, and
+ * destroying them does nothing.
  *
- * Functions return 0 or a count on success, and a negative FLOTILLA_ERR_* code on failure. A function that
- * takes `error` and `error_size` writes a NUL-terminated message there, which names the affected topic,
- * partition and node. `error` may be NULL.
+ * Every function that can fail returns a negative FLOTILLA_ERR_* code, and writes a NUL-terminated message to
+ * its last two arguments, `error` and `error_size`. `error` may be NULL, and has no meaning after a success.
+ * Callbacks receive the same code and text as `status` and `message`. A timeout_ms of -1 means no limit.
  *
- * Structs that the library returns by pointer may gain fields at their end in later versions. Do not copy
- * them by size or store them in arrays. */
+ * Later versions may add values to enums, and fields to the end of structs:
+ * - A struct that the application fills starts with `struct_size`, and zero selects the default of every
+ *   other field. In C, use its macro: FLOTILLA_NEW_RECORD(.value = "hi", .value_size = 2). In C++, initialize
+ *   it with {} and set struct_size to its sizeof. If a field that the library does not know is not zero, the
+ *   call fails with FLOTILLA_ERR_UNSUPPORTED.
+ * - The library allocates all other structs, and returns them by pointer. */
 #ifndef FLOTILLA_H
 #define FLOTILLA_H
 
@@ -23,6 +27,8 @@
 #ifdef __cplusplus
 extern "C" {
 #endif
+
+#define FLOTILLA_INIT(type, ...) ((struct type){.struct_size = sizeof(struct type), __VA_ARGS__})
 
 /* ---- errors ---- */
 
@@ -44,27 +50,19 @@ enum flotilla_error {
     FLOTILLA_ERR_CANCELED = -4,
     FLOTILLA_ERR_TIMED_OUT = -5,
     FLOTILLA_ERR_IO = -6,
-    FLOTILLA_ERR_NO_SPACE = -7,
     FLOTILLA_ERR_CORRUPT = -8,
     FLOTILLA_ERR_CLOSED = -9,
     FLOTILLA_ERR_CONNECTION_REFUSED = -10,
     FLOTILLA_ERR_CONNECTION_LOST = -11,
     FLOTILLA_ERR_UNREACHABLE = -12,
-    FLOTILLA_ERR_ADDRESS_IN_USE = -13,
-    FLOTILLA_ERR_PERMISSION = -14,
     FLOTILLA_ERR_NOT_FOUND = -15,
     FLOTILLA_ERR_EXISTS = -16,
-    FLOTILLA_ERR_LOCKED = -17,
-    FLOTILLA_ERR_TOO_MANY_FILES = -18,
     FLOTILLA_ERR_TOO_LARGE = -19,
     FLOTILLA_ERR_PROTOCOL = -20,
     FLOTILLA_ERR_UNSUPPORTED_VERSION = -21,
     FLOTILLA_ERR_UNSUPPORTED = -22,
     FLOTILLA_ERR_CLUSTER_MISMATCH = -23,
-    FLOTILLA_ERR_NODE_MISMATCH = -24,
-    FLOTILLA_ERR_NOT_LEADER = -25,
     FLOTILLA_ERR_LEADER_NOT_AVAILABLE = -26,
-    FLOTILLA_ERR_NOT_REPLICA = -27,
     FLOTILLA_ERR_OUTCOME_UNKNOWN = -28,
     FLOTILLA_ERR_UNKNOWN_TOPIC = -29,
     FLOTILLA_ERR_UNKNOWN_PARTITION = -30,
@@ -74,28 +72,18 @@ enum flotilla_error {
     FLOTILLA_ERR_INVALID_REPLICATION = -34,
     FLOTILLA_ERR_INVALID_CONFIG = -35,
     FLOTILLA_ERR_OFFSET_OUT_OF_RANGE = -36,
-    FLOTILLA_ERR_OUT_OF_ORDER_SEQUENCE = -37,
     FLOTILLA_ERR_FENCED_PRODUCER = -38,
-    FLOTILLA_ERR_FENCED_EPOCH = -39,
     FLOTILLA_ERR_READ_ONLY = -40,
     FLOTILLA_ERR_NOT_ENOUGH_REPLICAS = -41,
     FLOTILLA_ERR_OVERLOADED = -42,
-    FLOTILLA_ERR_SHUTTING_DOWN = -43,
     FLOTILLA_ERR_INVALID_TIMESTAMP = -44,
-    FLOTILLA_ERR_REPLICA_FAILED = -45,
-    FLOTILLA_ERR_COORDINATOR_LOADING = -46,
     FLOTILLA_ERR_UNKNOWN_GROUP = -47,
-    FLOTILLA_ERR_INTERRUPTED = -48,
-    FLOTILLA_ERR_UNKNOWN_MEMBER = -49,
     FLOTILLA_ERR_FENCED_MEMBER = -50,
     FLOTILLA_ERR_GROUP_NOT_EMPTY = -51,
     FLOTILLA_ERR_INVALID_GROUP = -52,
     FLOTILLA_ERR_MIXED_PROTOCOLS = -53,
     FLOTILLA_ERR_GROUP_FULL = -54,
-    FLOTILLA_ERR_NOT_A_FILE = -55,
-    FLOTILLA_ERR_EARLIER_BATCH_MISSING = -56,
     FLOTILLA_ERR_TOO_MANY_PRODUCERS = -57,
-    FLOTILLA_ERR_DUPLICATE_SEQUENCE = -58,
     FLOTILLA_ERR_UPGRADE_BLOCKED = -59,
     FLOTILLA_ERR_AUTHENTICATION_FAILED = -60,
     FLOTILLA_ERR_LOGIN_REQUIRED = -61,
@@ -123,21 +111,13 @@ enum flotilla_error {
     FLOTILLA_ERR_NO_ROUTE = -83,
     FLOTILLA_ERR_LEASE_LOST = -84,
     FLOTILLA_ERR_INVALID_SELECTOR = -85,
-    FLOTILLA_ERR_QUEUE_STATE_FULL = -86,
-    FLOTILLA_ERR_QUEUE_LOADING = -87,
     FLOTILLA_ERR_INVALID_TRANSACTION_STATE = -88,
-    FLOTILLA_ERR_UNKNOWN_PRODUCER = -89,
     FLOTILLA_ERR_INVALID_TRANSACTION_TIMEOUT = -90,
-    FLOTILLA_ERR_TRANSACTION_ENDING = -91,
     FLOTILLA_ERR_UNKNOWN_TRANSACTION = -92,
-    FLOTILLA_ERR_TRANSACTION_UNVERIFIED = -93,
     FLOTILLA_ERR_TOO_MANY_TRANSACTIONS = -94,
     FLOTILLA_ERR_TRANSACTION_FAILED = -95,
-    FLOTILLA_ERR_UNSTABLE_OFFSET = -96,
     FLOTILLA_ERR_INSTANCE_IN_USE = -97,
-    FLOTILLA_ERR_UNSUPPORTED_ASSIGNOR = -98,
     FLOTILLA_ERR_INVALID_PATTERN = -99,
-    FLOTILLA_ERR_OFFSET_NOT_AVAILABLE = -100,
     FLOTILLA_ERR_CONFLICT = -101,
     FLOTILLA_ERR_NODE_RETIRED = -102,
     FLOTILLA_ERR_NO_MOVE = -103,
@@ -158,7 +138,7 @@ enum flotilla_error {
     FLOTILLA_ERR_LIMIT_REACHED = -118
 };
 
-/* Returns a stable name for logs and JSON, such as "not_leader", or "unknown" for an unknown code. */
+/* Returns a stable name for logs and JSON, such as "timed_out", or "unknown" for an unknown code. */
 const char *flotilla_error_name(int code);
 /* Returns a description of the error without a final period. Never returns NULL. */
 const char *flotilla_error_text(int code);
@@ -184,6 +164,10 @@ const char *flotilla_version(void);
  *     auto.create.topics    false     flag          Creates a missing topic with the default settings when this
  *                                                   client uses it, if the node's auto-create-topics allows that.
  *   security, read by flotilla_client_create
+ *     environment           false     flag          Completes these options as the flotilla tool does: from
+ *                                                   variables such as FLOTILLA_CA_FILE, and then from the context
+ *                                                   in FLOTILLA_CONTEXT or the current one. A context for other
+ *                                                   addresses is not used. A setuid program reads none of them.
  *     tls                   false     flag          Encrypts every connection, and verifies that the node's
  *                                                   certificate names the host or IP address that the client
  *                                                   connects to. Each tls.* option implies it.
@@ -269,12 +253,6 @@ int flotilla_options_set(struct flotilla_options *options, const char *name, con
  * destroy. */
 const char *flotilla_options_get(const struct flotilla_options *options, const char *name);
 
-/* Sets the security options from the variables that the flotilla tool also reads, such as those that
- * `flotilla local env` prints: FLOTILLA_CA_FILE, FLOTILLA_SERVER_NAME, FLOTILLA_CERT_FILE, FLOTILLA_KEY_FILE,
- * FLOTILLA_USER, FLOTILLA_PASSWORD_FILE, FLOTILLA_TOKEN_FILE and FLOTILLA_MECHANISM. Variables that are unset
- * or empty change nothing. The library reads them only in this function, and never in a setuid program. */
-int flotilla_options_from_environment(struct flotilla_options *options, char *error, size_t error_size);
-
 /* The log callback receives key=value messages about leader changes, lost connections and retries. It runs on
  * the background thread, and must not block or call the library. */
 enum flotilla_log_level { FLOTILLA_LOG_DEBUG, FLOTILLA_LOG_INFO, FLOTILLA_LOG_WARNING, FLOTILLA_LOG_ERROR };
@@ -315,7 +293,8 @@ struct flotilla_statistics {
     uint64_t metadata_requests;
 };
 /* Returns the counters in `statistics`. Free them with flotilla_result_free. */
-int flotilla_client_statistics(struct flotilla_client *client, const struct flotilla_statistics **statistics);
+int flotilla_client_statistics(struct flotilla_client *client, const struct flotilla_statistics **statistics,
+                               char *error, size_t error_size);
 /* The statistics callback runs every interval_ms on the background thread, and must not block or call the
  * library. Set it before flotilla_client_create. */
 typedef void (*flotilla_statistics_cb)(void *data, const struct flotilla_statistics *statistics);
@@ -330,6 +309,9 @@ struct flotilla_client;
  * in the background, so an unreachable cluster is not an error here. `options` may be NULL, and may be
  * destroyed after the call. Returns FLOTILLA_ERR_INVALID_ARGUMENT if the security options are incomplete or a
  * file that they name is unusable.
+ *
+ * A NULL `bootstrap` implies environment=true, and selects FLOTILLA_BOOTSTRAP, the context's addresses, or
+ * 127.0.0.1:9192.
  *
  * If the nodes reject the client, operations fail without waiting for their timeout, with FLOTILLA_ERR_TLS,
  * FLOTILLA_ERR_LOGIN_REQUIRED, FLOTILLA_ERR_AUTHENTICATION_FAILED, FLOTILLA_ERR_UNSUPPORTED_MECHANISM or
@@ -349,7 +331,6 @@ struct flotilla_producer;
 /* The default partitioner hashes the key as Kafka's clients do, and spreads records without a key round-robin
  * in runs of about 16 KiB. */
 enum { FLOTILLA_PARTITION_ANY = -1 };
-enum { FLOTILLA_TIMESTAMP_NOW = -1 };
 
 /* The durability that a delivery report guarantees. */
 enum flotilla_durability {
@@ -358,12 +339,30 @@ enum flotilla_durability {
     FLOTILLA_DURABLE_LEADER = 1   /* The record is on the leader's disk. */
 };
 
+/* The record format defines a header as exactly this pair, so the struct is fixed and is used in arrays. */
 struct flotilla_header {
     const char *key;
     size_t key_size;
     const void *value; /* NULL is a null value, which differs from an empty one. */
     size_t value_size;
 };
+
+#define FLOTILLA_TIMESTAMP_NOW  (-1)
+#define FLOTILLA_TIMESTAMP_ZERO INT64_MIN /* Selects the start of the epoch itself. */
+
+/* A record to produce. A NULL key or value is null, which differs from empty. */
+struct flotilla_new_record {
+    size_t struct_size;
+    const void *key;
+    size_t key_size;
+    const void *value;
+    size_t value_size;
+    const struct flotilla_header *headers;
+    size_t header_count;
+    void *opaque;         /* Returned in the delivery report. */
+    int64_t timestamp_ms; /* Since the epoch. 0 is the same as FLOTILLA_TIMESTAMP_NOW. */
+};
+#define FLOTILLA_NEW_RECORD(...) FLOTILLA_INIT(flotilla_new_record, __VA_ARGS__)
 
 /* The result of producing one record. Each accepted record gets exactly one report, and successful reports
  * arrive in order per partition. If `status` is 0, the record was written. If its class is
@@ -377,7 +376,7 @@ struct flotilla_delivery {
     int64_t offset;       /* -1 on failure and with acks=0. */
     int64_t timestamp_ms; /* The log append time if the topic uses it, otherwise -1. */
     enum flotilla_durability durability;
-    void *opaque; /* The pointer that was passed to flotilla_produce. */
+    void *opaque; /* The record's `opaque`. */
 };
 typedef void (*flotilla_delivery_cb)(void *data, const struct flotilla_delivery *delivery);
 
@@ -390,8 +389,7 @@ int flotilla_producer_create(struct flotilla_producer **producer, struct flotill
  * FLOTILLA_ERR_OUTCOME_UNKNOWN; flush first to deliver them. Accepts NULL. */
 void flotilla_producer_destroy(struct flotilla_producer *producer);
 
-/* Copies one record into the send buffer. A NULL `key` or `value` is null, which differs from empty. The
- * first record of a topic waits for the topic's metadata.
+/* Copies one record into the send buffer. The first record of a topic waits for the topic's metadata.
  *
  * After an error the record was not accepted and gets no delivery report:
  * - FLOTILLA_ERR_OVERLOADED: no buffer space became free within block.ms. With delivery.thread=poll, reports
@@ -400,33 +398,29 @@ void flotilla_producer_destroy(struct flotilla_producer *producer);
  * - FLOTILLA_ERR_UNKNOWN_PARTITION or FLOTILLA_ERR_TOO_LARGE.
  * - FLOTILLA_ERR_FENCED_PRODUCER or another fatal error of this producer. */
 int flotilla_produce(struct flotilla_producer *producer, const char *topic, int32_t partition,
-                     int64_t timestamp_ms, const void *key, size_t key_size, const void *value,
-                     size_t value_size, const struct flotilla_header *headers, size_t header_count,
-                     void *opaque);
+                     const struct flotilla_new_record *record, char *error, size_t error_size);
 
 /* Produces one record and waits until it is acknowledged or fails, at most for delivery.timeout.ms. Returns 0
  * and stores the offset (-1 with acks=0) in `offset`, which may be NULL. After a failure, the error's class
  * shows whether the record may have been written. The delivery callback is not called for this record. */
 int flotilla_produce_sync(struct flotilla_producer *producer, const char *topic, int32_t partition,
-                          int64_t timestamp_ms, const void *key, size_t key_size, const void *value,
-                          size_t value_size, const struct flotilla_header *headers, size_t header_count,
-                          int64_t *offset, char *error, size_t error_size);
+                          const struct flotilla_new_record *record, int64_t *offset, char *error,
+                          size_t error_size);
 
 /* Calls the delivery callback for completed records, waiting up to timeout_ms (-1: no limit) for the first.
  * Returns the number of reports. Does nothing with delivery.thread=io or without a callback. */
-int flotilla_producer_poll(struct flotilla_producer *producer, int timeout_ms);
+int flotilla_producer_poll(struct flotilla_producer *producer, int timeout_ms, char *error,
+                           size_t error_size);
 /* Sends all buffered records immediately and waits until every record accepted before this call is reported.
  * With delivery.thread=poll the callback runs in this call. Other threads may continue to produce. Returns 0,
  * FLOTILLA_ERR_TIMED_OUT or, if there is no callback, the first failure since the last flush. */
-int flotilla_producer_flush(struct flotilla_producer *producer, int timeout_ms);
+int flotilla_producer_flush(struct flotilla_producer *producer, int timeout_ms, char *error,
+                            size_t error_size);
 /* Returns a file descriptor for the application's event loop, or a negative error. It is readable while
  * flotilla_producer_poll has reports to deliver. The producer owns the descriptor. */
-int flotilla_producer_fd(struct flotilla_producer *producer);
+int flotilla_producer_fd(struct flotilla_producer *producer, char *error, size_t error_size);
 /* Returns the number of records that were accepted and not yet reported. */
 uint64_t flotilla_producer_pending(const struct flotilla_producer *producer);
-/* Copies the message of the last flotilla_produce error on this producer to `error`, or "" if there was
- * none. */
-void flotilla_producer_last_error(struct flotilla_producer *producer, char *error, size_t error_size);
 /* Returns the partition that the default partitioner selects for a key. It uses murmur2, like Kafka's Java
  * client. */
 int32_t flotilla_partition_for_key(const void *key, size_t key_size, int32_t partition_count);
@@ -464,19 +458,22 @@ int flotilla_consumer_create(struct flotilla_consumer **consumer, struct flotill
 void flotilla_consumer_destroy(struct flotilla_consumer *consumer);
 
 /* Starts to read one partition, or all partitions of a topic, without group assignment. If the partition is
- * already being read, its position changes. The subscription starts in the background, and failures arrive as
- * FLOTILLA_BATCH_ERROR. */
+ * already being read, its position changes. The subscription starts in the background, and
+ * flotilla_consumer_poll returns its failures. */
 int flotilla_consumer_subscribe(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
                                 enum flotilla_start start, int64_t value, char *error, size_t error_size);
-int flotilla_consumer_unsubscribe(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
+int flotilla_consumer_unsubscribe(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
+                                  char *error, size_t error_size);
 /* Changes the position of a subscribed or assigned partition and drops its prefetched records. Returns
  * FLOTILLA_ERR_NOT_FOUND if this consumer does not read the partition. */
 int flotilla_consumer_seek(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
                            enum flotilla_start start, int64_t value, char *error, size_t error_size);
 /* Pauses a partition: it keeps its position and prefetched records, and poll skips it. A partition that the
  * group assigns again is no longer paused. */
-int flotilla_consumer_pause(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
-int flotilla_consumer_resume(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
+int flotilla_consumer_pause(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
+                            char *error, size_t error_size);
+int flotilla_consumer_resume(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
+                             char *error, size_t error_size);
 
 /* ---- consumer group membership ----
  *
@@ -508,12 +505,20 @@ typedef void (*flotilla_rebalance_cb)(void *data, struct flotilla_consumer *cons
                                       enum flotilla_rebalance event,
                                       const struct flotilla_partition *const *partitions, size_t count);
 
-/* Joins the consumer group named by the `group` option. The member subscribes to `topics` and to all current
- * and future topics that match `pattern` (wildcards * and ?; may be NULL). A second call replaces the
- * subscription. Failures arrive as a FLOTILLA_BATCH_ERROR without a partition. `cb` may be NULL. */
-int flotilla_consumer_join(struct flotilla_consumer *consumer, const char *const *topics, size_t topic_count,
-                           const char *pattern, flotilla_rebalance_cb cb, void *data, char *error,
-                           size_t error_size);
+struct flotilla_subscription {
+    size_t struct_size;
+    const char *const *topics;
+    size_t topic_count;
+    const char *pattern; /* Adds all current and future topics that match. The wildcards are * and ?. */
+    flotilla_rebalance_cb rebalance_cb;
+    void *data; /* Passed to rebalance_cb. */
+};
+#define FLOTILLA_SUBSCRIPTION(...) FLOTILLA_INIT(flotilla_subscription, __VA_ARGS__)
+
+/* Joins the consumer group named by the `group` option. A second call replaces the subscription. The member
+ * joins in the background, and flotilla_consumer_poll returns its failures. */
+int flotilla_consumer_join(struct flotilla_consumer *consumer,
+                           const struct flotilla_subscription *subscription, char *error, size_t error_size);
 /* Revokes all partitions, commits and leaves the group, even for a static member. Release all batches first.
  * flotilla_consumer_destroy also leaves the group, but keeps a static member's assignment. */
 int flotilla_consumer_leave(struct flotilla_consumer *consumer, int timeout_ms, char *error,
@@ -527,33 +532,35 @@ struct flotilla_membership {
 };
 /* Returns this consumer's current assignment in `membership`. Free it with flotilla_result_free. */
 int flotilla_consumer_membership(struct flotilla_consumer *consumer,
-                                 const struct flotilla_membership **membership);
+                                 const struct flotilla_membership **membership, char *error,
+                                 size_t error_size);
 
-/* Returns the next batch of one partition, or NULL if none arrived within timeout_ms (-1: no limit). The
- * caller must release every batch; until then the batch counts against the prefetch limits. */
-struct flotilla_batch *flotilla_consumer_poll(struct flotilla_consumer *consumer, int timeout_ms);
+/* Waits for the next batch of one partition. The caller must release it; until then it counts against the
+ * prefetch limits. `*batch` is NULL after an error:
+ * - FLOTILLA_ERR_TIMED_OUT: no batch arrived.
+ * - A denial or a rejected connection (see flotilla_client_create): the consumer tries again every second.
+ * - Any other error: the partition, topic or group that the message names is no longer read. Others continue.
+ *   Subscribe or join again, or seek if the partition is assigned by the group. */
+int flotilla_consumer_poll(struct flotilla_consumer *consumer, int timeout_ms, struct flotilla_batch **batch,
+                           char *error, size_t error_size);
+
+/* Returns the error that flotilla_consumer_poll has returned for this partition, or 0 if there is none or if
+ * the partition has since been repositioned or has delivered a batch. */
+int flotilla_consumer_partition_error(struct flotilla_consumer *consumer, const char *topic,
+                                      int32_t partition, char *error, size_t error_size);
 
 /* Returns a file descriptor for the application's event loop, or a negative error. It is readable while
- * flotilla_consumer_poll has a batch or a rebalance event to deliver. The consumer owns the descriptor.
+ * flotilla_consumer_poll has a batch, an error or a rebalance event. The consumer owns the descriptor.
  * Automatic commits happen in poll, so call poll at least every commit.interval.ms. */
-int flotilla_consumer_fd(struct flotilla_consumer *consumer);
+int flotilla_consumer_fd(struct flotilla_consumer *consumer, char *error, size_t error_size);
 
 enum flotilla_batch_kind {
     FLOTILLA_BATCH_RECORDS,
     /* With report.end: all records up to the last reported high watermark have been returned. */
-    FLOTILLA_BATCH_END,
-    /* The partition is no longer read; see flotilla_batch_status. To continue, subscribe again, or seek if
-     * the consumer is a group member. After a denial or a rejected connection (see flotilla_client_create),
-     * the consumer instead tries again by itself every second. */
-    FLOTILLA_BATCH_ERROR
+    FLOTILLA_BATCH_END
 };
 enum flotilla_batch_kind flotilla_batch_kind(const struct flotilla_batch *batch);
-/* Returns 0 unless the batch is an error. */
-int flotilla_batch_status(const struct flotilla_batch *batch);
-/* Returns "" unless the batch is an error. */
-const char *flotilla_batch_message(const struct flotilla_batch *batch);
 const char *flotilla_batch_topic(const struct flotilla_batch *batch);
-/* Returns -1 for an error that affects the whole topic. */
 int32_t flotilla_batch_partition(const struct flotilla_batch *batch);
 /* Returns the offset at which the batch begins, or the end offset for FLOTILLA_BATCH_END. In a compacted
  * topic, the first record may have a higher offset. */
@@ -575,7 +582,7 @@ struct flotilla_record {
     size_t header_count;
 };
 /* Returns the next record and marks the previous one as processed. Returns NULL at the end of the batch. It
- * also returns NULL if the batch is corrupt, and flotilla_batch_status then returns the error. The struct is
+ * also returns NULL if the batch is corrupt, and a poll after the release returns the error. The struct is
  * valid until the next call. Its key, value and headers point into the batch and are valid until the batch is
  * released. */
 const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch);
@@ -606,12 +613,11 @@ int flotilla_consumer_commit(struct flotilla_consumer *consumer, int timeout_ms,
  * flotilla_consumer_destroy returns. A commit that is still pending then gets FLOTILLA_ERR_OUTCOME_UNKNOWN or
  * FLOTILLA_ERR_CANCELED. */
 typedef void (*flotilla_commit_cb)(void *data, int status, const char *message);
-int flotilla_consumer_commit_async(struct flotilla_consumer *consumer, flotilla_commit_cb cb, void *data);
-/* Commits `offset`, the next offset to read, for one partition and waits for the result. `metadata` (at most
- * 4096 characters; may be NULL) is stored with it and shown by `flotilla group describe`. */
-int flotilla_consumer_commit_offset(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
-                                    int64_t offset, const char *metadata, int timeout_ms, char *error,
-                                    size_t error_size);
+int flotilla_consumer_commit_async(struct flotilla_consumer *consumer, flotilla_commit_cb cb, void *data,
+                                   char *error, size_t error_size);
+/* Commits the offset of one partition and waits for the result. */
+int flotilla_consumer_commit_offset(struct flotilla_consumer *consumer, const struct flotilla_commit *commit,
+                                    int timeout_ms, char *error, size_t error_size);
 
 /* These two functions return -1 if the value is not known yet or the partition is not subscribed. */
 int64_t flotilla_consumer_position(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
@@ -624,7 +630,7 @@ int64_t flotilla_consumer_lag(struct flotilla_consumer *consumer, const char *to
  * FLOTILLA_ERR_TIMED_OUT. Another thread must poll meanwhile. To read your own writes, pass a delivery
  * report's offset plus one. */
 int flotilla_consumer_wait(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
-                           int64_t offset, int timeout_ms);
+                           int64_t offset, int timeout_ms, char *error, size_t error_size);
 /* Returns the last offset that was committed successfully, or the committed offset found at the start. */
 int64_t flotilla_consumer_committed(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
 

@@ -1,4 +1,4 @@
-/* Administration in libflotilla: the cluster, topics, consumer groups, users, ACLs and quotas. Include
+/* Administration in libflotilla: the cluster, topics, consumer groups, and any other operation. Include
  * flotilla.h, which includes this header and describes the conventions and the errors. */
 #ifndef FLOTILLA_ADMIN_H
 #define FLOTILLA_ADMIN_H
@@ -79,38 +79,43 @@ struct flotilla_topics {
     const struct flotilla_topic_info *const *topics; /* Sorted by name. */
     size_t count;
 };
-/* A port on which a node accepts clients, with the address that the node advertises for it. */
 struct flotilla_group_offset {
     const char *topic; /* Empty if the topic no longer exists. */
     uint32_t partition;
     int64_t offset; /* Negative in a result if a Kafka client has discarded the group's position. */
     const char *metadata;
-    int64_t commit_time_ms; /* 0 if unknown. Ignored in a commit request. */
+    int64_t commit_time_ms; /* 0 if unknown. */
 };
 struct flotilla_offsets {
     const struct flotilla_group_offset *const *offsets; /* Sorted by topic and partition. */
     size_t count;
 };
 
-/* Creates a topic, and returns once every partition has a leader that accepts records. `config` holds
- * `config_count` pairs: name, value, name, value, ... A `partitions` or `replicas` of 0 selects the cluster's
- * default.
+struct flotilla_topic {
+    size_t struct_size;
+    const char *name;
+    uint32_t partitions; /* 0 selects the cluster's default, and likewise for `replicas`. */
+    uint32_t replicas;
+    const char *const *settings; /* Pairs: name, value, name, value, ... */
+    size_t setting_count;        /* The number of pairs. */
+};
+#define FLOTILLA_TOPIC(...) FLOTILLA_INIT(flotilla_topic, __VA_ARGS__)
+
+/* Creates a topic, and returns once every partition has a leader that accepts records.
  *
  * If the call retries after a lost response and finds that the topic exists, it succeeds. Likewise,
  * flotilla_topic_delete succeeds if its retry finds that the topic is gone. */
-int flotilla_topic_create(struct flotilla_client *client, const char *topic, uint32_t partitions,
-                          uint32_t replicas, const char *const *config, size_t config_count, int timeout_ms,
+int flotilla_topic_create(struct flotilla_client *client, const struct flotilla_topic *topic, int timeout_ms,
                           char *error, size_t error_size);
 int flotilla_topic_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_topics **list,
                         char *error, size_t error_size);
 /* A leader that does not respond delays the call by a second, and the values of its partitions are -1. */
 int flotilla_topic_describe(struct flotilla_client *client, const char *topic, int timeout_ms,
                             const struct flotilla_topic_info **info, char *error, size_t error_size);
-/* Changes a topic. The partition count can only grow; 0 leaves it unchanged. `config` holds name and value
- * pairs. `reset` names the settings that return to their defaults. */
-int flotilla_topic_alter(struct flotilla_client *client, const char *topic, uint32_t partitions,
-                         const char *const *config, size_t config_count, const char *const *reset,
-                         size_t reset_count, int timeout_ms, char *error, size_t error_size);
+/* Changes a topic. The partition count can only grow; 0 leaves it unchanged. `replicas` must be 0. A
+ * setting with a NULL value returns to its default. */
+int flotilla_topic_alter(struct flotilla_client *client, const struct flotilla_topic *topic, int timeout_ms,
+                         char *error, size_t error_size);
 /* Also deletes the topic's queues. Fails with FLOTILLA_ERR_QUEUE_NOT_EMPTY if one of them holds messages; to
  * lose those, use flotilla_call with "deleteTopic" and `discard_messages`. */
 int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int timeout_ms, char *error,
@@ -155,12 +160,6 @@ struct flotilla_recovery {
 int flotilla_cluster_recover(struct flotilla_client *client, const uint32_t *lost, size_t lost_count,
                              int accept_data_loss, int timeout_ms, const struct flotilla_recovery **out,
                              char *error, size_t error_size);
-/* Changes a node's log level or injects a network partition. The node accepts this call only over loopback.
- * If `log_level` or `blocked` is NULL, that setting is unchanged. The node drops all traffic from and to the
- * nodes in `blocked`; this requires allow-fault-injection. */
-int flotilla_node_control(struct flotilla_client *client, uint32_t node_id, const char *log_level,
-                          const uint32_t *blocked, size_t blocked_count, int timeout_ms, char *error,
-                          size_t error_size);
 
 /* flotilla_offset_list finds the offset of the first record at or after timestamp_ms, or -1 if there is none.
  * It also accepts these special timestamps. */
@@ -172,10 +171,21 @@ int flotilla_offset_list(struct flotilla_client *client, const char *topic, int3
 int flotilla_group_offsets(struct flotilla_client *client, const char *group, const char *topic,
                            int timeout_ms, const struct flotilla_offsets **offsets, char *error,
                            size_t error_size);
+
+struct flotilla_commit {
+    size_t struct_size;
+    const char *topic;
+    int32_t partition;
+    int64_t offset;       /* The next offset to read. */
+    const char *metadata; /* At most 4096 bytes, which `flotilla group describe` shows. */
+};
+#define FLOTILLA_COMMIT(...) FLOTILLA_INIT(flotilla_commit, __VA_ARGS__)
+
 /* Sets a group's committed offset. Returns FLOTILLA_ERR_GROUP_NOT_EMPTY while the group has members, because
  * they commit their own offsets. */
-int flotilla_group_commit(struct flotilla_client *client, const char *group, const char *topic,
-                          int32_t partition, int64_t offset, int timeout_ms, char *error, size_t error_size);
+int flotilla_group_commit(struct flotilla_client *client, const char *group,
+                          const struct flotilla_commit *commit, int timeout_ms, char *error,
+                          size_t error_size);
 /* Returns the partition of __consumer_offsets whose leader coordinates the group. */
 int32_t flotilla_group_partition(const char *group, int32_t partition_count);
 

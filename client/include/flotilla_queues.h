@@ -4,19 +4,17 @@
  * receiver, which settles it: it acknowledges, retries, releases or rejects it. If the lease ends first, the
  * message counts as failed and is delivered again, so delivery is at least once.
  *
- *     flotilla_send(sender, "emails", &(struct flotilla_outgoing){.body = "hi", .body_size = 2}, NULL, 0);
+ *     flotilla_send(sender, "emails", &FLOTILLA_OUTGOING(.body = "hi", .body_size = 2), NULL, 0);
  *
  *     while (flotilla_receive(receiver, -1, &message, error, sizeof(error)) == 0) {
  *         if (process(message->body, message->body_size) == 0)
- *             flotilla_ack(message);
+ *             flotilla_ack(message, NULL, 0);
  *         else
- *             flotilla_retry(message, FLOTILLA_QUEUE_DEFAULT, "the mail server is down");
+ *             flotilla_retry(message, FLOTILLA_QUEUE_DEFAULT, "the mail server is down", NULL, 0);
  *     }
  *
  * Any node serves any queue, so a sender or receiver stays with one node until that connection fails. A
- * change of a queue's leader is only a pause.
- *
- * The structs that the application fills in must start zeroed. Zero selects the default of each field. */
+ * change of a queue's leader is only a pause. */
 #ifndef FLOTILLA_QUEUES_H
 #define FLOTILLA_QUEUES_H
 
@@ -56,6 +54,7 @@ enum { FLOTILLA_PRIORITY_ZERO = -1 };
 
 /* A message to send. The library copies it. */
 struct flotilla_outgoing {
+    size_t struct_size;
     const void *body; /* At most 16 MiB. */
     size_t body_size;
     /* Selects the partition. A queue with order=key delivers the messages of a key one at a time. */
@@ -76,6 +75,7 @@ struct flotilla_outgoing {
      * the exchange discards it. */
     int mandatory;
 };
+#define FLOTILLA_OUTGOING(...) FLOTILLA_INIT(flotilla_outgoing, __VA_ARGS__)
 
 #define FLOTILLA_DELAY_ZERO INT64_MIN
 
@@ -203,7 +203,7 @@ int flotilla_receive(struct flotilla_receiver *receiver, int timeout_ms,
 void flotilla_receiver_stop(struct flotilla_receiver *receiver);
 /* Returns a file descriptor for the application's event loop, or a negative error. It is readable while
  * flotilla_receive would not wait. The receiver owns the descriptor. */
-int flotilla_receiver_fd(struct flotilla_receiver *receiver);
+int flotilla_receiver_fd(struct flotilla_receiver *receiver, char *error, size_t error_size);
 
 enum {
     FLOTILLA_QUEUE_DEFAULT = -1
@@ -215,17 +215,19 @@ enum {
  * letter keeps its first 1024 bytes. */
 
 /* Removes the message from the queue. */
-int flotilla_ack(const struct flotilla_message *message);
+int flotilla_ack(const struct flotilla_message *message, char *error, size_t error_size);
 /* Counts a failure. The message is delivered again after delay_ms, or dead-lettered at max-attempts. */
-int flotilla_retry(const struct flotilla_message *message, int64_t delay_ms, const char *reason);
+int flotilla_retry(const struct flotilla_message *message, int64_t delay_ms, const char *reason, char *error,
+                   size_t error_size);
 /* Makes the message available again without counting a failure. */
-int flotilla_release(const struct flotilla_message *message);
+int flotilla_release(const struct flotilla_message *message, char *error, size_t error_size);
 /* Dead-letters the message without further attempts. */
-int flotilla_reject(const struct flotilla_message *message, const char *reason);
+int flotilla_reject(const struct flotilla_message *message, const char *reason, char *error,
+                    size_t error_size);
 
 /* Keeps the message, and makes its lease end lease_ms from now. It does not wait, and returns 0 or
  * FLOTILLA_ERR_LEASE_LOST. */
-int flotilla_extend(const struct flotilla_message *message, int64_t lease_ms);
+int flotilla_extend(const struct flotilla_message *message, int64_t lease_ms, char *error, size_t error_size);
 /* Waits up to timeout_ms (-1: no limit) until all earlier settlements and extensions are committed. Returns
  * 0, FLOTILLA_ERR_TIMED_OUT, or FLOTILLA_ERR_LEASE_LOST if any since the last flush may have had no effect.
  */
@@ -247,7 +249,7 @@ int flotilla_request(struct flotilla_sender *sender, const char *exchange, const
                      const struct flotilla_message **reply, char *error, size_t error_size);
 /* The reply callback runs once for each accepted request, on the background thread, and must not block or
  * call the library. `reply` is NULL after an error, and is valid during the call. */
-typedef void (*flotilla_reply_cb)(void *data, int status, const char *error,
+typedef void (*flotilla_reply_cb)(void *data, int status, const char *message,
                                   const struct flotilla_message *reply);
 /* Works like flotilla_request, but returns once the request is buffered. */
 int flotilla_request_async(struct flotilla_sender *sender, const char *exchange, const char *routing_key,
@@ -262,8 +264,7 @@ int flotilla_reply(struct flotilla_sender *sender, const struct flotilla_message
 /* ---- administration of queues ----
  *
  * These calls behave like the administration calls of flotilla.h. Free each result with flotilla_result_free.
- * Settings are pairs of text: name, value, name, value, ... (docs/reference/queue-settings.md). All text must
- * be UTF-8. For lists and the other operations, use flotilla_call. */
+ * All text must be UTF-8. For lists and the other operations, use flotilla_call. */
 
 enum flotilla_queue_storage {
     FLOTILLA_STORAGE_OWN = 1,  /* The queue has its own replicated log. */
@@ -295,7 +296,7 @@ struct flotilla_queue_stats {
     int is_state_full;   /* Nonzero while too many scattered messages are unsettled to lease new ones. */
     const char *hot_key; /* With is_state_full and order=key: the key that blocks the most; otherwise "". */
     uint64_t delivered;  /* The total of deliveries, with repeated ones. */
-    const struct flotilla_queue_position *positions; /* One per partition. */
+    const struct flotilla_queue_position *const *positions; /* One per partition. */
     size_t position_count;
 };
 struct flotilla_queue_info {
@@ -316,14 +317,22 @@ struct flotilla_queue_info {
     int64_t created_ms, changed_ms;
 };
 
+struct flotilla_queue {
+    size_t struct_size;
+    const char *name;
+    const char *const *settings; /* Pairs: name, value, name, value, ... (docs/reference/queue-settings.md) */
+    size_t setting_count;        /* The number of pairs. */
+};
+#define FLOTILLA_QUEUE(...) FLOTILLA_INIT(flotilla_queue, __VA_ARGS__)
+
 /* Creates a queue, and returns once its leaders are ready: a queue that is attached to a topic gets every
  * record that is produced afterwards. If the queue exists with the given settings, the call succeeds, and
  * `created` (may be NULL) receives 0. If a setting differs, it returns FLOTILLA_ERR_DEFINITION_DIFFERS. */
-int flotilla_queue_create(struct flotilla_client *client, const char *queue, const char *const *settings,
-                          size_t setting_count, int timeout_ms, int *created, char *error, size_t error_size);
+int flotilla_queue_create(struct flotilla_client *client, const struct flotilla_queue *queue, int timeout_ms,
+                          int *created, char *error, size_t error_size);
 /* Changes settings. A NULL value restores the default. The setting `paused` pauses and resumes deliveries. */
-int flotilla_queue_alter(struct flotilla_client *client, const char *queue, const char *const *settings,
-                         size_t setting_count, int timeout_ms, char *error, size_t error_size);
+int flotilla_queue_alter(struct flotilla_client *client, const struct flotilla_queue *queue, int timeout_ms,
+                         char *error, size_t error_size);
 int flotilla_queue_describe(struct flotilla_client *client, const char *queue, int timeout_ms,
                             const struct flotilla_queue_info **info, char *error, size_t error_size);
 /* Removes all messages that are not leased. `count` (may be NULL) receives their number. */
@@ -341,13 +350,17 @@ int flotilla_queue_delete(struct flotilla_client *client, const char *queue, uns
 /* ---- administration of exchanges and virtual hosts ---- */
 
 struct flotilla_exchange {
+    size_t struct_size;
     const char *name;
     const char *type;      /* "direct", "fanout", "topic", "headers", "x-jms-topic" or "x-consistent-hash". */
     const char *alternate; /* The exchange for messages that match no binding, or NULL. */
     int internal;          /* Nonzero if only other exchanges may publish to it. */
     int auto_delete;       /* Nonzero if it is deleted with its last binding. */
 };
+#define FLOTILLA_EXCHANGE(...) FLOTILLA_INIT(flotilla_exchange, __VA_ARGS__)
+
 struct flotilla_binding {
+    size_t struct_size;
     const char *exchange; /* The source. */
     const char *destination;
     int to_exchange;         /* Nonzero if the destination is an exchange instead of a queue. */
@@ -357,6 +370,7 @@ struct flotilla_binding {
     const struct flotilla_header *arguments;
     size_t argument_count;
 };
+#define FLOTILLA_BINDING(...) FLOTILLA_INIT(flotilla_binding, __VA_ARGS__)
 
 /* Creates an exchange. An existing one is treated as in flotilla_queue_create. */
 int flotilla_exchange_create(struct flotilla_client *client, const struct flotilla_exchange *exchange,

@@ -22,13 +22,13 @@ enum { FLOTILLA_SCHEMA_DELETED = 1 }; /* A flag: a read includes soft-deleted ve
 struct flotilla_schema_reference {
     const char *name; /* Avro's full type name, Protobuf's import path, or JSON Schema's $ref. */
     const char *subject;
-    int32_t version; /* In an argument, it may be FLOTILLA_SCHEMA_LATEST. */
+    int32_t version;
 };
 struct flotilla_schema {
     const char *format; /* "AVRO", "PROTOBUF" or "JSON". */
-    const char *text;   /* In a result, a zero byte follows it. */
+    const char *text;   /* A zero byte follows it. */
     size_t size;
-    const struct flotilla_schema_reference *references; /* Only the direct ones. */
+    const struct flotilla_schema_reference *const *references; /* Only the direct ones. */
     size_t reference_count;
 };
 struct flotilla_schema_version {
@@ -36,7 +36,7 @@ struct flotilla_schema_version {
     int32_t version;
     int32_t id;
     int deleted; /* Nonzero if the version is soft-deleted. */
-    struct flotilla_schema schema;
+    const struct flotilla_schema *schema;
 };
 
 /* Reads a version, which may be FLOTILLA_SCHEMA_LATEST. Returns FLOTILLA_ERR_UNKNOWN_SCHEMA_SUBJECT or

@@ -81,7 +81,7 @@ int flotilla_transaction_abort(struct flotilla_producer *producer, int timeout_m
  * failed, or if a repetition can succeed, as after a timeout, an outage or a rebalance. The result stays the
  * same until the next transaction begins. Like the functions above, this one must not be called from a
  * callback. */
-int flotilla_transaction_permanent_error(struct flotilla_producer *producer);
+int flotilla_transaction_permanent_error(struct flotilla_producer *producer, char *error, size_t error_size);
 
 #ifdef __cplusplus
 }

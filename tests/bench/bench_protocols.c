@@ -208,8 +208,9 @@ static void measure(struct meter *m, size_t batch_size)
     char topic[64], error[512] = "";
     sample_batch_build(&m->batch, batch_size);
     snprintf(topic, sizeof(topic), "protocols-%d-%zu", getpid(), batch_size);
-    if (flotilla_topic_create(m->client, topic, PARTITIONS, REPLICAS, NULL, 0, ADMIN_MS, error,
-                              sizeof(error)) != 0)
+    if (flotilla_topic_create(m->client,
+                              &FLOTILLA_TOPIC(.name = topic, .partitions = PARTITIONS, .replicas = REPLICAS),
+                              ADMIN_MS, error, sizeof(error)) != 0)
         die("create topic", error);
     await_preferred_leaders(m, topic);
     for (unsigned protocol = 0; protocol < RAW_PROTOCOL_COUNT; protocol++)

@@ -1,6 +1,7 @@
 /* Calls every function of the public API repeatedly while nodes are killed, frozen and stopped. Each call
  * must return within its timeout, with success or an expected error, and must succeed once all nodes are
  * back. */
+#include "client/cli/cluster/node_control.h"
 #include "client/cli/local/local.h"
 #include "flotilla.h"
 
@@ -107,12 +108,15 @@ static void topics_round(struct worker *w)
     snprintf(name, sizeof(name), "topic-%u", w->rounds);
     CALL(w, flotilla_topic_list, w->client, TIMEOUT_MS, &list, ERROR_OF(w));
     flotilla_result_free(list);
-    if (!CALL(w, flotilla_topic_create, w->client, name, 1, NODES, NULL, 0, TIMEOUT_MS, ERROR_OF(w)))
+    if (!CALL(w, flotilla_topic_create, w->client,
+              &FLOTILLA_TOPIC(.name = name, .partitions = 1, .replicas = NODES), TIMEOUT_MS, ERROR_OF(w)))
         return;
     CALL(w, flotilla_topic_describe, w->client, name, TIMEOUT_MS, &info, ERROR_OF(w));
     flotilla_result_free(info);
     CALL(w, flotilla_topic_trim, w->client, name, 0, FLOTILLA_OFFSET_END, TIMEOUT_MS, NULL, ERROR_OF(w));
-    CALL(w, flotilla_topic_alter, w->client, name, 2, config, 1, NULL, 0, TIMEOUT_MS, ERROR_OF(w));
+    CALL(w, flotilla_topic_alter, w->client,
+         &FLOTILLA_TOPIC(.name = name, .partitions = 2, .settings = config, .setting_count = 1), TIMEOUT_MS,
+         ERROR_OF(w));
     CALL(w, flotilla_topic_delete, w->client, name, TIMEOUT_MS, ERROR_OF(w));
 }
 
@@ -120,8 +124,8 @@ static void groups_round(struct worker *w)
 {
     const struct flotilla_offsets *offsets = NULL;
     int64_t end = 0;
-    bool committed =
-        CALL(w, flotilla_group_commit, w->client, "admin", TOPIC, 0, w->rounds, TIMEOUT_MS, ERROR_OF(w));
+    bool committed = CALL(w, flotilla_group_commit, w->client, "admin",
+                          &FLOTILLA_COMMIT(.topic = TOPIC, .offset = w->rounds), TIMEOUT_MS, ERROR_OF(w));
     CALL(w, flotilla_group_offsets, w->client, "admin", NULL, TIMEOUT_MS, &offsets, ERROR_OF(w));
     flotilla_result_free(offsets);
     CALL(w, flotilla_call_all, w->client, "listGroups", "{\"figures\": true}", TIMEOUT_MS, NULL, ERROR_OF(w));
@@ -148,7 +152,7 @@ static void cluster_round(struct worker *w)
     flotilla_result_free(result);
     CALL(w, flotilla_call_all, w->client, "listConnections", "{}", TIMEOUT_MS, &result, ERROR_OF(w));
     flotilla_result_free(result);
-    CALL(w, flotilla_node_control, w->client, node, "info", NULL, 0, TIMEOUT_MS, ERROR_OF(w));
+    CALL(w, cli_node_control, w->client, node, "info", NULL, 0, TIMEOUT_MS, ERROR_OF(w));
     const char *session = NULL, *quotas = NULL;
     CALL(w, flotilla_call, w->client, "whoami", NULL, TIMEOUT_MS, &session, ERROR_OF(w));
     flotilla_result_free(session);
@@ -161,39 +165,37 @@ static void cluster_round(struct worker *w)
 static void producer_round(struct worker *w)
 {
     int64_t offset = -1;
-    CALL(w, flotilla_produce_sync, w->producer, TOPIC, 0, FLOTILLA_TIMESTAMP_NOW, "k", 1, "value", 5, NULL, 0,
-         &offset, ERROR_OF(w));
+    CALL(w, flotilla_produce_sync, w->producer, TOPIC, 0,
+         &FLOTILLA_NEW_RECORD(.key = "k", .key_size = 1, .value = "value", .value_size = 5), &offset,
+         ERROR_OF(w));
     for (int i = 0; i < 10; i++)
-        CALL(w, flotilla_produce, w->producer, TOPIC, FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW, NULL, 0,
-             "value", 5, NULL, 0, NULL);
-    flotilla_producer_poll(w->producer, 0);
-    CALL(w, flotilla_producer_flush, w->producer, TIMEOUT_MS + 1000);
+        CALL(w, flotilla_produce, w->producer, TOPIC, FLOTILLA_PARTITION_ANY,
+             &FLOTILLA_NEW_RECORD(.value = "value", .value_size = 5), ERROR_OF(w));
+    flotilla_producer_poll(w->producer, 0, NULL, 0);
+    CALL(w, flotilla_producer_flush, w->producer, TIMEOUT_MS + 1000, ERROR_OF(w));
 }
 
 /* ---- consuming ---- */
 
-/* Polls five times. An error batch counts as a failure of the poll call. */
+/* Polls five times. A timeout is not a failure. */
 static void poll_batches(struct worker *w)
 {
     for (int i = 0; i < 5; i++) {
         uint64_t since_ns = cli_now_ns();
-        struct flotilla_batch *batch = flotilla_consumer_poll(w->consumer, 20);
-        int status = 0;
-        if (batch != NULL && flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
-            status = flotilla_batch_status(batch);
-            snprintf(w->error, sizeof(w->error), "%s", flotilla_batch_message(batch));
-        }
+        struct flotilla_batch *batch;
+        int status = flotilla_consumer_poll(w->consumer, 20, &batch, ERROR_OF(w));
         while (batch != NULL && flotilla_batch_next(batch) != NULL)
             ;
         flotilla_batch_release(batch);
-        check_call(w, "flotilla_consumer_poll", since_ns, status);
+        check_call(w, "flotilla_consumer_poll", since_ns, status != FLOTILLA_ERR_TIMED_OUT ? status : 0);
     }
 }
 
 static void join(struct worker *w)
 {
     static const char *const topics[] = {TOPIC};
-    CALL(w, flotilla_consumer_join, w->consumer, topics, 1, NULL, NULL, NULL, ERROR_OF(w));
+    CALL(w, flotilla_consumer_join, w->consumer, &FLOTILLA_SUBSCRIPTION(.topics = topics, .topic_count = 1),
+         ERROR_OF(w));
 }
 
 static void on_committed(void *data, int status, const char *message)
@@ -204,15 +206,16 @@ static void on_committed(void *data, int status, const char *message)
 static void commit_one(struct worker *w)
 {
     const struct flotilla_membership *m = NULL;
-    CALL(w, flotilla_consumer_membership, w->consumer, &m);
+    CALL(w, flotilla_consumer_membership, w->consumer, &m, ERROR_OF(w));
     int32_t partition = m != NULL && m->partition_count > 0 ? m->partitions[0]->partition : -1;
     flotilla_result_free(m);
     int64_t at = partition >= 0 ? flotilla_consumer_position(w->consumer, TOPIC, partition) : -1;
     if (at < 0)
         w->round_failed = true; /* The commit was not attempted, so the round does not count as clean. */
     else
-        CALL(w, flotilla_consumer_commit_offset, w->consumer, TOPIC, partition, at, "by hand", TIMEOUT_MS,
-             ERROR_OF(w));
+        CALL(w, flotilla_consumer_commit_offset, w->consumer,
+             &FLOTILLA_COMMIT(.topic = TOPIC, .partition = partition, .offset = at, .metadata = "by hand"),
+             TIMEOUT_MS, ERROR_OF(w));
     if (at >= 0)
         CALL(w, flotilla_consumer_seek, w->consumer, TOPIC, partition, FLOTILLA_START_OFFSET, at,
              ERROR_OF(w));
@@ -222,7 +225,7 @@ static void member_round(struct worker *w)
 {
     poll_batches(w);
     CALL(w, flotilla_consumer_commit, w->consumer, TIMEOUT_MS, ERROR_OF(w));
-    CALL(w, flotilla_consumer_commit_async, w->consumer, on_committed, NULL);
+    CALL(w, flotilla_consumer_commit_async, w->consumer, on_committed, NULL, ERROR_OF(w));
     commit_one(w);
     if (w->rounds % LEAVE_EVERY == LEAVE_EVERY - 1) {
         CALL(w, flotilla_consumer_leave, w->consumer, TIMEOUT_MS, ERROR_OF(w));
@@ -237,14 +240,14 @@ static void reader_round(struct worker *w)
     int status = FLOTILLA_ERR_TIMED_OUT;
     while (status != 0 && cli_now_ns() - since_ns < TIMEOUT_MS * 1000000ull) {
         poll_batches(w);
-        status = flotilla_consumer_wait(w->consumer, TOPIC, 0, 1, 0);
+        status = flotilla_consumer_wait(w->consumer, TOPIC, 0, 1, 0, NULL, 0);
     }
     check_call(w, "flotilla_consumer_wait", since_ns, status);
-    CALL(w, flotilla_consumer_pause, w->consumer, TOPIC, 0);
-    CALL(w, flotilla_consumer_resume, w->consumer, TOPIC, 0);
+    CALL(w, flotilla_consumer_pause, w->consumer, TOPIC, 0, ERROR_OF(w));
+    CALL(w, flotilla_consumer_resume, w->consumer, TOPIC, 0, ERROR_OF(w));
     w->round_failed |= flotilla_consumer_lag(w->consumer, TOPIC, 0) < 0 ||
                        flotilla_consumer_high_watermark(w->consumer, TOPIC, 0) < 1;
-    CALL(w, flotilla_consumer_unsubscribe, w->consumer, TOPIC, 0);
+    CALL(w, flotilla_consumer_unsubscribe, w->consumer, TOPIC, 0, ERROR_OF(w));
 }
 
 /* ---- workers ---- */
@@ -338,7 +341,9 @@ static void test_api_calls_return_in_time_during_node_faults(void **state)
         workers[i].stop = &stop;
         open_worker(&workers[i], bootstrap);
     }
-    assert_int_equal(flotilla_topic_create(workers[0].client, TOPIC, 3, NODES, NULL, 0, READY_MS, NULL, 0),
+    assert_int_equal(flotilla_topic_create(workers[0].client,
+                                           &FLOTILLA_TOPIC(.name = TOPIC, .partitions = 3, .replicas = NODES),
+                                           READY_MS, NULL, 0),
                      0);
     for (size_t i = 0; i < WORKERS; i++)
         assert_int_equal(pthread_create(&workers[i].thread, NULL, work, &workers[i]), 0);

@@ -41,13 +41,14 @@ static void read_retained_records(struct scenario *s, uint64_t at_least)
         flotilla_consumer_subscribe(consumer, s->topic, 0, FLOTILLA_START_BEGINNING, 0, error, sizeof(error)),
         0);
     while (next < end && cli_now_ns() - began < 20000000000u) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, 50);
+        struct flotilla_batch *batch;
+        int status = flotilla_consumer_poll(consumer, 50, &batch, error, sizeof(error));
         const struct flotilla_record *record;
-        if (batch == NULL) {
+        if (status == FLOTILLA_ERR_TIMED_OUT) {
             continue;
         }
-        if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
-            fail_msg("%s", flotilla_batch_message(batch));
+        if (status != 0) {
+            fail_msg("%s", error);
         }
         while ((record = flotilla_batch_next(batch)) != NULL) {
             assert_true(next == -1 || record->offset == next);

@@ -52,8 +52,9 @@ static int set_up(void **state)
     local_bootstrap(&s->cluster, bootstrap, sizeof(bootstrap));
     int status = flotilla_client_create(&s->client, bootstrap, NULL, error, sizeof(error));
     if (status == 0)
-        status = flotilla_topic_create(s->client, TOPIC, PARTITIONS, NODES, NULL, 0, TIMEOUT_MS, error,
-                                       sizeof(error));
+        status = flotilla_topic_create(
+            s->client, &FLOTILLA_TOPIC(.name = TOPIC, .partitions = PARTITIONS, .replicas = NODES),
+            TIMEOUT_MS, error, sizeof(error));
     if (status != 0)
         print_error("%s\n", error);
     return status;

@@ -140,7 +140,9 @@ static void test_full_disk_rejects_writes_until_space_is_freed(void **state)
                                        .prepare = prepare_small_disks};
     struct scenario *s = scenario_start_with(&options);
     char error[256] = "";
-    assert_int_equal(flotilla_topic_create(s->client, "probe", 1, 3, NULL, 0, 10000, error, sizeof(error)),
+    assert_int_equal(flotilla_topic_create(s->client,
+                                           &FLOTILLA_TOPIC(.name = "probe", .partitions = 1, .replicas = 3),
+                                           10000, error, sizeof(error)),
                      0);
     scenario_wait_acknowledged(s, 4000);
     unsigned leader = scenario_preferred_leader(s), follower = leader % 3 + 1;
@@ -288,7 +290,8 @@ static void shut_down_on_full_disk(const char *wal_option, const char *message)
     long from = scenario_log_size(s, node);
     scenario_break_disk(s, "full", "0012/"); /* This is the directory of the next topic's Raft group. */
     /* The call may time out while it waits for a leader. */
-    flotilla_topic_create(s->client, "new", 1, 3, NULL, 0, 2000, NULL, 0);
+    flotilla_topic_create(s->client, &FLOTILLA_TOPIC(.name = "new", .partitions = 1, .replicas = 3), 2000,
+                          NULL, 0);
     scenario_wait_log(s, node, from, "disk full");
     scenario_stop_node(s, node);
     assert_true(scenario_log_has(s, node, from, message));
@@ -350,7 +353,9 @@ static void test_metadata_sync_error_stops_replica(void **state)
     unsigned node = lead_on_failing_disk(s);
     long from = scenario_log_size(s, node);
     scenario_break_disk(s, "fdatasync", "/groups/0000000000000000/");
-    assert_int_equal(flotilla_topic_create(s->client, "another", 3, 3, NULL, 0, 20000, error, sizeof(error)),
+    assert_int_equal(flotilla_topic_create(s->client,
+                                           &FLOTILLA_TOPIC(.name = "another", .partitions = 3, .replicas = 3),
+                                           20000, error, sizeof(error)),
                      0);
     scenario_wait_log(s, node, from, "metadata/0");
     scenario_wait_log(s, node, from, "log failed: this replica stops");

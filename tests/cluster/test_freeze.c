@@ -1,4 +1,5 @@
 /* Tests frozen nodes, network partitions and graceful restarts. */
+#include "client/cli/cluster/node_control.h"
 #include "tests/cluster/support/harness.h"
 #include "tests/cluster/support/raw.h"
 #include "tests/cluster/support/scrape.h"
@@ -121,7 +122,7 @@ static void block(struct scenario *s, unsigned node, const uint32_t *peers, size
     struct flotilla_client *client = NULL;
     node_bootstrap(s, node, bootstrap, sizeof(bootstrap));
     assert_int_equal(flotilla_client_create(&client, bootstrap, NULL, NULL, 0), 0);
-    if (flotilla_node_control(client, node, NULL, peers, count, 5000, error, sizeof(error)) != 0) {
+    if (cli_node_control(client, node, NULL, peers, count, 5000, error, sizeof(error)) != 0) {
         fail_msg("node control: %s", error);
     }
     flotilla_client_destroy(client);

@@ -62,8 +62,9 @@ static struct consumer_workload *start_workload(struct fixture *s, const char *t
                                                 const char *const *options)
 {
     char error[512] = "";
-    if (flotilla_topic_create(s->client, topic, PARTITIONS, 3, NULL, 0, TIMEOUT_MS, error, sizeof(error)) !=
-        0) {
+    if (flotilla_topic_create(s->client,
+                              &FLOTILLA_TOPIC(.name = topic, .partitions = PARTITIONS, .replicas = 3),
+                              TIMEOUT_MS, error, sizeof(error)) != 0) {
         fail_msg("%s", error);
     }
     s->workload = (struct consumer_workload){.bootstrap = s->bootstrap,
@@ -225,17 +226,22 @@ static void open_reader(struct reader *r, struct fixture *s, const char *topic, 
         assert_int_equal(flotilla_options_set(o, options[0], options[1], error, sizeof(error)), 0);
     }
     assert_int_equal(flotilla_consumer_create(&r->consumer, s->client, o, error, sizeof(error)), 0);
-    assert_int_equal(flotilla_consumer_join(r->consumer, &topic, topic != NULL, pattern, count_rebalance, r,
-                                            error, sizeof(error)),
-                     0);
+    assert_int_equal(
+        flotilla_consumer_join(r->consumer,
+                               &FLOTILLA_SUBSCRIPTION(.topics = &topic, .topic_count = topic != NULL,
+                                                      .pattern = pattern, .rebalance_cb = count_rebalance,
+                                                      .data = r),
+                               error, sizeof(error)),
+        0);
     flotilla_options_destroy(o);
 }
 
 static void drain_reader(struct reader *r)
 {
     struct flotilla_batch *batch;
-    while ((batch = flotilla_consumer_poll(r->consumer, 0)) != NULL) {
-        assert_int_not_equal(flotilla_batch_kind(batch), FLOTILLA_BATCH_ERROR);
+    for (int status;
+         (status = flotilla_consumer_poll(r->consumer, 0, &batch, NULL, 0)) != FLOTILLA_ERR_TIMED_OUT;) {
+        assert_int_equal(status, 0);
         while (flotilla_batch_next(batch) != NULL) {
             r->records++;
         }
@@ -256,7 +262,7 @@ static bool is_assigned(void *data)
     bool stable = true;
     for (size_t i = 0; i < s->count; i++) {
         const struct flotilla_membership *m = NULL;
-        assert_int_equal(flotilla_consumer_membership(s->readers[i].consumer, &m), 0);
+        assert_int_equal(flotilla_consumer_membership(s->readers[i].consumer, &m, NULL, 0), 0);
         drain_reader(&s->readers[i]); /* Runs the callbacks for that membership. */
         owned += m->partition_count;
         stable &= m->is_stable != 0;
@@ -274,8 +280,9 @@ static void wait_assigned(struct reader *readers, size_t count, size_t partition
 static void make_topic(struct fixture *s, const char *topic, uint32_t partitions)
 {
     char error[512] = "";
-    if (flotilla_topic_create(s->client, topic, partitions, 3, NULL, 0, TIMEOUT_MS, error, sizeof(error)) !=
-        0) {
+    if (flotilla_topic_create(s->client,
+                              &FLOTILLA_TOPIC(.name = topic, .partitions = partitions, .replicas = 3),
+                              TIMEOUT_MS, error, sizeof(error)) != 0) {
         fail_msg("%s", error);
     }
 }
@@ -312,7 +319,8 @@ static void test_pattern_subscription_gets_new_partitions(void **state)
     wait_assigned(readers, 2, 2);
     make_topic(s, "pick.two", 3);
     wait_assigned(readers, 2, 5);
-    assert_int_equal(flotilla_topic_alter(s->client, "pick.one", 4, NULL, 0, NULL, 0, TIMEOUT_MS, NULL, 0),
+    assert_int_equal(flotilla_topic_alter(s->client, &FLOTILLA_TOPIC(.name = "pick.one", .partitions = 4),
+                                          TIMEOUT_MS, NULL, 0),
                      0);
     wait_assigned(readers, 2, 7);
     flotilla_consumer_destroy(readers[1].consumer);
@@ -330,13 +338,15 @@ static void test_at_most_once_consumer_commits_before_delivery(void **state)
     make_topic(s, "most", 1);
     assert_int_equal(flotilla_producer_create(&producer, s->client, NULL, NULL, NULL, NULL, 0), 0);
     for (int i = 0; i < 10; i++) {
-        assert_int_equal(flotilla_produce_sync(producer, "most", 0, FLOTILLA_TIMESTAMP_NOW, NULL, 0, "x", 1,
-                                               NULL, 0, NULL, NULL, 0),
+        assert_int_equal(flotilla_produce_sync(producer, "most", 0,
+                                               &FLOTILLA_NEW_RECORD(.value = "x", .value_size = 1), NULL,
+                                               NULL, 0),
                          0);
     }
     flotilla_producer_destroy(producer);
     open_reader(&r, s, "most", NULL, options);
-    struct flotilla_batch *batch = flotilla_consumer_poll(r.consumer, TIMEOUT_MS);
+    struct flotilla_batch *batch;
+    flotilla_consumer_poll(r.consumer, TIMEOUT_MS, &batch, NULL, 0);
     assert_non_null(batch);
     const struct flotilla_offsets *offsets = NULL;
     assert_int_equal(flotilla_group_offsets(s->client, "most", "most", TIMEOUT_MS, &offsets, NULL, 0), 0);

@@ -85,7 +85,10 @@ static int begin(void **state)
     start_cluster(s);
     local_bootstrap(&s->cluster, s->bootstrap, sizeof(s->bootstrap));
     assert_int_equal(flotilla_client_create(&s->client, s->bootstrap, NULL, NULL, 0), 0);
-    assert_int_equal(flotilla_topic_create(s->client, "siege", 1, 3, NULL, 0, 20000, NULL, 0), 0);
+    assert_int_equal(flotilla_topic_create(s->client,
+                                           &FLOTILLA_TOPIC(.name = "siege", .partitions = 1, .replicas = 3),
+                                           20000, NULL, 0),
+                     0);
     find_leader(s);
     latency_probe_measure(&s->latency_probe, 100); /* Warm up the node. */
     return 0;
@@ -400,7 +403,10 @@ static void test_many_waiting_fetches_use_limited_memory(void **state)
     struct crowd crowd;
     Flotilla__FetchRequest fetch = FLOTILLA__FETCH_REQUEST__INIT;
     int64_t end;
-    assert_int_equal(flotilla_topic_create(s->client, "patience", 12, 3, NULL, 0, 20000, NULL, 0), 0);
+    assert_int_equal(
+        flotilla_topic_create(s->client, &FLOTILLA_TOPIC(.name = "patience", .partitions = 12, .replicas = 3),
+                              20000, NULL, 0),
+        0);
     measure_baseline(s);
     uint8_t topic_id[16];
     fetch.partition = find_led_partition(s, "patience", topic_id);
@@ -470,7 +476,10 @@ static void test_waiting_kafka_consumers_all_receive_record(void **state)
     struct crowd crowd;
     struct bytes fetch;
     uint8_t topic_id[16];
-    assert_int_equal(flotilla_topic_create(s->client, "quiet", 12, 3, NULL, 0, 20000, NULL, 0), 0);
+    assert_int_equal(flotilla_topic_create(s->client,
+                                           &FLOTILLA_TOPIC(.name = "quiet", .partitions = 12, .replicas = 3),
+                                           20000, NULL, 0),
+                     0);
     measure_baseline(s);
     unsigned index = find_led_partition(s, "quiet", topic_id);
     encode_kafka_fetch(&fetch, "quiet", index, 1, MIB);
@@ -514,7 +523,10 @@ static void test_long_kafka_partition_lists_use_limited_memory(void **state)
     struct crowd crowd;
     struct bytes fetch;
     uint8_t topic_id[16];
-    assert_int_equal(flotilla_topic_create(s->client, "lists", 12, 3, NULL, 0, 20000, NULL, 0), 0);
+    assert_int_equal(flotilla_topic_create(s->client,
+                                           &FLOTILLA_TOPIC(.name = "lists", .partitions = 12, .replicas = 3),
+                                           20000, NULL, 0),
+                     0);
     measure_baseline(s);
     encode_kafka_fetch(&fetch, "lists", find_led_partition(s, "lists", topic_id), KAFKA_REQUEST_MAX_COUNT - 1,
                        MIB);
@@ -559,7 +571,10 @@ static void test_all_producers_succeed_when_load_exceeds_capacity(void **state)
     (void)state;
     struct fixture *s = current;
     struct workload alone, together[PRODUCERS];
-    assert_int_equal(flotilla_topic_create(s->client, "flood", 6, 3, NULL, 0, 20000, NULL, 0), 0);
+    assert_int_equal(flotilla_topic_create(s->client,
+                                           &FLOTILLA_TOPIC(.name = "flood", .partitions = 6, .replicas = 3),
+                                           20000, NULL, 0),
+                     0);
     uint64_t began = cli_now_ns();
     flood_start(s, &alone, FLOOD);
     double capacity = flood_rate(&alone, 1, began);

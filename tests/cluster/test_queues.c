@@ -23,7 +23,7 @@ static char error[1024];
 
 #define ERROR           error, sizeof(error)
 #define LIST(...)       ((const char *const[]){__VA_ARGS__, NULL})
-#define TEXT(text, ...) (&(struct flotilla_outgoing){.body = (text), .body_size = strlen(text), __VA_ARGS__})
+#define TEXT(text, ...) (&FLOTILLA_OUTGOING(.body = (text), .body_size = strlen(text), __VA_ARGS__))
 
 #define expect(status, call)                                                                                 \
     do {                                                                                                     \
@@ -67,7 +67,10 @@ static struct flotilla_client *connect_to(unsigned node, const char *const *list
 
 static void create_queue(const char *name, const char *const *settings)
 {
-    expect(0, flotilla_queue_create(client, name, settings, count_pairs(settings), TIMEOUT_MS, NULL, ERROR));
+    expect(0, flotilla_queue_create(
+                  client,
+                  &FLOTILLA_QUEUE(.name = name, .settings = settings, .setting_count = count_pairs(settings)),
+                  TIMEOUT_MS, NULL, ERROR));
 }
 
 static struct flotilla_receiver *open_receiver(struct flotilla_client *c, const char *queue,
@@ -188,15 +191,27 @@ static void test_queue_administration_round_trip(void **state)
     uint64_t purged;
     int created;
     (void)state;
-    expect(0, flotilla_queue_create(client, "a", LIST("lease", "5s"), 1, TIMEOUT_MS, &created, ERROR));
+    expect(0, flotilla_queue_create(
+                  client, &FLOTILLA_QUEUE(.name = "a", .settings = LIST("lease", "5s"), .setting_count = 1),
+                  TIMEOUT_MS, &created, ERROR));
     assert_true(created);
-    expect(0, flotilla_queue_create(client, "a", LIST("lease", "5s"), 1, TIMEOUT_MS, &created, ERROR));
+    expect(0, flotilla_queue_create(
+                  client, &FLOTILLA_QUEUE(.name = "a", .settings = LIST("lease", "5s"), .setting_count = 1),
+                  TIMEOUT_MS, &created, ERROR));
     assert_false(created);
     expect(FLOTILLA_ERR_DEFINITION_DIFFERS,
-           flotilla_queue_create(client, "a", LIST("lease", "6s"), 1, TIMEOUT_MS, NULL, ERROR));
+           flotilla_queue_create(
+               client, &FLOTILLA_QUEUE(.name = "a", .settings = LIST("lease", "6s"), .setting_count = 1),
+               TIMEOUT_MS, NULL, ERROR));
     expect(FLOTILLA_ERR_INVALID_CONFIG,
-           flotilla_queue_alter(client, "a", LIST("lease", "x"), 1, TIMEOUT_MS, ERROR));
-    expect(0, flotilla_queue_alter(client, "a", LIST("paused", "true", "lease", NULL), 2, TIMEOUT_MS, ERROR));
+           flotilla_queue_alter(
+               client, &FLOTILLA_QUEUE(.name = "a", .settings = LIST("lease", "x"), .setting_count = 1),
+               TIMEOUT_MS, ERROR));
+    expect(0, flotilla_queue_alter(client,
+                                   &FLOTILLA_QUEUE(.name = "a",
+                                                   .settings = LIST("paused", "true", "lease", NULL),
+                                                   .setting_count = 2),
+                                   TIMEOUT_MS, ERROR));
     send_numbers("a", 3);
 
     expect(0, flotilla_queue_describe(client, "a", TIMEOUT_MS, &info, ERROR));
@@ -227,11 +242,11 @@ static void test_virtual_host_is_a_separate_namespace(void **state)
     struct flotilla_client *other = connect_to(2, LIST("vhost", "test"));
     (void)state;
     expect(FLOTILLA_ERR_UNKNOWN_VHOST,
-           flotilla_queue_create(other, "hidden", NULL, 0, TIMEOUT_MS, NULL, ERROR));
+           flotilla_queue_create(other, &FLOTILLA_QUEUE(.name = "hidden"), TIMEOUT_MS, NULL, ERROR));
     expect(0, flotilla_vhost_create(client, "test", TIMEOUT_MS, NULL, ERROR));
     expect(0, flotilla_vhost_create(client, "test", TIMEOUT_MS, NULL, ERROR));
     assert_result_has("listVhosts", NULL, "\"test\",\"default_queue_type\":\"classic\"}],\"total\":2");
-    expect(0, flotilla_queue_create(other, "hidden", NULL, 0, TIMEOUT_MS, NULL, ERROR));
+    expect(0, flotilla_queue_create(other, &FLOTILLA_QUEUE(.name = "hidden"), TIMEOUT_MS, NULL, ERROR));
     expect(FLOTILLA_ERR_UNKNOWN_QUEUE, flotilla_send(sender, "hidden", TEXT("x"), ERROR));
     expect(FLOTILLA_ERR_IN_USE, flotilla_vhost_delete(client, "test", TIMEOUT_MS, ERROR));
     expect(0, flotilla_queue_delete(other, "hidden", 0, TIMEOUT_MS, ERROR));
@@ -241,9 +256,9 @@ static void test_virtual_host_is_a_separate_namespace(void **state)
 
 static void test_exchange_routes_by_its_bindings(void **state)
 {
-    const struct flotilla_exchange exchange = {.name = "events", .type = "topic"};
-    const struct flotilla_binding binding = {
-        .exchange = "events", .destination = "mail", .routing_key = "user.*"};
+    const struct flotilla_exchange exchange = FLOTILLA_EXCHANGE(.name = "events", .type = "topic");
+    const struct flotilla_binding binding =
+        FLOTILLA_BINDING(.exchange = "events", .destination = "mail", .routing_key = "user.*");
     (void)state;
     create_queue("mail", NULL);
     expect(FLOTILLA_ERR_UNKNOWN_EXCHANGE, flotilla_publish(sender, "events", "user.new", TEXT("x"), ERROR));
@@ -272,16 +287,18 @@ static void test_attached_queue_gets_every_record_after_its_creation(void **stat
 {
     struct flotilla_producer *producer;
     (void)state;
-    expect(0, flotilla_topic_create(client, "orders", 3, 0, NULL, 0, TIMEOUT_MS, ERROR));
+    expect(0, flotilla_topic_create(client, &FLOTILLA_TOPIC(.name = "orders", .partitions = 3), TIMEOUT_MS,
+                                    ERROR));
     expect(0, flotilla_producer_create(&producer, client, NULL, NULL, NULL, ERROR));
-    expect(0, flotilla_produce_sync(producer, "orders", 0, -1, NULL, 0, "old", 3, NULL, 0, NULL, ERROR));
+    expect(0, flotilla_produce_sync(producer, "orders", 0,
+                                    &FLOTILLA_NEW_RECORD(.value = "old", .value_size = 3), NULL, ERROR));
     create_queue("attached", LIST("topic", "orders"));
     for (int partition = 0; partition < 3; partition++)
-        expect(0, flotilla_produce_sync(producer, "orders", partition, -1, NULL, 0, "new", 3, NULL, 0, NULL,
-                                        ERROR));
+        expect(0, flotilla_produce_sync(producer, "orders", partition,
+                                        &FLOTILLA_NEW_RECORD(.value = "new", .value_size = 3), NULL, ERROR));
     struct flotilla_receiver *receiver = open_receiver(client, "attached", NULL);
     for (int i = 0; i < 3; i++)
-        expect(0, flotilla_ack(receive(receiver, "new")));
+        expect(0, flotilla_ack(receive(receiver, "new"), NULL, 0));
     assert_idle(receiver);
     flotilla_receiver_destroy(receiver);
     flotilla_producer_destroy(producer);
@@ -299,7 +316,7 @@ static void test_message_keeps_its_fields_and_follows_priority_and_delay(void **
     expect(0, flotilla_send(sender, "fields",
                             TEXT("high", .priority = 2, .headers = &header, .header_count = 1), ERROR));
     struct flotilla_receiver *receiver = open_receiver(client, "fields", NULL);
-    struct pollfd readable = {.fd = flotilla_receiver_fd(receiver), .events = POLLIN};
+    struct pollfd readable = {.fd = flotilla_receiver_fd(receiver, NULL, 0), .events = POLLIN};
     assert_int_equal(poll(&readable, 1, TIMEOUT_MS), 1);
     const struct flotilla_message *high = receive(receiver, "high"), *low = receive(receiver, "low");
     assert_header(high, "color", "red");
@@ -321,15 +338,13 @@ static void test_largest_message_arrives_intact(void **state)
     body[SIZE - 1] = 'z';
     create_queue("large", NULL);
     expect(FLOTILLA_ERR_TOO_LARGE,
-           flotilla_send(sender, "large", &(struct flotilla_outgoing){.body = body, .body_size = SIZE + 1},
-                         ERROR));
-    expect(0, flotilla_send(sender, "large", &(struct flotilla_outgoing){.body = body, .body_size = SIZE},
-                            ERROR));
+           flotilla_send(sender, "large", &FLOTILLA_OUTGOING(.body = body, .body_size = SIZE + 1), ERROR));
+    expect(0, flotilla_send(sender, "large", &FLOTILLA_OUTGOING(.body = body, .body_size = SIZE), ERROR));
     assert_true(result_has("browseQueue", "{\"queue\": \"large\"}", "\"ready\""));
     struct flotilla_receiver *receiver = open_receiver(client, "large", NULL);
     const struct flotilla_message *m = receive(receiver, NULL);
     assert_true(m->body_size == SIZE && memcmp(m->body, body, SIZE) == 0);
-    expect(0, flotilla_ack(m));
+    expect(0, flotilla_ack(m, NULL, 0));
     flotilla_receiver_destroy(receiver);
     free(body);
 }
@@ -340,14 +355,14 @@ static void test_failed_message_is_retried_dead_lettered_and_redriven(void **sta
     create_queue("jobs", LIST("max-attempts", "2", "backoff-min", "10ms"));
     struct flotilla_receiver *receiver = open_receiver(client, "jobs", NULL);
     expect(0, flotilla_send(sender, "jobs", TEXT("poison"), ERROR));
-    expect(0, flotilla_release(receive(receiver, "poison")));
-    expect(0, flotilla_retry(receive(receiver, "poison"), FLOTILLA_QUEUE_DEFAULT, "first"));
+    expect(0, flotilla_release(receive(receiver, "poison"), NULL, 0));
+    expect(0, flotilla_retry(receive(receiver, "poison"), FLOTILLA_QUEUE_DEFAULT, "first", NULL, 0));
     const struct flotilla_message *m = receive(receiver, "poison");
     assert_true(m->deliveries == 3 && m->failures == 1);
-    expect(0, flotilla_retry(m, 0, "second"));
+    expect(0, flotilla_retry(m, 0, "second", NULL, 0));
     await(describe("jobs").dead_letters == 1);
     expect(0, flotilla_send(sender, "jobs", TEXT("invalid", .key = "bad", .key_size = 3), ERROR));
-    expect(0, flotilla_reject(receive(receiver, "invalid"), "no address"));
+    expect(0, flotilla_reject(receive(receiver, "invalid"), "no address", NULL, 0));
     await(describe("jobs").dead_letters == 2);
 
 #define DEAD_JOBS(members) "{\"queue\": \"jobs.dead\", " members "}"
@@ -357,7 +372,7 @@ static void test_failed_message_is_retried_dead_lettered_and_redriven(void **sta
     assert_true(result_has("countMessages", DEAD_JOBS("\"dead_from\": \"x\""), "\"count\":0"));
     assert_true(result_has("discardMessages", DEAD_JOBS("\"filter\": \"key = 'bad'\""), "\"count\":1"));
     await(result_has("startRedrive", DEAD_JOBS("\"id\": \"1\""), "\"moved\":1"));
-    expect(0, flotilla_ack(receive(receiver, "poison")));
+    expect(0, flotilla_ack(receive(receiver, "poison"), NULL, 0));
     expect(0, flotilla_receiver_flush(receiver, TIMEOUT_MS, ERROR));
     await(describe("jobs").dead_letters == 0);
     flotilla_receiver_destroy(receiver);
@@ -387,11 +402,11 @@ static void test_receiver_with_max_messages_leases_no_others(void **state)
     create_queue("limited", NULL);
     send_numbers("limited", 10);
     struct flotilla_receiver *receiver = open_receiver(client, "limited", LIST("max.messages", "3"));
-    expect(0, flotilla_ack(receive(receiver, "0")));
-    expect(0, flotilla_ack(receive(receiver, "1")));
+    expect(0, flotilla_ack(receive(receiver, "0"), NULL, 0));
+    expect(0, flotilla_ack(receive(receiver, "1"), NULL, 0));
     expect(0, flotilla_receiver_flush(receiver, TIMEOUT_MS, ERROR));
     assert_int_equal(describe("limited").stats.ready, 7);
-    expect(0, flotilla_ack(receive(receiver, "2")));
+    expect(0, flotilla_ack(receive(receiver, "2"), NULL, 0));
     expect(FLOTILLA_ERR_CLOSED, flotilla_receive(receiver, TIMEOUT_MS, &m, ERROR));
     flotilla_receiver_destroy(receiver);
     assert_int_equal(describe("limited").stats.acknowledged, 3);
@@ -405,12 +420,12 @@ static void test_busy_application_loses_only_the_lease_that_it_holds(void **stat
     struct flotilla_receiver *receiver = open_receiver(client, "busy", NULL);
     const struct flotilla_message *held = receive(receiver, "0");
     await(flotilla_receiver_flush(receiver, TIMEOUT_MS, ERROR) == FLOTILLA_ERR_LEASE_LOST);
-    expect(FLOTILLA_ERR_LEASE_LOST, flotilla_extend(held, 60000));
-    expect(FLOTILLA_ERR_LEASE_LOST, flotilla_ack(held));
+    expect(FLOTILLA_ERR_LEASE_LOST, flotilla_extend(held, 60000, NULL, 0));
+    expect(FLOTILLA_ERR_LEASE_LOST, flotilla_ack(held, NULL, 0));
     for (int i = 0; i < 2; i++) {
         const struct flotilla_message *m = receive(receiver, NULL);
         assert_true(number_of(m) > 0 && m->deliveries == 1 && m->failures == 0);
-        expect(0, flotilla_ack(m));
+        expect(0, flotilla_ack(m, NULL, 0));
     }
     flotilla_receiver_destroy(receiver);
 }
@@ -447,10 +462,10 @@ static void *work(void *data)
     const struct flotilla_message *m;
     while (flotilla_receive(pool->receiver, -1, &m, NULL, 0) == 0) {
         if (pool->replies != NULL)
-            flotilla_reply(pool->replies, m,
-                           &(struct flotilla_outgoing){.body = m->body, .body_size = m->body_size}, NULL, 0);
+            flotilla_reply(pool->replies, m, &FLOTILLA_OUTGOING(.body = m->body, .body_size = m->body_size),
+                           NULL, 0);
         pool->seen[number_of(m)]++;
-        flotilla_ack(m);
+        flotilla_ack(m, NULL, 0);
         pool->done++;
     }
     return NULL;
@@ -569,14 +584,14 @@ static void test_killed_node_of_the_client_loses_leases_but_no_message(void **st
     send_numbers_async(s, "moved", COUNT / 2, COUNT);
     kill_node(node);
     expect(0, flotilla_sender_flush(s, TIMEOUT_MS, ERROR));
-    await(flotilla_extend(held, FLOTILLA_QUEUE_DEFAULT) == FLOTILLA_ERR_LEASE_LOST);
-    expect(FLOTILLA_ERR_LEASE_LOST, flotilla_ack(held));
+    await(flotilla_extend(held, FLOTILLA_QUEUE_DEFAULT, NULL, 0) == FLOTILLA_ERR_LEASE_LOST);
+    expect(FLOTILLA_ERR_LEASE_LOST, flotilla_ack(held, NULL, 0));
     expect(FLOTILLA_ERR_LEASE_LOST, flotilla_receiver_flush(receiver, TIMEOUT_MS, ERROR));
     for (int i = 0; i < COUNT; i++) {
         const struct flotilla_message *m = receive(receiver, NULL);
         assert_int_equal(++seen[number_of(m)], 1);
         assert_int_equal(m->offset, number_of(m));
-        expect(0, flotilla_ack(m));
+        expect(0, flotilla_ack(m, NULL, 0));
     }
     expect(0, flotilla_receiver_flush(receiver, TIMEOUT_MS, ERROR));
     assert_idle(receiver);
@@ -625,12 +640,12 @@ static void test_stopped_node_of_the_client_counts_no_failure(void **state)
     await(describe("spared").stats.in_flight == COUNT);
     assert_true(local_signal(&cluster, node, SIGTERM) && local_wait_down(&cluster, node, TIMEOUT_MS));
     restart_node(node);
-    expect(FLOTILLA_ERR_LEASE_LOST, flotilla_ack(held));
+    expect(FLOTILLA_ERR_LEASE_LOST, flotilla_ack(held, NULL, 0));
     for (int i = 0; i < COUNT; i++) {
         const struct flotilla_message *m = receive(receiver, NULL);
         assert_int_equal(m->deliveries, 2);
         assert_int_equal(m->failures, 0);
-        expect(0, flotilla_ack(m));
+        expect(0, flotilla_ack(m, NULL, 0));
     }
     flotilla_receiver_destroy(receiver);
     flotilla_client_destroy(c);

@@ -179,8 +179,10 @@ static int64_t produce_one(struct scenario *s, const char *topic)
     struct flotilla_producer *producer;
     int64_t offset;
     assert_int_equal(flotilla_producer_create(&producer, s->client, NULL, NULL, NULL, NULL, 0), 0);
-    assert_int_equal(
-        flotilla_produce_sync(producer, topic, 0, -1, NULL, 0, "value", 5, NULL, 0, &offset, NULL, 0), 0);
+    assert_int_equal(flotilla_produce_sync(producer, topic, 0,
+                                           &FLOTILLA_NEW_RECORD(.value = "value", .value_size = 5), &offset,
+                                           NULL, 0),
+                     0);
     flotilla_producer_destroy(producer);
     return offset;
 }
@@ -206,7 +208,10 @@ static void test_wal_loss_on_all_nodes_waits_for_forced_recovery(void **state)
 static unsigned fill_sole_replica(struct scenario *s)
 {
     const struct flotilla_topic_info *info;
-    assert_int_equal(flotilla_topic_create(s->client, "sole", 1, 1, NULL, 0, TIMEOUT_MS, NULL, 0), 0);
+    assert_int_equal(flotilla_topic_create(s->client,
+                                           &FLOTILLA_TOPIC(.name = "sole", .partitions = 1, .replicas = 1),
+                                           TIMEOUT_MS, NULL, 0),
+                     0);
     for (int64_t offset = 0; offset < SOLE_RECORDS; offset++) {
         assert_int_equal(produce_one(s, "sole"), offset);
     }

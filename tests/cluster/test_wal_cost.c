@@ -22,7 +22,10 @@ static struct scenario *start(uint32_t partitions, const char *const *options, s
     scenario_verify(s);
     s->topic = "load";
     assert_int_equal(
-        flotilla_topic_create(s->client, s->topic, partitions, NODES, NULL, 0, TIMEOUT_MS, NULL, 0), 0);
+        flotilla_topic_create(s->client,
+                              &FLOTILLA_TOPIC(.name = s->topic, .partitions = partitions, .replicas = NODES),
+                              TIMEOUT_MS, NULL, 0),
+        0);
     scenario_wait_settled(s);
     return s;
 }
@@ -35,10 +38,12 @@ static void produce_rounds(struct scenario *s, int32_t partitions, unsigned roun
     assert_int_equal(flotilla_producer_create(&producer, s->client, NULL, NULL, NULL, NULL, 0), 0);
     for (unsigned round = 0; round < rounds; round++) {
         for (int32_t p = 0; p < partitions; p++) {
-            assert_int_equal(flotilla_produce(producer, s->topic, p, -1, NULL, 0, value, size, NULL, 0, NULL),
+            assert_int_equal(flotilla_produce(producer, s->topic, p,
+                                              &FLOTILLA_NEW_RECORD(.value = value, .value_size = size), NULL,
+                                              0),
                              0);
         }
-        assert_int_equal(flotilla_producer_flush(producer, TIMEOUT_MS), 0);
+        assert_int_equal(flotilla_producer_flush(producer, TIMEOUT_MS, NULL, 0), 0);
     }
     flotilla_producer_destroy(producer);
     free(value);
@@ -159,7 +164,10 @@ static void test_stop_on_a_slow_disk_completes_all_checkpoints(void **state)
     struct scenario *s = start(1, options, sizeof(options) / sizeof(options[0]));
     restart_with_sync_meter(s, 50);
     s->topic = "new";
-    assert_int_equal(flotilla_topic_create(s->client, s->topic, 400, NODES, NULL, 0, TIMEOUT_MS, NULL, 0), 0);
+    assert_int_equal(flotilla_topic_create(
+                         s->client, &FLOTILLA_TOPIC(.name = s->topic, .partitions = 400, .replicas = NODES),
+                         TIMEOUT_MS, NULL, 0),
+                     0);
     scenario_wait_settled(s);
     local_stop(&s->cluster, false, TIMEOUT_MS);
     local_node_path(&s->cluster, 1, "data/wal", path, sizeof(path));

@@ -130,7 +130,7 @@ only "the node's headers" '#include "node/' node/ tests/ client/cli/commands/cmd
     client/cli/migrate/kafka/settings.c client/cli/migrate/rabbitmq/survey.c
 only "the client's driver" '#include "client/driver/' client/driver/ client/api/
 only "the client's private headers" '#include "client/(core|driver|api)/' client/core/ client/driver/ client/api/ tests/ \
-    client/cli/migrate/kafka/target.c client/cli/migrate/kafka/scram_login.c
+    client/cli/cluster/node_control.c client/cli/migrate/kafka/target.c client/cli/migrate/kafka/scram_login.c
 only "the client's headers" '#include "client/' client/ tests/
 
 tests/style/protocol_names.py || fail "only node/frontend and node/app may name these protocols"

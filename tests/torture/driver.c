@@ -42,7 +42,7 @@ static int spawn(struct driver *driver, const char **arguments, const char *log_
 }
 
 int driver_start(struct driver *driver, const char *const *command, const struct local_cluster *cluster,
-                 const char *topic, const char *id, const struct cli_profile *user, const char *log_path)
+                 const char *topic, const char *id, const struct client_profile *user, const char *log_path)
 {
     const char *arguments[DRIVER_COMMAND_MAX + 6] = {NULL};
     char bootstrap[256];

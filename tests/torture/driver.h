@@ -19,7 +19,7 @@ struct driver {
  * appends its standard error to `log_path`. `id` names a consumer group or a transactional id. Returns 0 or
  * an errno value. Any thread may call it. */
 int driver_start(struct driver *driver, const char *const *command, const struct local_cluster *cluster,
-                 const char *topic, const char *id, const struct cli_profile *user, const char *log_path);
+                 const char *topic, const char *id, const struct client_profile *user, const char *log_path);
 /* Sends SIGKILL and waits for the exit. The output so far remains readable. */
 void driver_kill(struct driver *driver);
 

@@ -72,11 +72,14 @@ void kafka_client_start(struct kafka_client *client, struct scenario *scenario,
                         const struct scenario_options *options)
 {
     char error[512] = "";
-    if (flotilla_topic_create(scenario->client, client->name, KAFKA_PARTITIONS, NODES, options->config,
-                              options->config_count, CREATE_TIMEOUT_MS, error, sizeof(error)) != 0) {
+    if (flotilla_topic_create(scenario->client,
+                              &FLOTILLA_TOPIC(.name = client->name, .partitions = KAFKA_PARTITIONS,
+                                              .replicas = NODES, .settings = options->config,
+                                              .setting_count = options->config_count),
+                              CREATE_TIMEOUT_MS, error, sizeof(error)) != 0) {
         fail_msg("cannot create %s: %s", client->name, error);
     }
-    struct cli_profile user = {.tls = false};
+    struct client_profile user = {.tls = false};
     if (scenario->cluster.secure && !user_create(&scenario->cluster, scenario->client, client->name,
                                                  client->name, &client->name, 1, &user)) {
         fail_msg("%s", scenario->cluster.error);

@@ -54,14 +54,14 @@ static void *monitor_main(void *argument)
     return NULL;
 }
 
-void monitor_start(struct monitor *monitor, const char *bootstrap, const struct cli_profile *profile)
+void monitor_start(struct monitor *monitor, const char *bootstrap, const struct client_profile *profile)
 {
     for (unsigned i = 0; i < monitor->count; i++) {
         struct monitored_client *client = &monitor->clients[i];
         client->ack_pause = client->commit_pause = (struct pause_meter){.partitions = client->partitions};
     }
     monitor_expect_outage(monitor);
-    assert_int_equal(cli_client_create(&monitor->connection, bootstrap, profile, NULL, NULL, 0), 0);
+    assert_int_equal(client_profile_connect(&monitor->connection, bootstrap, profile, NULL, NULL, 0), 0);
     assert_int_equal(pthread_create(&monitor->thread, NULL, monitor_main, monitor), 0);
 }
 

@@ -40,7 +40,7 @@ struct monitor {
 const _Atomic uint64_t *monitor_committed(const struct monitored_client *client);
 
 /* Starts the thread. Pauses do not count until monitor_expect_service. */
-void monitor_start(struct monitor *monitor, const char *bootstrap, const struct cli_profile *profile);
+void monitor_start(struct monitor *monitor, const char *bootstrap, const struct client_profile *profile);
 void monitor_stop(struct monitor *monitor);
 
 /* monitor_expect_outage suspends the measurement of pauses. monitor_expect_service resumes it at `since_ns`

@@ -1,4 +1,5 @@
 /* The torture test's network faults: cut links, slow links and invalid connections to every port. */
+#include "client/cli/cluster/node_control.h"
 #include "tests/torture/torture.h"
 
 #include "tests/cluster/support/raw.h"
@@ -80,8 +81,8 @@ static bool ask_node_to_drop(struct torture *t, unsigned others)
         }
     }
     snprintf(bootstrap, sizeof(bootstrap), "%s:%u", node->host, node->client_port);
-    bool ok = cli_client_create(&client, bootstrap, &t->scenario->admin, NULL, NULL, 0) == 0 &&
-              flotilla_node_control(client, node->id, NULL, peers, count, CONTROL_TIMEOUT_MS, NULL, 0) == 0;
+    bool ok = client_profile_connect(&client, bootstrap, &t->scenario->admin, NULL, NULL, 0) == 0 &&
+              cli_node_control(client, node->id, NULL, peers, count, CONTROL_TIMEOUT_MS, NULL, 0) == 0;
     flotilla_client_destroy(client);
     return ok;
 }

@@ -140,9 +140,12 @@ static bool make_or_delete_topic(struct torture *t)
     bool deletes = existing == FLEETING_MAX || (existing > 0 && random_below(t, 2) == 0);
     char name[32];
     snprintf(name, sizeof(name), "fleeting-%u", deletes ? t->fleeting_oldest++ : t->fleeting_next++);
-    int status = deletes ? flotilla_topic_delete(client, name, TOPIC_TIMEOUT_MS, NULL, 0)
-                         : flotilla_topic_create(client, name, 1 + random_below(t, 12), NODES, NULL, 0,
-                                                 TOPIC_TIMEOUT_MS, NULL, 0);
+    int status =
+        deletes ? flotilla_topic_delete(client, name, TOPIC_TIMEOUT_MS, NULL, 0)
+                : flotilla_topic_create(
+                      client,
+                      &FLOTILLA_TOPIC(.name = name, .partitions = 1 + random_below(t, 12), .replicas = NODES),
+                      TOPIC_TIMEOUT_MS, NULL, 0);
     log_event(t, "topic %s is %s: status %d", name, deletes ? "deleted" : "created", status);
     return true;
 }

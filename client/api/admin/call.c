@@ -117,6 +117,18 @@ int client_operation_all(struct flotilla_client *client, const char *operation, 
     return rc;
 }
 
+json_t *client_pack_settings(const char *const *pairs, size_t count)
+{
+    json_t *map = json_object();
+    for (const char *const *pair = pairs; count > 0; count--, pair += 2) {
+        if (json_object_set_new(map, pair[0], pair[1] != NULL ? json_string(pair[1]) : json_null()) != 0) {
+            json_decref(map);
+            return NULL;
+        }
+    }
+    return map;
+}
+
 static json_t *parse_arguments(const char *text)
 {
     return text != NULL ? json_loads(text, JSON_REJECT_DUPLICATES, NULL) : json_object();

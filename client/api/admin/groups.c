@@ -130,17 +130,18 @@ static int set_topic(Flotilla__CommitOffset *entry, const struct flotilla_topics
         const struct flotilla_topic_info *topic = topics->topics[i];
         if (strcmp(topic->name, name) != 0)
             continue;
-        if (entry->partition >= topic->partition_count || entry->offset < 0)
-            return client_error(error, error_size, ERR_INVALID_ARGUMENT,
-                                "%s/%u: no such partition, or a negative offset", name, entry->partition);
+        if (entry->partition >= topic->partition_count)
+            return client_error(error, error_size, ERR_INVALID_ARGUMENT, "%s/%u: no such partition", name,
+                                entry->partition);
         entry->topic_id = (ProtobufCBinaryData){sizeof(topic->id), (uint8_t *)(uintptr_t)topic->id};
         return 0;
     }
     return client_error(error, error_size, ERR_UNKNOWN_TOPIC, "there is no topic %s", name);
 }
 
-int flotilla_group_commit(struct flotilla_client *client, const char *group, const char *topic,
-                          int32_t partition, int64_t offset, int timeout_ms, char *error, size_t error_size)
+int flotilla_group_commit(struct flotilla_client *client, const char *group,
+                          const struct flotilla_commit *commit, int timeout_ms, char *error,
+                          size_t error_size)
 {
     Flotilla__CommitOffsetsRequest m = FLOTILLA__COMMIT_OFFSETS_REQUEST__INIT;
     Flotilla__CommitOffset entry = FLOTILLA__COMMIT_OFFSET__INIT, *entries = &entry;
@@ -152,7 +153,8 @@ int flotilla_group_commit(struct flotilla_client *client, const char *group, con
         .message = &m.base,
     };
     const struct flotilla_topics *topics = NULL;
-    int rc = client_check_topic(topic, error, error_size);
+    struct flotilla_commit c;
+    int rc = client_copy_commit(&c, commit, error, error_size);
 
     if (rc == 0)
         rc = check_group(group, error, error_size);
@@ -160,13 +162,15 @@ int flotilla_group_commit(struct flotilla_client *client, const char *group, con
         rc = flotilla_topic_list(client, timeout_ms, &topics, error, error_size);
     if (rc != 0)
         return rc;
-    entry.partition = (uint32_t)partition;
-    entry.offset = offset;
+    entry.partition = (uint32_t)c.partition;
+    entry.offset = c.offset;
+    if (c.metadata != NULL)
+        entry.metadata = (char *)(uintptr_t)c.metadata;
     entry.leader_epoch = -1;
     m.group = (char *)(uintptr_t)group;
     m.offsets = &entries;
     m.n_offsets = 1;
-    rc = set_topic(&entry, topics, topic, error, error_size);
+    rc = set_topic(&entry, topics, c.topic, error, error_size);
     if (rc == 0)
         rc = group_result(group, client_request_run(client, &request, NULL, NULL, NULL, NULL, error, error_size),
                           error, error_size);

@@ -5,23 +5,6 @@
 
 /* ---- changing topics ---- */
 
-/* Returns the argument "settings", or NULL if a name or a value is not UTF-8. */
-static json_t *pack_settings(const char *const *config, size_t count, const char *const *reset,
-                             size_t reset_count)
-{
-    json_t *settings = json_object();
-    int rc = 0;
-
-    for (size_t i = 0; i < count; i++)
-        rc |= json_object_set_new(settings, config[2 * i], json_string(config[2 * i + 1]));
-    for (size_t i = 0; i < reset_count; i++)
-        rc |= json_object_set_new(settings, reset[i], json_null());
-    if (rc == 0)
-        return settings;
-    json_decref(settings);
-    return NULL;
-}
-
 /* Returns NULL for 0, so that the argument is omitted. */
 static json_t *pack_count(uint32_t count)
 {
@@ -40,25 +23,34 @@ static int run_on_topic(struct flotilla_client *client, const char *topic, const
     return rc;
 }
 
-int flotilla_topic_create(struct flotilla_client *client, const char *topic, uint32_t partitions,
-                          uint32_t replicas, const char *const *config, size_t config_count, int timeout_ms,
+int flotilla_topic_create(struct flotilla_client *client, const struct flotilla_topic *topic, int timeout_ms,
                           char *error, size_t error_size)
 {
-    json_t *arguments =
-        json_pack("{ss so* so* so}", "name", topic, "partitions", pack_count(partitions), "replicas",
-                  pack_count(replicas), "settings", pack_settings(config, config_count, NULL, 0));
+    struct flotilla_topic t;
+    int rc = client_copy_struct(&t, sizeof(t), topic, error, error_size);
 
-    return run_on_topic(client, topic, "createTopic", arguments, timeout_ms, NULL, error, error_size);
+    if (rc != 0)
+        return rc;
+    json_t *arguments =
+        json_pack("{ss so* so* so}", "name", t.name, "partitions", pack_count(t.partitions), "replicas",
+                  pack_count(t.replicas), "settings", client_pack_settings(t.settings, t.setting_count));
+    return run_on_topic(client, t.name, "createTopic", arguments, timeout_ms, NULL, error, error_size);
 }
 
-int flotilla_topic_alter(struct flotilla_client *client, const char *topic, uint32_t partitions,
-                         const char *const *config, size_t config_count, const char *const *reset,
-                         size_t reset_count, int timeout_ms, char *error, size_t error_size)
+int flotilla_topic_alter(struct flotilla_client *client, const struct flotilla_topic *topic, int timeout_ms,
+                         char *error, size_t error_size)
 {
-    json_t *arguments = json_pack("{ss so* so}", "topic", topic, "partitions", pack_count(partitions),
-                                  "settings", pack_settings(config, config_count, reset, reset_count));
+    struct flotilla_topic t;
+    int rc = client_copy_struct(&t, sizeof(t), topic, error, error_size);
 
-    return run_on_topic(client, topic, "alterTopic", arguments, timeout_ms, NULL, error, error_size);
+    if (rc != 0)
+        return rc;
+    if (t.replicas != 0)
+        return client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                            "flotilla_topic_alter cannot change the number of replicas: leave it 0");
+    json_t *arguments = json_pack("{ss so* so}", "topic", t.name, "partitions", pack_count(t.partitions),
+                                  "settings", client_pack_settings(t.settings, t.setting_count));
+    return run_on_topic(client, t.name, "alterTopic", arguments, timeout_ms, NULL, error, error_size);
 }
 
 int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int timeout_ms, char *error,

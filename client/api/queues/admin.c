@@ -39,30 +39,30 @@ static int create(struct flotilla_client *client, const char *operation, json_t 
 /* ---- changing queues ---- */
 
 /* Returns NULL if a name or a value is not UTF-8. */
-static json_t *settings_arguments(const char *queue, const char *const *pairs, size_t count)
+static json_t *queue_arguments(const struct flotilla_queue *q)
 {
-    json_t *map = json_object();
-    for (const char *const *pair = pairs; count > 0; count--, pair += 2) {
-        if (json_object_set_new(map, pair[0], pair[1] != NULL ? json_string(pair[1]) : json_null()) != 0) {
-            json_decref(map);
-            return NULL;
-        }
-    }
-    return json_pack("{ss so}", "queue", queue, "settings", map);
+    return json_pack("{ss so}", "queue", q->name, "settings",
+                     client_pack_settings(q->settings, q->setting_count));
 }
 
-int flotilla_queue_create(struct flotilla_client *client, const char *queue, const char *const *settings,
-                          size_t setting_count, int timeout_ms, int *created, char *error, size_t error_size)
+int flotilla_queue_create(struct flotilla_client *client, const struct flotilla_queue *queue, int timeout_ms,
+                          int *created, char *error, size_t error_size)
 {
-    return create(client, "putQueue", settings_arguments(queue, settings, setting_count), timeout_ms, created,
-                  error, error_size);
+    struct flotilla_queue q;
+    int rc = client_copy_struct(&q, sizeof(q), queue, error, error_size);
+    if (rc != 0)
+        return rc;
+    return create(client, "putQueue", queue_arguments(&q), timeout_ms, created, error, error_size);
 }
 
-int flotilla_queue_alter(struct flotilla_client *client, const char *queue, const char *const *settings,
-                         size_t setting_count, int timeout_ms, char *error, size_t error_size)
+int flotilla_queue_alter(struct flotilla_client *client, const struct flotilla_queue *queue, int timeout_ms,
+                         char *error, size_t error_size)
 {
-    return run(client, "alterQueue", settings_arguments(queue, settings, setting_count), timeout_ms, NULL,
-               error, error_size);
+    struct flotilla_queue q;
+    int rc = client_copy_struct(&q, sizeof(q), queue, error, error_size);
+    if (rc != 0)
+        return rc;
+    return run(client, "alterQueue", queue_arguments(&q), timeout_ms, NULL, error, error_size);
 }
 
 static uint64_t number_of(const json_t *object, const char *name)
@@ -108,12 +108,15 @@ static const struct flotilla_queue_stats *unpack_stats(void *result, const json_
 {
     const json_t *list = json_object_get(q, "positions"), *p;
     struct flotilla_queue_stats *stats = client_result_alloc(result, sizeof(*stats));
-    struct flotilla_queue_position *positions =
+    const struct flotilla_queue_position **positions =
         client_result_alloc(result, json_array_size(list) * sizeof(*positions));
-    for (size_t i = 0; (p = json_array_get(list, i)) != NULL; i++)
-        positions[i] = (struct flotilla_queue_position){(int64_t)number_of(p, "ack_floor"),
-                                                        (int64_t)number_of(p, "next_offset"),
-                                                        (int64_t)number_of(p, "end_offset")};
+    for (size_t i = 0; (p = json_array_get(list, i)) != NULL; i++) {
+        struct flotilla_queue_position *position = client_result_alloc(result, sizeof(*position));
+        *position = (struct flotilla_queue_position){(int64_t)number_of(p, "ack_floor"),
+                                                     (int64_t)number_of(p, "next_offset"),
+                                                     (int64_t)number_of(p, "end_offset")};
+        positions[i] = position;
+    }
     *stats = (struct flotilla_queue_stats){
         .ready = number_of(q, "ready"),
         .in_flight = number_of(q, "in_flight"),
@@ -191,12 +194,16 @@ int flotilla_queue_describe(struct flotilla_client *client, const char *queue, i
 
 /* ---- exchanges and bindings ---- */
 
-int flotilla_exchange_create(struct flotilla_client *client, const struct flotilla_exchange *e,
+int flotilla_exchange_create(struct flotilla_client *client, const struct flotilla_exchange *exchange,
                              int timeout_ms, int *created, char *error, size_t error_size)
 {
-    const char *alternate = e->alternate != NULL && e->alternate[0] != '\0' ? e->alternate : NULL;
-    json_t *arguments = json_pack("{ss ss ss* sb sb}", "exchange", e->name, "type", e->type, "alternate",
-                                  alternate, "internal", e->internal, "auto_delete", e->auto_delete);
+    struct flotilla_exchange e;
+    int rc = client_copy_struct(&e, sizeof(e), exchange, error, error_size);
+    if (rc != 0)
+        return rc;
+    const char *alternate = e.alternate != NULL && e.alternate[0] != '\0' ? e.alternate : NULL;
+    json_t *arguments = json_pack("{ss ss ss* sb sb}", "exchange", e.name, "type", e.type, "alternate",
+                                  alternate, "internal", e.internal, "auto_delete", e.auto_delete);
     return create(client, "putExchange", arguments, timeout_ms, created, error, error_size);
 }
 
@@ -211,22 +218,27 @@ int flotilla_exchange_delete(struct flotilla_client *client, const char *exchang
 }
 
 static int change_binding(struct flotilla_client *client, const char *operation,
-                          const struct flotilla_binding *b, int timeout_ms, char *error, size_t error_size)
+                          const struct flotilla_binding *binding, int timeout_ms, char *error,
+                          size_t error_size)
 {
+    struct flotilla_binding b;
+    int rc = client_copy_struct(&b, sizeof(b), binding, error, error_size);
+    if (rc != 0)
+        return rc;
     json_t *map = json_object();
-    for (size_t i = 0; i < b->argument_count; i++) {
-        const struct flotilla_header *a = &b->arguments[i];
+    for (size_t i = 0; i < b.argument_count; i++) {
+        const struct flotilla_header *a = &b.arguments[i];
         json_object_setn_new(map, a->key, a->key_size,
                              a->value != NULL ? json_stringn(a->value, a->value_size) : json_null());
     }
-    if (json_object_size(map) != b->argument_count) {
+    if (json_object_size(map) != b.argument_count) {
         json_decref(map);
         return client_error(error, error_size, ERR_INVALID_ARGUMENT,
                             "the conditions of a binding must be UTF-8, and have different names");
     }
     json_t *arguments =
-        json_pack("{ss ss sb ss* so}", "exchange", b->exchange, "destination", b->destination, "to_exchange",
-                  b->to_exchange, "routing_key", b->routing_key, "arguments", map);
+        json_pack("{ss ss sb ss* so}", "exchange", b.exchange, "destination", b.destination, "to_exchange",
+                  b.to_exchange, "routing_key", b.routing_key, "arguments", map);
     return run(client, operation, arguments, timeout_ms, NULL, error, error_size);
 }
 

@@ -111,44 +111,51 @@ void flotilla_receiver_stop(struct flotilla_receiver *receiver)
         lease_buffer_stop(receiver->leases);
 }
 
-int flotilla_receiver_fd(struct flotilla_receiver *receiver)
+int flotilla_receiver_fd(struct flotilla_receiver *receiver, char *error, size_t error_size)
 {
-    return is_forked(receiver) ? ERR_UNSUPPORTED : lease_buffer_fd(receiver->leases);
+    int rc = client_check_process(receiver->client, error, error_size);
+
+    return rc != 0 ? rc : client_return(lease_buffer_fd(receiver->leases), error, error_size);
 }
 
 /* ---- settling ---- */
 
 static int settle(const struct flotilla_message *message, enum message_outcome outcome, int64_t delay_ms,
-                  const char *reason)
+                  const char *reason, char *error, size_t error_size)
 {
-    if (is_forked(lease_buffer_data_of(message)))
-        return ERR_UNSUPPORTED;
-    return lease_buffer_settle(message, outcome, delay_ms, reason);
+    const struct flotilla_receiver *receiver = lease_buffer_data_of(message);
+    int rc = client_check_process(receiver->client, error, error_size);
+
+    if (rc != 0)
+        return rc;
+    return client_return(lease_buffer_settle(message, outcome, delay_ms, reason), error, error_size);
 }
 
-int flotilla_ack(const struct flotilla_message *message)
+int flotilla_ack(const struct flotilla_message *message, char *error, size_t error_size)
 {
-    return settle(message, OUTCOME_DONE, FLOTILLA_QUEUE_DEFAULT, NULL);
+    return settle(message, OUTCOME_DONE, FLOTILLA_QUEUE_DEFAULT, NULL, error, error_size);
 }
 
-int flotilla_retry(const struct flotilla_message *message, int64_t delay_ms, const char *reason)
+int flotilla_retry(const struct flotilla_message *message, int64_t delay_ms, const char *reason, char *error,
+                   size_t error_size)
 {
-    return settle(message, OUTCOME_RETRY, delay_ms, reason);
+    return settle(message, OUTCOME_RETRY, delay_ms, reason, error, error_size);
 }
 
-int flotilla_release(const struct flotilla_message *message)
+int flotilla_release(const struct flotilla_message *message, char *error, size_t error_size)
 {
-    return settle(message, OUTCOME_RELEASE, FLOTILLA_QUEUE_DEFAULT, NULL);
+    return settle(message, OUTCOME_RELEASE, FLOTILLA_QUEUE_DEFAULT, NULL, error, error_size);
 }
 
-int flotilla_reject(const struct flotilla_message *message, const char *reason)
+int flotilla_reject(const struct flotilla_message *message, const char *reason, char *error,
+                    size_t error_size)
 {
-    return settle(message, OUTCOME_DEAD, FLOTILLA_QUEUE_DEFAULT, reason);
+    return settle(message, OUTCOME_DEAD, FLOTILLA_QUEUE_DEFAULT, reason, error, error_size);
 }
 
-int flotilla_extend(const struct flotilla_message *message, int64_t lease_ms)
+int flotilla_extend(const struct flotilla_message *message, int64_t lease_ms, char *error, size_t error_size)
 {
-    return settle(message, OUTCOME_EXTEND, lease_ms, NULL);
+    return settle(message, OUTCOME_EXTEND, lease_ms, NULL, error, error_size);
 }
 
 int flotilla_receiver_flush(struct flotilla_receiver *receiver, int timeout_ms, char *error,

@@ -90,19 +90,23 @@ static struct send_message address(const char *exchange, const char *routing_key
         .routing_key = routing_key != NULL ? routing_key : "",
         .content = content,
         .timestamp_ms = client_wall_clock_ms(),
-        .is_mandatory = is_for_queue || content->mandatory,
+        .is_mandatory = is_for_queue,
     };
 }
 
-static int submit(struct flotilla_sender *sender, const struct send_message *message, char *error,
-                  size_t error_size)
+static int submit(struct flotilla_sender *sender, struct send_message message, char *error, size_t error_size)
 {
     const char *reason;
+    struct flotilla_outgoing content;
     int rc = client_check_may_block(sender->client, error, error_size);
 
+    if (rc == 0)
+        rc = client_copy_struct(&content, sizeof(content), message.content, error, error_size);
     if (rc != 0)
         return rc;
-    rc = send_buffer_add(sender->buffer, message, sender->settings.block_ms, &reason);
+    message.content = &content;
+    message.is_mandatory |= content.mandatory && message.exchange[0] != '\0';
+    rc = send_buffer_add(sender->buffer, &message, sender->settings.block_ms, &reason);
     if (rc != 0)
         return client_error(error, error_size, rc, "%s", reason);
     if (error != NULL && error_size > 0)
@@ -123,7 +127,7 @@ static int submit_and_wait(struct flotilla_sender *sender, struct send_message m
     client_waiter_init(&waiter);
     message.confirmed = on_confirmed;
     message.data = &waiter;
-    int rc = submit(sender, &message, error, error_size);
+    int rc = submit(sender, message, error, error_size);
     if (rc == 0)
         rc = client_waiter_wait(&waiter, error, error_size);
     client_waiter_close(&waiter);
@@ -142,16 +146,25 @@ int flotilla_send(struct flotilla_sender *sender, const char *queue, const struc
     return flotilla_publish(sender, NULL, queue, message, error, error_size);
 }
 
+static void report_confirmation(void *data, const struct flotilla_confirmation *confirmation)
+{
+    const struct flotilla_sender *sender = data;
+    struct flotilla_confirmation report = *confirmation;
+
+    report.status = client_public_error(report.status);
+    sender->cb(sender->data, &report);
+}
+
 int flotilla_publish_async(struct flotilla_sender *sender, const char *exchange, const char *routing_key,
                            const struct flotilla_outgoing *message, void *opaque, char *error,
                            size_t error_size)
 {
     struct send_message m = address(exchange, routing_key, message);
 
-    m.confirmed = sender->cb;
-    m.data = sender->data;
+    m.confirmed = sender->cb != NULL ? report_confirmation : NULL;
+    m.data = sender;
     m.opaque = opaque;
-    return submit(sender, &m, error, error_size);
+    return submit(sender, m, error, error_size);
 }
 
 int flotilla_send_async(struct flotilla_sender *sender, const char *queue,
@@ -173,6 +186,19 @@ int flotilla_sender_flush(struct flotilla_sender *sender, int timeout_ms, char *
 
 /* ---- request-reply ---- */
 
+struct reply_report {
+    flotilla_reply_cb cb;
+    void *data;
+};
+
+static void report_reply(void *data, int status, const char *message, const struct flotilla_message *reply)
+{
+    struct reply_report *report = data;
+
+    report->cb(report->data, client_public_error(status), message, reply);
+    free(report);
+}
+
 int flotilla_request_async(struct flotilla_sender *sender, const char *exchange, const char *routing_key,
                            const struct flotilla_outgoing *request, int timeout_ms, flotilla_reply_cb cb,
                            void *data, char *error, size_t error_size)
@@ -181,11 +207,16 @@ int flotilla_request_async(struct flotilla_sender *sender, const char *exchange,
 
     if (cb == NULL)
         return client_error(error, error_size, ERR_INVALID_ARGUMENT, "a request needs a callback");
+    struct reply_report *report = memory_alloc(sizeof(*report));
+    *report = (struct reply_report){cb, data};
     m.is_mandatory = true;
-    m.replied = cb;
+    m.replied = report_reply;
     m.reply_timeout_ns = client_timeout_ns(timeout_ms);
-    m.data = data;
-    return submit(sender, &m, error, error_size);
+    m.data = report;
+    int rc = submit(sender, m, error, error_size);
+    if (rc != 0)
+        free(report);
+    return rc;
 }
 
 struct reply_wait {

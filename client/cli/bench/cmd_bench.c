@@ -86,8 +86,9 @@ static int create_topic(struct benchmark *b)
     char name[sizeof(b->topic)], error[512] = "";
     snprintf(name, sizeof(name), "bench-%" PRIx64, cli_now_ns());
     pthread_mutex_lock(&b->lock);
-    int status = flotilla_topic_create(b->client, name, b->load.partitions, 0, NULL, 0,
-                                       (int)b->target.timeout_ms, error, sizeof(error));
+    int status =
+        flotilla_topic_create(b->client, &FLOTILLA_TOPIC(.name = name, .partitions = b->load.partitions),
+                              (int)b->target.timeout_ms, error, sizeof(error));
     if (status == 0) {
         memcpy(b->topic, name, sizeof(name));
         cli_line(stderr, "measuring %s with the temporary topic %s", cli_bootstrap(&b->target), name);

@@ -20,6 +20,7 @@ struct load_run {
     uint64_t rejected; /* Records rejected because the buffer was full and `fail_when_full` is set. */
     uint64_t first_ns;
     uint64_t last_ns;
+    char error[256]; /* Why the producer has not accepted a record. */
 };
 
 static uint64_t intended_ns(const void *opaque)
@@ -82,9 +83,12 @@ static int send_record(struct load_run *run, struct flotilla_producer *producer,
     }
     memcpy(value, &when_ns, sizeof(when_ns) < load->record_size ? sizeof(when_ns) : load->record_size);
     const void *key = load->has_keys ? &number : NULL;
-    return flotilla_produce(producer, topic, FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW, key,
-                            key != NULL ? sizeof(number) : 0, value, load->record_size, &header,
-                            load->has_ids ? 1 : 0, (void *)(uintptr_t)when_ns);
+    struct flotilla_new_record outgoing =
+        FLOTILLA_NEW_RECORD(.key = key, .key_size = key != NULL ? sizeof(number) : 0, .value = value,
+                            .value_size = load->record_size, .headers = &header,
+                            .header_count = load->has_ids ? 1 : 0, .opaque = (void *)(uintptr_t)when_ns);
+    return flotilla_produce(producer, topic, FLOTILLA_PARTITION_ANY, &outgoing, run->error,
+                            sizeof(run->error));
 }
 
 static int send_one_in_flight(struct load_run *run, struct flotilla_producer *producer, const char *topic,
@@ -95,7 +99,7 @@ static int send_one_in_flight(struct load_run *run, struct flotilla_producer *pr
     while (status == 0 && cli_now_ns() < end) {
         status = send_record(run, producer, topic, value, cli_now_ns());
         if (status == 0) {
-            status = flotilla_producer_flush(producer, FLUSH_TIMEOUT_MS);
+            status = flotilla_producer_flush(producer, FLUSH_TIMEOUT_MS, run->error, sizeof(run->error));
         }
     }
     return status;
@@ -165,9 +169,9 @@ static char *record_value(size_t size)
 static bool finish_load(struct load_run *run, struct flotilla_producer *producer, int status)
 {
     struct bench_load_result *r = run->result;
-    int flushed = flotilla_producer_flush(producer, FLUSH_TIMEOUT_MS);
+    int flushed = flotilla_producer_flush(producer, FLUSH_TIMEOUT_MS, NULL, 0);
     if (status != 0 && r->error[0] == 0) {
-        flotilla_producer_last_error(producer, r->error, sizeof(r->error));
+        snprintf(r->error, sizeof(r->error), "%s", run->error);
     }
     r->records = run->delivered - r->failed;
     r->failed += run->rejected;
@@ -220,7 +224,8 @@ static void *read_until_stopped(void *argument)
 {
     struct reader *r = argument;
     while (!r->stop) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(r->consumer, 50);
+        struct flotilla_batch *batch;
+        flotilla_consumer_poll(r->consumer, 50, &batch, NULL, 0);
         const struct flotilla_record *record;
         if (batch == NULL) {
             continue;
@@ -312,18 +317,14 @@ bool bench_consume(struct flotilla_client *client, const char *topic, double sec
     bool ok = c != NULL && partitions > 0;
     bool *at_end = calloc(partitions + 1, sizeof(*at_end));
     while (ok && ended < partitions && (seconds == 0 || (double)(cli_now_ns() - begin) / 1e9 < seconds)) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(c, CONSUME_IDLE_MS);
-        if (batch == NULL) {
-            snprintf(result->error, sizeof(result->error), "no records arrived for %d ms", CONSUME_IDLE_MS);
+        struct flotilla_batch *batch;
+        if (flotilla_consumer_poll(c, CONSUME_IDLE_MS, &batch, result->error, sizeof(result->error)) != 0) {
             ok = false;
             break;
         }
         int32_t partition = flotilla_batch_partition(batch);
         if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_RECORDS) {
             bytes += count_bytes(batch, &result->records);
-        } else if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
-            snprintf(result->error, sizeof(result->error), "%s", flotilla_batch_message(batch));
-            ok = false;
         } else if (partition >= 0 && (size_t)partition < partitions && !at_end[partition]) {
             at_end[partition] = true;
             ended++;

@@ -1,4 +1,5 @@
 /* The `flotilla cluster` commands: status, drain, check-stop, upgrade, log-level and throttle. */
+#include "client/cli/cluster/node_control.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/operation.h"
 #include "proto/node_id.h"
@@ -363,7 +364,7 @@ static int log_level(const struct cli_command *self, int argc, char **argv)
     }
     uint32_t id = cli_parse_node(self, s.rest[0]);
     if (id != 0) {
-        rc = flotilla_node_control(s.client, id, s.rest[1], NULL, 0, (int)s.target.timeout_ms, CLI_ERROR(s));
+        rc = cli_node_control(s.client, id, s.rest[1], NULL, 0, (int)s.target.timeout_ms, CLI_ERROR(s));
     }
     rc = cli_end(self, &s, id != 0 ? rc : 0);
     if (rc >= 0 || id == 0) {

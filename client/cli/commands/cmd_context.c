@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { ERROR_SIZE = 2 * CLI_PROFILE_TEXT_SIZE };
+enum { ERROR_SIZE = 2 * CLIENT_PROFILE_TEXT_SIZE };
 
 static int failed(const struct cli_command *self, const char *error)
 {
@@ -20,15 +20,15 @@ static int failed(const struct cli_command *self, const char *error)
 
 static bool is_current(const char *name)
 {
-    char current[CLI_CONTEXT_NAME_SIZE];
-    cli_context_current(current);
+    char current[CLIENT_CONTEXT_NAME_SIZE];
+    client_context_current(current);
     return strcmp(current, name) == 0;
 }
 
-static json_t *context_json(const char *name, const struct cli_profile *profile)
+static json_t *context_json(const char *name, const struct client_profile *profile)
 {
     json_t *root = json_pack("{ss sb}", "name", name, "current", is_current(name));
-    json_object_update_new(root, cli_profile_json(profile));
+    json_object_update_new(root, client_profile_json(profile));
     return root;
 }
 
@@ -47,33 +47,33 @@ struct saving {
 
 /* Returns false after printing an error if a file is missing. The message omits the path of a password file,
  * which may be a password that was passed by mistake. */
-static bool files_exist(const struct cli_command *self, const struct cli_profile *profile)
+static bool files_exist(const struct cli_command *self, const struct client_profile *profile)
 {
-    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
-        const char *path = cli_profile_get(profile, &cli_profile_fields[i]);
-        if (cli_profile_fields[i].is_path && path[0] != 0 && access(path, R_OK) != 0) {
+    for (size_t i = 0; i < CLIENT_PROFILE_FIELDS; i++) {
+        const char *path = client_profile_get(profile, &client_profile_fields[i]);
+        if (client_profile_fields[i].is_path && path[0] != 0 && access(path, R_OK) != 0) {
             bool is_password = path == profile->password_file;
-            cli_error(self, "cannot read the %s%s%s: %s", cli_profile_fields[i].key, is_password ? "" : " ",
-                      is_password ? "" : secret_safe_path(path), strerror(errno));
+            cli_error(self, "cannot read the %s%s%s: %s", client_profile_fields[i].key,
+                      is_password ? "" : " ", is_password ? "" : secret_safe_path(path), strerror(errno));
             return false;
         }
     }
     return true;
 }
 
-static int save(const struct cli_command *self, const char *name, const struct cli_profile *profile,
+static int save(const struct cli_command *self, const char *name, const struct client_profile *profile,
                 struct saving saving)
 {
     char error[ERROR_SIZE];
-    if (!saving.force && cli_context_exists(name)) {
+    if (!saving.force && client_context_exists(name)) {
         cli_error(self, "context %s already exists; --force replaces it", name);
         return CLI_FAILED;
     }
     if (!files_exist(self, profile)) {
         return CLI_FAILED;
     }
-    if (!cli_context_save(profile, name, error, sizeof(error)) ||
-        (saving.use && !cli_context_use(name, error, sizeof(error)))) {
+    if (!client_context_save(profile, name, error, sizeof(error)) ||
+        (saving.use && !client_context_use(name, error, sizeof(error)))) {
         return failed(self, error);
     }
     if (saving.json) {
@@ -109,7 +109,7 @@ static int run_create(const struct cli_command *self, int argc, char **argv)
     if (!cli_target_flags(self, &target, &target.profile)) {
         return CLI_USAGE;
     }
-    if (getcwd(directory, sizeof(directory)) == NULL || !cli_profile_anchor(&target.profile, directory)) {
+    if (getcwd(directory, sizeof(directory)) == NULL || !client_profile_anchor(&target.profile, directory)) {
         return failed(self, "the working directory is inaccessible or its path is too long");
     }
     return save(self, rest[0], &target.profile, saving);
@@ -119,15 +119,16 @@ static int run_import(const struct cli_command *self, int argc, char **argv)
 {
     struct saving saving = {0};
     struct cli_option options[] = {SAVING_OPTIONS(saving)};
-    struct cli_profile profile;
+    struct client_profile profile;
     char **rest = NULL, error[ERROR_SIZE];
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 2, &count, 2);
     if (status >= 0) {
         return status;
     }
-    return cli_profile_load(&profile, rest[1], error, sizeof(error)) ? save(self, rest[0], &profile, saving)
-                                                                     : failed(self, error);
+    return client_profile_load(&profile, rest[1], error, sizeof(error))
+               ? save(self, rest[0], &profile, saving)
+               : failed(self, error);
 }
 
 /* ---- list and show ---- */
@@ -148,7 +149,7 @@ static int parse(const struct cli_command *self, int argc, char **argv, int min_
     return status;
 }
 
-static void add_row(struct cli_table *table, const char *name, const struct cli_profile *p)
+static void add_row(struct cli_table *table, const char *name, const struct client_profile *p)
 {
     bool has_tls = p->tls || p->ca_file[0] != 0 || p->cert_file[0] != 0 || p->server_name[0] != 0;
     const char *login = p->token_file[0] != 0  ? "(token)"
@@ -174,13 +175,13 @@ static int run_list(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
-    json_t *names = cli_context_names(), *list = json_array();
+    json_t *names = client_context_names(), *list = json_array();
     struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
     status = CLI_OK;
     for (size_t i = 0; i < json_array_size(names); i++) {
-        struct cli_profile profile;
+        struct client_profile profile;
         name = json_string_value(json_array_get(names, i));
-        if (cli_context_load(&profile, name, error, sizeof(error))) {
+        if (client_context_load(&profile, name, error, sizeof(error))) {
             add_row(table, name, &profile);
             json_array_append_new(list, context_json(name, &profile));
         } else {
@@ -202,8 +203,8 @@ static int run_list(const struct cli_command *self, int argc, char **argv)
 
 static int run_show(const struct cli_command *self, int argc, char **argv)
 {
-    char current[CLI_CONTEXT_NAME_SIZE], error[ERROR_SIZE];
-    struct cli_profile profile;
+    char current[CLIENT_CONTEXT_NAME_SIZE], error[ERROR_SIZE];
+    struct client_profile profile;
     const char *name = NULL;
     bool json = false;
     int status = parse(self, argc, argv, 0, 1, &json, &name);
@@ -211,13 +212,13 @@ static int run_show(const struct cli_command *self, int argc, char **argv)
         return status;
     }
     if (name == NULL) {
-        cli_context_current(current);
+        client_context_current(current);
         name = current;
     }
-    if (strcmp(name, CLI_CONTEXT_NONE) == 0) {
+    if (strcmp(name, CLIENT_CONTEXT_NONE) == 0) {
         return failed(self, "there is no current context. Select one with `flotilla context use`");
     }
-    if (!cli_context_load(&profile, name, error, sizeof(error))) {
+    if (!client_context_load(&profile, name, error, sizeof(error))) {
         return failed(self, error);
     }
     if (json) {
@@ -225,10 +226,10 @@ static int run_show(const struct cli_command *self, int argc, char **argv)
         return CLI_OK;
     }
     printf("%-14s %s%s\n", "context", name, is_current(name) ? " (current)" : "");
-    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
-        const char *value = cli_profile_get(&profile, &cli_profile_fields[i]);
+    for (size_t i = 0; i < CLIENT_PROFILE_FIELDS; i++) {
+        const char *value = client_profile_get(&profile, &client_profile_fields[i]);
         if (value[0] != 0) {
-            printf("%-14s %s\n", cli_profile_fields[i].key, value);
+            printf("%-14s %s\n", client_profile_fields[i].key, value);
         }
     }
     if (profile.tls) {
@@ -248,7 +249,7 @@ static int run_use(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
-    if (!cli_context_use(name, error, sizeof(error))) {
+    if (!client_context_use(name, error, sizeof(error))) {
         return failed(self, error);
     }
     if (json) {
@@ -271,7 +272,7 @@ static int run_delete(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
-    if (!cli_context_delete(name, error, sizeof(error))) {
+    if (!client_context_delete(name, error, sizeof(error))) {
         return failed(self, error);
     }
     if (json) {

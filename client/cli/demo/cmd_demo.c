@@ -309,8 +309,9 @@ static bool prepare(struct demo *d)
     local_bootstrap(&d->cluster, d->bootstrap, sizeof(d->bootstrap));
     int status = flotilla_client_create(&d->client, d->bootstrap, NULL, error, sizeof(error));
     if (status == 0) {
-        status = flotilla_topic_create(d->client, topic_name, PARTITIONS, NODES, NULL, 0, 20000, error,
-                                       sizeof(error));
+        struct flotilla_topic definition =
+            FLOTILLA_TOPIC(.name = topic_name, .partitions = PARTITIONS, .replicas = NODES);
+        status = flotilla_topic_create(d->client, &definition, 20000, error, sizeof(error));
     }
     if (status != 0) {
         cli_error(d->command, "%s", error);

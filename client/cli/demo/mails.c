@@ -40,8 +40,9 @@ static int create_queue(struct mails *m)
     snprintf(attempts, sizeof(attempts), "%d", DEMO_MAIL_ATTEMPTS);
     snprintf(backoff, sizeof(backoff), "%dms", BACKOFF_MIN_MS);
     const char *const settings[] = {"max-attempts", attempts, "backoff-min", backoff, "jitter", "0"};
-    return flotilla_queue_create(m->client, QUEUE, settings, CLI_COUNT(settings) / 2, TIMEOUT_MS, NULL,
-                                 ERROR_OF(m));
+    struct flotilla_queue queue =
+        FLOTILLA_QUEUE(.name = QUEUE, .settings = settings, .setting_count = CLI_COUNT(settings) / 2);
+    return flotilla_queue_create(m->client, &queue, TIMEOUT_MS, NULL, ERROR_OF(m));
 }
 
 static int send_mails(struct mails *m)
@@ -50,7 +51,8 @@ static int send_mails(struct mails *m)
     char address[ADDRESS_SIZE], count[32];
     int status = flotilla_sender_create(&sender, m->client, NULL, NULL, NULL, ERROR_OF(m));
     for (int i = 0; status == 0 && i < DEMO_MAILS; i++) {
-        struct flotilla_outgoing mail = {.body = address, .body_size = address_of(i, address)};
+        struct flotilla_outgoing mail =
+            FLOTILLA_OUTGOING(.body = address, .body_size = address_of(i, address));
         status = flotilla_send_async(sender, QUEUE, &mail, NULL, ERROR_OF(m));
     }
     if (status == 0)
@@ -85,12 +87,12 @@ static void fail_attempt(struct mails *m, const struct flotilla_message *message
         snprintf(next, sizeof(next), "retry in %d ms", BACKOFF_MIN_MS << (attempt - 1));
     demo_view_event(m->view, "%s" BAD_ADDRESS ": attempt %u fails%s; %s", cli_colour(stdout, CLI_RED),
                     attempt, cli_colour(stdout, CLI_PLAIN), next);
-    flotilla_retry(message, FLOTILLA_QUEUE_DEFAULT, MAIL_ERROR);
+    flotilla_retry(message, FLOTILLA_QUEUE_DEFAULT, MAIL_ERROR, NULL, 0);
 }
 
 static void deliver(struct mails *m, const struct flotilla_message *message, int mail)
 {
-    flotilla_ack(message);
+    flotilla_ack(message, NULL, 0);
     if (m->is_delivered[mail]) {
         m->result->duplicated++;
         return;

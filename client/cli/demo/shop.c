@@ -49,14 +49,18 @@ struct shop {
 static bool create_topic(struct shop *s, const char *name, uint32_t partitions)
 {
     static const char *const settings[] = {"retention.bytes", "8388608", "segment.bytes", "2097152"};
-    int rc = flotilla_topic_create(s->client, name, partitions, 0, settings, CLI_COUNT(settings) / 2,
-                                   TIMEOUT_MS, ERROR_OF(s));
+    struct flotilla_topic definition =
+        FLOTILLA_TOPIC(.name = name, .partitions = partitions, .settings = settings,
+                       .setting_count = CLI_COUNT(settings) / 2);
+    int rc = flotilla_topic_create(s->client, &definition, TIMEOUT_MS, ERROR_OF(s));
     return rc == 0 || rc == FLOTILLA_ERR_TOPIC_EXISTS;
 }
 
 static bool create_queue(struct shop *s, const char *name, const char *const *settings, size_t strings)
 {
-    return flotilla_queue_create(s->client, name, settings, strings / 2, TIMEOUT_MS, NULL, ERROR_OF(s)) == 0;
+    struct flotilla_queue queue =
+        FLOTILLA_QUEUE(.name = name, .settings = settings, .setting_count = strings / 2);
+    return flotilla_queue_create(s->client, &queue, TIMEOUT_MS, NULL, ERROR_OF(s)) == 0;
 }
 
 static bool start_worker(struct shop *s, const struct worker *w, const struct flotilla_options *options)
@@ -65,7 +69,8 @@ static bool start_worker(struct shop *s, const struct worker *w, const struct fl
     static const char *const bound[] = {"max-attempts", "3", "max-length", "10000"};
     static const char *const attached[] = {"max-attempts", "3",      "topic",
                                            "orders",       "filter", "body.total > 500"};
-    const struct flotilla_binding binding = {EXCHANGE, w->queue, .routing_key = w->binding};
+    const struct flotilla_binding binding =
+        FLOTILLA_BINDING(.exchange = EXCHANGE, .destination = w->queue, .routing_key = w->binding);
     char dead_name[64];
     snprintf(dead_name, sizeof(dead_name), "%s.dead", w->queue);
     if (!create_queue(s, dead_name, dead, CLI_COUNT(dead)))
@@ -81,14 +86,16 @@ static bool join_group(struct shop *s, struct flotilla_consumer **consumer, cons
                        size_t topic_count, struct flotilla_options *options)
 {
     static const char *const topics[] = {"orders", "payments"};
+    struct flotilla_subscription subscription =
+        FLOTILLA_SUBSCRIPTION(.topics = topics, .topic_count = topic_count);
     return flotilla_options_set(options, "group", group, ERROR_OF(s)) == 0 &&
            flotilla_consumer_create(consumer, s->client, options, ERROR_OF(s)) == 0 &&
-           flotilla_consumer_join(*consumer, topics, topic_count, NULL, NULL, NULL, ERROR_OF(s)) == 0;
+           flotilla_consumer_join(*consumer, &subscription, ERROR_OF(s)) == 0;
 }
 
 static bool set_up(struct shop *s, struct flotilla_options *options)
 {
-    static const struct flotilla_exchange exchange = {.name = EXCHANGE, .type = "topic"};
+    const struct flotilla_exchange exchange = FLOTILLA_EXCHANGE(.name = EXCHANGE, .type = "topic");
     bool ok = flotilla_options_set(options, "block.ms", "200", ERROR_OF(s)) == 0 &&
               flotilla_options_set(options, "delivery.timeout.ms", "3000", ERROR_OF(s)) == 0 &&
               create_topic(s, "orders", 6) && create_topic(s, "payments", 3) &&
@@ -141,9 +148,12 @@ static void produce_json(struct shop *s, const char *topic, const char *key, jso
                          const struct flotilla_header *headers, size_t header_count)
 {
     char *text = json_dumps(value, JSON_COMPACT);
-    if (text != NULL)
-        (void)flotilla_produce(s->producer, topic, FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW, key,
-                               strlen(key), text, strlen(text), headers, header_count, NULL);
+    if (text != NULL) {
+        struct flotilla_new_record outgoing =
+            FLOTILLA_NEW_RECORD(.key = key, .key_size = strlen(key), .value = text,
+                                .value_size = strlen(text), .headers = headers, .header_count = header_count);
+        (void)flotilla_produce(s->producer, topic, FLOTILLA_PARTITION_ANY, &outgoing, NULL, 0);
+    }
     free(text);
     json_decref(value);
 }
@@ -173,8 +183,9 @@ static void place_order(struct shop *s)
 static void bill(struct shop *s, const struct flotilla_record *r)
 {
     static const char *const methods[] = {"card", "card", "transfer", "voucher"};
-    const struct flotilla_outgoing paid = {r->value,    r->value_size, r->key,
-                                           r->key_size, r->headers,    .header_count = r->header_count};
+    const struct flotilla_outgoing paid =
+        FLOTILLA_OUTGOING(.body = r->value, .body_size = r->value_size, .key = r->key,
+                          .key_size = r->key_size, .headers = r->headers, .header_count = r->header_count);
     json_t *order = json_loadb(r->value, r->value_size, 0, NULL), *total;
     const char *id, *region;
     char routing_key[64];
@@ -191,7 +202,7 @@ static void bill(struct shop *s, const struct flotilla_record *r)
 static void consume(struct shop *s, struct flotilla_consumer *consumer, unsigned batches)
 {
     struct flotilla_batch *batch;
-    for (; batches > 0 && (batch = flotilla_consumer_poll(consumer, 0)) != NULL; batches--) {
+    for (; batches > 0 && flotilla_consumer_poll(consumer, 0, &batch, NULL, 0) == 0; batches--) {
         for (const struct flotilla_record *r; (r = flotilla_batch_next(batch)) != NULL;)
             if (consumer == s->billing)
                 bill(s, r);
@@ -206,11 +217,11 @@ static void work(const struct worker *w, struct flotilla_receiver *receiver)
     const struct flotilla_message *m;
     for (unsigned i = 0; i < w->per_tick && flotilla_receive(receiver, 0, &m, NULL, 0) == 0; i++) {
         if (m->offset % w->failure_period == IS_REJECTED)
-            flotilla_reject(m, w->rejection);
+            flotilla_reject(m, w->rejection, NULL, 0);
         else if (m->offset % w->failure_period == FAILS || random() % TRANSIENT_PERIOD == 0)
-            flotilla_retry(m, FLOTILLA_QUEUE_DEFAULT, w->failure);
+            flotilla_retry(m, FLOTILLA_QUEUE_DEFAULT, w->failure, NULL, 0);
         else
-            flotilla_ack(m);
+            flotilla_ack(m, NULL, 0);
     }
 }
 
@@ -221,7 +232,7 @@ void shop_tick(struct shop *s)
     long per_second = 8 + 32 * phase / WAVE_TICKS;
     for (long n = (per_second * SHOP_TICK_MS + random() % 1000) / 1000; n > 0; n--)
         place_order(s);
-    (void)flotilla_producer_poll(s->producer, 0);
+    (void)flotilla_producer_poll(s->producer, 0, NULL, 0);
     consume(s, s->billing, 10);
     consume(s, s->reporting, s->tick % REPORT_TICKS < REPORT_TICKS / 3 ? 12 : 0);
     for (size_t i = 0; i < CLI_COUNT(workers); i++)

@@ -1,7 +1,7 @@
 #include "client/cli/init/cluster_files.h"
 
 #include "client/cli/init/crl.h"
-#include "client/cli/util/profile.h"
+#include "client/context/profile.h"
 #include "node/config/address.h"
 #include "node/config/config.h"
 #include "node/security/keyring.h"
@@ -366,7 +366,7 @@ static bool write_node(struct writer *w, unsigned index)
 
 static bool write_admin(struct writer *w)
 {
-    struct cli_profile profile = {
+    struct client_profile profile = {
         .ca_file = "ca.crt", .user = CLUSTER_ADMIN_USER, .password_file = "password"};
     char directory[INIT_PATH_SIZE], path[INIT_PATH_SIZE], address[ADDRESS_TEXT_SIZE];
     /* A client needs only some of the nodes, so the list ends when the field is full. */
@@ -381,8 +381,8 @@ static bool write_admin(struct writer *w)
     init_path(directory, w->plan->directory, "admin");
     return create_directory_with_ca(w, directory) &&
            write_text(w, directory, "password", MODE_SECRET, w->password) &&
-           cli_profile_save(&profile, init_path(path, directory, "context.json"), w->error->text,
-                            sizeof(w->error->text));
+           client_profile_save(&profile, init_path(path, directory, "context.json"), w->error->text,
+                               sizeof(w->error->text));
 }
 
 bool cluster_files_write(const struct cluster_plan *plan, struct init_error *error)

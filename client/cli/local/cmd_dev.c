@@ -193,7 +193,7 @@ static bool await_node(struct dev *d, const char *bootstrap)
     dev_ports_release(&d->ports);
     if (!keeps_running(d))
         return false;
-    if (cli_client_create(&client, bootstrap, NULL, NULL, error, sizeof(error)) != 0) {
+    if (client_profile_connect(&client, bootstrap, NULL, NULL, error, sizeof(error)) != 0) {
         cli_error(d->command, "%s", error);
         return false;
     }

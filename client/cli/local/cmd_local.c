@@ -4,7 +4,7 @@
 #include "client/cli/init/cluster_files.h"
 #include "client/cli/local/local_internal.h"
 #include "client/cli/usage/deletion.h"
-#include "client/cli/util/profile.h"
+#include "client/context/profile.h"
 
 #include "proto/node_id.h"
 #include <ctype.h>
@@ -394,8 +394,8 @@ static int status(const struct cli_command *self, int argc, char **argv)
 /* Removes the variables that still select the credentials of another cluster. */
 static void print_unset_commands(void)
 {
-    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
-        const struct cli_profile_field *field = &cli_profile_fields[i];
+    for (size_t i = 0; i < CLIENT_PROFILE_FIELDS; i++) {
+        const struct client_profile_field *field = &client_profile_fields[i];
         if (field->option != NULL && getenv(field->variable) != NULL) {
             printf("unset %s\n", field->variable);
         }

@@ -413,12 +413,12 @@ bool local_secure(struct local_cluster *c)
     return c->secure ? local_save(c) : local_fail(c, "%s", error.text);
 }
 
-bool local_admin_profile(struct local_cluster *c, struct cli_profile *profile)
+bool local_admin_profile(struct local_cluster *c, struct client_profile *profile)
 {
     char path[4200];
     memset(profile, 0, sizeof(*profile));
     local_security_path(c, "admin/context.json", path, sizeof(path));
-    return !c->secure || cli_profile_load(profile, path, c->error, sizeof(c->error));
+    return !c->secure || client_profile_load(profile, path, c->error, sizeof(c->error));
 }
 
 /* ---- further nodes ---- */

@@ -19,7 +19,7 @@
 #define CLI_LOCAL_LOCAL_H
 
 #include "client/cli/cli.h"
-#include "client/cli/util/profile.h"
+#include "client/context/profile.h"
 #include "node/app/frontends.h"
 #include <jansson.h>
 #include <sys/types.h>
@@ -85,7 +85,7 @@ bool local_secure(struct local_cluster *c);
 /* Writes the path of a file of a secure cluster, such as "admin/ca.crt" or "admin/password". */
 void local_security_path(const struct local_cluster *c, const char *file, char *out, size_t size);
 /* Fills the profile with which a client logs in as the administrator. It is empty if the cluster is open. */
-bool local_admin_profile(struct local_cluster *c, struct cli_profile *profile);
+bool local_admin_profile(struct local_cluster *c, struct client_profile *profile);
 bool local_load(struct local_cluster *c, const char *directory);
 /* Marks the nodes that have been removed from the cluster, and sets next_id_is_taken. local_load calls this.
  */

@@ -147,11 +147,11 @@ static bool all_running(struct local_cluster *c)
 struct flotilla_client *local_connect_as_admin(struct local_cluster *c)
 {
     char bootstrap[LOCAL_NODES_MAX * 24];
-    struct cli_profile profile;
+    struct client_profile profile;
     struct flotilla_client *client = NULL;
     local_bootstrap(c, bootstrap, sizeof(bootstrap));
     bool ok = local_admin_profile(c, &profile) &&
-              cli_client_create(&client, bootstrap, &profile, NULL, c->error, sizeof(c->error)) == 0;
+              client_profile_connect(&client, bootstrap, &profile, NULL, c->error, sizeof(c->error)) == 0;
     return ok ? client : NULL;
 }
 

@@ -7,6 +7,7 @@
 #include "client/cli/queues/session.h"
 #include "client/cli/util/interrupt.h"
 
+#include "proto/error.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <poll.h>
@@ -123,7 +124,7 @@ static int run_plan(const struct cli_command *self, struct cli_target *target, s
         run_stages(&r);
     free(p->limits);
     flotilla_client_destroy(p->client);
-    if (p->status == 0 || (p->status == FLOTILLA_ERR_INTERRUPTED && interrupt_count() > 0))
+    if (p->status == 0 || (p->status == ERR_INTERRUPTED && interrupt_count() > 0))
         return CLI_OK;
     return cli_failed(self, target, p->status, p->error);
 }

@@ -123,7 +123,7 @@ static int change_binding(const struct cli_command *self, struct cli_session *s,
 static int bind_or_unbind(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    struct flotilla_binding binding = {0};
+    struct flotilla_binding binding = FLOTILLA_BINDING();
     struct cli_list matches = {NULL, 0};
     bool to_exchange = false;
     struct cli_option options[] = {

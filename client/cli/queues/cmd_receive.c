@@ -44,13 +44,13 @@ static bool print_message(const struct receiving *r, const struct flotilla_messa
 static void settle(const struct receiving *r, const struct flotilla_message *message)
 {
     if (r->outcome == ACK)
-        flotilla_ack(message);
+        flotilla_ack(message, NULL, 0);
     else if (r->outcome == RETRY)
-        flotilla_retry(message, FLOTILLA_QUEUE_DEFAULT, r->error_text);
+        flotilla_retry(message, FLOTILLA_QUEUE_DEFAULT, r->error_text, NULL, 0);
     else if (r->outcome == RELEASE)
-        flotilla_release(message);
+        flotilla_release(message, NULL, 0);
     else
-        flotilla_reject(message, r->error_text);
+        flotilla_reject(message, r->error_text, NULL, 0);
 }
 
 /* Works like flotilla_receive, but returns FLOTILLA_ERR_CLOSED at a signal and when the wait is over. */
@@ -82,7 +82,7 @@ static int receive_messages(struct receiving *r)
         if (!print_message(r, &shown)) {
             status = errno == EPIPE ? FLOTILLA_ERR_CLOSED : FLOTILLA_ERR_IO;
             snprintf(CLI_ERROR(*s), "cannot write to standard output: %s", strerror(errno));
-            flotilla_release(message);
+            flotilla_release(message, NULL, 0);
             break;
         }
         settle(r, message);

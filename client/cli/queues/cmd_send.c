@@ -47,11 +47,8 @@ struct message_options {
 static bool prepare(const struct cli_command *self, const struct message_options *o, int body_count,
                     struct flotilla_outgoing *message)
 {
-    *message = (struct flotilla_outgoing){.key = o->key,
-                                          .key_size = o->key != NULL ? strlen(o->key) : 0,
-                                          .id = o->id,
-
-                                          .ttl_ms = o->ttl_ms};
+    *message = FLOTILLA_OUTGOING(.key = o->key, .key_size = o->key != NULL ? strlen(o->key) : 0, .id = o->id,
+                                 .ttl_ms = o->ttl_ms);
     if (o->delay_ms >= 0)
         message->delay_ms = o->delay_ms > 0 ? o->delay_ms : FLOTILLA_DELAY_ZERO;
     if (o->priority >= 0)
@@ -344,7 +341,7 @@ static int request(const struct cli_command *self, int argc, char **argv)
         DECODING_OPTIONS(decoding),
         QUEUE_TARGET_OPTIONS(s.target),
     };
-    struct flotilla_outgoing message = {0};
+    struct flotilla_outgoing message = FLOTILLA_OUTGOING();
     const struct flotilla_message *reply = NULL;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 2);
     if (status < 0)

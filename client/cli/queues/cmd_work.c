@@ -57,7 +57,7 @@ static bool may_continue(void *data)
     uint64_t now_ns = cli_now_ns();
     if (message->lease_ms > 0 &&
         now_ns - a->extended_ns >= (uint64_t)message->lease_ms * NS_PER_MS / EXTENSIONS_PER_LEASE) {
-        flotilla_extend(message, FLOTILLA_QUEUE_DEFAULT); /* Settling reports a lost lease. */
+        flotilla_extend(message, FLOTILLA_QUEUE_DEFAULT, NULL, 0); /* Settling reports a lost lease. */
         a->extended_ns = now_ns;
     }
     int64_t limit_ms = a->work->time_limit_ms;
@@ -75,7 +75,7 @@ static void acknowledge(struct work *w, const struct flotilla_message *message)
 {
     char id[DISPLAY_TEXT_SIZE];
     display_id(id, message);
-    if (flotilla_ack(message) == 0)
+    if (flotilla_ack(message, NULL, 0) == 0)
         w->acknowledged++;
     else
         warn_about_lost_lease(w, id);
@@ -89,8 +89,8 @@ static void settle_failure(struct work *w, const struct flotilla_message *messag
     cli_error(w->command, "message %s %s on delivery %" PRIu32 ": %s", display_id(id, message),
               rejects ? "was rejected" : "failed", message->deliveries, cause);
     const char *text = details[0] != 0 ? details : cause;
-    if ((rejects ? flotilla_reject(message, text) : flotilla_retry(message, FLOTILLA_QUEUE_DEFAULT, text)) !=
-        0)
+    if ((rejects ? flotilla_reject(message, text, NULL, 0)
+                 : flotilla_retry(message, FLOTILLA_QUEUE_DEFAULT, text, NULL, 0)) != 0)
         warn_about_lost_lease(w, id);
     else if (rejects)
         w->rejected++;
@@ -116,7 +116,7 @@ static void settle_failed_job(const struct attempt *a)
 static void respond(struct work *w, const struct flotilla_message *request, const struct bytes *output)
 {
     char error[sizeof(w->session.error)] = "";
-    struct flotilla_outgoing reply = {.body = output->data, .body_size = output->size};
+    struct flotilla_outgoing reply = FLOTILLA_OUTGOING(.body = output->data, .body_size = output->size);
     if (output->size > MESSAGE_BODY_MAX)
         settle_failure(w, request, true, "the reply exceeds 16 MiB", "");
     else if (flotilla_reply(w->sender, request, &reply, error, sizeof(error)) != 0)
@@ -145,7 +145,7 @@ static void process(struct work *w, const struct flotilla_message *message)
         char text[sizeof(w->session.error)];
         snprintf(text, sizeof(text), "cannot run %s: %s", a.job.argv[0], strerror(error));
         fail(w, FLOTILLA_ERR_INVALID_ARGUMENT, text);
-        flotilla_release(message);
+        flotilla_release(message, NULL, 0);
     } else if (a.job.wait_status != 0) {
         settle_failed_job(&a);
     } else if (w->sender != NULL) {

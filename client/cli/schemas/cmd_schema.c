@@ -32,7 +32,7 @@ static json_t *schema_arguments(const char *subject, const struct flotilla_schem
 {
     json_t *references = json_array();
     for (size_t i = 0; i < schema->reference_count; i++) {
-        const struct flotilla_schema_reference *r = &schema->references[i];
+        const struct flotilla_schema_reference *r = schema->references[i];
         if (json_array_append_new(references, json_pack("{ss ss si}", "name", r->name, "subject", r->subject,
                                                         "version", r->version)) != 0) {
             json_decref(references);

@@ -67,7 +67,7 @@ static int resolve(struct codec *c, struct resolution *r, const char *name,
                    const struct flotilla_schema *schema, char *error, size_t error_size)
 {
     for (size_t i = 0; i < schema->reference_count; i++) {
-        const struct flotilla_schema_reference *reference = &schema->references[i];
+        const struct flotilla_schema_reference *reference = schema->references[i];
         if (is_resolved(r, reference->name))
             continue;
         if (r->count == REFERENCES_MAX) {
@@ -81,7 +81,7 @@ static int resolve(struct codec *c, struct resolution *r, const char *name,
             return status;
         r->names[r->count] = reference->name;
         r->versions[r->count++] = target;
-        status = resolve(c, r, reference->name, &target->schema, error, error_size);
+        status = resolve(c, r, reference->name, target->schema, error, error_size);
         if (status != 0)
             return status;
     }
@@ -104,9 +104,9 @@ static int compile(struct codec *c, const struct flotilla_schema_version *v, str
 {
     struct resolution r = {0};
     struct schema_work work = {.steps_left = STEPS, .problem.message = "unknown format"};
-    *out = (struct compiled){.id = v->id, .format = find_format(v->schema.format)};
+    *out = (struct compiled){.id = v->id, .format = find_format(v->schema->format)};
     snprintf(out->label, sizeof(out->label), "%s version %" PRId32, v->subject, v->version);
-    int status = resolve(c, &r, "", &v->schema, error, error_size);
+    int status = resolve(c, &r, "", v->schema, error, error_size);
     if (status == 0 &&
         (out->format == NULL || out->format->compile(r.sources, r.source_count, &out->schema, &work) != 0)) {
         snprintf(error, error_size, "cannot compile %s: %s; use a tool as new as the cluster", out->label,

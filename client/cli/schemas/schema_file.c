@@ -106,11 +106,14 @@ static bool parse_reference(char *text, struct flotilla_schema_reference *r)
 
 static bool parse_references(const struct cli_command *command, struct schema_file *f)
 {
-    struct flotilla_schema_reference *references = allocate(f, f->references.count * sizeof(*references));
+    const struct flotilla_schema_reference **references =
+        allocate(f, f->references.count * sizeof(*references));
     for (size_t i = 0; i < f->references.count; i++) {
         const char *text = f->references.items[i];
         size_t size = strlen(text) + 1;
-        if (!parse_reference(memcpy(allocate(f, size), text, size), &references[i])) {
+        struct flotilla_schema_reference *reference = allocate(f, sizeof(*reference));
+        references[i] = reference;
+        if (!parse_reference(memcpy(allocate(f, size), text, size), reference)) {
             cli_error(command, "--reference takes NAME=SUBJECT or NAME=SUBJECT:VERSION, not \"%s\"", text);
             return false;
         }

@@ -174,43 +174,37 @@ static void print_batch(struct consume *c, struct flotilla_batch *batch)
     }
 }
 
-/* Prints a partition's error, with the valid range if the requested offset is out of range. Returns the exit
- * status. */
-static int partition_failed(const struct consume *c, const struct flotilla_batch *batch)
+/* Prints the valid range and returns true if the requested offset is out of range in this partition. */
+static bool explain_range(const struct consume *c, struct flotilla_consumer *consumer, const char *topic,
+                          int32_t partition)
 {
-    int status = flotilla_batch_status(batch), timeout_ms = (int)c->target->timeout_ms;
-    const char *topic = flotilla_batch_topic(batch);
-    int32_t partition = flotilla_batch_partition(batch);
+    int timeout_ms = (int)c->target->timeout_ms;
     int64_t first = 0, end = 0;
-    if (status == FLOTILLA_ERR_OFFSET_OUT_OF_RANGE && c->start == FLOTILLA_START_OFFSET &&
+    if (flotilla_consumer_partition_error(consumer, topic, partition, NULL, 0) == 0 ||
         flotilla_offset_list(c->client, topic, partition, FLOTILLA_OFFSET_BEGINNING, timeout_ms, &first, NULL,
-                             0) == 0 &&
-        flotilla_offset_list(c->client, topic, partition, FLOTILLA_OFFSET_END, timeout_ms, &end, NULL, 0) ==
+                             0) != 0 ||
+        flotilla_offset_list(c->client, topic, partition, FLOTILLA_OFFSET_END, timeout_ms, &end, NULL, 0) !=
             0) {
-        cli_error(c->command,
-                  "%s/%" PRId32 ": offset %" PRId64 " is out of range: the partition has offsets %" PRId64
-                  " up to, not including, %" PRId64,
-                  topic, partition, c->start_value, first, end);
-        return CLI_FAILED;
+        return false;
     }
-    return cli_failed(c->command, c->target, status, flotilla_batch_message(batch));
+    cli_error(c->command,
+              "%s/%" PRId32 ": offset %" PRId64 " is out of range: the partition has offsets %" PRId64
+              " up to, not including, %" PRId64,
+              topic, partition, c->start_value, first, end);
+    return true;
 }
 
-static int handle_batch(struct consume *c, struct flotilla_batch *batch)
+/* Prints the error of a poll. Returns the exit status. */
+static int poll_failed(const struct consume *c, struct flotilla_consumer *consumer, int status,
+                       const char *error)
 {
-    const char *topic = flotilla_batch_topic(batch);
-    int32_t partition = flotilla_batch_partition(batch);
-    switch (flotilla_batch_kind(batch)) {
-    case FLOTILLA_BATCH_RECORDS:
-        print_batch(c, batch);
-        assignment_set_at_end(&c->assignment, topic, partition, false);
-        return flotilla_batch_status(batch) == 0 ? CLI_OK : partition_failed(c, batch);
-    case FLOTILLA_BATCH_END:
-        assignment_set_at_end(&c->assignment, topic, partition, true);
-        return CLI_OK;
-    default:
-        return partition_failed(c, batch);
+    bool is_bad_start = status == FLOTILLA_ERR_OFFSET_OUT_OF_RANGE && c->start == FLOTILLA_START_OFFSET;
+    for (size_t i = 0; is_bad_start && i < c->assignment.count; i++) {
+        if (explain_range(c, consumer, c->assignment.list[i].topic, c->assignment.list[i].partition)) {
+            return CLI_FAILED;
+        }
     }
+    return cli_failed(c->command, c->target, status, error);
 }
 
 /* Commits at most once per second. Only records already flushed to stdout are committed, so a record that
@@ -220,7 +214,7 @@ static void commit_periodically(struct consume *c, struct flotilla_consumer *con
     uint64_t now = cli_now_ns();
     if (c->group != NULL && now - c->committed_ns >= COMMIT_EVERY_NS) {
         c->committed_ns = now;
-        flotilla_consumer_commit_async(consumer, NULL, NULL);
+        flotilla_consumer_commit_async(consumer, NULL, NULL, NULL, 0);
     }
 }
 
@@ -269,8 +263,8 @@ static bool all_read(struct consume *c, struct flotilla_consumer *consumer)
     if (!c->joins) {
         return true;
     }
-    bool is_stable = flotilla_consumer_membership(consumer, &membership) == 0 && membership->is_stable &&
-                     membership->partition_count == c->assignment.count;
+    bool is_stable = flotilla_consumer_membership(consumer, &membership, NULL, 0) == 0 &&
+                     membership->is_stable && membership->partition_count == c->assignment.count;
     flotilla_result_free(membership);
     return is_stable;
 }
@@ -278,8 +272,8 @@ static bool all_read(struct consume *c, struct flotilla_consumer *consumer)
 static bool waits_for_group(const struct consume *c, struct flotilla_consumer *consumer)
 {
     const struct flotilla_membership *membership = NULL;
-    bool waits =
-        c->joins && flotilla_consumer_membership(consumer, &membership) == 0 && membership->epoch == 0;
+    bool waits = c->joins && flotilla_consumer_membership(consumer, &membership, NULL, 0) == 0 &&
+                 membership->epoch == 0;
     flotilla_result_free(membership);
     return waits;
 }
@@ -348,11 +342,18 @@ static int read_all(struct consume *c, struct flotilla_consumer *consumer)
     c->committed_ns = active_ns;
     while (status == CLI_OK && interrupt_count() == 0 &&
            !(is_done = reached_count(c) || all_read(c, consumer))) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, POLL_MS);
+        struct flotilla_batch *batch;
+        char error[ERROR_SIZE];
+        int polled = flotilla_consumer_poll(consumer, POLL_MS, &batch, error, sizeof(error));
         if (batch != NULL) {
-            status = handle_batch(c, batch);
+            print_batch(c, batch);
+            assignment_set_at_end(&c->assignment, flotilla_batch_topic(batch),
+                                  flotilla_batch_partition(batch),
+                                  flotilla_batch_kind(batch) == FLOTILLA_BATCH_END);
             flotilla_batch_release(batch);
             active_ns = cli_now_ns();
+        } else if (polled != FLOTILLA_ERR_TIMED_OUT) {
+            status = poll_failed(c, consumer, polled, error);
         } else if (reader_is_gone()) {
             c->output_errno = EPIPE;
         } else {
@@ -393,8 +394,10 @@ static int subscribe(struct consume *c, struct flotilla_consumer *consumer, char
 {
     int rc = 0;
     if (c->joins) {
-        return flotilla_consumer_join(consumer, (const char *const *)c->topics, c->topic_count, c->pattern,
-                                      on_rebalance, c, error, error_size);
+        struct flotilla_subscription subscription =
+            FLOTILLA_SUBSCRIPTION(.topics = (const char *const *)c->topics, .topic_count = c->topic_count,
+                                  .pattern = c->pattern, .rebalance_cb = on_rebalance, .data = c);
+        return flotilla_consumer_join(consumer, &subscription, error, error_size);
     }
     for (size_t i = 0; rc == 0 && i < c->topic_count; i++) {
         rc = flotilla_consumer_subscribe(consumer, c->topics[i], (int32_t)c->partition, c->start,

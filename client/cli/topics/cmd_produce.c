@@ -41,7 +41,7 @@ struct produce {
     bool print_offsets;
     bool json;
     uint64_t lines;
-    char bad_input[ERROR_SIZE];
+    char send_error[ERROR_SIZE];
     uint64_t sent;
     uint64_t delivered;
     uint64_t failed;
@@ -135,14 +135,14 @@ static void limit_rate(struct produce *p, struct flotilla_producer *producer)
     uint64_t due = p->started_ns + (uint64_t)((double)p->sent * 1e9 / (double)p->rate);
     for (uint64_t now = cli_now_ns(); now < due; now = cli_now_ns()) {
         uint64_t left_ms = (due - now) / 1000000u;
-        flotilla_producer_poll(producer, left_ms > 100 ? 100 : (int)left_ms);
+        flotilla_producer_poll(producer, left_ms > 100 ? 100 : (int)left_ms, NULL, 0);
         if (left_ms == 0) {
             break;
         }
     }
 }
 
-/* Returns false after setting p->bad_input. */
+/* Returns false after setting p->send_error. */
 static bool encode(struct produce *p, struct encoder *encoder, const char *field, const void **data,
                    size_t *size)
 {
@@ -150,7 +150,7 @@ static bool encode(struct produce *p, struct encoder *encoder, const char *field
     if (encoder_encode(encoder, data, size, error, sizeof(error)) == 0) {
         return true;
     }
-    snprintf(p->bad_input, sizeof(p->bad_input), "%s %" PRIu64 " has an invalid %s: %s",
+    snprintf(p->send_error, sizeof(p->send_error), "%s %" PRIu64 " has an invalid %s: %s",
              p->value_count > 0 ? "record" : "line", p->lines, field, error);
     return false;
 }
@@ -162,9 +162,13 @@ static int send_record(struct produce *p, struct flotilla_producer *producer, st
         return FLOTILLA_ERR_INVALID_ARGUMENT;
     }
     limit_rate(p, producer);
+    struct flotilla_new_record outgoing =
+        FLOTILLA_NEW_RECORD(.timestamp_ms = r->timestamp_ms != 0 ? r->timestamp_ms : FLOTILLA_TIMESTAMP_ZERO,
+                            .key = r->key, .key_size = r->key_size, .value = r->value,
+                            .value_size = r->value_size, .headers = r->headers,
+                            .header_count = r->header_count, .opaque = (void *)(uintptr_t)p->lines);
     int status =
-        flotilla_produce(producer, p->topic, r->partition, r->timestamp_ms, r->key, r->key_size, r->value,
-                         r->value_size, r->headers, r->header_count, (void *)(uintptr_t)p->lines);
+        flotilla_produce(producer, p->topic, r->partition, &outgoing, p->send_error, sizeof(p->send_error));
     if (status == 0) {
         p->sent++;
     }
@@ -208,13 +212,13 @@ static int send_json(struct produce *p, struct flotilla_producer *producer, cons
         }
         status = send_record(p, producer, &json.record);
     } else if (json_object_get(json.root, "omitted_headers") != NULL) {
-        snprintf(p->bad_input, sizeof(p->bad_input),
+        snprintf(p->send_error, sizeof(p->send_error),
                  "line %" PRIu64
                  " lacks some of its headers; remove omitted_headers from it to accept the loss",
                  p->lines);
     } else {
         snprintf(
-            p->bad_input, sizeof(p->bad_input),
+            p->send_error, sizeof(p->send_error),
             "line %" PRIu64
             " is not a record; expected {\"value\": \"text\"} or the output of `flotilla consume --json`",
             p->lines);
@@ -249,16 +253,16 @@ static int send_all(struct produce *p, struct flotilla_producer *producer, FILE 
         p->lines++;
         status = (p->from_json ? send_json : send_text)(p, producer, line, (size_t)size);
         if (is_typed) {
-            flotilla_producer_flush(producer, TYPED_LINE_WAIT_MS);
+            flotilla_producer_flush(producer, TYPED_LINE_WAIT_MS, NULL, 0);
         }
         if (p->sent % 256 == 0 || p->rate != 0) {
-            flotilla_producer_poll(producer, 0);
+            flotilla_producer_poll(producer, 0, NULL, 0);
             show_progress(p, false);
         }
     }
     /* Reading fails if, for example, the input is a directory or the disk has failed. */
     if (status == 0 && interrupt_count() == 0 && ferror(in)) {
-        snprintf(p->bad_input, sizeof(p->bad_input), "cannot read the input: %s", strerror(errno));
+        snprintf(p->send_error, sizeof(p->send_error), "cannot read the input: %s", strerror(errno));
         status = FLOTILLA_ERR_INVALID_ARGUMENT;
     }
     free(line);
@@ -269,7 +273,7 @@ static int wait_for_all(struct produce *p, struct flotilla_producer *producer)
 {
     int status;
     do {
-        status = flotilla_producer_flush(producer, FLUSH_STEP_MS);
+        status = flotilla_producer_flush(producer, FLUSH_STEP_MS, NULL, 0);
         show_progress(p, false);
     } while (status == FLOTILLA_ERR_TIMED_OUT && interrupt_count() < INTERRUPTS_MAX);
     return status;
@@ -288,10 +292,8 @@ static int report(struct produce *p, const struct cli_target *target, struct flo
                   int status)
 {
     char error[ERROR_SIZE] = "";
-    if (p->bad_input[0] != 0) {
-        snprintf(error, sizeof(error), "%s", p->bad_input);
-    } else if (status != 0) {
-        flotilla_producer_last_error(producer, error, sizeof(error));
+    if (p->send_error[0] != 0) {
+        snprintf(error, sizeof(error), "%s", p->send_error);
     }
     int flushed = wait_for_all(p, producer);
     show_progress(p, true);
@@ -322,7 +324,7 @@ static const char *advise(const struct produce *p, struct flotilla_producer *pro
     if (p->failed == 0 && commit_status != FLOTILLA_ERR_TRANSACTION_FAILED) {
         return "";
     }
-    return flotilla_transaction_permanent_error(producer) != 0
+    return flotilla_transaction_permanent_error(producer, NULL, 0) != 0
                ? ". The same input would fail again until the cause is removed"
                : ". Unless another producer uses the id, send all input again; if it arrives slowly, pass a "
                  "longer --transaction-timeout";

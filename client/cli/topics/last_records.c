@@ -127,7 +127,7 @@ static bool widen(struct search *s)
     return s->reading > 0;
 }
 
-static int take_batch(struct search *s, struct flotilla_consumer *consumer, struct flotilla_batch *batch)
+static void take_batch(struct search *s, struct flotilla_consumer *consumer, struct flotilla_batch *batch)
 {
     int32_t partition = flotilla_batch_partition(batch);
     if (partition >= 0 && (size_t)partition < s->range_count && s->ranges[partition].is_reading) {
@@ -141,13 +141,9 @@ static int take_batch(struct search *s, struct flotilla_consumer *consumer, stru
         if (record != NULL || flotilla_batch_kind(batch) == FLOTILLA_BATCH_END) {
             range->is_reading = false;
             s->reading--;
-            flotilla_consumer_unsubscribe(consumer, s->query->topics[s->topic], partition);
+            flotilla_consumer_unsubscribe(consumer, s->query->topics[s->topic], partition, NULL, 0);
         }
     }
-    if (flotilla_batch_status(batch) != 0) {
-        snprintf(s->error, s->error_size, "%s", flotilla_batch_message(batch));
-    }
-    return flotilla_batch_status(batch);
 }
 
 static int read_ranges(struct search *s)
@@ -162,13 +158,13 @@ static int read_ranges(struct search *s)
         }
     }
     while (rc == 0 && s->reading > 0) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, q->timeout_ms);
-        if (batch == NULL) {
+        struct flotilla_batch *batch;
+        rc = flotilla_consumer_poll(consumer, q->timeout_ms, &batch, s->error, s->error_size);
+        if (rc == FLOTILLA_ERR_TIMED_OUT) {
             snprintf(s->error, s->error_size, "no records of %s arrived for %d ms (--timeout)",
                      q->topics[s->topic], q->timeout_ms);
-            rc = FLOTILLA_ERR_TIMED_OUT;
-        } else {
-            rc = take_batch(s, consumer, batch);
+        } else if (rc == 0) {
+            take_batch(s, consumer, batch);
             flotilla_batch_release(batch);
         }
     }

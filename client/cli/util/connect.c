@@ -44,16 +44,16 @@ static const char *variable(const char *name)
     return value != NULL && value[0] != 0 ? value : NULL;
 }
 
-/* Sets the fields for which `values`, in the order of cli_profile_fields, has an entry. */
+/* Sets the fields for which `values`, in the order of client_profile_fields, has an entry. */
 static bool profile_from(const struct cli_command *command, const char *const *values,
-                         struct cli_profile *profile)
+                         struct client_profile *profile)
 {
     memset(profile, 0, sizeof(*profile));
-    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
+    for (size_t i = 0; i < CLIENT_PROFILE_FIELDS; i++) {
         if (values[i] != NULL &&
-            (values[i][0] == 0 || !cli_profile_set(profile, &cli_profile_fields[i], values[i]))) {
-            cli_error(command, "%s must have 1 to %d characters", cli_profile_fields[i].key,
-                      CLI_PROFILE_TEXT_SIZE - 1);
+            (values[i][0] == 0 || !client_profile_set(profile, &client_profile_fields[i], values[i]))) {
+            cli_error(command, "%s must have 1 to %d characters", client_profile_fields[i].key,
+                      CLIENT_PROFILE_TEXT_SIZE - 1);
             return false;
         }
     }
@@ -61,53 +61,17 @@ static bool profile_from(const struct cli_command *command, const char *const *v
 }
 
 bool cli_target_flags(const struct cli_command *command, const struct cli_target *t,
-                      struct cli_profile *profile)
+                      struct client_profile *profile)
 {
-    const char *values[CLI_PROFILE_FIELDS] = {t->bootstrap,     t->ca_file,    t->server_name,
-                                              t->cert_file,     t->key_file,   t->user,
-                                              t->password_file, t->token_file, t->mechanism};
+    const char *values[CLIENT_PROFILE_FIELDS] = {t->bootstrap,     t->ca_file,    t->server_name,
+                                                 t->cert_file,     t->key_file,   t->user,
+                                                 t->password_file, t->token_file, t->mechanism};
     bool ok = profile_from(command, values, profile);
     profile->tls = t->tls;
     return ok;
 }
 
-static bool add_variables(const struct cli_command *command, struct cli_profile *profile)
-{
-    const char *values[CLI_PROFILE_FIELDS];
-    struct cli_profile environment;
-    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
-        values[i] = variable(cli_profile_fields[i].variable);
-    }
-    bool ok = profile_from(command, values, &environment);
-    cli_profile_fill(profile, &environment);
-    return ok;
-}
-
-static bool add_context(const struct cli_command *command, struct cli_target *target)
-{
-    char current[CLI_CONTEXT_NAME_SIZE], error[ERROR_SIZE];
-    struct cli_profile context, *profile = &target->profile;
-    const char *name = target->context != NULL ? target->context : variable("FLOTILLA_CONTEXT");
-    if (name == NULL) {
-        cli_context_current(current);
-        name = current;
-    }
-    if (strcmp(name, CLI_CONTEXT_NONE) == 0) {
-        return true;
-    }
-    if (!cli_context_load(&context, name, error, sizeof(error))) {
-        cli_error(command, "%s", error);
-        return false;
-    }
-    target->skipped_context = target->context == NULL && profile->bootstrap[0] != 0 &&
-                              strcmp(profile->bootstrap, context.bootstrap) != 0;
-    if (!target->skipped_context) {
-        cli_profile_fill(profile, &context);
-    }
-    return true;
-}
-
-static bool add_password(const struct cli_command *command, struct cli_profile *profile)
+static bool add_password(const struct cli_command *command, struct client_profile *profile)
 {
     char prompt[ERROR_SIZE];
     if (profile->user[0] == 0 || profile->password_file[0] != 0 || profile->token_file[0] != 0) {
@@ -124,16 +88,17 @@ static bool add_password(const struct cli_command *command, struct cli_profile *
 
 bool cli_resolve(const struct cli_command *command, struct cli_target *target)
 {
-    struct cli_profile *profile = &target->profile;
+    struct client_profile *profile = &target->profile;
     if (profile->bootstrap[0] != 0) {
         return true;
     }
-    if (!cli_target_flags(command, target, profile) ||
-        (target->context == NULL && !add_variables(command, profile)) || !add_context(command, target)) {
+    if (!cli_target_flags(command, target, profile)) {
         return false;
     }
-    if (profile->bootstrap[0] == 0) {
-        strcpy(profile->bootstrap, "127.0.0.1:9192");
+    char error[ERROR_SIZE];
+    if (!client_context_resolve(profile, target->context, error, sizeof(error))) {
+        cli_error(command, "%s", error);
+        return false;
     }
     if ((profile->cert_file[0] == 0) != (profile->key_file[0] == 0)) {
         cli_error(command, "a client certificate needs both --cert-file and --key-file");
@@ -167,13 +132,13 @@ struct flotilla_client *cli_connect(const struct cli_command *command, struct cl
                      ? flotilla_options_set(options, "vhost", target->vhost, error, sizeof(error))
                      : 0;
     if (status == 0) {
-        const struct cli_profile *p = &target->profile;
+        const struct client_profile *p = &target->profile;
         bool uses_tls = p->tls || p->ca_file[0] != 0 || p->cert_file[0] != 0 || p->server_name[0] != 0;
         target->watch =
             (struct wrong_address_watch){.command = command, .bootstrap = p->bootstrap, .uses_tls = uses_tls};
         wrong_address_watch(&target->watch, options);
-        status = cli_client_create(&client, cli_bootstrap(target), &target->profile, options, error,
-                                   sizeof(error));
+        status = client_profile_connect(&client, cli_bootstrap(target), &target->profile, options, error,
+                                        sizeof(error));
     }
     flotilla_options_destroy(own);
     if (status != 0) {
@@ -186,8 +151,9 @@ struct flotilla_client *cli_connect(const struct cli_command *command, struct cl
 /* Returns true if the error is about a login or a CA that the skipped context might have provided. */
 static bool lacks_context(const struct cli_target *target, int status)
 {
-    return target->skipped_context && (status == FLOTILLA_ERR_LOGIN_REQUIRED ||
-                                       (status == FLOTILLA_ERR_TLS && target->profile.ca_file[0] == 0));
+    return target->profile.skipped_context &&
+           (status == FLOTILLA_ERR_LOGIN_REQUIRED ||
+            (status == FLOTILLA_ERR_TLS && target->profile.ca_file[0] == 0));
 }
 
 void cli_error_with_advice(const struct cli_command *command, const struct cli_target *target, int status,

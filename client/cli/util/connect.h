@@ -5,7 +5,8 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/usage/wrong_address.h"
-#include "client/cli/util/context.h"
+#include "client/cli/util/prompt.h"
+#include "client/context/context.h"
 #include "flotilla.h"
 #include <jansson.h>
 
@@ -20,8 +21,7 @@ struct cli_target {
     const char *ca_file, *server_name, *cert_file, *key_file, *user, *password_file, *token_file, *mechanism;
 
     /* The result of cli_resolve. If `profile.bootstrap` is already set, cli_resolve changes nothing. */
-    struct cli_profile profile;
-    bool skipped_context; /* The current context was not used, because it is for other addresses. */
+    struct client_profile profile;
     struct wrong_address_watch watch;
 };
 
@@ -58,7 +58,7 @@ struct cli_target {
 
 /* Copies the command line's options into `profile`. Returns false after printing an error. */
 bool cli_target_flags(const struct cli_command *command, const struct cli_target *target,
-                      struct cli_profile *profile);
+                      struct client_profile *profile);
 /* Determines `target->profile` as cli_connection_help describes, and prompts for a missing password. Returns
  * false after printing an error. */
 bool cli_resolve(const struct cli_command *command, struct cli_target *target);

@@ -40,8 +40,11 @@ static int send_one(struct workload *f, struct flotilla_producer *producer, uint
     size_t key_size, value_size;
     verifier_header(bytes, number, &header);
     f->source.message(f->source.data, number, &key, &key_size, &value, &value_size, scratch, sizeof(scratch));
-    return flotilla_produce(producer, f->topic, FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW, key, key_size,
-                            value, value_size, &header, 1, (void *)(uintptr_t)number);
+    struct flotilla_new_record outgoing =
+        FLOTILLA_NEW_RECORD(.key = key, .key_size = key_size, .value = value, .value_size = value_size,
+                            .headers = &header, .header_count = 1, .opaque = (void *)(uintptr_t)number);
+    return flotilla_produce(producer, f->topic, FLOTILLA_PARTITION_ANY, &outgoing, f->error,
+                            sizeof(f->error));
 }
 
 static void wait_until_due(const struct workload *f, uint64_t started_ns, uint64_t number)
@@ -67,13 +70,12 @@ static void produce_all(struct workload *f, struct flotilla_producer *producer)
         }
         int status = send_one(f, producer, number);
         if (status != 0) {
-            flotilla_producer_last_error(producer, f->error, sizeof(f->error));
             f->stop = true;
             break;
         }
         f->sent = number + 1;
     }
-    flotilla_producer_flush(producer, -1);
+    flotilla_producer_flush(producer, -1, NULL, 0);
 }
 
 static void *producer_main(void *argument)
@@ -84,7 +86,7 @@ static void *producer_main(void *argument)
     struct flotilla_options *options = flotilla_options_create();
     flotilla_options_set(options, "delivery.thread", "io", NULL, 0);
     flotilla_options_set(options, "client.id", "producer", NULL, 0);
-    if (cli_client_create(&client, f->bootstrap, f->profile, options, f->error, sizeof(f->error)) == 0 &&
+    if (client_profile_connect(&client, f->bootstrap, f->profile, options, f->error, sizeof(f->error)) == 0 &&
         flotilla_producer_create(&producer, client, options, on_delivery, f, f->error, sizeof(f->error)) ==
             0) {
         produce_all(f, producer);
@@ -130,11 +132,6 @@ static bool reader_done(struct workload_reader *r, uint64_t last_progress_ns)
 static void read_batch(struct workload_reader *r, struct flotilla_batch *batch, struct expectation *e)
 {
     const struct flotilla_record *record;
-    if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
-        snprintf(r->error, sizeof(r->error), "%s", flotilla_batch_message(batch));
-        r->workload->stop = true;
-        return;
-    }
     while ((record = flotilla_batch_next(batch)) != NULL) {
         verifier_read(&r->verifier, record, expected_value, e);
     }
@@ -145,7 +142,13 @@ static void read_all(struct workload_reader *r, struct flotilla_consumer *consum
     struct expectation e = {.workload = r->workload};
     uint64_t progress = cli_now_ns();
     while (!reader_done(r, progress)) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, POLL_MS);
+        struct flotilla_batch *batch;
+        char error[sizeof(r->error)];
+        int status = flotilla_consumer_poll(consumer, POLL_MS, &batch, error, sizeof(error));
+        if (status != 0 && status != FLOTILLA_ERR_TIMED_OUT) {
+            snprintf(r->error, sizeof(r->error), "%s", error);
+            r->workload->stop = true;
+        }
         if (r->workload->producing) {
             progress = cli_now_ns();
         }
@@ -166,7 +169,7 @@ static void *reader_main(void *argument)
     struct flotilla_options *options = flotilla_options_create();
     flotilla_options_set(options, "group", r->verifier.name, NULL, 0);
     flotilla_options_set(options, "client.id", r->verifier.name, NULL, 0);
-    if (cli_client_create(&client, f->bootstrap, f->profile, options, r->error, sizeof(r->error)) == 0 &&
+    if (client_profile_connect(&client, f->bootstrap, f->profile, options, r->error, sizeof(r->error)) == 0 &&
         flotilla_consumer_create(&consumer, client, options, r->error, sizeof(r->error)) == 0 &&
         flotilla_consumer_subscribe(consumer, f->topic, FLOTILLA_PARTITION_ALL, FLOTILLA_START_COMMITTED, 0,
                                     r->error, sizeof(r->error)) == 0) {

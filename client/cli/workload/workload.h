@@ -7,8 +7,8 @@
 #ifndef CLI_WORKLOAD_WORKLOAD_H
 #define CLI_WORKLOAD_WORKLOAD_H
 
-#include "client/cli/util/profile.h"
 #include "client/cli/workload/verifier.h"
+#include "client/context/profile.h"
 #include <pthread.h>
 
 enum { WORKLOAD_READERS_MAX = 8, WORKLOAD_ERROR_SIZE = 512 };
@@ -31,7 +31,7 @@ struct workload_reader {
 struct workload {
     /* The caller sets the fields from here to `idle_timeout_ms` before workload_start. */
     const char *bootstrap;
-    const struct cli_profile *profile; /* The TLS and login options, or NULL. */
+    const struct client_profile *profile; /* The TLS and login options, or NULL. */
     const char *topic;
     _Atomic uint64_t count; /* Number of messages to send. workload_stop_producing lowers it. */
     uint64_t rate;          /* Messages per second, or 0 to send as fast as possible. */

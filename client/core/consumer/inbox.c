@@ -170,6 +170,7 @@ void inbox_partition_reset(struct inbox *inbox, struct inbox_partition *p, int64
 
     pthread_mutex_lock(&inbox->lock);
     p->generation++;
+    p->status = 0;
     p->is_draining = p->is_blocked = false;
     TAILQ_CONCAT(&p->queued, &p->unfinished, link);
     drop_queued(inbox, p);
@@ -218,7 +219,7 @@ bool inbox_partition_is_drained(struct inbox *inbox, const struct inbox_partitio
     return drained;
 }
 
-struct flotilla_batch *inbox_batch_create(enum flotilla_batch_kind kind, struct core_buffer *buffer)
+struct flotilla_batch *inbox_batch_create(enum inbox_kind kind, struct core_buffer *buffer)
 {
     struct flotilla_batch *batch = memory_zalloc(sizeof(*batch));
 
@@ -296,7 +297,7 @@ static void insert_in_order(struct flotilla_batch_list *list, struct flotilla_ba
 /* Returns the error event for a corrupt batch. The batch stays unfinished, so that no commit passes it. */
 static struct flotilla_batch *block_partition(struct inbox_partition *p, const struct flotilla_batch *corrupt)
 {
-    struct flotilla_batch *event = inbox_batch_create(FLOTILLA_BATCH_ERROR, NULL);
+    struct flotilla_batch *event = inbox_batch_create(INBOX_ERROR, NULL);
     char message[2 * CORE_MESSAGE_SIZE];
 
     snprintf(message, sizeof(message),
@@ -323,7 +324,7 @@ static struct flotilla_batch *partition_take(struct inbox_partition *p)
     }
     batch = TAILQ_FIRST(&p->queued);
     TAILQ_REMOVE(&p->queued, batch, link);
-    if (batch->kind == FLOTILLA_BATCH_RECORDS)
+    if (batch->kind == INBOX_RECORDS)
         p->position = batch->next_offset;
     return batch;
 }
@@ -336,7 +337,8 @@ static struct flotilla_batch *take_next(struct inbox *inbox)
     if (p == NULL || !TAILQ_EMPTY(&inbox->rebalances) || inbox->pending_callbacks > 0)
         return NULL;
     struct flotilla_batch *batch = partition_take(p);
-    if (batch->kind == FLOTILLA_BATCH_RECORDS) {
+    p->status = batch->status;
+    if (batch->kind == INBOX_RECORDS) {
         insert_in_order(&p->handed_out, batch);
         p->has_unstaged = true;
         inbox->batches_out++;
@@ -410,9 +412,8 @@ void inbox_release(struct flotilla_batch *batch)
     bool wake = false;
 
     pthread_mutex_lock(&inbox->lock);
-    inbox->batches_out -= batch->kind == FLOTILLA_BATCH_RECORDS;
-    bool is_kept =
-        batch->kind == FLOTILLA_BATCH_RECORDS && batch->generation == p->generation && take_back(p, batch);
+    inbox->batches_out -= batch->kind == INBOX_RECORDS;
+    bool is_kept = batch->kind == INBOX_RECORDS && batch->generation == p->generation && take_back(p, batch);
     if (!is_kept) {
         p->held_bytes -= batch->size;
         p->released_bytes += batch->size;
@@ -479,7 +480,8 @@ bool inbox_progress(struct inbox *inbox, const char *topic, int32_t index, struc
     pthread_mutex_lock(&inbox->lock);
     const struct inbox_partition *p = inbox_partition_find(inbox, topic, index);
     if (p != NULL)
-        *progress = (struct inbox_progress){position_of(p), p->high_watermark, p->committed, lag_of(p)};
+        *progress =
+            (struct inbox_progress){position_of(p), p->high_watermark, p->committed, lag_of(p), p->status};
     pthread_mutex_unlock(&inbox->lock);
     return p != NULL;
 }

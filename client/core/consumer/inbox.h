@@ -19,6 +19,8 @@
 struct inbox;
 struct inbox_partition;
 
+enum inbox_kind { INBOX_RECORDS, INBOX_END, INBOX_ERROR };
+
 /* One record batch inside a received frame, or an end or error event. */
 struct flotilla_batch {
     TAILQ_ENTRY(flotilla_batch) link;
@@ -28,7 +30,7 @@ struct flotilla_batch {
     uint64_t generation;
     uint64_t
         number; /* Orders the batches of a partition. Offsets cannot, because offset.reset may lower them. */
-    enum flotilla_batch_kind kind;
+    enum inbox_kind kind;
     int status;
     char *message; /* The error message, or NULL. */
     struct core_buffer *buffer;
@@ -75,7 +77,7 @@ void inbox_partition_set_owner(struct inbox *inbox, struct inbox_partition *p, v
 void inbox_partition_set_window(struct inbox *inbox, struct inbox_partition *p, size_t window);
 /* [io] Creates a batch with a reference to `buffer`, which is NULL for an event. inbox_push queues the batch
  * and takes ownership of it. */
-struct flotilla_batch *inbox_batch_create(enum flotilla_batch_kind kind, struct core_buffer *buffer);
+struct flotilla_batch *inbox_batch_create(enum inbox_kind kind, struct core_buffer *buffer);
 void inbox_push(struct inbox *inbox, struct inbox_partition *p, struct flotilla_batch *batch);
 /* [io] Records that the offsets from `start`, which follows the last queued batch, up to `end` have no
  * records. They count as processed once all earlier records do. */
@@ -158,6 +160,7 @@ struct inbox_progress {
     int64_t high_watermark;
     int64_t committed;
     int64_t lag; /* Without skipped offsets. */
+    int status;  /* See flotilla_consumer_partition_error. */
 };
 /* [app] Copies a partition's offsets to `progress`. Returns false if the partition is not known. */
 bool inbox_progress(struct inbox *inbox, const char *topic, int32_t index, struct inbox_progress *progress);

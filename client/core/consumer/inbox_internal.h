@@ -24,6 +24,7 @@ struct inbox_partition {
     struct flotilla_batch_list handed_out;
     struct flotilla_batch_list unfinished; /* Batches that were released with unread records, in order. */
     uint64_t batches_pushed;
+    int status;      /* The status of the last batch or event given to the application. */
     bool is_blocked; /* The first unfinished batch is corrupt, and the application has received the error. */
     size_t held_bytes;
     size_t released_bytes; /* Bytes released since the last inbox_collect. */

@@ -18,7 +18,7 @@ static void push_error(struct core_consumer *consumer, struct inbox_partition *s
                        const char *why)
 {
     char message[2 * CORE_MESSAGE_SIZE];
-    struct flotilla_batch *batch = inbox_batch_create(FLOTILLA_BATCH_ERROR, NULL);
+    struct flotilla_batch *batch = inbox_batch_create(INBOX_ERROR, NULL);
 
     if (inbox_partition_topic(shared)[0] == '\0')
         snprintf(message, sizeof(message), "%s", why);
@@ -28,7 +28,7 @@ static void push_error(struct core_consumer *consumer, struct inbox_partition *s
     else
         snprintf(message, sizeof(message), "%s: %s", inbox_partition_topic(shared), why);
     batch->status = status;
-    batch->message = strdup(message);
+    batch->message = memory_strdup(message);
     inbox_push(consumer->inbox, shared, batch);
 }
 

@@ -15,7 +15,7 @@ static void partition_report_end(struct core_consumer_partition *p)
     if (!p->consumer->settings.report_end || p->position != p->high_watermark ||
         p->end_reported_at == p->position)
         return;
-    struct flotilla_batch *batch = inbox_batch_create(FLOTILLA_BATCH_END, NULL);
+    struct flotilla_batch *batch = inbox_batch_create(INBOX_END, NULL);
     batch->first_offset = batch->next_offset = p->position;
     batch->high_watermark = p->high_watermark;
     p->end_reported_at = p->position;
@@ -184,7 +184,7 @@ void core_consumer_give_credit(struct core_consumer_partition *p)
 static void partition_deliver(struct core_consumer_partition *p, const struct batch_header *header,
                               const uint8_t *data, struct core_buffer *buffer)
 {
-    struct flotilla_batch *batch = inbox_batch_create(FLOTILLA_BATCH_RECORDS, buffer);
+    struct flotilla_batch *batch = inbox_batch_create(INBOX_RECORDS, buffer);
 
     p->consumer->core->totals.batches_received++;
     p->consumer->core->totals.records_received +=

@@ -394,8 +394,8 @@ int accumulator_append(struct accumulator *a, const struct accumulator_record *r
     pthread_mutex_lock(&a->lock);
     int rc = append_locked(a, record, max_size, &wake);
     /* Copies the message under the lock, before another thread's error overwrites it. */
-    if (rc != 0 && record->waiter != NULL)
-        accumulator_waiter_set_error(record->waiter, a->message);
+    if (rc != 0 && record->error != NULL)
+        snprintf(record->error, record->error_size, "%s", a->message);
     unlock_and_wake(a, wake);
     return rc;
 }

@@ -108,11 +108,11 @@ struct accumulator_record {
     size_t header_count;
     void *opaque;
     struct accumulator_waiter *waiter; /* NULL unless a thread waits for this record. */
+    char *error;                       /* Receives the message of a failure; may be NULL. */
+    size_t error_size;
 };
-/* [app] Appends a record and waits for its result. Returns 0 and sets `offset`, or returns an error and
- * writes its message to `error`. */
-int accumulator_append_and_wait(struct accumulator *a, struct accumulator_record *record, int64_t *offset,
-                                char *error, size_t error_size);
+/* [app] Appends a record and waits for its result. Returns 0 and sets `offset`, or returns an error. */
+int accumulator_append_and_wait(struct accumulator *a, struct accumulator_record *record, int64_t *offset);
 int accumulator_fd(struct accumulator *a); /* [app] See flotilla_producer_fd. */
 /* [app] Copies a record into a batch, waiting up to block.ms for metadata and space. Returns 0 or an error.
  */
@@ -120,11 +120,9 @@ int accumulator_append(struct accumulator *a, const struct accumulator_record *r
 /* [app] See flotilla_producer_poll. */
 int accumulator_poll(struct accumulator *a, int timeout_ms);
 /* [app] See flotilla_producer_flush. */
-int accumulator_flush(struct accumulator *a, int timeout_ms);
+int accumulator_flush(struct accumulator *a, int timeout_ms, char *error, size_t error_size);
 /* [app] Returns the number of records that are accepted and not yet reported. */
 uint64_t accumulator_pending(const struct accumulator *a);
-/* [app] Copies the message of the last error to `error`. */
-void accumulator_last_error(struct accumulator *a, char *error, size_t error_size);
 
 /* [io] Reports the changes since the last call: topics that need metadata, and partitions with a new or newly
  * full batch. The callbacks run with the lock held. */

@@ -54,7 +54,8 @@ struct accumulator {
     uint64_t random;
     int fatal;
     int first_failure; /* The first error since the last flush, returned if there is no callback. */
-    char message[2 * CORE_MESSAGE_SIZE];
+    char first_message[2 * CORE_MESSAGE_SIZE];
+    char message[2 * CORE_MESSAGE_SIZE];        /* Explains `fatal`, or why the last append has failed. */
     char unreachable_reason[CORE_MESSAGE_SIZE]; /* Describes why no node is reachable. */
 };
 

@@ -149,7 +149,7 @@ static bool has_pending(const struct accumulator *a, uint64_t last_batch)
     return oldest != NULL && oldest->number <= last_batch;
 }
 
-int accumulator_flush(struct accumulator *a, int timeout_ms)
+int accumulator_flush(struct accumulator *a, int timeout_ms, char *error, size_t error_size)
 {
     struct wait_deadline deadline = wait_deadline_after(timeout_ms);
     int rc = 0;
@@ -165,8 +165,13 @@ int accumulator_flush(struct accumulator *a, int timeout_ms)
             rc = ERR_TIMED_OUT;
     }
     a->flushing--;
+    if (rc != 0 && error != NULL)
+        snprintf(error, error_size, "timed out with %llu records not reported yet",
+                 (unsigned long long)accumulator_pending(a));
     if (rc == 0 && a->cb == NULL) {
         rc = a->first_failure;
+        if (rc != 0 && error != NULL)
+            snprintf(error, error_size, "%s", a->first_message);
         a->first_failure = 0;
     }
     pthread_mutex_unlock(&a->lock);
@@ -178,19 +183,11 @@ uint64_t accumulator_pending(const struct accumulator *a)
     return atomic_load(&a->pending);
 }
 
-void accumulator_last_error(struct accumulator *a, char *error, size_t error_size)
-{
-    pthread_mutex_lock(&a->lock);
-    snprintf(error, error_size, "%s", a->message);
-    pthread_mutex_unlock(&a->lock);
-}
-
 /* ---- synchronous produce ---- */
 
-int accumulator_append_and_wait(struct accumulator *a, struct accumulator_record *record, int64_t *offset,
-                                char *error, size_t error_size)
+int accumulator_append_and_wait(struct accumulator *a, struct accumulator_record *record, int64_t *offset)
 {
-    struct accumulator_waiter waiter = {.error = error, .error_size = error_size};
+    struct accumulator_waiter waiter = {.error = record->error, .error_size = record->error_size};
     struct wait_deadline never = wait_deadline_after(-1);
 
     record->waiter = &waiter;
@@ -262,10 +259,10 @@ void accumulator_complete(struct accumulator *a, struct core_batch *batch)
     complete_waiters(batch);
     if (batch->status != 0 && a->first_failure == 0) {
         a->first_failure = batch->status;
-        snprintf(a->message, sizeof(a->message), "%s", batch->message);
+        snprintf(a->first_message, sizeof(a->first_message), "%s", batch->message);
     } else if (batch->rejected > 0 && a->first_failure == 0) {
         a->first_failure = ERR_CONTRACT_VIOLATED;
-        snprintf(a->message, sizeof(a->message), "%s", core_batch_first_rejection(batch));
+        snprintf(a->first_message, sizeof(a->first_message), "%s", core_batch_first_rejection(batch));
     }
     if (!is_reported_by_poll(a)) {
         batch_settle(a, batch);

@@ -46,8 +46,9 @@ static void *send_steadily(void *argument)
 {
     struct probe *p = argument;
     while (!p->stop) {
-        flotilla_produce(p->producer, p->topic, 0, FLOTILLA_TIMESTAMP_NOW, NULL, 0, "probe", 5, NULL, 0,
-                         (void *)(uintptr_t)cli_now_ns());
+        struct flotilla_new_record outgoing =
+            FLOTILLA_NEW_RECORD(.value = "probe", .value_size = 5, .opaque = (void *)(uintptr_t)cli_now_ns());
+        flotilla_produce(p->producer, p->topic, 0, &outgoing, NULL, 0);
         cli_sleep_ms(SEND_EVERY_MS);
     }
     return NULL;
@@ -70,7 +71,7 @@ static void probe_stop(struct probe *p)
 {
     p->stop = true;
     pthread_join(p->thread, NULL);
-    flotilla_producer_flush(p->producer, RECOVER_TIMEOUT_MS);
+    flotilla_producer_flush(p->producer, RECOVER_TIMEOUT_MS, NULL, 0);
     flotilla_producer_destroy(p->producer);
 }
 

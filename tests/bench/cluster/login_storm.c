@@ -232,7 +232,7 @@ static bool raise_file_limit(unsigned needed)
     return limit.rlim_max >= needed && setrlimit(RLIMIT_NOFILE, &limit) == 0;
 }
 
-bool login_storm(const struct local_node *node, const struct cli_profile *profile, unsigned count,
+bool login_storm(const struct local_node *node, const struct client_profile *profile, unsigned count,
                  struct login_storm_result *result)
 {
     struct storm s = {.user = profile->user,

@@ -17,7 +17,7 @@ struct login_storm_result {
 
 /* Logs in `count` clients as the user of `profile`, and closes their connections once all have finished.
  * Returns false if the password cannot be read or this process may not open that many sockets. */
-bool login_storm(const struct local_node *node, const struct cli_profile *profile, unsigned count,
+bool login_storm(const struct local_node *node, const struct client_profile *profile, unsigned count,
                  struct login_storm_result *result);
 
 #endif

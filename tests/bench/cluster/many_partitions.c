@@ -33,8 +33,8 @@ static struct flotilla_producer *open_producer(struct bench_cluster *b, _Atomic 
 
 static bool send_to(struct flotilla_producer *producer, const char *topic, size_t partition)
 {
-    return flotilla_produce(producer, topic, (int32_t)partition, FLOTILLA_TIMESTAMP_NOW, NULL, 0, "scale", 5,
-                            NULL, 0, NULL) == 0;
+    struct flotilla_new_record outgoing = FLOTILLA_NEW_RECORD(.value = "scale", .value_size = 5);
+    return flotilla_produce(producer, topic, (int32_t)partition, &outgoing, NULL, 0) == 0;
 }
 
 static bool produce_to_all(struct flotilla_producer *producer, const char *topic, uint32_t partitions)
@@ -43,7 +43,7 @@ static bool produce_to_all(struct flotilla_producer *producer, const char *topic
     for (uint32_t i = 0; ok && i < partitions; i++) {
         ok = send_to(producer, topic, i);
     }
-    return ok && flotilla_producer_flush(producer, TIMEOUT_MS) == 0;
+    return ok && flotilla_producer_flush(producer, TIMEOUT_MS, NULL, 0) == 0;
 }
 
 /* Destroys the producer. Returns false if any record failed. */
@@ -120,7 +120,7 @@ static bool time_failover(struct bench_cluster *b, struct flotilla_producer *pro
     for (size_t i = 0; ok && i < info->partition_count; i++) {
         ok = info->partitions[i]->leader_id != node || send_to(producer, topic, i);
     }
-    ok = ok && flotilla_producer_flush(producer, TIMEOUT_MS) == 0;
+    ok = ok && flotilla_producer_flush(producer, TIMEOUT_MS, NULL, 0) == 0;
     samples_add(s, cli_now_ns() - began);
     flotilla_result_free(info);
     return ok;

@@ -37,10 +37,6 @@ static void limit_rate(const struct worker *w)
 
 static void process_batch(struct worker *w, struct flotilla_batch *batch)
 {
-    if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
-        snprintf(w->error, sizeof(w->error), "%s", flotilla_batch_message(batch));
-        return;
-    }
     while (flotilla_batch_kind(batch) == FLOTILLA_BATCH_RECORDS && flotilla_batch_next(batch) != NULL) {
         w->done++;
         limit_rate(w);
@@ -51,7 +47,12 @@ static void *worker_main(void *argument)
 {
     struct worker *w = argument;
     while (!w->stop) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(w->consumer, POLL_MS);
+        struct flotilla_batch *batch;
+        char error[sizeof(w->error)];
+        int status = flotilla_consumer_poll(w->consumer, POLL_MS, &batch, error, sizeof(error));
+        if (status != 0 && status != FLOTILLA_ERR_TIMED_OUT) {
+            snprintf(w->error, sizeof(w->error), "%s", error);
+        }
         if (batch != NULL) {
             process_batch(w, batch);
             flotilla_batch_release(batch);

@@ -214,11 +214,13 @@ static bool create_topic(struct scaled_node *n)
     struct flotilla_client *client = NULL;
     const struct flotilla_topic_info *topic = NULL;
     local_bootstrap(&n->local, bootstrap, sizeof(bootstrap));
-    bool ok =
-        cli_client_create(&client, bootstrap, &(struct cli_profile){0}, NULL, error, sizeof(error)) == 0 &&
-        flotilla_topic_create(client, TOPIC, n->cores * PARTITIONS_PER_CORE, 1, NULL, 0, TIMEOUT_MS, error,
-                              sizeof(error)) == 0 &&
-        flotilla_topic_describe(client, TOPIC, TIMEOUT_MS, &topic, error, sizeof(error)) == 0;
+    bool ok = client_profile_connect(&client, bootstrap, &(struct client_profile){0}, NULL, error,
+                                     sizeof(error)) == 0 &&
+              flotilla_topic_create(
+                  client,
+                  &FLOTILLA_TOPIC(.name = TOPIC, .partitions = n->cores * PARTITIONS_PER_CORE, .replicas = 1),
+                  TIMEOUT_MS, error, sizeof(error)) == 0 &&
+              flotilla_topic_describe(client, TOPIC, TIMEOUT_MS, &topic, error, sizeof(error)) == 0;
     if (!ok)
         cli_error(n->command, "cannot create the topic: %s", error);
     ok = ok && connect_senders(n, topic->id);

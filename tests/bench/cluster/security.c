@@ -159,7 +159,7 @@ static bool count_elections(struct bench_cluster *b, double *count)
 
 static bool run_storm(struct bench_cluster *b, unsigned clients, struct bench_report *r)
 {
-    struct cli_profile user;
+    struct client_profile user;
     struct login_storm_result storm;
     double before, after;
     if (!user_create(&b->local, b->client, "storm", "bench-", NULL, 0, &user)) {

@@ -32,8 +32,9 @@ static bool open_with_topic(struct bench_cluster *b, const struct cli_command *c
     char error[512];
     if (!bench_cluster_open_scratch(b, command, false))
         return false;
-    if (flotilla_topic_create(b->client, TOPIC, load->partitions, replicas, NULL, 0, TIMEOUT_MS, error,
-                              sizeof(error)) == 0)
+    if (flotilla_topic_create(
+            b->client, &FLOTILLA_TOPIC(.name = TOPIC, .partitions = load->partitions, .replicas = replicas),
+            TIMEOUT_MS, error, sizeof(error)) == 0)
         return true;
     cli_error(command, "cannot create the topic: %s", error);
     return false;

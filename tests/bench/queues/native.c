@@ -36,8 +36,9 @@ struct load {
 bool create_queue(struct bench_cluster *b, const char *queue, const char *const *settings, size_t count)
 {
     char error[512];
-    if (flotilla_queue_create(b->client, queue, settings, count, ADMIN_TIMEOUT_MS, NULL, error,
-                              sizeof(error)) != 0) {
+    if (flotilla_queue_create(b->client,
+                              &FLOTILLA_QUEUE(.name = queue, .settings = settings, .setting_count = count),
+                              ADMIN_TIMEOUT_MS, NULL, error, sizeof(error)) != 0) {
         cli_error(b->command, "cannot create %s: %s", queue, error);
         return false;
     }
@@ -48,7 +49,7 @@ static void *receiver_main(void *argument)
 {
     struct load *load = argument;
     for (const struct flotilla_message *m; flotilla_receive(load->receiver, -1, &m, NULL, 0) == 0;) {
-        flotilla_ack(m);
+        flotilla_ack(m, NULL, 0);
         load->received++;
     }
     return NULL;
@@ -83,7 +84,8 @@ static bool start_sender(struct load *load, const char *block_ms)
 static bool send_one(struct load *load, size_t size, int64_t delay_ms)
 {
     static const char body[MESSAGE_SIZE];
-    const struct flotilla_outgoing message = {.body = body, .body_size = size, .delay_ms = delay_ms};
+    const struct flotilla_outgoing message =
+        FLOTILLA_OUTGOING(.body = body, .body_size = size, .delay_ms = delay_ms);
     int status = flotilla_send_async(load->sender, QUEUE, &message, NULL, load->error, sizeof(load->error));
     load->sent += status == 0;
     load->blocked += status == FLOTILLA_ERR_OVERLOADED;

@@ -205,10 +205,11 @@ static bool create_unique(struct bench_cluster *b, const char *purpose, bool is_
     snprintf(name, size, "bench-%s-%llx", purpose, (unsigned long long)cli_now_ns());
     pthread_mutex_lock(&b->lock);
     int timeout_ms = (int)b->target.timeout_ms;
+    struct flotilla_topic definition = FLOTILLA_TOPIC(.name = name, .partitions = partitions);
     bool ok =
-        (is_queue ? flotilla_queue_create(b->client, name, NULL, 0, timeout_ms, NULL, error, sizeof(error))
-                  : flotilla_topic_create(b->client, name, partitions, 0, NULL, 0, timeout_ms, error,
-                                          sizeof(error))) == 0;
+        (is_queue ? flotilla_queue_create(b->client, &FLOTILLA_QUEUE(.name = name), timeout_ms, NULL, error,
+                                          sizeof(error))
+                  : flotilla_topic_create(b->client, &definition, timeout_ms, error, sizeof(error))) == 0;
     if (!ok) {
         cli_error(b->command, "cannot create %s: %s", name, error);
     } else if (!b->scratch) {

@@ -96,10 +96,10 @@ static void produce_steadily(struct consumer_workload *c, struct flotilla_produc
         }
         char value[32];
         int size = snprintf(value, sizeof(value), "%" PRIu64, number);
-        flotilla_produce(producer, c->topic, (int32_t)(number % c->partitions), FLOTILLA_TIMESTAMP_NOW, NULL,
-                         0, value, (size_t)size, NULL, 0, NULL);
+        struct flotilla_new_record outgoing = FLOTILLA_NEW_RECORD(.value = value, .value_size = (size_t)size);
+        flotilla_produce(producer, c->topic, (int32_t)(number % c->partitions), &outgoing, NULL, 0);
     }
-    flotilla_producer_flush(producer, FLUSH_TIMEOUT_MS);
+    flotilla_producer_flush(producer, FLUSH_TIMEOUT_MS, NULL, 0);
 }
 
 static void *producer_main(void *argument)
@@ -109,7 +109,7 @@ static void *producer_main(void *argument)
     struct flotilla_producer *producer = NULL;
     struct flotilla_options *options = flotilla_options_create();
     flotilla_options_set(options, "delivery.thread", "io", NULL, 0);
-    if (cli_client_create(&client, c->bootstrap, c->profile, options, c->error, sizeof(c->error)) == 0 &&
+    if (client_profile_connect(&client, c->bootstrap, c->profile, options, c->error, sizeof(c->error)) == 0 &&
         flotilla_producer_create(&producer, client, options, on_delivery, c, c->error, sizeof(c->error)) ==
             0) {
         produce_steadily(c, producer);
@@ -126,7 +126,7 @@ bool consumer_workload_start(struct consumer_workload *c)
     for (uint32_t i = 0; i < c->partitions; i++) {
         c->partition[i].reader = c->partition[i].watched_reader = CONSUMER_WORKLOAD_NO_MEMBER;
     }
-    if (cli_client_create(&c->client, c->bootstrap, c->profile, NULL, c->error, sizeof(c->error)) != 0) {
+    if (client_profile_connect(&c->client, c->bootstrap, c->profile, NULL, c->error, sizeof(c->error)) != 0) {
         return false;
     }
     for (uint32_t i = 0; i < c->partitions; i++) {

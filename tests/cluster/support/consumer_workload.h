@@ -7,7 +7,7 @@
 #ifndef CLUSTER_SUPPORT_CONSUMER_WORKLOAD_H
 #define CLUSTER_SUPPORT_CONSUMER_WORKLOAD_H
 
-#include "client/cli/util/profile.h"
+#include "client/context/profile.h"
 #include "flotilla.h"
 #include <pthread.h>
 #include <stdbool.h>
@@ -54,7 +54,7 @@ struct consumer_workload_partition { /* All fields are protected by the workload
 struct consumer_workload {
     /* The caller sets the fields from here to `options` before consumer_workload_start. */
     const char *bootstrap;
-    const struct cli_profile *profile; /* The TLS and login options, or NULL. */
+    const struct client_profile *profile; /* The TLS and login options, or NULL. */
     const char *topic;                 /* An existing topic that no other producer writes to. */
     const char *group;
     uint32_t partitions;

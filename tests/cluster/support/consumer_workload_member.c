@@ -33,9 +33,6 @@ static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum fl
 static void handle_batch(struct consumer_workload_member *m, struct flotilla_batch *batch)
 {
     const struct flotilla_record *record;
-    if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
-        snprintf(m->error, sizeof(m->error), "%s", flotilla_batch_message(batch));
-    }
     while ((record = flotilla_batch_next(batch)) != NULL) {
         consumer_workload_record(m->workload, member_index(m), record->partition, record->offset);
     }
@@ -67,7 +64,7 @@ static void commit_periodically(struct probe *p, struct flotilla_consumer *consu
     }
     p->in_flight = true;
     p->began_ns = cli_now_ns();
-    if (flotilla_consumer_commit_async(consumer, on_commit, p) != 0) {
+    if (flotilla_consumer_commit_async(consumer, on_commit, p, NULL, 0) != 0) {
         p->in_flight = false;
     }
 }
@@ -79,11 +76,18 @@ static void consume(struct consumer_workload_member *m, struct flotilla_client *
     struct probe probe = {.member = m};
     int rc = flotilla_consumer_create(&consumer, client, options, m->error, sizeof(m->error));
     if (rc == 0) {
-        rc = flotilla_consumer_join(consumer, &m->workload->topic, 1, NULL, on_rebalance, m, m->error,
-                                    sizeof(m->error));
+        struct flotilla_subscription subscription =
+            FLOTILLA_SUBSCRIPTION(.topics = &m->workload->topic, .topic_count = 1,
+                                  .rebalance_cb = on_rebalance, .data = m);
+        rc = flotilla_consumer_join(consumer, &subscription, m->error, sizeof(m->error));
     }
     while (rc == 0 && !m->stop && m->error[0] == 0) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, POLL_MS);
+        struct flotilla_batch *batch;
+        char error[sizeof(m->error)];
+        int status = flotilla_consumer_poll(consumer, POLL_MS, &batch, error, sizeof(error));
+        if (status != 0 && status != FLOTILLA_ERR_TIMED_OUT) {
+            snprintf(m->error, sizeof(m->error), "%s", error);
+        }
         if (batch != NULL) {
             handle_batch(m, batch);
             commit_periodically(&probe, consumer);
@@ -101,8 +105,8 @@ static void *thread_main(void *argument)
     for (const char *const *o = m->workload->options; o != NULL && *o != NULL; o += 2) {
         flotilla_options_set(options, o[0], o[1], m->error, sizeof(m->error));
     }
-    if (cli_client_create(&client, m->workload->bootstrap, m->workload->profile, options, m->error,
-                          sizeof(m->error)) == 0) {
+    if (client_profile_connect(&client, m->workload->bootstrap, m->workload->profile, options, m->error,
+                               sizeof(m->error)) == 0) {
         consume(m, client, options);
     }
     flotilla_client_destroy(client);

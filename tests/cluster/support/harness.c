@@ -127,10 +127,14 @@ static void create_topic(struct scenario *s, const struct scenario_options *o)
 {
     char error[512] = "";
     local_bootstrap(&s->cluster, s->bootstrap, sizeof(s->bootstrap));
-    assert_int_equal(cli_client_create(&s->client, s->bootstrap, &s->admin, NULL, error, sizeof(error)), 0);
+    assert_int_equal(client_profile_connect(&s->client, s->bootstrap, &s->admin, NULL, error, sizeof(error)),
+                     0);
     if (o->administer != NULL) {
         o->administer(s);
-    } else if (flotilla_topic_create(s->client, o->topic, o->partitions, NODES, o->config, o->config_count,
+    } else if (flotilla_topic_create(s->client,
+                                     &FLOTILLA_TOPIC(.name = o->topic, .partitions = o->partitions,
+                                                     .replicas = NODES, .settings = o->config,
+                                                     .setting_count = o->config_count),
                                      TIMEOUT_MS, error, sizeof(error)) != 0) {
         fail_msg("cannot create %s: %s", o->topic, error);
     }
@@ -248,10 +252,6 @@ static const void *audit_expected(void *data, uint64_t number, size_t *size)
 static void audit_batch(struct audit *a, struct flotilla_batch *batch, struct verifier_reader *reader)
 {
     const struct flotilla_record *record;
-    if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
-        fail_msg("rereading the topic failed: %s; nodes' files are in %s", flotilla_batch_message(batch),
-                 a->scenario->cluster.directory);
-    }
     while ((record = flotilla_batch_next(batch)) != NULL) {
         verifier_read(reader, record, audit_expected, a);
     }
@@ -272,7 +272,11 @@ struct verifier_result scenario_reread(struct scenario *s, const char *topic, co
                                                  FLOTILLA_START_BEGINNING, 0, error, sizeof(error)),
                      0);
     while (reader.distinct < verifier->acknowledged && cli_now_ns() - progress < 20000000000u) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, 50);
+        struct flotilla_batch *batch;
+        int status = flotilla_consumer_poll(consumer, 50, &batch, error, sizeof(error));
+        if (status != 0 && status != FLOTILLA_ERR_TIMED_OUT) {
+            fail_msg("rereading the topic failed: %s; nodes' files are in %s", error, s->cluster.directory);
+        }
         if (batch != NULL) {
             progress = cli_now_ns();
             audit_batch(&a, batch, &reader);
@@ -428,7 +432,7 @@ void scenario_start_node(struct scenario *s, unsigned node)
 
 struct probed_node {
     const struct local_node *node;
-    const struct cli_profile *profile;
+    const struct client_profile *profile;
 };
 
 static bool node_is_ready(void *data)

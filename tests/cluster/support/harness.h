@@ -15,7 +15,7 @@ struct scenario {
     struct local_cluster cluster;
     struct workload workload;
     /* The logins of the test's own requests and of the workload. Both are empty if the cluster is open. */
-    struct cli_profile admin, user;
+    struct client_profile admin, user;
     struct flotilla_client *client; /* Client for the test's own requests. */
     char bootstrap[256];
     const char *topic;

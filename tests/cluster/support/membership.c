@@ -11,12 +11,12 @@
 
 enum { TIMEOUT_MS = 180000, PROGRESS_INTERVAL_MS = TIMEOUT_MS / 2 };
 
-static void append_login(const struct cli_profile *profile, FILE *command)
+static void append_login(const struct client_profile *profile, FILE *command)
 {
-    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
-        const char *value = cli_profile_get(profile, &cli_profile_fields[i]);
+    for (size_t i = 0; i < CLIENT_PROFILE_FIELDS; i++) {
+        const char *value = client_profile_get(profile, &client_profile_fields[i]);
         if (value[0] != '\0')
-            fprintf(command, "%s='%s' ", cli_profile_fields[i].variable, value);
+            fprintf(command, "%s='%s' ", client_profile_fields[i].variable, value);
     }
 }
 

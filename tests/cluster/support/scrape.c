@@ -25,7 +25,7 @@ static bool set_token(CURL *curl, const char *path)
            curl_easy_setopt(curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER) == CURLE_OK;
 }
 
-static bool set_login(CURL *curl, const struct cli_profile *p)
+static bool set_login(CURL *curl, const struct client_profile *p)
 {
     char password[USER_PASSWORD_SIZE] = "";
     return set_text(curl, CURLOPT_CAINFO, p->ca_file) && set_text(curl, CURLOPT_SSLCERT, p->cert_file) &&
@@ -35,7 +35,7 @@ static bool set_login(CURL *curl, const struct cli_profile *p)
            set_text(curl, CURLOPT_PASSWORD, password[0] != 0 ? password : p->password);
 }
 
-char *scrape_address(const char *address, const struct cli_profile *profile, const char *path, int *status)
+char *scrape_address(const char *address, const struct client_profile *profile, const char *path, int *status)
 {
     bool is_secure = profile != NULL;
     char url[2048], route[512], *text = NULL;
@@ -69,7 +69,8 @@ char *scrape_address(const char *address, const struct cli_profile *profile, con
     return text;
 }
 
-char *scrape(const struct local_node *node, const struct cli_profile *profile, const char *path, int *status)
+char *scrape(const struct local_node *node, const struct client_profile *profile, const char *path,
+             int *status)
 {
     char address[32];
     snprintf(address, sizeof(address), "%s:%u", node->host, local_port(node, "http"));
@@ -93,7 +94,7 @@ double scrape_sum(const char *page, const char *series)
     return found ? sum : -1;
 }
 
-double scrape_metric(const struct local_node *node, const struct cli_profile *profile, const char *series)
+double scrape_metric(const struct local_node *node, const struct client_profile *profile, const char *series)
 {
     char *page = scrape(node, profile, "/metrics", NULL);
     double sum = page != NULL ? scrape_sum(page, series) : -1;

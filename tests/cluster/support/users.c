@@ -33,7 +33,7 @@ bool user_allow(struct local_cluster *cluster, struct flotilla_client *admin, co
 
 bool user_create(struct local_cluster *cluster, struct flotilla_client *admin, const char *name,
                  const char *topic_prefix, const char *const *groups, size_t group_count,
-                 struct cli_profile *profile)
+                 struct client_profile *profile)
 {
     unsigned char bytes[RANDOM_BYTES];
     char password[BASE64_TEXT_SIZE(RANDOM_BYTES)], file[128];
@@ -46,9 +46,10 @@ bool user_create(struct local_cluster *cluster, struct flotilla_client *admin, c
     snprintf(profile->user, sizeof(profile->user), "%s", name);
     snprintf(file, sizeof(file), "%s.password", name);
     local_security_path(cluster, file, profile->password_file, sizeof(profile->password_file));
-    ok = ok &&
-         cli_write_private_file(profile->password_file, password, cluster->error, sizeof(cluster->error)) &&
-         call(cluster, admin, "createUser", json_pack("{ss ss}", "name", name, "password", password));
+    ok =
+        ok &&
+        client_write_private_file(profile->password_file, password, cluster->error, sizeof(cluster->error)) &&
+        call(cluster, admin, "createUser", json_pack("{ss ss}", "name", name, "password", password));
     if (ok && topic_prefix != NULL) {
         ok = user_allow(cluster, admin, name, ACL_READ, ACL_TOPIC, topic_prefix) &&
              user_allow(cluster, admin, name, ACL_WRITE, ACL_TOPIC, topic_prefix);
@@ -59,7 +60,7 @@ bool user_create(struct local_cluster *cluster, struct flotilla_client *admin, c
     return ok;
 }
 
-bool user_read_password(const struct cli_profile *profile, char password[USER_PASSWORD_SIZE])
+bool user_read_password(const struct client_profile *profile, char password[USER_PASSWORD_SIZE])
 {
     FILE *file = fopen(profile->password_file, "re");
     if (file == NULL) {

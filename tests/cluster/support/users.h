@@ -13,12 +13,12 @@ enum { USER_PASSWORD_SIZE = 128 };
  * `groups`. `admin` is the administrator's client. Returns false after setting cluster->error. */
 bool user_create(struct local_cluster *cluster, struct flotilla_client *admin, const char *name,
                  const char *topic_prefix, const char *const *groups, size_t group_count,
-                 struct cli_profile *profile);
+                 struct client_profile *profile);
 /* Grants one more right. `name` is a prefix, unless it names a consumer group. Returns false after setting
  * cluster->error. */
 bool user_allow(struct local_cluster *cluster, struct flotilla_client *admin, const char *user,
                 enum acl_operation operation, enum acl_resource resource, const char *name);
 /* Reads the first line of the profile's password file. Returns false on an error. */
-bool user_read_password(const struct cli_profile *profile, char password[USER_PASSWORD_SIZE]);
+bool user_read_password(const struct client_profile *profile, char password[USER_PASSWORD_SIZE]);
 
 #endif

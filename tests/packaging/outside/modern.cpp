@@ -13,6 +13,10 @@ int main()
     char error[128];
     if (flotilla_options_set(options.get(), "group", "outside", error, sizeof(error)) != 0)
         return 1;
+    flotilla_new_record record{};
+    record.struct_size = sizeof(record);
     const std::string key = "order-7";
-    return flotilla_partition_for_key(key.data(), key.size(), 12) < 0 || std::string(flotilla_version()).empty();
+    record.key = key.data();
+    record.key_size = key.size();
+    return flotilla_partition_for_key(record.key, record.key_size, 12) < 0 || std::string(flotilla_version()).empty();
 }

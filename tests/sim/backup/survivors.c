@@ -61,7 +61,7 @@ static void poll_native(void *data)
 {
     struct native_reader *n = data;
     for (struct flotilla_batch *batch; (batch = inbox_poll(n->inbox, 0)) != NULL;) {
-        bool has_failed = flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR;
+        bool has_failed = batch->kind == INBOX_ERROR;
         for (const struct flotilla_record *r; (r = flotilla_batch_next(batch)) != NULL;)
             survivor_receive(n->survivor, r->offset);
         flotilla_batch_release(batch);

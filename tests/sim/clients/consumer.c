@@ -137,12 +137,12 @@ static void check_lag(struct sim_consumer *c, const struct flotilla_batch *batch
 static void take_batch(struct sim_consumer *c, struct flotilla_batch *batch)
 {
     const struct flotilla_record *r;
-    if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
+    if (batch->kind == INBOX_ERROR) {
         char name[COUNTER_NAME_SIZE];
-        snprintf(name, sizeof(name), "consumer_error %s", error_name(flotilla_batch_status(batch)));
+        snprintf(name, sizeof(name), "consumer_error %s", error_name(batch->status));
         counters_add(c->history->counters, name, 1);
-        client_check_access(c->client, flotilla_batch_status(batch));
-        if (flotilla_batch_status(batch) == ERR_UNKNOWN_TOPIC)
+        client_check_access(c->client, batch->status);
+        if (batch->status == ERR_UNKNOWN_TOPIC)
             history_fail(c->history, "%s got the error that topic%u does not exist", c->name, c->topic);
         flotilla_batch_release(batch);
         subscribe(c);
@@ -151,8 +151,8 @@ static void take_batch(struct sim_consumer *c, struct flotilla_batch *batch)
     while ((r = flotilla_batch_next(batch)) != NULL)
         take_record(c, r);
     check_lag(c, batch);
-    if (flotilla_batch_status(batch) != 0)
-        history_fail(c->history, "%s received a corrupt batch: %s", c->name, flotilla_batch_message(batch));
+    if (batch->status != 0)
+        history_fail(c->history, "%s received a corrupt batch: %s", c->name, error_text(batch->status));
     flotilla_batch_release(batch);
 }
 

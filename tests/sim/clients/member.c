@@ -100,9 +100,9 @@ static void finish(struct sim_member *m, struct flotilla_batch *batch)
     const struct flotilla_record *r;
     while ((r = flotilla_batch_next(batch)) != NULL)
         process(m, r);
-    if (flotilla_batch_status(batch) != 0)
+    if (batch->status != 0)
         history_fail(m->group->history, "member %s received a corrupt batch: %s", m->name,
-                     flotilla_batch_message(batch));
+                     error_text(batch->status));
     flotilla_batch_release(batch);
 }
 
@@ -145,8 +145,8 @@ static void check_sequence(struct sim_member *m, const struct flotilla_batch *ba
 static void take_error(struct sim_member *m, struct flotilla_batch *batch)
 {
     char name[COUNTER_NAME_SIZE];
-    client_check_access(m->client, flotilla_batch_status(batch));
-    snprintf(name, sizeof(name), "member_error %.30s", error_name(flotilla_batch_status(batch)));
+    client_check_access(m->client, batch->status);
+    snprintf(name, sizeof(name), "member_error %.30s", error_name(batch->status));
     counters_add(counters_of(m), name, 1);
     m->broken = true;
     flotilla_batch_release(batch);
@@ -167,7 +167,7 @@ static void take_batches(struct sim_member *m, uint64_t now)
         struct flotilla_batch *batch = inbox_poll(m->inbox, 0);
         if (batch == NULL)
             return;
-        if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
+        if (batch->kind == INBOX_ERROR) {
             take_error(m, batch);
             continue;
         }

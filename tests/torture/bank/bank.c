@@ -24,7 +24,9 @@ static uint64_t deadline_ns(void)
 static void create_topic(struct bank *bank, const char *name, const char *const *config, size_t config_count)
 {
     char error[512];
-    if (flotilla_topic_create(bank->scenario->client, name, BANK_PARTITIONS, NODES, config, config_count,
+    if (flotilla_topic_create(bank->scenario->client,
+                              &FLOTILLA_TOPIC(.name = name, .partitions = BANK_PARTITIONS, .replicas = NODES,
+                                              .settings = config, .setting_count = config_count),
                               TIMEOUT_MS, error, sizeof(error)) != 0) {
         fail_msg("cannot create %s: %s", name, error);
     }
@@ -178,10 +180,10 @@ static void reread(struct bank *bank, const char *topic,
                                                  FLOTILLA_START_BEGINNING, 0, NULL, 0),
                      0);
     for (unsigned ended = 0; ended != (1u << BANK_PARTITIONS) - 1;) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, TIMEOUT_MS);
-        if (batch == NULL || flotilla_batch_status(batch) != 0) {
-            fail_msg("cannot reread %s: %s", topic,
-                     batch != NULL ? flotilla_batch_message(batch) : "timed out");
+        struct flotilla_batch *batch;
+        char error[512];
+        if (flotilla_consumer_poll(consumer, TIMEOUT_MS, &batch, error, sizeof(error)) != 0) {
+            fail_msg("cannot reread %s: %s", topic, error);
         }
         for (const struct flotilla_record *record; (record = flotilla_batch_next(batch)) != NULL;) {
             visit(data, record);

@@ -39,8 +39,8 @@ static int open_clients(struct bookkeeper *b, struct flotilla_options *options)
         status = flotilla_options_set(options, settings[i][0], settings[i][1], b->error, sizeof(b->error));
     }
     if (status == 0) {
-        status = cli_client_create(&b->client, w->scenario->bootstrap, &w->user, options, b->error,
-                                   sizeof(b->error));
+        status = client_profile_connect(&b->client, w->scenario->bootstrap, &w->user, options, b->error,
+                                        sizeof(b->error));
     }
     if (status == 0) {
         status = flotilla_producer_create(&b->producer, b->client, options, NULL, NULL, b->error,
@@ -49,9 +49,10 @@ static int open_clients(struct bookkeeper *b, struct flotilla_options *options)
     if (status == 0) {
         status = flotilla_consumer_create(&b->consumer, b->client, options, b->error, sizeof(b->error));
     }
-    return status != 0
-               ? status
-               : flotilla_consumer_join(b->consumer, &topic, 1, NULL, NULL, NULL, b->error, sizeof(b->error));
+    return status != 0 ? status
+                       : flotilla_consumer_join(b->consumer,
+                                                &FLOTILLA_SUBSCRIPTION(.topics = &topic, .topic_count = 1),
+                                                b->error, sizeof(b->error));
 }
 
 static int book(struct bookkeeper *b, const struct flotilla_record *record)
@@ -66,9 +67,11 @@ static int book(struct bookkeeper *b, const struct flotilla_record *record)
     b->pending.entries++;
     snprintf(key, sizeof(key), "%u", entry.account);
     snprintf(value, sizeof(value), "%" PRId64, balance);
-    int status = flotilla_produce(b->producer, BANK_BALANCES, FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW,
-                                  key, strlen(key), balance != 0 ? value : NULL,
-                                  balance != 0 ? strlen(value) : 0, NULL, 0, NULL);
+    int status = flotilla_produce(b->producer, BANK_BALANCES, FLOTILLA_PARTITION_ANY,
+                                  &FLOTILLA_NEW_RECORD(.key = key, .key_size = strlen(key),
+                                                       .value = balance != 0 ? value : NULL,
+                                                       .value_size = balance != 0 ? strlen(value) : 0),
+                                  NULL, 0);
     if (status != 0) {
         snprintf(b->error, sizeof(b->error), "cannot produce: %s", flotilla_error_text(status));
     }
@@ -77,10 +80,7 @@ static int book(struct bookkeeper *b, const struct flotilla_record *record)
 
 static int book_batch(struct bookkeeper *b, struct flotilla_batch *batch)
 {
-    int status = flotilla_batch_status(batch);
-    if (status != 0) {
-        snprintf(b->error, sizeof(b->error), "%s", flotilla_batch_message(batch));
-    }
+    int status = 0;
     for (const struct flotilla_record *record;
          status == 0 && (record = flotilla_batch_next(batch)) != NULL;) {
         status = book(b, record);
@@ -94,8 +94,11 @@ static int book_for_a_while(struct bookkeeper *b)
     uint64_t end_ns = cli_now_ns() + (uint64_t)TRANSACTION_MS * 1000000;
     int status = 0;
     while (status == 0 && cli_now_ns() < end_ns) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(b->consumer, POLL_MS);
-        status = batch != NULL ? book_batch(b, batch) : 0;
+        struct flotilla_batch *batch;
+        int polled = flotilla_consumer_poll(b->consumer, POLL_MS, &batch, b->error, sizeof(b->error));
+        if (polled != FLOTILLA_ERR_TIMED_OUT) {
+            status = polled == 0 ? book_batch(b, batch) : polled;
+        }
     }
     return status;
 }

@@ -16,7 +16,7 @@ enum { TELLER_RATE_MAX = 50 /* Transfers per second. */ };
 struct bank_workload {
     const struct scenario *scenario;
     bool disturbs_tellers;
-    struct cli_profile user;
+    struct client_profile user;
     char program[4200], log_path[4200]; /* Of the driver. */
     struct bank_verifier verifier;
     _Atomic uint64_t next_number;

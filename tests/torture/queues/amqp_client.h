@@ -22,7 +22,7 @@ extern const char *const work_queues[WORK_QUEUES];
 /* The state that all clients share. */
 struct amqp_workload {
     const struct local_cluster *cluster;
-    struct cli_profile user; /* Empty if the cluster is open. */
+    struct client_profile user; /* Empty if the cluster is open. */
     char password[USER_PASSWORD_SIZE];
     uint64_t rate; /* Messages per second of each publisher. */
     struct queue_verifier verifier;

@@ -41,23 +41,23 @@ static void take_records(struct consumer *c, struct flotilla_batch *batch)
         c->next[r->partition]++;
         c->count++;
     }
-    assert_int_equal(flotilla_batch_status(batch), 0);
+    assert_int_equal(batch->status, 0);
 }
 
 void consumer_take(struct consumer *c, struct flotilla_batch *batch)
 {
-    switch (flotilla_batch_kind(batch)) {
-    case FLOTILLA_BATCH_RECORDS:
+    switch (batch->kind) {
+    case INBOX_RECORDS:
         take_records(c, batch);
         break;
-    case FLOTILLA_BATCH_END:
+    case INBOX_END:
         assert_int_equal(flotilla_batch_offset(batch), c->next[flotilla_batch_partition(batch)]);
         c->ends++;
         break;
-    case FLOTILLA_BATCH_ERROR:
+    case INBOX_ERROR:
         c->errors++;
-        c->last_error = flotilla_batch_status(batch);
-        strncpy(c->message, flotilla_batch_message(batch), sizeof(c->message) - 1);
+        c->last_error = batch->status;
+        strncpy(c->message, batch->message, sizeof(c->message) - 1);
         break;
     }
     flotilla_batch_release(batch);

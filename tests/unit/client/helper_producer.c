@@ -60,11 +60,9 @@ void producer_stop(struct producer *p)
 void producer_send(struct producer *p, int number)
 {
     int rc = network_produce(&p->n, 0, number);
-    char message[600];
 
-    accumulator_last_error(p->n.accumulator, message, sizeof(message));
     if (rc != 0)
-        fail_msg("record %d: %d %s", number, rc, message);
+        fail_msg("record %d: %d %s", number, rc, p->n.produce_error);
 }
 
 void producer_send_range(struct producer *p, int first, int end)

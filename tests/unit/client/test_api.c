@@ -60,11 +60,13 @@ static void *produce_some(void *data)
 
     for (int i = 0; i < RECORDS / THREADS; i++) {
         int size = sprintf(value, "%d", i);
-        if (flotilla_produce(w->producer, "orders", w->number, FLOTILLA_TIMESTAMP_NOW, "key", 3, value,
-                             (size_t)size, NULL, 0, NULL) != 0)
+        if (flotilla_produce(
+                w->producer, "orders", w->number,
+                &FLOTILLA_NEW_RECORD(.key = "key", .key_size = 3, .value = value, .value_size = (size_t)size),
+                NULL, 0) != 0)
             w->failed++;
         if (i % 1000 == 0)
-            flotilla_producer_poll(w->producer, 0);
+            flotilla_producer_poll(w->producer, 0, NULL, 0);
     }
     return NULL;
 }
@@ -95,10 +97,10 @@ static int consume_to_the_end(struct flotilla_consumer *consumer)
     int ends = 0;
 
     while (ends < PARTITIONS) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, TIMEOUT_MS);
+        struct flotilla_batch *batch;
+        flotilla_consumer_poll(consumer, TIMEOUT_MS, &batch, NULL, 0);
         const struct flotilla_record *r;
         assert_non_null(batch);
-        assert_int_not_equal(flotilla_batch_kind(batch), FLOTILLA_BATCH_ERROR);
         ends += flotilla_batch_kind(batch) == FLOTILLA_BATCH_END;
         while ((r = flotilla_batch_next(batch)) != NULL) {
             char text[32] = "";
@@ -127,7 +129,7 @@ static void test_client_delivers_all_records_despite_broken_connections(void **s
     assert_int_equal(
         flotilla_producer_create(&producer, client, NULL, on_delivery, &tally, error, sizeof(error)), 0);
     produce_from_threads(s, producer);
-    assert_int_equal(flotilla_producer_flush(producer, TIMEOUT_MS), 0);
+    assert_int_equal(flotilla_producer_flush(producer, TIMEOUT_MS, NULL, 0), 0);
     assert_int_equal(tally.ok, RECORDS);
     assert_int_equal(tally.failed, 0);
     assert_int_equal(flotilla_producer_pending(producer), 0);
@@ -167,9 +169,13 @@ static void test_failed_admin_call_reports_its_cause(void **state)
                                           error, sizeof(error)),
                      FLOTILLA_ERR_UNKNOWN_TOPIC);
     assert_non_null(strstr(error, "nowhere"));
-    assert_int_equal(flotilla_topic_create(client, "new", 1, 1, NULL, 0, TIMEOUT_MS, error, sizeof(error)),
+    assert_int_equal(flotilla_topic_create(client,
+                                           &FLOTILLA_TOPIC(.name = "new", .partitions = 1, .replicas = 1),
+                                           TIMEOUT_MS, error, sizeof(error)),
                      0);
-    assert_int_equal(flotilla_group_commit(client, "g2", "orders", 1, 77, TIMEOUT_MS, error, sizeof(error)),
+    assert_int_equal(flotilla_group_commit(client, "g2",
+                                           &FLOTILLA_COMMIT(.topic = "orders", .partition = 1, .offset = 77),
+                                           TIMEOUT_MS, error, sizeof(error)),
                      0);
     /* The model broker closes the connection on getTopic, so the call fails at its deadline. */
     assert_int_not_equal(flotilla_topic_describe(client, "orders", 200, &info, error, sizeof(error)), 0);
@@ -206,8 +212,9 @@ static void test_produce_fails_after_block_timeout_when_cluster_is_down(void **s
     assert_int_equal(
         flotilla_client_create(&client, "127.0.0.1:1,localhost:1", options, error, sizeof(error)), 0);
     assert_int_equal(flotilla_producer_create(&producer, client, NULL, NULL, NULL, error, sizeof(error)), 0);
-    assert_int_equal(flotilla_produce(producer, "orders", 0, -1, NULL, 0, "x", 1, NULL, 0, NULL),
-                     FLOTILLA_ERR_OVERLOADED);
+    assert_int_equal(
+        flotilla_produce(producer, "orders", 0, &FLOTILLA_NEW_RECORD(.value = "x", .value_size = 1), NULL, 0),
+        FLOTILLA_ERR_OVERLOADED);
     flotilla_producer_destroy(producer);
     flotilla_client_destroy(client);
     flotilla_options_destroy(options);
@@ -217,7 +224,8 @@ static void *produce_to_unknown_topic(void *data)
 {
     struct worker *w = data;
 
-    w->failed = flotilla_produce(w->producer, "nowhere", w->number, -1, NULL, 0, "x", 1, NULL, 0, NULL);
+    w->failed = flotilla_produce(w->producer, "nowhere", w->number,
+                                 &FLOTILLA_NEW_RECORD(.value = "x", .value_size = 1), NULL, 0);
     return NULL;
 }
 
@@ -257,9 +265,10 @@ static void *produce_oversized(void *data)
 
     snprintf(expected, sizeof(expected), "a record of %d", (2 + w->number) * 100000);
     for (int i = 0; i < RECORDS && w->failed == 0; i++) {
-        int rc =
-            flotilla_produce_sync(w->producer, "orders", 0, -1, NULL, 0, "",
-                                  (size_t)(2 + w->number) * 100000000, NULL, 0, NULL, error, sizeof(error));
+        int rc = flotilla_produce_sync(
+            w->producer, "orders", 0,
+            &FLOTILLA_NEW_RECORD(.value = "", .value_size = (size_t)(2 + w->number) * 100000000), NULL, error,
+            sizeof(error));
         w->failed = rc != FLOTILLA_ERR_TOO_LARGE || strncmp(error, expected, strlen(expected)) != 0;
     }
     return NULL;
@@ -301,7 +310,8 @@ static void produce_again(void *data, const struct flotilla_delivery *d)
     if (d->status == 0)
         return;
     again->failed++;
-    again->status = flotilla_produce(again->producer, "orders", 0, -1, NULL, 0, "x", 1, NULL, 0, NULL);
+    again->status = flotilla_produce(again->producer, "orders", 0,
+                                     &FLOTILLA_NEW_RECORD(.value = "x", .value_size = 1), NULL, 0);
 }
 
 static void test_produce_during_destroy_is_rejected(void **state)
@@ -313,10 +323,14 @@ static void test_produce_during_destroy_is_rejected(void **state)
     (void)state;
     assert_int_equal(flotilla_producer_create(&again.producer, client, NULL, produce_again, &again, NULL, 0),
                      0);
-    assert_int_equal(
-        flotilla_produce_sync(again.producer, "orders", 0, -1, NULL, 0, "x", 1, NULL, 0, NULL, NULL, 0), 0);
+    assert_int_equal(flotilla_produce_sync(again.producer, "orders", 0,
+                                           &FLOTILLA_NEW_RECORD(.value = "x", .value_size = 1), NULL, NULL,
+                                           0),
+                     0);
     server_stop(s);
-    assert_int_equal(flotilla_produce(again.producer, "orders", 0, -1, NULL, 0, "x", 1, NULL, 0, NULL), 0);
+    assert_int_equal(flotilla_produce(again.producer, "orders", 0,
+                                      &FLOTILLA_NEW_RECORD(.value = "x", .value_size = 1), NULL, 0),
+                     0);
     flotilla_producer_destroy(again.producer);
     assert_int_equal(again.failed, 1);
     assert_int_equal(again.status, FLOTILLA_ERR_CANCELED);
@@ -342,7 +356,7 @@ static void test_producer_poll_blocks_until_timeout_when_there_are_no_reports(vo
     (void)state;
     assert_int_equal(flotilla_producer_create(&producer, client, NULL, on_delivery, &tally, NULL, 0), 0);
     uint64_t begun = now_ms();
-    assert_int_equal(flotilla_producer_poll(producer, 50), 0);
+    assert_int_equal(flotilla_producer_poll(producer, 50, NULL, 0), 0);
     assert_true(now_ms() >= begun + 49);
     flotilla_producer_destroy(producer);
     flotilla_client_destroy(client);
@@ -389,44 +403,49 @@ static void test_client_signals_pollable_descriptors_for_application_event_loop(
     assert_int_equal(flotilla_client_create(&client, server_bootstrap(s), NULL, error, sizeof(error)), 0);
     assert_int_equal(flotilla_producer_create(&producer, client, options, count_reports, &reports, NULL, 0),
                      0);
-    assert_int_equal(flotilla_produce_sync(producer, "orders", FLOTILLA_PARTITION_ANY, -1, "k", 1, "a", 1,
-                                           NULL, 0, &offset, error, sizeof(error)),
-                     0);
+    assert_int_equal(
+        flotilla_produce_sync(producer, "orders", FLOTILLA_PARTITION_ANY,
+                              &FLOTILLA_NEW_RECORD(.key = "k", .key_size = 1, .value = "a", .value_size = 1),
+                              &offset, error, sizeof(error)),
+        0);
     assert_int_equal(offset, 0);
-    assert_int_equal(flotilla_produce_sync(producer, "nowhere", 0, -1, NULL, 0, "a", 1, NULL, 0, &offset,
+    assert_int_equal(flotilla_produce_sync(producer, "nowhere", 0,
+                                           &FLOTILLA_NEW_RECORD(.value = "a", .value_size = 1), &offset,
                                            error, sizeof(error)),
                      FLOTILLA_ERR_UNKNOWN_TOPIC);
     assert_non_null(strstr(error, "nowhere"));
     /* The synchronous record is counted, but the callback is not called for it. */
-    assert_int_equal(flotilla_producer_poll(producer, 0), 1);
+    assert_int_equal(flotilla_producer_poll(producer, 0, NULL, 0), 1);
     assert_int_equal(reports, 0);
-    assert_false(is_readable(flotilla_producer_fd(producer), 0));
-    assert_int_equal(
-        flotilla_produce(producer, "orders", FLOTILLA_PARTITION_ANY, -1, NULL, 0, "b", 1, NULL, 0, NULL), 0);
-    assert_true(is_readable(flotilla_producer_fd(producer), TIMEOUT_MS));
-    assert_int_equal(flotilla_producer_poll(producer, 0), 1);
+    assert_false(is_readable(flotilla_producer_fd(producer, NULL, 0), 0));
+    assert_int_equal(flotilla_produce(producer, "orders", FLOTILLA_PARTITION_ANY,
+                                      &FLOTILLA_NEW_RECORD(.value = "b", .value_size = 1), NULL, 0),
+                     0);
+    assert_true(is_readable(flotilla_producer_fd(producer, NULL, 0), TIMEOUT_MS));
+    assert_int_equal(flotilla_producer_poll(producer, 0, NULL, 0), 1);
     assert_int_equal(reports, 1);
-    assert_false(is_readable(flotilla_producer_fd(producer), 0));
+    assert_false(is_readable(flotilla_producer_fd(producer, NULL, 0), 0));
     assert_int_equal(chosen, 2);
 
     assert_int_equal(flotilla_consumer_create(&consumer, client, NULL, error, sizeof(error)), 0);
-    int fd = flotilla_consumer_fd(consumer);
+    int fd = flotilla_consumer_fd(consumer, NULL, 0);
     assert_false(is_readable(fd, 0));
     assert_int_equal(
         flotilla_consumer_subscribe(consumer, "orders", 2, FLOTILLA_START_BEGINNING, 0, error, sizeof(error)),
         0);
     for (int records = 0; records < 2;) {
         assert_true(is_readable(fd, TIMEOUT_MS));
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, 0);
+        struct flotilla_batch *batch;
+        flotilla_consumer_poll(consumer, 0, &batch, NULL, 0);
         assert_non_null(batch);
         while (flotilla_batch_next(batch) != NULL)
             records++;
         flotilla_batch_release(batch);
     }
     assert_false(is_readable(fd, 0));
-    assert_int_equal(flotilla_consumer_wait(consumer, "orders", 2, 2, TIMEOUT_MS), 0);
-    assert_int_equal(flotilla_consumer_wait(consumer, "orders", 2, 3, 10), FLOTILLA_ERR_TIMED_OUT);
-    assert_int_equal(flotilla_client_statistics(client, &totals), 0);
+    assert_int_equal(flotilla_consumer_wait(consumer, "orders", 2, 2, TIMEOUT_MS, NULL, 0), 0);
+    assert_int_equal(flotilla_consumer_wait(consumer, "orders", 2, 3, 10, NULL, 0), FLOTILLA_ERR_TIMED_OUT);
+    assert_int_equal(flotilla_client_statistics(client, &totals, NULL, 0), 0);
     assert_int_equal(totals->records_acknowledged, 2);
     assert_int_equal(totals->records_received, 2);
     assert_true(totals->bytes_sent > 0 && totals->bytes_received > 0 && totals->connections > 0);
@@ -454,17 +473,19 @@ static void test_seek_drops_uncommitted_batch_in_at_most_once_mode(void **state)
     flotilla_options_set(options, "processing", "at-most-once", NULL, 0);
     assert_int_equal(flotilla_producer_create(&producer, client, NULL, NULL, NULL, NULL, 0), 0);
     for (int i = 0; i < 10; i++)
-        assert_int_equal(
-            flotilla_produce_sync(producer, "orders", 0, -1, NULL, 0, "x", 1, NULL, 0, NULL, NULL, 0), 0);
+        assert_int_equal(flotilla_produce_sync(producer, "orders", 0,
+                                               &FLOTILLA_NEW_RECORD(.value = "x", .value_size = 1), NULL,
+                                               NULL, 0),
+                         0);
     assert_int_equal(flotilla_consumer_create(&consumer, client, options, NULL, 0), 0);
     server_set_coordinator(s, 0);
     assert_int_equal(flotilla_consumer_subscribe(consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0, NULL, 0),
                      0);
-    assert_null(flotilla_consumer_poll(consumer, 500));
+    assert_int_equal(flotilla_consumer_poll(consumer, 500, &batch, NULL, 0), FLOTILLA_ERR_TIMED_OUT);
     server_set_coordinator(s, 2);
     assert_int_equal(flotilla_consumer_seek(consumer, "orders", 0, FLOTILLA_START_OFFSET, 7, NULL, 0), 0);
     while (batch == NULL)
-        batch = flotilla_consumer_poll(consumer, TIMEOUT_MS);
+        flotilla_consumer_poll(consumer, TIMEOUT_MS, &batch, NULL, 0);
     assert_int_equal(flotilla_batch_offset(batch), 7);
     flotilla_batch_release(batch);
     flotilla_consumer_destroy(consumer);
@@ -481,22 +502,23 @@ static int checks_in_a_child(struct flotilla_client *client, struct flotilla_pro
     const struct flotilla_topics *list;
     char error[300] = "";
 
-    if (flotilla_produce(producer, "orders", 0, -1, NULL, 0, "x", 1, NULL, 0, NULL) !=
-        FLOTILLA_ERR_UNSUPPORTED)
+    if (flotilla_produce(producer, "orders", 0, &FLOTILLA_NEW_RECORD(.value = "x", .value_size = 1), NULL,
+                         0) != FLOTILLA_ERR_UNSUPPORTED)
         return 1;
-    if (flotilla_producer_flush(producer, -1) != FLOTILLA_ERR_UNSUPPORTED)
+    if (flotilla_producer_flush(producer, -1, NULL, 0) != FLOTILLA_ERR_UNSUPPORTED)
         return 2;
-    if (flotilla_consumer_poll(consumer, -1) != NULL)
+    struct flotilla_batch *batch;
+    if (flotilla_consumer_poll(consumer, -1, &batch, NULL, 0) != FLOTILLA_ERR_UNSUPPORTED)
         return 3;
     if (flotilla_topic_list(client, -1, &list, error, sizeof(error)) != FLOTILLA_ERR_UNSUPPORTED ||
         strstr(error, "forked") == NULL)
         return 4;
-    if (flotilla_consumer_wait(consumer, "orders", 0, INT64_MAX, -1) != FLOTILLA_ERR_UNSUPPORTED ||
-        flotilla_consumer_pause(consumer, "orders", 0) != FLOTILLA_ERR_UNSUPPORTED ||
-        flotilla_consumer_resume(consumer, "orders", 0) != FLOTILLA_ERR_UNSUPPORTED)
+    if (flotilla_consumer_wait(consumer, "orders", 0, INT64_MAX, -1, NULL, 0) != FLOTILLA_ERR_UNSUPPORTED ||
+        flotilla_consumer_pause(consumer, "orders", 0, NULL, 0) != FLOTILLA_ERR_UNSUPPORTED ||
+        flotilla_consumer_resume(consumer, "orders", 0, NULL, 0) != FLOTILLA_ERR_UNSUPPORTED)
         return 5;
-    if (flotilla_consumer_fd(consumer) != FLOTILLA_ERR_UNSUPPORTED ||
-        flotilla_producer_fd(producer) != FLOTILLA_ERR_UNSUPPORTED)
+    if (flotilla_consumer_fd(consumer, NULL, 0) != FLOTILLA_ERR_UNSUPPORTED ||
+        flotilla_producer_fd(producer, NULL, 0) != FLOTILLA_ERR_UNSUPPORTED)
         return 6;
     flotilla_consumer_destroy(consumer);
     flotilla_producer_destroy(producer);
@@ -523,8 +545,10 @@ static void test_client_returns_unsupported_in_forked_child(void **state)
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);
-    assert_int_equal(
-        flotilla_produce_sync(producer, "orders", 0, -1, NULL, 0, "x", 1, NULL, 0, NULL, NULL, 0), 0);
+    assert_int_equal(flotilla_produce_sync(producer, "orders", 0,
+                                           &FLOTILLA_NEW_RECORD(.value = "x", .value_size = 1), NULL, NULL,
+                                           0),
+                     0);
     flotilla_consumer_destroy(consumer);
     flotilla_producer_destroy(producer);
     flotilla_client_destroy(client);

@@ -5,22 +5,21 @@
 #include <stddef.h>
 #include <cmocka.h>
 // clang-format on
+#include "client/api/client.h"
 #include "client/core/options.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include <string.h>
 
-static void test_public_error_codes_match_wire_codes(void **state)
+static void test_public_error_code_has_the_class_of_its_wire_code(void **state)
 {
     (void)state;
 #define X(name, number, cls, text)                                                                           \
-    assert_int_equal(FLOTILLA_ERR_##name, ERR_##name);                                                       \
-    assert_string_equal(flotilla_error_text(FLOTILLA_ERR_##name), text);                                     \
-    assert_int_equal(flotilla_error_class_of(FLOTILLA_ERR_##name), (int)FLOTILLA_CLASS_##cls);
+    assert_int_equal(flotilla_error_class_of(client_public_error(ERR_##name)), (int)FLOTILLA_CLASS_##cls);
     ERROR_TABLE(X)
 #undef X
     assert_int_equal(flotilla_error_class_of(0), FLOTILLA_CLASS_NONE);
-    assert_string_equal(flotilla_error_name(FLOTILLA_ERR_NOT_LEADER), "not_leader");
+    assert_string_equal(flotilla_error_name(FLOTILLA_ERR_TIMED_OUT), "timed_out");
     assert_string_equal(flotilla_error_name(-999), "unknown");
 }
 
@@ -110,7 +109,7 @@ static void test_partition_for_key_matches_kafka_clients(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_public_error_codes_match_wire_codes),
+        cmocka_unit_test(test_public_error_code_has_the_class_of_its_wire_code),
         cmocka_unit_test(test_option_with_invalid_value_is_rejected_with_reason),
         cmocka_unit_test(test_compression_choices_match_codec_order),
         cmocka_unit_test(test_partition_for_key_matches_kafka_clients),

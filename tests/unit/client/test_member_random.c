@@ -79,7 +79,7 @@ static void finish(struct run *r, struct flotilla_batch *batch)
 {
     const struct flotilla_record *record;
 
-    assert_int_equal(flotilla_batch_kind(batch), FLOTILLA_BATCH_RECORDS);
+    assert_int_equal(batch->kind, INBOX_RECORDS);
     /* The application often leaves its loop early, unless it may have processed later batches. */
     while ((batch == r->held || random_below(r, 4) != 0) && (record = flotilla_batch_next(batch)) != NULL)
         process(r, record->partition, record->offset);

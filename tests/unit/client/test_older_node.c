@@ -50,8 +50,8 @@ static bool has_ended(struct network *n, void *data)
     if (n->accumulator != NULL)
         accumulator_poll(n->accumulator, 0);
     if (batch != NULL) {
-        if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR)
-            ended(f, flotilla_batch_status(batch), flotilla_batch_message(batch));
+        if (batch->kind == INBOX_ERROR)
+            ended(f, batch->status, batch->message);
         flotilla_batch_release(batch);
     }
     return f->ends > 0;

@@ -106,7 +106,7 @@ static void consume(struct run *r)
     const struct flotilla_record *record;
 
     while ((batch = inbox_poll(r->n.inbox, 0)) != NULL) {
-        assert_int_equal(flotilla_batch_kind(batch), FLOTILLA_BATCH_RECORDS);
+        assert_int_equal(batch->kind, INBOX_RECORDS);
         while ((record = flotilla_batch_next(batch)) != NULL) {
             int *count = &r->consumed[record->partition];
             assert_int_equal(record->offset, *count);

@@ -200,13 +200,10 @@ static void build_message(struct converter *c, const struct rabbit_delivery *d,
     if (message_header(record, HEADER_AMQP1) == NULL && build_amqp1_form(&c->amqp1_form, content))
         add_header(c, HEADER_AMQP1, text_of(&c->amqp1_form));
     add_header(c, HEADER_IMPORT, amqp_text_of(""));
-    c->message = (struct flotilla_outgoing){.body = record->value,
-                                            .body_size = record->value_size,
-                                            .key = record->key,
-                                            .key_size = record->key_size,
-                                            .headers = (const void *)c->headers.data,
-                                            .header_count = c->headers.size / sizeof(struct flotilla_header),
-                                            .delay_ms = FLOTILLA_DELAY_ZERO};
+    c->message = FLOTILLA_OUTGOING(.body = record->value, .body_size = record->value_size, .key = record->key,
+                                   .key_size = record->key_size, .headers = (const void *)c->headers.data,
+                                   .header_count = c->headers.size / sizeof(struct flotilla_header),
+                                   .delay_ms = FLOTILLA_DELAY_ZERO);
 }
 
 static enum conversion_result reject(struct converter *c, const char *reason)

@@ -320,7 +320,7 @@ static bool acknowledge(struct mover *v, size_t leading)
 static uint64_t batches_repeated(const struct mover *v)
 {
     const struct flotilla_statistics *statistics;
-    if (flotilla_client_statistics(v->client, &statistics) != 0)
+    if (flotilla_client_statistics(v->client, &statistics, NULL, 0) != 0)
         abort(); /* It fails only without memory. */
     uint64_t count = statistics->batches_repeated;
     flotilla_result_free(statistics);

@@ -2,6 +2,7 @@
 
 #include "client/cli/pipe/aggregator_format.h"
 #include "client/cli/util/interrupt.h"
+#include "proto/error.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -88,8 +89,6 @@ static void load_batch(struct pipe_instance *p, struct aggregator *aggregator, s
                       " is not the state of an aggregate; only the pipe may write to that topic",
                       r->topic, r->partition, r->offset);
     }
-    if (flotilla_batch_status(batch) != 0)
-        pipe_fail(p, flotilla_batch_status(batch), "%s", flotilla_batch_message(batch));
     flotilla_batch_release(batch);
 }
 
@@ -110,11 +109,12 @@ static void load_state(struct pipe_instance *p, struct aggregator *aggregator, i
         pipe_check(p, flotilla_consumer_subscribe(reader, p->state_topic, partition, FLOTILLA_START_BEGINNING,
                                                   0, PIPE_ERROR(p)));
     while (p->status == 0 && flotilla_consumer_position(reader, p->state_topic, partition) < end) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(reader, RESTORE_POLL_MS);
-        if (batch != NULL)
+        struct flotilla_batch *batch;
+        int status = flotilla_consumer_poll(reader, RESTORE_POLL_MS, &batch, PIPE_ERROR(p));
+        if (status != FLOTILLA_ERR_TIMED_OUT && pipe_check(p, status))
             load_batch(p, aggregator, batch);
         if (interrupt_count() > 0)
-            pipe_fail(p, FLOTILLA_ERR_INTERRUPTED, "interrupted");
+            pipe_fail(p, ERR_INTERRUPTED, "interrupted");
     }
     flotilla_consumer_destroy(reader);
     flotilla_options_destroy(options);
@@ -224,7 +224,7 @@ bool pipe_aggregation_is_at_end(struct pipe_aggregation *a)
 {
     const struct flotilla_membership *member;
     if (!pipe_source_is_at_end(&a->stage.source) ||
-        flotilla_consumer_membership(a->stage.source.consumer, &member) != 0)
+        flotilla_consumer_membership(a->stage.source.consumer, &member, NULL, 0) != 0)
         return false;
     /* The membership includes the partitions whose rebalance callback has not run yet. */
     size_t restored = 0, assigned = 0;

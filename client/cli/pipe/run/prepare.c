@@ -73,7 +73,8 @@ static int ensure_queue(struct pipe_instance *p, const char *name)
     int status = describe_queue(p, name, &(struct description){0});
     if (status != FLOTILLA_ERR_UNKNOWN_QUEUE)
         return status;
-    return flotilla_queue_create(p->client, name, NULL, 0, p->timeout_ms, NULL, PIPE_ERROR(p));
+    return flotilla_queue_create(p->client, &FLOTILLA_QUEUE(.name = name), p->timeout_ms, NULL,
+                                 PIPE_ERROR(p));
 }
 
 static int ensure_topic(struct pipe_instance *p, const char *name, size_t partitions,
@@ -82,8 +83,9 @@ static int ensure_topic(struct pipe_instance *p, const char *name, size_t partit
     int status = describe_topic(p, name, out);
     if (status != FLOTILLA_ERR_UNKNOWN_TOPIC)
         return status;
-    status = flotilla_topic_create(p->client, name, (uint32_t)partitions, 0, config, config_count,
-                                   p->timeout_ms, PIPE_ERROR(p));
+    struct flotilla_topic definition = FLOTILLA_TOPIC(.name = name, .partitions = (uint32_t)partitions,
+                                                      .settings = config, .setting_count = config_count);
+    status = flotilla_topic_create(p->client, &definition, p->timeout_ms, PIPE_ERROR(p));
     if (status == FLOTILLA_ERR_TOPIC_DENIED)
         snprintf(p->call_error, sizeof(p->call_error), "not authorized to create the topic %s", name);
     if (status == 0 || status == FLOTILLA_ERR_TOPIC_EXISTS)
@@ -135,7 +137,9 @@ static int commit_end_offsets(struct pipe_instance *p, size_t partitions)
         status = flotilla_offset_list(p->client, topic, i, FLOTILLA_OFFSET_END, p->timeout_ms, &end,
                                       PIPE_ERROR(p));
         if (status == 0)
-            status = flotilla_group_commit(p->client, p->group, topic, i, end, p->timeout_ms, PIPE_ERROR(p));
+            status = flotilla_group_commit(p->client, p->group,
+                                           &FLOTILLA_COMMIT(.topic = topic, .partition = i, .offset = end),
+                                           p->timeout_ms, PIPE_ERROR(p));
     }
     flotilla_result_free(offsets);
     /* A member has done the same before it joined. */

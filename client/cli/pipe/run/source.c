@@ -20,17 +20,22 @@ static void topic_open(struct pipe_source *s, const char *group, flotilla_rebala
 {
     struct pipe_instance *p = s->pipe;
     struct flotilla_options *options = pipe_options("group", group, "processing", "exactly-once", NULL);
+    struct flotilla_subscription subscription =
+        FLOTILLA_SUBSCRIPTION(.topics = &s->from.name, .topic_count = 1, .rebalance_cb = cb, .data = data);
     if (pipe_check(p, flotilla_consumer_create(&s->consumer, p->client, options, PIPE_ERROR(p))) &&
-        pipe_check(p, flotilla_consumer_join(s->consumer, &s->from.name, 1, NULL, cb, data, PIPE_ERROR(p))))
-        s->fd = flotilla_consumer_fd(s->consumer);
+        pipe_check(p, flotilla_consumer_join(s->consumer, &subscription, PIPE_ERROR(p))))
+        s->fd = flotilla_consumer_fd(s->consumer, NULL, 0);
     flotilla_options_destroy(options);
 }
 
 static bool topic_next(struct pipe_source *s, int wait_ms, struct pipe_input *input)
 {
     while (s->pipe->status == 0) {
-        if (s->batch == NULL && wait_ms != PIPE_REST_OF_BATCH)
-            s->batch = flotilla_consumer_poll(s->consumer, wait_ms);
+        if (s->batch == NULL && wait_ms != PIPE_REST_OF_BATCH) {
+            int status = flotilla_consumer_poll(s->consumer, wait_ms, &s->batch, PIPE_ERROR(s->pipe));
+            if (status != FLOTILLA_ERR_TIMED_OUT)
+                pipe_check(s->pipe, status);
+        }
         if (s->batch == NULL)
             break;
         const struct flotilla_record *record = flotilla_batch_next(s->batch);
@@ -38,11 +43,6 @@ static bool topic_next(struct pipe_source *s, int wait_ms, struct pipe_input *in
             input->message = pipe_message_of_record(record);
             set_origin(input, record->partition, record->offset);
             return true;
-        }
-        int status = flotilla_batch_status(s->batch);
-        if (status != 0) {
-            pipe_fail(s->pipe, status, "%s", flotilla_batch_message(s->batch));
-            break;
         }
         flotilla_batch_release(s->batch);
         s->batch = NULL;
@@ -54,7 +54,7 @@ static bool topic_is_at_end(struct pipe_source *s)
 {
     struct pipe_instance *p = s->pipe;
     const struct flotilla_membership *member;
-    if (flotilla_consumer_membership(s->consumer, &member) != 0)
+    if (flotilla_consumer_membership(s->consumer, &member, NULL, 0) != 0)
         return false;
     bool is_at_end = member->is_stable;
     for (size_t i = 0; is_at_end && i < member->partition_count; i++) {
@@ -81,7 +81,7 @@ static void queue_open(struct pipe_source *s)
                                                           p->timeout_ms, PIPE_ERROR(p))))
         continue;
     if (p->status == 0)
-        s->fd = flotilla_receiver_fd(s->receiver);
+        s->fd = flotilla_receiver_fd(s->receiver, NULL, 0);
     flotilla_options_destroy(options);
 }
 
@@ -107,9 +107,9 @@ static void queue_settle(struct pipe_source *s, bool has_committed)
 {
     size_t done = has_committed ? s->taken : 0;
     for (size_t i = 0; i < done; i++)
-        flotilla_ack(s->held[i]);
+        flotilla_ack(s->held[i], NULL, 0);
     for (size_t i = done; i < s->held_count; i++) {
-        flotilla_extend(s->held[i], FLOTILLA_QUEUE_DEFAULT);
+        flotilla_extend(s->held[i], FLOTILLA_QUEUE_DEFAULT, NULL, 0);
         s->held[i - done] = s->held[i];
     }
     s->held_count -= done;
@@ -145,7 +145,7 @@ void pipe_source_close(struct pipe_source *s)
     if (s->receiver != NULL)
         flotilla_receiver_stop(s->receiver);
     for (size_t i = 0; i < s->held_count; i++)
-        flotilla_release(s->held[i]);
+        flotilla_release(s->held[i], NULL, 0);
     flotilla_receiver_destroy(s->receiver);
     flotilla_consumer_destroy(s->consumer);
 }

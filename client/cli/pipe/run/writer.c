@@ -19,7 +19,7 @@ static void check_write(struct pipe_writer *w, int status)
 {
     if (status == 0 || w->pipe->status != 0)
         return;
-    int cause = flotilla_transaction_permanent_error(w->producer);
+    int cause = flotilla_transaction_permanent_error(w->producer, NULL, 0);
     pipe_check(w->pipe, status == FLOTILLA_ERR_TRANSACTION_FAILED && cause != 0 ? cause : status);
     w->is_rejected = is_about_content(w->pipe->status);
 }
@@ -72,22 +72,21 @@ void pipe_writer_produce(struct pipe_writer *w, const char *topic, int32_t parti
 {
     if (w->pipe->status != 0)
         return;
-    int status = flotilla_produce(w->producer, topic, partition, m->timestamp_ms, m->key, m->key_size,
-                                  m->value, m->value_size, m->headers, m->header_count, NULL);
-    if (status != 0)
-        flotilla_producer_last_error(w->producer, PIPE_ERROR(w->pipe));
+    struct flotilla_new_record outgoing =
+        FLOTILLA_NEW_RECORD(.timestamp_ms = m->timestamp_ms != 0 ? m->timestamp_ms : FLOTILLA_TIMESTAMP_ZERO,
+                            .key = m->key, .key_size = m->key_size, .value = m->value,
+                            .value_size = m->value_size, .headers = m->headers,
+                            .header_count = m->header_count);
+    int status = flotilla_produce(w->producer, topic, partition, &outgoing, PIPE_ERROR(w->pipe));
     check_write(w, status);
 }
 
 static void send_to_queue(struct pipe_writer *w, const char *queue, const struct pipe_message *m)
 {
     struct pipe_instance *p = w->pipe;
-    struct flotilla_outgoing outgoing = {.body = m->value,
-                                         .body_size = m->value_size,
-                                         .key = m->key,
-                                         .key_size = m->key_size,
-                                         .headers = m->headers,
-                                         .header_count = m->header_count};
+    struct flotilla_outgoing outgoing =
+        FLOTILLA_OUTGOING(.body = m->value, .body_size = m->value_size, .key = m->key,
+                          .key_size = m->key_size, .headers = m->headers, .header_count = m->header_count);
     int status;
     do
         status = w->is_careful ? flotilla_send(w->sender, queue, &outgoing, PIPE_ERROR(p))
@@ -116,7 +115,7 @@ void pipe_writer_flush(struct pipe_writer *w)
 {
     flush_queues(w);
     if (w->pipe->status == 0)
-        flotilla_producer_flush(w->producer, -1);
+        flotilla_producer_flush(w->producer, -1, NULL, 0);
 }
 
 void pipe_writer_commit(struct pipe_writer *w)
@@ -129,7 +128,7 @@ void pipe_writer_commit(struct pipe_writer *w)
     do
         status = flotilla_transaction_commit(w->producer, p->timeout_ms, PIPE_ERROR(p));
     while (pipe_error_is_transient(status) && pipe_should_repeat(p, status));
-    flotilla_producer_poll(w->producer, 0);
+    flotilla_producer_poll(w->producer, 0, NULL, 0);
     check_write(w, status);
 }
 
@@ -142,7 +141,7 @@ void pipe_writer_abort(struct pipe_writer *w)
     while (pipe_should_repeat(p, status));
     if (status == 0) {
         /* The remaining failures of this transaction must not count against the next one. */
-        flotilla_producer_flush(w->producer, -1);
+        flotilla_producer_flush(w->producer, -1, NULL, 0);
         flotilla_sender_flush(w->sender, -1, NULL, 0);
     }
     w->is_rejected = false;

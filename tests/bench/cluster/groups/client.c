@@ -9,15 +9,16 @@ static const double SECONDS = 5;
 
 /* Sends the records in one burst per tick, because a sleep per record would cost more CPU time than the
  * record itself. Returns 0 or a library error. */
-static int send_at_rate(struct flotilla_producer *producer, const char *topic)
+static int send_at_rate(struct flotilla_producer *producer, const char *topic, char *error, size_t error_size)
 {
     const char value[RECORD_SIZE] = "an example event from a service";
     uint64_t began = cli_now_ns(), due = began;
     int status = 0;
     while (status == 0 && due < began + (uint64_t)(SECONDS * 1e9)) {
         for (int i = 0; status == 0 && i < RATE / (1000000 / TICK_US); i++) {
-            status = flotilla_produce(producer, topic, FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW, NULL,
-                                      0, value, sizeof(value), NULL, 0, NULL);
+            struct flotilla_new_record outgoing =
+                FLOTILLA_NEW_RECORD(.value = value, .value_size = sizeof(value));
+            status = flotilla_produce(producer, topic, FLOTILLA_PARTITION_ANY, &outgoing, error, error_size);
         }
         due += TICK_US * 1000;
         uint64_t now = cli_now_ns();
@@ -25,7 +26,7 @@ static int send_at_rate(struct flotilla_producer *producer, const char *topic)
             cli_sleep_ms((int64_t)(due - now) / 1000000);
         }
     }
-    return status != 0 ? status : flotilla_producer_flush(producer, FLUSH_MS);
+    return status != 0 ? status : flotilla_producer_flush(producer, FLUSH_MS, error, error_size);
 }
 
 bool bench_client_cost(struct bench_cluster *b, struct bench_report *r)
@@ -39,11 +40,10 @@ bool bench_client_cost(struct bench_cluster *b, struct bench_report *r)
     fprintf(stderr, "client: measuring CPU time at %d records/s\n", RATE);
     double cpu = bench_client_cpu_seconds();
     uint64_t began = cli_now_ns();
-    int status = send_at_rate(producer, topic);
+    int status = send_at_rate(producer, topic, error, sizeof(error));
     cpu = bench_client_cpu_seconds() - cpu;
     double seconds = (double)(cli_now_ns() - began) / 1e9;
     if (status != 0) {
-        flotilla_producer_last_error(producer, error, sizeof(error));
         cli_error(b->command, "cannot measure the client's CPU time: %s", error);
     }
     flotilla_producer_destroy(producer);

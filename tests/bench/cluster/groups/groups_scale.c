@@ -23,8 +23,8 @@ static bool crowd_open(struct crowd *c, struct bench_cluster *b)
     memset(c, 0, sizeof(*c));
     c->b = b;
     for (int i = 0; i < CLIENTS; i++) {
-        if (cli_client_create(&c->clients[i], cli_bootstrap(&b->target), &b->target.profile, NULL, c->error,
-                              sizeof(c->error)) != 0) {
+        if (client_profile_connect(&c->clients[i], cli_bootstrap(&b->target), &b->target.profile, NULL,
+                                   c->error, sizeof(c->error)) != 0) {
             return false;
         }
     }
@@ -51,7 +51,8 @@ static bool crowd_join(struct crowd *c, const char *group, const char *topic)
                                                                  options, c->error, sizeof(c->error)) == 0;
     if (ok) {
         c->count++;
-        ok = flotilla_consumer_join(*consumer, &topic, 1, NULL, NULL, NULL, c->error, sizeof(c->error)) == 0;
+        struct flotilla_subscription subscription = FLOTILLA_SUBSCRIPTION(.topics = &topic, .topic_count = 1);
+        ok = flotilla_consumer_join(*consumer, &subscription, c->error, sizeof(c->error)) == 0;
     }
     flotilla_options_destroy(options);
     return ok;
@@ -62,7 +63,7 @@ static bool is_stable(struct crowd *c, unsigned first, unsigned count, size_t pa
     size_t owned = 0;
     for (unsigned i = first; i < first + count; i++) {
         const struct flotilla_membership *m = NULL;
-        if (flotilla_consumer_membership(c->consumers[i], &m) != 0) {
+        if (flotilla_consumer_membership(c->consumers[i], &m, NULL, 0) != 0) {
             return false;
         }
         bool stable = m->is_stable != 0;
@@ -198,8 +199,9 @@ static void *committer_main(void *argument)
 {
     struct committer *w = argument;
     for (int64_t offset = 0; !*w->stop; offset++) {
-        int rc = flotilla_consumer_commit_offset(w->consumer, w->topic, w->partition, offset, NULL,
-                                                 TIMEOUT_MS, NULL, 0);
+        int rc = flotilla_consumer_commit_offset(
+            w->consumer, &FLOTILLA_COMMIT(.topic = w->topic, .partition = w->partition, .offset = offset),
+            TIMEOUT_MS, NULL, 0);
         w->done += rc == 0;
         w->failed += rc != 0;
     }
@@ -210,7 +212,7 @@ static void *committer_main(void *argument)
 static bool find_partition(struct committer *w)
 {
     const struct flotilla_membership *m = NULL;
-    bool ok = flotilla_consumer_membership(w->consumer, &m) == 0 && m->partition_count == 1;
+    bool ok = flotilla_consumer_membership(w->consumer, &m, NULL, 0) == 0 && m->partition_count == 1;
     w->partition = ok ? m->partitions[0]->partition : 0;
     flotilla_result_free(m);
     return ok;

@@ -65,7 +65,7 @@ static void receive_one(struct queue_load *q, struct flotilla_receiver *receiver
     if (status == 0) {
         memcpy(&due_ns, m->body, sizeof(due_ns));
         add_sample(q, &q->result->received, due_ns);
-        flotilla_ack(m);
+        flotilla_ack(m, NULL, 0);
         q->received++;
     } else if (status != FLOTILLA_ERR_TIMED_OUT) {
         end_load(q, error);
@@ -89,7 +89,7 @@ static void *receive_all(void *data)
 static uint64_t send_all(struct queue_load *q)
 {
     char body[STEADY_RECORD_BYTES] = "", error[512];
-    const struct flotilla_outgoing message = {.body = body, .body_size = sizeof(body)};
+    const struct flotilla_outgoing message = FLOTILLA_OUTGOING(.body = body, .body_size = sizeof(body));
     uint64_t sent = 0;
     for (uint64_t start_ns = cli_now_ns(); !*q->load->until && !q->has_ended; sent++) {
         const struct loaded_queue *to = &q->queues[sent % q->count];
@@ -143,7 +143,7 @@ static bool open_queue(struct queue_load *q, struct bench_cluster *b, struct loa
         return false;
     }
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = queue->receiver};
-    if (epoll_ctl(q->epoll, EPOLL_CTL_ADD, flotilla_receiver_fd(queue->receiver), &event) != 0) {
+    if (epoll_ctl(q->epoll, EPOLL_CTL_ADD, flotilla_receiver_fd(queue->receiver, NULL, 0), &event) != 0) {
         cli_error(b->command, "cannot poll %u receivers; raise the limit on open files", q->count);
         return false;
     }

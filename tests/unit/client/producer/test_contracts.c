@@ -189,7 +189,7 @@ static void test_violation_without_callback_reaches_waiters_and_flush(void **sta
     assert_non_null(strstr(error, "$[3]"));
     assert_int_equal(waiters[1].status, 0);
     assert_int_equal(waiters[1].offset, 1);
-    assert_int_equal(accumulator_flush(p->n.accumulator, 0), ERR_CONTRACT_VIOLATED);
+    assert_int_equal(accumulator_flush(p->n.accumulator, 0, NULL, 0), ERR_CONTRACT_VIOLATED);
     producer_stop(p);
 }
 

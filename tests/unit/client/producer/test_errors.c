@@ -105,7 +105,7 @@ static void test_delivery_error_for_unreachable_leader_names_address(void **stat
 static void test_produce_reports_connection_error_when_all_nodes_are_down(void **state)
 {
     struct producer *p = producer_start(1, NULL);
-    const struct accumulator_record record = {.topic = "another", .partition = FLOTILLA_PARTITION_ANY};
+    struct accumulator_record record = {.topic = "another", .partition = FLOTILLA_PARTITION_ANY};
     char message[600];
 
     (void)state;
@@ -113,8 +113,9 @@ static void test_produce_reports_connection_error_when_all_nodes_are_down(void *
         network_kill(&p->n, i);
     assert_int_equal(accumulator_append(p->n.accumulator, &record), ERR_OVERLOADED);
     network_run(&p->n, 100 * MS);
+    record.error = message;
+    record.error_size = sizeof(message);
     assert_int_equal(accumulator_append(p->n.accumulator, &record), ERR_OVERLOADED);
-    accumulator_last_error(p->n.accumulator, message, sizeof(message));
     assert_non_null(strstr(message, "connection refused"));
     producer_stop(p);
 }

@@ -81,7 +81,7 @@ static void test_partition_without_visible_records_reaches_its_end(void **state)
     broker_thin_last_batch(&c->n.broker, 0, 0);
     broker_append_hole(&c->n.broker, 0, 3);
     struct flotilla_batch *batch = next_batch(c);
-    assert_int_equal(flotilla_batch_kind(batch), FLOTILLA_BATCH_END);
+    assert_int_equal(batch->kind, INBOX_END);
     assert_int_equal(flotilla_batch_offset(batch), 7);
     flotilla_batch_release(batch);
     assert_int_equal(position(c), 7);

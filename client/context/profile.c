@@ -1,5 +1,5 @@
 /* Reads, writes and combines connection profiles, and creates clients from them. */
-#include "client/cli/util/profile.h"
+#include "client/context/profile.h"
 
 #include <errno.h>
 #include <libgen.h>
@@ -8,9 +8,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#define AT(field) offsetof(struct cli_profile, field)
+#define AT(field) offsetof(struct client_profile, field)
 
-const struct cli_profile_field cli_profile_fields[CLI_PROFILE_FIELDS] = {
+const struct client_profile_field client_profile_fields[CLIENT_PROFILE_FIELDS] = {
     {"bootstrap", NULL, "FLOTILLA_BOOTSTRAP", AT(bootstrap), false, false},
     {"ca_file", "tls.ca.file", "FLOTILLA_CA_FILE", AT(ca_file), true, false},
     {"server_name", "tls.server.name", "FLOTILLA_SERVER_NAME", AT(server_name), false, false},
@@ -22,45 +22,47 @@ const struct cli_profile_field cli_profile_fields[CLI_PROFILE_FIELDS] = {
     {"mechanism", "sasl.mechanism", "FLOTILLA_MECHANISM", AT(mechanism), false, true},
 };
 
-const char *cli_profile_get(const struct cli_profile *profile, const struct cli_profile_field *field)
+const char *client_profile_get(const struct client_profile *profile, const struct client_profile_field *field)
 {
     return (const char *)profile + field->at;
 }
 
-bool cli_profile_set(struct cli_profile *profile, const struct cli_profile_field *field, const char *value)
+bool client_profile_set(struct client_profile *profile, const struct client_profile_field *field,
+                        const char *value)
 {
-    return snprintf((char *)profile + field->at, CLI_PROFILE_TEXT_SIZE, "%s", value) < CLI_PROFILE_TEXT_SIZE;
+    return snprintf((char *)profile + field->at, CLIENT_PROFILE_TEXT_SIZE, "%s", value) <
+           CLIENT_PROFILE_TEXT_SIZE;
 }
 
-static bool has_identity(const struct cli_profile *p)
+static bool has_identity(const struct client_profile *p)
 {
-    return p->user[0] != 0 || p->token_file[0] != 0 || p->cert_file[0] != 0;
+    return p->user[0] != 0 || p->token_file[0] != 0 || p->cert_file[0] != 0 || p->has_token_cb;
 }
 
-void cli_profile_fill(struct cli_profile *profile, const struct cli_profile *defaults)
+void client_profile_fill(struct client_profile *profile, const struct client_profile *defaults)
 {
     bool is_same_user = profile->user[0] != 0 && strcmp(profile->user, defaults->user) == 0;
     bool is_other_identity = has_identity(profile) && has_identity(defaults) && !is_same_user;
     /* A certificate implies TLS, which must stay on even if the certificate is left out. */
     profile->tls |= defaults->tls || defaults->cert_file[0] != 0;
-    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
-        const struct cli_profile_field *f = &cli_profile_fields[i];
-        if (cli_profile_get(profile, f)[0] == 0 && !(f->is_login && is_other_identity)) {
-            cli_profile_set(profile, f, cli_profile_get(defaults, f));
+    for (size_t i = 0; i < CLIENT_PROFILE_FIELDS; i++) {
+        const struct client_profile_field *f = &client_profile_fields[i];
+        if (client_profile_get(profile, f)[0] == 0 && !(f->is_login && is_other_identity)) {
+            client_profile_set(profile, f, client_profile_get(defaults, f));
         }
     }
 }
 
-bool cli_profile_anchor(struct cli_profile *profile, const char *directory)
+bool client_profile_anchor(struct client_profile *profile, const char *directory)
 {
-    char joined[PATH_MAX + CLI_PROFILE_TEXT_SIZE];
+    char joined[PATH_MAX + CLIENT_PROFILE_TEXT_SIZE];
     bool fits = true;
-    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
-        const struct cli_profile_field *f = &cli_profile_fields[i];
-        const char *path = cli_profile_get(profile, f);
+    for (size_t i = 0; i < CLIENT_PROFILE_FIELDS; i++) {
+        const struct client_profile_field *f = &client_profile_fields[i];
+        const char *path = client_profile_get(profile, f);
         if (f->is_path && path[0] != 0 && path[0] != '/') {
             snprintf(joined, sizeof(joined), "%s/%s", directory, path);
-            fits = cli_profile_set(profile, f, joined) && fits;
+            fits = client_profile_set(profile, f, joined) && fits;
         }
     }
     return fits;
@@ -68,12 +70,13 @@ bool cli_profile_anchor(struct cli_profile *profile, const char *directory)
 
 /* ---- files ---- */
 
-json_t *cli_profile_json(const struct cli_profile *profile)
+json_t *client_profile_json(const struct client_profile *profile)
 {
     json_t *root = json_object();
-    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
-        const char *value = cli_profile_get(profile, &cli_profile_fields[i]);
-        if (value[0] != 0 && json_object_set_new(root, cli_profile_fields[i].key, json_string(value)) != 0) {
+    for (size_t i = 0; i < CLIENT_PROFILE_FIELDS; i++) {
+        const char *value = client_profile_get(profile, &client_profile_fields[i]);
+        if (value[0] != 0 &&
+            json_object_set_new(root, client_profile_fields[i].key, json_string(value)) != 0) {
             json_decref(root);
             return NULL;
         }
@@ -84,7 +87,7 @@ json_t *cli_profile_json(const struct cli_profile *profile)
     return root;
 }
 
-bool cli_write_private_file(const char *path, const char *text, char *error, size_t error_size)
+bool client_write_private_file(const char *path, const char *text, char *error, size_t error_size)
 {
     char temporary[PATH_MAX + 8];
     snprintf(temporary, sizeof(temporary), "%s.XXXXXX", path);
@@ -102,44 +105,44 @@ bool cli_write_private_file(const char *path, const char *text, char *error, siz
     return ok;
 }
 
-bool cli_profile_save(const struct cli_profile *profile, const char *path, char *error, size_t error_size)
+bool client_profile_save(const struct client_profile *profile, const char *path, char *error,
+                         size_t error_size)
 {
-    json_t *root = cli_profile_json(profile);
+    json_t *root = client_profile_json(profile);
     char *text = json_dumps(root, JSON_INDENT(2));
     json_decref(root);
     if (text == NULL) {
         snprintf(error, error_size, "cannot write %s: a name or path is not valid UTF-8", path);
         return false;
     }
-    bool ok = cli_write_private_file(path, text, error, error_size);
+    bool ok = client_write_private_file(path, text, error, error_size);
     free(text);
     return ok;
 }
 
 /* Stores one entry of a profile's file. Returns false if its key or value is invalid. */
-static bool store_entry(struct cli_profile *profile, const char *key, const json_t *value)
+static bool store_entry(struct client_profile *profile, const char *key, const json_t *value)
 {
     if (strcmp(key, "tls") == 0) {
         profile->tls = json_is_true(value);
         return json_is_boolean(value);
     }
-    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
-        if (strcmp(key, cli_profile_fields[i].key) == 0) {
+    for (size_t i = 0; i < CLIENT_PROFILE_FIELDS; i++) {
+        if (strcmp(key, client_profile_fields[i].key) == 0) {
             return json_is_string(value) &&
-                   cli_profile_set(profile, &cli_profile_fields[i], json_string_value(value));
+                   client_profile_set(profile, &client_profile_fields[i], json_string_value(value));
         }
     }
     return false;
 }
 
 /* An unknown key is an error, because a misspelled "ca_file" would otherwise turn TLS off. */
-static bool store_entries(struct cli_profile *profile, json_t *root, const char *path, char *error,
+static bool store_entries(struct client_profile *profile, json_t *root, const char *path, char *error,
                           size_t error_size)
 {
     const char *key;
     json_t *value;
-    json_object_foreach(root, key, value)
-    {
+    json_object_foreach (root, key, value) {
         if (!store_entry(profile, key, value)) {
             snprintf(error, error_size, "%s: \"%.64s\" is not a field of a context, or its value is invalid",
                      path, key);
@@ -152,7 +155,7 @@ static bool store_entries(struct cli_profile *profile, json_t *root, const char 
     return profile->bootstrap[0] != 0;
 }
 
-bool cli_profile_load(struct cli_profile *profile, const char *path, char *error, size_t error_size)
+bool client_profile_load(struct client_profile *profile, const char *path, char *error, size_t error_size)
 {
     char copy[PATH_MAX], directory[PATH_MAX];
     json_error_t problem;
@@ -172,8 +175,8 @@ bool cli_profile_load(struct cli_profile *profile, const char *path, char *error
     }
     bool ok = store_entries(profile, root, path, error, error_size);
     json_decref(root);
-    if (ok && !cli_profile_anchor(profile, directory)) {
-        snprintf(error, error_size, "%s: a path is longer than %d bytes", path, CLI_PROFILE_TEXT_SIZE - 1);
+    if (ok && !client_profile_anchor(profile, directory)) {
+        snprintf(error, error_size, "%s: a path is longer than %d bytes", path, CLIENT_PROFILE_TEXT_SIZE - 1);
         return false;
     }
     return ok;
@@ -181,32 +184,47 @@ bool cli_profile_load(struct cli_profile *profile, const char *path, char *error
 
 /* ---- clients ---- */
 
-static int add_options(const struct cli_profile *profile, struct flotilla_options *options, char *error,
-                       size_t error_size)
+void client_profile_from_options(struct client_profile *profile, const struct flotilla_options *options)
+{
+    memset(profile, 0, sizeof(*profile));
+    for (size_t i = 0; i < CLIENT_PROFILE_FIELDS; i++) {
+        const struct client_profile_field *f = &client_profile_fields[i];
+        if (f->option != NULL) {
+            client_profile_set(profile, f, flotilla_options_get(options, f->option));
+        }
+    }
+    if (strcmp(profile->mechanism, "auto") == 0) {
+        profile->mechanism[0] = 0;
+    }
+}
+
+int client_profile_to_options(const struct client_profile *profile, struct flotilla_options *options,
+                              char *error, size_t error_size)
 {
     int status = profile->tls ? flotilla_options_set(options, "tls", "true", error, error_size) : 0;
     if (status == 0 && profile->password[0] != 0) {
         status = flotilla_options_set(options, "sasl.password", profile->password, error, error_size);
     }
-    for (size_t i = 0; status == 0 && i < CLI_PROFILE_FIELDS; i++) {
-        const struct cli_profile_field *f = &cli_profile_fields[i];
-        if (f->option != NULL && cli_profile_get(profile, f)[0] != 0) {
-            status = flotilla_options_set(options, f->option, cli_profile_get(profile, f), error, error_size);
+    for (size_t i = 0; status == 0 && i < CLIENT_PROFILE_FIELDS; i++) {
+        const struct client_profile_field *f = &client_profile_fields[i];
+        if (f->option != NULL && client_profile_get(profile, f)[0] != 0) {
+            status =
+                flotilla_options_set(options, f->option, client_profile_get(profile, f), error, error_size);
         }
     }
     return status;
 }
 
-int cli_client_create(struct flotilla_client **client, const char *bootstrap,
-                      const struct cli_profile *profile, struct flotilla_options *options, char *error,
-                      size_t error_size)
+int client_profile_connect(struct flotilla_client **client, const char *bootstrap,
+                           const struct client_profile *profile, struct flotilla_options *options,
+                           char *error, size_t error_size)
 {
     struct flotilla_options *own = NULL;
     if (options == NULL && (options = own = flotilla_options_create()) == NULL) {
         abort();
     }
     *client = NULL;
-    int status = profile != NULL ? add_options(profile, options, error, error_size) : 0;
+    int status = profile != NULL ? client_profile_to_options(profile, options, error, error_size) : 0;
     if (status == 0) {
         status = flotilla_client_create(client, bootstrap, options, error, error_size);
     }

@@ -1,5 +1,5 @@
 /* Stores named connection profiles in the user's configuration directory. */
-#include "client/cli/util/context.h"
+#include "client/context/context.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -15,7 +15,7 @@ static const char no_home[] = "contexts need a configuration directory: set HOME
 /* Formats the path of `entry` in the configuration directory. Returns false if there is no such directory. */
 static bool config_path(char path[PATH_MAX], const char *entry)
 {
-    const char *config = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
+    const char *config = secure_getenv("XDG_CONFIG_HOME"), *home = secure_getenv("HOME");
     if (config != NULL && config[0] == '/') {
         return snprintf(path, PATH_MAX, "%s/flotilla/%s", config, entry) < PATH_MAX;
     }
@@ -41,13 +41,13 @@ static bool has_suffix(const char *name)
 static bool is_valid_name(const char *name)
 {
     size_t size = strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-");
-    return size > 0 && size < CLI_CONTEXT_NAME_SIZE && name[size] == 0 && name[0] != '.' &&
-           !has_suffix(name) && strcmp(name, CLI_CONTEXT_NONE) != 0;
+    return size > 0 && size < CLIENT_CONTEXT_NAME_SIZE && name[size] == 0 && name[0] != '.' &&
+           !has_suffix(name) && strcmp(name, CLIENT_CONTEXT_NONE) != 0;
 }
 
 static bool context_path(char path[PATH_MAX], const char *name, char *error, size_t error_size)
 {
-    char entry[CLI_CONTEXT_NAME_SIZE + 16];
+    char entry[CLIENT_CONTEXT_NAME_SIZE + 16];
     if (!is_valid_name(name)) {
         snprintf(error, error_size,
                  "invalid context name \"%.80s\": use 1 to 64 of a-z A-Z 0-9 . _ - , but not none, .NAME or "
@@ -76,37 +76,39 @@ static bool existing_path(char path[PATH_MAX], const char *name, char *error, si
     return true;
 }
 
-bool cli_context_exists(const char *name)
+bool client_context_exists(const char *name)
 {
     char path[PATH_MAX];
     return existing_path(path, name, NULL, 0);
 }
 
-bool cli_context_load(struct cli_profile *profile, const char *name, char *error, size_t error_size)
+bool client_context_load(struct client_profile *profile, const char *name, char *error, size_t error_size)
 {
     char path[PATH_MAX];
     if (strchr(name, '/') != NULL || has_suffix(name)) {
-        return cli_profile_load(profile, name, error, error_size);
+        return client_profile_load(profile, name, error, error_size);
     }
-    return existing_path(path, name, error, error_size) && cli_profile_load(profile, path, error, error_size);
+    return existing_path(path, name, error, error_size) &&
+           client_profile_load(profile, path, error, error_size);
 }
 
-bool cli_context_save(const struct cli_profile *profile, const char *name, char *error, size_t error_size)
+bool client_context_save(const struct client_profile *profile, const char *name, char *error,
+                         size_t error_size)
 {
     char path[PATH_MAX];
     if (!context_path(path, name, error, error_size)) {
         return false;
     }
     create_parents(path);
-    return cli_profile_save(profile, path, error, error_size);
+    return client_profile_save(profile, path, error, error_size);
 }
 
-bool cli_context_delete(const char *name, char *error, size_t error_size)
+bool client_context_delete(const char *name, char *error, size_t error_size)
 {
-    char path[PATH_MAX], current[CLI_CONTEXT_NAME_SIZE];
-    cli_context_current(current);
+    char path[PATH_MAX], current[CLIENT_CONTEXT_NAME_SIZE];
+    client_context_current(current);
     if (!existing_path(path, name, error, error_size) ||
-        (strcmp(current, name) == 0 && !cli_context_use(CLI_CONTEXT_NONE, error, error_size))) {
+        (strcmp(current, name) == 0 && !client_context_use(CLIENT_CONTEXT_NONE, error, error_size))) {
         return false;
     }
     if (unlink(path) != 0) {
@@ -116,7 +118,7 @@ bool cli_context_delete(const char *name, char *error, size_t error_size)
     return true;
 }
 
-json_t *cli_context_names(void)
+json_t *client_context_names(void)
 {
     char path[PATH_MAX];
     struct dirent **entries = NULL;
@@ -136,12 +138,12 @@ json_t *cli_context_names(void)
     return names;
 }
 
-void cli_context_current(char name[CLI_CONTEXT_NAME_SIZE])
+void client_context_current(char name[CLIENT_CONTEXT_NAME_SIZE])
 {
     char path[PATH_MAX];
     FILE *file = config_path(path, "current") ? fopen(path, "re") : NULL;
-    if (file == NULL || fgets(name, CLI_CONTEXT_NAME_SIZE, file) == NULL) {
-        strcpy(name, CLI_CONTEXT_NONE);
+    if (file == NULL || fgets(name, CLIENT_CONTEXT_NAME_SIZE, file) == NULL) {
+        strcpy(name, CLIENT_CONTEXT_NONE);
     }
     name[strcspn(name, "\n")] = 0;
     if (file != NULL) {
@@ -149,10 +151,10 @@ void cli_context_current(char name[CLI_CONTEXT_NAME_SIZE])
     }
 }
 
-bool cli_context_use(const char *name, char *error, size_t error_size)
+bool client_context_use(const char *name, char *error, size_t error_size)
 {
     char path[PATH_MAX];
-    if (strcmp(name, CLI_CONTEXT_NONE) != 0 && !existing_path(path, name, error, error_size)) {
+    if (strcmp(name, CLIENT_CONTEXT_NONE) != 0 && !existing_path(path, name, error, error_size)) {
         return false;
     }
     if (!config_path(path, "current")) {
@@ -160,5 +162,58 @@ bool cli_context_use(const char *name, char *error, size_t error_size)
         return false;
     }
     create_parents(path);
-    return cli_write_private_file(path, name, error, error_size);
+    return client_write_private_file(path, name, error, error_size);
+}
+
+/* ---- choosing the cluster and the credentials ---- */
+
+static bool add_variables(struct client_profile *profile, char *error, size_t error_size)
+{
+    struct client_profile variables = {0};
+    for (size_t i = 0; i < CLIENT_PROFILE_FIELDS; i++) {
+        const struct client_profile_field *f = &client_profile_fields[i];
+        const char *value = secure_getenv(f->variable);
+        if (value != NULL && !client_profile_set(&variables, f, value)) {
+            snprintf(error, error_size, "%s must have 1 to %d characters", f->variable,
+                     CLIENT_PROFILE_TEXT_SIZE - 1);
+            return false;
+        }
+    }
+    client_profile_fill(profile, &variables);
+    return true;
+}
+
+static bool add_context(struct client_profile *profile, const char *chosen, char *error, size_t error_size)
+{
+    char current[CLIENT_CONTEXT_NAME_SIZE];
+    struct client_profile context;
+    const char *name = chosen != NULL ? chosen : secure_getenv("FLOTILLA_CONTEXT");
+    if (chosen == NULL && (name == NULL || name[0] == 0)) {
+        client_context_current(current);
+        name = current;
+    }
+    if (strcmp(name, CLIENT_CONTEXT_NONE) == 0) {
+        return true;
+    }
+    if (!client_context_load(&context, name, error, error_size)) {
+        return false;
+    }
+    profile->skipped_context =
+        chosen == NULL && profile->bootstrap[0] != 0 && strcmp(profile->bootstrap, context.bootstrap) != 0;
+    if (!profile->skipped_context) {
+        client_profile_fill(profile, &context);
+    }
+    return true;
+}
+
+bool client_context_resolve(struct client_profile *profile, const char *name, char *error, size_t error_size)
+{
+    if ((name == NULL && !add_variables(profile, error, error_size)) ||
+        !add_context(profile, name, error, error_size)) {
+        return false;
+    }
+    if (profile->bootstrap[0] == 0) {
+        strcpy(profile->bootstrap, "127.0.0.1:9192");
+    }
+    return true;
 }

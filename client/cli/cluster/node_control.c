@@ -1,9 +1,10 @@
-/* Implements flotilla_node_control. */
+/* Sends the NODE_CONTROL request; see node_control.h. */
+#include "client/cli/cluster/node_control.h"
 #include "client/api/client.h"
 
-int flotilla_node_control(struct flotilla_client *client, uint32_t node_id, const char *log_level,
-                          const uint32_t *blocked, size_t blocked_count, int timeout_ms, char *error,
-                          size_t error_size)
+int cli_node_control(struct flotilla_client *client, uint32_t node_id, const char *log_level,
+                     const uint32_t *blocked, size_t blocked_count, int timeout_ms, char *error,
+                     size_t error_size)
 {
     Flotilla__NodeControlRequest m = FLOTILLA__NODE_CONTROL_REQUEST__INIT;
     struct client_request request = {
