@@ -658,6 +658,7 @@ foreach(name dev_image mapped_ports)
   test(packaging/${name} LONG HEAVY NEEDS ${PROGRAMS} COMMAND packaging/test_${name}.sh ${BUILD})
 endforeach()
 test(packaging/sabotage NEEDS ${PROGRAMS} COMMAND packaging/test_sabotage.sh ${BUILD})
+test(packaging/site LONG COMMAND packaging/test_site.py)
 test(packaging/release LONG HEAVY NEEDS ${INSTALLED} COMMAND packaging/test_release.sh ${BUILD})
 # These run ninja, cpack or `cmake --install`, which write to the build directory.
 set_tests_properties(packaging/debian packaging/dist packaging/install packaging/release packaging/three_hosts
