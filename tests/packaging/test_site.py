@@ -35,7 +35,7 @@ def check_navigation(tab):
 
 
 def check_search(tab):
-    for query, guide in ("dead letters", "queues/work-queue"), ("transactions", "how-to/transactions"), ("compaction", "how-to/topics"):
+    for query, guide in ("retry", "queues/work-queue"), ("transactions", "how-to/transactions"), ("compaction", "how-to/topics"):
         field = tab.page.get_by_role("textbox", name="Search")
         field.fill(query)
         field.press("End")
