@@ -20,10 +20,10 @@ if [ "${1:-}" = dev ]; then
     # Published ports arrive at the container's own address. But on the host's network, all addresses would include those that other
     # machines reach.
     if uses_host_network; then
-        echo "flotilla-entrypoint: this container uses a real network, so dev binds only loopback unless you pass --listen" >&2
+        echo "flotilla-entrypoint: this container uses a real network, so dev binds only loopback unless you pass --listen-host" >&2
     else
         echo "flotilla-entrypoint: whoever can reach this container has every right, without a login" >&2
-        options+=(--listen 0.0.0.0)
+        options+=(--listen-host 0.0.0.0)
         # Other containers cannot use the addresses that are advertised to the host's clients.
         if [[ $(hostname -I) =~ [0-9]+(\.[0-9]+){3} ]]; then
             options+=(--listener "containers=kafka://:19092?advertise=$BASH_REMATCH,containers=native://:19192?advertise=$BASH_REMATCH")

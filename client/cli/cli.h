@@ -47,7 +47,7 @@ struct cli_option {
     enum cli_option_kind kind;
     void *value;          /* Destination of the parsed value. It holds the default before parsing. */
     const char *argument; /* Placeholder shown in the help, such as "HOST:PORT,...". */
-    /* NULL for a connection option. The help only lists those by name, and they cannot be abbreviated. */
+    /* NULL for a connection option. The help only lists those by name. */
     const char *help;
     int64_t min, max; /* Range of a number, size or duration. If both are 0, any value is allowed. */
 };

@@ -47,7 +47,7 @@ US = "Flotilla"
 
 
 def site(url=None, *more, nodes=3):
-    return cluster("--nodes", str(nodes), *(["--archive", url] if url else []), "--archive-key", key_file, *more,
+    return cluster("--nodes", str(nodes), *(["--archive", url] if url else []), "--archive-key-file", key_file, *more,
                    *([f"--node-option=--archive-interval={options.interval}"] if options.interval else []))
 
 

@@ -171,7 +171,7 @@ def test_archive_outlives_its_cluster():
         fails(lost, "without this archive", "local", "start", "--archive", lost.archive + "2")
         assert not glob.glob(lost.archive + "2*")
         lost.local("destroy")
-        with cluster("--nodes", "1", "--archive-key", key) as c:
+        with cluster("--nodes", "1", "--archive-key-file", key) as c:
             assert result(c, "backup", "status", status=5)["state"] == "off"
             for command in "list", "verify", "restart":
                 fails(c, "setting archive", "backup", command)
@@ -186,9 +186,9 @@ def test_archive_outlives_its_cluster():
             fails(c, "key", "backup", "list", url)
         os.unlink(key)
         start = "local", "start", "--dir", lost.archive + "-cluster", "--archive"
-        fails(None, "name it with --archive-key", *start, lost.archive)
-        fails(None, "needs --archive-key", *start, "s3://bucket/prefix")
-        fails(None, "inside the archive", *start, lost.archive + "4", "--archive-key", lost.archive + "4/key")
+        fails(None, "name it with --archive-key-file", *start, lost.archive)
+        fails(None, "needs --archive-key-file", *start, "s3://bucket/prefix")
+        fails(None, "inside the archive", *start, lost.archive + "4", "--archive-key-file", lost.archive + "4/key")
 
 
 def test_window_moves_on():
@@ -228,7 +228,7 @@ def test_archived_password_wins_unless_the_login_is_kept():
     secure = "--nodes", "1", "--secure"
     with archived_cluster(*secure) as primary:
         await_restore_point(primary)
-        with cluster(*secure, "--archive-key", primary.archive + ".key") as c:
+        with cluster(*secure, "--archive-key-file", primary.archive + ".key") as c:
             assert "restored the point" in c.tool("restore", primary.archive, "--keep-login")
         with cluster(*secure, "--archive", primary.archive, OFTEN) as c:
             c.tool("standby", "start")
@@ -307,7 +307,7 @@ def test_init_gives_all_nodes_the_archive_and_its_key():
         init = "init", "--peers", "1@localhost:9292", "--archive"
         fails(None, "--archive must be", *init, "bucket", "--dir", directory + "/a", status=2)
         assert run(None, *init, "s3://b/p", "--dir", directory + "/a").returncode == 0
-        assert run(None, *init, "s3://b/p", "--dir", directory + "/b", "--archive-key", directory + "/a/node-1/secrets.key").returncode == 0
+        assert run(None, *init, "s3://b/p", "--dir", directory + "/b", "--archive-key-file", directory + "/a/node-1/secrets.key").returncode == 0
         assert run(None, "cert", "node", "2@two:9292", "--dir", directory + "/b").returncode == 0
         for settings, key in node_files("b", 1), node_files("b", 2):
             assert "archive-key-file: secrets.key\narchive: 's3://b/p'\n" in settings and key == node_files("a", 1)[1]
@@ -374,7 +374,7 @@ def test_partitions_of_every_kind_work_after_they_were_left_out():
         await_restore_point(lost)
         lost.local("destroy")
         os.unlink(max(set(glob.glob(lost.archive + "/data/*")) - before, key=os.path.getsize))
-        with cluster("--nodes", "1", "--archive-key", lost.archive + ".key") as c:
+        with cluster("--nodes", "1", "--archive-key-file", lost.archive + ".key") as c:
             fails(c, "--skip-damaged", "restore", lost.archive, status=4)
             output = succeeds(c, "restore", lost.archive, "--skip-damaged")
             assert all(name in output for name in (" t/0", "table/0", "queue q/0", "__consumer_offsets/")) and "intact" not in output, output

@@ -134,8 +134,8 @@ kill "$one"; wait "$one" || [ $? -eq 130 ] || fail "a member did not exit cleanl
 eventually 0 'group pair: stable, 1 member,' flotilla group describe pair
 kill "$two"; wait "$two" || true # A static member keeps its assignment until its session expires.
 expect 0 'group pair: stable, 1 member,' flotilla group describe pair
-expect 1 'group pair has no member with the instance id till-8' flotilla group remove pair till-8
-expect 0 'removed till-7 from pair' flotilla group remove pair till-7
+expect 1 'group pair has no member with the instance id till-8' flotilla group remove-member pair till-8
+expect 0 'removed till-7 from pair' flotilla group remove-member pair till-7
 expect 0 'group pair has no members' flotilla group members pair
 [ "$(sort "$directory/a" "$directory/b" | wc -l)" -eq 6001 ] || fail "two members have read records twice"
 flotilla consume orders --group solo --count 100 >/dev/null

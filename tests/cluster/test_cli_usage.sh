@@ -45,7 +45,7 @@ expect 0 'q already exists' flotilla queue create q --max-attempts 4 -r 1 --if-n
 expect 0 'created x' flotilla exchange create x --if-not-exists
 expect 0 'x already exists' flotilla exchange create x --type topic --if-not-exists
 expect 0 'created v' flotilla vhost create v --if-not-exists
-for kind in topic group queue exchange vhost; do
+for kind in topic group queue exchange policy vhost; do
     expect 1 nosuch flotilla $kind delete nosuch
     expect 0 '^nosuch does not exist' flotilla $kind delete nosuch --if-exists
 done
@@ -60,7 +60,7 @@ flotilla topic produce t <<<first
 expect 0 '^first$' timeout 60 flotilla topic consume t --from-beginning --max-messages 1
 expect 2 'from-beginning takes no value' flotilla consume t --from-beginning=no
 expect 0 'Usage: flotilla cluster status' flotilla cluster info --help
-expect 0 'Usage: flotilla group remove' flotilla help groups remove
+expect 0 'Usage: flotilla group remove-member' flotilla help groups remove-member
 expect 0 'Usage: flotilla group delete' flotilla help group rm
 expect 2 'unknown command' flotilla cluster rm 1
 expect 2 'did you mean "topic delete" or' flotilla rm u
@@ -123,7 +123,7 @@ and_not ignored
 
 # ---- confirmation ----
 for command in 'topic delete t' 'group delete g' 'queue delete q' 'queue purge q' 'queue dead purge q --all' \
-    'exchange delete x' 'user delete ada' 'local destroy'; do
+    'exchange delete x' 'policy delete p' 'user delete ada' 'local destroy'; do
     expect 1 'nothing was deleted' typing n "flotilla $command"
 done
 expect 1 "deletes topic t and all its records in the cluster at $FLOTILLA_BOOTSTRAP" typing '' 'flotilla topic delete t'

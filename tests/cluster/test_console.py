@@ -848,7 +848,7 @@ def test_backup():
         with cluster(*options) as primary:
             with console("http://" + primary.addresses[0]) as tab:
                 check_backup(primary, tab)
-            with cluster("--nodes", "1", "--archive-key", directory + "/a.key") as c, console("http://" + c.addresses[0]) as tab:
+            with cluster("--nodes", "1", "--archive-key-file", directory + "/a.key") as c, console("http://" + c.addresses[0]) as tab:
                 check_restore(c, tab, f"file://{directory}/a")
             with cluster(*options) as c, console("http://" + c.addresses[0]) as tab:
                 check_standby(c, tab)
@@ -1000,7 +1000,7 @@ def test_policies():
         tab.open("policies/cap?operator=true")
         tab.click("Delete")
         tab.submit("Delete", {"Type cap to confirm": "cap"})
-        c.tool("policy", "delete", "p")
+        c.tool("policy", "delete", "p", "--yes")
         assert re.search(r"ttl +1h +set\n", c.tool("queue", "describe", "orders"))
 
 

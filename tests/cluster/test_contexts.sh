@@ -33,15 +33,15 @@ unset FLOTILLA_CONTEXT FLOTILLA_BOOTSTRAP
 # ---- storing contexts ----
 
 prints '{"contexts":[]}' flotilla context list --json
-fails_with 'no current context' flotilla context show
+fails_with 'no current context' flotilla context describe
 (umask 000 && flotilla context create prod -b "$address" --user alice --password-file password >/dev/null)
 prints 'is the current context' flotilla context create open -b "$address" --use
 [ -z "$(find config \( -type d ! -perm 700 \) -o \( -type f ! -perm 600 \))" ] || fail "other users can read a context"
-prints "\"password_file\":\"$directory/password\"" flotilla context show prod --json
-prints 'open (current)' flotilla context show
+prints "\"password_file\":\"$directory/password\"" flotilla context describe prod --json
+prints 'open (current)' flotilla context describe
 prints alice flotilla context list
 # Lesson: a tool stored passwords in its profiles and printed them.
-! grep -qF "$secret" <(flotilla context show prod; flotilla context list --json; cat config/flotilla/contexts/*) ||
+! grep -qF "$secret" <(flotilla context describe prod; flotilla context list --json; cat config/flotilla/contexts/*) ||
     fail "a context holds the password"
 
 fails_with 'already exists' flotilla context create prod -b other:1
@@ -92,6 +92,6 @@ COMP_WORDS=(flotilla context use p) COMP_CWORD=3
 _flotilla
 [ "${COMPREPLY[*]}" = prod ] || fail "completion offers \"${COMPREPLY[*]}\""
 prints 'deleted context prod' flotilla context delete prod
-fails_with 'no current context' flotilla context show
+fails_with 'no current context' flotilla context describe
 [ -f password ] || fail "delete removed the password file"
 echo ok

@@ -97,7 +97,7 @@ class Interfaces:
         return {partition: float(value) for partition, value in found if not math.isnan(float(value))}
 
     def top(self, section):
-        return {row["name"]: row for row in json.loads(self.text("top", "--once", "--json") or "{}").get(section) or []}
+        return {row["name"]: row for row in json.loads(self.text("top", "--count=1", "--json") or "{}").get(section) or []}
 
 
 def check_lag(i, group, topic, lags):
@@ -146,7 +146,7 @@ def check_depth(i, queue, ready):
 def check_health(i):
     status = i.ask("cluster status", "GET", "/cluster")
     same(sorted(i.nodes), [node["id"] for node in status["nodes"] if node["alive"]])
-    same(len(i.nodes) == 3, status["healthy"], json.loads(i.text("top", "--once", "--json") or "{}").get("healthy", False))
+    same(len(i.nodes) == 3, status["healthy"], json.loads(i.text("top", "--count=1", "--json") or "{}").get("healthy", False))
     for node in i.nodes.values():
         alerts = {alert.get("node") for alert in node("GET", "/alerts")["items"] if alert["code"] == "node_down"}
         same({1, 2, 3} - set(i.nodes), alerts)

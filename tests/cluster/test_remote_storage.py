@@ -125,7 +125,7 @@ def small_cluster():
     directory = tempfile.mkdtemp(prefix="flotilla-remote-storage-")
     print(f"the nodes' logs are in {directory}", flush=True)
     # The backup has a second copy of each record for the length of its window.
-    c = Cluster(directory + "/c", "--archive", s3.url("archive"), "--archive-key", directory + "/key", STABLE_LEADERS,
+    c = Cluster(directory + "/c", "--archive", s3.url("archive"), "--archive-key-file", directory + "/key", STABLE_LEADERS,
                 "--node-option=--archive-interval=1s", "--node-option=--archive-window=20s", "--node-option=--memory-bytes=512MiB")
     c.local("stop")
     s3.delete("archive/")

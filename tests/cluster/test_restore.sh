@@ -28,7 +28,7 @@ seq 101 200 | on a produce orders >/dev/null
 has "$(on a restore archive 2>&1 || true)" "not empty"
 
 # Restore an earlier point into a cluster of another size, which has TLS and users.
-start c --nodes 3 --secure --archive-key archive.key --start-as restore
+start c --nodes 3 --secure --archive-key-file archive.key --start-as restore
 has "$(on c topic create stray 2>&1 || true)" "unassigned"
 output=$(on c restore archive --at "$restore_point")
 has "$output" "restored the point $restore_point"

@@ -74,7 +74,7 @@ def keep_archive(old, root):
 @contextlib.contextmanager
 def open_restored(old, root):
     port_base = old.environment["FLOTILLA_BOOTSTRAP"].rpartition(":")[2]
-    with cluster("--nodes", "1", "--archive-key", root + "/archive.key", "--port-base", port_base) as new:
+    with cluster("--nodes", "1", "--archive-key-file", root + "/archive.key", "--port-base", port_base) as new:
         assert new.addresses == old.addresses
         new.restore_output = new.tool("restore", root + "/survivor")
         new.tool("restore", "finish")

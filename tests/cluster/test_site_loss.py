@@ -60,7 +60,7 @@ def take_messages(c, queue):
 
 @contextlib.contextmanager
 def site(nodes, *options):
-    with cluster("--nodes", str(nodes), "--archive-key", key_file, "--node-option=--archive-interval=1s", STABLE_LEADERS, *options) as c:
+    with cluster("--nodes", str(nodes), "--archive-key-file", key_file, "--node-option=--archive-interval=1s", STABLE_LEADERS, *options) as c:
         yield c
 
 

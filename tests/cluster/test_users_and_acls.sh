@@ -283,7 +283,7 @@ expect 1 'only an administrator' as lead user delete shop.app --with-acls
 expect 0 'shop.x' flotilla acl revoke shop.app --deny --operation read --topic shop.x
 expect 0 'removed 3 ACL rules' as lead user delete shop.app --with-acls
 expect 0 'scope: shop' flotilla export
-expect 0 'removed 8 rules' flotilla acl delegate lead --prefix shop. --withdraw
+expect 0 'removed 8 rules' flotilla acl delegate lead --prefix shop. --undo
 expect 1 'a delegate cannot' as lead user create shop.late --generate
 
 # ---- deleting users ----

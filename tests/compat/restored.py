@@ -35,7 +35,7 @@ def open_cluster(build, variables, topics):
             await_restore_point(old.environment)
         finally:
             old.destroy()
-        new = Cluster(build, variables, "--archive-key", root + "/archive.key", nodes=1)
+        new = Cluster(build, variables, "--archive-key-file", root + "/archive.key", nodes=1)
         try:
             new.flotilla("restore", root + "/archive")
             new.flotilla("restore", "finish")

@@ -42,7 +42,7 @@ unready_container_is_not_healthy() {
 
 settings_are_obeyed_or_rejected() {
     fails_with 'use --dir' podman run --rm --env FLOTILLA_DATA_DIR=/tmp/data $image dev
-    fails_with 'use --listen' podman run --rm --env FLOTILLA_LISTEN_HOST=127.0.0.1 $image dev
+    fails_with 'use --listen-host' podman run --rm --env FLOTILLA_LISTEN_HOST=127.0.0.1 $image dev
     quietly podman run --detach --name named --env FLOTILLA_HTTP_HOSTS=broker $image dev
     wait_until "the container is ready" has_logged named 'Flotilla is ready'
     quietly podman exec named curl --fail --header 'Host: broker' http://127.0.0.1:9392/subjects

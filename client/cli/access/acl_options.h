@@ -33,7 +33,7 @@ struct acl_options {
      "a transactional id, or '*' for all; repeatable", 0, 0},                                                \
     {"queue", 0, CLI_LIST, &(o).queues, "NAME", "a queue, or '*' for all; repeatable", 0, 0},                \
     {"exchange", 0, CLI_LIST, &(o).exchanges, "NAME", "an exchange, or '*' for all; repeatable", 0, 0},      \
-    {"vhost", 0, CLI_TEXT, &(o).vhost, "NAME", "the virtual host of the queues and exchanges", 0, 0},        \
+    {"vhost", 0, CLI_TEXT, &(o).vhost, "VHOST", "the virtual host of the queues and exchanges", 0, 0},        \
     {"subject", 0, CLI_LIST, &(o).subjects, "NAME", "a NATS subject, or '*' for all; repeatable", 0, 0},     \
     {"schema", 0, CLI_LIST, &(o).schemas, "SUBJECT",                                                         \
      "a subject of the schema registry, or '*' for all; repeatable", 0, 0},                                  \

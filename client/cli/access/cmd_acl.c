@@ -263,7 +263,7 @@ static int delegate(const struct cli_command *self, int argc, char **argv)
         {"vhost", 0, CLI_TEXT, &o.vhost, "VHOST", "a virtual host, and the users and roles named NAME@VHOST",
          0, 0},
         {"host", 0, CLI_LIST, &o.hosts, "ADDRESS", HOST_HELP, 0, 0},
-        {"withdraw", 0, CLI_FLAG, &withdraws, NULL, "remove the rules that this command adds", 0, 0},
+        {"undo", 0, CLI_FLAG, &withdraws, NULL, "remove the rules that this command adds", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
@@ -329,7 +329,7 @@ const struct cli_command acl_commands[] = {
         .summary = "Let a user, or Role:NAME, administer a prefix or a virtual host",
         .examples = "  flotilla acl delegate ada --prefix shop.\n"
                     "  flotilla acl delegate Role:mail-leads --vhost mail\n"
-                    "  flotilla acl delegate ada --prefix shop. --withdraw",
+                    "  flotilla acl delegate ada --prefix shop. --undo",
         .run = delegate,
     },
     {0},

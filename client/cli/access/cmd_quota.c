@@ -189,9 +189,9 @@ static int assign(const struct cli_command *self, int argc, char **argv)
     const char *topic = NULL, *queue = NULL, *vhost = NULL;
     bool has_no_owner = false;
     struct cli_option options[] = {
-        {"topic", 0, CLI_TEXT, &topic, "NAME", "the topic", 0, 0},
+        {"topic", 't', CLI_TEXT, &topic, "NAME", "the topic", 0, 0},
         {"queue", 0, CLI_TEXT, &queue, "NAME", "the queue", 0, 0},
-        {"vhost", 0, CLI_TEXT, &vhost, "NAME", "the queue's virtual host", 0, 0},
+        {"vhost", 0, CLI_TEXT, &vhost, "VHOST", "the queue's virtual host", 0, 0},
         {"no-owner", 0, CLI_FLAG, &has_no_owner, NULL, "exempt it from all storage quotas", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };

@@ -382,7 +382,7 @@ static int apply(const struct cli_command *self, int argc, char **argv)
     struct cli_option options[] = {
         {"file", 'f', CLI_LIST, &files, "FILE",
          "the YAML file or RabbitMQ's definitions.json, or - for standard input; required", 0, 0},
-        {"vhost", 0, CLI_TEXT, &r.vhost, "NAME", "the destination of RabbitMQ's export of one virtual host",
+        {"vhost", 0, CLI_TEXT, &r.vhost, "VHOST", "the destination of RabbitMQ's export of one virtual host",
          0, 0},
         {"dry-run", 0, CLI_FLAG, &r.dry_run, NULL, "check the file and print the plan, but change nothing", 0,
          0},

@@ -395,7 +395,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
         {"at", 0, CLI_TEXT, &at, "TIME",
          "the newest restore point at or before this time (UTC, or with +HH:MM), or time ago (-5m)", 0, 0},
         STATE_CHOICE_OPTIONS(choice),
-        {"topic", 0, CLI_TEXT, &clone.topic, "NAME", "restore only this topic, into the running cluster", 0,
+        {"topic", 't', CLI_TEXT, &clone.topic, "NAME", "restore only this topic, into the running cluster", 0,
          0},
         {"queue", 0, CLI_TEXT, &clone.queue, "NAME", "restore only this queue, into the running cluster", 0,
          0},

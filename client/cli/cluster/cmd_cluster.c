@@ -257,7 +257,7 @@ static int drain(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     bool undo = false;
     struct cli_option options[] = {
-        {"undo", 'u', CLI_FLAG, &undo, NULL, "allow the node to lead partitions again", 0, 0},
+        {"undo", 0, CLI_FLAG, &undo, NULL, "allow the node to lead partitions again", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     json_t *result = NULL;

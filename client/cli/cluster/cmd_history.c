@@ -76,7 +76,7 @@ static int show_history(const struct cli_command *self, int argc, char **argv)
     int64_t last_ms = 120000;
     struct cli_option options[] = {
         {"vhost", 0, CLI_TEXT, &vhost, "VHOST", "the virtual host (default: /)", 0, 0},
-        {"last", 0, CLI_DURATION, &last_ms, "DURATION", "the time to show, at most 1h", 1, 3600000},
+        {"last", 0, CLI_DURATION, &last_ms, "TIME", "the time to show, at most 1h", 1, 3600000},
         CLI_TARGET_OPTIONS(s.target),
     };
     size_t skipped = self->operation == &queue_history ? 0 : 1; /* Only a queue has a virtual host. */

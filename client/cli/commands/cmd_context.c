@@ -308,10 +308,10 @@ const struct cli_command context_commands[] = {
         .run = run_list,
     },
     {
-        .name = "context show",
+        .name = "context describe",
         .arguments = "[CONTEXT]",
         .summary = "Show a context, by default the current one",
-        .examples = "  flotilla context show\n  flotilla context show prod --json",
+        .examples = "  flotilla context describe\n  flotilla context describe prod --json",
         .run = run_show,
     },
     {

@@ -470,7 +470,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     const char *path = NULL;
     int64_t messages = 200000, rate = 12500;
     struct cli_option options[] = {
-        {"file", 'f', CLI_TEXT, &path, "PATH", "send this file line by line instead of orders", 0, 0},
+        {"file", 'f', CLI_TEXT, &path, "FILE", "send this file line by line instead of orders", 0, 0},
         {"count", 'n', CLI_NUMBER, &messages, "N", "number of orders", 100, 100000000},
         {"rate", 0, CLI_NUMBER, &rate, "N", "maximum messages per second", 1, 10000000},
         {"keep", 'k', CLI_FLAG, &d->keep, NULL, "leave the cluster running, with traffic to watch", 0, 0},

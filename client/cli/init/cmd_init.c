@@ -229,7 +229,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
          "back up continuously to s3://BUCKET/PREFIX or file:///DIRECTORY", 0, 0},
         {"start-as", 0, CLI_TEXT, &init.start_as, "ROLE",
          "standby, or restore to accept no writes before a restore", 0, 0},
-        {"archive-key", 0, CLI_TEXT, &init.plan.secrets_key_file, "FILE",
+        {"archive-key-file", 0, CLI_TEXT, &init.plan.secrets_key_file, "FILE",
          "the " SECRETS_KEY_FILE " of the cluster to restore or follow (default: a new key)", 0, 0},
         {"crl-url", 0, CLI_TEXT, &init.plan.crl_url, "URL",
          "where the revocation list is published (default: on the nodes' HTTP port)", 0, 0},

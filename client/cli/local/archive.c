@@ -1,4 +1,4 @@
-/* Turns the options --archive and --archive-key of a local cluster into the settings of its nodes. */
+/* Turns the options --archive and --archive-key-file of a local cluster into the settings of its nodes. */
 #include "client/cli/init/cluster_files.h"
 #include "client/cli/local/local_internal.h"
 
@@ -30,7 +30,8 @@ static bool create_key(struct local_cluster *c, const char *path, const char *di
     char cuts[INIT_PATH_SIZE];
     struct init_error error;
     if (directory[0] != 0 && access(init_path(cuts, directory, "cuts"), F_OK) == 0) {
-        return local_fail(c, "%s holds an archive, but its key %s is missing; name it with --archive-key",
+        return local_fail(c,
+                          "%s holds an archive, but its key %s is missing; name it with --archive-key-file",
                           directory, path);
     }
     return cluster_files_write_key(path, &error) || local_fail(c, "%s", error.text);
@@ -54,7 +55,7 @@ bool local_prepare_archive(struct local_cluster *c, const char *archive, const c
         snprintf(out->url, sizeof(out->url), "%s", archive);
         if (key == NULL) {
             return local_fail(
-                c, "an archive at a URL needs --archive-key FILE, which is created if it is missing");
+                c, "an archive at a URL needs --archive-key-file FILE, which is created if it is missing");
         }
     } else if (archive != NULL) {
         if ((may_create && !create_directory(c, archive)) || !resolve_directory(c, archive, directory)) {

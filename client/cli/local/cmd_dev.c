@@ -316,7 +316,7 @@ static bool check_options(struct dev *d)
 {
     char message[512];
     if (host_parse(d->listen, d->ports.listen_host, message, sizeof(message)) != 0) {
-        cli_error(d->command, "--listen: %s", message);
+        cli_error(d->command, "--listen-host: %s", message);
         return false;
     }
     if (d->node_options.count > NODE_OPTIONS_MAX) {
@@ -341,8 +341,8 @@ static int dev(const struct cli_command *self, int argc, char **argv)
         {"cores", 0, CLI_NUMBER, &d.ports.cores, "N",
          "event loops; each further one takes the next native and Kafka port", 1, HOST_CORES_MAX},
         {"any-ports", 0, CLI_FLAG, &d.any_ports, NULL, "use free ports instead of the default ones", 0, 0},
-        {"listen", 0, CLI_TEXT, &d.listen, "HOST", "address to bind; anyone who reaches it has every right",
-         0, 0},
+        {"listen-host", 0, CLI_TEXT, &d.listen, "HOST",
+         "address to bind; anyone who reaches it has every right", 0, 0},
         {"advertise", 0, CLI_LIST, &d.advertise, "LIST",
          "what clients connect to behind a port mapping: HOST, or PROTOCOL=HOST:PORT,...", 0, 0},
         {"advertise-file", 0, CLI_TEXT, &d.advertise_file, "FILE",

@@ -271,7 +271,7 @@ static int start(const struct cli_command *self, int argc, char **argv)
          "back up continuously to this directory or s3:// URL", 0, 0},
         {"start-as", 0, CLI_TEXT, &start_as, "ROLE",
          "standby, or restore to accept no writes before a restore", 0, 0},
-        {"archive-key", 0, CLI_TEXT, &key_option, "FILE",
+        {"archive-key-file", 0, CLI_TEXT, &key_option, "FILE",
          "the key of the archive to write, restore or follow (default: DIR.key)", 0, 0},
         {"node-option", 'o', CLI_LIST, &node_options, "--X=Y",
          "pass this option to every flotillad; repeatable", 0, 0},
@@ -652,7 +652,7 @@ const struct cli_command local_commands[] = {
             "  flotilla local start --nodes 3 --dir /tmp/cluster\n  eval \"$(flotilla local env --dir "
             "/tmp/cluster)\"\n  flotilla local start --secure\n"
             "  flotilla local start --archive /tmp/archive\n"
-            "  flotilla local start --dir /tmp/restored --archive-key /tmp/archive.key",
+            "  flotilla local start --dir /tmp/restored --archive-key-file /tmp/archive.key",
         .run = start,
     },
     {

@@ -21,7 +21,7 @@ static const struct {
     {"config", "pass each setting with --node-option", false},
     {"data-dir", "use --dir", false},
     {"cores", "use --cores", false},
-    {"listen-host", "use --listen", false},
+    {"listen-host", "use --listen-host", false},
     {"advertise-host", "use --advertise", false},
     {"listeners", "use --listener", false},
     {"peers", FOR_A_CLUSTER, false},

@@ -51,8 +51,8 @@ struct local_archive {
     char key_file[PATH_MAX];
     const char *start_as; /* The value of that setting, or NULL. */
 };
-/* Interprets --archive and --archive-key, which may be NULL, and may create a new archive's directory and
- * key. It uses only the `error` of the cluster. */
+/* Interprets --archive and --archive-key-file, which may be NULL, and may create a new archive's directory
+ * and key. It uses only the `error` of the cluster. */
 bool local_prepare_archive(struct local_cluster *c, const char *archive, const char *key, bool may_create,
                            struct local_archive *out);
 /* Gives the settings to the nodes of a new cluster. */

@@ -684,7 +684,7 @@ static int edit(const struct cli_command *self, int argc, char **argv)
     struct cli_session *s = &e.d.session;
     struct cli_option options[] = {
         {"body", 0, CLI_TEXT, &e.body, "TEXT", "the new body", 0, 0},
-        {"file", 'f', CLI_TEXT, &e.file, "PATH", "read the new body from this file; - is standard input", 0,
+        {"file", 'f', CLI_TEXT, &e.file, "FILE", "read the new body from this file; - is standard input", 0,
          0},
         {"key", 'k', CLI_TEXT, &e.key, "KEY", "the new key", 0, 0},
         {"header", 'H', CLI_LIST, &e.set, "NAME=VALUE", "set a header; repeatable", 0, 0},

@@ -1,6 +1,7 @@
 /* The `flotilla policy` commands: set, list, describe and delete. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
+#include "client/cli/usage/deletion.h"
 
 #include "proto/queue/policy.h"
 #include <ctype.h>
@@ -216,16 +217,29 @@ static void print_description(const json_t *p)
 }
 
 static const struct cli_operation get_policy = {"getPolicy", {"policy"}, .print = print_description};
-static const struct cli_operation delete_policy = {"deletePolicy", {"policy"}, .text = "deleted policy %s"};
 
-static int run_for_one(const struct cli_command *self, int argc, char **argv)
+static int describe(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     bool is_operator = false;
     const struct cli_option options[] = {OPERATOR_OPTION(is_operator), QUEUE_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
     return status >= 0 ? status
-                       : cli_finish_operation(self, &s, self->operation, policy_arguments(&s, is_operator));
+                       : cli_finish_operation(self, &s, &get_policy, policy_arguments(&s, is_operator));
+}
+
+static int delete_policy(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    struct deletion d = {.kind = "policy", .missing = FLOTILLA_ERR_NOT_FOUND};
+    bool is_operator = false;
+    const struct cli_option options[] = {OPERATOR_OPTION(is_operator), DELETION_OPTIONS(d),
+                                         QUEUE_TARGET_OPTIONS(s.target)};
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0)
+        return status;
+    json_t *arguments = session_arguments(&s, "policy", json_pack("{sb}", "operator", is_operator));
+    return deletion_end(self, &s, &d, cli_call(&s, "deletePolicy", arguments, NULL));
 }
 
 const struct cli_command policy_commands[] = {
@@ -251,16 +265,14 @@ const struct cli_command policy_commands[] = {
         .arguments = "POLICY",
         .summary = "Show a policy, and the queues and exchanges that have it",
         .examples = "  flotilla policy describe retries",
-        .run = run_for_one,
-        .operation = &get_policy,
+        .run = describe,
     },
     {
         .name = "policy delete",
         .arguments = "POLICY",
         .summary = "Delete a policy; its queues and exchanges get the next one that matches",
         .examples = "  flotilla policy delete retries",
-        .run = run_for_one,
-        .operation = &delete_policy,
+        .run = delete_policy,
     },
     {0},
 };

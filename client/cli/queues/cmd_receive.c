@@ -116,7 +116,7 @@ static int receive(const struct cli_command *self, int argc, char **argv)
          2000000000},
         {"follow", 'f', CLI_FLAG, &r.follows, NULL,
          "wait for messages without a timeout, and without a default --count", 0, 0},
-        {"filter", 0, CLI_TEXT, &r.filter, "EXPRESSION",
+        {"filter", 0, CLI_CONDITION, &r.filter, "SELECTOR",
          "take only the matching messages, and leave the others in the queue", 0, 0},
         {"outcome", 0, CLI_TEXT, &outcome, "OUTCOME",
          "ack removes a message, retry counts a failure, release returns it, and reject dead-letters it", 0,

@@ -30,7 +30,7 @@ struct message_options {
     }
 /* clang-format off */
 #define MESSAGE_OPTIONS(o)                                                                                   \
-    {"file", 'f', CLI_TEXT, &(o).file, "PATH", "send this file as one message; - is standard input", 0, 0},  \
+    {"file", 'f', CLI_TEXT, &(o).file, "FILE", "send this file as one message; - is standard input", 0, 0},  \
     {"key", 'k', CLI_TEXT, &(o).key, "KEY", "the key, which selects the partition and the order", 0, 0},     \
     {"header", 'H', CLI_LIST, &(o).headers, "NAME=VALUE", "add a header; repeatable", 0, 0},                 \
     ENCODING_OPTIONS((o).encoding),                                                                          \

@@ -242,7 +242,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
         {"concurrency", 'j', CLI_NUMBER, &w.concurrency, "N", "run up to N commands at a time", 1,
          CONCURRENCY_MAX},
         {"count", 'n', CLI_NUMBER, &w.count, "N", "stop after N deliveries", 1, 2000000000},
-        {"filter", 0, CLI_TEXT, &w.filter, "EXPRESSION",
+        {"filter", 0, CLI_CONDITION, &w.filter, "SELECTOR",
          "take only the matching messages, and leave the others in the queue", 0, 0},
         {"time-limit", 0, CLI_DURATION, &w.time_limit_ms, "TIME",
          "kill a command after this long, and retry its message", 1, INT64_MAX},

@@ -54,7 +54,7 @@ struct listing {
 #define LISTING_OPTIONS(listing, selection)                                                                  \
     {"search", 0, CLI_CONDITION, &(selection).search, "TEXT",                                                \
      "select by text in the key, body or headers, in any case", 0, 0},                                       \
-    {"follow", 0, CLI_FLAG, &(listing).follows, NULL,                                                        \
+    {"follow", 'f', CLI_FLAG, &(listing).follows, NULL,                                                        \
      "wait for new messages and show them, unless a consumer has settled them already", 0, 0},               \
     {"export", 0, CLI_FLAG, &(listing).exports, NULL,                                                        \
      "print all selected messages as lines that `produce --from-json` reads", 0, 0}

@@ -17,7 +17,7 @@ struct schema_file {
 
 /* clang-format off */
 #define SCHEMA_FILE_OPTIONS(f)                                                                               \
-    {"file", 'f', CLI_TEXT, &(f).path, "PATH", "the schema, or - for standard input", 0, 0},                 \
+    {"file", 'f', CLI_TEXT, &(f).path, "FILE", "the schema, or - for standard input", 0, 0},                 \
     {"format", 0, CLI_TEXT, &(f).format, "FORMAT",                                                           \
      "avro, protobuf or json (default: by the file's extension or content)", 0, 0},                          \
     {"reference", 0, CLI_LIST, &(f).references, "NAME=SUBJECT[:N]",                                          \

@@ -100,11 +100,9 @@ static int run(const struct cli_command *self, int argc, char **argv)
 {
     static char frame_buffer[FRAME_BUFFER_SIZE];
     struct top t = {.session = CLI_SESSION, .interval_ms = 2000};
-    bool once = false;
     struct cli_option options[] = {
         {"interval", 'i', CLI_DURATION, &t.interval_ms, "TIME", "time between refreshes", 100, 3600000},
-        {"count", 'n', CLI_NUMBER, &t.count, "N", "exit after N refreshes", 1, INT64_MAX},
-        {"once", 0, CLI_FLAG, &once, NULL, "print all rows once and exit, like --count 1", 0, 0},
+        {"count", 'n', CLI_NUMBER, &t.count, "N", "exit after N refreshes; 1 prints all rows", 1, INT64_MAX},
         QUEUE_TARGET_OPTIONS(t.session.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &t.session.rest, 0,
@@ -112,11 +110,6 @@ static int run(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
-    if (once && t.count > 1) {
-        cli_error(self, "give --once or --count, not both");
-        return CLI_USAGE;
-    }
-    t.count = once ? 1 : t.count;
     t.redraws = t.count != 1 && cli_is_terminal(stdout) && !cli_is_dumb_terminal();
     if (t.redraws) { /* A single write for each frame avoids flicker. */
         setvbuf(stdout, frame_buffer, _IOFBF, sizeof(frame_buffer));
@@ -134,7 +127,7 @@ const struct cli_command top_commands[] = {
         .arguments = "",
         .summary = "Watch nodes, topic rates, consumer lag and queue depths live",
         .examples = "  flotilla top                # Ctrl-C ends it\n"
-                    "  flotilla top --once\n"
+                    "  flotilla top --count 1\n"
                     "  flotilla top --json --interval 10s      # one line for each refresh",
         .run = run,
     },

@@ -540,12 +540,12 @@ static bool set_settings(const struct cli_command *command, struct flotilla_opti
         char name[64];
         const char *equals = strchr(settings->items[i], '=');
         if (equals == NULL) {
-            cli_error(command, "--set takes NAME=VALUE, not \"%s\"", settings->items[i]);
+            cli_error(command, "--property takes NAME=VALUE, not \"%s\"", settings->items[i]);
             return false;
         }
         snprintf(name, sizeof(name), "%.*s", (int)(equals - settings->items[i]), settings->items[i]);
         if (strcmp(name, "group") == 0) {
-            cli_error(command, "use --group NAME instead of --set to join a group");
+            cli_error(command, "use --group NAME instead of --property to join a group");
             return false;
         }
         if (!cli_set(command, library, name, equals + 1)) {
@@ -601,7 +601,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
         DECODING_OPTIONS(c.decoding_options),
         {"isolation", 0, CLI_TEXT, &c.isolation, "LEVEL",
          "read-committed, or read-uncommitted to include aborted and open transactions", 0, 0},
-        {"set", 'X', CLI_LIST, &settings, "NAME=VALUE",
+        {"property", 'X', CLI_LIST, &settings, "NAME=VALUE",
          "set a client library option, such as group.instance.id=till-7; repeatable", 0, 0},
         CLI_TARGET_OPTIONS(target),
     };

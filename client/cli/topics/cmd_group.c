@@ -377,11 +377,12 @@ const struct cli_command group_commands[] = {
         .run = reset,
     },
     {
-        .name = "group remove",
+        .name = "group remove-member",
         .arguments = "GROUP INSTANCE",
         .summary = "Remove a static member without waiting for its session timeout",
-        .examples = "  flotilla group members billing      # shows the instance ids\n  flotilla group remove "
-                    "billing till-7",
+        .examples =
+            "  flotilla group members billing      # shows the instance ids\n  flotilla group remove-member "
+            "billing till-7",
         .run = cli_run_operation,
         .operation = &remove_member,
     },

@@ -443,7 +443,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     char delivery_timeout[32];
     struct cli_list headers = {NULL, 0};
     struct cli_option options[] = {
-        {"file", 'f', CLI_TEXT, &file, "PATH", "read lines from this file instead of standard input", 0, 0},
+        {"file", 'f', CLI_TEXT, &file, "FILE", "read lines from this file instead of standard input", 0, 0},
         {"key", 'k', CLI_TEXT, &p.key, "TEXT", "give every record this key", 0, 0},
         {"key-separator", 'K', CLI_TEXT, &p.separator, "TEXT",
          "split each line into key and value at this text", 0, 0},

@@ -7,7 +7,6 @@ const struct option_spelling option_spellings[] = {
     {"bootstrap-servers", "bootstrap", NULL},
     {"broker-list", "bootstrap", NULL},
     {"brokers", "bootstrap", NULL},
-    {"force", "yes", NULL},
     {"from-beginning", "from", "beginning"},
     {"group-id", "group", NULL},
     {"max-messages", "count", NULL},
@@ -53,12 +52,19 @@ static const struct synonym word_synonyms[] = {
 
 /* The spellings consist of canonical words, so "cluster describe" also covers "cluster info". */
 static const struct synonym command_synonyms[] = {
-    {"topic consume", "consume"},           {"topic produce", "produce"},
-    {"cluster describe", "cluster status"}, {"cluster health", "cluster status"},
-    {"queue publish", "queue send"},        {"queue consume", "queue receive"},
-    {"context describe", "context show"},   {"cluster config list", "cluster config get"},
-    {"local list", "local status"},         {"local up", "local start"},
-    {"schema describe", "schema show"},     {"schema create", "schema register"},
+    {"topic consume", "consume"},
+    {"topic produce", "produce"},
+    {"cluster describe", "cluster status"},
+    {"cluster health", "cluster status"},
+    {"queue publish", "queue send"},
+    {"queue consume", "queue receive"},
+    {"cluster config list", "cluster config get"},
+    {"local list", "local status"},
+    {"local up", "local start"},
+    {"cert describe", "cert show"},
+    {"queue dead describe", "queue dead show"},
+    {"schema describe", "schema show"},
+    {"schema create", "schema register"},
 };
 
 const char *spelling_canonical_word(const char *word)
@@ -100,8 +106,7 @@ static const struct cli_command *command_named(const char *name)
     return cli_command_at(i);
 }
 
-/* Returns the command that needs the fewest replaced words: "groups remove" is "group remove", and not "group
- * delete". */
+/* Prefers a command whose last word was typed: "restore status" is not "restore" with an argument. */
 static const struct cli_command *closest_command(int argc, char **argv, int *words)
 {
     const struct cli_command *found = NULL;

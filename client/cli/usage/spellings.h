@@ -11,7 +11,7 @@ struct option_spelling {
     const char *value;    /* If not NULL, the spelling takes no value and gives the option this one. */
 };
 
-enum { OPTION_SPELLINGS = 13 };
+enum { OPTION_SPELLINGS = 12 };
 extern const struct option_spelling option_spellings[OPTION_SPELLINGS];
 
 /* Returns the canonical form of one word of a command, such as "delete" for "rm", or else `word`. */

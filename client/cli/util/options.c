@@ -22,6 +22,13 @@ static bool parse_number(const char *text, int64_t *value)
     return end != text && *end == 0 && errno == 0;
 }
 
+/* Requires a unit, because "30" means seconds in some tools and milliseconds in others. */
+static bool parse_duration(const char *text, int64_t *milliseconds)
+{
+    bool has_unit = text[strspn(text, "0123456789. ")] != 0;
+    return (has_unit || strcmp(text, "0") == 0) && units_parse_duration(text, milliseconds);
+}
+
 void cli_list_free(struct cli_list *list)
 {
     free(list->items);
@@ -81,7 +88,7 @@ static bool parse_in_range(const struct cli_command *command, const struct cli_o
     int64_t value = 0;
     bool ok = option->kind == CLI_NUMBER ? parse_number(text, &value)
               : option->kind == CLI_SIZE ? units_parse_size(text, &value)
-                                         : units_parse_duration(text, &value);
+                                         : parse_duration(text, &value);
     if (!ok) {
         cli_error(command, "--%s takes %s, not \"%s\"", option->name, kind_hint(option->kind), text);
         return false;
@@ -339,17 +346,13 @@ static const struct cli_option *find_option(const struct cli_option *options, si
     return option;
 }
 
-/* Returns false after printing an error if a connection option was abbreviated. getopt would otherwise read
- * `--password SECRET` as --password-file, and the next error would print the secret as a file name. */
-static bool check_spelled_out(const struct cli_command *command, const struct cli_option *option, char **argv)
+/* Returns the long option that getopt has just found if it is an abbreviation of `name`, and otherwise NULL.
+ * A script that abbreviates would break when a later version adds an option. Besides, `--password SECRET`
+ * would mean --password-file, and the next error would print the secret as a file name. */
+static const char *abbreviation_of(const char *name, char **argv)
 {
     const char *typed = argv[optind - (optarg == argv[optind - 1] ? 2 : 1)];
-    size_t size = strcspn(typed, "=");
-    if (option->help != NULL || size >= strlen(option->name) + 2) {
-        return true;
-    }
-    cli_error(command, "unknown option %.*s; did you mean --%s?", (int)size, typed, option->name);
-    return false;
+    return strcspn(typed, "=") < strlen(name) + 2 ? typed : NULL;
 }
 
 /* Returns the value of the option that getopt has just found. getopt accepts an optional value only after
@@ -394,8 +397,13 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
     }
     opterr = 0;
     optind = 0;
-    int code;
-    while ((code = getopt_long(argc, argv, letters, table, NULL)) != -1) {
+    for (int code, found = -1; (code = getopt_long(argc, argv, letters, table, &found)) != -1; found = -1) {
+        const char *typed = found >= 0 ? abbreviation_of(table[found].name, argv) : NULL;
+        if (typed != NULL) {
+            cli_error(command, "unknown option %.*s; did you mean --%s?", (int)strcspn(typed, "="), typed,
+                      table[found].name);
+            return CLI_USAGE;
+        }
         if (code == 'h') {
             print_help(command, options, count);
             return CLI_OK;
@@ -415,10 +423,9 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
             return CLI_USAGE;
         }
         const struct cli_option *option = find_option(options, count, code);
-        if (option == NULL || !check_spelled_out(command, option, argv) ||
-            !store_value(command, option,
-                         code >= FIXED_BASE ? option_spellings[code - FIXED_BASE].value
-                                            : take_value(option, argc, argv))) {
+        if (option == NULL || !store_value(command, option,
+                                           code >= FIXED_BASE ? option_spellings[code - FIXED_BASE].value
+                                                              : take_value(option, argc, argv))) {
             return CLI_USAGE;
         }
     }

@@ -154,7 +154,7 @@ static size_t fill_arguments(const struct consumer_workload_member *m, char **ar
     }
     for (const char *const *o = c->options; o != NULL && *o != NULL && count + 3 < ARGUMENTS_MAX; o += 2) {
         snprintf(settings[used], sizeof(settings[used]), "%s=%s", o[0], o[1]);
-        arguments[count++] = (char *)(uintptr_t) "--set";
+        arguments[count++] = (char *)(uintptr_t) "--property";
         arguments[count++] = settings[used++];
     }
     arguments[count] = NULL;

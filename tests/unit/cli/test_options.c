@@ -158,6 +158,9 @@ static void test_invalid_options_are_rejected_with_reason(void **state)
     assert_rejected(PARSE("x", "--partitions", "99999999999999999999"), "takes an integer");
     assert_rejected(PARSE("x", "--size", "1MB/s"), "takes a size such as");
     assert_rejected(PARSE("x", "--size", "2GiB"), "out of range");
+    assert_rejected(PARSE("x", "--part", "3"), "unknown option --part; did you mean --partitions?");
+    assert_rejected(PARSE("--fla", "x"), "unknown option --fla; did you mean --flag?");
+    assert_rejected(PARSE("x", "--wait", "30"), "takes a duration such as");
     assert_rejected(PARSE("x", "--wait", "soon"), "takes a duration such as");
     assert_rejected(PARSE("x", "--partitions"), "--partitions needs a value");
     assert_rejected(PARSE("x", "--flag=yes"), "--flag takes no value");
