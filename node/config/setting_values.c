@@ -15,23 +15,9 @@ struct unit {
     uint64_t factor;
 };
 
-/* These units are used only for printing; units_parse_size parses sizes. */
-static const struct unit size_units[] = {{"GiB", (uint64_t)1 << 30},
-                                         {"MiB", (uint64_t)1 << 20},
-                                         {"KiB", (uint64_t)1 << 10},
-                                         {"B", 1},
-                                         {"", 1},
-                                         {NULL, 0}};
 static const struct unit duration_units[] = {{"d", 86400000}, {"h", 3600000}, {"min", 60000},
                                              {"s", 1000},     {"ms", 1},      {NULL, 0}};
 static const struct unit no_units[] = {{"", 1}, {NULL, 0}};
-
-static const struct unit *units_of(enum setting_kind kind)
-{
-    if (kind == SETTING_SIZE)
-        return size_units;
-    return kind == SETTING_DURATION ? duration_units : no_units;
-}
 
 /* Parses digits followed by one of the units. Returns false if the text is malformed or the value
  * overflows. */
@@ -52,16 +38,14 @@ static bool parse_quantity(const char *text, const struct unit *units, uint64_t 
     return false;
 }
 
-/* Formats the value in the largest unit that divides it evenly. */
-static void print_quantity(uint64_t value, const struct unit *units, char *out, size_t out_size)
+static void print_quantity(uint64_t value, enum setting_kind kind, char out[UNITS_TEXT_SIZE])
 {
-    const struct unit *best = units;
-    while (best[1].name != NULL && (value == 0 || value % best->factor != 0))
-        best++;
-    if (value == 0)
-        snprintf(out, out_size, "0%s", units == duration_units ? "ms" : "");
+    if (kind == SETTING_SIZE)
+        units_format_size(value, out);
+    else if (kind == SETTING_DURATION)
+        units_format_duration(value, out);
     else
-        snprintf(out, out_size, "%" PRIu64 "%s", value / best->factor, best->name);
+        snprintf(out, UNITS_TEXT_SIZE, "%" PRIu64, value);
 }
 
 static void print_choices(const char *const *choices, char *out, size_t out_size)
@@ -110,8 +94,8 @@ void setting_range(const struct setting *s, char *out, size_t out_size)
         snprintf(out, out_size, "trace, debug, info, warn, error");
         return;
     default:
-        print_quantity(s->min, units_of(s->kind), low, sizeof(low));
-        print_quantity(s->max, units_of(s->kind), high, sizeof(high));
+        print_quantity(s->min, s->kind, low);
+        print_quantity(s->max, s->kind, high);
         snprintf(out, out_size, "%s to %s", low, high);
     }
 }
@@ -305,7 +289,7 @@ static bool parse_value(enum setting_kind kind, const char *text, uint64_t *valu
 {
     int64_t bytes;
     if (kind != SETTING_SIZE)
-        return parse_quantity(text, units_of(kind), value);
+        return parse_quantity(text, kind == SETTING_DURATION ? duration_units : no_units, value);
     if (!units_parse_size(text, &bytes))
         return false;
     *value = (uint64_t)bytes;

@@ -422,6 +422,24 @@ void queue_setting_allowed(const struct queue_setting_key *public, char *text, s
     }
 }
 
+const char *queue_setting_placeholder(const struct queue_setting_key *public)
+{
+    static const char *const words[] = {
+        [TEXT] = "TEXT", [CHOICE] = "VALUE", [NUMBER] = "N", [SIZE] = "SIZE", [DURATION] = "TIME"};
+    return words[((const struct key *)public)->syntax];
+}
+
+const char *queue_setting_with_unit(const char *name, const char *value, char *out)
+{
+    const struct key *key = (const struct key *)queue_setting_find(name);
+    int64_t plain;
+    if (key != NULL && key->syntax == DURATION && units_parse_duration(value, &plain))
+        return units_format_duration((uint64_t)plain, out);
+    if (key != NULL && key->syntax == SIZE && units_parse_size(value, &plain))
+        return units_format_size((uint64_t)plain, out);
+    return value;
+}
+
 static int reject_name(const char *name, char *reason, size_t reason_size)
 {
     const char *names[KEY_COUNT];

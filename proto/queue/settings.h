@@ -151,6 +151,11 @@ const struct queue_setting_key *queue_setting_key(size_t index);
 const struct queue_setting_key *queue_setting_find(const char *name);
 /* Writes a description of the values that the key allows, such as "1 to 32". */
 void queue_setting_allowed(const struct queue_setting_key *key, char *text, size_t size);
+/* Returns the word that stands for the key's value in a usage text, such as "TIME". */
+const char *queue_setting_placeholder(const struct queue_setting_key *key);
+/* Returns a size or a duration in its largest exact unit, which is written to `out`, or else `value`. `out`
+ * has UNITS_TEXT_SIZE bytes. */
+const char *queue_setting_with_unit(const char *name, const char *value, char *out);
 /* Returns false if a stream, or any other queue, must leave this setting at its default. A label fits both.
  */
 bool queue_setting_fits(const char *name, bool is_stream);

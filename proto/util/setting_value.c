@@ -32,3 +32,15 @@ const char *setting_convert(const char *name, const char *value, char number[SET
     snprintf(number, SETTING_NUMBER_SIZE, "%" PRId64, plain);
     return number;
 }
+
+const char *setting_with_unit(const char *name, const char *value, char out[SETTING_NUMBER_SIZE])
+{
+    int64_t plain;
+    if (label_key(name) != NULL)
+        return value;
+    if (has_suffix(name, ".ms") && units_parse_duration(value, &plain))
+        return units_format_duration((uint64_t)plain, out);
+    if (has_suffix(name, ".bytes") && units_parse_size(value, &plain))
+        return units_format_size((uint64_t)plain, out);
+    return value;
+}

@@ -1,6 +1,7 @@
-/* Parses sizes and durations with unit suffixes. */
+/* Parses and formats sizes and durations with unit suffixes. */
 #include "proto/util/units.h"
-#include <stddef.h>
+#include <inttypes.h>
+#include <stdio.h>
 
 static bool is_digit(char c)
 {
@@ -75,4 +76,27 @@ bool units_parse_duration(const char *text, int64_t *milliseconds)
         {"min", 60000}, {"h", 3600000}, {"d", 86400000}, {NULL, 0},
     };
     return parse_quantity(text, units, milliseconds);
+}
+
+/* `unit` lists descending factors, of which the last is 1. */
+static const char *format_quantity(uint64_t value, const struct unit *unit, char out[UNITS_TEXT_SIZE])
+{
+    while (unit->factor > 1 && (value == 0 || value % (uint64_t)unit->factor != 0))
+        unit++;
+    snprintf(out, UNITS_TEXT_SIZE, "%" PRIu64 "%s", value / (uint64_t)unit->factor, unit->name);
+    return out;
+}
+
+const char *units_format_size(uint64_t bytes, char out[UNITS_TEXT_SIZE])
+{
+    static const struct unit units[] = {{"GiB", 1 << 30}, {"GB", 1000000000}, {"MiB", 1 << 20},
+                                        {"MB", 1000000},  {"KiB", 1 << 10},   {"", 1}};
+    return format_quantity(bytes, units, out);
+}
+
+const char *units_format_duration(uint64_t milliseconds, char out[UNITS_TEXT_SIZE])
+{
+    static const struct unit units[] = {
+        {"d", 86400000}, {"h", 3600000}, {"min", 60000}, {"s", 1000}, {"ms", 1}};
+    return format_quantity(milliseconds, units, out);
 }

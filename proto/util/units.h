@@ -16,4 +16,11 @@ bool units_parse_size(const char *text, int64_t *bytes);
  * unit is in milliseconds. */
 bool units_parse_duration(const char *text, int64_t *milliseconds);
 
+enum { UNITS_TEXT_SIZE = 24 };
+
+/* These write a value in the largest unit that divides it evenly, such as "64KiB" or "90s", and return `out`.
+ */
+const char *units_format_size(uint64_t bytes, char out[UNITS_TEXT_SIZE]);
+const char *units_format_duration(uint64_t milliseconds, char out[UNITS_TEXT_SIZE]);
+
 #endif

@@ -162,8 +162,8 @@ expect 0 '"previous_feature_level":10,"feature_level":10' flotilla cluster upgra
 expect 0 '"max_feature_level":10.*"feature_level":10' flotilla cluster status --json
 expect 0 'changed 2 cluster-wide defaults' flotilla cluster config set log.roll.ms=86400000 num.partitions=4
 expect 0 '"settings":\{"log.roll.ms":"86400000"\},"overridden":\[[^]]*"log.roll.ms"' flotilla cluster config get log.roll.ms --json
-expect 0 'segment.ms +86400000 +cluster' flotilla topic describe orders
-expect 0 'segment.bytes +268435456 +default' flotilla topic describe orders
+expect 0 'segment.ms +1d +cluster' flotilla topic describe orders
+expect 0 'segment.bytes +256MiB +default' flotilla topic describe orders --all
 expect 0 '^ *1 +up .* zone-a$' flotilla cluster status
 expect 0 '"rack":"zone-a"' flotilla cluster status --json
 expect 1 'with 3 nodes, 1 to 3 are possible' flotilla cluster config set default.replication.factor=5
@@ -174,7 +174,7 @@ expect 1 'did you mean log.retention.ms' flotilla cluster config set retention.m
 expect 1 'num.partitions=0: out of range' flotilla cluster config set num.partitions=0
 expect 2 'expected NAME=VALUE' flotilla cluster config set num.partitions
 expect 0 'changed 2' flotilla cluster config unset log.roll.ms num.partitions
-expect 0 'log.roll.ms +604800000 +default' flotilla cluster config get
+expect 0 'log.roll.ms +7d +default' flotilla cluster config get --all
 expect 0 'draining and leads 0' flotilla cluster drain 1 --timeout 20s
 expect 0 'may lead again' flotilla cluster drain 1 --undo
 expect 1 'no node 9' flotilla cluster drain 9
@@ -262,7 +262,7 @@ expect 3 'cannot reach any node of 127.0.0.1:1' flotilla produce x --bootstrap 1
 expect 1 "binary has no partition 99" flotilla produce binary --partition 99 <<<x
 eventually 3 'a node.s client port is 9192' flotilla topic list --bootstrap "${KAFKA_BOOTSTRAP%%,*}" --timeout 1s
 expect 3 'no response from 127.0.0.1:[0-9]+ yet' script -qec "flotilla topic list --bootstrap ${FLOTILLA_HTTP#*//} --timeout 1500ms" /dev/null
-expect 2 'out of range: 1 ms to 1 d' flotilla topic list --timeout 0
+expect 2 'out of range: 1ms to 1d' flotilla topic list --timeout 0
 for command in 'topic create' produce consume 'cluster status' 'local start' 'bench produce' 'log dump' demo; do
     # shellcheck disable=SC2086
     expect 0 'Examples:' flotilla $command --help

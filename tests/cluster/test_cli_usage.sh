@@ -35,6 +35,26 @@ expect 0 changed flotilla cluster config set log.retention.ms=2d message.max.byt
 expect 0 '"172800000".*"2097152"' flotilla cluster config get log.retention.ms message.max.bytes --json
 expect 2 'log.roll.ms takes' flotilla cluster config set log.roll.ms=soon
 
+# ---- changed settings ----
+flotilla queue create units -r 1 --ttl 90000ms --max-bytes 1048576 --label a.ms=1000 >/dev/null
+flotilla policy set units '^units$' --lease 120000ms >/dev/null
+while IFS=: read -r command changed unchanged default; do
+    expect 0 "^$changed" flotilla $command
+    and_not "$unchanged"
+    expect 0 "^$unchanged +$default +default" flotilla $command --all
+    expect 0 "\"$unchanged\"" flotilla $command --json
+done <<'CASES'
+topic describe t:retention.bytes +10GiB +set:segment.ms:7d
+topic describe t:max.message.bytes +2MiB +cluster:segment.ms:7d
+cluster config get:log.retention.ms +2d +set:log.roll.ms:7d
+queue describe units:ttl +90s +set:backoff-max:5min
+queue describe units:max-bytes +1MiB +set:max-length:none
+queue describe units:label.a.ms +1000 +set:max-attempts:10
+queue describe units:lease +2min +policy units:max-attempts:10
+CASES
+expect 0 'lease=2min' flotilla policy describe units
+expect 0 'deleted units' flotilla policy delete units
+
 # ---- --if-not-exists and --if-exists ----
 expect 1 'already exists' flotilla topic create t
 expect 0 '^\{\}$' flotilla topic create t -p 4 --if-not-exists --json

@@ -155,7 +155,7 @@ rejects 'no such queue' partition move --queue plain 0 --to 1
 flotilla topic create orphan --assignment 6 >/dev/null
 flotilla local kill 6 --dir c >/dev/null
 prints '1,2,6,3 adding 6; removing 3 $' partition move ledger 0 --to 1,2,6 --no-pin --no-wait
-prints 'adding 6; removing 3 SETTING' topic describe ledger
+prints 'adding 6; removing 3 (SETTING|All settings)' topic describe ledger
 prints 'ledger 1 3 0' topic list
 explains() { # PATTERN ARGUMENT...: the command prints the pattern while it waits.
     flotilla "${@:2}" >/dev/null 2>waiting.log & local waiting=$!

@@ -53,7 +53,7 @@ exits 1 'unknown transactional id' transaction describe absent
 open a one
 echo two | flotilla produce t
 holds ''
-prints 'SIZE LAST STABLE 0 .* 0 2 [0-9.]+ [A-Za-z]+ 0 SETTING' topic describe t
+prints 'SIZE LAST STABLE 0 .* 0 2 [0-9.]+ [A-Za-z]+ 0 SETTING' topic describe t --all
 prints '"end_offset":2,.*"last_stable_offset":0' topic describe t --json
 prints 'TIME LEFT a Ongoing [0-9]+ [0-9]+ 1 [0-9.]+ s [0-9]+ s' transaction list --state ongoing
 prints '"items":\[\],"total":0' transaction list --older-than 1h --json

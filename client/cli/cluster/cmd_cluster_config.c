@@ -1,36 +1,11 @@
 /* The `flotilla cluster config` commands: get, set and unset. */
 #include "client/cli/commands/commands.h"
-#include "client/cli/usage/setting_units.h"
+#include "client/cli/usage/settings.h"
 #include "client/cli/util/operation.h"
 
 #include <string.h>
 
 enum { NAMES_MAX = 64 };
-
-static bool lists(const json_t *names, const char *name)
-{
-    for (size_t i = 0; i < json_array_size(names); i++)
-        if (strcmp(cli_member_text(json_array_get(names, i), ""), name) == 0)
-            return true;
-    return false;
-}
-
-static void print_table(const json_t *defaults)
-{
-    static const char *const headings[] = {"SETTING", "VALUE", ""};
-    struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
-    const char *name;
-    json_t *value;
-    json_object_foreach (cli_member(defaults, "settings"), name, value) {
-        if (lists(cli_member(defaults, "unused"), name))
-            continue;
-        cli_table_cell(table, "%s", name);
-        cli_table_cell(table, "%s", cli_member_text(value, ""));
-        cli_table_cell(table, "%s", lists(cli_member(defaults, "overridden"), name) ? "set" : "default");
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-}
 
 /* Keeps only the settings that the command names. Returns false after printing an error. */
 static bool select_settings(const struct cli_command *self, const struct cli_session *s, json_t *defaults)
@@ -38,10 +13,12 @@ static bool select_settings(const struct cli_command *self, const struct cli_ses
     json_t *named = json_object();
     for (int i = 0; i < s->rest_count; i++) {
         json_t *value = json_object_get(cli_member(defaults, "settings"), s->rest[i]);
-        if (lists(cli_member(defaults, "unused"), s->rest[i]) ||
+        if (settings_list_has(defaults, "unused", s->rest[i]) ||
             json_object_set(named, s->rest[i], value) != 0) {
-            cli_error(self, "no cluster-wide default %s is set or in use; omit the name to list them",
-                      s->rest[i]);
+            cli_error(
+                self,
+                "no cluster-wide default %s is set or in use; `flotilla cluster config get --all` lists them",
+                s->rest[i]);
             json_decref(named);
             return false;
         }
@@ -52,7 +29,8 @@ static bool select_settings(const struct cli_command *self, const struct cli_ses
 static int get(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
+    bool all = false;
+    struct cli_option options[] = {ALL_SETTINGS_OPTION(all), CLI_TARGET_OPTIONS(s.target)};
     json_t *defaults;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, NAMES_MAX);
     if (status >= 0 ||
@@ -60,7 +38,8 @@ static int get(const struct cli_command *self, int argc, char **argv)
         return status;
     bool is_known = s.rest_count == 0 || select_settings(self, &s, defaults);
     if (is_known)
-        s.target.json ? cli_print_json(json_incref(defaults)) : print_table(defaults);
+        s.target.json ? cli_print_json(json_incref(defaults))
+                      : settings_print_topic(defaults, all || s.rest_count > 0);
     json_decref(defaults);
     return is_known ? CLI_OK : CLI_FAILED;
 }
@@ -123,7 +102,8 @@ const struct cli_command cluster_config_commands[] = {
         .name = "cluster config get",
         .arguments = "[NAME...]",
         .summary = "Show the cluster-wide defaults for topics",
-        .examples = "  flotilla cluster config get\n  flotilla cluster config get log.retention.ms --json",
+        .examples =
+            "  flotilla cluster config get --all\n  flotilla cluster config get log.retention.ms --json",
         .run = get,
     },
     {

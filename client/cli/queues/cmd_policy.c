@@ -2,13 +2,14 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/usage/deletion.h"
+#include "client/cli/usage/settings.h"
 
 #include "proto/queue/policy.h"
-#include <ctype.h>
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <string.h>
 
-enum { HELP_SIZE = 256, OTHER_OPTIONS_MAX = 24 };
+enum { OTHER_OPTIONS_MAX = 24 };
 
 /* clang-format off */
 #define OPERATOR_OPTION(flag) \
@@ -27,29 +28,15 @@ struct setting_options {
     struct cli_option options[QUEUE_SETTINGS_MAX + OTHER_OPTIONS_MAX];
     size_t count;
     const char *values[QUEUE_SETTINGS_MAX];
-    char help[QUEUE_SETTINGS_MAX][HELP_SIZE];
+    char help[QUEUE_SETTINGS_MAX][SETTING_HELP_SIZE];
 };
 
 static void add_setting_options(struct setting_options *o)
 {
     const struct queue_setting_key *key;
-    for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
-        char allowed[128];
-        if (!policy_allows_setting(key->name, false))
-            continue;
-        queue_setting_allowed(key, allowed, sizeof(allowed));
-        snprintf(o->help[i], HELP_SIZE, "%c%.*s (%s)", tolower(key->help[0]), (int)strlen(key->help) - 2,
-                 key->help + 1, allowed);
-        bool is_boolean = strcmp(allowed, "false, true") == 0;
-        o->options[o->count++] = (struct cli_option){key->name,
-                                                     0,
-                                                     is_boolean ? CLI_BOOLEAN : CLI_TEXT,
-                                                     &o->values[i],
-                                                     is_boolean ? "[VALUE]" : "VALUE",
-                                                     o->help[i],
-                                                     0,
-                                                     0};
-    }
+    for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++)
+        if (policy_allows_setting(key->name, false))
+            o->options[o->count++] = setting_option(key, &o->values[i], o->help[i]);
 }
 
 /* Returns true after printing an error if an argument is the option of a setting that no policy has. */
@@ -142,14 +129,14 @@ static int set(const struct cli_command *self, int argc, char **argv)
 
 static void settings_cell(struct cli_table *table, const json_t *p)
 {
-    char text[512] = "";
+    char text[512] = "", quantity[UNITS_TEXT_SIZE];
     size_t used = 0;
     const char *name;
     json_t *value;
     json_object_foreach (cli_member(p, "settings"), name, value)
         if (used < sizeof(text))
             used += (size_t)snprintf(text + used, sizeof(text) - used, "%s%s=%s", used > 0 ? " " : "", name,
-                                     json_string_value(value));
+                                     queue_setting_with_unit(name, json_string_value(value), quantity));
     cli_table_cell(table, "%s", text);
 }
 
@@ -197,6 +184,7 @@ static void print_description(const json_t *p)
 {
     static const struct cli_column conflict_columns[] = {
         {"QUEUE", .path = "queue"}, {"CONFLICT", .path = "reason"}, {0}};
+    char quantity[UNITS_TEXT_SIZE];
     const char *name, *label = "Settings";
     json_t *value;
     display_field("Policy", "%s%s", cli_member_text(p, "name"),
@@ -205,7 +193,8 @@ static void print_description(const json_t *p)
     display_field("Priority", "%" JSON_INTEGER_FORMAT, json_integer_value(cli_member(p, "priority")));
     display_field("Applies to", "%s", cli_member_text(p, "apply_to"));
     json_object_foreach (cli_member(p, "settings"), name, value) {
-        display_field(label, "%s=%s", name, json_string_value(value));
+        display_field(label, "%s=%s", name,
+                      queue_setting_with_unit(name, json_string_value(value), quantity));
         label = "";
     }
     print_names("Queues", cli_member(p, "queues"), cli_member_integer(p, "queue_count"));

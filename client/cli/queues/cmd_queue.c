@@ -3,13 +3,13 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
 #include "client/cli/usage/deletion.h"
+#include "client/cli/usage/settings.h"
 #include "client/cli/util/position.h"
 
 #include "proto/queue/settings.h"
-#include <ctype.h>
 #include <inttypes.h>
 
-enum { HELP_SIZE = 256, DEFAULT_SIZE = 32, OTHER_OPTIONS_MAX = 20 };
+enum { DEFAULT_SIZE = 32, OTHER_OPTIONS_MAX = 20 };
 
 /* The options of a command that has one for each setting. */
 struct setting_options {
@@ -17,7 +17,7 @@ struct setting_options {
     size_t count;
     const char *values[QUEUE_SETTINGS_MAX]; /* Each points into `defaults` until the option is given. */
     char defaults[QUEUE_SETTINGS_MAX][DEFAULT_SIZE];
-    char help[QUEUE_SETTINGS_MAX][HELP_SIZE];
+    char help[QUEUE_SETTINGS_MAX][SETTING_HELP_SIZE];
     struct cli_list labels; /* Each is KEY=VALUE. */
 };
 
@@ -38,19 +38,8 @@ static void add_options(struct setting_options *o, bool includes_fixed, const st
         bool is_set_by_from = strcmp(key->name, "start") == 0 || strcmp(key->name, "start-time") == 0;
         if (is_set_by_from || (key->is_fixed && !includes_fixed))
             continue;
-        char allowed[128];
-        queue_setting_allowed(key, allowed, sizeof(allowed));
-        snprintf(o->help[i], HELP_SIZE, "%c%.*s (%s)", tolower(key->help[0]), (int)strlen(key->help) - 2,
-                 key->help + 1, allowed);
-        bool is_boolean = strcmp(allowed, "false, true") == 0;
-        o->options[o->count++] = (struct cli_option){key->name,
-                                                     letter_of(key->name),
-                                                     is_boolean ? CLI_BOOLEAN : CLI_TEXT,
-                                                     &o->values[i],
-                                                     is_boolean ? "[VALUE]" : "VALUE",
-                                                     o->help[i],
-                                                     0,
-                                                     0};
+        o->options[o->count] = setting_option(key, &o->values[i], o->help[i]);
+        o->options[o->count++].letter = letter_of(key->name);
     }
     o->options[o->count++] = (struct cli_option){
         "label", 0, CLI_LIST, &o->labels, "KEY=VALUE", "set the label label.KEY; repeatable", 0, 0};

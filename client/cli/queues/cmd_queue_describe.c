@@ -2,6 +2,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/consumers.h"
 #include "client/cli/queues/display.h"
+#include "client/cli/usage/settings.h"
 #include "proto/queue/stats.h"
 
 #include <inttypes.h>
@@ -214,18 +215,6 @@ static void print_counts(const json_t *q)
     print_totals(q);
 }
 
-static void source_cell(struct cli_table *table, const json_t *q, const char *source)
-{
-    if (source == NULL || strcmp(source, "queue") == 0)
-        cli_table_cell(table, "%s", source != NULL ? "set" : "default");
-    else if (strcmp(source, "amqp-default") == 0)
-        cli_table_cell(table, "default of AMQP");
-    else if (strcmp(source, "policy") == 0)
-        cli_table_cell(table, "policy %s", cli_member_text(q, "policy"));
-    else
-        cli_table_cell(table, "operator policy %s", cli_member_text(q, "operator_policy"));
-}
-
 static void print_policies(const json_t *q)
 {
     if (cli_member(q, "policy") != NULL)
@@ -234,25 +223,6 @@ static void print_policies(const json_t *q)
         display_field("Capped by", "operator policy %s", cli_member_text(q, "operator_policy"));
     if (cli_member(q, "policy_conflict") != NULL)
         display_field("Conflict", "%s", cli_member_text(q, "policy_conflict"));
-}
-
-static void print_settings(const json_t *q)
-{
-    static const char *const headings[] = {"SETTING", "VALUE", ""};
-    struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
-    const char *name;
-    json_t *value;
-    json_object_foreach (cli_member(q, "effective_settings"), name, value) {
-        const char *source = json_string_value(json_object_get(cli_member(q, "setting_sources"), name));
-        cli_table_cell(table, "%s", name);
-        cli_table_cell(table, "%s",
-                       json_string_length(value) > 0 ? json_string_value(value)
-                       : source != NULL              ? "\"\""
-                                                     : "-");
-        source_cell(table, q, source);
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
 }
 
 static const struct cli_column position_columns[] = {{"PARTITION", .path = "partition"},
@@ -299,15 +269,14 @@ static void print_description(const json_t *q, const json_t *consumers)
         consumers_print(consumers);
     }
     display_bindings(q);
-    putchar('\n');
-    print_settings(q);
 }
 
 static int describe_queue(const struct cli_command *self, int argc, char **argv)
 {
     enum { CONSUMERS_SHOWN = 20 };
     struct cli_session s = CLI_SESSION;
-    const struct cli_option options[] = {QUEUE_TARGET_OPTIONS(s.target)};
+    bool all = false;
+    const struct cli_option options[] = {ALL_SETTINGS_OPTION(all), QUEUE_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
     if (status >= 0)
         return status;
@@ -321,6 +290,8 @@ static int describe_queue(const struct cli_command *self, int argc, char **argv)
     if ((status = session_end(self, &s, status, q)) >= 0)
         return status;
     print_description(q, consumers);
+    putchar('\n');
+    settings_print_queue(q, all);
     json_decref(consumers);
     json_decref(q);
     return CLI_OK;
@@ -350,7 +321,7 @@ const struct cli_command queue_describe_commands[] = {
     {
         .name = "queue describe",
         .arguments = "QUEUE",
-        .summary = "Show a queue's state, counts, consumers, bindings and settings",
+        .summary = "Show a queue's state, counts, consumers, bindings and changed settings",
         .examples = "  flotilla queue describe emails",
         .run = describe_queue,
     },

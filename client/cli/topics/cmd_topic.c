@@ -3,7 +3,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/topics/topic_usage.h"
 #include "client/cli/usage/deletion.h"
-#include "client/cli/usage/setting_units.h"
+#include "client/cli/usage/settings.h"
 #include "client/cli/util/operation.h"
 
 #include "client/cli/queues/display.h"
@@ -336,41 +336,6 @@ static void print_remote(const json_t *rows)
     }
 }
 
-static bool lists_name(const json_t *topic, const char *list, const char *name)
-{
-    const json_t *item;
-    for (size_t i = 0; (item = json_array_get(cli_member(topic, list), i)) != NULL; i++) {
-        if (strcmp(cli_member_text(item, ""), name) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static void print_settings(const json_t *topic)
-{
-    static const char *const headings[] = {"SETTING", "VALUE", ""};
-    json_t *settings = cli_member(topic, "settings"), *value;
-    const char *name;
-    if (settings == NULL) {
-        puts("Showing the settings needs the right describe-configs on this topic.");
-        return;
-    }
-    struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
-    json_object_foreach (settings, name, value) {
-        if (!lists_name(topic, "unused", name)) {
-            cli_table_cell(table, "%s", name);
-            cli_table_cell(table, "%s", cli_member_text(value, ""));
-            cli_table_cell(table, "%s",
-                           lists_name(topic, "overridden", name)  ? "set"
-                           : lists_name(topic, "inherited", name) ? "cluster"
-                                                                  : "default");
-        }
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-}
-
 static void print_readers(const json_t *readers)
 {
     static const struct cli_column group_columns[] = {{"CONSUMER GROUP", .path = ""}, {0}};
@@ -391,13 +356,17 @@ static void print_readers(const json_t *readers)
     }
 }
 
-static void print_description(const json_t *topic)
+static void print_description(const json_t *topic, bool all)
 {
     print_partitions(cli_member(topic, "partition_details"));
     print_compaction(cli_member(topic, "partition_details"));
     print_remote(cli_member(topic, "partition_details"));
     print_readers(cli_member(topic, "readers"));
-    print_settings(topic);
+    if (cli_member(topic, "settings") != NULL) {
+        settings_print_topic(topic, all);
+    } else {
+        puts("Showing the settings needs the right describe-configs on this topic.");
+    }
     if (cli_member(topic, "migration") != NULL) {
         bool is_copying = strcmp(cli_member_text(topic, "migration.state"), "copying") == 0;
         putchar('\n');
@@ -418,11 +387,21 @@ static void print_description(const json_t *topic)
 
 static int describe(const struct cli_command *self, int argc, char **argv)
 {
-    static const struct cli_operation get = {"getTopic", {"topic"}, .print = print_description};
     struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
+    bool all = false;
+    struct cli_option options[] = {ALL_SETTINGS_OPTION(all), CLI_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    return status >= 0 ? status : cli_finish_operation(self, &s, &get, json_pack("{sb}", "figures", true));
+    if (status >= 0) {
+        return status;
+    }
+    json_t *topic;
+    status = cli_call(&s, "getTopic", json_pack("{ss sb}", "topic", s.rest[0], "figures", true), &topic);
+    if ((status = session_end(self, &s, status, topic)) >= 0) {
+        return status;
+    }
+    print_description(topic, all);
+    json_decref(topic);
+    return CLI_OK;
 }
 
 /* ---- altering and deleting ---- */
@@ -550,7 +529,7 @@ const struct cli_command topic_commands[] = {
     {
         .name = "topic describe",
         .arguments = "TOPIC",
-        .summary = "Show a topic's partitions, leaders, offsets and settings",
+        .summary = "Show a topic's partitions, leaders, offsets and changed settings",
         .examples = "  flotilla topic describe order.created",
         .run = describe,
     },
