@@ -644,6 +644,7 @@ test(style/public_headers COMMAND style/test_public_headers.py)
 test(style/log_lines COMMAND style/test_log_lines.py)
 test(style/removals COMMAND style/test_removals.py)
 test(style/reserved_headers COMMAND style/test_reserved_headers.py)
+test(style/commands NEEDS ${PROGRAMS} COMMAND style/test_commands.py ${BUILD})
 test(style/man NEEDS ${PROGRAMS} COMMAND style/test_man.sh ${BUILD})
 test(runner/resume COMMAND runner/test_resume.sh)
 

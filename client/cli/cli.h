@@ -52,6 +52,8 @@ struct cli_option {
     int64_t min, max; /* Range of a number, size or duration. If both are 0, any value is allowed. */
 };
 
+enum { CLI_OPTIONS_MAX = 96 }; /* `queue create` has an option for each setting of a queue. */
+
 struct cli_operation;
 
 /* An array of commands ends with {0}. */
@@ -59,10 +61,12 @@ struct cli_command {
     const char *name;      /* The words that select the command, such as "topic create". */
     const char *arguments; /* Positional arguments as shown in the help, such as "NAME". */
     const char *summary;
-    const char *examples; /* Example command lines, one per line. */
+    const char *examples; /* Example command lines, one per line. --help shows the first four lines. */
     int (*run)(const struct cli_command *self, int argc, char **argv);
     const struct cli_operation *operation; /* For cli_run_operation (util/operation.h). */
     const char *program; /* The program name in help and error messages, or NULL for "flotilla". */
+    /* The options that --help shows, in that order and separated by spaces. NULL selects all of its own. */
+    const char *common;
 };
 
 /* Returns the program name to print before the command's name. `command` may be NULL. */

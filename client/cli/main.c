@@ -56,7 +56,8 @@ static bool print_group_of(int argc, char **argv)
 
 static bool is_help(const char *word)
 {
-    return strcmp(word, "help") == 0 || strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
+    return strcmp(word, "help") == 0 || strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0 ||
+           strcmp(word, "--help-all") == 0;
 }
 
 /* Suggests the commands that end in `word`, such as "cluster status" for "status". Returns false if there are
@@ -125,7 +126,8 @@ static int unknown_command(int argc, char **argv)
 /* Runs `flotilla help COMMAND` as `flotilla COMMAND --help`. Returns the exit status. */
 static int run_help(int argc, char **argv)
 {
-    char *arguments[] = {argv[0], (char[]){"--help"}, NULL};
+    bool all = strcmp(argv[argc - 1], "--help-all") == 0;
+    char *arguments[] = {argv[0], all ? argv[argc - 1] : (char[]){"--help"}, NULL};
     int words = 0;
     const struct cli_command *command = spelling_find_command(argc, argv, &words);
     if (command != NULL) {

@@ -444,7 +444,9 @@ static int run_command(int argc, char **argv)
     }
     config.console = console_files;
     if (config.help)
-        config_print_help(&built_protocols, STDOUT_FILENO);
+        config_print_help(STDOUT_FILENO);
+    else if (config.help_all)
+        config_print_full_help(&built_protocols, STDOUT_FILENO);
     else if (config.version)
         printf("flotillad %s\n", FLOTILLA_VERSION);
     else if (config.man)

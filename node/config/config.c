@@ -76,6 +76,7 @@ static bool apply_switch(struct node_config *config, const char *name, const cha
         return true;
     }
     bool *field = strcmp(name, "help") == 0             ? &config->help
+                  : strcmp(name, "help-all") == 0       ? &config->help_all
                   : strcmp(name, "version") == 0        ? &config->version
                   : strcmp(name, "print-defaults") == 0 ? &config->print_defaults
                   : strcmp(name, "man") == 0            ? &config->man
@@ -491,7 +492,8 @@ int config_load(struct node_config *config, const struct protocol_list *protocol
     config_defaults(config, protocols);
     config->archive.environment = environment;
     int rv = parse_flags(&state, &arguments, true, &path);
-    if (rv != 0 || config->help || config->version || config->print_defaults || config->man)
+    if (rv != 0 || config->help || config->help_all || config->version || config->print_defaults ||
+        config->man)
         return rv;
     if ((rv = parse_environment(NULL, environment, &path, message, message_size)) != 0)
         return rv;

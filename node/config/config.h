@@ -202,7 +202,7 @@ struct node_config {
      * set. A running node has a number from 1 to HOST_CORES_MAX. Its own core is core_of_node(node_id). */
     uint32_t cores;
     /* Command-line actions that print text instead of running the node. */
-    bool help, version, print_defaults, man;
+    bool help, help_all, version, print_defaults, man;
     enum repair_command repair; /* Set only by the command line, never by a file or the environment. */
 
     /* These node-wide limits are not settings. memory_budget_divide derives them from `memory_bytes`. */
@@ -272,7 +272,8 @@ const struct config_peer *config_own_peer(const struct node_config *config);
 /* Returns the address that the peer port binds: listen-host, or loopback on a single node without peer
  * credentials. Such a node opens the port only if it has both `insecure` and its own entry in `peers`. */
 const char *config_peer_bind_host(const struct node_config *config);
-void config_print_help(const struct protocol_list *protocols, int fd);
+void config_print_help(int fd);
+void config_print_full_help(const struct protocol_list *protocols, int fd);
 /* Prints the man page. A test checks that docs/man/flotillad.8 equals this output. */
 void config_print_man(const struct protocol_list *protocols, int fd);
 /* Prints the settings reference as Markdown. A test checks that docs/reference/configuration.md equals this

@@ -5,10 +5,33 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char help_head[] =
+static const char help_common[] =
     "flotillad: one node of a Flotilla cluster, a replicated log.\n"
     "\n"
     "Usage: flotillad [--config FILE] [--SETTING VALUE]...\n"
+    "\n"
+    "Options:\n"
+    "  --config FILE             a YAML file of settings (or FLOTILLA_CONFIG)\n"
+    "  --data-dir DIR            the directory for this node's data\n"
+    "  --node-id N               this node's id\n"
+    "  --peers ID@HOST:PORT,...  the nodes that found the cluster, including this one\n"
+    "  --join HOST:PORT,...      join a running cluster through these peer ports\n"
+    "  --advertise-host HOST     the host that clients should connect to\n"
+    "  --memory-bytes SIZE       the memory that the node may use, such as 4GiB\n"
+    "  --help-all                show all settings, and the repair commands\n"
+    "\n"
+    "Examples:\n"
+    "  # One node, for clients on this machine:\n"
+    "  flotillad --data-dir /tmp/flotilla\n"
+    "  # A secure cluster on three machines; copy one node's directory to each:\n"
+    "  flotilla init --peers 1@ten:9292,2@eleven:9292,3@twelve:9292\n"
+    "  flotillad --config flotilla-cluster/node-1/flotilla.yaml\n"
+    "\n"
+    "The command line (--node-id 1) overrides the environment (FLOTILLA_NODE_ID=1),\n"
+    "which overrides the file (node-id: 1).\n";
+
+static const char help_more[] =
+    "Sizes take KiB, MiB, GiB; durations ms, s, min, h, d.\n"
     "\n"
     "A cluster of three nodes on this machine, one command per terminal:\n"
     "\n"
@@ -19,19 +42,10 @@ static const char help_head[] =
     "  flotillad --node-id 3 --peers $P --data-dir /tmp/f3 \\\n"
     "            --client-port 9194 --http-port 9394 --kafka-port 9094 --amqp-port 5674\n"
     "\n"
-    "A secure cluster on three machines; copy one node's directory to each:\n"
-    "\n"
-    "  flotilla init --peers 1@ten:9292,2@eleven:9292,3@twelve:9292\n"
-    "  flotillad --config flotilla-cluster/node-1/flotilla.yaml\n"
-    "\n"
-    "Each setting is read from the file (node-id: 1), then the environment\n"
-    "(FLOTILLA_NODE_ID=1), then the command line (--node-id 1); later sources override earlier ones.\n"
-    "Sizes take KiB, MiB, GiB; durations ms, s, min, h, d.\n"
-    "\n"
-    "  --config FILE      YAML file of settings (or FLOTILLA_CONFIG)\n"
+    "More options:\n"
     "  --print-defaults   a configuration file with every setting at its default\n"
     "  --version, -V      version\n"
-    "  --help, -h         this text\n"
+    "  --help, -h         only the common options\n"
     "\n"
     "On a stopped node, these change the data directory and exit (see flotillad(8)):\n"
     "  --force-bootstrap           start a new cluster although some peers are down\n"
@@ -186,11 +200,16 @@ static void print_default(const struct setting *s, char *out, size_t out_size)
     snprintf(out, out_size, "%s", s->default_value[0] != '\0' ? s->default_value : s->derived);
 }
 
-void config_print_help(const struct protocol_list *protocols, int fd)
+void config_print_help(int fd)
+{
+    dprintf(fd, "%s", help_common);
+}
+
+void config_print_full_help(const struct protocol_list *protocols, int fd)
 {
     struct settings_table table;
     settings_table_init(&table, protocols);
-    dprintf(fd, "%s", help_head);
+    dprintf(fd, "%s%s", help_common, help_more);
     for (size_t i = 0; i < table.count; i++) {
         char range[96], default_value[160], text[800];
         setting_range(&table.items[i], range, sizeof(range));

@@ -439,7 +439,7 @@ static int unknown_setting(const struct settings_table *t, const char *name, con
                  nearest);
     else
         snprintf(message, message_size,
-                 "%s: unknown setting \"%.80s\"; flotillad --help lists the known ones", origin, name);
+                 "%s: unknown setting \"%.80s\"; flotillad --help-all lists the known ones", origin, name);
     return ERR_INVALID_CONFIG;
 }
 

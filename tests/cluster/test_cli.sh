@@ -247,11 +247,6 @@ expect 2 'takes no value' flotilla topic list --json=yes
 expect 2 'unknown option --now' flotilla local status --now
 expect 0 'Usage: flotilla topic create' flotilla help topic create
 expect 0 'topic delete' flotilla help topic
-flotilla help >"$directory/help"
-[ "$(wc -l <"$directory/help")" -le 24 ] && [ "$(wc -L <"$directory/help")" -le 80 ] || fail "the help exceeds one screen"
-for word in $(flotilla completion bash | sed -n 's/^    "\([a-z]*\)[a-z0-9 -]*"$/\1/p' | sort -u); do
-    cut -c9-32 "$directory/help" | grep -qw "$word" || fail "the help lacks the group $word"
-done
 expect 2 '' flotilla topic
 expect 2 'unknown token' flotilla consume x --format '%q'
 expect 2 'or a time ago .-5m.' flotilla consume x --from -5
@@ -263,10 +258,6 @@ expect 1 "binary has no partition 99" flotilla produce binary --partition 99 <<<
 eventually 3 'a node.s client port is 9192' flotilla topic list --bootstrap "${KAFKA_BOOTSTRAP%%,*}" --timeout 1s
 expect 3 'no response from 127.0.0.1:[0-9]+ yet' script -qec "flotilla topic list --bootstrap ${FLOTILLA_HTTP#*//} --timeout 1500ms" /dev/null
 expect 2 'out of range: 1ms to 1d' flotilla topic list --timeout 0
-for command in 'topic create' produce consume 'cluster status' 'local start' 'bench produce' 'log dump' demo; do
-    # shellcheck disable=SC2086
-    expect 0 'Examples:' flotilla $command --help
-done
 
 # A node that cannot start must report the reason.
 data=$directory/c/node-1/data

@@ -93,34 +93,6 @@ expect 0 '^first$' timeout 60 flotilla consume t -g short -n 1
 expect 0 'level=' flotilla local logs 1 --count 1000
 expect 2 'unknown option -n' flotilla group reset short --to beginning -n
 
-# A long option has at most one letter. The reserved letters have one meaning in all commands, and the others among
-# the commands of a family, such as `topic`.
-flotilla man | sed -n 's/\\-/-/g; s/^\.SS "flotilla \([a-z0-9 -]*[a-z]\).*/\1/p' | while read -r command; do
-    echo "command $command"
-    flotilla $command --help
-done | awk '
-    BEGIN {
-        n = split("b bootstrap c config g group n count r replicas t topic y yes", words)
-        for (i = 1; i < n; i += 2) {
-            reserved["-" words[i] ","] = "--" words[i + 1]
-        }
-    }
-    function wrong(why) { print command ": " $1 " " $2 ": " why; bad = 1 }
-    /^command / { family = $2; command = $0 }
-    /^  -[A-Za-z0-9], --/ && $1 != "-h," {
-        letters++
-        if ($2 in letter && letter[$2] != $1) wrong("elsewhere " letter[$2])
-        letter[$2] = $1
-        if ($1 in reserved && reserved[$1] != $2) wrong("reserved for " reserved[$1])
-        if ($2 == "--force") wrong("must be spelled out")
-        name = $2
-        sub(/^--partitions$/, "--partition", name)
-        sub(/^--follow$/, "--file", name) # Both are customary, and only one of them takes a value.
-        if ((family, $1) in meaning && meaning[family, $1] != name) wrong("also " meaning[family, $1])
-        meaning[family, $1] = name
-    }
-    END { exit bad || letters < 100 }' || fail "the letters of the options are inconsistent"
-
 # ---- --filter ----
 flotilla topic create f -p 1 >/dev/null
 for n in $(seq 40); do echo "k$n:{\"n\":$n}"; done | flotilla produce f --key-separator : -H region=eu

@@ -104,7 +104,7 @@ def check_cores():
 
 def check_protocols():
     """The chart and the image list the optional protocols, which must be those of the program's descriptors."""
-    usage = " ".join(subprocess.check_output([flotillad, "--help"], text=True).split())
+    usage = " ".join(subprocess.check_output([flotillad, "--help-all"], text=True).split())
     ports = {name: int(port) for name, port in re.findall(r"--(\w+)-port Port for [^[]*, usually (\d+)\.", usage)}
     schema = json.loads(pathlib.Path(source, "docker/chart/values.schema.json").read_text())
     check(set(schema["properties"]["protocols"]["propertyNames"]["enum"]) == set(ports),

@@ -289,6 +289,7 @@ const struct cli_command acl_commands[] = {
         .name = "acl grant",
         .arguments = "USER",
         .summary = "Allow a user, Role:NAME, or '*' for all users to perform operations",
+        .common = "producer consumer topic group queue prefix operation",
         .examples =
             "  flotilla acl grant checkout --producer --topic order.created\n"
             "  flotilla acl grant billing --consumer --topic order. --group billing --prefix\n"
@@ -302,6 +303,7 @@ const struct cli_command acl_commands[] = {
         .name = "acl deny",
         .arguments = "USER",
         .summary = "Forbid operations, whatever the user has been granted",
+        .common = "operation topic group queue prefix host",
         .examples = "  flotilla acl deny billing --topic order.secrets --operation read,describe\n"
                     "  flotilla acl deny '*' --topic '*' --operation delete",
         .run = deny,
@@ -310,6 +312,7 @@ const struct cli_command acl_commands[] = {
         .name = "acl revoke",
         .arguments = "[USER]",
         .summary = "Remove the rules of a user or a resource",
+        .common = "producer consumer topic group queue prefix operation dry-run",
         .examples = "  flotilla acl revoke checkout --producer --topic order.created\n"
                     "  flotilla acl revoke billing --dry-run\n"
                     "  flotilla acl revoke billing --deny --topic order.secrets",
@@ -319,6 +322,7 @@ const struct cli_command acl_commands[] = {
         .name = "acl list",
         .arguments = "[USER]",
         .summary = "List all rules, a user's, or those that apply to a resource",
+        .common = "topic group queue operation json",
         .examples =
             "  flotilla acl list\n  flotilla acl list billing\n  flotilla acl list --topic order.created",
         .run = list,
@@ -327,6 +331,7 @@ const struct cli_command acl_commands[] = {
         .name = "acl delegate",
         .arguments = "USER",
         .summary = "Let a user, or Role:NAME, administer a prefix or a virtual host",
+        .common = "prefix vhost undo",
         .examples = "  flotilla acl delegate ada --prefix shop.\n"
                     "  flotilla acl delegate Role:mail-leads --vhost mail\n"
                     "  flotilla acl delegate ada --prefix shop. --undo",

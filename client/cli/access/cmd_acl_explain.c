@@ -221,6 +221,7 @@ const struct cli_command acl_explain_commands[] = {
         .name = "acl explain",
         .arguments = "[USER]",
         .summary = "Show why a request is allowed (exit status 0) or denied (1)",
+        .common = "producer consumer topic group queue operation",
         .examples =
             "  flotilla acl explain billing --consumer --topic order.created --group billing\n"
             "  flotilla acl explain checkout --operation write --topic order.created --host 10.0.0.7\n"

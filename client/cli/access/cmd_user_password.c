@@ -178,6 +178,7 @@ const struct cli_command user_password_commands[] = {
         .name = "user create",
         .arguments = "NAME",
         .summary = "Create a user with a password",
+        .common = "generate new-password-file if-not-exists",
         .examples = "  flotilla user create alice\n"
                     "  flotilla user create checkout --generate --new-password-file checkout.password\n"
                     "  flotilla user create billing --new-password-file /run/secrets/billing --scram sha-512",
@@ -187,6 +188,7 @@ const struct cli_command user_password_commands[] = {
         .name = "user password",
         .arguments = "USER",
         .summary = "Replace a user's password",
+        .common = "generate new-password-file",
         .examples = "  flotilla user password alice\n  flotilla user password checkout --generate",
         .run = set_password,
     },
@@ -194,6 +196,7 @@ const struct cli_command user_password_commands[] = {
         .name = "user verifier",
         .arguments = "NAME",
         .summary = "Print a user's lines for initial-users-file, without a cluster",
+        .common = "generate new-password-file",
         .examples =
             "  flotilla user verifier admin >>initial-users\n"
             "  flotilla user verifier admin --generate --new-password-file admin.password >>initial-users",

@@ -430,6 +430,7 @@ const struct cli_command apply_commands[] = {
         .name = "apply",
         .arguments = "",
         .summary = "Give the cluster the definitions of a YAML file",
+        .common = "file dry-run prune delete-data yes",
         .examples =
             "  flotilla apply -f cluster.yaml --dry-run\n  flotilla apply -f cluster.yaml\n"
             "  flotilla apply -f cluster.yaml --prune --dry-run\n  flotilla apply -f definitions.json",

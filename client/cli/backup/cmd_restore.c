@@ -616,6 +616,7 @@ const struct cli_command restore_commands[] = {
         .name = "restore",
         .arguments = "[URL]",
         .summary = "Restore an archive into this empty cluster, or one topic or queue",
+        .common = "at dry-run topic queue as",
         .examples = "  flotilla restore s3://backups/orders\n"
                     "  flotilla restore s3://backups/orders --at 2026-03-01T10:00:00\n"
                     "  flotilla restore /mnt/backups/orders --at -15m\n"
@@ -663,6 +664,7 @@ const struct cli_command restore_commands[] = {
         .name = "standby promote",
         .arguments = "",
         .summary = "Make this standby the primary",
+        .common = "planned dry-run yes",
         .examples = "  flotilla standby promote\n  flotilla standby promote --dry-run\n"
                     "  flotilla standby promote --planned",
         .run = promote,

@@ -1,5 +1,5 @@
 /* The command `flotilla completion`, which prints a completion script for bash, zsh or fish. The script lists
- * the commands of cli_command_at and reads each command's options from its --help at completion time. */
+ * the commands of cli_command_at and reads each command's options from its --help-all at completion time. */
 #include "client/cli/commands/commands.h"
 
 #include <string.h>
@@ -59,7 +59,7 @@ static void print_bash(void)
           "  if [[ $word == -* ]]; then\n"
           "    for command in \"${commands[@]}\"; do\n"
           "      if [[ \"$typed \" == \"$command \"* ]]; then\n"
-          "        COMPREPLY=($(compgen -W \"$(\"${COMP_WORDS[0]}\" $command --help | grep -oE -- "
+          "        COMPREPLY=($(compgen -W \"$(\"${COMP_WORDS[0]}\" $command --help-all | grep -oE -- "
           "'--[a-z0-9-]+')\" -- \"$word\"))\n"
           "      fi\n"
           "    done\n"
@@ -133,8 +133,7 @@ static void print_names(void)
 /* The rules match the end of the options, the line of an option, and a line that lists connection options. */
 #define OPTIONS_OF_HELP                                                                                      \
     "awk -v s='%s' '/^Examples/ { exit } "                                                                   \
-    "/^  (-., |    )--[a-z]/ { match($0, /--[a-z0-9-]+/); print substr($0, RSTART, RLENGTH) s substr($0, "   \
-    "40) } "                                                                                                 \
+    "/^  (-., |    )--[a-z]/ { $0 = substr($0, 7); name = $1; sub(/.*  /, \"\"); print name s $0; next } "   \
     "/^  --[a-z]/ { for (i = 1; i <= NF; i++) print $i s \"connection option\" }'"
 
 static void print_zsh(void)
@@ -150,7 +149,7 @@ static void print_zsh(void)
            "  if [[ $words[CURRENT] == -* ]]; then\n"
            "    for name in $names; do\n"
            "      [[ \"$typed \" == \"$name \"* ]] || continue\n"
-           "      offered=(${(f)\"$($words[1] ${=name} --help | " OPTIONS_OF_HELP ")\"})\n"
+           "      offered=(${(f)\"$($words[1] ${=name} --help-all | " OPTIONS_OF_HELP ")\"})\n"
            "      _describe option offered\n"
            "      return\n"
            "    done\n"
@@ -183,7 +182,7 @@ static void print_fish(void)
     print_names();
     printf("\n"
            "      string match -q -- \"$name *\" \"$typed \"; or continue\n"
-           "      $words[1] (string split ' ' $name) --help | " OPTIONS_OF_HELP "\n"
+           "      $words[1] (string split ' ' $name) --help-all | " OPTIONS_OF_HELP "\n"
            "      return\n"
            "    end\n"
            "  end\n"

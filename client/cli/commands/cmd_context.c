@@ -288,6 +288,7 @@ const struct cli_command context_commands[] = {
         .name = "context create",
         .arguments = "NAME",
         .summary = "Save a cluster's address and credentials under a name",
+        .common = "bootstrap use force",
         .examples = "  flotilla context create prod --bootstrap node1:9192 --ca-file ca.pem \\\n"
                     "      --user alice --password-file alice.password --use\n"
                     "  flotilla context create test --bootstrap 127.0.0.1:19192",

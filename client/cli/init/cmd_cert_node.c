@@ -135,6 +135,7 @@ const struct cli_command cert_node_commands[] = {
         .name = "cert node",
         .arguments = "ID@HOST:PORT",
         .summary = "Create the key, certificate and configuration of a node that joins a secure cluster",
+        .common = "dir data-dir san join",
         .examples = "  flotilla cert node 4@thirteen:9292\n"
                     "  flotilla cert node 5@10.0.0.5:9292 --join 10.0.0.4:9292 --data-dir /var/lib/flotilla",
         .run = run,

@@ -248,6 +248,7 @@ const struct cli_command init_commands[] = {
         .name = "init",
         .arguments = "",
         .summary = "Create the keys and configuration of a secure cluster",
+        .common = "peers dir data-dir san archive",
         .examples = "  flotilla init --peers 1@ten:9292,2@eleven:9292,3@twelve:9292\n"
                     "  flotilla init --peers 1@10.0.0.1:9292 --san flotilla.example.org --data-dir "
                     "/var/lib/flotilla\n"

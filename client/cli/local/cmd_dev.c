@@ -375,6 +375,7 @@ const struct cli_command dev_commands[] = {
         .name = "dev",
         .arguments = "",
         .summary = "Run one node with every protocol and the console, until Ctrl-C",
+        .common = "definitions dir any-ports listen-host advertise json",
         .examples = "  flotilla dev\n  flotilla dev --definitions flotilla.yaml --dir .flotilla-dev\n"
                     "  flotilla dev --any-ports --json\n  flotilla dev --advertise kafka=localhost:19092",
         .run = dev,

@@ -648,6 +648,7 @@ const struct cli_command local_commands[] = {
         .name = "local start",
         .arguments = "",
         .summary = "Start a cluster on this machine, or restart the stopped nodes of an existing one",
+        .common = "nodes dir secure archive node-option",
         .examples =
             "  flotilla local start --nodes 3 --dir /tmp/cluster\n  eval \"$(flotilla local env --dir "
             "/tmp/cluster)\"\n  flotilla local start --secure\n"

@@ -247,6 +247,7 @@ const struct cli_command migrate_commands[] = {
         .name = "migrate check",
         .arguments = "URL",
         .summary = "List what would move from RabbitMQ or Kafka, and what not",
+        .common = "source-user source-password-file source-ca-file registry json",
         .examples = "  flotilla migrate check http://rabbit:15672 --source-user admin\n"
                     "  flotilla migrate check kafka://kafka-1:9092,kafka-2:9092\n"
                     "  flotilla migrate check kafkas://kafka-1:9093 --source-ca-file ca.pem",
@@ -256,6 +257,7 @@ const struct cli_command migrate_commands[] = {
         .name = "migrate run",
         .arguments = "URL",
         .summary = "Copy the definitions, and follow Kafka's records",
+        .common = "source-user source-password-file source-ca-file registry",
         .examples = "  flotilla migrate run https://rabbit:15671 --source-user admin\n"
                     "  flotilla migrate run kafka://kafka-1:9092 --registry http://registry:8081",
         .run = migrate_run,
@@ -264,6 +266,7 @@ const struct cli_command migrate_commands[] = {
         .name = "migrate status",
         .arguments = "URL",
         .summary = "Compare the source with the cluster",
+        .common = "source-user source-password-file source-ca-file registry json",
         .examples = "  flotilla migrate status kafka://kafka-1:9092\n"
                     "  flotilla migrate status http://rabbit:15672 --source-user admin --json",
         .run = migrate_status,
@@ -272,6 +275,7 @@ const struct cli_command migrate_commands[] = {
         .name = "migrate cutover",
         .arguments = "URL",
         .summary = "Move the rest, so that applications can switch",
+        .common = "source-user source-password-file source-ca-file registry accept yes",
         .examples = "  flotilla migrate cutover http://rabbit:15672 --source-user admin\n"
                     "  flotilla migrate cutover kafka://kafka-1:9092 --yes",
         .run = migrate_cutover,

@@ -712,6 +712,7 @@ const struct cli_command dead_commands[] = {
         .name = "queue dead list",
         .arguments = "QUEUE",
         .summary = "List a queue's dead letters with their reasons and errors",
+        .common = "count reason search filter follow json",
         .examples =
             "  flotilla queue dead list emails\n  flotilla queue dead list emails --reason expired --json",
         .run = print_dead_letters,
@@ -720,6 +721,7 @@ const struct cli_command dead_commands[] = {
         .name = "queue dead show",
         .arguments = "QUEUE [ID]",
         .summary = "Show dead letters with body, headers, error and history",
+        .common = "count reason search filter json",
         .examples = "  flotilla queue dead show emails 0:17\n  flotilla queue dead show emails --filter "
                     "\"key = 'ada'\"",
         .run = print_dead_letters,
@@ -728,6 +730,7 @@ const struct cli_command dead_commands[] = {
         .name = "queue dead redrive",
         .arguments = "QUEUE",
         .summary = "Move dead letters back to their queue, each exactly once",
+        .common = "all id reason filter dry-run rate to",
         .examples = "  flotilla queue dead redrive emails --id 0:17\n"
                     "  flotilla queue dead redrive emails --reason delivery_limit --dry-run\n"
                     "  flotilla queue dead redrive emails --all --rate 100",
@@ -737,6 +740,7 @@ const struct cli_command dead_commands[] = {
         .name = "queue dead edit",
         .arguments = "QUEUE ID",
         .summary = "Change one dead letter and redrive it; the original is kept",
+        .common = "body file key header remove-header to",
         .examples = "  flotilla queue dead edit emails 0:17 --body '{\"to\": \"ada@example.com\"}'\n"
                     "  flotilla queue dead edit emails 0:17 --file repaired.json --header locale=en",
         .run = edit,
@@ -766,6 +770,7 @@ const struct cli_command dead_commands[] = {
         .name = "queue dead purge",
         .arguments = "QUEUE",
         .summary = "Delete dead letters",
+        .common = "all id reason filter dry-run yes",
         .examples = "  flotilla queue dead purge emails --reason expired\n  flotilla queue dead purge emails "
                     "--all --dry-run",
         .run = purge,

@@ -153,6 +153,7 @@ const struct cli_command exchange_commands[] = {
         .name = "exchange create",
         .arguments = "NAME",
         .summary = "Create an exchange, which routes messages to queues",
+        .common = "type alternate if-not-exists",
         .examples = "  flotilla exchange create events --type topic",
         .run = create,
     },

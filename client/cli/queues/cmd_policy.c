@@ -236,6 +236,7 @@ const struct cli_command policy_commands[] = {
         .name = "policy set",
         .arguments = "NAME PATTERN",
         .summary = "Give settings to the present and future queues or exchanges that match",
+        .common = "max-attempts ttl max-length dead-letter-exchange priority operator",
         .examples =
             "  flotilla policy set retries '^orders\\.' --max-attempts 5 --dead-letter-exchange failed\n"
             "  flotilla policy set cap '.*' --operator --max-length 1000000",

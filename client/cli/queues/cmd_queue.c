@@ -330,6 +330,7 @@ const struct cli_command queue_commands[] = {
         .name = "queue create",
         .arguments = "NAME",
         .summary = "Create a queue, with its own storage or attached to a topic",
+        .common = "max-attempts backoff-min lease ttl order topic filter",
         .examples = "  flotilla queue create emails --max-attempts 5 --backoff-min 10s\n"
                     "  flotilla queue create large-orders --topic order.created --filter 'body.total > 100'",
         .run = create,
@@ -338,6 +339,7 @@ const struct cli_command queue_commands[] = {
         .name = "queue alter",
         .arguments = "QUEUE",
         .summary = "Change a queue's settings",
+        .common = "max-attempts backoff-min lease ttl max-length rate reset",
         .examples = "  flotilla queue alter emails --rate 100\n"
                     "  flotilla queue alter emails --ttl 1h --reset rate",
         .run = alter,

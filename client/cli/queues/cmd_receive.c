@@ -201,6 +201,7 @@ const struct cli_command receive_commands[] = {
         .name = "queue receive",
         .arguments = "QUEUE",
         .summary = "Take messages from a queue, print them and settle them",
+        .common = "count follow timeout outcome full json",
         .examples = "  flotilla queue receive emails\n"
                     "  flotilla queue receive emails --count 0 --timeout 1s --json\n"
                     "  flotilla queue receive emails --outcome reject --error 'no such user'",
@@ -210,6 +211,7 @@ const struct cli_command receive_commands[] = {
         .name = "queue peek",
         .arguments = "QUEUE",
         .summary = "Show a queue's messages without taking them",
+        .common = "count search filter full follow json",
         .examples = "  flotilla queue peek emails\n"
                     "  flotilla queue peek emails --search ada@example.com --export > ada.jsonl\n"
                     "  flotilla queue peek emails --filter \"template = 'welcome'\" --full",

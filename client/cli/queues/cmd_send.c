@@ -369,6 +369,7 @@ const struct cli_command send_commands[] = {
         .name = "queue send",
         .arguments = "QUEUE [BODY...]",
         .summary = "Send each argument, or each line of input, as a message",
+        .common = "key header file delay priority ttl id",
         .examples = "  flotilla queue send emails ada@example.com --header template=welcome\n"
                     "  flotilla queue send reminders 'trial ends' --delay 7d\n"
                     "  flotilla queue send invoices --schema invoices-value --file invoice.json\n"
@@ -379,6 +380,7 @@ const struct cli_command send_commands[] = {
         .name = "exchange publish",
         .arguments = "EXCHANGE [BODY...]",
         .summary = "Publish each argument, or each line of input, to an exchange",
+        .common = "routing-key header file delay allow-unroutable",
         .examples = "  flotilla exchange publish events --routing-key email.welcome ada@example.com",
         .run = publish,
     },
@@ -386,6 +388,7 @@ const struct cli_command send_commands[] = {
         .name = "request",
         .arguments = "QUEUE [BODY]",
         .summary = "Send a request to a queue and print the reply",
+        .common = "timeout file header exchange",
         .examples = "  flotilla request uppercase hello --timeout 5s\n"
                     "  flotilla request thumbnails <photo.jpg >small.jpg",
         .run = request,

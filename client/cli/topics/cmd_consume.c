@@ -654,6 +654,7 @@ const struct cli_command consume_commands[] = {
         .name = "consume",
         .arguments = "TOPIC...",
         .summary = "Read records from topics and print them",
+        .common = "from group exit-at-end last count search format json",
         .examples =
             "  flotilla consume order.created --from beginning --exit-at-end\n"
             "  flotilla consume order.created --last 10\n"

@@ -518,6 +518,7 @@ const struct cli_command produce_commands[] = {
         .name = "produce",
         .arguments = "TOPIC [VALUE...]",
         .summary = "Send values or input lines as records, and wait until all are acknowledged",
+        .common = "key key-separator header file schema partition create",
         .examples =
             "  flotilla produce order.created hello --key customer-7 --print-offsets\n"
             "  seq 1000 | flotilla produce order.created\n"

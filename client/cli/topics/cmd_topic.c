@@ -515,6 +515,7 @@ const struct cli_command topic_commands[] = {
         .name = "topic create",
         .arguments = "NAME",
         .summary = "Create a topic and wait until every partition accepts records",
+        .common = "partitions replicas config if-not-exists",
         .examples = "  flotilla topic create order.created --partitions 6 --replicas 3\n"
                     "  flotilla topic create clicks --config retention.ms=1h",
         .run = create,

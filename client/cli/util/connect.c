@@ -19,6 +19,7 @@ static char waiting_notice[256]; /* Formatted in advance, because a signal handl
 const char cli_connection_help[] =
     "Every command that connects to a cluster accepts these options.\n"
     "\n"
+    "  -b, --bootstrap LIST  nodes to connect to, as HOST:PORT,... [127.0.0.1:9192]\n"
     "  --context NAME|FILE   use a context, or the file that `flotilla init` wrote\n"
     "  --tls                 use TLS and trust the system's CAs\n"
     "  --ca-file FILE        use TLS and trust these CAs\n"

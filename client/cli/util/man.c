@@ -117,13 +117,13 @@ static const char head[] =
     "\\fBFLOTILLA_BOOTSTRAP\\fR, the context\\(aqs, or 127.0.0.1:9192.\n"
     ".TP\n"
     "\\fB\\-\\-timeout\\fR \\fITIME\\fR\n"
-    "How long to wait for a response, such as 250ms, 10s or 5m. [10 s]\n"
+    "How long to wait for a response, such as 250ms, 10s or 5m. [10s]\n"
     ".TP\n"
     "\\fB\\-\\-json\\fR\n"
     "Print JSON instead of text.\n"
     ".TP\n"
     "\\fB\\-h\\fR, \\fB\\-\\-help\\fR\n"
-    "Show the command\\(aqs options and examples.\n"
+    "Show the command\\(aqs common options and examples. \\fB\\-\\-help\\-all\\fR shows all of them.\n"
     ".SH CONNECTION OPTIONS\n.nf\n";
 
 static const char tail[] =

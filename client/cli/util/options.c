@@ -1,5 +1,6 @@
-/* Parses command-line options with getopt_long, and prints the help and usage errors. */
+/* Parses command-line options with getopt_long, and prints usage errors. */
 #include "client/cli/cli.h"
+#include "client/cli/usage/help.h"
 #include "client/cli/usage/spellings.h"
 #include "client/cli/util/man.h"
 
@@ -56,30 +57,13 @@ static const char *kind_hint(enum cli_option_kind kind)
     }
 }
 
-static const char *duration_text(int64_t milliseconds, char *out, size_t size)
+static const char *value_text(enum cli_option_kind kind, int64_t value, char out[UNITS_TEXT_SIZE])
 {
-    static const struct unit {
-        const char *name;
-        int64_t factor;
-    } units[] = {{"d", 86400000}, {"h", 3600000}, {"min", 60000}, {"s", 1000}, {"ms", 1}};
-    const struct unit *u = units;
-    while (u->factor > 1 && (milliseconds == 0 || milliseconds % u->factor != 0)) {
-        u++;
+    if (kind == CLI_NUMBER) {
+        snprintf(out, UNITS_TEXT_SIZE, "%" PRId64, value);
+        return out;
     }
-    snprintf(out, size, "%" PRId64 " %s", milliseconds / u->factor, u->name);
-    return out;
-}
-
-static const char *value_text(enum cli_option_kind kind, int64_t value, char *out, size_t size)
-{
-    if (kind == CLI_SIZE) {
-        return cli_bytes(out, size, (uint64_t)value);
-    }
-    if (kind == CLI_DURATION) {
-        return duration_text(value, out, size);
-    }
-    snprintf(out, size, "%" PRId64, value);
-    return out;
+    return (kind == CLI_SIZE ? units_format_size : units_format_duration)((uint64_t)value, out);
 }
 
 static bool parse_in_range(const struct cli_command *command, const struct cli_option *option,
@@ -94,12 +78,12 @@ static bool parse_in_range(const struct cli_command *command, const struct cli_o
         return false;
     }
     if ((option->min != 0 || option->max != 0) && (value < option->min || value > option->max)) {
-        char least[32], most[32];
+        char least[UNITS_TEXT_SIZE], most[UNITS_TEXT_SIZE];
         bool is_open = option->max == INT64_MAX;
         cli_error(command,
                   is_open ? "--%s %s is too small: at least %s" : "--%s %s is out of range: %s to %s",
-                  option->name, text, value_text(option->kind, option->min, least, sizeof(least)),
-                  value_text(option->kind, option->max, most, sizeof(most)));
+                  option->name, text, value_text(option->kind, option->min, least),
+                  value_text(option->kind, option->max, most));
         return false;
     }
     *(int64_t *)option->value = value;
@@ -146,85 +130,10 @@ const char *cli_option_default(const struct cli_option *o, char *out, size_t siz
     if (is_text && *(const char **)o->value != NULL) {
         snprintf(out, size, "%s", *(const char **)o->value);
     } else if (number > 0) {
-        value_text(o->kind, number, out, size);
+        char text[UNITS_TEXT_SIZE];
+        snprintf(out, size, "%s", value_text(o->kind, number, text));
     }
     return out;
-}
-
-enum { HELP_COLUMN = 39, HELP_WIDTH = 80 };
-
-static size_t print_word(const char *word, size_t size, size_t column)
-{
-    if (column > HELP_COLUMN && column + 1 + size > HELP_WIDTH) {
-        printf("\n%*s", HELP_COLUMN, "");
-        column = HELP_COLUMN;
-    }
-    return column + (size_t)printf("%s%.*s", column > HELP_COLUMN ? " " : "", (int)size, word);
-}
-
-/* Prints an option's description and default to the right of its name, wrapped at HELP_WIDTH. */
-static void print_description_column(const struct cli_option *o)
-{
-    size_t column = HELP_COLUMN;
-    char default_text[64], bracketed[72];
-    for (const char *word = o->help; *word != 0; word += strspn(word, " ")) {
-        size_t size = strcspn(word, " ");
-        column = print_word(word, size, column);
-        word += size;
-    }
-    if (cli_option_default(o, default_text, sizeof(default_text))[0] != 0) {
-        int size = snprintf(bracketed, sizeof(bracketed), "[%s]", default_text);
-        print_word(bracketed, (size_t)size, column);
-    }
-    putchar('\n');
-}
-
-/* Lists the connection options by name. `flotilla help connecting` describes them once for all commands. */
-static void print_connection_options(const struct cli_option *options, size_t count)
-{
-    size_t column = 0;
-    for (size_t i = 0; i < count; i++) {
-        if (options[i].help != NULL) {
-            continue;
-        }
-        if (column == 0) {
-            printf("\nConnection options (see `flotilla help connecting`):");
-        }
-        if (column == 0 || column + strlen(options[i].name) + 3 > HELP_WIDTH) {
-            printf("\n ");
-            column = 1;
-        }
-        column += (size_t)printf(" --%s", options[i].name);
-    }
-    if (column > 0) {
-        putchar('\n');
-    }
-}
-
-static void print_help(const struct cli_command *command, const struct cli_option *options, size_t count)
-{
-    printf("%s\n\nUsage: %s %s%s%s%s\n", command->summary, cli_program(command), command->name,
-           count > 0 ? " [OPTIONS]" : "", command->arguments[0] != 0 ? " " : "", command->arguments);
-    printf("\nOptions:\n");
-    for (size_t i = 0; i < count; i++) {
-        const struct cli_option *o = &options[i];
-        if (o->help == NULL) {
-            continue;
-        }
-        char left[80];
-        char letter[8] = "    ";
-        if (o->letter != 0) {
-            snprintf(letter, sizeof(letter), "-%c, ", o->letter);
-        }
-        snprintf(left, sizeof(left), "%s--%s %s", letter, o->name, o->argument != NULL ? o->argument : "");
-        printf("  %-36s ", left);
-        print_description_column(o);
-    }
-    printf("  %-36s %s\n", "-h, --help", "show this help");
-    print_connection_options(options, count);
-    if (command->examples[0] != 0) {
-        printf("\nExamples:\n%s\n", command->examples);
-    }
 }
 
 /* Returns true if an unknown option, such as --topic, names the command's first argument. */
@@ -237,12 +146,10 @@ static bool names_the_argument(const struct cli_command *command, const char *op
                         (is_noun && strcmp(command->arguments, "NAME") == 0));
 }
 
-enum { OPTIONS_MAX = 96 }; /* `queue create` has an option for each setting of a queue. */
-
 static void report_unknown(const struct cli_command *command, const struct cli_option *options, size_t count,
                            const char *given)
 {
-    const char *names[OPTIONS_MAX + 1];
+    const char *names[CLI_OPTIONS_MAX + 1];
     char name[64];
     size_t n = 0;
     for (size_t i = 0; i < count; i++) {
@@ -258,14 +165,14 @@ static void report_unknown(const struct cli_command *command, const struct cli_o
     } else if (nearest != NULL) {
         cli_error(command, "unknown option %s; did you mean --%s?", name, nearest);
     } else {
-        cli_error(command, "unknown option %s; `%s %s --help` lists the options", name, cli_program(command),
-                  command->name);
+        cli_error(command, "unknown option %s; `%s %s --help-all` lists the options", name,
+                  cli_program(command), command->name);
     }
 }
 
 /* getopt returns LONG_BASE plus the index of an option, or FIXED_BASE plus that of a spelling with a value.
  */
-enum { LONG_BASE = 1000, FIXED_BASE = 2000 };
+enum { HELP_ALL = 999, LONG_BASE = 1000, FIXED_BASE = 2000 };
 
 static const struct cli_option *option_named(const struct cli_option *options, size_t count, const char *name)
 {
@@ -326,7 +233,8 @@ static void fill_getopt(const struct cli_option *options, size_t count, struct o
         }
     }
     table[count] = (struct option){"help", no_argument, NULL, 'h'};
-    add_spellings(options, count, table, count + 1, letters);
+    table[count + 1] = (struct option){"help-all", no_argument, NULL, HELP_ALL};
+    add_spellings(options, count, table, count + 2, letters);
 }
 
 static const struct cli_option *find_option(const struct cli_option *options, size_t count, int code)
@@ -385,9 +293,9 @@ static int check_rest(const struct cli_command *command, int given, int min_rest
 int cli_parse(const struct cli_command *command, const struct cli_option *options, size_t count, int argc,
               char **argv, char ***rest, int min_rest, int *rest_count, int max_rest)
 {
-    struct option table[OPTIONS_MAX + OPTION_SPELLINGS + 2];
-    char letters[2 * (OPTIONS_MAX + OPTION_SPELLINGS) + 4];
-    if (count > OPTIONS_MAX) {
+    struct option table[CLI_OPTIONS_MAX + OPTION_SPELLINGS + 3];
+    char letters[2 * (CLI_OPTIONS_MAX + OPTION_SPELLINGS) + 4];
+    if (count > CLI_OPTIONS_MAX) {
         abort();
     }
     fill_getopt(options, count, table, letters);
@@ -404,8 +312,8 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
                       table[found].name);
             return CLI_USAGE;
         }
-        if (code == 'h') {
-            print_help(command, options, count);
+        if (code == 'h' || code == HELP_ALL) {
+            help_print(command, options, count, code == HELP_ALL);
             return CLI_OK;
         }
         if (code == ':') {

@@ -150,7 +150,7 @@ static void test_invalid_options_are_rejected_with_reason(void **state)
     assert_rejected(PARSE("x", "--partitoins", "3"),
                     "unknown option --partitoins; did you mean --partitions?");
     assert_rejected(PARSE("x", "--partitoins=3"), "did you mean --partitions?");
-    assert_rejected(PARSE("x", "--zzzzzzzz"), "`flotilla topic create --help` lists the options");
+    assert_rejected(PARSE("x", "--zzzzzzzz"), "`flotilla topic create --help-all` lists the options");
     assert_rejected(PARSE("x", "-q"), "unknown option -q");
     assert_rejected(PARSE("x", "--partitions", "0"), "--partitions 0 is out of range: 1 to 100");
     assert_rejected(PARSE("x", "--partitions", "101"), "out of range");
@@ -171,10 +171,14 @@ static void test_invalid_options_are_rejected_with_reason(void **state)
 static void test_help_shows_usage_and_defaults_within_80_columns(void **state)
 {
     (void)state;
-    static const char *const shown[] = {"Create a topic",     "Usage: flotilla topic create [OPTIONS] NAME",
-                                        "-p, --partitions N", "[5]",
-                                        "[64 KiB]",           "[1500 ms]",
-                                        "[standard]",         "Examples:\n  flotilla topic create x"};
+    static const char *const shown[] = {"Create a topic",
+                                        "Usage: flotilla topic create [OPTIONS] NAME",
+                                        "-p, --partitions N",
+                                        "[5]",
+                                        "[64KiB]",
+                                        "[1500ms]",
+                                        "[standard]",
+                                        "Examples:\n  flotilla topic create x"};
     struct parsed p = PARSE("--help");
     assert_int_equal(p.status, CLI_OK);
     for (size_t i = 0; i < sizeof(shown) / sizeof(shown[0]); i++) {

@@ -698,7 +698,7 @@ static void test_printed_defaults_are_a_valid_file(void **state)
 static void test_help_lists_settings_and_examples(void **state)
 {
     (void)state;
-    char *text = printed(config_print_help);
+    char *text = printed(config_print_full_help);
     assert_contains(text, "--node-id");
     assert_contains(text, "--flush-threads");
     assert_contains(text, "three nodes");
