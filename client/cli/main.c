@@ -3,11 +3,11 @@
 #include "client/cli/pipe/child.h"
 #include "client/cli/pipe/steps.h"
 #include "client/cli/usage/spellings.h"
+#include "client/cli/usage/unknown_command.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/man.h"
 
-#include "proto/util/nearest.h"
 #include "proto/util/standard_fds.h"
 #include <errno.h>
 #include <signal.h>
@@ -60,69 +60,6 @@ static bool is_help(const char *word)
            strcmp(word, "--help-all") == 0;
 }
 
-/* Suggests the commands that end in `word`, such as "cluster status" for "status". Returns false if there are
- * none. */
-static bool suggest_by_last_word(const char *word)
-{
-    char found[400] = "";
-    size_t used = 0;
-    for (size_t i = 0; cli_command_at(i) != NULL && used < sizeof(found); i++) {
-        const char *last = strrchr(cli_command_at(i)->name, ' ');
-        if (last != NULL &&
-            (strcmp(last + 1, word) == 0 || strcmp(last + 1, spelling_canonical_word(word)) == 0)) {
-            used += (size_t)snprintf(found + used, sizeof(found) - used, "%s\"%s\"", used > 0 ? " or " : "",
-                                     cli_command_at(i)->name);
-        }
-    }
-    if (used > 0) {
-        cli_error(NULL, "unknown command \"%s\"; did you mean %s?", word, found);
-    }
-    return used > 0;
-}
-
-/* Writes the words that were meant as a command: two, or three if the first two name a group of commands. */
-static void join_command_words(char *given, size_t size, int argc, char **argv)
-{
-    bool has_second = argc > 1 && argv[1][0] != '-';
-    size_t used =
-        (size_t)snprintf(given, size, "%s%s%s", argv[0], has_second ? " " : "", has_second ? argv[1] : "");
-    for (size_t i = 0; has_second && argc > 2 && used < size && cli_command_at(i) != NULL; i++) {
-        if (strncmp(cli_command_at(i)->name, given, used) == 0 && cli_command_at(i)->name[used] == ' ') {
-            snprintf(given + used, size - used, " %s", argv[2]);
-            return;
-        }
-    }
-}
-
-static int unknown_command(int argc, char **argv)
-{
-    const char *names[192];
-    char given[128];
-    size_t count = 0;
-    if (argv[0][0] == '-') {
-        cli_error(NULL, "options must follow the command: flotilla COMMAND %s ...", argv[0]);
-        return CLI_USAGE;
-    }
-    if (suggest_by_last_word(argv[0])) {
-        return CLI_USAGE;
-    }
-    for (size_t i = 0; cli_command_at(i) != NULL && count + 1 < CLI_COUNT(names); i++) {
-        names[count++] = cli_command_at(i)->name;
-    }
-    join_command_words(given, sizeof(given), argc, argv);
-    names[count++] = "help";
-    const char *nearest = nearest_name(given, names, count);
-    if (nearest == NULL) {
-        nearest = nearest_name(argv[0], names, count);
-    }
-    if (nearest != NULL) {
-        cli_error(NULL, "unknown command \"%s\"; did you mean \"%s\"?", given, nearest);
-    } else {
-        cli_error(NULL, "unknown command \"%s\"; `flotilla help` lists the groups of commands", given);
-    }
-    return CLI_USAGE;
-}
-
 /* Runs `flotilla help COMMAND` as `flotilla COMMAND --help`. Returns the exit status. */
 static int run_help(int argc, char **argv)
 {
@@ -137,7 +74,7 @@ static int run_help(int argc, char **argv)
         fputs(cli_connection_help, stdout);
         return CLI_OK;
     }
-    return print_group_of(argc, argv) ? CLI_OK : unknown_command(argc, argv);
+    return print_group_of(argc, argv) ? CLI_OK : unknown_command_report(argc, argv);
 }
 
 static int run(int argc, char **argv)
@@ -166,7 +103,7 @@ static int run(int argc, char **argv)
     if (print_group_of(argc - (asks_for_help ? 2 : 1), argv + 1)) {
         return asks_for_help ? CLI_OK : CLI_USAGE;
     }
-    return unknown_command(argc - 1, argv + 1);
+    return unknown_command_report(argc - 1, argv + 1);
 }
 
 /* Flushes stdout and returns the final exit status. A closed pipe is not an error, but a full disk is. */

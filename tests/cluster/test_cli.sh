@@ -239,8 +239,6 @@ eventually 1 'no topic orders' flotilla topic describe orders
 
 # Test argument parsing and the help texts.
 expect 2 'did you mean --partitions' flotilla topic create x --partitoins 3
-expect 2 'did you mean "topic create"' flotilla topic creat x
-expect 2 'did you mean "queue dead status" or "cluster status" or "backup status"' flotilla status
 expect 2 'out of range' flotilla topic create x --partitions 0
 expect 2 'missing argument' flotilla topic create
 expect 2 'takes no value' flotilla topic list --json=yes

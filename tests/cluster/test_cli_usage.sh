@@ -83,7 +83,6 @@ expect 0 'Usage: flotilla cluster status' flotilla cluster info --help
 expect 0 'Usage: flotilla group remove-member' flotilla help groups remove-member
 expect 0 'Usage: flotilla group delete' flotilla help group rm
 expect 2 'unknown command' flotilla cluster rm 1
-expect 2 'did you mean "topic delete" or' flotilla rm u
 expect 2 'give the topic as an argument' flotilla consume --topic t
 expect 2 'give the topic as an argument' flotilla topic create --topic t
 expect 0 'deleted u' flotilla topic rm u

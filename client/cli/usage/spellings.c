@@ -25,6 +25,7 @@ struct synonym {
 static const struct synonym word_synonyms[] = {
     {"add", "create"},
     {"new", "create"},
+    {"declare", "create"},
     {"ls", "list"},
     {"rm", "delete"},
     {"del", "delete"},
@@ -33,6 +34,7 @@ static const struct synonym word_synonyms[] = {
     {"show", "describe"},
     {"get", "describe"},
     {"update", "alter"},
+    {"edit", "alter"},
     {"acls", "acl"},
     {"contexts", "context"},
     {"groups", "group"},

@@ -1,6 +1,7 @@
 /* Creates clients for commands and turns library errors into messages and exit statuses. */
 #include "client/cli/util/connect.h"
 
+#include "client/cli/usage/wrong_kind.h"
 #include "proto/frame.h"
 #include "proto/util/memory.h"
 #include <ctype.h>
@@ -232,6 +233,9 @@ int cli_failed(const struct cli_command *command, const struct cli_target *targe
         cli_error(command, "%s", text);
         return CLI_UNREACHABLE;
     default:
+        if (wrong_kind_report(command, target, status, text)) {
+            return CLI_FAILED;
+        }
         /* Some messages of the node already name a command. */
         if (next_step(status) != NULL && strstr(text, "`flotilla ") == NULL) {
             cli_error(command, "%s. %s", text, next_step(status));
@@ -350,8 +354,9 @@ int cli_end(const struct cli_command *command, struct cli_session *s, int status
     wait_end();
     flotilla_client_destroy(s->client);
     s->client = NULL;
+    status = status != 0 ? cli_failed(command, &s->target, status, s->error) : -1;
     explicit_bzero(s->target.profile.password, sizeof(s->target.profile.password));
-    return status != 0 ? cli_failed(command, &s->target, status, s->error) : -1;
+    return status;
 }
 
 json_t *cli_json_text(const char *text)
