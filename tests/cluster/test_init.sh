@@ -120,6 +120,29 @@ flotilla init "${cluster[@]}" --dir "it's shared" --peer-secret --cluster-id "it
 run_printed_commands printed
 stop_nodes
 
+# ---- every protocol of `flotilla dev` ----
+
+ports=()
+for option in $(flotilla dev --help-all | grep -oE -- '--[a-z0-9]+-port\b'); do
+    ports+=("$option=$((base + 1 + ${#ports[@]}))")
+done
+[ ${#ports[@]} -gt 4 ] || fail "dev has only the ports ${ports[*]}"
+flotilla init --peers "1@127.0.0.1:$base" --dir all "${ports[@]}" >/dev/null
+flotilla cert node "2@127.0.0.2:$base" --dir all >/dev/null
+for node in 1 2; do
+    flotillad --config all/node-$node/flotilla.yaml >>nodes.log 2>&1 &
+    pids+=($!)
+    for port in "${ports[@]}"; do
+        wait_for "TLS on $port of node $node" python3 -c '
+import socket, ssl, sys
+connection = socket.create_connection((sys.argv[1], int(sys.argv[2].split("=")[1])), timeout=5)
+if sys.argv[2].startswith("--nats-"):  # The server greets before the handshake.
+    assert b"\"tls_required\":true" in connection.makefile("rb").readline()
+ssl.create_default_context(cafile="all/admin/ca.crt").wrap_socket(connection, server_hostname=sys.argv[1])' 127.0.0.$node "$port"
+    done
+done
+stop_nodes
+
 # ---- flotilla local ----
 
 flotilla local start --secure --dir "secure one" >/dev/null

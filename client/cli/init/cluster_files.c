@@ -213,7 +213,7 @@ static void print_ports(FILE *out, const struct planned_node *node)
 {
     for (unsigned i = 0; i < built_protocols.count; i++) {
         const struct protocol *p = built_protocols.items[i];
-        if (p->is_default && node->ports[i] != p->usual_port) {
+        if (node->ports[i] != (p->is_default ? p->usual_port : 0)) {
             fprintf(out, "%s: %u\n", p->port_setting, node->ports[i]);
         }
     }

@@ -28,7 +28,7 @@ struct planned_node {
     unsigned id;
     const char *host;
     uint16_t peer_port;
-    uint16_t ports[PROTOCOLS_MAX]; /* For each of built_protocols. Only the default protocols count. */
+    uint16_t ports[PROTOCOLS_MAX]; /* For each of built_protocols. 0 leaves an optional protocol off. */
 };
 
 struct cluster_plan {

@@ -76,7 +76,8 @@ static bool make_plan(struct new_node *n)
     n->plan.count = 1;
     n->plan.nodes[0] = (struct planned_node){.id = node->id, .host = node->host, .peer_port = node->port};
     for (unsigned i = 0; i < built_protocols.count; i++) {
-        n->plan.nodes[0].ports[i] = port_options_get(&n->ports, i);
+        bool inherits = n->ports.values[i] == PORT_NOT_SET && n->existing.ports[i] != 0;
+        n->plan.nodes[0].ports[i] = inherits ? n->existing.ports[i] : port_options_get(&n->ports, i);
     }
     return true;
 }
@@ -104,7 +105,7 @@ static int create_node(const struct cli_command *self, struct new_node *n)
 
 static int run(const struct cli_command *self, int argc, char **argv)
 {
-    struct new_node n = {.ports = {.min = 1, .max = UINT16_MAX},
+    struct new_node n = {.ports = {.are_inherited = true, .min = 1, .max = UINT16_MAX},
                          .existing.protocols = &built_protocols,
                          .plan.directory = "flotilla-cluster"};
     const struct cli_option options[] = {

@@ -252,7 +252,8 @@ const struct cli_command init_commands[] = {
         .examples = "  flotilla init --peers 1@ten:9292,2@eleven:9292,3@twelve:9292\n"
                     "  flotilla init --peers 1@10.0.0.1:9292 --san flotilla.example.org --data-dir "
                     "/var/lib/flotilla\n"
-                    "  flotilla init --peers 1@10.0.0.1:9292 --archive s3://backups/orders",
+                    "  flotilla init --peers 1@10.0.0.1:9292 --archive s3://backups/orders\n"
+                    "  flotilla init --peers 1@10.0.0.1:9292 --nats-port 4222    # a further protocol",
         .run = run,
     },
     {0},

@@ -15,7 +15,7 @@
 void dev_ports_init(struct dev_ports *p, const struct cli_command *command)
 {
     *p = (struct dev_ports){
-        .command = command, .cores = 1, .options = {.has_optional = true, .max = UINT16_MAX}};
+        .command = command, .cores = 1, .options = {.all_are_on = true, .max = UINT16_MAX}};
 }
 
 /* ---- advertised addresses ---- */

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool has_option(const struct port_options *ports, unsigned index)
+static bool is_on_by_default(const struct port_options *ports, unsigned index)
 {
-    return ports->has_optional || built_protocols.items[index]->is_default;
+    return ports->all_are_on || built_protocols.items[index]->is_default;
 }
 
 int port_options_parse(struct port_options *ports, const struct cli_command *command,
@@ -19,10 +19,13 @@ int port_options_parse(struct port_options *ports, const struct cli_command *com
     for (unsigned i = 0; i < built_protocols.count; i++) {
         const struct protocol *p = built_protocols.items[i];
         ports->values[i] = PORT_NOT_SET;
-        snprintf(help[i], sizeof(help[i]), "port of %s (default: %u)", p->description, p->usual_port);
-        if (has_option(ports, i))
-            all[count++] = (struct cli_option){p->port_setting, 0,       CLI_NUMBER, &ports->values[i],
-                                               "PORT",          help[i], ports->min, ports->max};
+        snprintf(help[i], sizeof(help[i]),
+                 ports->are_inherited         ? "port of %s (default: that of the first node)"
+                 : is_on_by_default(ports, i) ? "port of %s (default: %u)"
+                                              : "turn on %s at this port, usually %u",
+                 p->description, p->usual_port);
+        all[count++] = (struct cli_option){p->port_setting, 0,       CLI_NUMBER, &ports->values[i],
+                                           "PORT",          help[i], ports->min, ports->max};
     }
     int found = 0, status = cli_parse(command, all, count, argc, argv, rest, rest_count, &found, rest_count);
     free(all);
@@ -33,5 +36,5 @@ uint16_t port_options_get(const struct port_options *ports, unsigned index)
 {
     if (ports->values[index] != PORT_NOT_SET)
         return (uint16_t)ports->values[index];
-    return has_option(ports, index) ? built_protocols.items[index]->usual_port : 0;
+    return is_on_by_default(ports, index) ? built_protocols.items[index]->usual_port : 0;
 }
