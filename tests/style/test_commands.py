@@ -12,6 +12,9 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 HELP_LINES_MAX = 28
 COMMON_OPTIONS_MAX = 8
 RESERVED_LETTERS = {"b": "bootstrap", "c": "config", "g": "group", "n": "count", "r": "replicas", "t": "topic", "y": "yes"}
+# Options of other programs, placeholders, and the labels of key derivations.
+OTHER_OPTIONS = {"argv0", "entity-default", "inhibit-cache", "library-path", "list", "name", "run-pipe-steps", "throttle"}
+OTHER_PHRASES = "flotilla and ", "flotilla archive object", "flotilla key id"
 OPTION = r"(?<![\w=-])--([a-z][a-z0-9-]*[a-z0-9])(?![\w%*-])"
 STRING = r'"(?:[^"\\\n]|\\.)*"'
 
@@ -71,7 +74,7 @@ def mention_problems(text):
             command += " " + words.pop(0)
         if command in OPTIONS:
             yield from (f"`{command}` has no option --{name}" for name in re.findall(OPTION, line) if name not in OPTIONS[command])
-        elif words and re.fullmatch("[a-z][a-z-]*", words[0]):
+        elif words and re.fullmatch("[a-z][a-z-]*", words[0]) and not found.string.startswith(OTHER_PHRASES, found.start()):
             if command != "flotilla" or re.search(r"(`|  |\b[Rr]un |\b[Ss]ee |\b[Uu]se |with )$", found.string[max(found.start() - 6, 0):found.start()]):
                 yield f"there is no command `{command} {words[0]}`"
     # Advice within the tool often omits the program's name.
@@ -87,7 +90,7 @@ def strings_of(source):
 
 
 def source_problems():
-    every_option = set().union(*OPTIONS.values())
+    every_option = OTHER_OPTIONS.union(*OPTIONS.values())
     folders = "client", "docker", "docs", "node", "packaging", "proto", "schema"
     for path in [ROOT / "README.md", ROOT / "run", *(path for folder in folders for path in (ROOT / folder).rglob("*"))]:
         if not path.is_file() or path.parent.name in ("decisions", "man"):
