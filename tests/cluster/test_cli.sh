@@ -155,7 +155,7 @@ expect 2 'either --to WHERE or --shift-by' flotilla group reset solo
 expect 0 'group solo has no members' flotilla group members solo
 expect 0 '"members":\[\]' flotilla group members solo --json
 expect 0 'deleted solo' flotilla group delete solo
-expect 1 'unknown group.*group list' flotilla group describe solo
+expect 1 'no group solo.*group list' flotilla group describe solo
 
 expect 0 'already at feature level 10' flotilla cluster upgrade
 expect 0 '"previous_feature_level":10,"feature_level":10' flotilla cluster upgrade --dry-run --json

@@ -149,7 +149,7 @@ rejects 'with 6 nodes, 1 to 6 are possible' topic alter plain --replicas 7
 rejects 'node 9 is not in the cluster' partition move plain 0 --to 1,2,9
 rejects 'takes 1 to 7 node ids' partition move plain 0 --to 1,,2
 rejects 'not being moved' partition move plain 0 --cancel
-rejects 'no such queue' partition move --queue plain 0 --to 1
+rejects 'no queue plain' partition move --queue plain 0 --to 1
 
 # A move to a node that is down cannot finish, so it can be inspected and cancelled.
 flotilla topic create orphan --assignment 6 >/dev/null

@@ -67,15 +67,17 @@ static void print_group(const json_t *result)
 
 static const struct cli_operation topic_history = {"getTopicHistory", {"topic"}, .print = print_topic},
                                   queue_history = {"getQueueHistory", {"queue"}, .print = print_queue},
-                                  group_history = {"getGroupHistory", {"group"}, .print = print_group};
+                                  group_history = {"getGroupHistory",
+                                                   {"group"},
+                                                   .print = print_group,
+                                                   .checks_group = true};
 
 static int show_history(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    const char *vhost = NULL;
     int64_t last_ms = 120000;
     struct cli_option options[] = {
-        {"vhost", 0, CLI_TEXT, &vhost, "VHOST", "the virtual host (default: /)", 0, 0},
+        {"vhost", 0, CLI_TEXT, &s.target.vhost, "VHOST", "the virtual host (default: /)", 0, 0},
         {"last", 0, CLI_DURATION, &last_ms, "TIME", "the time to show, at most 1h", 1, 3600000},
         CLI_TARGET_OPTIONS(s.target),
     };
@@ -85,7 +87,7 @@ static int show_history(const struct cli_command *self, int argc, char **argv)
         return rc;
     return cli_finish_operation(
         self, &s, self->operation,
-        json_pack("{ss* sI}", "vhost", vhost, "since_ms", (json_int_t)(cli_wall_ms() - last_ms)));
+        json_pack("{ss* sI}", "vhost", s.target.vhost, "since_ms", (json_int_t)(cli_wall_ms() - last_ms)));
 }
 
 const struct cli_command history_commands[] = {

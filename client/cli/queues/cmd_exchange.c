@@ -112,7 +112,10 @@ static int change_binding(const struct cli_command *self, struct cli_session *s,
     int status = cli_open(self, s);
     if (status >= 0)
         return status;
-    int rc = (binds ? flotilla_bind : flotilla_unbind)(s->client, binding, session_timeout(s), CLI_ERROR(*s));
+    /* As in AMQP, the node lets an unbind succeed although the exchange does not exist. */
+    int rc = binds ? 0 : cli_call(s, "getExchange", session_arguments(s, "exchange", json_object()), NULL);
+    if (rc != FLOTILLA_ERR_UNKNOWN_EXCHANGE)
+        rc = (binds ? flotilla_bind : flotilla_unbind)(s->client, binding, session_timeout(s), CLI_ERROR(*s));
     if ((status = session_end(self, s, rc, NULL)) >= 0)
         return status;
     cli_line(stdout, binds ? "bound %s to %s" : "unbound %s from %s", binding->destination,

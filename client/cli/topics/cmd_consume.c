@@ -656,14 +656,16 @@ const struct cli_command consume_commands[] = {
         .summary = "Read records from topics and print them",
         .common = "from group exit-at-end last count search format json",
         .examples = "  flotilla consume order.created --from beginning --exit-at-end\n"
-"  flotilla consume order.created --group email      # run it in several terminals to share the partitions\n"
-"  flotilla consume order.created --last 10\n"
-"  flotilla consume order.created -e --filter \"region = 'eu' AND body.total > 100\"\n"
-"  flotilla consume orders --search lamp             # a live tail with a search\n"
-"  flotilla consume orders -e --search lamp --json > lamps.jsonl\n"
-"  flotilla consume orders --decode | jq .total      # Avro or Protobuf as JSON\n"
-"  flotilla consume 'order.*' --group audit\n"
-"  flotilla consume order.created --from 2026-03-01T10:00:00 --count 10 --format '%p/%o %T %k=%s\\n'",
+                    "  flotilla consume order.created --group email      # run it in several terminals to "
+                    "share the partitions\n"
+                    "  flotilla consume order.created --last 10\n"
+                    "  flotilla consume order.created -e --filter \"region = 'eu' AND body.total > 100\"\n"
+                    "  flotilla consume orders --search lamp             # a live tail with a search\n"
+                    "  flotilla consume orders -e --search lamp --json > lamps.jsonl\n"
+                    "  flotilla consume orders --decode | jq .total      # Avro or Protobuf as JSON\n"
+                    "  flotilla consume 'order.*' --group audit\n"
+                    "  flotilla consume order.created --from 2026-03-01T10:00:00 --count 10 --format '%p/%o "
+                    "%T %k=%s\\n'",
         .run = run,
     },
     {0},

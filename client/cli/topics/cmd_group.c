@@ -1,4 +1,4 @@
-/* The commands `flotilla group list`, `describe`, `members`, `reset`, `remove` and `delete`. */
+/* The commands `flotilla group list`, `describe`, `members`, `reset`, `remove-member` and `delete`. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/topics/group_list.h"
 #include "client/cli/usage/deletion.h"
@@ -314,7 +314,7 @@ static int reset(const struct cli_command *self, int argc, char **argv)
 /* ---- remove ---- */
 
 static const struct cli_operation remove_member = {
-    "removeGroupMember", {"group", "instance"}, .text = "removed %2$s from %1$s"};
+    "removeGroupMember", {"group", "instance"}, .text = "removed %2$s from %1$s", .checks_group = true};
 
 /* ---- delete ---- */
 
@@ -380,9 +380,8 @@ const struct cli_command group_commands[] = {
         .name = "group remove-member",
         .arguments = "GROUP INSTANCE",
         .summary = "Remove a static member without waiting for its session timeout",
-        .examples =
-            "  flotilla group members billing      # shows the instance ids\n  flotilla group remove-member "
-            "billing till-7",
+        .examples = "  flotilla group members billing      # shows the instance ids\n"
+                    "  flotilla group remove-member billing till-7",
         .run = cli_run_operation,
         .operation = &remove_member,
     },

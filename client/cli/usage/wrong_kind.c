@@ -47,15 +47,15 @@ static const char *equivalent(const struct cli_command *command, size_t expected
     return equivalents[0][actual];
 }
 
-/* Finds the name in "no topic NAME" or "no queue 'NAME'". Only the error tells which of a command's names is
- * missing, and that name may come from a file. */
+/* Finds the name in "no topic NAME", "no queue 'NAME'" or "group NAME:". Only the error tells which of a
+ * command's names is missing, and that name may come from a file. */
 static bool find_name(const char *text, const char *noun, char name[NAME_SIZE])
 {
     char before[32];
-    int size = snprintf(before, sizeof(before), "no %s ", noun);
+    int size = snprintf(before, sizeof(before), "%s ", noun);
     const char *at = strstr(text, before);
     return at != NULL &&
-           (sscanf(at + size, "'%255[^']", name) == 1 || sscanf(at + size, "%255[^ ;,]", name) == 1);
+           (sscanf(at + size, "'%255[^']", name) == 1 || sscanf(at + size, "%255[^ ;,:]", name) == 1);
 }
 
 static bool exists(struct cli_session *s, const struct kind *kind, const char *name)
@@ -78,13 +78,14 @@ bool wrong_kind_report(const struct cli_command *command, const struct cli_targe
     s.target.timeout_ms = target->timeout_ms < LOOKUP_TIMEOUT_MS ? target->timeout_ms : LOOKUP_TIMEOUT_MS;
     if ((s.client = cli_connect(command, &s.target, NULL)) == NULL)
         return false;
+    if (exists(&s, &kinds[expected], name)) /* A group may lack only the offsets that the command needs. */
+        actual = KINDS;
     while (actual < KINDS && (actual == expected || !exists(&s, &kinds[actual], name)))
         actual++;
     cli_end(command, &s, 0);
     if (actual == KINDS)
         return false;
-    /* The text after a semicolon is the advice for a name that does not exist at all. */
-    cli_error(command, "%.*s. %s has this name: see `%s`", (int)strcspn(text, ";"), text,
-              kinds[actual].subject, equivalent(command, expected, actual));
+    cli_error(command, "%s. %s has this name: see `%s`", text, kinds[actual].subject,
+              equivalent(command, expected, actual));
     return true;
 }

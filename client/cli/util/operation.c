@@ -167,6 +167,12 @@ int cli_finish_operation(const struct cli_command *self, struct cli_session *s,
             arguments = NULL;
         }
     }
+    if (operation->checks_group &&
+        cli_call(s, "getGroup", json_pack("{ss sb}", "group", s->rest[0], "skip_lag", true), NULL) ==
+            FLOTILLA_ERR_UNKNOWN_GROUP) {
+        json_decref(arguments);
+        return cli_end(self, s, FLOTILLA_ERR_UNKNOWN_GROUP);
+    }
     json_t *result;
     int status = cli_end(
         self, s, (operation->is_paged ? cli_call_all : cli_call)(s, operation->id, arguments, &result));

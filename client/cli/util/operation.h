@@ -67,6 +67,7 @@ struct cli_operation {
     /* The line to print if there are no items or no columns, or NULL. It formats the first two arguments. */
     const char *text;
     void (*print)(const json_t *result); /* Prints whatever follows the table. May be NULL. */
+    bool checks_group; /* The first argument is a group, whose absence the operation does not report. */
 };
 
 /* Implements cli_command.run for a command that has `operation`, and no options of its own. */

@@ -35,6 +35,8 @@ static void finish_or_forward(struct group_req *req, int status)
     if (status == ERR_UNKNOWN_MEMBER && instance != NULL)
         snprintf(detail, sizeof(detail), "group %s has no member with the instance id %s", req->group,
                  instance);
+    else if (status == ERR_UNKNOWN_GROUP && strcmp(reason, error_text(status)) == 0)
+        snprintf(detail, sizeof(detail), "there is no group %s", req->group);
     else
         snprintf(detail, sizeof(detail), "group %s: %s", req->group,
                  status == ERR_LEADER_NOT_AVAILABLE ? "its coordinator is missing or changing" : reason);

@@ -79,7 +79,7 @@ static const struct field migration_fields[] = {
         STRING("id", REQUIRED, "32 hexadecimal digits. A later topic with the same name has another id."),   \
         BOOLEAN("internal", REQUIRED, "True if the cluster itself uses the topic."), MANAGEMENT_FIELDS,      \
         STRING("owner", OPTIONAL, "The user whose storage quota applies, unless anonymous or hidden."),      \
-        OBJECT("migration", OPTIONAL, migration_fields, "Set if a migration has created the topic."),   \
+        OBJECT("migration", OPTIONAL, migration_fields, "Set if a migration has created the topic."),        \
         INTEGER("partitions", REQUIRED, "The number of partitions."),                                        \
         INTEGER("replicas", REQUIRED, "The replication factor of the first partition.")
 

@@ -49,8 +49,12 @@ static const struct topic_meta *find_storage(struct api_call *call, enum acl_ope
         api_fail(call, ERR_INVALID_ARGUMENT, "give either a topic, or a queue and optionally its vhost");
         return NULL;
     }
+    char missing[QUEUE_NAME_MAX + 32];
+    snprintf(missing, sizeof(missing), "there is no %s %s%s", name[0] != '\0' ? "topic" : "queue", name,
+             queue);
     if (rv != 0)
-        api_fail(call, rv, reason);
+        api_fail(call, rv,
+                 reason == NULL && (rv == ERR_UNKNOWN_TOPIC || rv == ERR_UNKNOWN_QUEUE) ? missing : reason);
     return topic;
 }
 

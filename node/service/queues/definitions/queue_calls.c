@@ -352,9 +352,8 @@ static int check_attachment(struct definition_op *op, const struct queue_setting
         return op_create_events_topic(op);
     const struct topic_meta *topic = metadata_topic(op_metadata(op), settings->topic);
     if (topic == NULL)
-        return op_confirm(op, op_fail(op, ERR_UNKNOWN_TOPIC,
-                                      "no topic '%s' for queue '%s'; create the topic first", settings->topic,
-                                      op->name));
+        return op_confirm(
+            op, op_fail(op, ERR_UNKNOWN_TOPIC, "no topic '%s' for queue '%s'", settings->topic, op->name));
     if (settings->latest_before != QUEUE_NO_LIMIT && !topic_config_is_indexed(&topic->config))
         return fail_for_queue(op, ERR_INVALID_CONFIG, "latest-before needs a topic with an index by subject");
     return topic->internal && !topic_holds_events(topic)
