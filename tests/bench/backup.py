@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the backup, a restore, a promotion and remote storage against their targets, with three local nodes and SeaweedFS as the S3 server.
 
-docs/performance.md describes the method. The exit status is 0 even if a target is missed, and 77 if SeaweedFS cannot be installed."""
+The exit status is 0 even if a target is missed, and 77 if SeaweedFS cannot be installed."""
 import argparse
 import contextlib
 import json

@@ -63,7 +63,6 @@ rd_kafka_t *meter_client(struct meter *m, rd_kafka_type_t type, const char *ling
         set(conf, "acks", "all");
         set(conf, "linger.ms", linger_ms);
         set(conf, "batch.size", "262144");
-        set(conf, "queue.buffering.max.messages", "500000");
         rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
     } else {
         set(conf, "group.id", "kafka-meter");
@@ -118,7 +117,7 @@ void meter_begin(struct meter *m)
 {
     m->acked = m->failed = 0;
     m->latency_count = 0;
-    m->measure_from = meter_now_s() + WARM_UP_S;
+    m->measure_from = meter_now_s() + m->warm_up_s;
 }
 
 char *meter_random_value(size_t size)

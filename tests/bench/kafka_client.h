@@ -8,12 +8,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { PARTITIONS = 12, REPLICAS = 3, TOPIC_SIZE = 64, POLL_MS = 100, WARM_UP_S = 1 };
+enum { PARTITIONS = 12, REPLICAS = 3, TOPIC_SIZE = 64, POLL_MS = 100 };
 
 /* The settings and counters for one cluster under test. */
 struct meter {
     const char *bootstrap;
-    double seconds, latency_seconds;
+    double seconds, warm_up_s;
     uint64_t acked;
     uint64_t failed;
     double *latencies_ms;
@@ -29,7 +29,7 @@ __attribute__((noreturn)) void meter_die(const char *operation, const char *reas
 
 rd_kafka_t *meter_client(struct meter *m, rd_kafka_type_t type, const char *linger_ms);
 void meter_create_topic(struct meter *m, char topic[TOPIC_SIZE], int partitions);
-/* Resets the counters. Latencies are recorded only after a warm-up of WARM_UP_S. */
+/* Resets the counters. Latencies are recorded only after m->warm_up_s. */
 void meter_begin(struct meter *m);
 void meter_add_latency(struct meter *m, double ms);
 /* Sends a record, and waits if the producer's queue is full. */

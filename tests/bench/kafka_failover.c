@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { AFTER_KILL_S = 1 };
+enum { BEFORE_KILL_S = 1, AFTER_KILL_S = 1 };
 
 /* Returns the leader of partition 0, or -1 unless all brokers are up and all replicas are in sync. */
 static int find_leader(rd_kafka_t *client, const char *name)
@@ -45,7 +45,7 @@ static void send_one(struct meter *m, rd_kafka_t *client, const char *topic, con
 static double time_kill(struct meter *m, rd_kafka_t *client, const char *topic, const char *value, int leader)
 {
     double longest = 0, last = 0, end = 0;
-    for (double warm = meter_now_s() + WARM_UP_S; meter_now_s() < warm;)
+    for (double warm = meter_now_s() + BEFORE_KILL_S; meter_now_s() < warm;)
         send_one(m, client, topic, value);
     pid_t killer = host_start(m->kill, leader);
     last = meter_now_s();

@@ -119,8 +119,12 @@ class Flotilla(Cluster):
         if self.directory.exists():
             self._local("destroy")
 
+    @property
+    def native_address(self):
+        return f"{HOST}:{self._status[0]['client_port']}"
+
     def tool(self, *arguments):
-        return run(self.options.build / "flotilla", *arguments, "--bootstrap", f"{HOST}:{self._status[0]['client_port']}")
+        return run(self.options.build / "flotilla", *arguments, "--bootstrap", self.native_address)
 
     def metrics(self):
         """Returns each metric's sum over all nodes and labels."""

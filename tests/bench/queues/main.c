@@ -41,7 +41,7 @@ static int run_steps(const struct cli_command *self, const struct queue_plan *pl
 
 static int run(const struct cli_command *self, int argc, char **argv)
 {
-    struct queue_plan plan = {.queues = 200, .kills = 10, .delayed = 10000000};
+    struct queue_plan plan = {.jvm_warm_up_ms = 30000, .queues = 200, .kills = 10, .delayed = 10000000};
     const char *only = NULL, *pids = NULL;
     bool json = false;
     const struct cli_option options[] = {
@@ -52,6 +52,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
          0, 0},
         {"duration", 'd', CLI_DURATION, &plan.duration_ms, "TIME",
          "measured time of each load (default: 3m for latencies, otherwise 10s)", 1000, 3600000},
+        {"jvm-warm-up", 0, CLI_DURATION, &plan.jvm_warm_up_ms, "TIME",
+         "how long PerfTest runs before each measurement", 1000, 3600000},
         {"no-warm-up", 0, CLI_FLAG, &plan.skips_warm_up, NULL,
          "do not wait until the WAL has recycled a file", 0, 0},
         {"queues", 0, CLI_NUMBER, &plan.queues, "N", "number of lightly used queues", 1, 10000},

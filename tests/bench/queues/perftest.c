@@ -100,7 +100,7 @@ static bool run_perftest(struct bench_cluster *b, const struct queue_plan *plan,
 {
     char prefix[32], rate[32] = "", command[512];
     unsigned seconds = (unsigned)((load->rate > 0 ? plan->latency_duration_ms : plan->duration_ms) / 1000);
-    unsigned warm_up_s = (seconds + 1) / 2;
+    unsigned warm_up_s = (unsigned)(plan->jvm_warm_up_ms / 1000);
     snprintf(prefix, sizeof(prefix), "bench-%d-", (int)getpid());
     if (load->rate > 0) {
         snprintf(rate, sizeof(rate), "--rate %u", load->rate);

@@ -14,7 +14,7 @@ struct queue_plan {
     const char *against; /* The other broker's comma-separated AMQP URLs, or NULL. */
     struct host_processes against_processes;
     int64_t duration_ms; /* The measured time of each load, except those at a fixed rate. */
-    int64_t latency_duration_ms;
+    int64_t latency_duration_ms, jvm_warm_up_ms;
     bool skips_warm_up;
     int64_t queues, kills, delayed;
 };

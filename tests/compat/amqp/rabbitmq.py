@@ -1,10 +1,12 @@
-"""Installs RabbitMQ from conda-forge, and runs one node of it on the loopback interface."""
+"""Installs RabbitMQ from conda-forge, and runs it on the loopback interface."""
 import contextlib
 import os
+import secrets
 import signal
 import subprocess
 import tempfile
 import time
+from pathlib import Path
 
 from harness import free_port
 from install import CACHE, exclusive, needs, shell
@@ -42,25 +44,42 @@ def wait_until_started(server, log_path):
 
 
 @contextlib.contextmanager
+def running_cluster(count, plugins=(), settings=()):
+    """Yields the URLs and the process ids of new nodes with JMS selectors. `settings` are lines of rabbitmq.conf."""
+    ports = {"compat%d@localhost" % number: free_port() for number in range(count)}
+    peers = ["cluster_formation.classic_config.nodes.%d = %s" % peer for peer in enumerate(ports, 1)] if count > 1 else []
+    with contextlib.ExitStack() as stack:
+        home = stack.enter_context(tempfile.TemporaryDirectory(prefix="flotilla-rabbitmq-"))
+        Path(home, "plugins").write_text("[%s].\n" % ",".join(["rabbitmq_jms_topic_exchange", *plugins]))
+        cookie = Path(home, ".erlang.cookie")  # Nodes that start together would each create their own.
+        cookie.write_text(secrets.token_hex())
+        cookie.chmod(0o400)
+        shared = dict(PATH=os.path.join(PREFIX, "bin") + ":" + os.environ["PATH"], HOME=home, LANG="C.UTF-8",
+                      ERL_EPMD_ADDRESS="127.0.0.1", ERL_EPMD_PORT=str(free_port()), RABBITMQ_CONF_ENV_FILE="/dev/null", RABBITMQ_LOGS="-",
+                      RABBITMQ_ENABLED_PLUGINS_FILE=home + "/plugins", RABBITMQ_MNESIA_BASE=home + "/data", RABBITMQ_LOG_BASE=home,
+                      RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS="-kernel inet_dist_use_interface {127,0,0,1}")
+        # Erlang would otherwise start its port mapper as a daemon, which outlives the nodes.
+        stack.enter_context(process_group(["epmd"], shared, subprocess.DEVNULL))
+        servers = {}
+        for name, port in ports.items():
+            stem = os.path.join(home, name)
+            Path(stem + ".conf").write_text("\n".join(["listeners.tcp.1 = 127.0.0.1:%d" % port, *peers, *settings, ""]))
+            environment = dict(shared, RABBITMQ_NODENAME=name, RABBITMQ_DIST_PORT=str(free_port()), RABBITMQ_CONFIG_FILE=stem + ".conf",
+                               RABBITMQ_PID_FILE=stem + ".pid")
+            with open(stem + ".out", "w") as log:
+                servers[stem] = stack.enter_context(process_group([SERVER], environment, log))
+        for stem, server in servers.items():
+            wait_until_started(server, stem + ".out")
+        if peers:  # A node that finds no peer starts alone.
+            subprocess.run([Path(SERVER).with_name("rabbitmqctl"), "--quiet", "await_online_nodes", str(count)], env=environment, check=True)
+        yield ["amqp://guest:guest@127.0.0.1:%d" % port for port in ports.values()], [int(Path(stem + ".pid").read_text()) for stem in servers]
+
+
+@contextlib.contextmanager
 def running(plugins=(), settings=()):
-    """Yields the URL of a new node with JMS selectors. `settings` are lines of rabbitmq.conf."""
-    amqp_port, epmd_port, distribution_port = free_port(), free_port(), free_port()
-    with tempfile.TemporaryDirectory(prefix="flotilla-rabbitmq-") as home, open(home + "/log", "w") as log:
-        with open(home + "/rabbitmq.conf", "w") as file:
-            file.write("listeners.tcp.1 = 127.0.0.1:%d\n" % amqp_port)
-            file.writelines(line + "\n" for line in settings)
-        with open(home + "/plugins", "w") as file:
-            file.write("[%s].\n" % ",".join(["rabbitmq_jms_topic_exchange", *plugins]))
-        environment = dict(PATH=os.path.join(PREFIX, "bin") + ":" + os.environ["PATH"], HOME=home, LANG="C.UTF-8",
-                           ERL_EPMD_ADDRESS="127.0.0.1", ERL_EPMD_PORT=str(epmd_port), RABBITMQ_DIST_PORT=str(distribution_port),
-                           RABBITMQ_NODENAME="compat@localhost", RABBITMQ_CONF_ENV_FILE="/dev/null", RABBITMQ_LOGS="-",
-                           RABBITMQ_CONFIG_FILE=home + "/rabbitmq.conf", RABBITMQ_ENABLED_PLUGINS_FILE=home + "/plugins",
-                           RABBITMQ_MNESIA_BASE=home + "/data", RABBITMQ_LOG_BASE=home,
-                           RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS="-kernel inet_dist_use_interface {127,0,0,1}")
-        # Erlang would otherwise start its port mapper as a daemon, which outlives the node.
-        with process_group(["epmd"], environment, log), process_group([SERVER], environment, log) as server:
-            wait_until_started(server, log.name)
-            yield "amqp://guest:guest@127.0.0.1:%d" % amqp_port
+    """Yields the URL of a single new node."""
+    with running_cluster(1, plugins, settings) as (urls, _):
+        yield urls[0]
 
 
 @contextlib.contextmanager

@@ -1,0 +1,119 @@
+#!/usr/bin/env python3
+"""Writes the comparisons in README.md and docs/performance.md from tests/bench/compare/results.json."""
+import argparse
+import json
+import math
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+RESULTS = Path(__file__).resolve().with_name("results.json")
+TREE = RESULTS.parents[3]
+BEGIN, END = "<!-- comparison: begin -->\n", "<!-- comparison: end -->\n"
+BUSY_CPU_SHARE = 0.25
+JVM_WARM_UP_MIN_S = 20
+
+
+class Broker(NamedTuple):
+    benchmark: str  # Its name for ./run bench.
+    setup: str
+    headline: str  # The row that the README shows besides the worst one.
+    uses_jvm: bool = True  # In the broker or in the client.
+
+
+BROKERS = {
+    "Kafka": Broker("kafka", "three nodes, no sync", "produce 1 KiB"),
+    "RabbitMQ": Broker("rabbitmq", "three nodes", "one queue: throughput"),
+    "NATS": Broker("nats", "three nodes, no sync", "publish 1 KiB via leader", uses_jvm=False),
+    "Pulsar": Broker("pulsar", "one node", "unbatched: throughput"),
+    "Artemis": Broker("jms", "one node", "asynchronous sender: throughput"),
+}
+
+
+def load():
+    results = json.loads(RESULTS.read_text())
+    return {name: results[name] for name in BROKERS if name in results}
+
+
+def compared(result):
+    """Leaves out the figures that only check the method."""
+    return [row for row in result["rows"] if not row["name"].endswith("of the client") and row["unit"] != "syncs/message"]
+
+
+def advantage(row):
+    """Returns how many times better Flotilla is. More is better for a rate, and less for everything else."""
+    dividend, divisor = (row["flotilla"], row["other"]) if row["unit"].endswith("/s") else (row["other"], row["flotilla"])
+    return dividend / divisor if divisor else math.inf
+
+
+def number(value):
+    return f"{float(f'{value:.3g}'):,.10g}"
+
+
+def cells(row):
+    unit = row["unit"].replace("us", "µs")
+    return [f"{row['name'][0].upper()}{row['name'][1:]} ({unit})", number(row["flotilla"]) + (" **(worse)**" if advantage(row) < 1 else ""), number(row["other"])]
+
+
+def table(labels, other, rows):
+    heading, *lines = (f"| {' | '.join(row)} |\n" for row in ([*labels, "Flotilla", other], *rows))
+    return heading + "|---" * len(labels) + "|--:|--:|\n" + "".join(lines)
+
+
+def conditions(results):
+    def each(template):
+        return " or ".join(sorted({template.format(**result) for result in results.values()}))
+
+    def runs(names):
+        return "" if len(names) == len(results) else f" for {', '.join(names)}"
+
+    text = (f"We measured each load once, for {each('{load_s}')} s. All nodes and the client shared one machine with {each('{machine[cores]}')} cores, so the ratios do not "
+            "carry over to larger clusters.\nFlotilla ran three nodes, and synced to disk before each confirmation.\n")
+    if busy := [name for name, result in results.items() if max(result[time]["cpu_share"] for time in ("before", "after")) > BUSY_CPU_SHARE]:
+        load_average = max(results[name][time]["load_average"] for name in busy for time in ("before", "after"))
+        text += f"**The machine was busy with other work (load average up to {load_average:g}), so the figures{runs(busy)} are unreliable.**\n"
+    if cold := [name for name, result in results.items() if BROKERS[name].uses_jvm and result["warm_up_s"] < JVM_WARM_UP_MIN_S]:
+        text += f"**The JVMs' warm-up was too short{runs(cold)}, which favours Flotilla.**\n"
+    return text
+
+
+def short(results):
+    rows = []
+    for name, result in results.items():
+        others = {row["name"]: row for row in compared(result)}
+        headline = others.pop(BROKERS[name].headline)
+        rows += [[f"{name} {result['versions'][name]} ({BROKERS[name].setup})", *cells(headline)], ["", *cells(min(others.values(), key=advantage))]]
+    return (conditions(results) + "For each broker, the first row is throughput with messages of 1 KiB, and the second is Flotilla's weakest result among "
+            "[all the other measurements](docs/performance.md#comparison).\n\n" + table(["Against", "Measurement"], "The other", rows))
+
+
+def full(results):
+    text = conditions(results)
+    for name, result in results.items():
+        client = ", ".join(f"{program} {version}" for program, version in result["versions"].items() if program != name)
+        warm_up = f", after {result['warm_up_s']} s of warm-up" if result["warm_up_s"] else ""
+        text += (f"\n**{name} {result['versions'][name]}** ({BROKERS[name].setup}) with {client}{warm_up}; {result['date']}, commit {result['commit']}:\n\n"
+                 + table(["Measurement"], name, map(cells, compared(result))))
+    return text
+
+
+PAGES = {TREE / "README.md": short, TREE / "docs/performance.md": full}
+
+
+def rendered(page):
+    """Returns the page's text with the stored results between its markers."""
+    before, _, rest = page.read_text().partition(BEGIN)
+    _, end, after = rest.partition(END)
+    if not end:
+        sys.exit(f"{page} needs the lines {BEGIN.strip()} and {END.strip()} around its comparison")
+    return f"{before}{BEGIN}\n{PAGES[page](load())}\n{END}{after}"
+
+
+def write():
+    for page in PAGES:
+        page.write_text(rendered(page))
+
+
+if __name__ == "__main__":
+    argparse.ArgumentParser(prog="./run bench tables", description=__doc__).parse_args()
+    write()
