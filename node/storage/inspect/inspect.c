@@ -163,16 +163,6 @@ static int inspect_group(struct inspect *in, const char *directory, const struct
     return status;
 }
 
-static int inspect_group_directory(struct inspect *in, const char *directory)
-{
-    struct listing l = {0};
-    int status = env_dir_list(in->env, directory, list_entry, &l);
-
-    status = status == 0 ? inspect_group(in, directory, &l) : inspect_failed(in, status, directory);
-    listing_close(&l);
-    return status;
-}
-
 static int inspect_identity_file(struct inspect *in, const char *directory)
 {
     char path[FORMAT_PATH_MAX];
@@ -201,17 +191,26 @@ static void group_path(char out[FORMAT_PATH_MAX], const char *groups, uint64_t r
     format_path(out, groups, name);
 }
 
-/* The WAL must have all entries of an open log that has no directory. A closed one may have been erased. */
-static void inspect_groups_without_files(struct inspect *in, const char *groups)
+/* The WAL must have all entries of an open log that has no directory. A closed one may have been erased. The
+ * journal is read again, because a running node may have deleted the replica since the first read. */
+static int inspect_groups_without_files(struct inspect *in, const char *directory, const char *groups)
 {
+    const struct inspect_callbacks none = {0};
+    struct inspect_summary ignored = {0};
+    struct inspect now = {in->env, &none, NULL, &ignored, in->message, in->message_size, NULL, {0}};
     char path[FORMAT_PATH_MAX];
+    int status = inspect_journals(&now, directory);
 
     for (const struct inspect_replica *replica = in->replicas; replica != NULL; replica = replica->hh.next) {
-        if (replica->is_inspected || replica->wal_incarnation == 0)
+        const struct inspect_replica *current = inspect_find_replica(&now, replica->raft_group_id);
+        if (replica->is_inspected || replica->wal_incarnation == 0 || current == NULL ||
+            current->wal_incarnation != replica->wal_incarnation)
             continue;
         group_path(path, groups, replica->raft_group_id);
         (void)inspect_group(in, path, &(struct listing){0});
     }
+    inspect_free_replicas(&now);
+    return status;
 }
 
 static int inspect_groups(struct inspect *in, const char *directory)
@@ -228,13 +227,19 @@ static int inspect_groups(struct inspect *in, const char *directory)
         inspect_failed(in, status, groups);
     for (size_t i = 0; i < l.group_count && status == 0; i++) {
         struct inspect_replica *replica = inspect_find_replica(in, l.groups[i]);
-        if (replica != NULL)
-            replica->is_inspected = true;
+        struct listing files = {0};
         group_path(path, groups, l.groups[i]);
-        status = inspect_group_directory(in, path);
+        int error = env_dir_list(in->env, path, list_entry, &files);
+        if (error == 0)
+            status = inspect_group(in, path, &files);
+        else if (error != ERR_NOT_FOUND) /* A running node may have deleted the replica meanwhile. */
+            status = inspect_failed(in, error, path);
+        if (replica != NULL)
+            replica->is_inspected = error == 0;
+        listing_close(&files);
     }
     if (status == 0)
-        inspect_groups_without_files(in, groups);
+        status = inspect_groups_without_files(in, directory, groups);
     listing_close(&l);
     return status;
 }

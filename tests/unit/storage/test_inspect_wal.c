@@ -284,6 +284,31 @@ static void test_inspect_accepts_wal_file_that_is_recycled_meanwhile(void **stat
     assert_int_equal(summary.notes, 1);
 }
 
+/* Acts as a running node that deletes the replica after the journal was read. */
+static void delete_replica(void *data, const struct inspect_journal *journal)
+{
+    struct crashed_node *n = data;
+
+    if (journal->same_as == NULL)
+        return;
+    recycle_wal_file(n, journal);
+    *strrchr(n->segment, '/') = '\0';
+    assert_int_equal(env_dir_remove(n->fixture->env, n->segment), 0);
+    fixture_sync_journal(n->fixture, journal_delete_group(n->fixture->journal, GROUP));
+}
+
+static void test_inspect_accepts_replica_that_is_deleted_meanwhile(void **state)
+{
+    static const struct inspect_callbacks callbacks = {.journal = delete_replica};
+    struct crashed_node *n = *state;
+    struct inspect_summary summary;
+    char message[256];
+
+    assert_int_equal(
+        inspect_path(n->fixture->env, n->data, &callbacks, n, &summary, message, sizeof(message)), 0);
+    assert_int_equal(summary.corruptions, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, node_create, node_destroy)
 
 int main(void)
@@ -297,6 +322,7 @@ int main(void)
         TEST(test_inspect_reports_torn_frame_as_note_unless_it_was_synced),
         TEST(test_inspect_reports_truncated_and_missing_wal_file),
         TEST(test_inspect_accepts_wal_file_that_is_recycled_meanwhile),
+        TEST(test_inspect_accepts_replica_that_is_deleted_meanwhile),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
