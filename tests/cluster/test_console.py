@@ -77,11 +77,15 @@ def find_trace_and_redrive(tab, api):
     expect(steps.first).to_contain_text(re.compile(r"Group\s+billing\s+passed"))
     expect(steps.last).to_contain_text("Dead-lettered to queue mail.dead")
     expect(steps.last).to_contain_text("mailbox is full")
+    trace_url = tab.main.page.url
     tab.click("mail.dead", steps.last)
     tab.click("Redrive all")
     tab.submit("Redrive")
     tab.shows("No dead letters")
     eventually(lambda: waiting(api, "mail") == ["Your lamp is on its way"])
+    tab.main.page.goto(trace_url)
+    expect(steps.last).to_contain_text(re.compile(r"Redriven to queue mail.*Earlier a dead letter of mail", re.S))
+    expect(steps.last).not_to_contain_text("Failed")
 
 
 def report_delay(tab, text):
@@ -325,7 +329,7 @@ def check_redrive_of_one_and_some(c, tab, api):
     tab.shows("4 dead letters")
     expect(tab.main.locator("summary")).to_have_count(4)
     for offset in (0, 2):
-        tab.main.get_by_label(f"Select offset {offset}").check()
+        tab.main.get_by_label(f"Select message 0:{offset}").check()
     tab.click("Redrive 2 selected")
     tab.submit("Redrive")
     expect(tab.main.locator("summary")).to_have_count(2)

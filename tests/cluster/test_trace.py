@@ -53,10 +53,30 @@ def check_dead_letter_is_followed_to_its_end(c, nodes):
 
     text = c.tool("trace", "m1")
     assert "queue mail: dead-lettered, 3 deliveries" in text and "died in mail: delivery_limit" in text, text
+    assert text.count("died in") == 1 and "earlier a dead letter of mail" in text, text
     assert "error: no" in text and "\x1b" not in text, text
     assert json.loads(c.tool("trace", "m1", "--json"))["messages"] == trace(api, "m1")
     assert api("GET", "/traces/6d31?hex=true")["messages"] == trace(api, "m1")
     api("GET", "/traces/m1?hex=true", None, 400)
+
+
+def check_redrive_to_attached_queue_has_readable_id_and_succeeds(c, nodes):
+    api = nodes[0]
+    api("POST", "/topics", {"name": "sales", "partitions": 1})
+    api("PUT", "/queues/ship", {"settings": {"topic": "sales"}})
+    c.tool("produce", "sales", "-H", "correlation-id=a1", "lamp")
+    api("POST", "/queues/ship/settle", {"receipt": receive(api, "ship"), "outcome": "dead"})
+    eventually(lambda: story(api, "a1") == [("published", "sales", "dead_lettered"), ("dead_lettered", "ship.dead", "ready")])
+    api.redrive("/queues/ship.dead")
+    receipt = receive(api, "ship")
+    api("POST", "/queues/ship/messages", {"value": "desk"})
+    for command in "trace a1", "queue peek ship", "queue consumers ship":
+        assert "inbox:0" in (text := c.tool(*command.split())), text
+    assert "desk" in (text := c.tool("queue", "peek", "ship", "--id", "inbox:1")) and "lamp" not in text, text
+    api("POST", "/queues/ship/settle", {"receipt": receipt})
+    eventually(lambda: story(api, "a1")[1:] == [("dead_lettered", "ship.dead", "redriven"), ("redriven", "ship", "settled")])
+    outcome = c.tool("trace", "a1").split("inbox:0")[1]
+    assert "acknowledged" in outcome and "died" not in outcome, outcome
 
 
 def check_topic_shows_groups_and_attached_queues(c, nodes):
@@ -109,6 +129,7 @@ def test_three_nodes():
     with cluster(STABLE_LEADERS) as c:
         nodes = [Client(address) for address in c.addresses]
         for check in (check_dead_letter_is_followed_to_its_end, check_topic_shows_groups_and_attached_queues,
+                      check_redrive_to_attached_queue_has_readable_id_and_succeeds,
                       check_transient_queue_is_searched_unless_exclusive, check_result_is_limited,
                       check_dead_node_gives_partial_result):
             check(c, nodes)

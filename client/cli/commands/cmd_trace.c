@@ -58,16 +58,18 @@ static void add_queue(struct cli_table *table, const json_t *queue)
                    deliveries_text(deliveries, cli_member_integer(queue, "deliveries")), failures);
 }
 
+/* Only the latest death of a dead letter is an outcome. The other deaths are those of earlier copies. */
 static void add_history(struct cli_table *table, const json_t *m)
 {
     char deliveries[TEXT_SIZE], times[TEXT_SIZE];
+    bool is_dead = strcmp(cli_member_text(m, "event"), "dead_lettered") == 0;
     const json_t *death;
     size_t i;
     json_array_foreach(cli_member(m, "deaths"), i, death)
     {
         int64_t count = cli_member_integer(death, "count");
         snprintf(times, sizeof(times), " %" PRId64 " times", count);
-        cli_table_cell(detail_row(table), "  died in %s%s: %s%s", cli_member_text(death, "queue"),
+        cli_table_cell(detail_row(table), "  %s %s%s: %s%s", is_dead && i == 0 ? "died in" : "earlier a dead letter of", cli_member_text(death, "queue"),
                        count > 1 ? times : "", cli_member_text(death, "reason"),
                        deliveries_text(deliveries, i == 0 ? cli_member_integer(m, "dead_deliveries") : 0));
     }
@@ -89,7 +91,7 @@ static void add_preview(struct cli_table *table, const json_t *m)
 
 static void add_message(struct cli_table *table, const json_t *m, int64_t first_ms)
 {
-    char name[TEXT_SIZE], age[DISPLAY_TEXT_SIZE];
+    char name[TEXT_SIZE], age[DISPLAY_TEXT_SIZE], id[DISPLAY_TEXT_SIZE];
     const json_t *item;
     size_t i;
     /* Producers choose the timestamps, so a signed difference could overflow. */
@@ -97,8 +99,7 @@ static void add_message(struct cli_table *table, const json_t *m, int64_t first_
     cli_table_cell(table, "+%s", display_age(age, (int64_t)elapsed_ms));
     cli_table_cell(table, "%s", readable(cli_member_text(m, "event")));
     cli_table_cell(table, "%s %s", cli_member_text(m, "kind"), scoped_name(name, m));
-    cli_table_cell(table, "%" PRId64 ":%" PRId64, cli_member_integer(m, "partition"),
-                   cli_member_integer(m, "offset"));
+    cli_table_cell(table, "%s", display_item_id(id, m));
     add_preview(table, m);
     if (cli_member(m, "transaction") != NULL)
         cli_table_cell(detail_row(table), "  transaction: %s", cli_member_text(m, "transaction"));

@@ -526,7 +526,7 @@ struct edit {
     struct flotilla_header *headers; /* The items of `set`. */
     struct encoding encoding;
     bool is_raw;
-    char position[40]; /* PARTITION:OFFSET */
+    char position[DISPLAY_TEXT_SIZE];
 };
 
 /* Lets the node encode new text if the letter has a schema, because its consumers could not read the text. */
@@ -567,8 +567,7 @@ static int add_position(struct edit *e, json_t *arguments)
     }
     json_object_set(arguments, "partition", cli_member(first, "partition"));
     json_object_set(arguments, "offset", cli_member(first, "offset"));
-    snprintf(e->position, sizeof(e->position), "%" PRId64 ":%" PRId64, cli_member_integer(first, "partition"),
-             cli_member_integer(first, "offset"));
+    display_item_id(e->position, first);
     json_decref(result);
     return status;
 }

@@ -51,11 +51,8 @@ static void protocol_cell(struct cli_table *table, const json_t *holder)
 
 static void id_cell(struct cli_table *table, const json_t *message)
 {
-    if (message == NULL)
-        cli_table_cell(table, "%s", "");
-    else
-        cli_table_cell(table, "%" PRId64 ":%" PRId64, cli_member_integer(message, "partition"),
-                       cli_member_integer(message, "offset"));
+    char id[DISPLAY_TEXT_SIZE];
+    cli_table_cell(table, "%s", message != NULL ? display_item_id(id, message) : "");
 }
 
 static void message_cell(struct cli_table *table, const json_t *consumer)

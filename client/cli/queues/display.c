@@ -1,9 +1,11 @@
 #include "client/cli/queues/display.h"
 
+#include "client/cli/util/operation.h"
 #include "client/cli/util/record_json.h"
 #include "proto/queue/death.h"
 #include "proto/queue/edit.h"
 #include "proto/queue/history.h"
+#include "proto/queue/position.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -47,8 +49,13 @@ const char *display_exact_time(char out[DISPLAY_TEXT_SIZE], int64_t time_ms)
 
 const char *display_id(char out[DISPLAY_TEXT_SIZE], const struct flotilla_message *message)
 {
-    snprintf(out, DISPLAY_TEXT_SIZE, "%" PRIu32 ":%" PRId64, message->partition, message->offset);
-    return out;
+    return message_position_format(out, message->partition, message->offset);
+}
+
+const char *display_item_id(char out[DISPLAY_TEXT_SIZE], const json_t *message)
+{
+    return message_position_format(out, (uint32_t)cli_member_integer(message, "partition"),
+                                   cli_member_integer(message, "offset"));
 }
 
 const char *display_state(const struct flotilla_message *message)

@@ -9,12 +9,13 @@ enum { DISPLAY_TEXT_SIZE = 32 };
 #define DISPLAY_SETTLED ((enum flotilla_message_state)(FLOTILLA_MESSAGE_MOVING + 1))
 
 /* These functions format into `out` and return it: a duration such as "3m20s", a UTC time, and the id
- * PARTITION:OFFSET of a message. */
+ * of a message (proto/queue/position.h). */
 const char *display_age(char out[DISPLAY_TEXT_SIZE], int64_t age_ms);
 const char *display_time(char out[DISPLAY_TEXT_SIZE], int64_t time_ms);
 /* Includes the milliseconds. */
 const char *display_exact_time(char out[DISPLAY_TEXT_SIZE], int64_t time_ms);
 const char *display_id(char out[DISPLAY_TEXT_SIZE], const struct flotilla_message *message);
+const char *display_item_id(char out[DISPLAY_TEXT_SIZE], const json_t *message); /* From an API result. */
 const char *display_state(const struct flotilla_message *message);
 
 /* Adds a cell with the beginning of the bytes, which may be NULL. */

@@ -3,6 +3,7 @@
 #include "client/cli/queues/consumers.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/util/record_json.h"
+#include "proto/queue/position.h"
 #include "proto/util/memory.h"
 #include <errno.h>
 #include <inttypes.h>
@@ -15,14 +16,14 @@ enum { QUEUE_POLL_MS = 500 };
 
 /* ---- the selection ---- */
 
-/* Returns NULL unless the id has the form PARTITION:OFFSET. */
+/* Returns NULL unless the id is a position. */
 static json_t *position_of(const char *id)
 {
-    char partition[10], offset[19], rest;
-    if (id == NULL || sscanf(id, "%9[0-9]:%18[0-9]%c", partition, offset, &rest) != 2)
+    uint32_t partition;
+    int64_t offset;
+    if (id == NULL || !message_position_parse(id, &partition, &offset))
         return NULL;
-    return json_pack("{sI sI}", "partition", strtoll(partition, NULL, 10), "offset",
-                     strtoll(offset, NULL, 10));
+    return json_pack("{sI sI}", "partition", (json_int_t)partition, "offset", (json_int_t)offset);
 }
 
 /* Fails for text that is not UTF-8, so that no condition is lost. */

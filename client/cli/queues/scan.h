@@ -9,7 +9,7 @@
 /* The messages that a command selects. All conditions must hold, and NULL matches all. */
 struct selection {
     const char *queue;
-    const char *id;         /* PARTITION:OFFSET, or else the value of the message-id header. */
+    const char *id;         /* A position, or else the value of the message-id header. */
     const char *filter;     /* A selector. */
     const char *search;     /* Plain text. Only listings accept it. */
     const char *reason;     /* The reason of a dead letter. */
@@ -19,7 +19,7 @@ struct selection {
 
 /* clang-format off */
 #define SELECTION_OPTIONS(selection)                                                                         \
-    {"id", 0, CLI_CONDITION, &(selection).id, "ID", "select one message: PARTITION:OFFSET, or its message id",    \
+    {"id", 0, CLI_CONDITION, &(selection).id, "ID", "select one message: its ID in a list, or its message id",    \
      0, 0},                                                                                                  \
     {"filter", 0, CLI_CONDITION, &(selection).filter, "SELECTOR", "select by key, header or JSON field", 0, 0}
 /* clang-format on */

@@ -42,7 +42,7 @@ function readValue(message, showsBytes) {
   };
 }
 
-const download = ({ partition, offset }, blob) => saveFile(`message-${partition}-${offset}.bin`, blob);
+const download = (message, blob) => saveFile(`message-${fmt.messageId(message).replace(':', '-')}.bin`, blob);
 
 const schemaPair = ([part, { id, subject, version, format }]) => html`
   <dt>${part} schema</dt>
@@ -109,7 +109,7 @@ export const MessageDetail = component(props => {
 const messageLine = message => html`
   <summary class="message-line">
     <span class="muted">${fmt.time(message.timestamp_ms)}</span>
-    <span>${message.partition} / ${message.offset}</span>
+    <span>${fmt.messageId(message)}</span>
     <span class="mono">${fmt.excerpt(message, 'key')}</span>
     <span class="mono ${!message.value && !message.value_base64 && 'muted'}">
       ${(message.holder || message.state === 'settled') && html`<span class="badge info">${fmt.words(message.state)}</span>`} ${fmt.valueLine(message)}
@@ -126,7 +126,7 @@ const MessageRow = component(props => {
     </details>`;
 });
 
-const heading = html`<div class="message-line heading"><span>Time</span><span>Partition / offset</span><span>Key</span><span>Value</span></div>`;
+const heading = html`<div class="message-line heading"><span>Time</span><span>Partition:offset</span><span>Key</span><span>Value</span></div>`;
 const warningNote = warning => warning && html`<p class="note warn">${fmt.sentence(warning)}</p>`;
 
 /** The newest messages of the stream at `url`, which must not change. It waits while `isPaused` is true, and then catches up. */
@@ -208,7 +208,7 @@ const SearchResults = component(props => {
   const row = message => html`
     <div key="${message.partition}/${message.offset}" class="message">
       ${props.selection && html`
-        <input type="checkbox" aria-label="Select offset ${message.offset}" checked=${selected.has(message)}
+        <input type="checkbox" aria-label="Select message ${fmt.messageId(message)}" checked=${selected.has(message)}
                onchange=${event => (event.target.checked ? selected.add(message) : selected.delete(message))}>`}
       ${MessageRow({ message, actions: props.actions })}
     </div>`;
@@ -277,7 +277,7 @@ export function askToPublish(name, url, ...fields) {
     async submit({ content = '', member, ...message }) {
       const result = await change('POST', url, member === 'none' ? message : { ...message, [member]: content }).catch(explainRejection);
       if (result.duplicate) return 'The message was dropped as a duplicate.';
-      return 'offset' in result ? `Published to partition ${result.partition} at offset ${result.offset}.` : 'Published.';
+      return 'offset' in result ? `Published as ${fmt.messageId(result)}.` : 'Published.';
     },
   });
 }

@@ -25,6 +25,12 @@ export const time = known(timeMs => {
   return local.toJSON()?.replace('T', ' ').slice(0, -1) ?? String(timeMs);
 });
 
+const INBOX_FIRST_OFFSET = 1e15;
+
+/** Names a message as the command line does (proto/queue/position.h). */
+export const messageId = ({ partition, offset }) =>
+  (partition === 0 && offset >= INBOX_FIRST_OFFSET ? `inbox:${offset - INBOX_FIRST_OFFSET}` : `${partition}:${offset}`);
+
 export const SCHEMA_FORMATS = { AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' };
 export const schemaFormat = (type = 'AVRO') => SCHEMA_FORMATS[type];
 

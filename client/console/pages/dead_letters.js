@@ -99,7 +99,7 @@ function askToEdit(url, message) {
   const newValue = ({ encoding, content = '', newJson = '' }) => (encoding === 'json' ? newJson !== indented && { value_json: newJson }
     : plain(content) !== plain(original) && { [member]: usesCrLf ? plain(content).replaceAll('\n', '\r\n') : content });
   ask({
-    title: `Edit and redrive ${partition} / ${offset}`, action: 'Save and redrive', wide: true,
+    title: `Edit and redrive ${fmt.messageId(message)}`, action: 'Save and redrive', wide: true,
     text: 'Consumers receive the edited message. Its history keeps the original and your name.',
     fields: [
       ...json ? [{ name: 'encoding', label: 'Edit as', options: { json: 'JSON', bytes: 'Base64' } }, {

@@ -8,12 +8,14 @@ import { go, link, manualLink } from '../core/route.js';
 import { bind, component, html } from '../core/view.js';
 
 const EVENTS = { published: 'Published to', dead_lettered: 'Dead-lettered to', redriven: 'Redriven to' };
+const STATES = { leased: 'in flight', settled: 'acknowledged or removed' };
 const TONES = { settled: 'good', committed: 'good', dead_lettered: 'bad', aborted: 'bad', delayed: 'warn', filtered: '', skipped: '' };
 
-const stateBadge = state => html`<span class="badge ${TONES[state] ?? 'info'}">${state === 'leased' ? 'in flight' : fmt.words(state)}</span>`;
+const stateBadge = state => html`<span class="badge ${TONES[state] ?? 'info'}">${STATES[state] ?? fmt.words(state)}</span>`;
 const vhostOf = ({ vhost }) => vhost && vhost !== '/' && ` in ${vhost}`;
 
-function deathOf({ deaths: [latest], dead_deliveries: attempts, dead_error: error }) {
+function deathOf({ event, deaths: [latest], dead_deliveries: attempts, dead_error: error }) {
+  if (event !== 'dead_lettered') return latest && `Earlier a dead letter of ${latest.queue} (${fmt.words(latest.reason)})`;
   const after = attempts ? ` after ${fmt.plural(attempts, 'attempt')}` : '';
   return latest && `Failed in ${latest.queue}${after} (${fmt.words(latest.reason)})${error ? `: ${error}` : ''}`;
 }
@@ -46,7 +48,7 @@ const TraceStep = component(props => {
         <div class="card stack">
           <div class="section-header">
             <h2>${EVENTS[event]} ${kind} <a href=${place}>${name}</a>${vhostOf(message)}</h2>
-            <span class="muted">partition ${partition}, offset ${offset} · ${fmt.time(message.timestamp_ms)}</span>
+            <span class="muted">${fmt.messageId(message)} · ${fmt.time(message.timestamp_ms)}</span>
           </div>
           ${death && html`<p class=${isDead ? 'note bad' : 'muted'}>${death}</p>`}
           ${message.transaction && html`<p>Transaction ${stateBadge(message.transaction)}</p>`}

@@ -11,6 +11,7 @@
 #include "node/service/removal/removal.h"
 #include "node/service/removal/survey.h"
 #include "proto/queue/edit.h"
+#include "proto/queue/position.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -325,6 +326,7 @@ static void redrive_range(struct inspect_op *op, int64_t end_offset)
 
 static void on_redrive_checked(void *data, const struct redrive_verdict *v)
 {
+    char id[MESSAGE_POSITION_SIZE];
     struct inspect_op *op = data;
     /* A redrive skips a message that is leased or moving, so its violation is no obstacle. */
     bool is_skipped = v->state == MESSAGE_LEASED || v->state == MESSAGE_MOVING;
@@ -337,8 +339,7 @@ static void on_redrive_checked(void *data, const struct redrive_verdict *v)
     else if (op->scan.edited != NULL)
         finish(op, v->status, "the edited message is invalid: %s", v->error);
     else
-        finish(op, v->status, "the redrive stopped at message %" PRIu32 ":%" PRId64 ": %s",
-               op->scan.cursor.partition, v->offset, v->error);
+        finish(op, v->status, "the redrive stopped at message %s: %s", message_position_format(id, op->scan.cursor.partition, v->offset), v->error);
 }
 
 static void check_redrive(struct inspect_op *op, const Flotilla__QueueResult *result,

@@ -9,6 +9,7 @@
 #include "proto/error.h"
 #include "proto/queue/death.h"
 #include "proto/queue/edit.h"
+#include "proto/queue/position.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -21,7 +22,7 @@ struct edit_op {
     struct definition_req lookup;
     struct inspect_req step;
     uint64_t queue_id, target_id;
-    char id[40]; /* PARTITION:OFFSET */
+    char id[MESSAGE_POSITION_SIZE];
 
     enum message_state state; /* 0 until the letter has been read. */
     struct bytes letter;      /* A copy, which is empty if the letter is too large. */
@@ -248,7 +249,7 @@ void dead_letter_edit(const struct session *session, struct edit_req *req, edit_
     *op = (struct edit_op){.session = session, .req = req, .lookup.data = op};
     req->cb = cb;
     async_begin(&req->async, &edit_type, session->service->env, req->text);
-    snprintf(op->id, sizeof(op->id), "%" PRIu32 ":%" PRId64, req->ref.partition, req->ref.offset);
+    message_position_format(op->id, req->ref.partition, req->ref.offset);
     queue_find(session, &op->lookup, req->vhost, req->queue, ACL_READ, on_queue_found);
     async_submitted(&req->async);
 }
