@@ -215,12 +215,25 @@ static const char *assignor_name(const struct consumer_group *g)
     return "uniform";
 }
 
+/* Native members and those of KIP-848 share one engine, so only the members reveal the protocol. */
+static const char *protocol_name(const struct consumer_group *g)
+{
+    bool has_native = false, has_kafka = false;
+    for (const struct consumer_member *m = g->members; m != NULL; m = m->hh.next) {
+        has_kafka |= m->value->polls;
+        has_native |= !m->value->polls;
+    }
+    if (has_kafka)
+        return has_native ? "mixed" : "consumer";
+    return has_native ? "native" : "";
+}
+
 static struct group_info describe(const char *name, const struct consumer_group *g)
 {
     struct group_info info = {.name = name, .protocol = "", .assignor = "", .group = g};
     if (g == NULL)
         return info;
-    info.protocol = g->protocol;
+    info.protocol = protocol_name(g);
     info.assignor = assignor_name(g);
     info.epoch = g->epoch;
     info.members = consumer_group_size(g);

@@ -122,11 +122,11 @@ flotilla consume orders --group pair >"$directory/a" & one=$!
 flotilla consume 'ord*' --group pair --from beginning -X group.instance.id=till-7 >"$directory/b" & two=$!
 read_all() { for ((i = 0; i < 1200; i++)); do [ "$(cat "$directory/a" "$directory/b" | wc -l)" -ge 6001 ] && return; sleep 0.05; done; return 1; }
 read_all || fail "two members have not read everything"
-eventually 0 'pair +stable +2 +flotilla +sticky' flotilla group list
-expect 0 'group pair: stable, 2 members, sticky' flotilla group describe pair
-eventually 0 'orders +7 .* (till-7|[0-9a-f]{8}) +127.0.0.1$' flotilla group describe pair
+eventually 0 'pair +stable +2 +native +sticky' flotilla group list
+expect 0 'group pair: stable, 2 members, protocol native, assignor sticky' flotilla group describe pair
+eventually 0 'orders +7 .* flotilla( \(till-7\))? +127.0.0.1$' flotilla group describe pair
 [ "$(flotilla group describe pair | wc -L)" -le 100 ] || fail "group describe is too wide"
-eventually 0 'till-7 +flotilla +127.0.0.1 .* orders [0-7]' flotilla group members pair
+eventually 0 'flotilla \(till-7\) +127.0.0.1 .* orders [0-7]' flotilla group members pair
 expect 0 '"instance":"till-7"' flotilla group members pair --json
 expect 1 'group pair has members' flotilla group reset pair --to earliest
 expect 1 'group pair: the group has members' flotilla group delete pair

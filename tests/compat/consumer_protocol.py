@@ -114,8 +114,14 @@ class Group(contextlib.AbstractContextManager):
         if sorted(self.model.values) != sorted(self.produced):
             raise Failure("the received values differ from the sent ones")
         listed = json.loads(self.flotilla("group", "members", self.name, "--json"))["members"]
-        if json.loads(self.flotilla("group", "describe", self.name, "--json"))["protocol"].startswith("flotilla") == is_classic:
-            raise Failure("the group has the wrong protocol")
+        described = self.flotilla("group", "describe", self.name)
+        is_native = {member["client_id"] == "flotilla" for member in listed}
+        protocol = "classic" if is_classic else "native" if all(is_native) else "mixed" if any(is_native) else "consumer"
+        if "protocol " + protocol not in described:
+            raise Failure("the group has the wrong protocol: " + described)
+        if len({member["name"] for member in listed}) != len(listed) or not all(
+                member["client_id"] in described and member["host"] in described for member in listed if member["assigned"]):
+            raise Failure("the members are not named: " + described)
         if len(listed) != len(self.members):
             raise Failure("`flotilla group members` lists %d members, not %d" % (len(listed), len(self.members)))
 

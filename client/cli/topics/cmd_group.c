@@ -4,7 +4,6 @@
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/position.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 #include <string.h>
 
@@ -64,27 +63,10 @@ static int list_groups(const struct cli_command *self, int argc, char **argv)
 
 /* ---- describe ---- */
 
-static bool ends_with_uuid(const char *text, size_t size)
-{
-    static const char form[] = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
-    size_t length = sizeof(form) - 1;
-    for (size_t i = 0; size >= length && i < length; i++) {
-        char c = text[size - length + i];
-        if (form[i] == 'x' ? !isxdigit((unsigned char)c) : c != '-') {
-            return false;
-        }
-    }
-    return size >= length;
-}
-
-/* Adds a cell with the owner's id. A trailing UUID is shortened to eight digits; `group members` shows the
- * full id. */
 static void owner_cell(struct cli_table *table, const json_t *row)
 {
-    const char *instance = cli_member_text(row, "owner.instance");
-    const char *name = instance[0] != 0 ? instance : or_dash(cli_member_text(row, "member"));
-    size_t size = strlen(name);
-    cli_table_cell(table, "%.*s", (int)(ends_with_uuid(name, size) ? size - 28 : size), name);
+    int64_t others = cli_member_integer(row, "other_members");
+    cli_table_cell(table, others > 0 ? "%s and %" PRId64 " more" : "%s", or_dash(cli_member_text(row, "owner.name")), others);
 }
 
 static const struct cli_column lag_columns[] = {
@@ -95,7 +77,7 @@ static const struct cli_column lag_columns[] = {
     {"END", .path = "end_offset", .format = COLUMN_NUMBER},
     {"LAG", .path = "lag", .format = COLUMN_NUMBER},
     {"LAG TIME", .path = "lag_ms", .format = COLUMN_DURATION},
-    {"OWNER", .cell = owner_cell},
+    {"CLIENT", .cell = owner_cell},
     {"HOST", .path = "owner.host"},
     {"METADATA", .path = "metadata", .format = COLUMN_OPTIONAL},
     {0},
@@ -118,12 +100,12 @@ static void print_lag(const json_t *group)
 {
     json_t *rows = cli_member(group, "partitions");
     int64_t members = cli_member_integer(group, "member_count"), lag = cli_member_integer(group, "lag");
-    const char *assignor = cli_member_text(group, "assignor");
+    const char *assignor = cli_member_text(group, "assignor"), *protocol = cli_member_text(group, "protocol");
     char total[32];
     cli_line(
-        stdout, "group %s: %s, %" PRId64 " member%s%s%s, epoch %" PRId64 ", lag %s%s",
+        stdout, "group %s: %s, %" PRId64 " member%s%s%s%s%s, epoch %" PRId64 ", lag %s%s",
         cli_member_text(group, "name"), cli_member_text(group, "state"), members, members == 1 ? "" : "s",
-        assignor[0] != 0 ? ", " : "", assignor, cli_member_integer(group, "epoch"),
+        protocol[0] != 0 ? ", protocol " : "", protocol, assignor[0] != 0 ? ", assignor " : "", assignor, cli_member_integer(group, "epoch"),
         lag >= 0 ? cli_count(total, sizeof(total), (uint64_t)lag) : "unknown", lag >= 0 ? " records" : "");
     putchar('\n');
     if (json_array_size(rows) == 0) {
@@ -175,15 +157,14 @@ static void target_cell(struct cli_table *table, const json_t *member)
 }
 
 static const struct cli_column member_columns[] = {
-    {"MEMBER", .path = "id"},
-    {"INSTANCE", .path = "instance", .format = COLUMN_OPTIONAL},
-    {"CLIENT", .path = "client_id"},
+    {"CLIENT", .path = "name"},
     {"HOST", .path = "host"},
     {"RACK", .path = "rack", .format = COLUMN_OPTIONAL},
     {"EPOCH", .path = "epoch", .format = COLUMN_NUMBER},
     {"LAST HEARTBEAT", .path = "heartbeat_age_ms", .format = COLUMN_DURATION},
     {"ASSIGNED", .cell = assigned_cell},
     {"TARGET", .cell = target_cell},
+    {"MEMBER ID", .path = "id"},
     {0},
 };
 

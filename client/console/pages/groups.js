@@ -33,19 +33,24 @@ export const Groups = component(() => {
 const onPage = all => ({ rows: all.slice(Number(route.query.skip) || 0).slice(0, PAGE_SIZE), total: all.length });
 const committed = group => group.partitions.reduce((sum, p) => sum + (p.committed_offset ?? 0), 0);
 
-const memberTable = ({ members, partitions }) => dataTable({
-  columns: 'Member, Client, Host, #Partitions, #Last heartbeat', ...onPage(members),
+const memberTable = ({ members }) => dataTable({
+  columns: 'Client, Host, #Partitions, #Last heartbeat, Member id', ...onPage(members),
   cells: row => html`
-    <td class="mono long">${row.id} ${row.instance && html`<span class="badge">${row.instance}</span>`}</td>
-    <td class="long">${row.client_id}</td>
+    <td class="long">${row.name}</td>
     <td>${row.host}</td>
-    <td class="number">${fmt.count(partitions.filter(p => p.member === row.id).length)}</td>
-    <td class="number">${fmt.duration(row.heartbeat_age_ms)} ago</td>`,
+    <td class="number">${fmt.count(row.assigned.flatMap(topic => topic.partitions).length)}</td>
+    <td class="number">${fmt.duration(row.heartbeat_age_ms)} ago</td>
+    <td class="mono muted long">${row.id}</td>`,
   empty: emptyState('No members', 'The group keeps its offsets, and the next consumer continues there.'),
 });
 
-const offsetTable = ({ partitions }) => dataTable({
-  columns: 'Topic, #Partition, #Committed, #End, #Lag in records, #Lag in time, Member', ...onPage(partitions),
+function ownerOf({ member, other_members: others }, members) {
+  const owner = members.find(({ id }) => id === member);
+  return owner && html`${owner.name} <span class="muted">on ${owner.host}${others && `, and ${others} more`}</span>`;
+}
+
+const offsetTable = ({ members, partitions }) => dataTable({
+  columns: 'Topic, #Partition, #Committed, #End, #Lag in records, #Lag in time, Client', ...onPage(partitions),
   cells: row => html`
     <td class="name"><a href=${link('topics', row.topic)}>${row.topic}</a> ${row.error && html`<span class="badge bad">${row.error.title}</span>`}</td>
     <td class="number">${row.partition}</td>
@@ -56,7 +61,7 @@ const offsetTable = ({ partitions }) => dataTable({
          href=${link('topics', row.topic, { order: 'oldest', partition: row.partition, offset: row.committed_offset })}>${fmt.count(row.lag)}</a>`
       : fmt.count(row.lag)}</td>
     <td class="number">${fmt.duration(row.lag_ms)}</td>
-    <td class="mono muted long">${row.member}</td>`,
+    <td class="long">${ownerOf(row, members)}</td>`,
   empty: emptyState('No offsets', 'The group has no partitions and has committed nothing.'),
 });
 
@@ -89,6 +94,7 @@ const StoredGroup = component(({ name }) => {
     ${whenLoaded(group, data => html`
       <dl class="figures">
         ${keyFigure('State', data.state)}
+        ${keyFigure('Protocol', data.protocol || '–')}
         ${keyFigure('Members', fmt.count(data.member_count))}
         ${keyFigure('Lag in records', fmt.count(data.lag))}
         ${keyFigure('Lag in time', fmt.duration(data.lag_ms))}

@@ -49,7 +49,7 @@ static void finish_or_forward(struct group_req *req, int status)
     STRING("name", REQUIRED, "The group's name."),                                                           \
         STRING("state", REQUIRED,                                                                            \
                "empty, stable, reconciling, preparing-rebalance or completing-rebalance."),                  \
-        STRING("protocol", REQUIRED, "The membership protocol; may be empty."),                              \
+        STRING("protocol", REQUIRED, "native, classic, consumer (KIP-848), mixed (native and Kafka) or share. It may be empty without members."),                              \
         STRING("assignor", REQUIRED, "The assignment strategy; may be empty."),                              \
         INTEGER("epoch", REQUIRED, "The group's epoch or generation."),                                      \
         INTEGER("member_count", REQUIRED, "The number of members.")
@@ -166,6 +166,7 @@ static const struct field assignment_fields[] = {
 
 static const struct field member_fields[] = {
     STRING("id", REQUIRED, "The member's id."),
+    STRING("name", REQUIRED, "The client id for display, with the instance id, or a number if a host repeats it."),
     STRING("instance", OPTIONAL, "The instance id of a static member."),
     STRING("client_id", REQUIRED, "The name that the client has given itself."),
     STRING("host", REQUIRED, "The client's address."),
@@ -182,6 +183,7 @@ static const struct field member_fields[] = {
 static const struct field progress_fields[] = {
     OFFSET_ROW_FIELDS,
     STRING("member", OPTIONAL, "The id of the member that owns the partition."),
+    INTEGER("other_members", OPTIONAL, "The number of further members of a share group that read it."),
     INTEGER("committed_offset", OPTIONAL, "The next offset that the group reads."),
     INTEGER("initial_offset", OPTIONAL, "Before the first commit: where the owner began to read, if known."),
     INTEGER("commit_time_ms", OPTIONAL, "The time of the commit."),
@@ -257,6 +259,15 @@ static void add_offset(void *data, const struct offset_commit *commit)
     }
 }
 
+static void add_owner(json_t *row, json_t *owner)
+{
+    const json_t *first = json_object_get(row, "member");
+    if (first == NULL)
+        json_object_set(row, "member", owner);
+    else if (first != owner)
+        row_set_integer(row, "other_members", json_integer_value(json_object_get(row, "other_members")) + 1);
+}
+
 /* Lists a sorted set by topic. If `owner` is not NULL, also sets it as the member of the partitions' rows. */
 static json_t *list_partitions(struct collector *c, const struct partition_set *set, json_t *owner)
 {
@@ -273,7 +284,7 @@ static json_t *list_partitions(struct collector *c, const struct partition_set *
         previous = topic;
         json_array_append_new(numbers, json_integer(set->items[i].partition));
         if (owner != NULL)
-            json_object_set(find_or_add_row(c, topic, set->items[i].partition), "member", owner);
+            add_owner(find_or_add_row(c, topic, set->items[i].partition), owner);
     }
     return list;
 }
@@ -315,6 +326,27 @@ static json_t *describe_member(struct collector *c, const struct group_summary *
                      (json_int_t)m->heartbeat_age_ms, "epoch", (json_int_t)m->epoch, "rack",
                      text_unless_empty(m->rack), "topics", c->topics, "pattern",
                      text_unless_empty(m->pattern), "assigned", assigned, "target", target);
+}
+
+/* Many applications keep their library's default client id, so it alone does not distinguish members. */
+static void name_members(json_t *members)
+{
+    json_t *counts = json_object(), *member;
+    for (size_t i = 0; (member = json_array_get(members, i)) != NULL; i++) {
+        const char *id, *client_id, *host, *instance = NULL;
+        json_unpack(member, "{ss ss ss s?s}", "id", &id, "client_id", &client_id, "host", &host, "instance", &instance);
+        const char *name = client_id[0] != '\0' ? client_id : id;
+        if (instance != NULL) {
+            json_object_set_new(member, "name", json_sprintf("%s (%s)", name, instance));
+            continue;
+        }
+        json_t *key = json_sprintf("%s %s", host, name);
+        int count = (int)json_integer_value(json_object_get(counts, json_string_value(key))) + 1;
+        json_object_set_new(counts, json_string_value(key), json_integer(count));
+        json_object_set_new(member, "name", count > 1 ? json_sprintf("%s #%d", name, count) : json_string(name));
+        json_decref(key);
+    }
+    json_decref(counts);
 }
 
 struct describing {
@@ -391,6 +423,7 @@ static void on_described(struct group_req *base, int status)
         share_offsets_each_lag(&d->req, add_share_lag, &c);
     rows_sort(c.rows);
     if (call->operation->result == group_fields) { /* A list needs only the figures. */
+        name_members(members);
         json_object_set(result, "members", members);
         json_object_set(result, "partitions", c.rows);
     }
