@@ -324,7 +324,7 @@ endforeach()
 add_dependencies(disk_fault clock_fault)
 
 set(LONG_CLUSTER_TESTS
-    address_change alerts amplification apply backup_commands balance bench bucket catchup cli console console_login dashboard demo_keep dev disk disk_errors disk_snapshot disk_state
+    address_change alerts amplification apply backup_commands balance bench bucket bundle catchup cli console console_login dashboard demo_keep dev disk disk_errors disk_snapshot disk_state
     drill_copy encoded_messages forgery freeze groups host_commands http_decoding http_faults http_fuzz http_streams init inspection instructions join
     kill leave many_partitions memory monitor namespaces one_answer operator_mistakes overload peer_attack peer_rotation pipe_faults protocol_defaults
     queue_limits reassign remote_commands remote_storage replaced restore restored_clients revocation runbooks schema_cli secrets secure_running shared_ports shares site_loss sqs_listener steady_bench testssl token_roles trace users_and_acls wal
@@ -358,6 +358,8 @@ test(cluster/pipe_all LONG NEEDS ${PROGRAMS} COMMAND cluster/test_pipe.sh ${BUIL
 
 # A sample runs one part of the long test of the same name.
 test(cluster/backup_commands_sample NEEDS ${PROGRAMS} COMMAND cluster/test_backup_commands.py ${BUILD} test_list_verify_and_restart)
+test(cluster/bundle_sample NEEDS ${PROGRAMS}
+     COMMAND cluster/test_bundle.py ${BUILD} test_no_secret_or_message_is_collected test_frontends_log_their_error_texts_as_detail)
 test(cluster/http_streams_sample NEEDS ${PROGRAMS} COMMAND cluster/test_http_streams.py ${BUILD} test_open_cluster)
 test(cluster/many_partitions_sample NEEDS ${PROGRAMS}
      COMMAND cluster/test_many_partitions.py ${BUILD} --partitions 600 --file-limit 256)

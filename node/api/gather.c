@@ -3,6 +3,8 @@
 #include "node/api/problem.h"
 #include "node/config/config.h"
 #include "node/service/metadata_view.h"
+#include "node/session/authorize.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -220,6 +222,27 @@ void gather_from_live_nodes(struct api_call *call, const struct api_operation *o
     }
     json_decref(arguments);
     release_rows(g);
+}
+
+bool forward_to_named_host(struct api_call *call)
+{
+    char text[64];
+    uint32_t host_id = (uint32_t)api_integer(call, "node", 0);
+    if (host_id == host_of_node(call->service->config->node_id))
+        return false;
+    int denial = authorize(call->session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    if (denial != 0) {
+        api_fail(call, denial, NULL);
+    } else if (view_live_core(call->service, host_id) != 0) {
+        api_forward(call, view_live_core(call->service, host_id));
+    } else if (core_of_node(host_id) == 0 && view_node(call->service, host_id) != NULL) {
+        api_fail(call, ERR_TIMED_OUT, "the node is down or unreachable");
+    } else {
+        snprintf(text, sizeof(text), "there is no node %u", host_id);
+        bool knows_nodes = view_is_loaded(call->service) && view_controller(call->service) != 0;
+        api_fail(call, knows_nodes ? ERR_NOT_FOUND : ERR_LEADER_NOT_AVAILABLE, text);
+    }
+    return true;
 }
 
 /* ---- lists ---- */

@@ -40,6 +40,10 @@ void gather_rows(struct api_call *call, const struct api_operation *operation, j
 void gather_from_live_nodes(struct api_call *call, const struct api_operation *operation, json_t *arguments,
                             rows_cb done);
 
+/* Returns false if the argument "node" names this host. Otherwise forwards the call to that host, or fails
+ * it. */
+bool forward_to_named_host(struct api_call *call);
+
 /* ---- lists of the objects that coordinators hold ---- */
 
 struct coordinated_list {

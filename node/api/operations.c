@@ -38,6 +38,7 @@ static const struct {
     {"Flows", flow_operations},
     {"Monitoring", monitor_operations},
     {"Monitoring", limit_operations},
+    {"Monitoring", diagnostic_operations},
     {"Monitoring", history_operations},
     {"Requests", request_operations},
     {"Traces", trace_operations},
@@ -62,9 +63,10 @@ const struct api_operation *operation_at(size_t index, const char **section)
 const struct api_operation *operation_by_id(const char *id)
 {
     static const struct api_operation *const internal[] = {
-        status_report_operations, leader_operations,       search_leader_operations,
-        figure_leader_operations, group_leader_operations, consumer_node_operations,
-        reader_node_operations,   channel_node_operations, limit_node_operations};
+        status_report_operations,  leader_operations,       search_leader_operations,
+        figure_leader_operations,  group_leader_operations, consumer_node_operations,
+        reader_node_operations,    channel_node_operations, limit_node_operations,
+        diagnostic_core_operations};
     const struct api_operation *o;
     for (size_t i = 0; i < sizeof(internal) / sizeof(internal[0]); i++)
         for (o = internal[i]; o->id != NULL; o++)

@@ -12,7 +12,7 @@ extern const struct api_operation trace_operations[], catalog_operations[];
 extern const struct api_operation follow_operations[], subject_operations[];
 extern const struct api_operation schema_operations[], definition_operations[];
 extern const struct api_operation backup_operations[];
-extern const struct api_operation monitor_operations[], limit_operations[];
+extern const struct api_operation monitor_operations[], limit_operations[], diagnostic_operations[];
 extern const struct api_operation offset_operations[], group_operations[], transaction_operations[];
 extern const struct api_operation request_operations[];
 extern const struct api_operation consumer_operations[];
@@ -28,7 +28,8 @@ extern const struct api_operation search_operations[], scan_operations[], flow_o
  * them. */
 extern const struct api_operation leader_operations[], search_leader_operations[], figure_leader_operations[],
     group_leader_operations[];
-extern const struct api_operation status_report_operations[], limit_node_operations[];
+extern const struct api_operation status_report_operations[], limit_node_operations[],
+    diagnostic_core_operations[];
 extern const struct api_operation consumer_node_operations[], reader_node_operations[],
     channel_node_operations[];
 

@@ -278,7 +278,7 @@ uint16_t node_peer_port(const struct node *n)
 void node_start_watchdog(struct node *n)
 {
     watchdog_start(n->env, &(struct watchdog_options){STDERR_FILENO, n->config.node_id, n->config.log_level,
-                                                      &n->metrics});
+                                                      &n->metrics, n->logger});
 }
 
 struct logger *node_logger(struct node *n)

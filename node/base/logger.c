@@ -1,6 +1,7 @@
 /* Formats log lines and maintains the ring buffer of recent lines. */
 #include "node/base/logger.h"
 #include "node/base/assert.h"
+#include "node/base/recent_log.h"
 #include "proto/node_id.h"
 #include "proto/util/log_output.h"
 #include "proto/util/memory.h"
@@ -252,4 +253,38 @@ void logger_dump_recent(const struct logger *l, int fd)
         }
     }
     log_output_write(fd, l->ring, l->at, LOG_FATAL_WAIT_MS);
+}
+
+/* Edits the lines in place. A truncated line can end inside a quoted value. */
+static void remove_details(char *text)
+{
+    static const char field[] = " detail=\"";
+    char *to = text;
+    for (const char *from = text; *from != '\0';) {
+        bool is_detail = strncmp(from, field, strlen(field)) == 0;
+        if (!is_detail && *from != '"') {
+            *to++ = *from++;
+            continue;
+        }
+        const char *value = from + (is_detail ? strlen(field) : 1), *end = value;
+        while (*end != '"' && *end != '\n')
+            end += end[0] == '\\' && end[1] != '\n' ? 2 : 1;
+        while (from < (is_detail ? value : end))
+            *to++ = *from++;
+        *to++ = *end;
+        from = end + 1;
+    }
+    *to = '\0';
+}
+
+char *logger_copy_recent(const struct logger *l)
+{
+    size_t old_size = l->wrapped ? RING_SIZE - l->at : 0;
+    char *text = memory_zalloc(old_size + l->at + 1);
+    memcpy(text, l->ring + l->at, old_size);
+    memcpy(text + old_size, l->ring, l->at);
+    const char *first = l->wrapped ? text + strcspn(text, "\n") + 1 : text;
+    memmove(text, first, strlen(first) + 1);
+    remove_details(text);
+    return text;
 }

@@ -1,4 +1,4 @@
-/* Parses the values of settings, and formats their allowed ranges. */
+/* Parses and formats the values of settings, and formats their allowed ranges. */
 #include "node/base/assert.h"
 #include "node/config/settings.h"
 #include "proto/error.h"
@@ -346,4 +346,72 @@ int setting_set(const struct setting *s, struct node_config *config, const char 
     default:
         return set_number(s, field, text, message, message_size);
     }
+}
+
+/* ---- formatting ---- */
+
+static void format_listener(const struct listener_config *l, FILE *out)
+{
+    char text[ADDRESS_TEXT_SIZE];
+    const struct endpoint *e = &l->advertised;
+    fprintf(out, "%s%s=%s://%s", ftell(out) > 0 ? ", " : "", e->name, e->protocol,
+            address_format(l->bind.host, l->bind.port, text));
+    fprintf(out, "?advertise=%s&security=%s", address_format(e->address.host, e->address.port, text),
+            listener_security_name(e->security));
+}
+
+static void format_number(const struct setting *s, const void *field, FILE *out)
+{
+    char text[UNITS_TEXT_SIZE];
+    uint64_t value = s->capacity == sizeof(uint16_t)   ? *(const uint16_t *)field
+                     : s->capacity == sizeof(uint32_t) ? *(const uint32_t *)field
+                                                       : *(const uint64_t *)field;
+    print_quantity(value, s->kind, text);
+    if (value >= s->min && value <= s->max) /* Any other value marks a setting that is not set. */
+        fprintf(out, "%s", text);
+}
+
+char *setting_format(const struct setting *s, const struct node_config *config)
+{
+    static const char *const levels[] = {"trace", "debug", "info", "warn", "error"};
+    const void *field = (const char *)config + s->field;
+    char text[ADDRESS_TEXT_SIZE];
+    struct listener_list listeners;
+    char *value;
+    size_t size;
+    FILE *out = open_memstream(&value, &size);
+    ASSERT(out != NULL);
+    switch (s->kind) {
+    case SETTING_TEXT:
+    case SETTING_PATH:
+    case SETTING_HOST:
+        fprintf(out, "%s", (const char *)field);
+        break;
+    case SETTING_CHOICE:
+    case SETTING_LEVEL:
+        fprintf(out, "%s", (s->kind == SETTING_LEVEL ? levels : s->choices)[*(const unsigned *)field]);
+        break;
+    case SETTING_SWITCH:
+        fprintf(out, "%s", *(const bool *)field ? "true" : "false");
+        break;
+    case SETTING_LISTENERS:
+        config_listeners(config, &listeners);
+        for (unsigned i = 0; i < config->listeners.count; i++)
+            format_listener(&listeners.items[i], out);
+        break;
+    case SETTING_JOIN:
+        for (unsigned i = 0; i < config->join_count; i++)
+            fprintf(out, "%s%s", i > 0 ? ", " : "",
+                    address_format(config->join[i].host, config->join[i].port, text));
+        break;
+    case SETTING_PEERS:
+        for (const struct config_peer *p = config->peers; p < config->peers + config->peer_count; p++)
+            fprintf(out, "%s%" PRIu32 "@%s", ftell(out) > 0 ? ", " : "", p->id,
+                    address_format(p->host, p->port, text));
+        break;
+    default:
+        format_number(s, field, out);
+    }
+    fclose(out);
+    return value;
 }

@@ -1,4 +1,4 @@
-/* The table of settings, and the functions that parse and format one setting. Internal to node/config. */
+/* The table of settings, and the functions that parse and format one setting. */
 #ifndef CONFIG_SETTINGS_H
 #define CONFIG_SETTINGS_H
 
@@ -56,6 +56,8 @@ const struct setting *settings_find(const char *name);
  * the allowed range. The caller adds the setting's name. */
 int setting_set(const struct setting *s, struct node_config *config, const char *text, char *message,
                 size_t message_size);
+/* Returns the value in the syntax of setting_set, or "" if it is not set. The caller frees it. */
+char *setting_format(const struct setting *s, const struct node_config *config);
 /* Formats the allowed values, for example "64KiB to 1GiB" or "trace, debug, info, warn, error". */
 void setting_range(const struct setting *s, char *out, size_t out_size);
 

@@ -254,7 +254,7 @@ void watchdog_start(struct env *env, const struct watchdog_options *o)
     w->loop_thread = pthread_self();
     pthread_getcpuclockid(w->loop_thread, &w->loop_clock);
     w->cpu_before_ns = loop_cpu_ns(w);
-    w->logger = logger_create(o->log_fd, o->node_id, o->log_level, wall_ms, env);
+    w->logger = o->logger;
     w->thread_logger = logger_create(o->log_fd, o->node_id, o->log_level, wall_ms, env);
     sem_init(&w->stop, 0, 0);
     add_metrics(w, o->metrics);
@@ -280,7 +280,6 @@ void watchdog_stop(struct env *env)
     metrics_remove(&w->computing_metric);
     metrics_remove(&w->waiting_metric);
     metrics_remove(&w->iterations_metric);
-    logger_destroy(w->logger);
     logger_destroy(w->thread_logger);
     free(w);
 }

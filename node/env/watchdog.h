@@ -16,10 +16,11 @@ struct env;
 struct watchdog;
 
 struct watchdog_options {
-    int log_fd; /* A logger belongs to one thread, so the watchdog creates its own. */
+    int log_fd; /* A logger belongs to one thread, so the watchdog's thread has its own. */
     uint32_t node_id;
     enum log_level log_level;
     struct metrics *metrics; /* Must outlive the watchdog. */
+    struct logger *logger;   /* The loop's logger, which must outlive it too. */
 };
 
 /* Starts to watch an environment from env_uv_create, on whose thread it must be called. */

@@ -1,5 +1,6 @@
-/* The text by which people name a stored message: PARTITION:OFFSET, or inbox:NUMBER for a message in the inbox
- * of an attached queue (INBOX_FIRST_OFFSET in message.h). The console's messageId produces the same text. */
+/* The text by which people name a stored message: PARTITION:OFFSET, or inbox:NUMBER for a message in the
+ * inbox of an attached queue (INBOX_FIRST_OFFSET in message.h). The console's messageId produces the same
+ * text. */
 #ifndef PROTO_QUEUE_POSITION_H
 #define PROTO_QUEUE_POSITION_H
 

@@ -197,6 +197,9 @@ def check_monitoring(c, nodes):
     """test_monitor.py has the cases that must wait for samples and alerts."""
     api = nodes[0]
     eventually(lambda: [node.get("memory_bytes", 0) > 0 for node in api("GET", "/nodes")["items"]] == [True] * 3)
+    assert api("GET", "/nodes/2/settings")["settings"]["node-id"] == "2"
+    assert " node=2 " in api("GET", "/nodes/2/log")["lines"][0]
+    assert "\nflotilla_" in api("GET", "/nodes/2/metrics")["text"]
     assert api("GET", "/history")["interval_ms"] == 5000
     eventually(lambda: "node_down" not in [alert["code"] for alert in api("GET", "/alerts")["items"]])
     assert {limit["name"]: limit["used"] for limit in api("GET", "/limits")["items"]}["nodes"] >= 3

@@ -69,9 +69,10 @@ static void add_history(struct cli_table *table, const json_t *m)
     {
         int64_t count = cli_member_integer(death, "count");
         snprintf(times, sizeof(times), " %" PRId64 " times", count);
-        cli_table_cell(detail_row(table), "  %s %s%s: %s%s", is_dead && i == 0 ? "died in" : "earlier a dead letter of", cli_member_text(death, "queue"),
-                       count > 1 ? times : "", cli_member_text(death, "reason"),
-                       deliveries_text(deliveries, i == 0 ? cli_member_integer(m, "dead_deliveries") : 0));
+        cli_table_cell(
+            detail_row(table), "  %s %s%s: %s%s", is_dead && i == 0 ? "died in" : "earlier a dead letter of",
+            cli_member_text(death, "queue"), count > 1 ? times : "", cli_member_text(death, "reason"),
+            deliveries_text(deliveries, i == 0 ? cli_member_integer(m, "dead_deliveries") : 0));
     }
     if (cli_member(m, "dead_error") != NULL)
         cli_table_cell(detail_row(table), "  error: %s", cli_member_text(m, "dead_error"));

@@ -1,5 +1,7 @@
-/* The command `flotilla doctor`, which checks a node's host and settings before or while the node runs. */
+/* The command `flotilla doctor`, which checks a node's host and settings before or while the node runs,
+ * or collects a bundle from a cluster. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/doctor/bundle.h"
 #include "client/cli/doctor/doctor.h"
 #include "node/app/frontends.h"
 
@@ -32,15 +34,22 @@ static bool load(const struct cli_command *self, struct node_config *config, con
 
 static int run(const struct cli_command *self, int argc, char **argv)
 {
-    const char *file = NULL;
-    bool json = false;
+    const char *file = NULL, *output = NULL;
+    bool bundle = false;
+    struct cli_session s = CLI_SESSION;
     const struct cli_option options[] = {
         {.name = "config",
          .kind = CLI_TEXT,
          .value = &file,
          .argument = "FILE",
          .help = "the node's configuration file"},
-        {.name = "json", .kind = CLI_FLAG, .value = &json, .help = "print one line of JSON per finding"},
+        {"bundle", 0, CLI_FLAG, &bundle, NULL,
+         "instead write the status, settings, recent logs and metrics of all nodes to an archive for a bug "
+         "report, without secrets or messages",
+         0, 0},
+        {"output", 'o', CLI_TEXT, &output, "FILE", "that archive (default: flotilla-bundle-TIME.tar.gz)", 0,
+         0},
+        CLI_TARGET_OPTIONS(s.target),
     };
     char **rest = NULL;
     int count = 0;
@@ -48,6 +57,18 @@ static int run(const struct cli_command *self, int argc, char **argv)
         cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, ARGUMENTS_MAX - 4);
     if (status >= 0) {
         return status;
+    }
+    if (bundle ? file != NULL || count > 0
+               : output != NULL || s.target.bootstrap != NULL || s.target.context != NULL) {
+        cli_error(
+            self,
+            bundle
+                ? "--bundle reads the settings of the running nodes; omit --config and the node options"
+                : "without --bundle, doctor checks only this host; omit --output, --bootstrap and --context");
+        return CLI_USAGE;
+    }
+    if (bundle) {
+        return doctor_bundle(self, &s, output);
     }
     struct node_config *config = calloc(1, sizeof(*config));
     struct doctor_report report = {NULL, 0};
@@ -64,7 +85,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     doctor_addresses(&report, config);
     doctor_security(&report, config);
     doctor_backup(&report, config);
-    doctor_print(&report, json);
+    doctor_print(&report, s.target.json);
     status = doctor_worst(&report) == DOCTOR_CHANGE ? CLI_FAILED : CLI_OK;
     doctor_close(&report);
     free(config);
@@ -75,9 +96,10 @@ const struct cli_command doctor_commands[] = {
     {
         .name = "doctor",
         .arguments = "[-- NODE OPTIONS]",
-        .summary = "Check this host and a node's settings, and recommend changes",
+        .summary = "Check this host and a node's settings, or collect a bug report",
         .examples = "  flotilla doctor --config /etc/flotilla/flotilla.yaml\n"
-                    "  flotilla doctor -- --data-dir /srv/flotilla --max-connections 50000",
+                    "  flotilla doctor -- --data-dir /srv/flotilla --max-connections 50000\n"
+                    "  flotilla doctor --bundle --context production",
         .run = run,
     },
     {0},

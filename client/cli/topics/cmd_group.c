@@ -66,7 +66,8 @@ static int list_groups(const struct cli_command *self, int argc, char **argv)
 static void owner_cell(struct cli_table *table, const json_t *row)
 {
     int64_t others = cli_member_integer(row, "other_members");
-    cli_table_cell(table, others > 0 ? "%s and %" PRId64 " more" : "%s", or_dash(cli_member_text(row, "owner.name")), others);
+    cli_table_cell(table, others > 0 ? "%s and %" PRId64 " more" : "%s",
+                   or_dash(cli_member_text(row, "owner.name")), others);
 }
 
 static const struct cli_column lag_columns[] = {
@@ -102,11 +103,12 @@ static void print_lag(const json_t *group)
     int64_t members = cli_member_integer(group, "member_count"), lag = cli_member_integer(group, "lag");
     const char *assignor = cli_member_text(group, "assignor"), *protocol = cli_member_text(group, "protocol");
     char total[32];
-    cli_line(
-        stdout, "group %s: %s, %" PRId64 " member%s%s%s%s%s, epoch %" PRId64 ", lag %s%s",
-        cli_member_text(group, "name"), cli_member_text(group, "state"), members, members == 1 ? "" : "s",
-        protocol[0] != 0 ? ", protocol " : "", protocol, assignor[0] != 0 ? ", assignor " : "", assignor, cli_member_integer(group, "epoch"),
-        lag >= 0 ? cli_count(total, sizeof(total), (uint64_t)lag) : "unknown", lag >= 0 ? " records" : "");
+    cli_line(stdout, "group %s: %s, %" PRId64 " member%s%s%s%s%s, epoch %" PRId64 ", lag %s%s",
+             cli_member_text(group, "name"), cli_member_text(group, "state"), members,
+             members == 1 ? "" : "s", protocol[0] != 0 ? ", protocol " : "", protocol,
+             assignor[0] != 0 ? ", assignor " : "", assignor, cli_member_integer(group, "epoch"),
+             lag >= 0 ? cli_count(total, sizeof(total), (uint64_t)lag) : "unknown",
+             lag >= 0 ? " records" : "");
     putchar('\n');
     if (json_array_size(rows) == 0) {
         printf("The group has no committed offsets and no assigned partitions.\n");

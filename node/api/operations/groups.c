@@ -49,7 +49,9 @@ static void finish_or_forward(struct group_req *req, int status)
     STRING("name", REQUIRED, "The group's name."),                                                           \
         STRING("state", REQUIRED,                                                                            \
                "empty, stable, reconciling, preparing-rebalance or completing-rebalance."),                  \
-        STRING("protocol", REQUIRED, "native, classic, consumer (KIP-848), mixed (native and Kafka) or share. It may be empty without members."),                              \
+        STRING("protocol", REQUIRED,                                                                         \
+               "native, classic, consumer (KIP-848), mixed (native and Kafka) or share. It may be empty "    \
+               "without members."),                                                                          \
         STRING("assignor", REQUIRED, "The assignment strategy; may be empty."),                              \
         INTEGER("epoch", REQUIRED, "The group's epoch or generation."),                                      \
         INTEGER("member_count", REQUIRED, "The number of members.")
@@ -166,7 +168,8 @@ static const struct field assignment_fields[] = {
 
 static const struct field member_fields[] = {
     STRING("id", REQUIRED, "The member's id."),
-    STRING("name", REQUIRED, "The client id for display, with the instance id, or a number if a host repeats it."),
+    STRING("name", REQUIRED,
+           "The client id for display, with the instance id, or a number if a host repeats it."),
     STRING("instance", OPTIONAL, "The instance id of a static member."),
     STRING("client_id", REQUIRED, "The name that the client has given itself."),
     STRING("host", REQUIRED, "The client's address."),
@@ -334,7 +337,8 @@ static void name_members(json_t *members)
     json_t *counts = json_object(), *member;
     for (size_t i = 0; (member = json_array_get(members, i)) != NULL; i++) {
         const char *id, *client_id, *host, *instance = NULL;
-        json_unpack(member, "{ss ss ss s?s}", "id", &id, "client_id", &client_id, "host", &host, "instance", &instance);
+        json_unpack(member, "{ss ss ss s?s}", "id", &id, "client_id", &client_id, "host", &host, "instance",
+                    &instance);
         const char *name = client_id[0] != '\0' ? client_id : id;
         if (instance != NULL) {
             json_object_set_new(member, "name", json_sprintf("%s (%s)", name, instance));
@@ -343,7 +347,8 @@ static void name_members(json_t *members)
         json_t *key = json_sprintf("%s %s", host, name);
         int count = (int)json_integer_value(json_object_get(counts, json_string_value(key))) + 1;
         json_object_set_new(counts, json_string_value(key), json_integer(count));
-        json_object_set_new(member, "name", count > 1 ? json_sprintf("%s #%d", name, count) : json_string(name));
+        json_object_set_new(member, "name",
+                            count > 1 ? json_sprintf("%s #%d", name, count) : json_string(name));
         json_decref(key);
     }
     json_decref(counts);

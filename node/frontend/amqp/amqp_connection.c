@@ -125,7 +125,7 @@ void amqp_connection_fail(struct amqp_connection *c, enum amqp_reply code, enum 
         c->frontend->connection_errors++;
         c->base.server->counters.protocol_errors += code >= AMQP_FRAME_ERROR && code <= AMQP_UNEXPECTED_FRAME;
         LOG_REJECTION(&c->base, "closed an AMQP connection because of an error",
-                      "peer=%s code=%d method=%s reason=%s", c->base.session.peer, code,
+                      "peer=%s code=%d method=%s detail=%s", c->base.session.peer, code,
                       amqp_method_info(cause)->name, logger_quote(quoted, sizeof(quoted), text));
     }
     amqp_send_close(c, 0, code, cause, text);

@@ -160,7 +160,7 @@ void amqp_channel_fail(struct amqp_channel *ch, enum amqp_reply code, enum amqp_
     /* A passive declaration is the usual way to test whether something exists. */
     if (ch->call == NULL || !ch->call->method.passive)
         LOG_REJECTION(&c->base, "closed an AMQP channel because of an error",
-                      "peer=%s channel=%u code=%d method=%s reason=%s", c->base.session.peer, ch->number,
+                      "peer=%s channel=%u code=%d method=%s detail=%s", c->base.session.peer, ch->number,
                       code, amqp_method_info(cause)->name, logger_quote(quoted, sizeof(quoted), text));
     amqp_sources_update_flow(ch);
     amqp_channel_wake(ch);

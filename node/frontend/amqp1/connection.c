@@ -112,7 +112,7 @@ void amqp1_fail(struct amqp1_connection *c, const char *condition, const char *f
     if (strcmp(condition, "amqp:connection:forced") != 0) {
         c->frontend->errors[AMQP1_SCOPE_CONNECTION]++;
         LOG_REJECTION(&c->base, "closed an AMQP 1.0 connection because of an error",
-                      "peer=%s condition=%s reason=%s", c->base.session.peer, condition,
+                      "peer=%s condition=%s detail=%s", c->base.session.peer, condition,
                       logger_quote(quoted, sizeof(quoted), text));
     }
     send_close(c, condition, text);

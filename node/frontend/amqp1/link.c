@@ -196,7 +196,7 @@ void amqp1_link_fail(struct amqp1_link *l, const char *condition, const char *fo
     } else if (l->pn != NULL && !pn_condition_is_set(pn_link_condition(l->pn))) {
         c->frontend->errors[AMQP1_SCOPE_LINK]++;
         LOG_REJECTION(&c->base, "detached an AMQP 1.0 link because of an error",
-                      "peer=%s condition=%s reason=%s", c->base.session.peer, condition,
+                      "peer=%s condition=%s detail=%s", c->base.session.peer, condition,
                       logger_quote(quoted, sizeof(quoted), text));
         amqp1_set_condition(pn_link_condition(l->pn), condition, text);
     }

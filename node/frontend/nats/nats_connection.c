@@ -39,7 +39,7 @@ void nats_connection_fail(struct nats_connection *c, enum nats_failure failure, 
         return;
     c->frontend->failures[failure]++;
     c->base.server->counters.protocol_errors += failure == NATS_FAILURE_PROTOCOL;
-    LOG_REJECTION(&c->base, "closed a NATS connection because of an error", "peer=%s reason=%s",
+    LOG_REJECTION(&c->base, "closed a NATS connection because of an error", "peer=%s detail=%s",
                   c->base.session.peer, logger_quote(quoted, sizeof(quoted), text));
     nats_send_error(c, text);
     connection_finish(&c->base);

@@ -76,7 +76,7 @@ void pulsar_note_rejection(struct pulsar_connection *c, Pulsar__Code code, const
     if (code == PULSAR__CODE__NOT_READY)
         return;
     c->frontend->counters[PULSAR_REJECTIONS]++;
-    LOG_REJECTION(&c->base, "rejected a Pulsar command", "peer=%s reason=%s", c->base.session.peer,
+    LOG_REJECTION(&c->base, "rejected a Pulsar command", "peer=%s detail=%s", c->base.session.peer,
                   logger_quote(quoted, sizeof(quoted), text));
 }
 

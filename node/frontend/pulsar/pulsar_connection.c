@@ -50,7 +50,7 @@ void pulsar_fail(struct pulsar_connection *c, const char *text)
     if (!connection_is_open(&c->base))
         return;
     c->base.server->counters.protocol_errors++;
-    LOG_REJECTION(&c->base, "closed a Pulsar connection because of an error", "peer=%s reason=%s",
+    LOG_REJECTION(&c->base, "closed a Pulsar connection because of an error", "peer=%s detail=%s",
                   c->base.session.peer, logger_quote(quoted, sizeof(quoted), text));
     pulsar_finish(c);
 }

@@ -102,7 +102,7 @@ void stomp_fail(struct stomp_connection *c, const char *receipt, const char *mes
     if (!connection_is_open(&c->base))
         return;
     c->frontend->errors++;
-    LOG_REJECTION(&c->base, "closed a STOMP connection because of an error", "peer=%s reason=%s",
+    LOG_REJECTION(&c->base, "closed a STOMP connection because of an error", "peer=%s detail=%s",
                   c->base.session.peer, logger_quote(quoted, sizeof quoted, message));
     send_error_frame(c, receipt, message);
     connection_finish(&c->base);

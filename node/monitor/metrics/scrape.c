@@ -209,6 +209,10 @@ static void on_host_page(void *data, const struct sibling_result *results, size_
 void scrape_host(struct scrapes *h, scrape_cb cb, void *data)
 {
     Flotilla__Monitor__SiblingRequest request = FLOTILLA__MONITOR__SIBLING_REQUEST__INIT;
+    if (!scrape_is_merged(h)) {
+        print_own_page(h, cb, data);
+        return;
+    }
     struct scrape *scrape = memory_alloc(sizeof(*scrape));
     *scrape = (struct scrape){.cb = cb, .data = data};
     if (core_of_node(h->service->config->node_id) == 0) {

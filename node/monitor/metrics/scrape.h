@@ -20,7 +20,7 @@ void scrapes_stop(struct scrapes *h, void (*stopped)(void *data), void *data);
 bool scrape_is_merged(const struct scrapes *h);
 /* `page` is valid during the call. A `status` other than 0 means that core 0 stops or does not respond. */
 typedef void (*scrape_cb)(void *data, int status, const void *page, size_t size);
-/* Requires scrape_is_merged. `cb` runs exactly once, possibly before this function returns. */
+/* `cb` runs exactly once, possibly before this function returns. */
 void scrape_host(struct scrapes *h, scrape_cb cb, void *data);
 /* Responds to another core with the page of this core, or of the whole host. */
 void scrape_serve(struct scrapes *h, struct rpc_call *call, bool is_for_host);

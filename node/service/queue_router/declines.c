@@ -139,7 +139,7 @@ void declines_log(struct queue_router *r, uint64_t queue_id, const char *reason)
     char vhost[2 * QUEUE_NAME_MAX], name[2 * QUEUE_NAME_MAX], quoted[512];
     if (q != NULL)
         LOG_LIMITED(&r->decline_log, env_now_ms(r->env), q->user != NULL ? q->user : "", r->service->logger,
-                    LOG_WARN, "a queue has declined a message of an exchange", "vhost=%s queue=%s reason=%s",
+                    LOG_WARN, "a queue has declined a message of an exchange", "vhost=%s queue=%s detail=%s",
                     logger_quote(vhost, sizeof vhost, q->vhost), logger_quote(name, sizeof name, q->name),
                     logger_quote(quoted, sizeof quoted, reason));
 }

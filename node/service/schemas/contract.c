@@ -260,7 +260,7 @@ static void report_rejection(const struct check *check, uint32_t records, const 
     char name[LOGGED_TEXT_SIZE], user[LOGGED_TEXT_SIZE], reason[LOGGED_TEXT_SIZE];
     c->rejected += records;
     LOG_LIMITED(&c->log, env_now_ms(c->service->env), session->peer, c->service->logger, LOG_INFO,
-                "a message violates its contract", "%s=%s peer=%s user=%s reason=%s",
+                "a message violates its contract", "%s=%s peer=%s user=%s detail=%s",
                 check->owner.queue_id != 0 ? "queue" : "topic",
                 logger_quote(name, sizeof name, check->inspection.terms->owner_name), session->peer,
                 logger_quote(user, sizeof user, session->user), logger_quote(reason, sizeof reason, message));

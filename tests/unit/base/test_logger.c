@@ -8,6 +8,7 @@
 
 #include "node/base/assert.h"
 #include "node/base/logger.h"
+#include "node/base/recent_log.h"
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -119,6 +120,9 @@ static void test_logger_ring_keeps_newest_complete_lines_after_wrapping(void **s
     logger_dump_recent(l, fd);
     char *text = contents(fd);
     char *line = strchr(text, '\n') + 1; /* Skip the heading. */
+    char *copy = logger_copy_recent(l);
+    assert_string_equal(copy, line);
+    free(copy);
     int first = -1;
     int next = -1;
     for (char *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
@@ -135,6 +139,19 @@ static void test_logger_ring_keeps_newest_complete_lines_after_wrapping(void **s
     free(text);
     logger_destroy(l);
     close(fd);
+}
+
+static void test_logger_copy_omits_only_details(void **state)
+{
+    (void)state;
+    struct logger *l = logger_create(-1, 2, LOG_ERROR, fixed_wall_ms, NULL);
+    LOG(l, LOG_INFO, "truncated", "detail=\"secret%4000s\"", "");
+    LOG(l, LOG_INFO, "m", "user=\"x detail=\" detail=\"a\\\"secret\\\\\" n=1");
+    char *copy = logger_copy_recent(l);
+    assert_null(strstr(copy, "secret"));
+    assert_non_null(strstr(copy, "user=\"x detail=\" detail=\"\" n=1 msg=\"m\"\n"));
+    free(copy);
+    logger_destroy(l);
 }
 
 static void test_failed_assertion_dumps_recent_log_lines(void **state)
@@ -177,6 +194,7 @@ int main(void)
         cmocka_unit_test(test_logger_with_stuck_reader_drops_lines_and_reports_their_number),
         cmocka_unit_test(test_logger_quote_escapes_and_truncates),
         cmocka_unit_test(test_logger_ring_keeps_newest_complete_lines_after_wrapping),
+        cmocka_unit_test(test_logger_copy_omits_only_details),
         cmocka_unit_test(test_failed_assertion_dumps_recent_log_lines),
         cmocka_unit_test(test_log_level_parse_accepts_only_known_names),
     };

@@ -20,6 +20,11 @@ static bool has_logged(const char *text)
     return strstr(rig.log, text) != NULL;
 }
 
+static int64_t wall_ms(void *env)
+{
+    return env_wall_ms(env);
+}
+
 static void watch(struct env *env, void (*hold)(struct env_timer *timer))
 {
     struct metrics metrics;
@@ -27,10 +32,12 @@ static void watch(struct env *env, void (*hold)(struct env_timer *timer))
     metrics_init(&metrics);
     rig.env = env;
     rig.fd = memfd_create("log", 0);
-    watchdog_start(env, &(struct watchdog_options){rig.fd, 1, LOG_INFO, &metrics});
+    struct logger *logger = logger_create(rig.fd, 1, LOG_INFO, wall_ms, env);
+    watchdog_start(env, &(struct watchdog_options){rig.fd, 1, LOG_INFO, &metrics, logger});
     env_timer_start(env, &timer, 0, hold);
     env_run_once(env, true);
     watchdog_stop(env);
+    logger_destroy(logger);
     metrics_close(&metrics);
     (void)has_logged("");
     close(rig.fd);

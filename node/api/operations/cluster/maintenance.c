@@ -1,5 +1,6 @@
 /* The operations that change the cluster's defaults and feature level, throttle nodes, and take nodes out of
  * service. */
+#include "node/api/gather.h"
 #include "node/api/operations/admin.h"
 #include "node/api/values.h"
 #include "node/config/config.h"
@@ -143,23 +144,6 @@ static const struct field throttle_fields[] = {
     {0},
 };
 
-static void forward_to_node(struct api_call *call)
-{
-    char text[64];
-    int denial = authorize(call->session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
-    if (denial != 0) {
-        api_fail(call, denial, NULL);
-    } else if (view_live_core(call->service, node_of(call)) != 0) {
-        api_forward(call, view_live_core(call->service, node_of(call)));
-    } else if (core_of_node(node_of(call)) == 0 && view_node(call->service, node_of(call)) != NULL) {
-        api_fail(call, ERR_TIMED_OUT, "the node is down or unreachable");
-    } else {
-        snprintf(text, sizeof(text), "there is no node %u", node_of(call));
-        bool knows_nodes = view_is_loaded(call->service) && view_controller(call->service) != 0;
-        api_fail(call, knows_nodes ? ERR_NOT_FOUND : ERR_LEADER_NOT_AVAILABLE, text);
-    }
-}
-
 static void on_throttled(struct background_io_req *req, int status)
 {
     struct api_call *call = req->data;
@@ -174,10 +158,8 @@ static void on_throttled(struct background_io_req *req, int status)
 
 static void throttle_node(struct api_call *call)
 {
-    if (node_of(call) != host_of_node(call->service->config->node_id)) {
-        forward_to_node(call);
+    if (forward_to_named_host(call))
         return;
-    }
     struct background_io_req *req = api_allocate(call, sizeof(*req));
     req->data = call;
     admin_throttle(call->session, req, (uint64_t)api_integer(call, "min_bytes_per_s", 0),

@@ -82,7 +82,7 @@ static void log_unreported(struct jetstream_client *client, const char *outcome,
     struct service *s = client->js->service;
     char user[256], quoted[512];
     LOG_LIMITED(&client->js->log_limit, env_now_ms(s->env), outcome, s->logger, LOG_WARN,
-                "a stream cannot obey a publish that gets no response", "user=%s outcome=%s reason=%s",
+                "a stream cannot obey a publish that gets no response", "user=%s outcome=%s detail=%s",
                 logger_quote(user, sizeof user, client->session->user), outcome,
                 logger_quote(quoted, sizeof quoted, reason));
 }

@@ -339,7 +339,8 @@ static void on_redrive_checked(void *data, const struct redrive_verdict *v)
     else if (op->scan.edited != NULL)
         finish(op, v->status, "the edited message is invalid: %s", v->error);
     else
-        finish(op, v->status, "the redrive stopped at message %s: %s", message_position_format(id, op->scan.cursor.partition, v->offset), v->error);
+        finish(op, v->status, "the redrive stopped at message %s: %s",
+               message_position_format(id, op->scan.cursor.partition, v->offset), v->error);
 }
 
 static void check_redrive(struct inspect_op *op, const Flotilla__QueueResult *result,

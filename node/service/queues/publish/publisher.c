@@ -210,7 +210,7 @@ static void report_unroutable(struct queue_router *r, const struct publisher_mes
     snprintf(r->unroutable.reason, sizeof r->unroutable.reason, "%s",
              m->error != NULL ? m->error : error_text(ERR_NO_ROUTE));
     LOG_LIMITED(&r->unroutable.log, r->unroutable.time_ms, "", r->service->logger, LOG_WARN,
-                "dropped a published message that has no route", "reason=%s",
+                "dropped a published message that has no route", "detail=%s",
                 logger_quote(quoted, sizeof quoted, r->unroutable.reason));
 }
 

@@ -124,14 +124,16 @@ static const char viewer_operations[] =
     " findSchema getSchemaById exportDefinitions planDefinitions whoami checkStop getThrottle"
     " getDecommission getPlacement getBackup listRestorePoints getVerification getBalance getMoves"
     " getFlows listNodes getHistory listAlerts listLimits getTopicHistory getQueueHistory getGroupHistory"
-    " getResult getTrace listOperations getOperation listRedrives getRedrive getClone getRestore ";
+    " getResult getTrace listOperations getOperation listRedrives getRedrive getClone getRestore"
+    " getNodeMetrics ";
 static const char operator_operations[] =
     " createTopic alterTopic putQueue alterQueue putExchange forceAbortTransaction getSchemaSettings"
     " alterSchemaSettings applyDefinitions listUsers getUser listAccessKeys listAcls explainAccess"
     " listPermissions listRoles getRole listQuotas alterQuota assignOwner getDefaults alterDefaults"
     " upgradeCluster drainNode undrainNode alterThrottle decommissionNode cancelDecommission"
     " removeDeadNode setReplicationFactor movePartition cancelMove unpinPartition startVerification"
-    " cancelVerification restartBackup pauseBalancer resumeBalancer listConnections closeConnection ";
+    " cancelVerification restartBackup pauseBalancer resumeBalancer listConnections closeConnection"
+    " getNodeSettings getNodeLog ";
 
 static json_t *generate(const struct field *f, json_t *object)
 {
