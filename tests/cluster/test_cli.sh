@@ -142,7 +142,7 @@ flotilla consume orders --group solo --count 100 >/dev/null
 expect 0 '"lag":[0-9]+,"lag_ms":[0-9]+' flotilla group describe solo --json
 expect 0 'nothing was changed' flotilla group reset solo --to earliest --dry-run
 expect 1 'topic orders has no partition 99: it has 8' flotilla group reset solo --topic orders --partition 99 --to 0
-expect 2 'use --group NAME instead of --set' flotilla consume orders -X group=solo
+expect 2 'use --group NAME instead of --property' flotilla consume orders -X group=solo
 expect 0 'group solo was reset' flotilla group reset solo --to latest
 expect 0 'lag 0 records' flotilla group describe solo
 script -qec 'flotilla consume orders --group solo --exit-at-end' /dev/null >"$directory/a"

@@ -996,7 +996,7 @@ def test_policies():
         expect(tab.row("ttl")).to_contain_text(re.compile(r"2m\s*policy p"))
         expect(tab.row("max-length")).to_contain_text("operator policy cap")
         described = c.tool("queue", "describe", "orders")
-        assert re.search(r"ttl +2m +policy p\n", described) and "Conflict" in described, described
+        assert re.search(r"ttl +2min +policy p\n", described) and "Conflict" in described, described
         assert "(from its policy)" in c.tool("exchange", "describe", "amq.direct")
         assert "another queue" in c.tool("policy", "describe", "p") and "max-length=5" in c.tool("policy", "list")
         tab.open("exchanges/amq.direct")

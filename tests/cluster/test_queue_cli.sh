@@ -64,7 +64,7 @@ exits 1 'single-active-consumer' queue create flags --single-active-consumer
 prints 'deleted' queue delete flags
 exits 1 'flotilla queue create' queue describe absent
 exits 2 'queue dead redrive' queue dead
-exits 2 'did you mean "queue dead list"' queue dead lst jobs
+exits 2 'did you mean .flotilla queue dead list' queue dead lst jobs
 
 # ---- send, peek and receive ----
 

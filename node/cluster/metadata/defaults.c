@@ -74,7 +74,7 @@ static void explain_unknown(const char *name, char *reason, size_t reason_size)
                        nearest);
     } else {
         (void)snprintf(reason, reason_size,
-                       "%.64s cannot be changed at run time; `flotilla cluster config get` lists the "
+                       "%.64s cannot be changed at run time; `flotilla cluster config get --all` lists the "
                        "settings that can, and a node's own are in its configuration file",
                        name);
     }

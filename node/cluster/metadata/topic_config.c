@@ -440,7 +440,7 @@ static int reject_unknown(const char *name, char *reason, size_t reason_size)
         (void)snprintf(reason, reason_size, "unknown setting %.64s, did you mean %s?", name, nearest);
     } else {
         (void)snprintf(reason, reason_size,
-                       "unknown setting %.64s; `flotilla topic describe` lists the settings", name);
+                       "unknown setting %.64s; `flotilla topic describe --all` lists the settings", name);
     }
     return ERR_INVALID_CONFIG;
 }
