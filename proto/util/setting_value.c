@@ -39,7 +39,7 @@ const char *setting_with_unit(const char *name, const char *value, char out[SETT
     if (label_key(name) != NULL)
         return value;
     if (has_suffix(name, ".ms") && units_parse_duration(value, &plain))
-        return units_format_duration((uint64_t)plain, out);
+        return plain == INT64_MAX ? "unlimited" : units_format_duration((uint64_t)plain, out);
     if (has_suffix(name, ".bytes") && units_parse_size(value, &plain))
         return units_format_size((uint64_t)plain, out);
     return value;

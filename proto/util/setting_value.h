@@ -12,7 +12,8 @@ enum { SETTING_NUMBER_SIZE = 24 };
  * returned as it is, for the controller to check. Returns NULL and a reason if the unit is wrong. */
 const char *setting_convert(const char *name, const char *value, char number[SETTING_NUMBER_SIZE],
                             char *reason, size_t reason_size);
-/* Does the reverse: returns a stored value with a unit, which is written to `out`, or else `value`. */
+/* Does the reverse: returns a stored value with a unit, which is written to `out`, or else `value`. Kafka's
+ * largest duration is "unlimited". */
 const char *setting_with_unit(const char *name, const char *value, char out[SETTING_NUMBER_SIZE]);
 
 #endif

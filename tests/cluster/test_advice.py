@@ -72,8 +72,12 @@ def main():
     with cluster("--nodes", "1") as c:
         for line in "topic create my-topic -p 1", "queue create my-queue", "exchange create my-exchange", "group reset my-group -t my-topic --to end":
             c.tool(*line.split())
-        cases = [*unknown_commands(names), *wrong_kinds(commands)]
-        sys.exit("\n".join(f"{line}: no {text} in: {error}" for line, text in cases if text not in (error := error_of(line, c.environment))) or 0)
+        problems = []
+        for line, text in [*unknown_commands(names), *wrong_kinds(commands)]:
+            error = error_of(line, c.environment)
+            if text not in error or re.search(": .*create.* has this name", error):
+                problems.append(f"{line}: expected {text} and no other advice, but got: {error}")
+    sys.exit("\n".join(problems) or 0)
 
 
 main()

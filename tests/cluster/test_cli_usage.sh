@@ -45,7 +45,7 @@ while IFS=: read -r command changed unchanged default; do
     expect 0 "\"$unchanged\"" flotilla $command --json
 done <<'CASES'
 topic describe t:retention.bytes +10GiB +set:segment.ms:7d
-topic describe t:max.message.bytes +2MiB +cluster:segment.ms:7d
+topic describe t:max.message.bytes +2MiB +cluster:max.compaction.lag.ms:unlimited
 cluster config get:log.retention.ms +2d +set:log.roll.ms:7d
 queue describe units:ttl +90s +set:backoff-max:5min
 queue describe units:max-bytes +1MiB +set:max-length:none
