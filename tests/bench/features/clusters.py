@@ -179,8 +179,9 @@ class Kafka(Cluster):
     def restart(self, node):
         self._end(node)
         with (self.directory / f"{node}.log").open("a") as log:
+            # Linux shares the CPU by session, so each node gets its own, as Flotilla's do.
             process = subprocess.Popen(self._java("kafka.Kafka", self.directory / f"{node}.properties"),
-                                       stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                                       stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
         self._processes[node], self.pids[node] = process, process.pid
 
     def _end(self, node):

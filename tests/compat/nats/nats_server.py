@@ -31,11 +31,12 @@ class Node:
         self.name, self.store, self.process = str(number), os.path.join(directory, str(number)), None
         self.port, self.http_port, self.route = free_port(), free_port(), "nats://127.0.0.1:%d" % free_port()
 
-    def start(self, nodes):
+    def start(self, nodes, own_session):
         cluster = ["--cluster_name", "compat", "--cluster", self.route, "--routes", ",".join(node.route for node in nodes)]
         self.process = self.process or subprocess.Popen(
             [self.program, "--name", self.name, "--addr", "127.0.0.1", "--port", str(self.port), "--http_port", str(self.http_port),
-             "--jetstream", "--store_dir", self.store, "--log", self.store + ".log", *(cluster if len(nodes) > 1 else [])])
+             "--jetstream", "--store_dir", self.store, "--log", self.store + ".log", *(cluster if len(nodes) > 1 else [])],
+            start_new_session=own_session)
 
     def get(self, path):
         """Returns a monitoring page, or an empty map after an error."""
@@ -53,7 +54,8 @@ class Node:
 class NatsCluster:
     """Nodes 1 to `count`, with JetStream and default settings. `environment` has NATS_URL."""
 
-    def __init__(self, version=NEWEST, count=3):
+    def __init__(self, version=NEWEST, count=3, own_sessions=False):
+        self.own_sessions = own_sessions
         self.directory = tempfile.mkdtemp(prefix="flotilla-nats-")
         self.nodes = [Node(number + 1, self.directory, version) for number in range(count)]
         self.environment = dict(os.environ, NATS_URL=",".join("nats://127.0.0.1:%d" % node.port for node in self.nodes))
@@ -65,7 +67,7 @@ class NatsCluster:
 
     def start(self):
         for node in self.nodes:
-            node.start(self.nodes)
+            node.start(self.nodes, self.own_sessions)
         for _ in until_timeout(lambda: "NATS did not start: " + "".join(open(node.store + ".log").read()[-500:] for node in self.nodes)):
             if all(node.get("/healthz") for node in self.nodes):
                 return

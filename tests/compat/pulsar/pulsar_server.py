@@ -43,7 +43,7 @@ class PulsarServer:
 
     `environment` has PULSAR_URL. `variables` are for the server's process."""
 
-    def __init__(self, jvm_options=QUICK_JVM, variables=(), settings=LIKE_FLOTILLA):
+    def __init__(self, jvm_options=QUICK_JVM, variables=(), settings=LIKE_FLOTILLA, own_session=False):
         self.directory = tempfile.mkdtemp(prefix="flotilla-pulsar-")
         port, self.http_port = free_port(), free_port()
         self.environment = dict(os.environ, PULSAR_URL="pulsar://127.0.0.1:%d" % port)
@@ -53,7 +53,8 @@ class PulsarServer:
             self.process = subprocess.Popen(
                 ["java", *jvm_options, *("--add-opens=%s=ALL-UNNAMED" % name for name in OPENED),
                  "-cp", os.path.join(CACHE, "java", "jars-pulsar-server", "*"), "org.apache.pulsar.PulsarStandaloneStarter",
-                 "-c", "standalone.conf", "-nfw", "-nss"], cwd=self.directory, env=os.environ | dict(variables), stdout=log, stderr=log)
+                 "-c", "standalone.conf", "-nfw", "-nss"], cwd=self.directory, env=os.environ | dict(variables), stdout=log, stderr=log,
+                start_new_session=own_session)
         try:
             self.wait_until_ready()
         except BaseException:
