@@ -2,6 +2,7 @@
 #include "node/api/operations/queues.h"
 #include "node/api/management.h"
 #include "node/api/operations/browse/figures.h"
+#include "node/api/operations/browse/history.h"
 #include "node/api/operations/policies.h"
 #include "node/api/operations/redrives.h"
 #include "node/api/values.h"
@@ -180,7 +181,11 @@ static void delete_vhost(struct api_call *call)
         STRING("dead_letters_of", OPTIONAL | LIST, "The queues whose dead letters it receives."),            \
         MANAGEMENT_FIELDS, QUEUE_POLICY_FIELDS, INEXACT_FIELD
 
-static const struct field summary_fields[] = {SUMMARY_FIELDS, QUEUE_FIGURE_FIELDS, {0}};
+static const struct field summary_fields[] = {
+    SUMMARY_FIELDS,
+    QUEUE_FIGURE_FIELDS,
+    OBJECT("sample", OPTIONAL, object_sample_fields, "With `backlog`: the newest sample in its history."),
+    {0}};
 static const struct field position_fields[] = {
     INTEGER("partition", REQUIRED, "The partition."),
     INTEGER("ack_floor", REQUIRED, "No message below this offset is unsettled."),
@@ -259,12 +264,55 @@ static json_t *summarize_with_origins(const struct session *session, const struc
     return item;
 }
 
+static const struct field list_parameters[] = {
+    VHOST_PARAMETER,
+    SEARCH_PARAMETER,
+    FIGURES_PARAMETER,
+    BOOLEAN("fold", OPTIONAL, "Omit NAME.dead if the list has the queue NAME, whose dead letters go there."),
+    BOOLEAN("backlog", OPTIONAL, "Only the queues with ready messages in their newest sample."),
+    PAGE_PARAMETERS,
+    {0}};
+
+/* Returns the length of NAME if `name` is NAME.dead, or else 0. */
+static size_t owner_name_length(const char *name)
+{
+    const char *suffix = strrchr(name, '.');
+    return suffix != NULL && strcmp(suffix, ".dead") == 0 ? (size_t)(suffix - name) : 0;
+}
+
+/* Returns true if the item of another queue counts the messages of `q` as its dead letters. That item must
+ * not be folded itself, and must have figures, which an exclusive queue lacks. */
+static bool folds_into_owner(const struct session *session, const struct queue_meta *q, const char *search)
+{
+    const struct queue_meta *owner;
+    size_t length = owner_name_length(q->name);
+    if (length == 0)
+        return false;
+    char name[QUEUE_NAME_MAX + 1] = "", target[QUEUE_NAME_MAX + 1];
+    memcpy(name, q->name, length);
+    return owner_name_length(name) == 0 && strcasestr(name, search) != NULL &&
+           view_queue_by_name(session, q->vhost, name, &owner) && owner != NULL &&
+           owner->owner.session_id == 0 && queue_dead_letter_target(owner, target) &&
+           strcmp(target, q->name) == 0;
+}
+
+struct listing {
+    struct api_call *call;
+    struct api_page page;
+    bool folds, needs_backlog;
+};
+
 static void add_queue(void *data, const struct queue_meta *q)
 {
-    struct api_call *call = data;
-    struct api_page *page = call->state;
-    if (api_page_includes_name(page, q->name))
-        json_array_append_new(page->items, summarize_with_origins(call->session, q));
+    struct listing *l = data;
+    if ((l->folds && folds_into_owner(l->call->session, q, l->page.search)) ||
+        (l->needs_backlog && !history_has_backlog(l->call, q->id)) ||
+        !api_page_includes_name(&l->page, q->name))
+        return;
+    json_t *item = summarize_with_origins(l->call->session, q);
+    if (l->needs_backlog)
+        json_object_set_new(item, "sample", history_newest_sample(l->call, "queue", q->name, ""));
+    json_array_append_new(l->page.items, item);
 }
 
 static void on_queues_current(struct definition_req *req, int status)
@@ -272,15 +320,14 @@ static void on_queues_current(struct definition_req *req, int status)
     struct api_call *call = req->data;
     if (api_definition_failed(req, status))
         return;
-    struct api_page page = api_page_start(call);
-    call->state = &page;
-    view_each_queue(call->session, api_vhost(call), add_queue, call);
+    struct listing l = {call, api_page_start(call), api_boolean(call, "fold"), api_boolean(call, "backlog")};
+    view_each_queue(call->session, api_vhost(call), add_queue, &l);
     if (api_boolean(call, "figures"))
-        figures_respond_queues(call, page.items,
-                               json_pack("{so sI}", "items", page.items, "total", (json_int_t)page.total),
+        figures_respond_queues(call, l.page.items,
+                               json_pack("{so sI}", "items", l.page.items, "total", (json_int_t)l.page.total),
                                NULL);
     else
-        api_respond_page(call, &page);
+        api_respond_page(call, &l.page);
 }
 
 static void list_queues(struct api_call *call)
@@ -575,9 +622,8 @@ const struct api_operation queue_operations[] = {
     {"deleteVhost", "DELETE", "/v1/vhosts/{vhost}", "Delete an empty virtual host", "alter on the cluster",
      .parameters = vhost_parameter, .error_if_done = ERR_UNKNOWN_VHOST, .run = delete_vhost},
     {"listQueues", "GET", "/v1/queues", "List the queues, by name", "describe on each listed queue",
-     .parameters =
-         (const struct field[]){VHOST_PARAMETER, SEARCH_PARAMETER, FIGURES_PARAMETER, PAGE_PARAMETERS, {0}},
-     .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_queues},
+     .parameters = list_parameters, .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}},
+     .run = list_queues},
     {"getQueue", "GET", "/v1/queues/{queue}",
      "Describe a queue, with the counts of its messages if its leaders respond", "describe on the queue",
      .parameters = get_parameters, .result = queue_fields, .run = get_queue},

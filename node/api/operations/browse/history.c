@@ -90,6 +90,20 @@ json_t *history_newest_sample(const struct api_call *call, const char *kind, con
     return sample;
 }
 
+static void check_backlog(void *has_backlog, const struct series_sample *sample)
+{
+    *(bool *)has_backlog = sample->values[QUEUE_SERIES_READY] > 0;
+}
+
+bool history_has_backlog(const struct api_call *call, uint64_t queue_id)
+{
+    bool has_backlog = false;
+    const struct object_reader reader = {call->session, SERIES_NEWEST, check_backlog, &has_backlog,
+                                         call->monitoring->monitor};
+    objects_read_queue(&reader, queue_id);
+    return has_backlog;
+}
+
 /* ---- the operations ---- */
 
 static void on_older_history(void *data, unsigned status, json_t *body)
