@@ -19,6 +19,7 @@ import { Flows } from './pages/flows.js';
 import { Group, Groups } from './pages/groups.js';
 import { Limits } from './pages/limits.js';
 import { Login } from './pages/login.js';
+import { NodePage, Nodes } from './pages/nodes.js';
 import { Overview } from './pages/overview.js';
 import { Policies, Policy } from './pages/policies.js';
 import { Queue, Queues } from './pages/queues.js';
@@ -37,6 +38,7 @@ const SECTIONS = Object.freeze([
   { id: 'schemas', title: 'Schemas', index: Schemas, item: Subject },
   { id: 'flows', title: 'Flows', index: Flows },
   { id: 'trace', title: 'Trace', index: Trace, item: Trace },
+  { id: 'nodes', title: 'Nodes', index: Nodes, item: NodePage },
   { id: 'connections', title: 'Connections', index: Connections },
   { id: 'limits', title: 'Limits', index: Limits },
   { id: 'definitions', title: 'Definitions', index: Definitions },

@@ -618,8 +618,8 @@ static void add_core(const struct monitor *m, const struct member *member, struc
         host->disk_bytes = r->disk_bytes;
         host->disk_used_bytes = r->disk_used_bytes;
         host->memory_bytes = r->memory_bytes;
-        host->memory_limit_bytes = r->memory_limit_bytes;
     }
+    host->memory_limit_bytes += r->memory_limit_bytes; /* Each core has a part of memory-bytes. */
     host->connections += r->connections;
     host->utilization_permille = (uint32_t)max_u64(host->utilization_permille, r->utilization_permille);
 }

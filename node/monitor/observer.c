@@ -393,7 +393,7 @@ static void measure_node(const struct service *s, Flotilla__Monitor__Report *rep
     report->session = rpc_session(s->rpc);
     report->uptime_ms = (env_now_ns(s->env) - s->started_ns) / NS_PER_MS;
     report->memory_bytes = process.resident_bytes;
-    report->memory_limit_bytes = env_memory_bytes(s->env);
+    report->memory_limit_bytes = s->config->memory_bytes;
     report->connections = (uint32_t)metrics_gauge_sum(s->metrics, "flotilla_connections");
 }
 

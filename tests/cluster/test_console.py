@@ -26,7 +26,7 @@ from test_http_decoding import AVRO_ORDER, AVRO_PAYLOAD, prefixed, register
 
 ORDER = '{"order":9007199254740993,"item":"lamp"}'  # JavaScript's numbers would round this id.
 HOSTILE = '<img id=injected src=x>{{7*7}}"/?#%41+&'
-PAGES = ["", "topics", "groups", "queues", "exchanges", "policies", "schemas", "flows", "trace", "connections", "limits", "definitions", "backup", "access", "docs"]
+PAGES = ["", "topics", "groups", "queues", "exchanges", "policies", "schemas", "flows", "trace", "nodes", "connections", "limits", "definitions", "backup", "access", "docs"]
 
 
 def quote(name):
@@ -122,6 +122,8 @@ def test_story():
         expect(tab.row("Node 2")).to_contain_text("iB of")
         c.local("kill", "2")
         report_delay(tab, "Node 2 is down")
+        tab.click("Open node")
+        expect(tab.main.get_by_role("heading", level=1)).to_have_text("Node 2")
         tab.click("Runbook")
         expect(tab.main.get_by_role("article").get_by_role("heading", level=2).first).to_be_visible()
 
@@ -140,19 +142,38 @@ def test_story():
         check_unknown_is_not_empty(c, tab)
 
 
-def test_stop_check():
-    with cluster() as c, console("http://" + c.addresses[0]) as tab:
-        tab.open("")
-        tab.fill({"Check before you stop": "3"}, tab.main)
-        tab.shows("Node 3 may be stopped.")
-        Client(c.addresses[0])("POST", "/topics", {"name": "pair", "assignment": [{"replicas": [1, 3]}, {"replicas": [1, 2]}]})
-        tab.shows("Node 3 may be stopped, but 1 log with one or two replicas would be unavailable")
+def check_node_page(tab):
+    tab.open("")
+    expect(tab.row("Node 3")).to_contain_text("MiB of 300 MiB")
+    tab.click("Node 3")
+    expect(tab.row("kafka")).to_contain_text("127.0.0.1:")
+    tab.shows("MiB of 300 MiB")
+    for action, state in ("Drain", "draining"), ("Undrain", "up"):
+        tab.click(action)
+        tab.submit(action)
+        expect(tab.main.locator("header .badge").first).to_have_text(state)
+    tab.click("Settings")
+    tab.fill({"Search settings": "node-id"}, tab.main)
+    expect(tab.main.get_by_role("cell")).to_have_text(["node-id", "3"])
+    tab.click("Log")
+    tab.shows("level=info")
+    tab.open("nodes/9")
+    tab.shows("There is no such node")
+
+
+def test_nodes():
+    with cluster("--node-option=--memory-bytes=300MiB", "--cores", "2") as c, console(c.environment["FLOTILLA_HTTP"]) as tab:
+        check_node_page(tab)
+        tab.open("nodes/3")
+        tab.shows("Node 3 can be stopped safely.")
+        Client(tab.url.removeprefix("http://"))("POST", "/topics", {"name": "pair", "assignment": [{"replicas": [1, 3]}, {"replicas": [1, 2]}]})
+        tab.shows("Node 3 can be stopped, but 1 log with one or two replicas would be unavailable")
         c.local("kill", "2")
         tab.shows("Do not stop node 3 now")
         c.local("restart", "2")
-        tab.shows("Node 3 may be stopped")
+        tab.shows("Node 3 can be stopped")
         c.local("kill", "1")
-        expect(tab.main).not_to_contain_text("may be stopped")
+        expect(tab.main).not_to_contain_text("can be stopped")
 
 
 def check_redraw_keeps_the_users_state(c, tab, api):
@@ -450,6 +471,8 @@ def check_manual_search(c, tab, api):
     expect(best).to_have_text("Which headers count")
     best.click()
     expect(tab.main.get_by_role("article").get_by_role("heading", name="Which headers count")).to_be_in_viewport()
+    tab.fill({"Search the manual": "memory-bytes"}, tab.main)
+    expect(best).to_have_attribute("href", re.compile("configuration.md"))
     tab.fill({"Search the manual": "headers (" + HOSTILE}, tab.main)
     tab.shows("No matches")
 
@@ -567,7 +590,7 @@ def check_virtual_hosts(c, tab, api):
     tab.open("queues?vhost=eu")
     expect(tab.main.get_by_label("Virtual host")).to_have_value("eu")
     tab.main.get_by_label("Virtual host").select_option("/")
-    tab.shows("q.dead")
+    tab.shows(HOSTILE)
     c.tool("vhost", "create", "eu")
     c.tool("queue", "create", "q", "--vhost", "eu")
     api("POST", "/queues/q/messages?vhost=eu", {"value": "v", "headers": {"correlation-id": "abroad"}})
@@ -583,11 +606,64 @@ def check_charts_and_flows(c, tab, api):
     for section, chart, text in (("queues", "Depth", "Ready 17"), ("groups", "Lag", "Records 17"), ("topics", "Size", re.compile(r"replica [1-9]"))):
         tab.open(section + "/charted")
         expect(tab.main.locator("figure", has_text=chart)).to_contain_text(text)
+        assert tab.main.locator("summary, td").last.bounding_box()["y"] < tab.main.locator("figure").first.bounding_box()["y"]
     tab.click("15 min")
     expect(tab.main.get_by_role("link", name="15 min")).to_have_attribute("aria-current", "true")
     tab.open("flows?search=charted")
     tab.shows("17 ready")
     tab.shows("lag 17")
+    tab.open("groups")
+    expect(tab.row("charted")).to_contain_text("no members")
+
+
+def check_backlogs_and_dead_letters(c, tab, api):
+    for queue in "job-failed", "job-idle", "job-lost.dead":
+        api("PUT", "/queues/" + queue, {"settings": {"max-attempts": "1"}})
+    for queue in "job-failed", "job-idle", "job-idle":
+        api("POST", f"/queues/{queue}/messages", {"value": "work"})
+    fail_next(api, "job-failed", "no paper")
+    tab.open("queues?search=job-failed.d")
+    tab.shows("job-failed.dead")
+    expect(tab.main).not_to_contain_text("no consumer")
+    tab.open("queues?search=job-")
+    expect(tab.main.locator("td.name")).to_have_text(["job-failed", "job-idle no consumer", "job-lost.dead"])
+    assert api("GET", "/queues?search=job-&fold=true&limit=1")["total"] == 3
+    tab.open("flows?search=job-")
+    expect(tab.main.locator(".flows a")).to_contain_text(["job-failed", re.compile(r"no consumer\s+job-idle"), "1 dead letter"])
+    expect(tab.main).not_to_contain_text(".dead")
+    with contextlib.closing(amqp_client.Client(int(c.addresses[0].split(":")[1]) + 2)) as client:
+        client.consume("job-idle", prefetch=1)
+        expect(tab.main).not_to_contain_text("no consumer")
+
+    api("POST", "/queues/job-failed/messages", {})
+    fail_next(api, "job-failed", "no paper")
+    tab.open("")
+    tab.click("job-failed")  # The subject of the alert.
+    expect(tab.row("no paper")).to_be_visible()
+    assert tab.main.locator("summary").first.bounding_box()["y"] < 550
+
+
+def check_focus_survives_saving(c, tab, api):
+    def save(value):
+        tab.fill({"Value": value})
+        tab.dialog.get_by_role("button", name="Save").press("Enter")
+
+    api("PUT", "/queues/focus", {"settings": {"ttl": "1h", "max-length": "5"}})
+    api("POST", "/topics", {"name": "focus", "partitions": 1})
+    for section, setting in ("topics", "retention.ms"), ("queues", "ttl"):  # The topic's row moves to the top.
+        tab.open(section + "/focus?tab=settings")
+        button = tab.main.get_by_label("Change " + setting, exact=True)
+        button.press("Enter")
+        save("soon")
+        expect(tab.dialog.get_by_role("alert")).to_be_visible()
+        expect(tab.dialog.get_by_role("button", name="Save")).to_be_focused()
+        save("2h")
+        tab.shows(re.compile("2 ?h"))
+        expect(button).to_be_focused()
+    button.press("Enter")
+    save("")
+    expect(button).to_be_hidden()
+    expect(tab.main.locator("tbody")).to_be_focused()
 
 
 def check_keyboard(c, tab, api):
@@ -601,7 +677,7 @@ def check_keyboard(c, tab, api):
 
 def check_narrow_screen(c, tab, api):
     tab.page.set_viewport_size({"width": 360, "height": 700})
-    for address in PAGES + ["topics/k", "queues/q", "trace/" + quote(HOSTILE)]:
+    for address in PAGES + ["nodes/1", "topics/k", "queues/q", "trace/" + quote(HOSTILE)]:
         tab.open(address)
         tab.page.reload()
         expect(tab.main.get_by_role("heading").first).to_be_visible()
@@ -631,7 +707,7 @@ def test_pages():
     with cluster("--nodes", "1") as c, console("http://" + c.addresses[0]) as tab:
         for check in selected(
                       check_redraw_keeps_the_users_state, check_policy_forbids_code_and_html,
-                      check_search_tail_and_export,
+                      check_backlogs_and_dead_letters, check_focus_survives_saving, check_search_tail_and_export,
                       check_browser, check_reset_has_preview, check_change_and_delete, check_redrive_of_one_and_some,
                       check_hostile_text_stays_text, check_connection_can_be_closed, check_holder_is_found_and_closed,
                       check_edit_and_history, check_edit_of_encoded_message, check_manual_has_its_pictures,
@@ -1008,7 +1084,7 @@ def test_policies():
         assert re.search(r"ttl +1h +set\n", c.tool("queue", "describe", "orders"))
 
 
-for argument in sys.argv[2:] or ["story", "stop_check", "definitions", "policies", "pages", "schemas", "login", "backup", "recovery"]:
+for argument in sys.argv[2:] or ["story", "nodes", "definitions", "policies", "pages", "schemas", "login", "backup", "recovery"]:
     case, _, only = argument.partition(":")
     globals()["test_" + case]()
     print("passed:", argument, flush=True)

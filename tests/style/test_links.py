@@ -5,7 +5,8 @@ In Markdown files, every relative link must name an existing file and heading, a
 A path may omit leading directories. In all files, every path under docs/ must exist, and so must its anchor. The same applies to
 the quoted pages of the manual that alerts and the console link to, and to the number in "decision N".
 
-The console's manual must contain every file that its pages link to, and the console's own links must name its sections and tabs."""
+The console's manual must contain every file that its pages link to, and the console's own links must name its sections and tabs.
+Every alert must link to a page of the console."""
 import os
 import pathlib
 import re
@@ -75,6 +76,16 @@ def broken_console_links():
                 yield f"{path.relative_to(ROOT)}: the section {section} has no tab {tab}"
 
 
+def alerts_without_page():
+    rules = re.findall(r'\{"(\w+)",\s+ALERT_ON_(\w+)', (ROOT / "node/monitor/alert.c").read_text())
+    remedies = re.findall(r"page: \([{ ]*(\w*).*codes: `([^`]*)`", (CONSOLE / "components/alerts.js").read_text())
+    for code in {code for _, codes in remedies for code in codes.split()} - dict(rules).keys():
+        yield f"client/console/components/alerts.js: the alert {code} does not exist"
+    for code, scope in rules:
+        if [subject for subject, codes in remedies if code in codes.split()] not in ([""], [scope.lower()]):
+            yield f"client/console/components/alerts.js: the alert {code} needs exactly one page, which must fit its scope"
+
+
 def missing_sources(path, suffixes):
     for name in SOURCE_PATH.findall(prose(path)):
         is_test_name = name.startswith("packaging/") and not os.path.splitext(name)[1]
@@ -101,7 +112,7 @@ def main():
     files = project_files()
     suffixes = {"/".join(file.parts[i:]) for file in files for i in range(len(file.parts))}
     manual = manual_files()
-    problems = list(broken_console_links())
+    problems = [*broken_console_links(), *alerts_without_page()]
     for file in files:
         path = ROOT / file
         found = list(broken_links(path, manual)) if file.suffix == ".md" else []

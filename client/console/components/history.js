@@ -11,10 +11,10 @@ const HOUR_MS = 3600e3;
 const POLL_MS = 2500;
 
 /**
- * `url` and `parameters` address a history, and `charts` lists the properties of each TimeChart. `compact` leaves more space for the rest of
- * the page. It loads the whole hour once, and then only the newest samples.
+ * `url` and `parameters` address a history, and `charts` lists the properties of each TimeChart.
+ * It loads the whole hour once, and then only the newest samples.
  */
-export const HistoryCharts = component(({ url, parameters, charts, compact }) => {
+export const HistoryCharts = component(({ url, parameters, charts }) => {
   let samples = [], isOmitted = false, error = null, isLoading = false;
 
   async function load() {
@@ -41,7 +41,7 @@ export const HistoryCharts = component(({ url, parameters, charts, compact }) =>
     const coveredMs = samples.length && samples.at(-1).time_ms - samples[0].time_ms;
     const minutes = SPANS_MINUTES.find(m => m === Number(route.query.minutes)) ?? SPANS_MINUTES.find(m => m * 60e3 >= coveredMs);
     return html`
-      <section class="stack history ${compact && 'compact'}">
+      <section class="stack">
         <div class="section-header">
           <h2>Traffic</h2>
           <nav class="segments" aria-label="Time span">

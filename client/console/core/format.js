@@ -11,6 +11,7 @@ const scaled = units => known(value => {
 
 export const count = known(rounded);
 export const rate = known(value => `${rounded(value)}/s`);
+export const percent = known(share => `${Math.round(100 * share)}%`);
 export const bytes = scaled({ B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 });
 export const byteRate = scaled({ 'B/s': 1, 'kB/s': 1e3, 'MB/s': 1e6, 'GB/s': 1e9 });
 export const duration = scaled({ ms: 1, s: 1e3, min: 60e3, h: 3600e3, d: 86400e3 });

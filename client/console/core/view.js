@@ -22,6 +22,7 @@
 // - An element or a component stays, with its focus, scroll position and state, while the same template or component is at
 //   the same place. Give `key` to the items of a list that can shift; another key also starts a component anew.
 //   An input's `value` is written only when it changes, so a redraw never undoes typing.
+import { restoreFocus } from './focus.js';
 
 const HOLE = '\0'; // Stands for a value while a template is parsed.
 const TOKEN = /<\/([\w-]+)>|<([\w-]+)((?:"[^"]*"|[^">])*?)(\/?)>|\0|[^<\0]+|</g;
@@ -235,6 +236,7 @@ export function redraw() {
     isScheduled = false;
     drawPage?.();
     for (const callback of afterwards.splice(0)) callback();
+    restoreFocus();
   });
 }
 

@@ -196,7 +196,7 @@ export const DeadLetters = component(props => {
 
   return () => whenLoaded(summary, ({ groups, total, isPartial }) => html`
     <div class="section-header">
-      <h2>${isPartial && 'At least '}${plural(total, 'dead letter')} <span class="muted">in ${props.holder}</span></h2>
+      <h2>${isPartial && 'At least '}${plural(total, 'dead letter')} <span class="muted">in <a href=${props.origin && total > 0 && link('queues', props.holder)}>${props.holder}</a></span></h2>
       <div class="actions">
         <button onclick=${reloadResources}>Refresh</button>
         ${(total > 0 || isPartial) && html`

@@ -15,7 +15,7 @@ export const Groups = component(() => {
   const groups = resource(() => withQuery('groups', { figures: true, ...page() }), { everyMs: 2000 });
   const cells = row => html`
     <td class="name"><a href=${link('groups', row.name)}>${row.name}</a></td>
-    <td><span class="badge ${tone(row.state)}">${row.state}</span></td>
+    <td><span class="badge ${tone(row.state)}">${row.state}</span>${row.lag > 0 && row.member_count === 0 && html`<span class="badge bad">no members</span>`}</td>
     <td class="long">${row.topics?.map(topic => html`<a class="badge" href=${link('topics', topic)}>${topic}</a>`)}</td>
     <td class="number">${fmt.count(row.member_count)}</td>
     <td class="number">${fmt.count(row.lag)}</td>
@@ -100,15 +100,15 @@ const StoredGroup = component(({ name }) => {
         ${keyFigure('Lag in time', fmt.duration(data.lag_ms))}
         ${keyFigure('Committed', fmt.rate(group.rate(committed)))}
       </dl>
-      ${HistoryCharts({ url: `${url}/history`, charts: CHARTS, compact: true })}
       ${pageTabs({ '': 'Offsets', members: 'Members' })}
-      ${route.query.tab === 'members' ? memberTable(data) : offsetTable(data)}`)}`;
+      ${route.query.tab === 'members' ? memberTable(data) : offsetTable(data)}
+      ${HistoryCharts({ url: `${url}/history`, charts: CHARTS })}`)}`;
 });
 
 // Alerts and traces report the readers that store no position as a group, which has only a history.
 const readers = name => html`
   ${pageHeader({ parent: 'Consumer groups', title: name })}
   <p class="note">The slowest Pulsar reader or stream consumer of this topic on one node.</p>
-  ${HistoryCharts({ key: name, url: path`groups/${name}/history`, charts: CHARTS.slice(0, 1), compact: true })}`;
+  ${HistoryCharts({ key: name, url: path`groups/${name}/history`, charts: CHARTS.slice(0, 1) })}`;
 
 export const Group = props => /^readers:\d+( \(core \d+\))?:/.test(props.name) ? readers(props.name) : StoredGroup(props);

@@ -1,4 +1,5 @@
 // The list of queues, and one queue.
+import { holdsDeadLetters, lacksConsumer } from '../components/backlog.js';
 import { BindingTable } from '../components/bindings.js';
 import { ConsumerTable } from '../components/consumers.js';
 import { contractNote, queueContract, topicContract } from '../components/contract.js';
@@ -18,7 +19,6 @@ import { bind, component, html, watch } from '../core/view.js';
 import { DeadLetters } from './dead_letters.js';
 
 const isPaused = queue => (queue.settings.paused ?? 'false') !== 'false';
-const holdsDeadLetters = queue => queue.dead_letters_of?.length > 0;
 
 const askToCreate = () => ask({
   title: 'Create a queue', action: 'Create', text: 'An empty field takes the default.',
@@ -36,11 +36,12 @@ const askToCreate = () => ask({
 });
 
 export const Queues = component(() => {
-  const queues = resource(() => inVhost('queues', { figures: true, ...page() }), { everyMs: 2000 });
+  const queues = resource(() => inVhost('queues', { figures: true, fold: true, ...page() }), { everyMs: 2000 });
   const cells = row => html`
     <td class="name">
       <a href=${link('queues', row.name, { tab: holdsDeadLetters(row) ? 'dead' : '' })}>${row.name.trim() || '(blank name)'}</a>
       ${row.exclusive ? html`<span class="badge">exclusive</span>` : row.ready === undefined && html`<span class="badge bad">unavailable</span>`}
+      ${lacksConsumer(row, queues.itemRate(row.name, 'acknowledged')) && html`<span class="badge bad">no consumer</span>`}
       ${isPaused(row) && html`<span class="badge warn">paused</span>`}
       ${row.topic && html`<span class="badge">${row.stream ? 'stream' : `reads ${row.topic}`}</span>`}
       ${row.settings['webhook-url'] && html`<span class="badge">webhook</span>`}
@@ -173,8 +174,7 @@ export const Queue = component(({ name }) => {
       ${keyFigure('Retried', fmt.rate(queue.rate(q => q.retried)))}
       ${data.owner && keyFigure('Owner', data.owner)}
       ${data.managed_by && keyFigure('Managed by', data.managed_by)}
-    </dl>
-    ${HistoryCharts({ url: `${url}/history`, parameters: { vhost: route.query.vhost }, charts: CHARTS, compact: true })}`;
+    </dl>`;
   const streamFigures = data => html`
     <dl class="figures">
       ${keyFigure('Messages', fmt.count(data.ready))}
@@ -194,11 +194,13 @@ export const Queue = component(({ name }) => {
     ${queue.error?.code === 'queue_locked' ? html`
       <p class="note info">This queue is exclusive to one connection, such as a subscriber’s. Its messages and figures are private.</p>` : whenLoaded(queue, data => html`
       ${isPaused(data) && html`<p class="note warn">Deliveries are paused${data.settings.paused === 'breaker' && ', because too many messages failed'}.</p>`}
+      ${lacksConsumer(data, queue.rate(q => q.acknowledged)) && html`<p class="note bad">Messages are waiting, but the queue has no consumer.</p>`}
       ${contractNote(topic() ? topicContract(topic(), source.data?.settings) : queueContract(name, settingsInEffect(data)))}
       ${data.move_blocked && html`<p class="note warn">Blocked: ${data.move_blocked}.</p>`}
       ${data.transaction_stuck && html`<p class="note warn">Blocked: ${data.transaction_stuck}.</p>`}
       ${data.policy_conflict && html`<p class="note warn">${data.policy_conflict}</p>`}
       ${data.stream ? streamFigures(data) : queueFigures(data)}
       ${pageTabs({ '': 'Messages', consumers: 'Consumers', ...!data.stream && { dead: 'Dead letters', totals: 'Totals' }, bindings: 'Bindings', ...!data.transient && { partitions: 'Partitions' }, settings: 'Settings' })}
-      ${currentTab(data)}`)}`;
+      ${currentTab(data)}
+      ${!data.stream && HistoryCharts({ url: `${url}/history`, parameters: { vhost: route.query.vhost }, charts: CHARTS })}`)}`;
 });

@@ -171,8 +171,8 @@ export const Topic = component(({ name }) => {
         cutover. <code>flotilla migrate status</code> shows its lag.</p>`}
       ${contractNote(topicContract(name, data.settings))}
       ${remoteNote(data.settings)}
-      ${HistoryCharts({ url: `${url}/history`, charts: CHARTS, compact: true })}
       ${pageTabs({ '': 'Messages', ...isStream(data.settings) && { subjects: 'Subjects' },
         readers: 'Groups and queues', partitions: 'Partitions', ...data.settings && { settings: 'Settings' } })}
-      ${currentTab(data)}`)}`;
+      ${currentTab(data)}
+      ${HistoryCharts({ url: `${url}/history`, charts: CHARTS })}`)}`;
 });

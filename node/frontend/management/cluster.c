@@ -160,7 +160,7 @@ static json_t *describe_node(const json_t *cluster, const json_t *node, const js
         return object;
     management_copy(object, "uptime", node, "uptime_ms");
     management_copy(object, "mem_used", figures, "memory_bytes");
-    management_copy(object, "mem_limit", figures, "memory_limit_bytes");
+    management_copy(object, "mem_limit", figures, "memory_budget_bytes");
     management_copy(object, "sockets_used", figures, "connections");
     if (json_object_get(figures, "disk_bytes") != NULL)
         json_object_set_new(

@@ -34,7 +34,7 @@ static const struct field node_fields[] = {
     INTEGER("disk_bytes", OPTIONAL, "The size of the file system of its data directory."),
     INTEGER("disk_used_bytes", OPTIONAL, "The used part of that file system."),
     INTEGER("memory_bytes", OPTIONAL, "Its resident memory, without the page cache."),
-    INTEGER("memory_limit_bytes", OPTIONAL, "The memory of its machine or container."),
+    INTEGER("memory_budget_bytes", OPTIONAL, "Its setting memory-bytes."),
     INTEGER("connections", OPTIONAL, "The number of its client connections, except those over HTTP."),
     {0},
 };
@@ -51,9 +51,10 @@ static void add_node(void *items, const struct node_figures *node)
     set_known(item, "disk_bytes", node->disk_bytes);
     set_known(item, "disk_used_bytes", node->disk_used_bytes);
     set_known(item, "memory_bytes", node->memory_bytes);
-    set_known(item, "memory_limit_bytes", node->memory_limit_bytes);
-    if (node->has_reported)
+    if (node->has_reported) {
+        set_known(item, "memory_budget_bytes", node->memory_limit_bytes);
         json_object_set_new(item, "connections", json_integer(node->connections));
+    }
     json_array_append_new(items, item);
 }
 
