@@ -3,7 +3,7 @@ import { ask } from '../components/dialog.js';
 import { MessageList } from '../components/messages.js';
 import { dataTable, emptyState, SearchBox, whenLoaded } from '../components/widgets.js';
 import { change, compact, path, reloadResources, request, session } from '../core/api.js';
-import { ago, count, jsonTokens, plural } from '../core/format.js';
+import { ago, count, jsonTokens, messageId, plural } from '../core/format.js';
 import { resource } from '../core/resource.js';
 import { inVhost, link, route } from '../core/route.js';
 import { component, html, onRemove, redraw, watch } from '../core/view.js';
@@ -99,7 +99,7 @@ function askToEdit(url, message) {
   const newValue = ({ encoding, content = '', newJson = '' }) => (encoding === 'json' ? newJson !== indented && { value_json: newJson }
     : plain(content) !== plain(original) && { [member]: usesCrLf ? plain(content).replaceAll('\n', '\r\n') : content });
   ask({
-    title: `Edit and redrive ${fmt.messageId(message)}`, action: 'Save and redrive', wide: true,
+    title: `Edit and redrive ${messageId(message)}`, action: 'Save and redrive', wide: true,
     text: 'Consumers receive the edited message. Its history keeps the original and your name.',
     fields: [
       ...json ? [{ name: 'encoding', label: 'Edit as', options: { json: 'JSON', bytes: 'Base64' } }, {
