@@ -8,6 +8,7 @@
 #include "node/base/assert.h"
 #include "node/config/config.h"
 #include "node/env/activity.h"
+#include "node/service/metadata_view.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -57,7 +58,10 @@ static void run(struct name_wait *wait, int status)
 {
     struct api_call *call = container_of(wait, struct api_call, names);
     call->names_status = status;
-    if (status != 0 && need_of(call->operation) == NAMES_REQUIRED) {
+    enum name_need need = need_of(call->operation);
+    /* A read may use stale metadata. Without any, it would report that nothing exists. */
+    if (status != 0 &&
+        (need == NAMES_REQUIRED || (need == NAMES_PREFERRED && !view_is_loaded(call->service)))) {
         api_fail(call, status, names_error_text(status));
         return;
     }

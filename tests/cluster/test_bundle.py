@@ -69,7 +69,7 @@ def test_every_reachable_node_and_core_is_collected():
         isolate(c, "3", login)
         assert "limits.json" in check_nodes(c, "123", *login)
         files, missing = bundle(c, *login, "--timeout", "3s", "-b", c.environment["FLOTILLA_BOOTSTRAP"].split(",")[2])
-        assert "node-3/log.txt" in files and "topics.json" in missing, missing
+        assert "node-3/log.txt" in files and {"topics.json", "queues.json", "policies.json"} <= set(missing), missing
         c.local("kill", "1")
         c.local("kill", "3")
         eventually(lambda: json.loads(c.tool("api", "getCluster"))["controller"] == 0)
