@@ -52,7 +52,9 @@ def number(value):
 
 def cells(row):
     unit = row["unit"].replace("us", "µs")
-    return [f"{row['name'][0].upper()}{row['name'][1:]} ({unit})", number(row["flotilla"]) + (" **(worse)**" if advantage(row) < 1 else ""), number(row["other"])]
+    ours, theirs = number(row["flotilla"]), number(row["other"])
+    is_worse = advantage(row) < 1 and ours != theirs
+    return [f"{row['name'][0].upper()}{row['name'][1:]} ({unit})", ours + (" **(worse)**" if is_worse else ""), theirs]
 
 
 def table(labels, other, rows):
