@@ -72,6 +72,10 @@ struct cli_command {
 /* Returns the program name to print before the command's name. `command` may be NULL. */
 const char *cli_program(const struct cli_command *command);
 
+/* Works like units_parse_duration, but requires a unit except for 0, because "30" means seconds in some tools
+ * and milliseconds in others. */
+bool cli_parse_duration(const char *text, int64_t *milliseconds);
+
 #define CLI_COUNT(options) (sizeof(options) / sizeof((options)[0]))
 
 /* Parses argv[1..] into `options`. Stores the positional arguments in `rest`, which points into argv; there

@@ -5,7 +5,6 @@
 #include "node/cluster/metadata/metadata.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"
-#include "proto/util/units.h"
 #include <errno.h>
 #include <stdlib.h>
 
@@ -152,9 +151,9 @@ static int64_t read_duration(struct loader *l, const struct document_entry *fiel
     const char *text = document_field_text(&l->file, field, NULL);
     int64_t ms = default_ms;
     if (text != NULL &&
-        (!units_parse_duration(text, &ms) || ms < min_ms || ms > DURATION_DAYS_MAX * INT64_C(86400000)))
-        mistake(&l->mistakes, field->line, "%s must be a duration from %dms to %dd, such as 30s", field->key,
-                min_ms, DURATION_DAYS_MAX);
+        (!cli_parse_duration(text, &ms) || ms < min_ms || ms > DURATION_DAYS_MAX * INT64_C(86400000)))
+        mistake(&l->mistakes, field->line, "%s must be a duration with a unit from %dms to %dd, such as 30s",
+                field->key, min_ms, DURATION_DAYS_MAX);
     return ms;
 }
 

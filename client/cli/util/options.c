@@ -23,8 +23,7 @@ static bool parse_number(const char *text, int64_t *value)
     return end != text && *end == 0 && errno == 0;
 }
 
-/* Requires a unit, because "30" means seconds in some tools and milliseconds in others. */
-static bool parse_duration(const char *text, int64_t *milliseconds)
+bool cli_parse_duration(const char *text, int64_t *milliseconds)
 {
     bool has_unit = text[strspn(text, "0123456789. ")] != 0;
     return (has_unit || strcmp(text, "0") == 0) && units_parse_duration(text, milliseconds);
@@ -72,7 +71,7 @@ static bool parse_in_range(const struct cli_command *command, const struct cli_o
     int64_t value = 0;
     bool ok = option->kind == CLI_NUMBER ? parse_number(text, &value)
               : option->kind == CLI_SIZE ? units_parse_size(text, &value)
-                                         : parse_duration(text, &value);
+                                         : cli_parse_duration(text, &value);
     if (!ok) {
         cli_error(command, "--%s takes %s, not \"%s\"", option->name, kind_hint(option->kind), text);
         return false;

@@ -262,6 +262,7 @@ static void test_mistakes_are_reported_with_their_lines(void **state)
         {STEPS "- aggregate: {count: -1}", ":5: count must be"},
         {STEPS "- aggregate: {count: 10001}", ":5: count must be"},
         {STEPS "- aggregate: {timeout: soon}", ":5: timeout must be"},
+        {STEPS "- aggregate: {timeout: 30}", ":5: timeout must be a duration with a unit"},
     };
     for (size_t i = 0; i < CLI_COUNT(cases); i++) {
         try_load(cases[i][0]);
