@@ -224,13 +224,13 @@ void gather_from_live_nodes(struct api_call *call, const struct api_operation *o
     release_rows(g);
 }
 
-bool forward_to_named_host(struct api_call *call)
+bool forward_to_named_host(struct api_call *call, enum acl_operation right)
 {
     char text[64];
     uint32_t host_id = (uint32_t)api_integer(call, "node", 0);
     if (host_id == host_of_node(call->service->config->node_id))
         return false;
-    int denial = authorize(call->session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int denial = authorize(call->session, right, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0) {
         api_fail(call, denial, NULL);
     } else if (view_live_core(call->service, host_id) != 0) {

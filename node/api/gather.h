@@ -4,6 +4,7 @@
 
 #include "node/api/call.h"
 #include "node/service/partition_call.h"
+#include "node/session/authorize.h"
 
 /* ---- rows. A row is a JSON object that names a partition. ---- */
 
@@ -41,8 +42,8 @@ void gather_from_live_nodes(struct api_call *call, const struct api_operation *o
                             rows_cb done);
 
 /* Returns false if the argument "node" names this host. Otherwise forwards the call to that host, or fails
- * it. */
-bool forward_to_named_host(struct api_call *call);
+ * it. Forwarding needs `right` on the cluster. */
+bool forward_to_named_host(struct api_call *call, enum acl_operation right);
 
 /* ---- lists of the objects that coordinators hold ---- */
 

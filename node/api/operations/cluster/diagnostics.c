@@ -18,7 +18,7 @@ static bool admit(struct api_call *call, enum acl_operation right)
     int denial = authorize(call->session, right, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0)
         api_fail(call, denial, NULL);
-    return denial == 0 && !forward_to_named_host(call);
+    return denial == 0 && !forward_to_named_host(call, right);
 }
 
 /* Frees `text`. */
@@ -36,7 +36,7 @@ static json_t *redacted_value(char *text)
 static void get_settings(struct api_call *call)
 {
     const struct node_config *config = call->service->config;
-    if (!admit(call, ACL_DESCRIBE))
+    if (!admit(call, ACL_DESCRIBE_CONFIGS))
         return;
     if (core_of_node(config->node_id) != 0) { /* Only core 0 has the host's id, directory and ports. */
         api_forward(call, host_of_node(config->node_id));
@@ -175,7 +175,7 @@ const struct api_operation diagnostic_core_operations[] = {
 
 const struct api_operation diagnostic_operations[] = {
     {"getNodeSettings", "GET", "/v1/nodes/{node}/settings", "Read a node's settings",
-     "describe on the cluster", node_parameter, .result = settings_result, .gate = API_GATE_NONE,
+     "describe-configs on the cluster", node_parameter, .result = settings_result, .gate = API_GATE_NONE,
      .run = get_settings},
     {"getNodeLog", "GET", "/v1/nodes/{node}/log", "Read a node's recent log", "describe on the cluster",
      node_parameter, .result = log_result, .gate = API_GATE_NONE, .run = get_log},

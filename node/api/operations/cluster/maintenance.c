@@ -158,7 +158,7 @@ static void on_throttled(struct background_io_req *req, int status)
 
 static void throttle_node(struct api_call *call)
 {
-    if (forward_to_named_host(call))
+    if (forward_to_named_host(call, ACL_MONITOR))
         return;
     struct background_io_req *req = api_allocate(call, sizeof(*req));
     req->data = call;
