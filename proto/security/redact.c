@@ -35,7 +35,8 @@ char *redact_urls(const char *text)
     for (const char *separator; (separator = strstr(text, "://")) != NULL;) {
         const char *rest = separator + strlen("://");
         bytes_append(&out, text, (size_t)(rest - text));
-        text = follows_scheme(text, separator) ? append_host(&out, rest) : rest;
+        bool has_user = rest[strcspn(rest, "@/ \n")] == '@';
+        text = has_user || follows_scheme(text, separator) ? append_host(&out, rest) : rest;
     }
     bytes_append(&out, text, strlen(text) + 1);
     return (char *)out.data;

@@ -2,7 +2,8 @@
 #define PROTO_SECURITY_REDACT_H
 
 /* Returns a copy of the text, which the caller frees. Each HTTP or S3 URL in it keeps only its scheme, host
- * and port, because any other part can hold a credential. "/..." marks a URL that was shortened. */
+ * and port, because any other part can hold a credential. A URL of another scheme is shortened if it has a
+ * user. "/..." marks a URL that was shortened. */
 char *redact_urls(const char *text);
 
 #endif

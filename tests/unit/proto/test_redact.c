@@ -14,6 +14,7 @@ static void test_url_keeps_only_its_origin_also_when_redacted_twice(void **state
          "url=\"HTTPS://h:1/...\" and http://h/..., s3://b/..."},
         {"s3://key:se/cret@b\nhttps://u:p@h", "s3:///...\nhttps:///..."},
         {"kafka://h:1?advertise=x http://h http://", "kafka://h:1?advertise=x http://h http://"},
+        {"'amqp://u:p@h/v' nats://token@h", "'amqp:///...' nats:///..."},
         {"", ""},
     };
     (void)state;
