@@ -16,17 +16,19 @@ static bool act_as(struct session *session, struct service *s, const Flotilla__A
     return true;
 }
 
-/* Returns true. */
+/* Returns true. If one end of the route is a subject, its name is "". `subject` is logged as a detail,
+ * because it is a part of the message. */
 static bool withhold(struct service *s, const Flotilla__Author *author, const char *source,
-                     const char *target)
+                     const char *target, const char *subject)
 {
-    char texts[3][2 * QUEUE_NAME_MAX];
+    char texts[4][2 * QUEUE_NAME_MAX];
     s->withheld.count++;
-    LOG_LIMITED(&s->withheld.log, env_now_ms(s->env), author->user, s->logger, LOG_WARN,
-                "a message is withheld because the author of its route may not read it",
-                "user=%s source=%s target=%s", logger_quote(texts[0], sizeof texts[0], author->user),
-                logger_quote(texts[1], sizeof texts[1], source),
-                logger_quote(texts[2], sizeof texts[2], target));
+    LOG_LIMITED(
+        &s->withheld.log, env_now_ms(s->env), author->user, s->logger, LOG_WARN,
+        "a message is withheld because the author of its route may not read it",
+        "user=%s source=%s target=%s detail=%s", logger_quote(texts[0], sizeof texts[0], author->user),
+        logger_quote(texts[1], sizeof texts[1], source), logger_quote(texts[2], sizeof texts[2], target),
+        logger_quote(texts[3], sizeof texts[3], subject));
     return true;
 }
 
@@ -83,9 +85,9 @@ static bool stops(void *s, const struct forwarding *f)
         return false;
     const char *source = f->from_queue != NULL ? f->from_queue->name : f->from_exchange;
     if (f->to_queue != NULL)
-        return reaches_queue(&author, f->to_queue) && withhold(s, f->author, source, f->to_queue->name);
+        return reaches_queue(&author, f->to_queue) && withhold(s, f->author, source, f->to_queue->name, "");
     return reaches_exchange(&author, f->vhost, f->to_exchange) &&
-           withhold(s, f->author, source, f->to_exchange);
+           withhold(s, f->author, source, f->to_exchange, "");
 }
 
 struct forwarding_guard forwarding_guard_of(struct service *s)
@@ -105,7 +107,7 @@ bool capture_withholds(struct service *s, const char *subject, const char *name)
         (!authorize_is_inbox(subject) || authorize_permits(&author, ACL_READ, ACL_SUBJECT, ALL_INBOXES));
     return !may_read && authorize_permits(&author, ACL_READ, ACL_TOPIC, name) &&
            !author_has_left(&s->sessions, topic->subjects_author) &&
-           withhold(s, topic->subjects_author, subject, name);
+           withhold(s, topic->subjects_author, "", name, subject);
 }
 
 bool republish_withholds(struct service *s, const struct topic_meta *topic, const char *subject)
@@ -114,7 +116,7 @@ bool republish_withholds(struct service *s, const struct topic_meta *topic, cons
     return act_as(&author, s, topic->republish_author) &&
            !authorize_permits(&author, ACL_READ, ACL_TOPIC, topic->name) &&
            authorize_permits(&author, ACL_READ, ACL_SUBJECT, subject) &&
-           withhold(s, topic->republish_author, topic->name, subject);
+           withhold(s, topic->republish_author, topic->name, "", subject);
 }
 
 /* ---- endpoints ---- */
@@ -140,7 +142,7 @@ bool subscription_withholds(struct service *s, const struct subscription *subscr
     /* A super user can publish before the node has loaded the ACLs. That must not drop every copy. */
     return author_lost_exchange(s, subscription->author, subscription->vhost, subscription->topic) &&
            access_is_ready(&s->sessions) &&
-           withhold(s, subscription->author, subscription->topic, subscription->queue);
+           withhold(s, subscription->author, subscription->topic, subscription->queue, "");
 }
 
 bool webhook_is_revoked(struct service *s, const struct queue_meta *q)

@@ -139,11 +139,5 @@ def test_no_secret_or_message_is_collected():
     assert not leaks, leaks
 
 
-def test_frontends_log_their_error_texts_as_detail():
-    """Such a text can cite a message. The common code and the management API log only TLS, limits and definitions."""
-    for path in ROOT.glob("node/frontend/**/*.c"):
-        assert {"common", "management"} & set(path.relative_to(ROOT).parts) or "reason=%s" not in path.read_text(), path
-
-
 if __name__ == "__main__":
     run_cases(globals())

@@ -2,7 +2,10 @@
 """Checks that docs/reference/log-messages.md lists exactly the messages that a node logs.
 
 A message is the message argument of LOG, LOG_LIMITED or LOG_REJECTION in the sources. If that argument is
-a variable, the strings assigned to it in the same file are used. Debug messages need no entry."""
+a variable, the strings assigned to it in the same file are used. Debug messages need no entry.
+
+The API and `flotilla doctor --bundle` return the lines of all levels, and empty only the field `detail` (decision 214). The layers
+that handle messages and logins may therefore log other text only in the fields that are listed here."""
 import pathlib
 import re
 import sys
@@ -10,6 +13,20 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 MESSAGE_AT = {"LOG": 2, "LOG_LIMITED": 5, "LOG_REJECTION": 1}
 LITERAL = re.compile(r'"((?:[^"\\]|\\.)*)"')
+
+CLIENT_LAYERS = "api", "frontend", "queue", "service", "session"
+NAME_FIELDS = """action api client client_id condition consumer_group directory exchange group limit listener log log_level method
+                 operation outcome partition peer pool protocol queue rule source stream target topic user vhost""".split()
+# Add a file only if its text cannot cite a secret, or a message's body, key, subject, routing key or headers.
+REVIEWED_FIELDS = {
+    "reason": """frontend/common/admission.c frontend/common/connection.c frontend/common/connection_login.c frontend/common/http/http.c
+                 frontend/common/prelogin.c frontend/kafka/groups/consumer_heartbeat.c frontend/kafka/kafka_request.c
+                 frontend/management/definitions.c frontend/native/dispatch.c queue/runtime_requests.c queue/stream/intake.c
+                 service/discovery/auto_create.c service/webhooks/webhooks.c session/login/login_log.c""",
+    "subject": "queue/move/move_advisory.c",
+    "error": "queue/leader/served_queue.c",
+    "": "service/removal/removal.c service/schemas/contract.c",  # The field's name is an argument.
+}
 
 
 def arguments(text, start):
@@ -72,6 +89,17 @@ def logged():
     return result, unresolved
 
 
+def unreviewed_fields(name, text):
+    """Yields a problem for each field of the file's log lines that could reveal a message or a secret."""
+    for call in re.finditer(r"\b(%s)\(" % "|".join(MESSAGE_AT), text):
+        fields, *values = arguments(text, call.end())[MESSAGE_AT[call[1]] + 1:]
+        safe = ["detail=%s", "error=%s"] if any("error_name(" in value for value in values) else ["detail=%s"]
+        for field in re.findall(r"\S*%[.*\d]*s", " ".join(literals(fields))):
+            key = re.match(r"\w*", field)[0]
+            if field not in safe and key not in NAME_FIELDS and name not in REVIEWED_FIELDS.get(key, "").split():
+                yield f"node/{name}: log {field} as detail=%s with logger_quote, or list it in tests/style/test_log_lines.py"
+
+
 def explained():
     text = (ROOT / "docs/reference/log-messages.md").read_text()
     rows = [line.split("|")[1] for line in text.splitlines() if line.startswith("| `")]
@@ -87,6 +115,9 @@ def covers(entry, message):
 def main():
     messages, problems = logged()
     problems = [f"{where}: cannot determine the message; define it in the same file" for where in problems]
+    assert len(list(unreviewed_fields("new.c", r'LOG(l, LOG_DEBUG, "m", "queue=%s reason=\"%s\" key=%.*s detail=%s")'))) == 2
+    for path in sorted(path for layer in CLIENT_LAYERS for path in (ROOT / "node" / layer).rglob("*.c")):
+        problems += unreviewed_fields(str(path.relative_to(ROOT / "node")), path.read_text())
     entries = explained()
     problems += [f'{where}: "{m}" is not in the table of docs/reference/log-messages.md'
                  for m, where in messages.items() if not any(covers(e, m) for e in entries)]

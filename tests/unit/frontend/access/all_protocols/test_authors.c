@@ -114,6 +114,22 @@ static void test_administrator_takes_over_definitions_with_their_messages(void *
     assert_int_equal(count_messages("own2"), 1);
 }
 
+/* A subject is a part of its message: it contains the key of a key-value entry, for example. */
+static void test_log_of_the_api_omits_the_subject_of_a_withheld_message(void **state)
+{
+    json_t *log;
+    (void)state;
+    run(readers, "createTopic {'name':'own#','partitions':1,'settings':{'subjects':'news.a'}};");
+    revoke_sources();
+    send_secret();
+    assert_int_equal(client_run(&node.admin, &log, "getNodeLog", "{'node':1}"), 0);
+    char *text = json_dumps(log, 0);
+    assert_non_null(strstr(text, "a message is withheld"));
+    assert_null(strstr(text, "news.a"));
+    free(text);
+    json_decref(log);
+}
+
 #define POLICY                                                                                               \
     "putPolicy {'policy':'p','apply_to':'all','pattern':'given0|amq.topic','settings':"                      \
     "{'alternate':'own0','ttl':'1ms','dead-letter-queue':'own0'}};"
@@ -310,6 +326,7 @@ int main(void)
         TEST(test_worker_needs_no_right_on_a_source_that_another_user_has_chosen),
         TEST(test_routes_of_a_user_who_has_left_still_serve_the_others),
         TEST(test_administrator_takes_over_definitions_with_their_messages),
+        TEST(test_log_of_the_api_omits_the_subject_of_a_withheld_message),
         TEST(test_policy_does_not_forward_to_its_former_author),
         TEST(test_routes_of_an_administrator_stop_at_its_demotion),
         TEST(test_denial_of_the_author_overrides_the_role_of_its_token),
