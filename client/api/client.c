@@ -31,7 +31,8 @@ int client_copy_struct(void *copy, size_t size, const void *given, char *error, 
     size_t given_size = given != NULL ? *(const size_t *)given : 0;
 
     memset(copy, 0, size);
-    if (given_size < sizeof(size_t) || given_size > STRUCT_SIZE_MAX)
+    /* The size of a pointer is a common mistake, which would silently leave out every field. */
+    if (given_size <= sizeof(size_t) || given_size % sizeof(size_t) != 0 || given_size > STRUCT_SIZE_MAX)
         return client_error(error, error_size, ERR_INVALID_ARGUMENT,
                             "a struct is NULL or has no valid struct_size: initialize it with its macro");
     for (size_t i = size; i < given_size; i++)

@@ -55,6 +55,9 @@ static int check_join(const struct flotilla_consumer *consumer, const struct cor
 {
     int rc = consumer_check_group(consumer, error, error_size);
 
+    if (rc == 0 && join->topics == NULL && join->topic_count > 0)
+        return client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                            "the subscription's topics are NULL but have a count");
     for (size_t i = 0; rc == 0 && i < join->topic_count; i++)
         rc = client_check_topic(join->topics[i], error, error_size);
     if (rc == 0 && join->topic_count == 0 && (join->pattern == NULL || join->pattern[0] == '\0'))

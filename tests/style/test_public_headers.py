@@ -9,6 +9,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 HEADERS = sorted(ROOT.glob("client/include/*.h"))
 ARGUMENTS_MAX = 6  # Without the error buffer, and without a callback's `data`.
 FIXED = {"flotilla_header"}
+PADDING = {"flotilla_binding": 4, "flotilla_commit": 4}  # Bytes between fields that every library knows.
 
 
 def code_of(paths):
@@ -40,11 +41,10 @@ def check_inputs():
     program = "".join(f'#include "{path}"\n' for path in HEADERS)
     test = (ROOT / "tests/unit/client/test_abi.c").read_text()
     for name in sorted(taken & set(structs) - returned):
-        last = re.findall(r"(\w+);", structs[name])[-1]
-        # A later field in the final padding would not change struct_size, and would be read uninitialized.
+        sizes = " + ".join(f"sizeof({name.upper()}().{field})" for field in re.findall(r"(\w+)[,;]", structs[name]))
+        # Padding is not initialized. A newer library would read it as a field, and an older one would reject it.
         program += f"""_Static_assert(offsetof(struct {name}, struct_size) == 0, "{name} must start with struct_size");
-            _Static_assert(offsetof(struct {name}, {last}) + sizeof({name.upper()}().{last}) == sizeof(struct {name}),
-                           "{name} must not end in padding");"""
+            _Static_assert({sizes} + {PADDING.get(name, 0)} == sizeof(struct {name}), "{name} must not add padding");"""
         for function, (_, arguments) in functions.items():
             if f"struct {name} *" in arguments and f"{function}(" not in test:
                 yield f"{function} takes a {name}: add it to tests/unit/client/test_abi.c"

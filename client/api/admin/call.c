@@ -121,7 +121,8 @@ json_t *client_pack_settings(const char *const *pairs, size_t count)
 {
     json_t *map = json_object();
     for (const char *const *pair = pairs; count > 0; count--, pair += 2) {
-        if (json_object_set_new(map, pair[0], pair[1] != NULL ? json_string(pair[1]) : json_null()) != 0) {
+        if (pairs == NULL ||
+            json_object_set_new(map, pair[0], pair[1] != NULL ? json_string(pair[1]) : json_null()) != 0) {
             json_decref(map);
             return NULL;
         }

@@ -13,7 +13,8 @@ int client_operation(struct flotilla_client *client, const char *operation, json
                      json_t **result, char *error, size_t error_size);
 int client_operation_all(struct flotilla_client *client, const char *operation, json_t *arguments,
                          int timeout_ms, json_t **result, char *error, size_t error_size);
-/* Returns the argument "settings" for `count` pairs of name and value, or NULL if one is not UTF-8. */
+/* Returns the argument "settings" for `count` pairs of name and value, or NULL if one is missing or invalid.
+ */
 json_t *client_pack_settings(const char *const *pairs, size_t count);
 /* Takes over the `result` of a call that has returned `rc`, and stores it as text in `out`, which may be
  * NULL. Returns `rc` or an error. */

@@ -225,6 +225,9 @@ static int change_binding(struct flotilla_client *client, const char *operation,
     int rc = client_copy_struct(&b, sizeof(b), binding, error, error_size);
     if (rc != 0)
         return rc;
+    if (b.arguments == NULL && b.argument_count > 0)
+        return client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                            "the binding's arguments are NULL but have a count");
     json_t *map = json_object();
     for (size_t i = 0; i < b.argument_count; i++) {
         const struct flotilla_header *a = &b.arguments[i];

@@ -122,6 +122,8 @@ static void test_struct_without_size_or_with_unknown_field_is_rejected(void **st
     (void)state;
     expect_all_calls_to_reject(NULL, FLOTILLA_ERR_INVALID_ARGUMENT);
     expect_all_calls_to_reject(zeroed, FLOTILLA_ERR_INVALID_ARGUMENT);
+    expect_all_calls_to_reject((size_t[64]){sizeof(void *)}, FLOTILLA_ERR_INVALID_ARGUMENT);
+    expect_all_calls_to_reject((size_t[64]){sizeof(size_t) + 2}, FLOTILLA_ERR_INVALID_ARGUMENT);
     expect_all_calls_to_reject(newer, FLOTILLA_ERR_UNSUPPORTED);
 }
 
@@ -176,6 +178,22 @@ static void test_context_applies_only_to_its_own_addresses(void **state)
     assert_int_equal(connect_with_context(here, "elsewhere:9192", bad_ca), 0);
 }
 
+static void test_count_without_its_array_is_rejected(void **state)
+{
+    const int results[] = {
+        flotilla_produce(producer, "orders", 0, &FLOTILLA_NEW_RECORD(.header_count = 1), ERROR),
+        flotilla_consumer_join(consumer, &FLOTILLA_SUBSCRIPTION(.topic_count = 1), ERROR),
+        flotilla_topic_create(client, &FLOTILLA_TOPIC(.name = "t", .setting_count = 1), 0, ERROR),
+        flotilla_queue_alter(client, &FLOTILLA_QUEUE(.name = "q", .setting_count = 1), 0, ERROR),
+        flotilla_bind(client, &FLOTILLA_BINDING(.exchange = "x", .destination = "q", .argument_count = 1), 0,
+                      ERROR),
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(results) / sizeof(results[0]); i++)
+        assert_int_equal(results[i], FLOTILLA_ERR_INVALID_ARGUMENT);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -184,6 +202,7 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_poll_returns_the_error_of_a_partition_once, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_context_applies_only_to_its_own_addresses, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_count_without_its_array_is_rejected, set_up, tear_down),
     };
     return cmocka_run_group_tests_name("client/abi", tests, NULL, NULL);
 }
