@@ -44,9 +44,14 @@ static long work(struct flotilla_consumer *consumer)
         /* Requesting the next record marks the previous one as processed. */
         while (batch != NULL && (r = flotilla_batch_next(batch)) != NULL) {
             printf("%.*s\n", (int)r->value_size, r->value != NULL ? (const char *)r->value : "");
+            if (fflush(stdout) != 0 || ferror(stdout)) {
+                perror("cannot write a record");
+                flotilla_batch_put_back(batch); /* Otherwise the release would mark it as processed. */
+                stopped = 1;
+                break;
+            }
             done++;
         }
-        fflush(stdout);
         flotilla_batch_release(batch);
     }
     return done;
