@@ -65,6 +65,17 @@ int flotilla_consumer_create(struct flotilla_consumer **out, struct flotilla_cli
     return client_error(error, error_size, 0, "%s", "");
 }
 
+/* With at-most-once, moves the committed offsets back to the unread records of partitions that the consumer
+ * is about to give up. A member does that during the revocation. Returns 0 or the commit's error. */
+static int return_unread(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
+                         char *error, size_t error_size)
+{
+    if (!client_settings_commit_ahead(&consumer->settings) ||
+        !inbox_drain_unread(consumer->inbox, topic, partition))
+        return 0;
+    return flotilla_consumer_commit(consumer, CLOSE_TIMEOUT_MS, error, error_size);
+}
+
 void flotilla_consumer_destroy(struct flotilla_consumer *consumer)
 {
     if (consumer == NULL || client_check_process(consumer->client, NULL, 0) != 0)
@@ -73,6 +84,8 @@ void flotilla_consumer_destroy(struct flotilla_consumer *consumer)
         consumer_leave(consumer, consumer->settings.instance_id[0] != '\0', CLOSE_TIMEOUT_MS, NULL, 0);
     else if (client_settings_auto_commit(&consumer->settings) && inbox_has_finished(consumer->inbox))
         flotilla_consumer_commit(consumer, CLOSE_TIMEOUT_MS, NULL, 0);
+    else
+        return_unread(consumer, NULL, FLOTILLA_PARTITION_ALL, NULL, 0);
     driver_call(consumer->client->driver, stop, consumer);
     inbox_destroy(consumer->inbox);
     free(consumer);
@@ -185,8 +198,10 @@ int flotilla_consumer_unsubscribe(struct flotilla_consumer *consumer, const char
         rc = client_check_topic(topic, error, error_size);
     if (rc == 0)
         rc = check_not_member(consumer, error, error_size);
-    if (rc == 0)
-        driver_call(consumer->client->driver, unsubscribe, &s);
+    if (rc != 0)
+        return rc;
+    rc = return_unread(consumer, topic, partition, error, error_size);
+    driver_call(consumer->client->driver, unsubscribe, &s);
     return rc;
 }
 
@@ -280,16 +295,13 @@ static void redeliver(struct core *core, void *data)
 static bool commit_before_delivery(struct flotilla_consumer *consumer, struct flotilla_batch *batch,
                                    int wait_ms)
 {
-    if (consumer->settings.processing != AT_MOST_ONCE || consumer->settings.group[0] == '\0' ||
-        batch->kind != INBOX_RECORDS || batch->is_committed)
+    if (!client_settings_commit_ahead(&consumer->settings) || batch->kind != INBOX_RECORDS ||
+        batch->is_committed)
         return true;
     struct failed_commit f = {.consumer = consumer, .batch = batch};
-    const struct flotilla_commit commit =
-        FLOTILLA_COMMIT(.topic = flotilla_batch_topic(batch), .partition = flotilla_batch_partition(batch),
-                        .offset = batch->next_offset);
-    f.status = flotilla_consumer_commit_offset(
-        consumer, &commit, wait_ms > MIN_COMMIT_TIMEOUT_MS ? wait_ms : MIN_COMMIT_TIMEOUT_MS, f.message,
-        sizeof(f.message));
+    f.status = consumer_commit_batch(consumer, batch,
+                                     wait_ms > MIN_COMMIT_TIMEOUT_MS ? wait_ms : MIN_COMMIT_TIMEOUT_MS,
+                                     f.message, sizeof(f.message));
     batch->is_committed = f.status == 0;
     if (batch->is_committed)
         return true;

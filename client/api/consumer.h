@@ -19,6 +19,9 @@ struct flotilla_consumer {
 };
 
 int consumer_check_group(const struct flotilla_consumer *consumer, char *error, size_t error_size);
+/* Commits a batch that the application has not received yet, and waits for the result. */
+int consumer_commit_batch(struct flotilla_consumer *consumer, const struct flotilla_batch *batch,
+                          int timeout_ms, char *error, size_t error_size);
 /* Runs the rebalance callback for all pending events, waiting up to timeout_ms for the first. Returns true if
  * there was an event. */
 bool consumer_run_rebalances(struct flotilla_consumer *consumer, int timeout_ms);

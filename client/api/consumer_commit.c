@@ -62,9 +62,15 @@ int flotilla_consumer_commit(struct flotilla_consumer *consumer, int timeout_ms,
     struct core_commit commit = {0};
     int rc = check_may_commit(consumer, error, error_size);
 
-    /* With at-most-once, poll has already committed every batch. */
-    if (rc != 0 || consumer->settings.processing == AT_MOST_ONCE)
-        return rc;
+    return rc != 0 ? rc : commit_and_wait(consumer, &commit, timeout_ms, error, error_size);
+}
+
+int consumer_commit_batch(struct flotilla_consumer *consumer, const struct flotilla_batch *batch,
+                          int timeout_ms, char *error, size_t error_size)
+{
+    struct core_commit commit = {.partition = flotilla_batch_partition(batch), .batch = batch};
+
+    snprintf(commit.topic, sizeof(commit.topic), "%s", flotilla_batch_topic(batch));
     return commit_and_wait(consumer, &commit, timeout_ms, error, error_size);
 }
 
@@ -101,7 +107,6 @@ int flotilla_consumer_commit_offset(struct flotilla_consumer *consumer, const st
 
 struct async_commit {
     struct core_commit commit;
-    bool is_needed; /* With at-most-once, poll has already committed every batch. */
     flotilla_commit_cb cb;
     void *data;
 };
@@ -115,17 +120,6 @@ static void on_async_end(void *data, int status, const char *message)
     free(async);
 }
 
-static void start_async(struct core *core, void *data)
-{
-    struct async_commit *async = data;
-
-    (void)core;
-    if (async->is_needed)
-        core_consumer_commit(async->commit.consumer, &async->commit);
-    else
-        on_async_end(async, 0, "");
-}
-
 int flotilla_consumer_commit_async(struct flotilla_consumer *consumer, flotilla_commit_cb cb, void *data,
                                    char *error, size_t error_size)
 {
@@ -134,13 +128,12 @@ int flotilla_consumer_commit_async(struct flotilla_consumer *consumer, flotilla_
 
     if (async == NULL)
         return rc != 0 ? rc : client_return(ERR_OUT_OF_MEMORY, error, error_size);
-    async->is_needed = consumer->settings.processing != AT_MOST_ONCE;
     async->cb = cb;
     async->data = data;
     async->commit.consumer = consumer->core;
     async->commit.timeout_ns = client_timeout_ns(ASYNC_COMMIT_MS);
     async->commit.cb = on_async_end;
     async->commit.data = async;
-    driver_post(consumer->client->driver, start_async, async);
+    driver_post(consumer->client->driver, start_commit, &async->commit);
     return 0;
 }

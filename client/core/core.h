@@ -221,9 +221,10 @@ struct core_membership {
 void core_consumer_membership(struct core_consumer *consumer, struct core_membership *out);
 /* Returns true if the consumer reads the partition and the partition is not being revoked. */
 bool core_consumer_owns(struct core_consumer *consumer, const char *topic, uint32_t partition);
-/* Handles an access error (see flotilla_client_create) that prevents the delivery of a batch. Queues an error
- * event and, after a pause, reads the partition again from that batch. Returns false, without an effect, for
- * any other error. */
+/* Handles the failed at-most-once commit of a batch, which the caller then releases unread. Queues an error
+ * event and withholds the partition's batches: for a second if the cause may pass, and otherwise until the
+ * partition is repositioned. Returns false, without an effect, if the error is retriable or the batch is
+ * stale. */
 bool core_consumer_redeliver(struct core_consumer *consumer, struct flotilla_batch *batch, int status,
                              const char *message);
 /* Processes changes in the inbox: released batches, a completed rebalance callback, or a resumed poll. */
@@ -240,6 +241,8 @@ struct core_commit {
     char topic[CORE_TOPIC_SIZE];
     int32_t partition;
     int64_t offset;
+    /* For at-most-once: a batch, held until `cb` runs, whose inbox_batch_commit_offset replaces `offset`. */
+    const struct flotilla_batch *batch;
     const char *metadata; /* Metadata for an explicit offset, or NULL. It is copied. */
     uint64_t timeout_ns;  /* Includes the time spent waiting for earlier commits. */
     void (*cb)(void *data, int status, const char *message);

@@ -365,6 +365,11 @@ bool client_settings_auto_commit(const struct client_settings *settings)
            settings->processing == AT_LEAST_ONCE;
 }
 
+bool client_settings_commit_ahead(const struct client_settings *settings)
+{
+    return settings->group[0] != '\0' && settings->processing == AT_MOST_ONCE;
+}
+
 const char *client_settings_assignor(const struct client_settings *settings)
 {
     static const char *const names[] = {"sticky", "range", "round-robin"};

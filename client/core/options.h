@@ -114,6 +114,8 @@ struct flotilla_options *client_options_copy(const struct flotilla_options *opti
 
 /* Returns true if the consumer has a group and commits processed records automatically. */
 bool client_settings_auto_commit(const struct client_settings *settings);
+/* Returns true if each batch is committed before the application receives it. */
+bool client_settings_commit_ahead(const struct client_settings *settings);
 const char *client_settings_assignor(const struct client_settings *settings);
 /* Copies the settings from `options`, or the defaults if `options` is NULL. */
 void client_settings_from(struct client_settings *settings, const struct flotilla_options *options);

@@ -462,6 +462,8 @@ void flotilla_consumer_destroy(struct flotilla_consumer *consumer);
  * flotilla_consumer_poll returns its failures. */
 int flotilla_consumer_subscribe(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
                                 enum flotilla_start start, int64_t value, char *error, size_t error_size);
+/* Stops reading. With processing=at-most-once, it may wait a few seconds for a commit (see
+ * flotilla_batch_release). If that fails, it still stops reading, and returns the error. */
 int flotilla_consumer_unsubscribe(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
                                   char *error, size_t error_size);
 /* Changes the position of a subscribed or assigned partition and drops its prefetched records. Returns
@@ -583,8 +585,8 @@ struct flotilla_record {
 };
 /* Returns the next record and marks the previous one as processed. Returns NULL at the end of the batch. It
  * also returns NULL if the batch is corrupt, and a poll after the release returns the error. The struct is
- * valid until the next call. Its key, value and headers point into the batch and are valid until the batch is
- * released. */
+ * valid until the next call, and so is its array of headers. The bytes of all keys and values are valid until
+ * the batch is released. */
 const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch);
 /* Calls `cb` for the records after the one that flotilla_batch_next has returned last, until it returns 0.
  * Changes nothing: they are not marked as processed, and flotilla_batch_next returns them later. */
@@ -593,9 +595,12 @@ void flotilla_batch_preview(const struct flotilla_batch *batch,
 /* Makes the record that flotilla_batch_next has just returned unread again. Call it if the record could not
  * be processed. */
 void flotilla_batch_put_back(struct flotilla_batch *batch);
-/* Releases the batch and marks the records returned so far as processed. Unread records come first in the
- * partition's next batch, and neither the position nor a commit passes them. Only processing=at-most-once has
- * already committed them, and loses them if the consumer gives up the partition. Accepts NULL. */
+/* Releases the batch and marks the records returned so far as processed, including the last one: if that has
+ * failed, call flotilla_batch_put_back first. Unread records come first in the partition's next batch, and
+ * neither the position nor a commit passes them. Accepts NULL.
+ *
+ * processing=at-most-once has already committed them. On a revocation, an unsubscribe or a destroy, it moves
+ * the committed offset back to just after the last processed record. */
 void flotilla_batch_release(struct flotilla_batch *batch);
 
 /* ---- committed offsets ----

@@ -355,6 +355,10 @@ static void test_at_most_once_consumer_commits_before_delivery(void **state)
     flotilla_result_free(offsets);
     flotilla_batch_release(batch);
     flotilla_consumer_destroy(r.consumer);
+    /* The batch was not read, so the member has moved the offset back. */
+    assert_int_equal(flotilla_group_offsets(s->client, "most", "most", TIMEOUT_MS, &offsets, NULL, 0), 0);
+    assert_int_equal(offsets->offsets[0]->offset, 0);
+    flotilla_result_free(offsets);
 }
 
 int main(void)

@@ -148,7 +148,8 @@ static void add_explicit(struct core_consumer *consumer, struct core_commit_run 
 
     entry->shared = p != NULL ? p->shared : NULL;
     entry->partition = (uint32_t)run->commit.partition;
-    entry->offset = run->commit.offset;
+    entry->offset =
+        run->commit.batch != NULL ? inbox_batch_commit_offset(run->commit.batch) : run->commit.offset;
     run->needs_id = !is_being_read(p);
     if (!run->needs_id)
         memcpy(entry->topic_id, p->log_id, CORE_TOPIC_ID_SIZE);
@@ -181,7 +182,10 @@ static struct core_commit_run *run_create(struct core_consumer *consumer, const 
         add_explicit(consumer, run);
     } else {
         run->member_epoch = core_member_epoch(consumer->member);
-        inbox_take_finished(consumer->inbox, add_finished, run);
+        if (client_settings_commit_ahead(&consumer->settings))
+            inbox_list_unread(consumer->inbox, add_finished, run);
+        else
+            inbox_take_finished(consumer->inbox, add_finished, run);
     }
     return run;
 }

@@ -41,6 +41,7 @@ enum { CONSUMER_SLOTS = 1 << 20 }; /* Maximum number of partitions per consumer.
 struct core_consumer_partition {
     struct core_work work;
     struct core_timer timer;
+    struct core_timer redelivery;    /* Ends the pause of core_consumer_redeliver. */
     struct core_request request;     /* The SUBSCRIBE request. */
     struct core_request unsubscribe; /* The UNSUBSCRIBE request. */
     struct core_consumer *consumer;

@@ -138,7 +138,7 @@ static void ready_update(struct inbox *inbox, struct inbox_partition *p)
 {
     /* A revoked partition keeps its unfinished batches only to limit the offset to commit. */
     bool has_next = TAILQ_EMPTY(&p->unfinished) ? !TAILQ_EMPTY(&p->queued) : !p->is_draining;
-    bool ready = has_next && !p->paused && !p->is_blocked;
+    bool ready = has_next && !p->paused && !p->is_blocked && !p->is_withheld;
 
     if (ready == p->is_ready)
         return;
@@ -171,7 +171,7 @@ void inbox_partition_reset(struct inbox *inbox, struct inbox_partition *p, int64
     pthread_mutex_lock(&inbox->lock);
     p->generation++;
     p->status = 0;
-    p->is_draining = p->is_blocked = false;
+    p->is_draining = p->is_blocked = p->is_withheld = false;
     TAILQ_CONCAT(&p->queued, &p->unfinished, link);
     drop_queued(inbox, p);
     while ((batch = TAILQ_FIRST(&p->handed_out)) != NULL)
@@ -203,6 +203,32 @@ void inbox_partition_drain(struct inbox *inbox, struct inbox_partition *p)
     pthread_mutex_lock(&inbox->lock);
     p->is_draining = true;
     drop_queued(inbox, p);
+    pthread_mutex_unlock(&inbox->lock);
+}
+
+bool inbox_drain_unread(struct inbox *inbox, const char *topic, int32_t index)
+{
+    bool any = false;
+
+    pthread_mutex_lock(&inbox->lock);
+    for (struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions); p != NULL; p = TAILQ_NEXT(p, link)) {
+        if (TAILQ_EMPTY(&p->unfinished) || (topic != NULL && strcmp(p->topic, topic) != 0) ||
+            (index >= 0 && p->index != index))
+            continue;
+        any = p->is_draining = true;
+        ready_update(inbox, p);
+    }
+    pthread_mutex_unlock(&inbox->lock);
+    return any;
+}
+
+void inbox_partition_withhold(struct inbox *inbox, struct inbox_partition *p, int status)
+{
+    pthread_mutex_lock(&inbox->lock);
+    p->is_withheld = status != 0;
+    if (p->is_withheld)
+        p->status = status;
+    ready_update(inbox, p);
     pthread_mutex_unlock(&inbox->lock);
 }
 
@@ -401,6 +427,7 @@ static bool take_back(struct inbox_partition *p, struct flotilla_batch *batch)
     }
     batch->first_offset = finished;
     insert_in_order(&p->unfinished, batch);
+    p->is_blocked &= batch != TAILQ_FIRST(&p->unfinished);
     ready_update(batch->inbox, p);
     return true;
 }

@@ -28,8 +28,8 @@ struct flotilla_batch {
     struct inbox_partition *partition;
     /* The partition's generation when the batch was queued. A seek makes it stale. */
     uint64_t generation;
-    uint64_t
-        number; /* Orders the batches of a partition. Offsets cannot, because offset.reset may lower them. */
+    /* Orders the batches of a partition. Offsets cannot, because offset.reset may lower them. */
+    uint64_t number;
     enum inbox_kind kind;
     int status;
     char *message; /* The error message, or NULL. */
@@ -98,6 +98,20 @@ void inbox_take_finished(struct inbox *inbox, void (*finished)(void *data, void 
 /* [io] Reverts inbox_take_finished after a failed commit, so the next commit includes those offsets. */
 void inbox_untake_finished(struct inbox *inbox);
 bool inbox_has_finished(struct inbox *inbox); /* [app] Returns true if there is an offset to commit. */
+
+/* The next four functions serve processing=at-most-once, which commits a batch before it is processed. */
+
+/* [io] Returns the offset that covers `batch` and the later batches that other threads have taken. */
+int64_t inbox_batch_commit_offset(const struct flotilla_batch *batch);
+/* [io] Withholds a partition's batches because of the error `status`, until a reset or a call with 0. */
+void inbox_partition_withhold(struct inbox *inbox, struct inbox_partition *p, int status);
+/* [app] Drains the matching partitions that have unread records, and returns true if there are any. A NULL
+ * `topic` and a negative `index` match all. */
+bool inbox_drain_unread(struct inbox *inbox, const char *topic, int32_t index);
+/* [io] Calls `unread`, with the lock held, for each drained partition that has unread records. It passes the
+ * offset after the last processed record. */
+void inbox_list_unread(struct inbox *inbox, void (*unread)(void *data, void *owner, int64_t offset),
+                       void *data);
 
 /* The next six functions serve transactions. staged.h defines "unsettled". */
 

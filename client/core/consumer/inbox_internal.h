@@ -18,6 +18,7 @@ struct inbox_partition {
     bool is_ready;    /* In the ready list, which means that it has batches and is not paused. */
     bool is_released; /* In the released list. */
     bool is_draining;
+    bool is_withheld;           /* See inbox_partition_withhold. */
     unsigned pending_callbacks; /* Number of revocation events that the application is still handling. */
     struct flotilla_batch_list queued;
     /* Batches of this generation that the application holds, in offset order. */

@@ -1,5 +1,6 @@
 /* Derives the offsets to commit from the batches that the application has processed; see inbox.h. */
 #include "client/core/consumer/inbox_internal.h"
+#include "proto/util/minmax.h"
 
 /* ---- holes ---- */
 
@@ -79,6 +80,32 @@ bool inbox_has_finished(struct inbox *inbox)
         start_offset = partition_has_finished(p);
     pthread_mutex_unlock(&inbox->lock);
     return start_offset;
+}
+
+/* ---- at-most-once ---- */
+
+int64_t inbox_batch_commit_offset(const struct flotilla_batch *batch)
+{
+    const struct inbox_partition *p = batch->partition;
+
+    pthread_mutex_lock(&batch->inbox->lock);
+    int64_t offset = batch->generation == p->generation ? p->position : batch->next_offset;
+    pthread_mutex_unlock(&batch->inbox->lock);
+    return offset;
+}
+
+void inbox_list_unread(struct inbox *inbox, void (*unread)(void *data, void *owner, int64_t offset),
+                       void *data)
+{
+    pthread_mutex_lock(&inbox->lock);
+    for (struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions); p != NULL; p = TAILQ_NEXT(p, link)) {
+        if (p->owner == NULL || !p->is_draining || !TAILQ_EMPTY(&p->handed_out) ||
+            TAILQ_EMPTY(&p->unfinished))
+            continue;
+        /* released_to exceeds the position if offset.reset has moved the partition backwards. */
+        unread(data, p->owner, min_i64(max_i64(partition_finished(p), p->released_to), p->position));
+    }
+    pthread_mutex_unlock(&inbox->lock);
 }
 
 /* ---- transactions ---- */

@@ -150,8 +150,8 @@ static void on_last_commit(void *data, int status, const char *message)
     m->is_committing = false;
     if (status != 0)
         core_log(core_of(m), FLOTILLA_LOG_WARNING,
-                 "msg=\"revoked partitions were not committed: their next owner processes the finished "
-                 "records again\" "
+                 "msg=\"revoked partitions were not committed: their next owner starts at the last "
+                 "committed offset\" "
                  "group=%s error=%s reason=\"%s\"",
                  m->consumer->settings.group, error_name(status), message);
     assignment_release(m);
@@ -186,7 +186,8 @@ static void assignment_commit_drained(struct core_member *m)
     }
     if (!any)
         return;
-    if (!client_settings_auto_commit(&m->consumer->settings)) {
+    if (!client_settings_auto_commit(&m->consumer->settings) &&
+        !client_settings_commit_ahead(&m->consumer->settings)) {
         assignment_release(m);
         return;
     }

@@ -374,6 +374,14 @@ static void partition_on_timer(struct core *core, struct core_timer *timer)
     core_work_queue(core, &p->work);
 }
 
+static void partition_on_redelivery(struct core *core, struct core_timer *timer)
+{
+    struct core_consumer_partition *p = container_of(timer, struct core_consumer_partition, redelivery);
+
+    (void)core;
+    inbox_partition_withhold(p->consumer->inbox, p->shared, 0);
+}
+
 /* ---- partition lifecycle ---- */
 
 struct core_consumer_partition *core_consumer_partition_create(struct core_consumer *consumer,
@@ -383,6 +391,7 @@ struct core_consumer_partition *core_consumer_partition_create(struct core_consu
 
     p->work.run = partition_run;
     p->timer.cb = partition_on_timer;
+    p->redelivery.cb = partition_on_redelivery;
     p->request.done = core_consumer_on_subscribe;
     p->unsubscribe.done = core_request_ignore;
     p->consumer = consumer;
@@ -418,15 +427,22 @@ void core_consumer_partition_begin(struct core_consumer_partition *p, enum floti
 bool core_consumer_redeliver(struct core_consumer *consumer, struct flotilla_batch *batch, int status,
                              const char *message)
 {
-    if (!core_error_is_access(status) || !inbox_batch_is_current(batch))
+    if (core_error_is_retriable(status) || !inbox_batch_is_current(batch))
         return false;
     struct core_topic *topic = core_topic_get(consumer->core, flotilla_batch_topic(batch));
     struct core_consumer_partition *p =
         core_consumer_partition_find(consumer, topic, (uint32_t)flotilla_batch_partition(batch));
-    if (p == NULL || p->state == CONSUMER_STOPPED)
-        return false;
-    core_consumer_partition_begin(p, FLOTILLA_START_OFFSET, batch->first_offset);
-    partition_fail(p, status, message);
+    /* A fenced member joins again by itself, and reports its partitions as lost. */
+    bool is_fenced = p->hold != HOLD_NONE && error_class_of(status) == ERROR_FENCED;
+    char why[2 * CORE_MESSAGE_SIZE];
+
+    inbox_partition_withhold(consumer->inbox, p->shared, status);
+    if (is_fenced || core_error_is_access(status))
+        core_timer_set(&consumer->core->timers, &p->redelivery,
+                       consumer->core->now + CORE_DENIAL_MS * CORE_MS);
+    snprintf(why, sizeof(why), "%s/%u: cannot commit: %s", topic->name, p->index, message);
+    if (!is_fenced)
+        core_consumer_push_group_error(consumer, status, why);
     core_run(consumer->core);
     return true;
 }
@@ -437,6 +453,7 @@ static void partition_halt(struct core_consumer_partition *p)
     find_detach(p);
     p->state = CONSUMER_STOPPED;
     core_timer_clear(&core_of(p)->timers, &p->timer);
+    core_timer_clear(&core_of(p)->timers, &p->redelivery);
     core_work_cancel(core_of(p), &p->work);
 }
 

@@ -651,6 +651,28 @@ static void test_revoked_partition_is_committed_before_its_unread_records(void *
     consumer_stop(c);
 }
 
+static void test_at_most_once_member_leaves_unread_records_to_the_next_owner(void **state)
+{
+    static const char *const options[] = {"group", "g1", "processing", "at-most-once", NULL};
+    struct consumer *c = join(options, true);
+
+    (void)state;
+    consumer_append(c, 0, 10);
+    run(c, 20);
+    struct flotilla_batch *held = assign_and_hold(c, 0x1);
+    core_consumer_commit(c->n.consumer,
+                         &(struct core_commit){.topic = "orders", .offset = 10, .timeout_ns = 100 * MS});
+    assert_non_null(flotilla_batch_next(held));
+    assign(c, 0);
+    run(c, 100);
+    assert_int_equal(committed(c, 0), 10);
+    flotilla_batch_release(held);
+    run(c, 100);
+    assert_int_equal(member(c)->owned, 0);
+    assert_int_equal(committed(c, 0), 1);
+    consumer_stop(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -676,6 +698,7 @@ int main(void)
         cmocka_unit_test(test_member_waits_for_metadata_when_assigned_new_partition),
         cmocka_unit_test(test_member_reads_from_seek_offset_and_commits_with_metadata),
         cmocka_unit_test(test_revoked_partition_is_committed_before_its_unread_records),
+        cmocka_unit_test(test_at_most_once_member_leaves_unread_records_to_the_next_owner),
     };
     return cmocka_run_group_tests_name("client/member", tests, NULL, NULL);
 }

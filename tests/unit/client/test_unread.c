@@ -112,6 +112,38 @@ static void test_record_that_is_put_back_is_delivered_again(void **state)
     consumer_stop(c);
 }
 
+static void test_unread_records_before_a_corrupt_batch_are_delivered(void **state)
+{
+    struct consumer *c = start();
+    struct flotilla_batch *first = read_range(c, 0, 3), *second = read_range(c, 10, 10);
+
+    (void)state;
+    memset((void *)(uintptr_t)(second->data + BATCH_HEADER_SIZE), 0xff, 12);
+    assert_null(flotilla_batch_next(second));
+    flotilla_batch_release(second);
+    consumer_take_all(c);
+    flotilla_batch_release(first);
+    c->next[0] = 3;
+    consumer_take_all(c);
+    assert_int_equal(c->count, 7);
+    expect_progress(c, 10);
+    consumer_stop(c);
+}
+
+static void test_denied_commit_of_a_later_batch_keeps_unread_records(void **state)
+{
+    struct consumer *c = start();
+    struct flotilla_batch *first = read_range(c, 0, 3), *second = read_range(c, 10, 10);
+
+    (void)state;
+    assert_true(core_consumer_redeliver(c->n.consumer, second, ERR_GROUP_DENIED, "denied"));
+    flotilla_batch_release(second);
+    flotilla_batch_release(first);
+    c->next[0] = 3;
+    consumer_await(c, &c->count, 27);
+    consumer_stop(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -119,6 +151,8 @@ int main(void)
         cmocka_unit_test(test_batches_released_out_of_order_return_in_order),
         cmocka_unit_test(test_corrupt_batch_stops_its_partition_until_a_seek),
         cmocka_unit_test(test_record_that_is_put_back_is_delivered_again),
+        cmocka_unit_test(test_unread_records_before_a_corrupt_batch_are_delivered),
+        cmocka_unit_test(test_denied_commit_of_a_later_batch_keeps_unread_records),
     };
     return cmocka_run_group_tests_name("client/unread", tests, NULL, NULL);
 }
