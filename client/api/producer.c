@@ -1,5 +1,6 @@
 /* Implements the public producer, which copies records into the accumulator and manages the core producer. */
 #include "client/api/producer.h"
+#include "client/core/content.h"
 #include "client/include/flotilla_transactions.h"
 
 enum { HEADERS_ON_STACK = 16, CLOSE_TIMEOUT_MS = 3000 };
@@ -97,13 +98,9 @@ static int check_record(const char *topic, const struct flotilla_new_record *r, 
 {
     if (r->timestamp_ms < FLOTILLA_TIMESTAMP_NOW && r->timestamp_ms != FLOTILLA_TIMESTAMP_ZERO)
         return client_return(ERR_INVALID_TIMESTAMP, error, error_size);
-    if ((r->key == NULL && r->key_size > 0) || (r->value == NULL && r->value_size > 0) ||
-        (r->headers == NULL && r->header_count > 0))
-        return client_error(error, error_size, ERR_INVALID_ARGUMENT,
-                            "the record's key, value or headers are NULL but have a size");
-    for (size_t i = 0; i < r->header_count; i++)
-        if (r->headers[i].key == NULL)
-            return client_error(error, error_size, ERR_INVALID_ARGUMENT, "header %zu has no key", i);
+    const char *reason = content_check(r->key, r->key_size, r->value, r->value_size, r->headers, r->header_count);
+    if (reason != NULL)
+        return client_error(error, error_size, ERR_INVALID_ARGUMENT, "%s", reason);
     return client_check_topic(topic, error, error_size);
 }
 

@@ -1,5 +1,6 @@
 /* Validates and encodes a sender's messages, and limits their memory; see send_buffer.h. */
 #include "client/core/queues/send_buffer.h"
+#include "client/core/content.h"
 #include "client/core/wait.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"
@@ -71,12 +72,7 @@ static const char *check_fields(const struct send_message *m)
         return "a message may have delay_ms or due_ms, but not both";
     if (c->priority < FLOTILLA_PRIORITY_ZERO || c->priority > PRIORITY_MAX)
         return "a priority is at most 255";
-    if ((c->body == NULL && c->body_size > 0) || (c->key == NULL && c->key_size > 0))
-        return "the body or the key is NULL, but its size is not 0";
-    for (size_t i = 0; i < c->header_count; i++)
-        if (c->headers[i].key == NULL || (c->headers[i].value == NULL && c->headers[i].value_size > 0))
-            return "a header has no name, or a NULL value whose size is not 0";
-    return NULL;
+    return content_check(c->key, c->key_size, c->body, c->body_size, c->headers, c->header_count);
 }
 
 /* Returns about the encoded size of the key and the headers. */
