@@ -460,7 +460,7 @@ static int reject_value(const struct key *key, const char *value, char *reason, 
     queue_setting_allowed(&key->public, allowed, sizeof allowed);
     snprintf(reason, reason_size, "%s=%.64s is invalid; allowed: %s%s", key->public.name,
              queue_setting_shown(key->public.name, value),
-             key->syntax == DURATION ? "a duration with a unit, " : "", allowed);
+             key->syntax == DURATION ? "a duration with one unit (ms, s, min, h or d), " : "", allowed);
     return ERR_INVALID_CONFIG;
 }
 
@@ -534,7 +534,7 @@ static const char *check_delivery(const struct queue_settings *s)
     if (s->default_priority >= s->priorities)
         return "default-priority must be below priorities";
     if (s->backoff_min_ms > s->backoff_max_ms)
-        return "backoff-min must not exceed backoff-max";
+        return "backoff-min must not exceed backoff-max; set both";
     if (s->webhook_url != NULL && s->auto_delete)
         return "webhook-url excludes auto-delete, because an election would delete the queue";
     return NULL;

@@ -2,6 +2,7 @@
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 static bool is_digit(char c)
 {
@@ -33,7 +34,7 @@ static int64_t unit_factor(const struct unit *units, const char *name)
 
 static bool parse_quantity(const char *text, const struct unit *units, int64_t *value)
 {
-    enum { DENOMINATOR_MAX = 1000000000 }; /* Keeps numerator * unit within 63 bits. */
+    enum { DENOMINATOR_MAX = 1000000000 }; /* Keeps the products of the numerator within 63 bits. */
     int64_t total = 0, numerator = 0, denominator = 1;
 
     if (!is_digit(*text))
@@ -52,8 +53,9 @@ static bool parse_quantity(const char *text, const struct unit *units, int64_t *
     while (*text == ' ')
         text++;
     int64_t unit = unit_factor(units, text);
+    int64_t fraction = numerator * (unit / denominator) + numerator * (unit % denominator) / denominator;
     if (unit == 0 || __builtin_mul_overflow(total, unit, &total) ||
-        __builtin_add_overflow(total, numerator * unit / denominator, &total))
+        __builtin_add_overflow(total, fraction, &total))
         return false;
     *value = total;
     return true;
@@ -64,7 +66,7 @@ bool units_parse_size(const char *text, int64_t *bytes)
     static const struct unit units[] = {
         {"", 1},        {"b", 1},         {"k", 1 << 10},     {"kib", 1 << 10},
         {"kb", 1000},   {"m", 1 << 20},   {"mib", 1 << 20},   {"mb", 1000000},
-        {"g", 1 << 30}, {"gib", 1 << 30}, {"gb", 1000000000}, {NULL, 0},
+        {"g", 1 << 30}, {"gib", 1 << 30}, {"gb", 1000000000}, {"tib", INT64_C(1) << 40}, {"tb", 1000000000000}, {NULL, 0},
     };
     return parse_quantity(text, units, bytes);
 }
@@ -75,7 +77,8 @@ bool units_parse_duration(const char *text, int64_t *milliseconds)
         {"", 1},        {"ms", 1},      {"s", 1000},     {"m", 60000},
         {"min", 60000}, {"h", 3600000}, {"d", 86400000}, {NULL, 0},
     };
-    return parse_quantity(text, units, milliseconds);
+    /* In RabbitMQ and systemd, M is a month. Taking it for a minute would delete messages early. */
+    return strcmp(text + strcspn(text, "M"), "M") != 0 && parse_quantity(text, units, milliseconds);
 }
 
 /* `unit` lists descending factors, of which the last is 1. */
@@ -89,7 +92,7 @@ static const char *format_quantity(uint64_t value, const struct unit *unit, char
 
 const char *units_format_size(uint64_t bytes, char out[UNITS_TEXT_SIZE])
 {
-    static const struct unit units[] = {{"GiB", 1 << 30}, {"GB", 1000000000}, {"MiB", 1 << 20},
+    static const struct unit units[] = {{"TiB", INT64_C(1) << 40}, {"TB", 1000000000000}, {"GiB", 1 << 30}, {"GB", 1000000000}, {"MiB", 1 << 20},
                                         {"MB", 1000000},  {"KiB", 1 << 10},   {"", 1}};
     return format_quantity(bytes, units, out);
 }

@@ -8,12 +8,12 @@
 #define NS_PER_MS UINT64_C(1000000)
 #define NS_PER_S  UINT64_C(1000000000)
 
-/* Parses a size such as "4096", "64k", "1.5MiB" or "10 MB", in any locale. K, M, G, KiB, MiB and GiB are
- * powers of 1024, and KB, MB and GB are powers of 1000; case is ignored. A fraction of a byte is dropped.
+/* Parses a size such as "4096", "64k", "1.5MiB" or "10 MB", in any locale. K, M, G, KiB, MiB, GiB and TiB
+ * are powers of 1024, and KB to TB are powers of 1000; case is ignored. A fraction of a byte is dropped.
  * Returns false and leaves `bytes` unchanged if the text is not a size or exceeds INT64_MAX. */
 bool units_parse_size(const char *text, int64_t *bytes);
 /* Parses a duration such as "250ms", "1.5s", "5m", "5min", "2h" or "7d" in the same way. A number without a
- * unit is in milliseconds. */
+ * unit is in milliseconds. The ambiguous unit "M" is rejected. */
 bool units_parse_duration(const char *text, int64_t *milliseconds);
 
 enum { UNITS_TEXT_SIZE = 24 };

@@ -174,7 +174,7 @@ static const struct {
     {"--node-id|99999999999999999999", "", "is not a whole number"},
     {"--node-id|1|--node-id|2", "", "\"node-id\" is set twice"},
     {"--memory-bytes|1XB", "", "is not a size such as 64KiB or 16MiB"},
-    {"--memory-bytes|1KiB", "", "memory-bytes: 1KiB is out of range; allowed: 64MiB to 1024GiB"},
+    {"--memory-bytes|1KiB", "", "memory-bytes: 1KiB is out of range; allowed: 64MiB to 1TiB"},
     {"--memory-bytes|99999999999999GiB", "", "is not a size"},
     {"--heartbeat|100", "", "\"100\" is not a duration such as 100ms or 10s"},
     {"--heartbeat|1h", "", "heartbeat: 1h is out of range; allowed: 5ms to 10s"},
