@@ -98,7 +98,8 @@ static int check_record(const char *topic, const struct flotilla_new_record *r, 
 {
     if (r->timestamp_ms < FLOTILLA_TIMESTAMP_NOW && r->timestamp_ms != FLOTILLA_TIMESTAMP_ZERO)
         return client_return(ERR_INVALID_TIMESTAMP, error, error_size);
-    const char *reason = content_check(r->key, r->key_size, r->value, r->value_size, r->headers, r->header_count);
+    const char *reason =
+        content_check(r->key, r->key_size, r->value, r->value_size, r->headers, r->header_count);
     if (reason != NULL)
         return client_error(error, error_size, ERR_INVALID_ARGUMENT, "%s", reason);
     return client_check_topic(topic, error, error_size);

@@ -12,13 +12,17 @@ static inline bool content_size_is_valid(const void *bytes, size_t size)
 }
 
 /* Returns the reason why the content is invalid, or NULL. The caller checks the limits on its size. */
-static inline const char *content_check(const void *key, size_t key_size, const void *value, size_t value_size, const struct flotilla_header *headers, size_t header_count)
+static inline const char *content_check(const void *key, size_t key_size, const void *value,
+                                        size_t value_size, const struct flotilla_header *headers,
+                                        size_t header_count)
 {
-    if (!content_size_is_valid(key, key_size) || !content_size_is_valid(value, value_size) || !content_size_is_valid(headers, header_count))
+    if (!content_size_is_valid(key, key_size) || !content_size_is_valid(value, value_size) ||
+        !content_size_is_valid(headers, header_count))
         return "the key, payload or headers have a negative size, or are NULL but have a size";
     for (size_t i = 0; i < header_count; i++) {
         const struct flotilla_header *h = &headers[i];
-        if (h->key == NULL || !content_size_is_valid(h->key, h->key_size) || !content_size_is_valid(h->value, h->value_size))
+        if (h->key == NULL || !content_size_is_valid(h->key, h->key_size) ||
+            !content_size_is_valid(h->value, h->value_size))
             return "a header has no name, a negative size, or a NULL value whose size is not 0";
     }
     return NULL;

@@ -64,9 +64,20 @@ static bool parse_quantity(const char *text, const struct unit *units, int64_t *
 bool units_parse_size(const char *text, int64_t *bytes)
 {
     static const struct unit units[] = {
-        {"", 1},        {"b", 1},         {"k", 1 << 10},     {"kib", 1 << 10},
-        {"kb", 1000},   {"m", 1 << 20},   {"mib", 1 << 20},   {"mb", 1000000},
-        {"g", 1 << 30}, {"gib", 1 << 30}, {"gb", 1000000000}, {"tib", INT64_C(1) << 40}, {"tb", 1000000000000}, {NULL, 0},
+        {"", 1},
+        {"b", 1},
+        {"k", 1 << 10},
+        {"kib", 1 << 10},
+        {"kb", 1000},
+        {"m", 1 << 20},
+        {"mib", 1 << 20},
+        {"mb", 1000000},
+        {"g", 1 << 30},
+        {"gib", 1 << 30},
+        {"gb", 1000000000},
+        {"tib", INT64_C(1) << 40},
+        {"tb", 1000000000000},
+        {NULL, 0},
     };
     return parse_quantity(text, units, bytes);
 }
@@ -92,8 +103,9 @@ static const char *format_quantity(uint64_t value, const struct unit *unit, char
 
 const char *units_format_size(uint64_t bytes, char out[UNITS_TEXT_SIZE])
 {
-    static const struct unit units[] = {{"TiB", INT64_C(1) << 40}, {"TB", 1000000000000}, {"GiB", 1 << 30}, {"GB", 1000000000}, {"MiB", 1 << 20},
-                                        {"MB", 1000000},  {"KiB", 1 << 10},   {"", 1}};
+    static const struct unit units[] = {
+        {"TiB", INT64_C(1) << 40}, {"TB", 1000000000000}, {"GiB", 1 << 30}, {"GB", 1000000000},
+        {"MiB", 1 << 20},          {"MB", 1000000},       {"KiB", 1 << 10}, {"", 1}};
     return format_quantity(bytes, units, out);
 }
 

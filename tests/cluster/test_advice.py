@@ -14,6 +14,7 @@ MEANT = {
     "group seek g": "group reset", "security user create": "user create", "acl create": "acl grant", "profile use p": "context use",
     "list_queues": "queue list", "add_vhost v": "vhost create", "set_permissions": "acl grant", "cluster_status": "cluster status",
     "purge_queue q": "queue purge", "stream ls": "topic list", "stream edit s": "topic alter", "pub a b": "produce",
+    "debug bundle": "doctor --bundle", "queue clear q": "queue purge", "queue unpause q": "queue resume", "context select c": "context use",
 }
 KINDS = "topic", "queue", "exchange", "group"
 # What a command needs beside its first argument.
@@ -40,6 +41,8 @@ def unknown_commands(commands):
         yield name + "q", f"`flotilla {name}`"
     for verb in {name.split()[-1] for name in commands}:
         yield f"zebra {verb}", "`flotilla help` lists"
+    yield "queue create q --max-retries 3", "did you mean --max-attempts?"
+    yield "doctor --bundle report.tar.gz", "--output"
     yield "rm x", "`flotilla help` lists"
     yield "tpoic lst", "`flotilla topic list`"
     yield "vhost zebra", "has these commands: create list delete"
@@ -59,7 +62,7 @@ def wrong_kinds(commands):
     yield "exchange bind amq.direct my-topic", "topic has this name"
     yield "group reset my-group --to end --topic my-queue", "queue has this name"
     yield "produce nothing x", "`flotilla topic create`"
-    yield "queue send nothing x", "`flotilla queue create`"
+    yield "queue send nothing x", "`flotilla queue list`, or create one with `flotilla queue create`"
 
 
 def main():

@@ -63,7 +63,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
         cli_error(
             self,
             bundle
-                ? "--bundle reads the settings of the running nodes; omit --config and the node options"
+                ? "--bundle reads the running nodes, and takes no arguments or --config; name the archive "
+                  "with --output"
                 : "without --bundle, doctor checks only this host; omit --output, --bootstrap and --context");
         return CLI_USAGE;
     }

@@ -32,6 +32,8 @@ static const struct hint {
     {{"queue", "produce put push"}, "`flotilla queue send`"},
     {{"queue", "browse view message"}, "`flotilla queue peek`"},
     {{"queue", "status stat"}, "`flotilla queue describe`"},
+    {{"queue", "clear empty"}, "`flotilla queue purge`"},
+    {{"queue", "unpause"}, "`flotilla queue resume`"},
     {{"queue", "bind"}, "`flotilla exchange bind`"},
     {{"binding", "create"}, "`flotilla exchange bind`"},
     {{"binding", "delete"}, "`flotilla exchange unbind`"},
@@ -64,12 +66,13 @@ static const struct hint {
     {{"quota", "create alter"}, "`flotilla quota set`"},
     {{"registry", "schema subject"}, "`flotilla schema`"},
     {{"registry"}, "`flotilla schema`"},
+    {{"context profile", "select switch"}, "`flotilla context use`"},
     {{"profile"}, "`flotilla context`"},
     {{"definition import"}, "`flotilla export` or `flotilla apply`"},
     {{"start up"}, "`flotilla dev` or `flotilla local start`"},
     {{"container"}, "`flotilla local`"},
     {{"logs"}, "`flotilla local logs`"},
-    {{"debug diagnostic report"}, "`flotilla doctor`"},
+    {{"debug diagnostic report bundle"}, "`flotilla doctor --bundle`"},
 };
 
 /* Other tools put these before the noun, as in list_queues. */

@@ -85,10 +85,7 @@ bool wrong_kind_report(const struct cli_command *command, const struct cli_targe
     cli_end(command, &s, 0);
     if (actual == KINDS)
         return false;
-    /* The node advises creating the object, which is right only for a name that does not exist at all. */
-    const char *advice = strstr(text, "; create ");
-    int size = advice != NULL ? (int)(advice - text) : (int)strlen(text);
-    cli_error(command, "%.*s. %s has this name: see `%s`", size, text, kinds[actual].subject,
+    cli_error(command, "%s. %s has this name: see `%s`", text, kinds[actual].subject,
               equivalent(command, expected, actual));
     return true;
 }

@@ -104,7 +104,7 @@ static void test_duration_with_unit_is_converted_to_ms(void **state)
         int64_t ms;
     } cases[] = {{"250ms", 250},  {"10s", 10000},    {"0.5s", 500},  {"5m", 300000}, {"5min", 300000},
                  {"2h", 7200000}, {"7d", 604800000}, {"1000", 1000}, {"5 s", 5000},  {"5x", -1},
-                 {"-5s", -1},     {"s", -1},         {"", -1}, {"1M", -1}, {"1MS", 1}};
+                 {"-5s", -1},     {"s", -1},         {"", -1},       {"1M", -1},     {"1MS", 1}};
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         int64_t ms = -1;
         if (units_parse_duration(cases[i].text, &ms) != (cases[i].ms >= 0) || ms != cases[i].ms) {

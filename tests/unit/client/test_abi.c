@@ -80,11 +80,18 @@ static void test_shorter_and_longer_structs_are_accepted(void **state)
 /* A size of -1 comes from an unchecked read(), or from libraries in which it selects strlen. */
 static void test_record_and_message_with_impossible_size_are_rejected(void **state)
 {
-    const struct flotilla_header headers[] = {{"k", SIZE_MAX, "v", 1}, {"k", 1, "v", SIZE_MAX}, {"k", 1, NULL, 1}, {NULL, 0, "v", 1}};
+    const struct flotilla_header headers[] = {
+        {"k", SIZE_MAX, "v", 1}, {"k", 1, "v", SIZE_MAX}, {"k", 1, NULL, 1}, {NULL, 0, "v", 1}};
     const struct flotilla_new_record cases[] = {
-        {.value = "v", .value_size = SIZE_MAX}, {.key = "k", .key_size = SIZE_MAX}, {.value_size = 1}, {.key_size = 1}, {.header_count = 1},
-        {.headers = &headers[0], .header_count = 1}, {.headers = &headers[1], .header_count = 1},
-        {.headers = &headers[2], .header_count = 1}, {.headers = &headers[3], .header_count = 1},
+        {.value = "v", .value_size = SIZE_MAX},
+        {.key = "k", .key_size = SIZE_MAX},
+        {.value_size = 1},
+        {.key_size = 1},
+        {.header_count = 1},
+        {.headers = &headers[0], .header_count = 1},
+        {.headers = &headers[1], .header_count = 1},
+        {.headers = &headers[2], .header_count = 1},
+        {.headers = &headers[3], .header_count = 1},
     };
     struct flotilla_sender *sender;
 
@@ -92,7 +99,9 @@ static void test_record_and_message_with_impossible_size_are_rejected(void **sta
     assert_int_equal(flotilla_sender_create(&sender, client, NULL, NULL, NULL, ERROR), 0);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct flotilla_new_record r = cases[i];
-        struct flotilla_outgoing m = FLOTILLA_OUTGOING(.body = r.value, .body_size = r.value_size, .key = r.key, .key_size = r.key_size, .headers = r.headers, .header_count = r.header_count);
+        struct flotilla_outgoing m =
+            FLOTILLA_OUTGOING(.body = r.value, .body_size = r.value_size, .key = r.key,
+                              .key_size = r.key_size, .headers = r.headers, .header_count = r.header_count);
         r.struct_size = sizeof(r);
         assert_int_equal(flotilla_produce(producer, "orders", 0, &r, ERROR), FLOTILLA_ERR_INVALID_ARGUMENT);
         assert_int_equal(flotilla_send_async(sender, "q", &m, NULL, ERROR), FLOTILLA_ERR_INVALID_ARGUMENT);
@@ -220,7 +229,8 @@ static void test_count_without_its_array_is_rejected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
- cmocka_unit_test_setup_teardown(test_record_and_message_with_impossible_size_are_rejected, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_record_and_message_with_impossible_size_are_rejected, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_shorter_and_longer_structs_are_accepted, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_struct_without_size_or_with_unknown_field_is_rejected, set_up,
                                         tear_down),

@@ -41,6 +41,9 @@ static void test_option_with_invalid_value_is_rejected_with_reason(void **state)
 
     (void)state;
     check_rejected(o, "ack", "all", "did you mean acks?");
+    check_rejected(o, "message.timeout.ms", "1", "did you mean delivery.timeout.ms?");
+    check_rejected(o, "sasl.username", "u", "did you mean sasl.user?");
+    check_rejected(o, "auto.offset.reset", "latest", "did you mean offset.reset?");
     check_rejected(o, "linger_ms", "1", "linger.ms");
     check_rejected(o, "acks", "2", "all 1 0");
     check_rejected(o, "in.flight", "6", "1 to 5");

@@ -26,6 +26,10 @@ static void test_unrelated_name_gets_no_suggestion(void **state)
 {
     (void)state;
     assert_null(nearest_name("zookeeper", names, NAMES));
+    assert_null(nearest_name("heartbeat.interval.ms", (const char *[]){"commit.interval.ms"}, 1));
+    assert_null(nearest_name("ssl.key.password", (const char *[]){"sasl.password"}, 1));
+    assert_null(nearest_name("max-retries", (const char *[]){"max-bytes"}, 1));
+    assert_null(nearest_name("dlq", (const char *[]){"tls"}, 1));
     assert_null(nearest_name("", names, NAMES));
     assert_null(nearest_name("retention.ms", names, 0));
 }

@@ -58,7 +58,7 @@ static void test_settings_that_are_invalid_are_explained(void **state)
     static const char *const cases[][2] = {
         {"max-atempts=3", "did you mean max-attempts?"},
         {"lease=30", "a duration with one unit"},
-{"ttl=1M", "ms, s, min, h or d"},
+        {"ttl=1M", "ms, s, min, h or d"},
         {"lease=none", "lease=none is invalid"},
         {"ttl=99999999999999999999ms", "0ms to 36500d, or none"},
         {"priorities=257", "1 to 256"},

@@ -22,8 +22,8 @@ static void test_valid_size_is_parsed_into_bytes(void **state)
                  {"1.5MiB", 1572864},
                  {"7 GiB", INT64_C(7) << 30},
                  {"1.500000000TiB", INT64_C(3) << 39},
-{"2TB", 2000000000000},
-{"3gb", 3000000000},
+                 {"2TB", 2000000000000},
+                 {"3gb", 3000000000},
                  {"0.99999999999999999999GB", 999999999},
                  {"9223372036854775807", INT64_MAX}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {

@@ -63,9 +63,7 @@ static int explain(const struct send *send, const struct publish_result *result,
                  returned->exchange, returned->routing_key);
         return ERR_NO_ROUTE;
     }
-    snprintf(text, size,
-             "there is no queue '%s' in virtual host '%s'; create it with `flotilla queue create`",
-             returned->routing_key, m->vhost);
+    snprintf(text, size, "there is no queue '%s' in virtual host '%s'", returned->routing_key, m->vhost);
     return ERR_UNKNOWN_QUEUE;
 }
 
