@@ -208,8 +208,15 @@ static bool add_context(struct client_profile *profile, const char *chosen, char
 
 bool client_context_resolve(struct client_profile *profile, const char *name, char *error, size_t error_size)
 {
+    const bool has_own_addresses = profile->bootstrap[0] != 0;
+    const char *variable = secure_getenv("FLOTILLA_CONTEXT");
     if ((name == NULL && !add_variables(profile, error, error_size)) ||
         !add_context(profile, name, error, error_size)) {
+        return false;
+    }
+    if (profile->skipped_context && !has_own_addresses && variable != NULL && variable[0] != 0) {
+        snprintf(error, error_size,
+                 "FLOTILLA_BOOTSTRAP and FLOTILLA_CONTEXT name different addresses; unset one of them");
         return false;
     }
     if (profile->bootstrap[0] == 0) {

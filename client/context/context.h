@@ -13,7 +13,8 @@ enum { CLIENT_CONTEXT_NAME_SIZE = 65 };
 
 /* Completes `profile`, which holds the caller's own choices, from the context `name`. If `name` is NULL, it
  * uses the variables, and then FLOTILLA_CONTEXT or the current context. That context is left out if it is for
- * other addresses, so that its credentials reach no other cluster. */
+ * other addresses, so that its credentials reach no other cluster. Fails if FLOTILLA_BOOTSTRAP and
+ * FLOTILLA_CONTEXT would select different addresses. */
 bool client_context_resolve(struct client_profile *profile, const char *name, char *error, size_t error_size);
 
 /* Loads a context by its name, or from a file if `name` contains a slash or ends in ".json". */

@@ -80,7 +80,9 @@ is_anonymous env FLOTILLA_CONTEXT=none flotilla topic list --bootstrap "$address
 # Lesson: a client sent its stored credentials to whichever server it was pointed at.
 is_anonymous flotilla topic list --bootstrap "$alias"
 is_anonymous env FLOTILLA_BOOTSTRAP="$alias" flotilla topic list
-is_anonymous env FLOTILLA_BOOTSTRAP="$alias" FLOTILLA_CONTEXT=prod flotilla topic list
+is_anonymous env FLOTILLA_CONTEXT=prod flotilla topic list --bootstrap "$alias"
+! FLOTILLA_BOOTSTRAP=$alias FLOTILLA_CONTEXT=prod flotilla topic list >out 2>&1 && grep -q 'unset one of them' out ||
+    fail "FLOTILLA_CONTEXT was ignored"
 has_credentials flotilla topic list --bootstrap "$alias" --context prod
 fails_with 'user bob needs a password' flotilla topic list --user bob
 fails_with 'there is no context x' flotilla bench produce --context x
