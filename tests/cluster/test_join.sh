@@ -125,6 +125,8 @@ flotilla local add --dir open --count 2 >/dev/null
 wait_for "one node grows to three" has_nodes 1 2 3
 flotilla local add --dir open --count 4 >/dev/null
 wait_for "three nodes grow to seven" has_nodes 1 2 3 4 5 6 7
+# A partition that grows from one voter to three briefly has two, and would not survive the loss of node 7 below.
+flotilla cluster moves --wait >out 2>&1 || fail "the moves did not finish: $(cat out)"
 touch grown
 wait $producer || fail "the producer saw an error"
 flotilla consume orders --from beginning --exit-at-end --format '%s\n' | sort -n | cmp -s - sent ||
@@ -137,7 +139,7 @@ flotilla local add --dir open --replaces 7 >out
 grep -qE '^ *7 +retired' out || fail "the replaced node is not shown as retired: $(cat out)"
 fails_with 'has been removed' flotilla local restart 7 --dir open
 flotilla local stop --dir open --now
-flotilla local start --dir open >/dev/null
+flotilla local start --dir open >/dev/null || fail "the grown cluster did not restart"
 wait_for "the grown cluster restarts without the retired node" has_nodes 1 2 3 4 5 6 8
 
 # An empty node with the id of one that has joined by hand would be admitted as that node with a new disk.
@@ -145,6 +147,9 @@ flotilla local destroy --dir open
 flotilla local start --dir open --nodes 1 --port-base $((base + 100)) >/dev/null
 start 8 --join "127.0.0.1:$((base + 101))"
 wait_for "a node joins a local cluster by hand" has_nodes 1 2
+flotilla topic create pair --partitions 1 --replicas 2 >/dev/null
 stop_nodes
 fails_with 'id 2 belongs to a node' flotilla local add --dir open
+start_reports() { grep -F -- "$1" <<<"$(flotilla local start --dir open --timeout 1s 2>&1)"; }
+wait_for "a start that stalls gives the reason" start_reports 'partitions without a leader: 1)'
 echo "nodes join"

@@ -155,6 +155,24 @@ struct flotilla_client *local_connect_as_admin(struct local_cluster *c)
     return ok ? client : NULL;
 }
 
+static void fail_as_stalled(struct local_cluster *c, struct local_poll *p)
+{
+    char state[160] = "no node reports the status";
+    json_t *cluster = poll_status(p);
+    if (cluster != NULL) {
+        snprintf(state, sizeof(state),
+                 "nodes up: %" PRId64 " of %u, controller: %s, partitions without a leader: %" PRId64,
+                 sum_over_nodes(cluster, "alive"), count_members(c),
+                 cli_member_integer(cluster, "controller") > 0 ? "elected" : "none",
+                 cli_member_integer(cluster, "leaderless"));
+    }
+    json_decref(cluster);
+    local_fail(c,
+               "the cluster is not ready after %" PRId64
+               " ms without progress (%s); see the nodes' logs in %s/node-*/log",
+               p->timeout_ms, state, c->directory);
+}
+
 bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms)
 {
     struct flotilla_client *client = local_connect_as_admin(c);
@@ -174,14 +192,11 @@ bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms)
         running = all_running(c);
         cli_sleep_ms(running ? poll.pause_ms : 0);
     }
-    flotilla_client_destroy(client);
     c->is_new = false;
     if (ready < count_members(c) && running) {
-        local_fail(c,
-                   "the cluster is not ready after %" PRId64
-                   " ms without progress; see the nodes' logs in %s/node-*/log",
-                   timeout_ms, c->directory);
+        fail_as_stalled(c, &poll);
     }
+    flotilla_client_destroy(client);
     return ready >= count_members(c);
 }
 
