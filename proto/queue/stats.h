@@ -45,6 +45,12 @@ struct queue_position {
     int64_t end_offset;  /* The offset after the last record that the queue can read. */
 };
 
+/* The latest failed attempt. It is not replicated, so a new leader starts without one. */
+struct queue_failure {
+    int64_t time_ms; /* 0 if there is none. */
+    char error[200]; /* Empty if the consumer gave no text. It can cite a message. */
+};
+
 struct queue_stats {
     /* The unsettled messages. Each is in exactly one of these four counts. */
     uint64_t ready;
@@ -83,6 +89,7 @@ struct queue_stats {
     bool awaits_bucket; /* The queue's start or its oldest message has yet to be read from the bucket. */
     char hot_key[64];   /* With is_state_full and order by key: the key that blocks the most ranges. */
     struct queue_obstacles obstacles; /* In a sum, each is that of one of the partitions. */
+    struct queue_failure last_failure; /* Only a describe sets it. */
 };
 
 #endif

@@ -96,6 +96,14 @@ def plant_in_messages(c, api):
     receipt = api("POST", "/queues/plain/receive", {"wait_ms": 10000})["messages"][0]["receipt"]
     api("POST", "/queues/plain/settle", {"receipt": receipt, "outcome": "dead", "error": CANARY})
     dead_letters(api, "plain", 1)
+    api("POST", "/queues/plain/messages", message)
+    c.tool("queue", "work", "plain", "--count", "1", "--", "sh", "-c", "cat >&2; exit 1")
+    assert api("GET", "/queues/plain")["last_error"] == CANARY
+    c.tool("acl", "grant", "ann", "--operation", "describe", "--queue", "plain")
+    pathlib.Path(password_file := c.directory + "/ann").touch(0o600)
+    pathlib.Path(password_file).write_text(CANARY)
+    described = json.loads(c.tool("queue", "describe", "plain", "--json", "--user", "ann", "--password-file", password_file))
+    assert described["retried"] == 1 and "last_error" not in described, "the error needs the right to read"
     # The node logs the routing key of the first message, and the invalid header of the second.
     port = next(item["port"] for item in api("GET", "/cluster")["nodes"][0]["listeners"] if item["protocol"] == "stomp")
     password = pathlib.Path(c.environment["FLOTILLA_PASSWORD_FILE"]).read_text().strip()

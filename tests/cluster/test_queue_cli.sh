@@ -45,6 +45,17 @@ exits 1 'the selector is invalid.*single quotes' queue receive keyed --filter 'k
 prints '^one two $' queue receive keyed --count 2
 flotilla queue delete keyed --yes >/dev/null
 
+# ---- the cause of a backlog ----
+
+prints 'created' queue create failing --backoff-min 5m --partitions 2
+prints 'sent' queue send failing one two
+prints 'Consumers 0 .the ready messages wait' queue describe failing
+prints '1 failed' queue work failing --count 1 -- sh -c 'echo no database >&2; exit 1'
+prints 'Delayed 1 .* Last error no database .at 2' queue describe failing
+prints '1 failed' queue work failing --count 1 -- sh -c '{ printf first; printf "é%.0s" $(seq 200); echo last; } >&2; exit 1'
+prints 'Last error first(é)+ \.\.\. (é)+last ' queue describe failing
+prints 'deleted' queue delete failing
+
 # ---- definitions ----
 
 prints '^created jobs' queue create jobs --max-attempts 2 --backoff-min 1ms --priorities 3 --dedup-window 1m

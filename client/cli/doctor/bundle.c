@@ -25,10 +25,12 @@ struct bundle {
 
 /* ---- files ---- */
 
-/* Returns true for free text of applications, and for the alert that cites a routing key. */
+/* Returns true for free text of applications, for message keys, and for the alert that cites a routing key.
+ */
 static bool is_private(const json_t *object, const char *key)
 {
-    return label_key(key) != NULL || strcmp(key, "attributes") == 0 ||
+    return label_key(key) != NULL || strcmp(key, "attributes") == 0 || strcmp(key, "last_error") == 0 ||
+           strcmp(key, "hot_key") == 0 ||
            (strcmp(key, "message") == 0 &&
             strcmp(cli_member_text(object, "code"), "messages_unroutable") == 0);
 }

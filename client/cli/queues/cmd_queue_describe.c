@@ -94,10 +94,23 @@ static void print_hint(const json_t *list)
         cli_hint("there are no queues; create one with `flotilla queue create NAME`");
 }
 
+static void print_count_hints(const json_t *list)
+{
+    const json_t *q;
+    size_t i;
+    print_hint(list);
+    json_array_foreach(cli_member(list, "items"), i, q)
+    {
+        if (cli_member(q, "ready") == NULL && !cli_member_is_true(q, "awaits_bucket")) {
+            printf("Some counts are unknown, because a leader did not respond; see `flotilla cluster "
+                   "status`.\n");
+            return;
+        }
+    }
+}
+
 static int list_queues(const struct cli_command *self, int argc, char **argv)
 {
-    static const struct cli_operation list = {"listQueues", .is_paged = true, .columns = queue_columns,
-                                              .print = print_hint};
     struct cli_session s = CLI_SESSION;
     bool no_counts = false;
     struct cli_option options[] = {
@@ -107,6 +120,8 @@ static int list_queues(const struct cli_command *self, int argc, char **argv)
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
     if (status >= 0)
         return status;
+    const struct cli_operation list = {"listQueues", .is_paged = true, .columns = queue_columns,
+                                       .print = no_counts ? print_hint : print_count_hints};
     return cli_finish_operation(self, &s, &list,
                                 session_arguments(&s, NULL, json_pack("{sb}", "figures", !no_counts)));
 }
@@ -206,10 +221,19 @@ static void print_counts(const json_t *q)
                       cli_member(q, "dead_letters") != NULL ? count_of(text, q, "dead_letters") : "unknown",
                       cli_member_text(q, "dead_letter_queue"));
     display_field("Oldest", "%s", oldest_of(text, q));
-    display_field("Consumers", "%s", count_of(text, q, "consumers"));
+    const bool is_unattended = cli_member_integer(q, "ready") > 0 &&
+                               cli_member_integer(q, "consumers") == 0 &&
+                               cli_member_integer(q, "in_flight") == 0;
+    display_field("Consumers", "%s%s", count_of(text, q, "consumers"),
+                  is_unattended ? " (the ready messages wait for one)" : "");
     display_field("Deliveries", "%s", count_of(text, q, "delivered"));
     if (cli_member_integer(q, "retried") > 0)
         display_field("Retried", "%s", count_of(text, q, "retried"));
+    if (cli_member(q, "last_error") != NULL) {
+        const char *error = cli_member_text(q, "last_error");
+        display_field("Last error", "%s (at %s)", error[0] != 0 ? error : "the consumer gave no reason",
+                      display_time(text, cli_member_integer(q, "last_error_ms")));
+    }
     if (cli_member_integer(q, "expired") > 0)
         display_field("Expired", "%s", count_of(text, q, "expired"));
     print_totals(q);

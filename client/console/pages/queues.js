@@ -174,7 +174,8 @@ export const Queue = component(({ name }) => {
       ${keyFigure('Retried', fmt.rate(queue.rate(q => q.retried)))}
       ${data.owner && keyFigure('Owner', data.owner)}
       ${data.managed_by && keyFigure('Managed by', data.managed_by)}
-    </dl>`;
+    </dl>
+    ${data.last_error && html`<p class="note">Last error, at ${fmt.time(data.last_error_ms)}: ${data.last_error}</p>`}`;
   const streamFigures = data => html`
     <dl class="figures">
       ${keyFigure('Messages', fmt.count(data.ready))}

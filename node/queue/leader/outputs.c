@@ -168,6 +168,8 @@ static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
     out->move_target_queue_id = stats->obstacles.target_queue_id;
     out->transaction_obstacle = stats->obstacles.transaction;
     out->hot_key = stats->hot_key;
+    out->last_error_ms = stats->last_failure.time_ms;
+    out->last_error = stats->last_failure.error;
     out->returned = stats->returned;
     out->attempted = stats->attempted;
     out->redelivered = stats->redelivered;

@@ -175,6 +175,8 @@ static struct output *describe(struct served_queue *q, const struct leader_reque
         stats.is_estimate = true;
     }
     stats_count_attempts(q, &stats);
+    if (q->last_failure != NULL)
+        stats.last_failure = *q->last_failure;
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->stats = memory_dup(&stats, sizeof(stats));
     if (r->lists_holders) {

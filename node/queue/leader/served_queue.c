@@ -223,6 +223,7 @@ void served_queue_destroy(struct served_queue *q, int error)
     listing_reset(q);
     filter_destroy(q->filter);
     pace_stop(q->leader->log->env, &q->pace);
+    free(q->last_failure);
     free(q);
 }
 

@@ -141,6 +141,7 @@ struct served_queue {
     struct holders *holders;
     struct searches *searches;
     struct limits *limits;
+    struct queue_failure *last_failure; /* Owned; NULL before the first failure. */
     struct listing *listing; /* Private to delivery/listing.c. */
     struct list requests;
     size_t request_count;

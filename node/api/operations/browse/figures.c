@@ -292,6 +292,10 @@ static void set_queue_figures(json_t *item, const struct inspect_req *described)
     json_object_set_new(item, "state_full", json_boolean(s->is_state_full));
     if (s->hot_key[0] != '\0')
         json_object_set_new(item, "hot_key", value_of_text(s->hot_key));
+    if (s->last_failure.time_ms > 0) {
+        json_object_set_new(item, "last_error", value_of_text(s->last_failure.error));
+        row_set_integer(item, "last_error_ms", s->last_failure.time_ms);
+    }
 }
 
 static void set_obstacles(json_t *item, const struct session *session, const struct queue_obstacles *o)

@@ -8,7 +8,11 @@
 #include "node/queue/leader/totals.h"
 #include "proto/queue/attempts.h"
 #include "proto/util/backoff.h"
+#include "proto/util/memory.h"
+#include "proto/util/utf8.h"
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { DELAY_FROM_SETTINGS = -1 };
 /* After its last visibility timeout, a message departs when a consumer reaches it, or after this time. */
@@ -184,8 +188,27 @@ static bool is_exhausted(const struct served_queue *q, int64_t failures)
     return q->settings.max_attempts != QUEUE_NO_LIMIT && failures >= q->settings.max_attempts;
 }
 
+/* A long text loses its middle, because a stack trace has its cause at either end. */
+static void note_failure(struct served_queue *q, const char *error)
+{
+    if (q->last_failure == NULL)
+        q->last_failure = memory_alloc(sizeof *q->last_failure);
+    struct queue_failure *f = q->last_failure;
+    const size_t size = strlen(error), half = (sizeof f->error - sizeof " ... ") / 2;
+    f->time_ms = q->leader->now_ms;
+    if (size < sizeof f->error) {
+        memcpy(f->error, error, size + 1);
+        return;
+    }
+    const char *tail = error + size - half;
+    while ((*tail & 0xc0) == 0x80) /* The rest of a UTF-8 character. */
+        tail++;
+    snprintf(f->error, sizeof f->error, "%.*s ... %s", (int)utf8_span(error, half), error, tail);
+}
+
 static void fail(struct served_queue *q, struct range range, int64_t delay_ms, const char *error)
 {
+    note_failure(q, error != NULL ? error : "");
     range.failures += range.failures < UINT32_MAX;
     if (is_exhausted(q, range.failures)) {
         give_up(q, range, DEATH_DELIVERY_LIMIT, error);

@@ -199,14 +199,29 @@ static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
     sum->redriven += part->redriven;
     sum->is_state_full |= part->is_state_full != 0;
     sum->awaits_bucket |= part->awaits_bucket != 0;
-    if (sum->hot_key[0] == '\0')
-        snprintf(sum->hot_key, sizeof sum->hot_key, "%s", part->hot_key);
     if (sum->obstacles.move == OBSTACLE_NONE && part->move_obstacle < QUEUE_OBSTACLES) {
         sum->obstacles.move = part->move_obstacle;
         sum->obstacles.target_queue_id = part->move_target_queue_id;
     }
     if (sum->obstacles.transaction == OBSTACLE_NONE && part->transaction_obstacle < QUEUE_OBSTACLES)
         sum->obstacles.transaction = part->transaction_obstacle;
+}
+
+/* Keys and error texts reveal parts of messages, so the right to describe the queue is not enough. */
+static void add_message_details(struct inspect_op *op, const Flotilla__QueueStats *part)
+{
+    struct queue_stats *sum = &op->req->stats;
+    if (part->hot_key[0] == '\0' && part->last_error_ms == 0)
+        return;
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(op->router), op->queue_id);
+    if (q == NULL || !permits_in_vhost(op->session, ACL_READ, ACL_QUEUE, q->vhost, q->name))
+        return;
+    if (sum->hot_key[0] == '\0')
+        snprintf(sum->hot_key, sizeof sum->hot_key, "%s", part->hot_key);
+    if (part->last_error_ms > sum->last_failure.time_ms) {
+        sum->last_failure.time_ms = part->last_error_ms;
+        snprintf(sum->last_failure.error, sizeof sum->last_failure.error, "%s", part->last_error);
+    }
 }
 
 static void store_partition(struct inspect_op *op, struct queue_log_ref log, const Flotilla__QueueStats *part)
@@ -403,8 +418,10 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
         op->req->leader_id = part->client.leader.node_id;
     log_client_close(&part->client);
     op->req->count += result->count;
-    if (result->stats != NULL)
+    if (result->stats != NULL) {
         add_stats(&op->req->stats, result->stats);
+        add_message_details(op, result->stats);
+    }
     if (result->stats != NULL && op->partitions != NULL)
         store_partition(op, part->log, result->stats);
     if (op->each_hold != NULL)
