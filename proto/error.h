@@ -74,7 +74,7 @@ enum error_class {
     X(FENCED_MEMBER, -50, FENCED, "another member owns the partition or has replaced this member")           \
     X(GROUP_NOT_EMPTY, -51, BAD_ARGUMENT, "the group has members")                                           \
     X(INVALID_GROUP, -52, BAD_ARGUMENT, "invalid group name: 1 to 255 bytes")                                \
-    X(MIXED_PROTOCOLS, -53, BAD_ARGUMENT, "the group has members of the other protocol")                     \
+    X(MIXED_PROTOCOLS, -53, BAD_ARGUMENT, "the group's Kafka members need group.protocol=consumer")          \
     X(GROUP_FULL, -54, RETRIABLE, "the group has reached its member limit")                                  \
     X(NOT_A_FILE, -55, FATAL, "not a regular file")                                                          \
     X(EARLIER_BATCH_MISSING, -56, RETRIABLE, "an earlier batch of this producer must be retried first")      \

@@ -458,9 +458,10 @@ static int reject_value(const struct key *key, const char *value, char *reason, 
 {
     char allowed[96];
     queue_setting_allowed(&key->public, allowed, sizeof allowed);
-    snprintf(reason, reason_size, "%s=%.64s is invalid; allowed: %s%s", key->public.name,
+    snprintf(reason, reason_size, "%s=%.64s is invalid; allowed: %s%s%s", key->public.name,
              queue_setting_shown(key->public.name, value),
-             key->syntax == DURATION ? "a duration with one unit (ms, s, min, h or d), " : "", allowed);
+             key->syntax == DURATION ? "a duration with one unit (ms, s, min, h or d), " : "", allowed,
+             strcmp(key->public.name, "backoff") == 0 ? ". backoff-min and backoff-max set the waits" : "");
     return ERR_INVALID_CONFIG;
 }
 

@@ -21,6 +21,8 @@ static const struct {
     {"visibility-timeout", "lease"},
     {"ack-wait", "lease"},
     {"message-ttl", "ttl"},
+    {"retry-delay", "backoff-min"},
+    {"hosts", "peers"},
     {"batch.size", "batch.bytes"},
     {"enable.auto.commit", "commit.interval.ms"},
     {"message.timeout.ms", "delivery.timeout.ms"},

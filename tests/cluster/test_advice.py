@@ -16,6 +16,11 @@ MEANT = {
     "purge_queue q": "queue purge", "stream ls": "topic list", "stream edit s": "topic alter", "pub a b": "produce",
     "debug bundle": "doctor --bundle", "queue clear q": "queue purge", "queue unpause q": "queue resume", "context select c": "context use",
 }
+GUESSES = {
+    "queue create q --retry-delay 1s": "--backoff-min", "init --hosts a": "--peers",
+    "doctor --bundle out.tgz": "--output out.tgz", "queue create q --backoff 200ms": "backoff-min", "queue create q --backoff-min 1h": "set both",
+    "queue dead retry my-queue": "--all", "cluster status": "The cluster is healthy.",
+}
 KINDS = "topic", "queue", "exchange", "group"
 # What a command needs beside its first argument.
 FURTHER = {
@@ -76,7 +81,7 @@ def main():
         for line in "topic create my-topic -p 1", "queue create my-queue", "exchange create my-exchange", "group reset my-group -t my-topic --to end":
             c.tool(*line.split())
         problems = []
-        for line, text in [*unknown_commands(names), *wrong_kinds(commands)]:
+        for line, text in [*unknown_commands(names), *wrong_kinds(commands), *GUESSES.items()]:
             error = error_of(line, c.environment)
             if text not in error or re.search(": .*create.* has this name", error):
                 problems.append(f"{line}: expected {text} and no other advice, but got: {error}")

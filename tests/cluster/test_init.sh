@@ -69,7 +69,10 @@ before=$(find c -type f -exec cksum {} + | sort)
 fails_with 'never overwritten' flotilla init "${cluster[@]}" --dir c
 [ "$(find c -type f -exec cksum {} + | sort)" = "$before" ] || fail "a second init changed the files"
 fails_with '--peers is required' flotilla init --dir bad
-fails_with 'is not a peer' flotilla init --dir bad --peers ten
+fails_with 'is not a peer' flotilla init --dir bad --peers 1@ten:9292,eleven
+fails_with 'is not a peer' flotilla init --dir bad --peers ten,
+flotilla init --dir short --peers 'ten,eleven:9400,[fd00::1]' >/dev/null
+[ "$(grep -cE '1@ten:9292|2@eleven:9400|3@.fd00::1.:9292' short/node-3/flotilla.yaml)" = 3 ] || fail "the hosts were not numbered"
 fails_with 'no node can connect' flotilla init --dir bad --peers 1@0.0.0.0:1
 fails_with 'not a host name' flotilla init --dir bad --peers 1@a:1 --san 'a,URI:flotilla://x/node/2'
 fails_with 'the id of a node' flotilla init --dir bad --peers 1@a:1 --san 11=b

@@ -138,6 +138,8 @@ static void print_problems(const json_t *cluster)
 {
     const json_t *p;
     size_t i;
+    if (cli_member_is_true(cluster, "healthy"))
+        printf("\nThe cluster is healthy.\n");
     json_array_foreach(cli_member(cluster, "problems"), i, p)
     {
         if (i == 0)

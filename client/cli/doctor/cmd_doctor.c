@@ -58,6 +58,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
+    if (bundle && count == 1 && rest[0][0] != '-') {
+        cli_error(self, "--bundle takes no value; name the archive with --output %s", rest[0]);
+        return CLI_USAGE;
+    }
     if (bundle ? file != NULL || count > 0
                : output != NULL || s.target.bootstrap != NULL || s.target.context != NULL) {
         cli_error(

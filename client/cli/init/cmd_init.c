@@ -28,6 +28,32 @@ static bool parse_setting(struct init *init, const char *name, const char *text)
            init_fail(&init->error, "--%s: %s", name, reason);
 }
 
+/* In a list without ids, the hosts are numbered from 1, and the port is optional. A node does not accept that
+ * form, because its id must not depend on the order of a list. */
+static bool parse_peers(struct init *init)
+{
+    if (strchr(init->peers, '@') != NULL)
+        return parse_setting(init, "peers", init->peers);
+    char *peers;
+    size_t size;
+    FILE *out = open_memstream(&peers, &size);
+    if (out == NULL)
+        abort();
+    const char *host = init->peers;
+    unsigned id = 0;
+    do {
+        host += strspn(host, " ");
+        const size_t length = strcspn(host, ",");
+        const bool has_port = memchr(host, ':', length) != NULL && host[length - 1] != ']';
+        fprintf(out, "%u@%.*s%s%.1s", ++id, (int)length, host, has_port ? "" : ":9292", host + length);
+        host += length;
+    } while (*host++ == ',');
+    fclose(out);
+    const bool is_valid = parse_setting(init, "peers", peers);
+    free(peers);
+    return is_valid;
+}
+
 /* Generates a version 4 UUID (RFC 9562), unless the cluster has an id. */
 static bool complete_cluster_id(struct init *init)
 {
@@ -90,10 +116,9 @@ static bool make_plan(struct init *init)
 {
     struct cluster_plan *plan = &init->plan;
     if (init->peers == NULL) {
-        return init_fail(&init->error,
-                         "--peers is required, for example --peers 1@ten:9292,2@eleven:9292,3@twelve:9292");
+        return init_fail(&init->error, "--peers is required, for example --peers ten,eleven,twelve");
     }
-    if (!parse_setting(init, "peers", init->peers) || !parse_setting(init, "cluster-id", init->cluster_id) ||
+    if (!parse_peers(init) || !parse_setting(init, "cluster-id", init->cluster_id) ||
         !parse_setting(init, "data-dir", plan->data_dir) || !parse_setting(init, "archive", init->archive) ||
         !parse_setting(init, "start-as", init->start_as) || !complete_cluster_id(init)) {
         return false;
@@ -213,9 +238,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
 {
     struct init init = {.ports = {.min = 1, .max = 65000}, .plan.directory = "flotilla-cluster"};
     const struct cli_option options[] = {
-        {"peers", 0, CLI_TEXT, &init.peers, "ID@HOST:PORT,...",
-         "all nodes, with their peer ports (required); further nodes on a host get the next client ports", 0,
-         0},
+        {"peers", 0, CLI_TEXT, &init.peers, "HOST,...",
+         "all nodes (required), each as ID@HOST:PORT to choose ids and peer ports; further nodes on a host "
+         "get the next client ports",
+         0, 0},
         {"dir", 'd', CLI_TEXT, &init.plan.directory, "DIR", "the directory to create", 0, 0},
         {"san", 0, CLI_LIST, &init.plan.names, "[ID=]HOST",
          "another name or address at which clients reach all nodes, or node ID; repeatable", 0, 0},
@@ -249,7 +275,7 @@ const struct cli_command init_commands[] = {
         .arguments = "",
         .summary = "Create the keys and configuration of a secure cluster",
         .common = "peers dir data-dir san archive",
-        .examples = "  flotilla init --peers 1@ten:9292,2@eleven:9292,3@twelve:9292\n"
+        .examples = "  flotilla init --peers ten,eleven,twelve\n"
                     "  flotilla init --peers 1@10.0.0.1:9292 --san flotilla.example.org --data-dir "
                     "/var/lib/flotilla\n"
                     "  flotilla init --peers 1@10.0.0.1:9292 --archive s3://backups/orders\n"

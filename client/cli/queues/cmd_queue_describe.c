@@ -102,8 +102,8 @@ static void print_count_hints(const json_t *list)
     json_array_foreach(cli_member(list, "items"), i, q)
     {
         if (cli_member(q, "ready") == NULL && !cli_member_is_true(q, "awaits_bucket")) {
-            printf("Some counts are unknown, because a leader did not respond; see `flotilla cluster "
-                   "status`.\n");
+            cli_hint("some counts are unknown, because a leader did not respond; see `flotilla cluster "
+                     "status`");
             return;
         }
     }

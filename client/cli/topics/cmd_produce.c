@@ -457,7 +457,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
          0, 0},
         ENCODING_OPTIONS(p.encoding),
         {"partition", 'p', CLI_NUMBER, &p.partition, "N",
-         "send to this partition (default: by key; records without a key are spread)", 0, INT32_MAX},
+         "send to this partition (default: by key; records without a key are spread in batches)", 0,
+         INT32_MAX},
         {"acks", 'a', CLI_TEXT, &acks, "all|1|0",
          "wait for a majority of replicas, only the leader, or no acknowledgement", 0, 0},
         {"rate", 0, CLI_NUMBER, &p.rate, "N", "maximum records per second", 1, 100000000},
@@ -518,7 +519,7 @@ const struct cli_command produce_commands[] = {
         .name = "produce",
         .arguments = "TOPIC [VALUE...]",
         .summary = "Send values or input lines as records, and wait until all are acknowledged",
-        .common = "key key-separator header file schema partition create",
+        .common = "key key-separator header file schema partition create delivery-timeout",
         .examples =
             "  flotilla produce order.created hello --key customer-7 --print-offsets\n"
             "  seq 1000 | flotilla produce order.created\n"

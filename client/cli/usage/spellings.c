@@ -65,6 +65,7 @@ static const struct synonym command_synonyms[] = {
     {"local up", "local start"},
     {"cert describe", "cert show"},
     {"queue dead describe", "queue dead show"},
+    {"queue dead retry", "queue dead redrive"},
     {"schema describe", "schema show"},
     {"schema create", "schema register"},
 };

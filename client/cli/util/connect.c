@@ -226,7 +226,8 @@ int cli_failed(const struct cli_command *command, const struct cli_target *targe
         return CLI_UNREACHABLE;
     case FLOTILLA_ERR_NOT_READY:
         cli_error(command,
-                  "%s. Start the other nodes, or connect with the certificate of a super user (--cert-file)",
+                  "%s. Start the other nodes (a new cluster needs all of them), or connect with the "
+                  "certificate of a super user (--cert-file)",
                   text);
         return CLI_UNREACHABLE;
     case FLOTILLA_ERR_TIMED_OUT:
@@ -291,7 +292,11 @@ static void warn_about_leaders(const struct cli_command *command, struct flotill
         bool should_probe = partition < 0 ? !is_repeated_leader(info, i) : partition == (int64_t)i;
         if (should_probe && flotilla_offset_list(client, info->name, (int32_t)i, FLOTILLA_OFFSET_END,
                                                  LEADER_TIMEOUT_MS, &end, error, sizeof(error)) != 0) {
-            cli_error(command, "%s/%zu cannot be reached yet, still trying: %s", info->name, i, error);
+            cli_error(command,
+                      "%s/%zu cannot be reached yet. Waiting, even beyond --timeout; see `flotilla cluster "
+                      "status`. The first "
+                      "check failed: %s",
+                      info->name, i, error);
             return;
         }
     }
