@@ -105,8 +105,8 @@ expect 0 '^whole lines$' bash -c "
   flotilla consume orders --from beginning --format '%s %s %s %s %s %s %s %s|\n' >&3 & reader=\$!
   for ((i = 0; i < 1000; i++)); do grep -q pipe /proc/\$reader/wchan && break; sleep 0.02; done
   kill \$reader # the reader is blocked on the full pipe
-  cat <&3 >'$directory/cut' & drain=\$!
-  wait \$reader && kill \$drain && ! grep -v '|$' '$directory/cut' && echo whole lines"
+  sed /end/q <&3 >'$directory/cut' & drain=\$!
+  wait \$reader && echo end >&3 && wait \$drain && ! grep -vx -e '.*|' -e end '$directory/cut' && echo whole lines"
 
 # A group resumes at its committed offsets.
 flotilla consume orders --group email --count 2000 >"$directory/a"
