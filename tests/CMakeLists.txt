@@ -358,8 +358,7 @@ test(cluster/pipe_all LONG NEEDS ${PROGRAMS} COMMAND cluster/test_pipe.sh ${BUIL
 
 # A sample runs one part of the long test of the same name.
 test(cluster/backup_commands_sample NEEDS ${PROGRAMS} COMMAND cluster/test_backup_commands.py ${BUILD} test_list_verify_and_restart)
-test(cluster/bundle_sample NEEDS ${PROGRAMS}
-     COMMAND cluster/test_bundle.py ${BUILD} test_no_secret_or_message_is_collected test_frontends_log_their_error_texts_as_detail)
+test(cluster/bundle_sample NEEDS ${PROGRAMS} COMMAND cluster/test_bundle.py ${BUILD} test_no_secret_or_message_is_collected)
 test(cluster/http_streams_sample NEEDS ${PROGRAMS} COMMAND cluster/test_http_streams.py ${BUILD} test_open_cluster)
 test(cluster/many_partitions_sample NEEDS ${PROGRAMS}
      COMMAND cluster/test_many_partitions.py ${BUILD} --partitions 600 --file-limit 256)
