@@ -20,16 +20,16 @@
 enum {
     /* Increase it if the previous build would misread a frame or a replicated entry. The handshake rejects a
      * peer with another version (rpc/inbound.c). The clients' protocol has its own (proto/frame.h). */
-    PEER_PROTOCOL_VERSION = 24,
+    PEER_PROTOCOL_VERSION = 1,
 
     /* Increase it if the previous build would misread a file or a stored entry. A node records its version in
      * the identity file, and rejects a directory with another one without changing it (storage/data_dir.c).
      */
-    DATA_FORMAT_VERSION = 23,
+    DATA_FORMAT_VERSION = 1,
 
     /* The feature levels that this binary supports. A new cluster starts at the lowest. */
-    FEATURE_LEVEL_MIN = 10,
-    FEATURE_LEVEL_MAX = 10,
+    FEATURE_LEVEL_MIN = 1,
+    FEATURE_LEVEL_MAX = 1,
 };
 
 /* An inclusive range of levels. */

@@ -124,7 +124,6 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record)
     }
     Flotilla__NodeRecord *node = m->nodes[at] = definition_replace(former, &record->base);
     node->cores = core_of_node(node->id) == 0 ? (uint32_t)max_u64(node->cores, 1) : 0;
-    node->min_feature_level = tables_level(node->min_feature_level);
     return 0;
 }
 

@@ -209,11 +209,12 @@ static int read_topic(struct metadata *m, const Flotilla__TopicRecord *topic)
 
 static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot)
 {
-    m->feature_level = tables_level(snapshot->feature_level);
+    m->feature_level = snapshot->feature_level;
     if (m->feature_level > m->max_feature_level) {
         return ERR_UNSUPPORTED_VERSION;
     }
-    if (snapshot->next_group_id <= METADATA_GROUP_ID || snapshot->next_producer_id < 0) {
+    if (m->feature_level == 0 || snapshot->next_group_id <= METADATA_GROUP_ID ||
+        snapshot->next_producer_id < 0) {
         return ERR_CORRUPT;
     }
     m->version = m->version_without_queues = snapshot->version;

@@ -61,14 +61,6 @@ struct recovery_tables {
     int64_t loss_ms;              /* The time of the loss that has set it. */
 };
 
-/* Returns a stored level, but at least FEATURE_LEVEL_MIN. The log and the snapshot of a cluster may begin
- * below that level, and they differ in how they encode it. Every command from there has the same effect at
- * the floor. */
-static inline uint32_t tables_level(uint32_t stored)
-{
-    return stored > FEATURE_LEVEL_MIN ? stored : FEATURE_LEVEL_MIN;
-}
-
 struct metadata {
     uint64_t version;
     uint64_t version_without_queues;

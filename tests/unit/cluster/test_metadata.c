@@ -654,20 +654,6 @@ static int raise_level(struct metadata *m, uint32_t level)
     return apply_message(m, &command);
 }
 
-static void register_with_levels(struct metadata *m, uint32_t min, uint32_t max)
-{
-    Flotilla__NodeRecord node = FLOTILLA__NODE_RECORD__INIT;
-    Flotilla__RegisterNode body = FLOTILLA__REGISTER_NODE__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    node.id = 1;
-    node.min_feature_level = min;
-    node.max_feature_level = max;
-    body.node = &node;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE;
-    command.register_node = &body;
-    assert_int_equal(apply_message(m, &command), 0);
-}
-
 static int set_default(struct metadata *m, const char *name, const char *value)
 {
     Flotilla__TopicConfigRecord record = FLOTILLA__TOPIC_CONFIG_RECORD__INIT, *records = &record;
@@ -698,30 +684,6 @@ static void test_defaults_survive_snapshot_and_invalid_command(void **state)
     bytes_close(&snapshot);
     metadata_destroy(restored);
     metadata_destroy(m);
-}
-
-/* The log of a cluster may begin at level 1, and so may the snapshot from which a node replays the rest. */
-static void test_log_and_snapshot_from_below_the_lowest_level_give_identical_metadata(void **state)
-{
-    (void)state;
-    /* Version 1, next_group_id 1, no level, and node 1 with a highest level of 10 but no lowest one. */
-    static const unsigned char stored[] = {0x10, 1, 0x18, 1, 0x2a, 4, 0x08, 1, 0x50, 10};
-    struct metadata *m[] = {metadata_create(), metadata_create()};
-    struct bytes snapshots[2];
-    register_with_levels(m[0], 1, 10);
-    assert_int_equal(metadata_restore(m[1], stored, sizeof stored), 0);
-    for (unsigned i = 0; i < 2; i++) {
-        assert_int_equal(metadata_feature_level(m[i]), FEATURE_LEVEL_MIN);
-        assert_int_equal(raise_level(m[i], FEATURE_LEVEL_MIN), 0);
-        assert_int_equal(metadata_version(m[i]), 2);
-        bytes_init(&snapshots[i]);
-        metadata_snapshot(m[i], &snapshots[i]);
-        metadata_destroy(m[i]);
-    }
-    assert_int_equal(snapshots[0].size, snapshots[1].size);
-    assert_memory_equal(snapshots[0].data, snapshots[1].data, snapshots[0].size);
-    bytes_close(&snapshots[0]);
-    bytes_close(&snapshots[1]);
 }
 
 static void test_feature_level_only_rises_and_survives_a_snapshot(void **state)
@@ -761,7 +723,6 @@ int main(void)
         cmocka_unit_test(test_metadata_restored_from_snapshot_applies_commands_identically),
         cmocka_unit_test(test_corrupt_snapshot_or_command_is_rejected),
         cmocka_unit_test(test_defaults_survive_snapshot_and_invalid_command),
-        cmocka_unit_test(test_log_and_snapshot_from_below_the_lowest_level_give_identical_metadata),
         cmocka_unit_test(test_feature_level_only_rises_and_survives_a_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

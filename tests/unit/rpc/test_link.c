@@ -190,19 +190,19 @@ static void test_ping_carries_status(void **state)
 static void test_peer_is_disconnected_and_rejected_if_it_lacks_feature_level(void **state)
 {
     struct nodes *s = *state;
-    rpc_set_feature_levels(s->node[3].rpc, (struct feature_range){10, 11});
+    rpc_set_feature_levels(s->node[3].rpc, (struct feature_range){1, 2});
     sim_link_reset(s->node[1].host, s->node[3].host);
     run_ms(s, 1000);
-    assert_int_equal(rpc_peer_max_feature_level(s->node[1].rpc, 2), 10);
-    assert_int_equal(rpc_peer_max_feature_level(s->node[1].rpc, 3), 11);
+    assert_int_equal(rpc_peer_max_feature_level(s->node[1].rpc, 2), 1);
+    assert_int_equal(rpc_peer_max_feature_level(s->node[1].rpc, 3), 2);
 
-    rpc_set_feature_levels(s->node[1].rpc, (struct feature_range){11, 11});
+    rpc_set_feature_levels(s->node[1].rpc, (struct feature_range){2, 2});
     run_ms(s, 3000);
     assert_false(rpc_peer_is_up(s->node[1].rpc, 2));
     assert_false(rpc_peer_is_up(s->node[2].rpc, 1));
     assert_true(rpc_peer_is_up(s->node[1].rpc, 3));
-    assert_int_not_equal(count_log_lines(s, "needs feature level 11, but node 2 supports only level 10"), 0);
-    assert_int_equal(rpc_peer_max_feature_level(s->node[1].rpc, 2), 10);
+    assert_int_not_equal(count_log_lines(s, "needs feature level 2, but node 2 supports only level 1"), 0);
+    assert_int_equal(rpc_peer_max_feature_level(s->node[1].rpc, 2), 1);
 
     sim_host_kill(s->node[2].host);
     run_ms(s, 1000);
