@@ -1,5 +1,9 @@
 cmake_minimum_required(VERSION 3.22)
-project(flotilla VERSION 0.2.0 LANGUAGES C CXX)
+# The test style/version lists the files that must repeat the version. The packaging scripts read it from the cache.
+set(FLOTILLA_VERSION 1.0.0-rc.1 CACHE INTERNAL "")
+string(REPLACE - ~ FLOTILLA_PACKAGE_VERSION ${FLOTILLA_VERSION}) # dpkg and pkg-config sort 1.2.3~rc.1 before 1.2.3
+string(REGEX REPLACE "-.*" "" numeric_version ${FLOTILLA_VERSION})
+project(flotilla VERSION ${numeric_version} LANGUAGES C CXX)
 
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_STANDARD_REQUIRED ON)
@@ -21,7 +25,8 @@ if(CCACHE AND NOT FLOTILLA_PROFILE)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CCACHE})
 endif()
 
-add_compile_definitions(_GNU_SOURCE FLOTILLA_VERSION="${PROJECT_VERSION}")
+add_compile_definitions(_GNU_SOURCE)
+set_source_files_properties(proto/version.c PROPERTIES COMPILE_DEFINITIONS FLOTILLA_VERSION="${FLOTILLA_VERSION}")
 # The compiler reads this flag from a file. The command lines then do not depend on FLOTILLA_WERROR, so switching it
 # rebuilds nothing and affects only the files that are compiled afterwards.
 file(GENERATE OUTPUT werror.flag CONTENT "$<IF:$<BOOL:${FLOTILLA_WERROR}>,-Werror,-Wno-error>\n")

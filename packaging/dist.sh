@@ -37,7 +37,7 @@ add_libraries() {
     cp "$license" "$tree/licenses/libraft"
 }
 
-name=flotilla-$(cached "$build" CMAKE_PROJECT_VERSION)-linux-$(uname -m)
+name=flotilla-$(cached "$build" FLOTILLA_VERSION)-linux-$(uname -m)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 tree=$work/$name

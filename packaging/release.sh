@@ -4,7 +4,7 @@
 set -euo pipefail
 build=$(realpath "$1") output=$(realpath -m "$2") source=$(realpath "$(dirname "$0")/..")
 . "$source/packaging/libraries.sh"
-version=$(cached "$build" CMAKE_PROJECT_VERSION)
+version=$(cached "$build" FLOTILLA_VERSION)
 name=flotilla-$version
 image=${3:-localhost/flotilla:$version} # No engine looks for this name in a public registry.
 

@@ -2,6 +2,7 @@
  * which tests/style/test_public_headers.py verifies. */
 #include "client/api/client.h"
 #include "proto/error.h"
+#include "proto/version.h"
 
 int client_public_error(int code)
 {
@@ -77,5 +78,5 @@ enum flotilla_error_class flotilla_error_class_of(int code)
 
 const char *flotilla_version(void)
 {
-    return FLOTILLA_VERSION;
+    return version_text;
 }

@@ -9,6 +9,7 @@
 #include "client/cli/util/man.h"
 
 #include "proto/util/standard_fds.h"
+#include "proto/version.h"
 #include <errno.h>
 #include <signal.h>
 #include <string.h>
@@ -87,7 +88,7 @@ static int run(int argc, char **argv)
         return argc < 2 ? CLI_USAGE : CLI_OK;
     }
     if (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "version") == 0) {
-        printf("flotilla %s\n", FLOTILLA_VERSION);
+        printf("flotilla %s\n", version_text);
         return CLI_OK;
     }
     if (argc == 2 && strcmp(argv[1], "man") == 0) {

@@ -1,5 +1,6 @@
 /* Implements the lifecycle of a connection: connect, handshake, liveness checks and close. */
 #include "client/core/connection.h"
+#include "proto/version.h"
 #include <stdarg.h>
 
 /* Limit on a TLS handshake beyond the connect timeout. A node rate-limits handshakes, so a client that
@@ -137,7 +138,7 @@ void core_connected(struct core *core, uint32_t connection)
     hello.min_version = FRAME_PROTOCOL_MIN;
     hello.max_version = FRAME_PROTOCOL_MAX;
     hello.client_id = (char *)s->client_id;
-    hello.software = "libflotilla " FLOTILLA_VERSION;
+    hello.software = (char *)version_of_library;
     hello.cluster_id = (char *)s->cluster_id;
     hello.keepalive_ms = (uint32_t)(s->request_timeout_ms / 3);
     core_endpoint_request(e, &e->hello, FRAME_HELLO, &hello.base, NULL);

@@ -144,7 +144,7 @@ const char *flotilla_error_name(int code);
 const char *flotilla_error_text(int code);
 enum flotilla_error_class flotilla_error_class_of(int code);
 
-/* Returns the library's version, such as "0.2.0". */
+/* Returns the library's version, such as "1.2.3" or "1.2.3-rc.1". */
 const char *flotilla_version(void);
 
 /* clang-format off */

@@ -5,7 +5,7 @@ set(FLOTILLA_PUBLIC_SYMBOLS "flotilla_[a-z]*") # excludes flotilla__*, the gener
 set(libflotilla_objects $<TARGET_OBJECTS:flotilla_client> $<TARGET_OBJECTS:proto> $<TARGET_OBJECTS:messages>)
 set_target_properties(flotilla_client proto messages PROPERTIES POSITION_INDEPENDENT_CODE ON)
 
-file(WRITE ${CMAKE_BINARY_DIR}/libflotilla.map "FLOTILLA_0 { global: ${FLOTILLA_PUBLIC_SYMBOLS}; local: *; };\n")
+file(WRITE ${CMAKE_BINARY_DIR}/libflotilla.map "FLOTILLA_${PROJECT_VERSION_MAJOR} { global: ${FLOTILLA_PUBLIC_SYMBOLS}; local: *; };\n")
 add_library(flotilla_shared SHARED ${libflotilla_objects})
 set_target_properties(flotilla_shared PROPERTIES OUTPUT_NAME flotilla LINKER_LANGUAGE C VERSION ${PROJECT_VERSION} SOVERSION
                                                  ${PROJECT_VERSION_MAJOR})
@@ -37,7 +37,7 @@ include(CMakePackageConfigHelpers)
 configure_package_config_file(client/packaging/flotilla-config.cmake.in flotilla-config.cmake
                               INSTALL_DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/flotilla
                               PATH_VARS CMAKE_INSTALL_INCLUDEDIR CMAKE_INSTALL_LIBDIR)
-write_basic_package_version_file(flotilla-config-version.cmake COMPATIBILITY SameMinorVersion)
+write_basic_package_version_file(flotilla-config-version.cmake COMPATIBILITY SameMajorVersion)
 
 install(TARGETS flotilla_shared LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library
                                         NAMELINK_COMPONENT development)

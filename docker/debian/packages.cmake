@@ -1,10 +1,10 @@
-# Defines the Debian packages that `./run deb` builds: flotilla-node, flotilla-tool, libflotilla0 and libflotilla-dev.
+# Defines the Debian packages that `./run deb` builds: flotilla-node, flotilla-tool, libflotilla1 and libflotilla-dev.
 install(FILES ${CMAKE_SOURCE_DIR}/docker/flotilla.service DESTINATION lib/systemd/system COMPONENT node)
 install(FILES ${CMAKE_SOURCE_DIR}/docker/debian/flotilla.yaml DESTINATION share/flotilla COMPONENT node)
 
 set(CPACK_PACKAGE_NAME flotilla)
 set(CPACK_PACKAGE_CONTACT "Flotilla maintainers <maintainers@flotilla.invalid>")
-set(CPACK_PACKAGE_VERSION ${PROJECT_VERSION})
+set(CPACK_PACKAGE_VERSION ${FLOTILLA_PACKAGE_VERSION})
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
 set(CPACK_GENERATOR DEB)
 set(CPACK_STRIP_FILES OFF) # keeps core dumps readable
@@ -40,5 +40,5 @@ set(CPACK_COMPONENT_DEVELOPMENT_DESCRIPTION
     "replicated log: client library, headers\n Header, static library, pkg-config and CMake files of libflotilla.")
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_SECTION libdevel)
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_DEPENDS
-    "libflotilla${PROJECT_VERSION_MAJOR} (= ${PROJECT_VERSION}), libuv1-dev, libprotobuf-c-dev, liblz4-dev, libzstd-dev, zlib1g-dev, libsnappy-dev, libisal-dev, libssl-dev")
+    "libflotilla${PROJECT_VERSION_MAJOR} (= ${FLOTILLA_PACKAGE_VERSION}), libuv1-dev, libprotobuf-c-dev, liblz4-dev, libzstd-dev, zlib1g-dev, libsnappy-dev, libisal-dev, libssl-dev")
 include(CPack)

@@ -1,6 +1,7 @@
 /* Reports the signals and the calls of exit() that end the process. See crash_report.h. */
 #include "node/app/crash_report.h"
 #include "proto/util/log_output.h"
+#include "proto/version.h"
 #include <dlfcn.h>
 #include <errno.h>
 #include <execinfo.h>
@@ -16,7 +17,7 @@ enum { FRAMES_MAX = 64, HANDLER_STACK_BYTES = 48 * 1024 };
 
 #define CRASH(name)                                                                                          \
     {                                                                                                        \
-        name, true, "flotillad " FLOTILLA_VERSION " has crashed with " #name ":\n"                           \
+        name, true, " has crashed with " #name ":\n"                                                         \
     }
 #define EARLY_STOP(name)                                                                                     \
     {                                                                                                        \
@@ -30,16 +31,13 @@ enum { FRAMES_MAX = 64, HANDLER_STACK_BYTES = 48 * 1024 };
 struct report {
     int number;
     bool has_trace;
-    const char *message;
+    const char *message; /* If there is a trace, this follows the program's name and version. */
 };
 
 static const struct report fatal_signals[] = {
-    CRASH(SIGABRT),      CRASH(SIGBUS),
-    CRASH(SIGFPE),       CRASH(SIGILL),
-    CRASH(SIGSEGV),      CRASH(SIGSYS),
-    CRASH(SIGTRAP),      {SIGQUIT, true, "flotillad " FLOTILLA_VERSION " was ended by SIGQUIT:\n"},
-    EARLY_STOP(SIGTERM), EARLY_STOP(SIGINT),
-    {0, false, NULL},
+    CRASH(SIGABRT),      CRASH(SIGBUS),      CRASH(SIGFPE),    CRASH(SIGILL),
+    CRASH(SIGSEGV),      CRASH(SIGSYS),      CRASH(SIGTRAP),   {SIGQUIT, true, " was ended by SIGQUIT:\n"},
+    EARLY_STOP(SIGTERM), EARLY_STOP(SIGINT), {0, false, NULL},
 };
 
 static const struct report harmless_signals[] = {
@@ -80,6 +78,15 @@ static void print_trace(void)
         backtrace_symbols_fd(&frames[i], 1, STDERR_FILENO);
 }
 
+/* Uses one write, so that the output of another thread cannot split the line. */
+static bool print_with_version(const char *message)
+{
+    char line[VERSION_TEXT_MAX + 128] = "flotillad ";
+    strcat(line, version_text);
+    strncat(line, message, sizeof line - strlen(line) - 1);
+    return print(line, LOG_FATAL_WAIT_MS);
+}
+
 /* The default action is restored only after the report, or a fault on a second thread could cut it off. */
 static void on_fatal_signal(int number)
 {
@@ -87,7 +94,9 @@ static void on_fatal_signal(int number)
     /* Code that is shared with the client library aborts without a message if an allocation fails. */
     if (number == SIGABRT && errno == ENOMEM)
         print("flotillad: out of memory\n", LOG_FATAL_WAIT_MS);
-    if (print(r->message, LOG_FATAL_WAIT_MS) && r->has_trace)
+    if (!r->has_trace)
+        print(r->message, LOG_FATAL_WAIT_MS);
+    else if (print_with_version(r->message))
         print_trace();
     signal(number, SIG_DFL);
     raise(number);
@@ -116,7 +125,7 @@ static void on_process_exit(int status, void *data)
     (void)data;
     if (is_exit_expected)
         return;
-    log_output_fatal("flotillad " FLOTILLA_VERSION " has crashed with a call of exit(%d):\n", status);
+    log_output_fatal("flotillad %s has crashed with a call of exit(%d):\n", version_text, status);
     print_trace();
     /* The library's status could be mistaken for a clean stop or a configuration error. */
     signal(SIGABRT, SIG_DFL);

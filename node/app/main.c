@@ -20,6 +20,7 @@
 #include "proto/util/memory.h"
 #include "proto/util/standard_fds.h"
 #include "proto/util/units.h"
+#include "proto/version.h"
 #include <inttypes.h>
 #include <jansson.h>
 #include <limits.h>
@@ -448,7 +449,7 @@ static int run_command(int argc, char **argv)
     else if (config.help_all)
         config_print_full_help(&built_protocols, STDOUT_FILENO);
     else if (config.version)
-        printf("flotillad %s\n", FLOTILLA_VERSION);
+        printf("flotillad %s\n", version_text);
     else if (config.man)
         config_print_man(&built_protocols, STDOUT_FILENO);
     else if (config.print_defaults)

@@ -11,6 +11,7 @@
 #include "node/env/work/decode_pool.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/version.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -209,9 +210,8 @@ static void log_started(struct node *n)
     LOG(n->logger, LOG_INFO, "started",
         "version=%s cluster=%s data_dir=%s listen=%s client_port=%u peer_port=%u "
         "http_port=%u advertise=%s nodes=%u cores=%u memory_bytes=%llu",
-        FLOTILLA_VERSION, n->config.cluster_id,
-        logger_quote(directory, sizeof(directory), n->config.data_dir), n->config.listen_host,
-        node_port(n, PROTOCOL_NATIVE), node_peer_port(n), node_port(n, PROTOCOL_HTTP),
+        version_text, n->config.cluster_id, logger_quote(directory, sizeof(directory), n->config.data_dir),
+        n->config.listen_host, node_port(n, PROTOCOL_NATIVE), node_peer_port(n), node_port(n, PROTOCOL_HTTP),
         n->config.advertise_host, node_count_hosts(n), n->config.cores,
         (unsigned long long)n->config.memory_bytes * n->config.cores);
 }

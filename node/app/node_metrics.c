@@ -3,6 +3,7 @@
 #include "node/app/memory_metrics.h"
 #include "node/app/node_internal.h"
 #include "proto/util/memory.h"
+#include "proto/version.h"
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -254,7 +255,7 @@ void node_metrics_add(struct node *n)
 {
     struct node_metrics *m = memory_zalloc(sizeof(*m));
     char labels[96];
-    snprintf(labels, sizeof(labels), "version=\"%s\",node=\"%u\"", FLOTILLA_VERSION,
+    snprintf(labels, sizeof(labels), "version=\"%s\",node=\"%u\"", version_text,
              host_of_node(n->config.node_id));
     metrics_add_gauge(&n->metrics, &m->build, "flotilla_build_info",
                       "Always 1. The labels hold the version and the node id.", labels, read_one, NULL);

@@ -1,10 +1,10 @@
 /* Generates flotillad's man page from the table of settings. */
 #include "node/config/config.h"
 #include "node/config/settings.h"
+#include "proto/version.h"
 #include <stdio.h>
 
 static const char head[] =
-    ".TH FLOTILLAD 8 \"\" \"Flotilla " FLOTILLA_VERSION "\" \"System Administration\"\n"
     ".SH NAME\n"
     "flotillad \\- one node of a Flotilla cluster, a replicated log\n"
     ".SH SYNOPSIS\n"
@@ -80,6 +80,7 @@ void config_print_man(const struct protocol_list *protocols, int fd)
 {
     struct settings_table table;
     settings_table_init(&table, protocols);
+    dprintf(fd, ".TH FLOTILLAD 8 \"\" \"Flotilla %s\" \"System Administration\"\n", version_text);
     dprintf(fd, "%s", head);
     for (size_t i = 0; i < table.count; i++) {
         const struct setting *s = &table.items[i];

@@ -11,6 +11,7 @@
 #include "proto/node_id.h"
 #include "proto/util/backoff.h"
 #include "proto/util/units.h"
+#include "proto/version.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -232,7 +233,7 @@ static void send_hello(struct rpc_peer *p)
     hello.node_id = rpc->options.node_id;
     hello.to_node_id = p->id;
     hello.session = rpc->session;
-    hello.software = "flotilla " FLOTILLA_VERSION;
+    hello.software = (char *)version_of_node;
     hello.min_feature_level = rpc->feature_levels.min;
     hello.max_feature_level = rpc->feature_levels.max;
     if (rpc->address.host != NULL) {

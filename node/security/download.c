@@ -6,6 +6,7 @@
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"
 #include "proto/util/thread.h"
+#include "proto/version.h"
 #include <curl/curl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -75,7 +76,7 @@ static int on_progress(void *data, curl_off_t expected, curl_off_t received, cur
 static void configure(CURL *curl, struct download *d)
 {
     curl_easy_setopt(curl, CURLOPT_URL, d->url);
-    curl_easy_setopt(curl, CURLOPT_USERAGENT, "flotillad/" FLOTILLA_VERSION);
+    curl_easy_setopt(curl, CURLOPT_USERAGENT, version_of_node);
     curl_easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)DOWNLOAD_TIMEOUT_MS);

@@ -19,7 +19,7 @@ packages_are_complete() {
     has flotilla-tool usr/share/bash-completion/completions/flotilla
     has flotilla-tool usr/share/zsh/vendor-completions/_flotilla
     has flotilla-tool usr/share/fish/vendor_completions.d/flotilla.fish
-    has libflotilla0 '.*/libflotilla\.so\.0 -> .*'
+    has libflotilla1 '.*/libflotilla\.so\.1 -> .*'
     has libflotilla-dev usr/include/flotilla.h
     has libflotilla-dev usr/include/flotilla_queues.h
     has libflotilla-dev usr/include/flotilla_schemas.h
@@ -32,8 +32,8 @@ packages_are_complete() {
     [[ $depends != *libjq* ]] || fail "flotilla-node runs no jq expression and must not depend on libjq: $depends"
     depends=$(dpkg-deb -f flotilla-tool_*.deb Depends)
     [[ $depends == *libjq* ]] || fail "flotilla-tool must depend on libjq: $depends"
-    for package in flotilla-node flotilla-tool libflotilla0; do dpkg-deb -x "$package"_*.deb unpacked; done
-    check_hardening "$build" unpacked/usr/sbin/flotillad unpacked/usr/bin/flotilla "$(find unpacked -name libflotilla.so.0)"
+    for package in flotilla-node flotilla-tool libflotilla1; do dpkg-deb -x "$package"_*.deb unpacked; done
+    check_hardening "$build" unpacked/usr/sbin/flotillad unpacked/usr/bin/flotilla "$(find unpacked -name libflotilla.so.1)"
     rm -r unpacked
 }
 
@@ -114,7 +114,7 @@ remove_stops_node_and_keeps_data() {
 purge_deletes_all_files() {
     local left
     on host mount --bind /var/lib/flotilla /var/lib/flotilla # simulates a dedicated data disk
-    quietly on host dpkg --purge flotilla-node flotilla-tool libflotilla-dev libflotilla0
+    quietly on host dpkg --purge flotilla-node flotilla-tool libflotilla-dev libflotilla1
     on host umount /var/lib/flotilla
     quietly on host rmdir /var/lib/flotilla
     left=$(find host/upper/{etc,usr,var} -name '*flotilla*' ! -type c) # overlayfs marks a removed file with a device node

@@ -19,10 +19,10 @@ archive=$(find "$prefix" -name libflotilla.a)
 check_hardening "$build" "$prefix/bin/flotilla" "$prefix/sbin/flotillad" "$library"
 # One call from the tool into a file of the service is enough to link all layers below it, which doubles the tool's size.
 [ -z "$(nm "$build/flotilla" | grep -w partition_produce)" ] || fail "the tool contains the node's code"
-readelf -d "$library" | grep -q 'SONAME.*libflotilla\.so\.0' || fail "the library has no soname"
+readelf -d "$library" | grep -q 'SONAME.*libflotilla\.so\.1' || fail "the library has no soname"
 for symbols in "-D $library" "-g $archive"; do
     # shellcheck disable=SC2086
-    shown=$(nm --defined-only $symbols | awk 'NF == 3 { print $3 }' | grep -vE '^(flotilla_[a-z][a-z_]*|FLOTILLA_0)(@.*)?$' || true)
+    shown=$(nm --defined-only $symbols | awk 'NF == 3 { print $3 }' | grep -vE '^(flotilla_[a-z][a-z_]*|FLOTILLA_1)(@.*)?$' || true)
     [ -z "$shown" ] || fail "$symbols exports symbols that are not in the public headers: $shown"
 done
 

@@ -32,7 +32,7 @@ dpkg-deb --extract release/flotilla-node_*.deb deb
 for program in from-image "$name"-linux-*/libexec/flotillad deb/usr/sbin/flotillad; do
     [ "$(build_id "$program")" = "$(build_id "$build/flotillad")" ] || fail "$program is from another build"
 done
-for package in flotilla-tool libflotilla0 libflotilla-dev; do quietly dpkg-deb --info release/"${package}_${version}"_*.deb; done
+for package in flotilla-tool libflotilla1 libflotilla-dev; do quietly dpkg-deb --info release/"${package}_${version/-/\~}"_*.deb; done
 
 for package in $(cut -d: -f1 "$name"-linux-*/licenses/SOURCES) libraft bash; do
     grep -qP "^\Q$package\E(\t[^\t]+){4}$" release/DEPENDENCIES.tsv || fail "the list of dependencies has no complete row for $package"

@@ -1,6 +1,7 @@
 /* Prints the man page in roff format. */
 #include "client/cli/util/man.h"
 #include "client/cli/util/connect.h"
+#include "proto/version.h"
 
 #include <string.h>
 
@@ -99,7 +100,6 @@ void man_print_command(const struct cli_command *command, const struct cli_optio
 }
 
 static const char head[] =
-    ".TH FLOTILLA 1 \"\" \"Flotilla " FLOTILLA_VERSION "\" \"User Commands\"\n"
     ".SH NAME\n"
     "flotilla \\- use and manage a Flotilla cluster, a replicated log\n"
     ".SH SYNOPSIS\n"
@@ -161,6 +161,7 @@ void man_print(void)
 {
     char program[] = "flotilla", flag[] = MAN_FLAG;
     char *arguments[] = {program, flag, NULL};
+    printf(".TH FLOTILLA 1 \"\" \"Flotilla %s\" \"User Commands\"\n", version_text);
     fputs(head, stdout);
     put(cli_connection_help);
     fputs(".fi\n.SH COMMANDS\n", stdout);

@@ -16,12 +16,11 @@
 #include "node/transaction/runtime.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include "proto/version.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#define SOFTWARE "flotillad/" FLOTILLA_VERSION
 
 /* No rule has this host, so only those for all hosts apply. */
 static bool is_denied(void *service, const char *user, enum acl_resource resource, const char *name)
@@ -263,7 +262,7 @@ static void describe_self(struct node *n)
                                      .replica_capacity = n->config.max_replicas,
                                      .min_feature_level = FEATURE_LEVEL_MIN,
                                      .max_feature_level = env_max_feature_level(n->env),
-                                     .software = (char *)(uintptr_t)SOFTWARE};
+                                     .software = (char *)(uintptr_t)version_of_node};
     listeners_describe(n, &n->self);
 }
 

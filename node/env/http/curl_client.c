@@ -1,12 +1,13 @@
 /* A transfer belongs to the loop, then to the thread, and then to the loop again, which frees it. A canceled
  * transfer takes the same path. */
-#include "node/base/assert.h"
 #include "node/env/http/curl_client.h"
+#include "node/base/assert.h"
 #include "node/env/http/forbidden_address.h"
 #include "node/env/http/public_address.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/thread.h"
+#include "proto/version.h"
 #include <curl/curl.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -245,7 +246,7 @@ static CURLcode configure(struct http_transfer *t, const struct http_outbound *r
     curl_easy_setopt(curl, CURLOPT_URL, request->url);
     curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, request->method);
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, t->headers);
-    curl_easy_setopt(curl, CURLOPT_USERAGENT, "flotillad/" FLOTILLA_VERSION);
+    curl_easy_setopt(curl, CURLOPT_USERAGENT, version_of_node);
     curl_easy_setopt(curl, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     curl_easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
     if (!t->client->is_trusted || strncmp(request->url, "https:", strlen("https:")) != 0)

@@ -3,6 +3,7 @@
 #include "node/config/config.h"
 #include "node/frontend/management/resources.h"
 #include "node/session/authorize.h"
+#include "proto/version.h"
 
 static const char *cluster_name(const struct api_call *call)
 {
@@ -120,7 +121,7 @@ static void get_overview(struct api_call *call)
     view_each_vhost_name(call->service, count_definitions, &totals);
     json_object_set_new(call->arguments, "(overview)",
                         json_pack("{ss ss ss ss ss ss so so ss sb si so s{sI sI}}", "product_name",
-                                  "Flotilla", "product_version", FLOTILLA_VERSION, "rabbitmq_version",
+                                  "Flotilla", "product_version", version_text, "rabbitmq_version",
                                   AMQP_RABBITMQ_VERSION, "management_version", AMQP_RABBITMQ_VERSION,
                                   "erlang_version", "", "erlang_full_version", "", "cluster_name",
                                   value_of_text(cluster_name(call)), "node",

@@ -2,11 +2,10 @@
 #include "node/frontend/common/admission.h"
 #include "node/frontend/native/dispatch.h"
 #include "proto/error.h"
+#include "proto/version.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-
-#define SOFTWARE "flotillad/" FLOTILLA_VERSION
 
 static int negotiate_version(const Flotilla__HelloRequest *m, uint32_t *version, char *message,
                              size_t message_size)
@@ -54,7 +53,7 @@ static void respond(struct request *r, uint32_t version)
         response.user = c->session.user;
     /* The version would show an attacker which vulnerabilities apply. */
     if (!response.login_required)
-        response.software = (char *)(uintptr_t)SOFTWARE;
+        response.software = (char *)(uintptr_t)version_of_node;
     request_respond(r, &response.base);
 }
 

@@ -3,7 +3,7 @@ project(outside LANGUAGES C CXX)
 set(CMAKE_CXX_STANDARD 17)
 set(CMAKE_CXX_EXTENSIONS OFF)
 add_compile_options(-Wall -Wextra -Wpedantic -Werror)
-find_package(flotilla 0.2 REQUIRED)
+find_package(flotilla 1.0 REQUIRED)
 # The caller sets EXAMPLES to the path of client/examples.
 add_executable(hello ${EXAMPLES}/hello.c)
 target_link_libraries(hello PRIVATE flotilla::flotilla)
