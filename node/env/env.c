@@ -26,6 +26,7 @@ void env_init(struct env *env, const struct env_ops *ops)
     read_permits_init(&env->read_permits);
     env->activity = NULL;
     env->is_simulated = false;
+    env->max_feature_level = FEATURE_LEVEL_MAX;
     env->sabotage = SABOTAGE_NONE;
     env->small_thresholds = 0;
     env->watcher.notify = NULL;
@@ -537,5 +538,5 @@ void env_trusted_http_stop(struct env *env, struct http_transfer *transfer)
 
 uint32_t env_max_feature_level(const struct env *env)
 {
-    return FEATURE_LEVEL_MAX + env->extra_feature_levels;
+    return env->max_feature_level;
 }

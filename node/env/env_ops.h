@@ -72,12 +72,12 @@ struct env {
     struct {
         void (*notify)(void *data, const void *request, const char *file); /* NULL outside the simulator. */
         void *data;
-    } watcher;                     /* See async_watch. */
-    unsigned extra_feature_levels; /* Lets a test imitate a newer binary; otherwise 0. */
+    } watcher;                  /* See async_watch. */
+    uint32_t max_feature_level; /* See env_max_feature_level. */
     uint64_t thresholds_exceeded[THRESHOLDS];
     struct limit_usage *limits; /* One for each row of limit_table.h. */
     unsigned last_limit_hit;
-    bool has_shares; /* See limit_enable_shares. */
+    bool has_shares;                                               /* See limit_enable_shares. */
     const char *(*account_of)(const void *data, const char *user); /* See limit_set_accounts. */
     const void *accounts;
     struct decode_pool decode_pool;
@@ -111,7 +111,7 @@ struct env_file_ops {
     int (*truncate)(struct env_file *file, uint64_t size);
     int (*size)(struct env_file *file, uint64_t *size);
     uint64_t (*next_data)(struct env_file *file, uint64_t position); /* May be NULL. */
-    unsigned (*permissions)(struct env_file *file); /* May be NULL. */
+    unsigned (*permissions)(struct env_file *file);                  /* May be NULL. */
     int (*lock)(struct env_file *file);
 };
 

@@ -260,6 +260,10 @@
     X(WAL_CHECKPOINTS_BY_AGE, "every log syncs its segment in each checkpoint interval")                     \
     X(WAL_FRAME_UNSHARED, "a frame has the appends of only one log")                                         \
     X(WAL_INCARNATION_LATE, "a log's first append waits for its incarnation to be stored")                   \
+    X(COMMAND_UNGATED, "a metadata command is proposed below its feature level")                             \
+    X(FRAME_UNGATED, "a peer frame is sent below its feature level")                                         \
+    X(LEVEL_UNRECORDED, "a node confirms a feature level before its data directory has it")                  \
+    X(OLD_PEER_ACCEPTED, "a node accepts peers that do not support the cluster's feature level")             \
     X(LIMIT_RETRIED, "a router repeats a request that has met a limit, instead of reporting that")           \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \

@@ -44,7 +44,7 @@ size_t env_threshold(const struct env *env, enum threshold threshold, size_t usu
 /* Counts an event that exceeded the threshold, so the simulator can verify its coverage. Call it on the loop
  * only. */
 void env_threshold_exceeded(struct env *env, enum threshold threshold);
-/* Returns FEATURE_LEVEL_MAX, unless a test imitates a newer binary. */
+/* Returns FEATURE_LEVEL_MAX, unless a simulated node runs as an older version. */
 uint32_t env_max_feature_level(const struct env *env);
 
 #endif

@@ -58,7 +58,7 @@ static bool is_settled(const struct local_nodes *cluster)
 static void restart_with_max_level(struct local_nodes *cluster, unsigned index, uint32_t max_level)
 {
     local_nodes_stop_node(cluster, index, true);
-    local_nodes_env(cluster, index)->extra_feature_levels = max_level - CURRENT;
+    local_nodes_env(cluster, index)->max_feature_level = max_level;
     local_nodes_start_node(cluster, index);
     AWAIT(cluster, is_settled(cluster));
 }
@@ -203,7 +203,7 @@ static void test_upgrade_makes_every_data_directory_reject_old_binary(void **sta
     }
     for (unsigned i = 0; i < NODES; i++) {
         struct env *env = sim_host_restart(cluster->hosts[i]);
-        env->extra_feature_levels = 0;
+        env->max_feature_level = CURRENT;
         assert_int_equal(node_start(env, &cluster->configs[i], &cluster->nodes[i], message, sizeof message),
                          ERR_UNSUPPORTED_VERSION);
     }
@@ -280,7 +280,7 @@ static void test_old_binary_on_empty_disk_is_rejected_as_peer(void **state)
     assert_int_equal(upgrade(cluster, false).status, 0);
     local_nodes_stop_node(cluster, OLD, true);
     replace_disk(cluster, OLD);
-    local_nodes_env(cluster, OLD)->extra_feature_levels = 0;
+    local_nodes_env(cluster, OLD)->max_feature_level = CURRENT;
     local_nodes_start_node(cluster, OLD);
     sim_run_for(cluster->sim, 10 * NS_PER_S);
     assert_false(cluster_node_alive(cluster_of(cluster, 0), OLD + 1));
