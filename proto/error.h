@@ -1,7 +1,13 @@
 /* The table of all error codes. Every fallible function of the node and the CLI, and every wire protocol
  * response, reports 0 or one of these negative codes. Codes from libuv, libraft and errno are translated
- * where they enter. The numbers are sent on the wire and repeated in client/include/flotilla.h, so only
- * append to the table and never renumber it. */
+ * where they enter. The numbers are sent on the wire and repeated in client/include/flotilla.h, so never
+ * renumber the table.
+ *
+ * A code that is added after version 1.0 shows its class in its number, so that earlier clients and nodes
+ * take the right action without knowing it:
+ *
+ *   -200 to -299  retriable          -400 to -499  bad argument      -600 to -699  fatal
+ *   -300 to -399  outcome unknown    -500 to -599  fenced */
 #ifndef PROTO_ERROR_H
 #define PROTO_ERROR_H
 
@@ -154,6 +160,7 @@ enum error_code {
 const char *error_name(int code);
 /* Returns a description without a final period. Never returns NULL. */
 const char *error_text(int code);
+/* Returns the class of a code, also of one from a later version. Any other number is ERROR_FATAL. */
 enum error_class error_class_of(int code);
 /* Returns the error code for a positive errno value or a negative libuv error, and 0 for 0. */
 int error_from_errno(int errnum);

@@ -4,7 +4,8 @@
 #include "proto/error.h"
 #include "proto/util/lower_name.h"
 
-enum { HEADER_LENGTH_AT = 4, TYPE_AT = 8, FLAGS_AT = 10, RESERVED_AT = 12, CORRELATION_AT = 16 };
+enum { HEADER_LENGTH_AT = 4, TYPE_AT = 8, FLAGS_AT = 10, MAGIC_AT = 12, CORRELATION_AT = 16 };
+enum { MAGIC_SIZE = sizeof FRAME_MAGIC - 1 };
 /* Number of bytes before the protobuf header that `length` includes. */
 enum { FRAME_FIXED_LENGTH = FRAME_HEAD_SIZE - FRAME_LENGTH_SIZE };
 
@@ -17,7 +18,7 @@ void frame_head_encode(void *out, uint16_t type, uint16_t flags, uint64_t correl
     store_le32(p + HEADER_LENGTH_AT, (uint32_t)header_size);
     store_le16(p + TYPE_AT, type);
     store_le16(p + FLAGS_AT, flags);
-    store_le32(p + RESERVED_AT, 0);
+    memcpy(p + MAGIC_AT, FRAME_MAGIC, MAGIC_SIZE);
     store_le64(p + CORRELATION_AT, correlation);
 }
 
@@ -41,7 +42,8 @@ int frame_head_decode(const void *data, size_t max_size, struct frame_head *head
     head->type = load_le16(p + TYPE_AT);
     head->flags = load_le16(p + FLAGS_AT);
     head->correlation = load_le64(p + CORRELATION_AT);
-    return frame_check_lengths(head->length, head->header_length, max_size);
+    int rc = frame_check_lengths(head->length, head->header_length, max_size);
+    return rc == 0 && memcmp(p + MAGIC_AT, FRAME_MAGIC, MAGIC_SIZE) != 0 ? ERR_UNSUPPORTED_VERSION : rc;
 }
 
 static bool is_http(const unsigned char *p)

@@ -5,7 +5,7 @@
  *         4    4 header_length size of the protobuf header
  *         8    2 type          enum frame_type
  *        10    2 flags         FRAME_*; unknown bits are ignored
- *        12    4 reserved      0
+ *        12    4 magic         FRAME_MAGIC, the same in every version
  *        16    8 correlation   chosen by the requester and echoed in the response; 0 if there is no response
  *        24      header        protobuf message, depending on the type
  *                payload       raw record batches, depending on the type
@@ -18,6 +18,11 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#define FRAME_MAGIC "FLTL"
+/* Explains ERR_UNSUPPORTED_VERSION from frame_head_decode. The subject is the other end of the connection. */
+#define FRAME_MAGIC_MISSING                                                                                  \
+    "its frames lack the magic number of Flotilla 1.0 and later: check its version and the port"
 
 enum {
     FRAME_HEAD_SIZE = 24,
@@ -36,7 +41,8 @@ enum {
 
 enum frame_flag { FRAME_RESPONSE = 1 };
 
-/* Each row is X(NAME, number). A response has its request's type and the FRAME_RESPONSE flag. */
+/* Each row is X(NAME, number). A response has its request's type and the FRAME_RESPONSE flag. The numbers
+ * from 64 to 95 are for peers. */
 #define FRAME_TABLE(X)                                                                                       \
     X(HELLO, 1)                                                                                              \
     X(ERROR, 2)                                                                                              \
@@ -49,24 +55,25 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(UNSUBSCRIBE, 9)                                                                                        \
     X(PUSH, 10)                                                                                              \
     X(INIT_PRODUCER, 11)                                                                                     \
-    X(COMMIT_OFFSETS, 16)                                                                                    \
-    X(FETCH_OFFSETS, 17)                                                                                     \
-    X(CLUSTER_STATUS, 18)                                                                                    \
-    X(PING, 20)                                                                                              \
-    X(NODE_CONTROL, 21)                                                                                      \
-    X(JOIN_GROUP, 22)                                                                                        \
-    X(GROUP_HEARTBEAT, 23)                                                                                   \
-    X(LEAVE_GROUP, 24)                                                                                       \
-    X(GROUP_ASSIGNMENT, 25)                                                                                  \
-    X(AUTHENTICATE, 31)                                                                                      \
-    X(QUEUE_SEND, 46)                                                                                        \
-    X(QUEUE_REPLY, 47)                                                                                       \
-    X(QUEUE_RECEIVE, 48)                                                                                     \
-    X(QUEUE_DELIVER, 49)                                                                                     \
-    X(QUEUE_SETTLE, 50)                                                                                      \
-    X(TRANSACTION_INIT, 51)                                                                                  \
-    X(TRANSACTION_END, 52)                                                                                   \
-    X(RECOVER, 61)                                                                                           \
+    X(COMMIT_OFFSETS, 12)                                                                                    \
+    X(FETCH_OFFSETS, 13)                                                                                     \
+    X(CLUSTER_STATUS, 14)                                                                                    \
+    X(PING, 15)                                                                                              \
+    X(NODE_CONTROL, 16)                                                                                      \
+    X(JOIN_GROUP, 17)                                                                                        \
+    X(GROUP_HEARTBEAT, 18)                                                                                   \
+    X(LEAVE_GROUP, 19)                                                                                       \
+    X(GROUP_ASSIGNMENT, 20)                                                                                  \
+    X(AUTHENTICATE, 21)                                                                                      \
+    X(QUEUE_SEND, 22)                                                                                        \
+    X(QUEUE_REPLY, 23)                                                                                       \
+    X(QUEUE_RECEIVE, 24)                                                                                     \
+    X(QUEUE_DELIVER, 25)                                                                                     \
+    X(QUEUE_SETTLE, 26)                                                                                      \
+    X(TRANSACTION_INIT, 27)                                                                                  \
+    X(TRANSACTION_END, 28)                                                                                   \
+    X(RECOVER, 29)                                                                                           \
+    X(CALL, 30)                                                                                              \
     X(PEER_HELLO, 64)                                                                                        \
     X(PEER_RAFT, 65)                                                                                         \
     X(PEER_LEADERS, 66)                                                                                      \
@@ -80,9 +87,7 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(PEER_JOIN, 74)                                                                                         \
     X(PEER_SUBJECTS, 75)                                                                                     \
     X(PEER_TUNNEL, 76)                                                                                       \
-    X(PEER_ACCESS, 77)                                                                                       \
-    /* The numbers up to 95 are reserved for peers. */                                                       \
-    X(CALL, 96)
+    X(PEER_ACCESS, 77)
 
 enum frame_type {
 #define X(name, number) FRAME_##name = number,
@@ -112,7 +117,8 @@ static inline size_t frame_payload_size(const struct frame_head *h)
 void frame_head_encode(void *out, uint16_t type, uint16_t flags, uint64_t correlation, size_t header_size,
                        size_t payload_size);
 /* Decodes FRAME_HEAD_SIZE bytes. Returns 0, ERR_TOO_LARGE if the frame exceeds `max_size` or its header
- * exceeds FRAME_MAX_HEADER_SIZE, or ERR_PROTOCOL if the lengths are inconsistent. */
+ * exceeds FRAME_MAX_HEADER_SIZE, ERR_PROTOCOL if the lengths are inconsistent, or ERR_UNSUPPORTED_VERSION if
+ * only the magic number is wrong. */
 int frame_head_decode(const void *data, size_t max_size, struct frame_head *head);
 /* Detects another protocol on a native connection. Returns "HTTP", "TLS", "NATS" or "Kafka" for logging, or
  * NULL if the bytes may be a frame. `data` must be the first 8 or more bytes of the connection, because a

@@ -251,6 +251,7 @@ static void describe_self(struct node_join *j)
     struct node_config *c = &j->config;
     address_format(c->advertise_host, c->peer_port, j->peer_address);
     flotilla__join_request__init(&j->header);
+    j->header.min_version = j->header.max_version = PEER_PROTOCOL_VERSION;
     j->header.directory_id = data_dir_directory_id(j->data_dir);
     j->header.node_id = c->node_id_is_set ? c->node_id : 0;
     j->header.cluster_id = c->cluster_id;

@@ -19,9 +19,10 @@ enum { LISTENERS_MAX = 24, LISTENER_NAME_SIZE = 32 };
 
 /* The values are stored in the metadata log and must not change. */
 enum listener_security {
-    LISTENER_PLAINTEXT,
-    LISTENER_TLS,  /* A client certificate is optional if tls-client-ca-file is set, and ignored otherwise. */
-    LISTENER_MTLS, /* A client certificate is required. */
+    LISTENER_PLAINTEXT = 0,
+    /* A client certificate is optional if tls-client-ca-file is set, and ignored otherwise. */
+    LISTENER_TLS = 1,
+    LISTENER_MTLS = 2, /* A client certificate is required. */
     LISTENER_SECURITIES
 };
 

@@ -15,21 +15,21 @@ enum {
 
 /* The order is part of the wire format. */
 enum sample_value {
-    SAMPLE_RECORDS_IN, /* These four are counts during the interval. */
-    SAMPLE_RECORDS_OUT,
-    SAMPLE_BYTES_IN,
-    SAMPLE_BYTES_OUT,
-    SAMPLE_LAG_RECORDS, /* These two are levels at its end. */
-    SAMPLE_QUEUE_READY,
-    SAMPLE_PRODUCE_P50_US, /* These two are 0 if nothing was produced. */
-    SAMPLE_PRODUCE_P99_US,
+    SAMPLE_RECORDS_IN = 0, /* These four are counts during the interval. */
+    SAMPLE_RECORDS_OUT = 1,
+    SAMPLE_BYTES_IN = 2,
+    SAMPLE_BYTES_OUT = 3,
+    SAMPLE_LAG_RECORDS = 4, /* These two are levels at its end. */
+    SAMPLE_QUEUE_READY = 5,
+    SAMPLE_PRODUCE_P50_US = 6, /* These two are 0 if nothing was produced. */
+    SAMPLE_PRODUCE_P99_US = 7,
     /* These three show whether the sums are complete. A contribution counts the nodes, the partitions of
      * __consumer_offsets and the queue partitions that it covers. The node that keeps the history subtracts
      * the cluster's totals from its own contribution, so each sum is 0 if no part is missing or counted
      * twice. */
-    SAMPLE_COVERED_NODES,
-    SAMPLE_COVERED_COORDINATORS,
-    SAMPLE_COVERED_QUEUE_PARTITIONS,
+    SAMPLE_COVERED_NODES = 8,
+    SAMPLE_COVERED_COORDINATORS = 9,
+    SAMPLE_COVERED_QUEUE_PARTITIONS = 10,
     SAMPLE_VALUES,
     SAMPLE_COUNTS = SAMPLE_LAG_RECORDS,
 };

@@ -18,7 +18,8 @@
 
 /* ---- keys. A group has a series for each topic, because the rights to the topics can differ. ---- */
 
-enum { KEY_TOPIC = 1, KEY_QUEUE, KEY_GROUP, GROUP_NAME_BYTES_MAX = SERIES_KEY_MAX - TOPIC_ID_SIZE - 2 };
+enum series_key_kind { KEY_TOPIC = 1, KEY_QUEUE = 2, KEY_GROUP = 3 };
+enum { GROUP_NAME_BYTES_MAX = SERIES_KEY_MAX - TOPIC_ID_SIZE - 2 };
 
 static void extend_key(struct series_key *key, const void *bytes, size_t size)
 {

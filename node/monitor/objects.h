@@ -7,17 +7,17 @@
 #include "node/monitor/series.h"
 #include "node/service/metadata_view.h"
 
-/* Indexes of the values. They are part of the wire format. */
-enum { TOPIC_SERIES_APPENDED, TOPIC_SERIES_RECORDS = SERIES_COUNTERS, TOPIC_SERIES_SIZE_BYTES };
-enum {
-    QUEUE_SERIES_PUBLISHED,
-    QUEUE_SERIES_ACKNOWLEDGED,
-    QUEUE_SERIES_RETRIED,
-    QUEUE_SERIES_READY,
-    QUEUE_SERIES_IN_FLIGHT,
-    QUEUE_SERIES_DELAYED,
+/* Indexes of the values. They are part of the wire format. Those below SERIES_COUNTERS are counters. */
+enum topic_series { TOPIC_SERIES_APPENDED = 0, TOPIC_SERIES_RECORDS = 3, TOPIC_SERIES_SIZE_BYTES = 4 };
+enum queue_series {
+    QUEUE_SERIES_PUBLISHED = 0,
+    QUEUE_SERIES_ACKNOWLEDGED = 1,
+    QUEUE_SERIES_RETRIED = 2,
+    QUEUE_SERIES_READY = 3,
+    QUEUE_SERIES_IN_FLIGHT = 4,
+    QUEUE_SERIES_DELAYED = 5,
 };
-enum { GROUP_SERIES_COMMITTED, GROUP_SERIES_LAG = SERIES_COUNTERS };
+enum group_series { GROUP_SERIES_COMMITTED = 0, GROUP_SERIES_LAG = 3 };
 
 /* ---- for the monitor ---- */
 

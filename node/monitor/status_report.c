@@ -9,14 +9,6 @@
 #include "proto/error.h"
 #include <string.h>
 
-/* NodeInfo has one host for all protocols, so a listener on another host is reported as absent. */
-static uint16_t port_on_host(const struct session *session, uint32_t node_id, const char *protocol,
-                             const char *host)
-{
-    struct node_address address = service_node_address(session, node_id, protocol);
-    return strcmp(address.host, host) == 0 ? address.port : 0;
-}
-
 void status_report_node(const struct session *session, const struct node_view *node, Flotilla__NodeInfo *info)
 {
     flotilla__node_info__init(info);
@@ -29,8 +21,6 @@ void status_report_node(const struct session *session, const struct node_view *n
     struct node_address address = service_node_address(session, node->id, PROTOCOL_NATIVE);
     info->host = (char *)(uintptr_t)address.host;
     info->port = address.port;
-    info->http_port = port_on_host(session, node->id, PROTOCOL_HTTP, address.host);
-    info->kafka_port = port_on_host(session, node->id, "kafka", address.host);
     info->rack = node->meta->rack;
     info->draining = node->meta->draining;
 }

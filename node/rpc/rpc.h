@@ -162,7 +162,7 @@ struct rpc_node_status {
     uint32_t disk_latency_us; /* See node/storage/disk_probe.h; 0 if unknown. */
     bool disk_is_slow;
     uint64_t loading_groups; /* See PeerPingResponse. */
-    bool is_stopping; /* See rpc_announce_stop. */
+    bool is_stopping;        /* See rpc_announce_stop. */
 };
 /* Sets the function that supplies this node's status. With NULL, the node reports all zeros. */
 void rpc_set_status_source(struct rpc *rpc, struct rpc_node_status (*source)(void *data), void *data);
@@ -234,23 +234,23 @@ enum rpc_request_type {
     RPC_REQUEST_VERIFY_TRANSACTION = 5, /* VerifyRequest, no response header */
     RPC_REQUEST_WRITE_MARKERS = 6,      /* MarkersRequest, MarkersResponse */
     RPC_REQUEST_CLEANER_PROGRESS = 7,   /* CleanerProgressRequest, CleanerProgressResponse */
-    RPC_REQUEST_REPLICA_SIZES = 10,     /* ReplicaSizesRequest, ReplicaSizesResponse */
-    RPC_REQUEST_RECOVERY = 11,          /* recovery.PeerRequest, recovery.PeerResponse */
-    RPC_REQUEST_RELAY = 12,             /* relay.Client, no response header */
-    RPC_REQUEST_CLOCK = 13,             /* no request header, ClockResponse */
-    RPC_REQUEST_LOG_SIZES = 14,         /* only a payload; see service/storage_quota.c */
-    RPC_REQUEST_TRACE = 15,             /* like RPC_REQUEST_RELAY */
-    RPC_REQUEST_REPORT = 16,            /* monitor.Report, no response header */
-    RPC_REQUEST_HISTORY = 17,           /* no request header, monitor.History */
-    RPC_REQUEST_CONNECTIONS = 18,       /* those of LIST_CONNECTIONS */
-    RPC_REQUEST_DISCONNECT = 19,        /* DisconnectRequest, no response header */
-    RPC_REQUEST_PARTITION = 20,         /* like RPC_REQUEST_RELAY */
-    RPC_REQUEST_ROUTING_LEASE = 21,     /* RoutingLeaseRequest, RoutingLeaseResponse */
-    RPC_REQUEST_RELAY_TO_LEADER = 22,   /* like RPC_REQUEST_RELAY */
-    RPC_REQUEST_METADATA_COPY = 23,     /* no headers; the response's payload is a snapshot */
-    RPC_REQUEST_BACKUP = 24,  /* no headers; the payloads are archive.Request and archive.Response */
-    RPC_REQUEST_RESTORE = 25, /* no headers; the request's payload is a restore.Report */
-    RPC_REQUEST_SIBLING = 26, /* monitor.SiblingRequest, monitor.SiblingResponse */
+    RPC_REQUEST_REPLICA_SIZES = 8,      /* ReplicaSizesRequest, ReplicaSizesResponse */
+    RPC_REQUEST_RECOVERY = 9,           /* recovery.PeerRequest, recovery.PeerResponse */
+    RPC_REQUEST_RELAY = 10,             /* relay.Client, no response header */
+    RPC_REQUEST_CLOCK = 11,             /* no request header, ClockResponse */
+    RPC_REQUEST_LOG_SIZES = 12,         /* only a payload; see service/storage_quota.c */
+    RPC_REQUEST_TRACE = 13,             /* like RPC_REQUEST_RELAY */
+    RPC_REQUEST_REPORT = 14,            /* monitor.Report, no response header */
+    RPC_REQUEST_HISTORY = 15,           /* no request header, monitor.History */
+    RPC_REQUEST_CONNECTIONS = 16,       /* monitor.ConnectionsRequest, monitor.ConnectionsResponse */
+    RPC_REQUEST_DISCONNECT = 17,        /* DisconnectRequest, no response header */
+    RPC_REQUEST_PARTITION = 18,         /* like RPC_REQUEST_RELAY */
+    RPC_REQUEST_ROUTING_LEASE = 19,     /* RoutingLeaseRequest, RoutingLeaseResponse */
+    RPC_REQUEST_RELAY_TO_LEADER = 20,   /* like RPC_REQUEST_RELAY */
+    RPC_REQUEST_METADATA_COPY = 21,     /* no headers; the response's payload is a snapshot */
+    RPC_REQUEST_BACKUP = 22,  /* no headers; the payloads are archive.Request and archive.Response */
+    RPC_REQUEST_RESTORE = 23, /* no headers; the request's payload is a restore.Report */
+    RPC_REQUEST_SIBLING = 24, /* monitor.SiblingRequest, monitor.SiblingResponse */
     RPC_REQUEST_TYPE_END
 };
 

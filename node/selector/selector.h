@@ -20,10 +20,10 @@ struct selector;
 
 /* Nodes exchange these values. */
 enum selector_syntax {
-    SELECTOR_FILTER,
+    SELECTOR_FILTER = 0,
     /* Exactly the rules of JMS: an identifier is an application header with its type, or one of JMS's own
      * fields, such as JMSPriority. */
-    SELECTOR_JMS,
+    SELECTOR_JMS = 1,
 };
 
 /* Returns 0, or ERR_INVALID_SELECTOR with a `message` that gives the position and the expected token. An

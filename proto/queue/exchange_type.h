@@ -5,12 +5,12 @@
 /* The values are stored in the metadata log and must not change. */
 enum exchange_type {
     EXCHANGE_DIRECT = 1,
-    EXCHANGE_FANOUT,
-    EXCHANGE_TOPIC,
-    EXCHANGE_HEADERS,
-    EXCHANGE_SELECTOR,        /* Each binding has a selector, in the form of RabbitMQ's JMS client. */
-    EXCHANGE_CONSISTENT_HASH, /* Selects one binding. The routing key of a binding is its weight. */
-    EXCHANGE_NOTIFICATION     /* Its bindings are subscriptions, each with its own copy, as in Amazon SNS. */
+    EXCHANGE_FANOUT = 2,
+    EXCHANGE_TOPIC = 3,
+    EXCHANGE_HEADERS = 4,
+    EXCHANGE_SELECTOR = 5,        /* Each binding has a selector, in the form of RabbitMQ's JMS client. */
+    EXCHANGE_CONSISTENT_HASH = 6, /* Selects one binding. The routing key of a binding is its weight. */
+    EXCHANGE_NOTIFICATION = 7 /* Its bindings are subscriptions, each with its own copy, as in Amazon SNS. */
 };
 #define EXCHANGE_SELECTOR_NAME     "x-jms-topic"
 #define EXCHANGE_NOTIFICATION_NAME "x-sns"

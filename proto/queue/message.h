@@ -25,9 +25,9 @@
 #define HEADER_TTL             "flotilla-ttl"         /* Lifetime in ms, from the append or the due time. */
 #define HEADER_DEDUP_ID        "flotilla-dedup-id"    /* See message_dedup_id. */
 /* "INDEX/SIZE" and optional flags: the record's place in a batch that its protocol delivers as a unit. */
-#define HEADER_BATCH           "flotilla-batch"
-#define HEADER_CREATED         "flotilla-created"     /* The sender's time, in ms since the epoch. */
-#define HEADER_USER            "flotilla-user"        /* The publisher's user. */
+#define HEADER_BATCH   "flotilla-batch"
+#define HEADER_CREATED "flotilla-created" /* The sender's time, in ms since the epoch. */
+#define HEADER_USER    "flotilla-user"    /* The publisher's user. */
 
 /* The original types of the headers that are not reserved, so reserved ones can be added and removed without
  * changing it. The AMQP frontend defines the format. */
@@ -50,8 +50,8 @@
 #define REPLY_ADDRESS_PREFIX "amq.rabbitmq.reply-to."
 
 enum {
-    QUEUE_NAME_MAX =
-        255, /* Limit in bytes on names of queues, exchanges and virtual hosts, and on routing keys. */
+    /* Limit in bytes on names of queues, exchanges and virtual hosts, and on routing keys. */
+    QUEUE_NAME_MAX = 255,
     MESSAGE_BODY_MAX = 16 * 1024 * 1024,
     MESSAGE_HEADER_BYTES_MAX = 256 * 1024, /* Limit on the key and all headers of a published message. */
     MESSAGE_ERROR_MAX = 1024,              /* A consumer's error text is truncated to this many bytes. */
@@ -74,15 +74,16 @@ struct message_ref {
 /* The result of a delivery. The values are part of the wire formats. */
 enum message_outcome {
     OUTCOME_DONE = 1,
-    OUTCOME_RETRY,   /* Counts as a failure. The message is delivered again, or dead-lettered at the limit. */
-    OUTCOME_RELEASE, /* Makes the message available again without counting a failure. */
-    OUTCOME_DEAD,    /* Dead-letters the message. */
-    OUTCOME_EXTEND,  /* Keeps the lease and moves its deadline. */
-    OUTCOME_UNSENT,  /* Like RELEASE, but no application has seen this delivery, so it is not counted. */
+    /* Counts as a failure. The message is delivered again, or dead-lettered at the limit. */
+    OUTCOME_RETRY = 2,
+    OUTCOME_RELEASE = 3, /* Makes the message available again without counting a failure. */
+    OUTCOME_DEAD = 4,    /* Dead-letters the message. */
+    OUTCOME_EXTEND = 5,  /* Keeps the lease and moves its deadline. */
+    OUTCOME_UNSENT = 6,  /* Like RELEASE, but no application has seen this delivery, so it is not counted. */
 };
 
 /* The state of an unsettled message. The values are part of the wire formats. */
-enum message_state { MESSAGE_READY = 1, MESSAGE_LEASED, MESSAGE_DELAYED, MESSAGE_MOVING };
+enum message_state { MESSAGE_READY = 1, MESSAGE_LEASED = 2, MESSAGE_DELAYED = 3, MESSAGE_MOVING = 4 };
 
 /* The fields of a record that the queue engine schedules by. */
 struct message_facts {
@@ -92,9 +93,9 @@ struct message_facts {
     uint64_t key_hash; /* The same on every node and in every version. 0 if the key is null or empty. */
     uint32_t body_size;
     uint16_t batch_position; /* One more than the index of HEADER_BATCH, or 0. */
-    int16_t priority; /* Clamped to MESSAGE_PRIORITY_LEVELS - 1, or MESSAGE_NO_PRIORITY. */
-    bool has_id;      /* True if HEADER_MESSAGE_ID is present and not empty. */
-    bool ends_key;    /* True if HEADER_ENDS_KEY is present. */
+    int16_t priority;        /* Clamped to MESSAGE_PRIORITY_LEVELS - 1, or MESSAGE_NO_PRIORITY. */
+    bool has_id;             /* True if HEADER_MESSAGE_ID is present and not empty. */
+    bool ends_key;           /* True if HEADER_ENDS_KEY is present. */
 };
 void message_facts_of(const struct record *record, struct message_facts *facts);
 

@@ -1,9 +1,9 @@
 #include "proto/queue/obstacle.h"
 #include <stdio.h>
 
-#define MOVE(name, cause, remedy)                                                                            \
+#define MOVE(name, number, cause, remedy)                                                                    \
     [OBSTACLE_##name] = {"messages cannot move", ", because " cause "; " remedy},
-#define TRANSACTION(name, cause, remedy)                                                                     \
+#define TRANSACTION(name, number, cause, remedy)                                                             \
     [OBSTACLE_##name] = {"a transaction is stuck", " at " cause " while messages wait; " remedy},
 static const struct {
     const char *effect, *explanation;

@@ -5,43 +5,48 @@
 
 #include <stdint.h>
 
-/* X(NAME, cause, remedy). Nodes exchange the position of a row. */
+/* X(NAME, number, cause, remedy). Nodes exchange the numbers, which both tables share without gaps. */
 #define MOVE_OBSTACLE_TABLE(X)                                                                               \
-    X(TARGET_FULL, "the target is full",                                                                     \
+    X(TARGET_FULL, 1, "the target is full",                                                                  \
       "consume or purge its messages, or raise its max-length, max-bytes or retention limits")               \
-    X(TARGET_OVERLOADED, "the target is overloaded", "consume its messages, or publish less to it")          \
-    X(TARGET_DISK_FULL, "the target's disks are full", "free disk space on its nodes")                       \
-    X(TARGET_OVER_QUOTA, "the target's owner has reached the storage quota",                                 \
+    X(TARGET_OVERLOADED, 2, "the target is overloaded", "consume its messages, or publish less to it")       \
+    X(TARGET_DISK_FULL, 3, "the target's disks are full", "free disk space on its nodes")                    \
+    X(TARGET_OVER_QUOTA, 4, "the target's owner has reached the storage quota",                              \
       "consume that user's messages, or raise the limit with flotilla quota set")                            \
-    X(TARGET_UNAVAILABLE, "the target has no leader or accepts no writes",                                   \
+    X(TARGET_UNAVAILABLE, 5, "the target has no leader or accepts no writes",                                \
       "run flotilla cluster status, and start the missing nodes")                                            \
-    X(TARGET_MISSING, "the cluster cannot create the dead-letter queue or the target's inbox",               \
+    X(TARGET_MISSING, 6, "the cluster cannot create the dead-letter queue or the target's inbox",            \
       "check the limits on queues and replicas, or choose another target")                                   \
-    X(TARGET_NEEDS_KEY, "the target is a compacted stream, and a message has no key",                        \
+    X(TARGET_NEEDS_KEY, 7, "the target is a compacted stream, and a message has no key",                     \
       "choose another target")                                                                               \
-    X(TARGET_NEEDS_SUBJECT, "the target limits each subject, and a move may not name one",                   \
+    X(TARGET_NEEDS_SUBJECT, 8, "the target limits each subject, and a move may not name one",                \
       "remove its retention.subject.messages, or choose another target")                                     \
-    X(TARGET_TOO_SMALL, "a message exceeds the target's retention.bytes", "raise that setting")              \
-    X(TARGET_DENIES, "the target does not allow this source", "change its Policy or RedriveAllowPolicy")     \
-    X(SOURCE_DENIES, "this queue's Policy denies reading, or its dead letters' author may not read it",      \
+    X(TARGET_TOO_SMALL, 9, "a message exceeds the target's retention.bytes", "raise that setting")           \
+    X(TARGET_DENIES, 10, "the target does not allow this source", "change its Policy or RedriveAllowPolicy") \
+    X(SOURCE_DENIES, 11, "this queue's Policy denies reading, or its dead letters' author may not read it",  \
       "change that Policy, or set dead-letter again as an administrator")                                    \
-    X(ROUTE_MISSING, "a dead letter has no route, or only a cycle, and the strategy at-least-once keeps it", \
+    X(ROUTE_MISSING, 12,                                                                                     \
+      "a dead letter has no route, or only a cycle, and the strategy at-least-once keeps it",                \
       "declare the dead-letter exchange, and bind another queue with the dead letter's routing key")         \
-    X(ROUTE_TOO_COSTLY, "routing a message takes too long",                                                  \
+    X(ROUTE_TOO_COSTLY, 13, "routing a message takes too long",                                              \
       "simplify the bindings of the dead-letter exchange")                                                   \
-    X(ROUTE_TO_SUBSCRIPTION, "the dead-letter exchange leads to an SNS topic",                               \
+    X(ROUTE_TO_SUBSCRIPTION, 14, "the dead-letter exchange leads to an SNS topic",                           \
       "remove that binding, or choose another exchange")                                                     \
-    X(NOT_ROUTED, "the leader cannot read or route them yet",                                                \
+    X(NOT_ROUTED, 15, "the leader cannot read or route them yet",                                            \
       "run flotilla cluster status, and resolve the other alerts")
 
 #define TRANSACTION_OBSTACLE_TABLE(X)                                                                        \
-    X(PREFETCH, "its consumer's prefetch limit", "commit more often, or raise the prefetch")                 \
-    X(MAX_IN_FLIGHT, "the queue's max-in-flight", "commit more often, or raise max-in-flight")               \
-    X(OPEN_MESSAGES, "the limit on open messages", "commit more often")                                      \
-    X(KEY_ORDER, "the limit of one message for each key", "commit before waiting for the key's next message")
+    X(PREFETCH, 16, "its consumer's prefetch limit", "commit more often, or raise the prefetch")             \
+    X(MAX_IN_FLIGHT, 17, "the queue's max-in-flight", "commit more often, or raise max-in-flight")           \
+    X(OPEN_MESSAGES, 18, "the limit on open messages", "commit more often")                                  \
+    X(KEY_ORDER, 19, "the limit of one message for each key",                                                \
+      "commit before waiting for the key's next message")
 
-#define X(name, cause, remedy) OBSTACLE_##name,
-enum queue_obstacle { OBSTACLE_NONE, MOVE_OBSTACLE_TABLE(X) TRANSACTION_OBSTACLE_TABLE(X) QUEUE_OBSTACLES };
+#define X(name, number, cause, remedy) OBSTACLE_##name = number,
+enum queue_obstacle { OBSTACLE_NONE = 0, MOVE_OBSTACLE_TABLE(X) TRANSACTION_OBSTACLE_TABLE(X) };
+#undef X
+#define X(...) +1
+enum { QUEUE_OBSTACLES = 1 MOVE_OBSTACLE_TABLE(X) TRANSACTION_OBSTACLE_TABLE(X) };
 #undef X
 
 struct queue_obstacles {

@@ -41,7 +41,7 @@ enum { AMQP_CONSUMER_TIMEOUT_MS = 30 * 60 * 1000 }; /* The default of a queue th
 enum queue_amqp_type { AMQP_TYPE_NONE, AMQP_TYPE_CLASSIC, AMQP_TYPE_QUORUM };
 /* With an affinity, all unsettled deliveries of a key are with one consumer, in order. A sticky key stays
  * there until that consumer leaves. A balanced key also moves to a new consumer, once it has no delivery. */
-enum key_affinity { KEY_AFFINITY_NONE, KEY_AFFINITY_STICKY, KEY_AFFINITY_BALANCED };
+enum key_affinity { KEY_AFFINITY_NONE = 0, KEY_AFFINITY_STICKY = 1, KEY_AFFINITY_BALANCED = 2 };
 enum queue_paused { QUEUE_RUNNING, QUEUE_PAUSED_BY_USER, QUEUE_PAUSED_BY_BREAKER };
 
 /* Each comment gives the setting's name, its values and, in brackets, its default. Strings point to the text

@@ -54,12 +54,12 @@ struct stream_conditions stream_conditions_next(struct reader *r);
 /* The reason for which a topic has rejected one message. The values are those of AppendVerdict. */
 enum stream_rejection {
     REJECTED_NOT = 0,
-    REJECTED_END = 4,       /* The partition does not end at the expected offset. */
-    REJECTED_SUBJECT_END,   /* The subject's last message is not the expected one. */
-    REJECTED_LAST_ID,       /* The partition's last message does not have the expected id. */
-    REJECTED_MESSAGES,      /* retention.discard is not "old", and retention.messages is reached. */
-    REJECTED_BYTES,         /* The same for retention.bytes. */
-    REJECTED_SUBJECT_LIMIT, /* The same for retention.subject.messages. */
+    REJECTED_END = 4,           /* The partition does not end at the expected offset. */
+    REJECTED_SUBJECT_END = 5,   /* The subject's last message is not the expected one. */
+    REJECTED_LAST_ID = 6,       /* The partition's last message does not have the expected id. */
+    REJECTED_MESSAGES = 7,      /* retention.discard is not "old", and retention.messages is reached. */
+    REJECTED_BYTES = 8,         /* The same for retention.bytes. */
+    REJECTED_SUBJECT_LIMIT = 9, /* The same for retention.subject.messages. */
 };
 
 #endif

@@ -23,47 +23,47 @@ enum {
 /* In each enum, the values that end in _ANY or _MATCH are valid only in filters. */
 enum acl_resource {
     ACL_RESOURCE_ANY = 1,
-    ACL_TOPIC,
-    ACL_GROUP,
-    ACL_CLUSTER,
-    ACL_TRANSACTIONAL_ID,
+    ACL_TOPIC = 2,
+    ACL_GROUP = 3,
+    ACL_CLUSTER = 4,
+    ACL_TRANSACTIONAL_ID = 5,
     ACL_KAFKA_ANY = 63, /* Selects the types above. It has no name. */
     /* Kafka has no such resources. The values leave space for the types that it may add. */
     ACL_QUEUE = 64,
-    ACL_EXCHANGE,
-    ACL_SUBJECT,
-    ACL_SCHEMA, /* A subject of the schema registry. */
-    ACL_ROLE,
-    ACL_SCOPE, /* A prefix, or @VHOST/. The right to alter it is a delegation. */
+    ACL_EXCHANGE = 65,
+    ACL_SUBJECT = 66,
+    ACL_SCHEMA = 67, /* A subject of the schema registry. */
+    ACL_ROLE = 68,
+    ACL_SCOPE = 69, /* A prefix, or @VHOST/. The right to alter it is a delegation. */
 };
 enum acl_pattern {
     ACL_PATTERN_ANY = 1,
-    ACL_PATTERN_MATCH, /* Selects the rules that apply to the named resource, including wildcard and prefixes.
-                        */
-    ACL_LITERAL,
-    ACL_PREFIXED,
+    /* Selects the rules that apply to the named resource, including wildcard and prefixes. */
+    ACL_PATTERN_MATCH = 2,
+    ACL_LITERAL = 3,
+    ACL_PREFIXED = 4,
 };
 enum acl_operation {
     ACL_OPERATION_ANY = 1,
-    ACL_ALL,
-    ACL_READ,
-    ACL_WRITE,
-    ACL_CREATE,
-    ACL_DELETE,
-    ACL_ALTER,
-    ACL_DESCRIBE,
-    ACL_CLUSTER_ACTION, /* Accepted for compatibility with Kafka's tools. No request requires it. */
-    ACL_DESCRIBE_CONFIGS,
-    ACL_ALTER_CONFIGS,
-    ACL_IDEMPOTENT_WRITE,
+    ACL_ALL = 2,
+    ACL_READ = 3,
+    ACL_WRITE = 4,
+    ACL_CREATE = 5,
+    ACL_DELETE = 6,
+    ACL_ALTER = 7,
+    ACL_DESCRIBE = 8,
+    ACL_CLUSTER_ACTION = 9, /* Accepted for compatibility with Kafka's tools. No request requires it. */
+    ACL_DESCRIBE_CONFIGS = 10,
+    ACL_ALTER_CONFIGS = 11,
+    ACL_IDEMPOTENT_WRITE = 12,
     /* Kafka has other operations with the following values, which Flotilla does not support. */
-    ACL_MONITOR, /* The part of describe on the cluster that lists neither users nor their rights. */
-    ACL_OPERATE, /* The part of alter on the cluster that cannot lead to further rights. */
-    ACL_ASSUME,  /* An allow rule for a role makes its principal a member. */
+    ACL_MONITOR = 13, /* The part of describe on the cluster that lists neither users nor their rights. */
+    ACL_OPERATE = 14, /* The part of alter on the cluster that cannot lead to further rights. */
+    ACL_ASSUME = 15,  /* An allow rule for a role makes its principal a member. */
     ACL_OPERATION_END,
     ACL_KAFKA_OPERATION_ANY = 63, /* Selects Kafka's operations. It has no name. */
 };
-enum acl_permission { ACL_PERMISSION_ANY = 1, ACL_DENY, ACL_ALLOW };
+enum acl_permission { ACL_PERMISSION_ANY = 1, ACL_DENY = 2, ACL_ALLOW = 3 };
 
 /* One rule, or a filter that selects rules. In a filter, a NULL string matches every value. The struct does
  * not own its strings. */

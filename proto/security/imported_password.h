@@ -13,9 +13,9 @@ enum { PASSWORD_HASH_SALT_SIZE = 4, PASSWORD_DIGEST_MAX = 64, PASSWORD_HASH_TEXT
 /* The values are stored in the metadata log. */
 enum password_algorithm {
     PASSWORD_NONE = 1, /* The user has no password, and needs a certificate, a token or an access key. */
-    PASSWORD_MD5,
-    PASSWORD_SHA_256,
-    PASSWORD_SHA_512,
+    PASSWORD_MD5 = 2,
+    PASSWORD_SHA_256 = 3,
+    PASSWORD_SHA_512 = 4,
 };
 
 /* RabbitMQ's hash: digest = H(salt + password). */

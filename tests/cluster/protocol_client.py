@@ -13,8 +13,8 @@ import sys
 import time
 
 HELLO, ERROR, METADATA, PRODUCE, FETCH, LIST_OFFSET = 1, 2, 3, 4, 5, 6
-SUBSCRIBE, CREDIT, UNSUBSCRIBE, PUSH, INIT_PRODUCER, CALL = 7, 8, 9, 10, 11, 96
-COMMIT_OFFSETS, FETCH_OFFSETS, PING = 16, 17, 20
+SUBSCRIBE, CREDIT, UNSUBSCRIBE, PUSH, INIT_PRODUCER, CALL = 7, 8, 9, 10, 11, 30
+COMMIT_OFFSETS, FETCH_OFFSETS, PING = 12, 13, 15
 NOT_LEADER, UNKNOWN_TOPIC, OUT_OF_ORDER_SEQUENCE, OFFSET_OUT_OF_RANGE = -25, -29, -37, -36
 RESPONSE = 1
 
@@ -211,7 +211,7 @@ class Connection:
     def send(self, kind, message, values, payload=b"", unknown=b""):
         self.correlation += 1
         header = encode(self.schema, message, values) + unknown
-        head = struct.pack("<IIHHIQ", 20 + len(header) + len(payload), len(header), kind, 0, 0, self.correlation)
+        head = struct.pack("<IIHH4sQ", 20 + len(header) + len(payload), len(header), kind, 0, b"FLTL", self.correlation)
         self.socket.sendall(head + header + payload)
         return self.correlation
 
@@ -231,7 +231,7 @@ class Connection:
                 self.kept.remove(kept)
                 return kept[2], kept[3]
         while True:
-            length, header_length, got, _, _, of = struct.unpack("<IIHHIQ", self.receive_exactly(24))
+            length, header_length, got, _, _, of = struct.unpack("<IIHH4sQ", self.receive_exactly(24))
             data = self.receive_exactly(length - 20)
             frame = (of, got, data[:header_length], data[header_length:])
             if frame[:2] == (correlation, kind):

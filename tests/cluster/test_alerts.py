@@ -215,7 +215,7 @@ def varint(number):
 
 
 def frame(kind, header):
-    return struct.pack("<IIHHIQ", 20 + len(header), len(header), kind, 0, 0, 1) + header
+    return struct.pack("<IIHH4sQ", 20 + len(header), len(header), kind, 0, b"FLTL", 1) + header
 
 
 def send_garbage_as_peer(node, cluster_id, peer):
@@ -238,7 +238,7 @@ def send_garbage_as_peer(node, cluster_id, peer):
 
 
 def fail_logins(node, count):
-    hello, authenticate = 1, 31  # proto/frame.h
+    hello, authenticate = 1, 21  # proto/frame.h
     for _ in range(count):
         with socket.create_connection(("127.0.0.1", ports[node]["client"]), timeout=5) as s:
             s.sendall(frame(hello, b"\x08\x01\x10\x01") + frame(authenticate, b"\x0a\x06GSSAPI"))

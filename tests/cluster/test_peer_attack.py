@@ -155,7 +155,7 @@ class Cluster(contextlib.AbstractContextManager):
 
 
 def frame(kind, header=b"", payload=b""):
-    return struct.pack("<IIHHIQ", 20 + len(header) + len(payload), len(header), kind, 0, 0, 1) + header + payload
+    return struct.pack("<IIHH4sQ", 20 + len(header) + len(payload), len(header), kind, 0, b"FLTL", 1) + header + payload
 
 
 def hello(node, cluster_id=CLUSTER_ID, claimed=CLAIMED):

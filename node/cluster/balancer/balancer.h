@@ -13,7 +13,7 @@
 
 struct cluster;
 
-/* Requests the controller's report. `view` is a View of client_balance.proto. On success, appends a packed
+/* Requests the controller's report. `view` is a View of balance_peer.proto. On success, appends a packed
  * Report to `report`, which must stay in place until the callback. */
 void cluster_describe_balance(struct cluster *c, struct cluster_op *op, uint32_t view, struct bytes *report,
                               void (*cb)(struct cluster_op *op));

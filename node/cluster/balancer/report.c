@@ -10,7 +10,7 @@
 #include "proto/arena.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
-#include "proto/schema/client_balance.pb-c.h"
+#include "proto/schema/balance_peer.pb-c.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

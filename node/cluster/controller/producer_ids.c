@@ -57,7 +57,6 @@ static void on_block(void *data, int status, const Flotilla__ControllerResponse 
 static void request_block(struct cluster *c)
 {
     Flotilla__AllocateProducerIds body = FLOTILLA__ALLOCATE_PRODUCER_IDS__INIT;
-    body.node_id = c->self.id;
     body.count = BLOCK_SIZE;
     const Flotilla__ControllerRequest request =
         request_for_command(METADATA_COMMAND(ALLOCATE_PRODUCER_IDS, .allocate_producer_ids = &body));

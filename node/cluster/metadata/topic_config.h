@@ -177,9 +177,9 @@ bool topic_config_equal(const struct topic_config *a, const struct topic_config 
 int topic_config_compression_level(const struct topic_config *config);
 
 enum topic_config_operation {
-    TOPIC_CONFIG_SET,
-    TOPIC_CONFIG_APPEND,   /* Adds the items that are not in the list yet. */
-    TOPIC_CONFIG_SUBTRACT, /* Removes items from the list. */
+    TOPIC_CONFIG_SET = 0,
+    TOPIC_CONFIG_APPEND = 1,   /* Adds the items that are not in the list yet. */
+    TOPIC_CONFIG_SUBTRACT = 2, /* Removes items from the list. */
 };
 /* One change to a topic's settings. */
 struct topic_config_entry {

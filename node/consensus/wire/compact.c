@@ -3,7 +3,7 @@
 #include "proto/error.h"
 #include <string.h>
 
-enum { KIND_HEARTBEAT = 0, KIND_RESULT = 1, KIND_APPEND = 2 };
+enum compact_kind { KIND_HEARTBEAT = 0, KIND_RESULT = 1, KIND_APPEND = 2 };
 
 /* ---- encoding ---- */
 

@@ -167,8 +167,8 @@ static int decode_vote(const Flotilla__RaftMessage *h, struct request_vote *v)
 static int decode_vote_result(const Flotilla__RaftMessage *h, struct request_vote_result *v)
 {
     v->vote_granted = h->vote_granted;
-    v->phase = (enum vote_phase)h->pre_vote_result;
-    return h->pre_vote_result <= VOTE_PHASE_ELECTION ? 0 : ERR_PROTOCOL;
+    v->phase = (enum vote_phase)h->vote_phase;
+    return h->vote_phase <= VOTE_PHASE_ELECTION ? 0 : ERR_PROTOCOL;
 }
 
 static void decode_append_result(const Flotilla__RaftMessage *h, struct append_entries_result *r)
@@ -197,7 +197,7 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
         return ERR_PROTOCOL;
     switch (h->type) {
     case MESSAGE_APPEND_ENTRIES:
-        message->commit = h->last_log_index;
+        message->commit = h->commit_index;
         message->prev_digest = h->prev_log_digest;
         message->incarnation = h->incarnation;
         message->founding = h->founding;
@@ -220,7 +220,7 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
         return 0;
     case MESSAGE_READ_INDEX:
     case MESSAGE_READ_INDEX_RESULT:
-        message->read_round = h->last_log_index;
+        message->read_round = h->read_round;
         return 0;
     case MESSAGE_SURVEY:
     case MESSAGE_SURVEY_RESULT:

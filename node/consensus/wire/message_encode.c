@@ -41,7 +41,7 @@ static void encode_append(struct message_encoder *e, const struct message *messa
     h->prev_log_index = a->prev_log_index;
     h->prev_log_term = a->prev_log_term;
     h->leader_commit = a->leader_commit;
-    h->last_log_index = message->commit;
+    h->commit_index = message->commit;
     h->prev_log_digest = message->prev_digest;
     h->founding = message->founding;
     h->incarnation = message->incarnation;
@@ -86,7 +86,7 @@ static void encode_vote(Flotilla__RaftMessage *h, const struct request_vote *v)
 static void encode_vote_result(Flotilla__RaftMessage *h, const struct request_vote_result *v)
 {
     h->vote_granted = v->vote_granted;
-    h->pre_vote_result = v->phase;
+    h->vote_phase = v->phase;
 }
 
 static void encode_append_result(Flotilla__RaftMessage *h, const struct append_entries_result *r)
@@ -144,6 +144,6 @@ void message_encode(struct message_encoder *e, const struct message *message)
     case MESSAGE_SUBSCRIBE_COMMITS:
         break;
     default:
-        e->header.last_log_index = message->read_round;
+        e->header.read_round = message->read_round;
     }
 }

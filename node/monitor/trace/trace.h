@@ -14,7 +14,7 @@
 
 #include "node/env/async.h"
 #include "node/service/service.h"
-#include "proto/schema/client_trace.pb-c.h"
+#include "proto/schema/trace_peer.pb-c.h"
 
 enum { TRACE_TIMEOUT_DEFAULT_MS = 10000, TRACE_TIMEOUT_MAX_MS = 60000 };
 
@@ -24,7 +24,7 @@ struct tracer;
  * found. */
 struct trace_req {
     ASYNC_HEADER;
-    const Flotilla__Trace__Response *result; /* It has no status, and is valid during the callback. */
+    const Flotilla__Trace__Response *result; /* Valid during the callback. */
 
     /* Private. */
     void (*cb)(struct trace_req *req, int status);

@@ -16,26 +16,26 @@ struct partition;
 enum stream_action {
     /* Only `state`, which every other action fills too. With a `limit`, it waits for open transactions as a
      * purge up to `end_offset` would. */
-    STREAM_STATE,
-    STREAM_GET,   /* The message at `offset`, or ERR_NOT_FOUND. */
-    STREAM_LAST,  /* The last matching message, or ERR_NOT_FOUND. */
-    STREAM_NEXT,  /* The first matching message at or after `offset`, or ERR_NOT_FOUND. */
-    STREAM_COUNT, /* `count` is the number of matching messages at or after `offset`. */
+    STREAM_STATE = 0,
+    STREAM_GET = 1,   /* The message at `offset`, or ERR_NOT_FOUND. */
+    STREAM_LAST = 2,  /* The last matching message, or ERR_NOT_FOUND. */
+    STREAM_NEXT = 3,  /* The first matching message at or after `offset`, or ERR_NOT_FOUND. */
+    STREAM_COUNT = 4, /* `count` is the number of matching messages at or after `offset`. */
     /* `count` is the number of matching subjects. `items` has those after the first `skip`, in the order of
      * strcmp: for each the name, a zero byte, and the number of its messages (8 bytes, big-endian). */
-    STREAM_SUBJECTS,
+    STREAM_SUBJECTS = 5,
     /* `items` has the last offset below `end_offset` of each matching subject, if that is at or after
      * `offset`: 8 bytes each, big-endian, ascending. The next page starts at `next_offset`. */
-    STREAM_LAST_OFFSETS,
+    STREAM_LAST_OFFSETS = 6,
     /* `items` has the offsets without a message between the first and the last message, like
      * STREAM_LAST_OFFSETS. */
-    STREAM_DELETED,
-    STREAM_DELETE, /* Removes the message at `offset`, or fails with ERR_NOT_FOUND. */
+    STREAM_DELETED = 7,
+    STREAM_DELETE = 8, /* Removes the message at `offset`, or fails with ERR_NOT_FOUND. */
     /* Removes the matching messages below `end_offset`, except for the last `keep` of them. `count` is
      * the number of removed messages. */
-    STREAM_PURGE,
+    STREAM_PURGE = 9,
     /* Like STREAM_LAST_OFFSETS, for all matching messages. A page may end early. Only for local callers. */
-    STREAM_OFFSETS,
+    STREAM_OFFSETS = 10,
 };
 
 enum { STREAM_FILTERS_MAX = 1024, STREAM_ITEMS_BYTES_MAX = 4 * 1024 * 1024 };

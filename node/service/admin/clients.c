@@ -1,12 +1,12 @@
 /* Implements the list of client connections; see clients.h. */
-#include "node/cluster/cluster.h"
 #include "node/service/admin/clients.h"
+#include "node/cluster/cluster.h"
 #include "node/service/data/fetch_origins.h"
 #include "node/session/access.h"
 #include "node/session/authorize.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
-#include "proto/schema/client_monitor.pb-c.h"
+#include "proto/schema/monitor_peer.pb-c.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>

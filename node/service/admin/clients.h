@@ -48,7 +48,7 @@ typedef void (*clients_cb)(struct clients_req *req, int status);
 
 struct clients_req {
     ASYNC_HEADER;
-    /* The result of a successful clients_list (client_monitor.proto). Valid during the callback. */
+    /* The result of a successful clients_list (monitor_peer.proto). Valid during the callback. */
     const struct Flotilla__Monitor__ConnectionsResponse *page;
 
     /* Private. */

@@ -106,7 +106,9 @@ static void assert_kafka_address(const struct network *network, int32_t node, st
 
 static void assert_node_info(const struct network *network, const Flotilla__NodeInfo *info)
 {
-    assert_kafka_address(network, (int32_t)info->id, kafka_string_of(info->host), (int32_t)info->kafka_port);
+    char host[64];
+    snprintf(host, sizeof(host), "%s%u", network->host, info->id);
+    assert_string_equal(info->host, host);
     assert_int_equal(info->port, network->native_advertised + info->id);
 }
 

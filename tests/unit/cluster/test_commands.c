@@ -167,6 +167,7 @@ static void test_scalar_fields_of_a_topic_survive_a_snapshot(void **state)
     topic.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)"0123456789abcdef"};
     topic.partitions = &partitions;
     snapshot.topics = &topics;
+    snapshot.feature_level = FEATURE_LEVEL_MIN;
     snapshot.next_group_id = 3;
     snapshot.retired_nodes = nodes;
     snapshot.n_retired_nodes = 2;

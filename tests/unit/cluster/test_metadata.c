@@ -155,7 +155,6 @@ static int drain(struct metadata *m, uint32_t node_id, bool draining)
 static int allocate(struct metadata *m, uint32_t count)
 {
     Flotilla__AllocateProducerIds body = FLOTILLA__ALLOCATE_PRODUCER_IDS__INIT;
-    body.node_id = 1;
     body.count = count;
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ALLOCATE_PRODUCER_IDS;

@@ -10,7 +10,7 @@ static void test_frame_head_matches_documented_layout(void **state)
     (void)state;
     unsigned char head[FRAME_HEAD_SIZE];
     const unsigned char expected[FRAME_HEAD_SIZE] = {0x18, 0x01, 0,    0,    0x04, 0,    0,    0,
-                                                     4,    0,    1,    0,    0,    0,    0,    0,
+                                                     4,    0,    1,    0,    'F',  'L',  'T',  'L',
                                                      0x88, 0x77, 0x66, 0x55, 0x44, 0x33, 0x22, 0x11};
 
     frame_head_encode(head, FRAME_PRODUCE, FRAME_RESPONSE, 0x1122334455667788, 4, 256);
@@ -42,6 +42,7 @@ static int decode_lengths(uint32_t length, uint32_t header_length, size_t max_si
     unsigned char head[FRAME_HEAD_SIZE] = {0};
     struct frame_head h;
 
+    frame_head_encode(head, FRAME_PING, 0, 0, 0, 0);
     store_le32(head, length);
     store_le32(head + 4, header_length);
     return frame_head_decode(head, max_size, &h);

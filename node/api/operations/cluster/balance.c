@@ -2,7 +2,7 @@
 #include "node/api/operations/admin.h"
 #include "node/api/values.h"
 #include "proto/node_id.h"
-#include "proto/schema/client_balance.pb-c.h"
+#include "proto/schema/balance_peer.pb-c.h"
 
 static const struct field load_fields[] = {
     INTEGER("replicas", REQUIRED, "The number of replicas."),

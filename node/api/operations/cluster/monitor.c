@@ -1,9 +1,9 @@
 /* The operations on the nodes' figures, the history, the alerts and the client connections. */
+#include "node/monitor/monitor.h"
 #include "node/api/operations.h"
 #include "node/api/values.h"
-#include "node/monitor/monitor.h"
 #include "node/service/admin/clients.h"
-#include "proto/schema/client_monitor.pb-c.h"
+#include "proto/schema/monitor_peer.pb-c.h"
 
 static void respond_with_items(struct api_call *call, int error, json_t *items)
 {

@@ -64,9 +64,9 @@ uint64_t metadata_accounts_digest(const struct metadata *m);
 
 /* The values are stored in the metadata log. Restrictions sort before the rights that they restrict. */
 enum permission_kind {
-    PERMISSION_TOPIC, /* Has vhost, exchange, write and read. */
-    PERMISSION_TAGS,  /* Has tags. */
-    PERMISSION_VHOST, /* Has vhost, configure, write and read. */
+    PERMISSION_TOPIC = 0, /* Has vhost, exchange, write and read. */
+    PERMISSION_TAGS = 1,  /* Has tags. */
+    PERMISSION_VHOST = 2, /* Has vhost, configure, write and read. */
     PERMISSION_KINDS
 };
 
@@ -89,9 +89,9 @@ enum quota_kind { QUOTA_PRODUCE, QUOTA_FETCH, QUOTA_KINDS, QUOTA_STORAGE = QUOTA
 
 /* Ordered from the least to the most specific. The values are stored in the metadata log. */
 enum quota_scope {
-    QUOTA_UNUSED,  /* The quota does not depend on this part of the client's identity. */
-    QUOTA_DEFAULT, /* Applies separately to each value that has no more specific quota. */
-    QUOTA_NAMED,
+    QUOTA_UNUSED = 0,  /* The quota does not depend on this part of the client's identity. */
+    QUOTA_DEFAULT = 1, /* Applies separately to each value that has no more specific quota. */
+    QUOTA_NAMED = 2,
 };
 #define QUOTA_SCOPES (QUOTA_NAMED + 1u)
 

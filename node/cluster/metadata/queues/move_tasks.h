@@ -14,10 +14,10 @@ enum { MOVE_TASKS_KEPT = 10 }; /* Per queue. A different value changes the forma
 /* The values are stored in the metadata log and must not change. The first two states are active. */
 enum move_task_state {
     MOVE_TASK_RUNNING = 1,
-    MOVE_TASK_CANCELING,
-    MOVE_TASK_COMPLETED,
-    MOVE_TASK_CANCELED,
-    MOVE_TASK_FAILED,
+    MOVE_TASK_CANCELING = 2,
+    MOVE_TASK_COMPLETED = 3,
+    MOVE_TASK_CANCELED = 4,
+    MOVE_TASK_FAILED = 5,
 };
 
 /* Returns the queue's active task, or NULL. */

@@ -12,15 +12,15 @@
 
 /* The values of both enums are stored in the metadata log and must not change. */
 enum removal_cause {
-    REMOVAL_REQUEST,
-    REMOVAL_EXPIRES,
-    REMOVAL_AUTO_DELETE,
-    REMOVAL_CONNECTION_ENDED, /* Of an exclusive queue. */
-    REMOVAL_NODE_ENDED,       /* Of a transient queue. */
-    REMOVAL_EXCHANGE_DELETED,
+    REMOVAL_REQUEST = 0,
+    REMOVAL_EXPIRES = 1,
+    REMOVAL_AUTO_DELETE = 2,
+    REMOVAL_CONNECTION_ENDED = 3, /* Of an exclusive queue. */
+    REMOVAL_NODE_ENDED = 4,       /* Of a transient queue. */
+    REMOVAL_EXCHANGE_DELETED = 5,
     REMOVAL_CAUSES,
 };
-enum count_precision { COUNT_UNKNOWN, COUNT_EXACT, COUNT_ESTIMATED };
+enum count_precision { COUNT_UNKNOWN = 0, COUNT_EXACT = 1, COUNT_ESTIMATED = 2 };
 
 /* Returns the highest lifted fence of the queue or, if `queue_id` is 0, of the topic. It is 0 for an unknown
  * object. */

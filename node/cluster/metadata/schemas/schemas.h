@@ -27,32 +27,32 @@ enum {
 };
 
 /* The values of these enums are stored in the metadata log. */
-enum schema_type { SCHEMA_AVRO, SCHEMA_PROTOBUF, SCHEMA_JSON, SCHEMA_TYPES };
+enum schema_type { SCHEMA_AVRO = 0, SCHEMA_PROTOBUF = 1, SCHEMA_JSON = 2, SCHEMA_TYPES };
 enum schema_compatibility {
-    SCHEMA_COMPATIBILITY_UNSET,
-    SCHEMA_NONE,
-    SCHEMA_BACKWARD, /* The default. */
-    SCHEMA_BACKWARD_TRANSITIVE,
-    SCHEMA_FORWARD,
-    SCHEMA_FORWARD_TRANSITIVE,
-    SCHEMA_FULL,
-    SCHEMA_FULL_TRANSITIVE,
+    SCHEMA_COMPATIBILITY_UNSET = 0,
+    SCHEMA_NONE = 1,
+    SCHEMA_BACKWARD = 2, /* The default. */
+    SCHEMA_BACKWARD_TRANSITIVE = 3,
+    SCHEMA_FORWARD = 4,
+    SCHEMA_FORWARD_TRANSITIVE = 5,
+    SCHEMA_FULL = 6,
+    SCHEMA_FULL_TRANSITIVE = 7,
     SCHEMA_COMPATIBILITIES,
 };
 enum schema_mode {
-    SCHEMA_MODE_UNSET,
-    SCHEMA_READWRITE, /* The default. */
-    SCHEMA_READONLY,
-    SCHEMA_READONLY_OVERRIDE, /* As the global mode, it overrides the modes of the subjects. */
-    SCHEMA_IMPORT,
+    SCHEMA_MODE_UNSET = 0,
+    SCHEMA_READWRITE = 1, /* The default. */
+    SCHEMA_READONLY = 2,
+    SCHEMA_READONLY_OVERRIDE = 3, /* As the global mode, it overrides the modes of the subjects. */
+    SCHEMA_IMPORT = 4,
     SCHEMA_MODES,
 };
 enum schema_action {
     SCHEMA_REGISTER = 1,
-    SCHEMA_DELETE_SOFTLY,
-    SCHEMA_DELETE_PERMANENTLY,
-    SCHEMA_SET_COMPATIBILITY,
-    SCHEMA_SET_MODE,
+    SCHEMA_DELETE_SOFTLY = 2,
+    SCHEMA_DELETE_PERMANENTLY = 3,
+    SCHEMA_SET_COMPATIBILITY = 4,
+    SCHEMA_SET_MODE = 5,
 };
 
 struct schema_reference {

@@ -3,7 +3,7 @@
 #include "node/frontend/kafka/admin/admin_call.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "proto/error.h"
-#include "proto/schema/client_balance.pb-c.h"
+#include "proto/schema/balance_peer.pb-c.h"
 
 enum { QUORUM_TIMEOUT_MS = 15000 }; /* The request has no timeout, and clients give up after 30 s. */
 

@@ -1,5 +1,6 @@
 /* The items of a PEER_SUBJECTS frame (docs/reference/protocol.md). Strings end with a zero byte, so a
- * receiver delivers a message from its read buffer without an allocation. Internal to node/frontend/nats/subjects/.
+ * receiver delivers a message from its read buffer without an allocation. Internal to
+ * node/frontend/nats/subjects/.
  */
 #ifndef FRONTEND_NATS_SUBJECTS_SUBJECT_ITEM_H
 #define FRONTEND_NATS_SUBJECTS_SUBJECT_ITEM_H
@@ -27,13 +28,13 @@ struct subject_envelope {
 /* These numbers are part of the wire format. */
 enum subject_item_type {
     SUBJECT_ITEM_INTEREST = 1,
-    SUBJECT_ITEM_MESSAGE,
-    SUBJECT_ITEM_SYNC,
-    SUBJECT_ITEM_SYNCED,
-    SUBJECT_ITEM_FULL_INTEREST,    /* An interest whose subscriptions are all full. */
-    SUBJECT_ITEM_PUSHED_MESSAGE,   /* A message with a `queue`. */
-    SUBJECT_ITEM_LAGGING_INTEREST, /* Only between the cores of a host, which have the same version. */
-    SUBJECT_ITEM_REROUTED_MESSAGE  /* A message with `hops`. */
+    SUBJECT_ITEM_MESSAGE = 2,
+    SUBJECT_ITEM_SYNC = 3,
+    SUBJECT_ITEM_SYNCED = 4,
+    SUBJECT_ITEM_FULL_INTEREST = 5,    /* An interest whose subscriptions are all full. */
+    SUBJECT_ITEM_PUSHED_MESSAGE = 6,   /* A message with a `queue`. */
+    SUBJECT_ITEM_LAGGING_INTEREST = 7, /* Only between the cores of a host, which have the same version. */
+    SUBJECT_ITEM_REROUTED_MESSAGE = 8  /* A message with `hops`. */
 };
 
 struct subject_item {

@@ -10,11 +10,11 @@
 #include "proto/batch.h"
 
 enum stream_start {
-    STREAM_START_NEXT,   /* After the messages that are confirmed now. */
-    STREAM_START_LAST,   /* At the newest message. */
-    STREAM_START_OFFSET, /* At the first message from offset `start_at` on, which may not exist yet. */
-    STREAM_START_TIME,   /* At the first message from `start_at` on, in ms since the epoch. */
-    STREAM_START_AGE,    /* At the first message that is at most `start_at` ms old. */
+    STREAM_START_NEXT = 0,   /* After the messages that are confirmed now. */
+    STREAM_START_LAST = 1,   /* At the newest message. */
+    STREAM_START_OFFSET = 2, /* At the first message from offset `start_at` on, which may not exist yet. */
+    STREAM_START_TIME = 3,   /* At the first message from `start_at` on, in ms since the epoch. */
+    STREAM_START_AGE = 4,    /* At the first message that is at most `start_at` ms old. */
 };
 
 struct stream_reader_options {

@@ -184,7 +184,7 @@ static void test_append_with_out_of_range_field_is_rejected(void **state)
     assert_true(REJECTS(follower, APPEND, .prev_log_index = UINT64_MAX, .prev_log_term = 1));
     assert_true(REJECTS(follower, APPEND, .prev_log_index = 1, .prev_log_term = term + 1));
     assert_true(REJECTS(follower, APPEND, .prev_log_index = 1, .prev_log_term = 1, .leader_commit = 2));
-    assert_true(REJECTS(follower, APPEND, .last_log_index = UINT64_MAX));
+    assert_true(REJECTS(follower, APPEND, .commit_index = UINT64_MAX));
     assert_elects_and_commits();
 }
 
@@ -240,7 +240,7 @@ static bool follower_is_caught_up(void *data)
 static void test_false_commit_index_is_replaced_by_next_heartbeat(void **state)
 {
     (void)state;
-    assert_false(REJECTS(follower, APPEND, .last_log_index = MESSAGE_INDEX_MAX));
+    assert_false(REJECTS(follower, APPEND, .commit_index = MESSAGE_INDEX_MAX));
     assert_true(simulated_run_until(&simulated, 1000, follower_is_caught_up, NULL));
 }
 
@@ -267,7 +267,7 @@ static void test_election_message_with_out_of_range_field_is_rejected(void **sta
     assert_true(REJECTS(follower, VOTE, .last_log_index = UINT64_MAX, .last_log_term = 1));
     assert_true(REJECTS(follower, VOTE, .last_log_index = 1, .last_log_term = term + 1));
     assert_true(REJECTS(follower, .type = MESSAGE_REQUEST_VOTE, .term = term, .candidate_id = 9));
-    assert_true(REJECTS(follower, .type = MESSAGE_REQUEST_VOTE_RESULT, .term = term, .pre_vote_result = 3));
+    assert_true(REJECTS(follower, .type = MESSAGE_REQUEST_VOTE_RESULT, .term = term, .vote_phase = 3));
     assert_false(REJECTS(follower, TIMEOUT_NOW, .last_log_index = 1, .last_log_term = 1));
     assert_true(REJECTS(follower, TIMEOUT_NOW, .last_log_index = UINT64_MAX, .last_log_term = 1));
     assert_true(REJECTS(follower, TIMEOUT_NOW, .last_log_index = 1, .last_log_term = term + 1));
