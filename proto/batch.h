@@ -25,7 +25,7 @@
  * Its record count is 0, its lastOffsetDelta and producer id are -1, and its body is:
  *
  *        61    2 type                  enum batch_control_type
- *        63    2 version               0
+ *        63    2 zero                  a new layout takes a new type
  *        65    8 index                 Raft index of this entry
  *        73    8 term                  Raft term of this entry
  *        81    8 nextOffset            offset of the next data batch (equals baseOffset)
@@ -34,8 +34,7 @@
  *                                      last batch begins below it expire. Both are at most nextOffset.
  *                                      RECLAIM: an offset (8), below which replicas free removed records.
  *                                      EVICT: an offset (8), below which only the bucket keeps records.
- *                                      STATE: a state entry of the queue engine, a removal, or a change
- *                                      of the remote log.
+ *                                      STATE: a state entry, which begins with an enum batch_state_kind.
  *                                      COMPACT: the first four numbers (8 each) of struct batch_compact.
  *
  * Compaction leaves two kinds of batches behind. A thinned batch has lost some or all of its records but
@@ -84,6 +83,8 @@ enum batch_attribute {
     BATCH_SPARSE = 0x4000
 };
 enum batch_codec { BATCH_NONE = 0, BATCH_GZIP = 1, BATCH_SNAPPY = 2, BATCH_LZ4 = 3, BATCH_ZSTD = 4 };
+/* A higher type is a command of a later version. The log stores it, and a replica stops instead of applying
+ * it. */
 enum batch_control_type {
     BATCH_CONTROL_BARRIER = 1,
     BATCH_CONTROL_CHANGE = 2,
@@ -92,12 +93,26 @@ enum batch_control_type {
     BATCH_CONTROL_STATE = 5,
     BATCH_CONTROL_GAP = 6,
     BATCH_CONTROL_COMPACT = 7,
-    BATCH_CONTROL_RECLAIM = 9,
-    BATCH_CONTROL_EVICT = 10,
+    BATCH_CONTROL_RECLAIM = 8,
+    BATCH_CONTROL_EVICT = 9,
 };
 
-/* The first byte of a state entry that a snapshot can refer to, instead of including its effect. */
-enum { BATCH_STATE_KEPT = 0x4b };
+/* The first byte of a state entry. docs/reference/disk-format.md specifies the rest. */
+enum batch_state_kind {
+    BATCH_STATE_QUEUE = 1, /* Operations on the partition's queues. */
+    BATCH_STATE_TIED = 2,  /* The same, but they take effect only together with the next batch. */
+    BATCH_STATE_IDS = 3,   /* The message ids or idempotency keys of the next batch. */
+    BATCH_STATE_KEPT = 4,  /* A chunk of older ids. Snapshots refer to this entry, so compaction keeps it. */
+    BATCH_STATE_REMOVAL = 5, /* The offsets of removed records. */
+    BATCH_STATE_REMOTE = 6,  /* A change of the remote log. */
+    BATCH_STATE_CHAIN = 7,   /* The owner of a chained producer. */
+    BATCH_STATE_USER = 8,    /* The user of a producer. */
+};
+/* Returns the first byte, which may be a kind of a later version, or 0 for an empty entry. */
+static inline enum batch_state_kind batch_state_kind_of(const void *entry, size_t size)
+{
+    return (enum batch_state_kind)(size > 0 ? *(const unsigned char *)entry : 0);
+}
 
 struct batch_header {
     int64_t base_offset;
@@ -258,12 +273,10 @@ struct batch_control {
     struct batch_compact compact; /* The arguments of COMPACT; set by batch_control_decode. */
 };
 /* Returns true for the types that a leader proposes and the state machine applies. The other types store
- * libraft's own entries. */
+ * libraft's own entries and gaps. */
 static inline bool batch_control_is_command(enum batch_control_type type)
 {
-    return type == BATCH_CONTROL_START || type == BATCH_CONTROL_EXPIRE_PRODUCERS ||
-           type == BATCH_CONTROL_STATE || type == BATCH_CONTROL_COMPACT || type == BATCH_CONTROL_RECLAIM ||
-           type == BATCH_CONTROL_EVICT;
+    return type != BATCH_CONTROL_BARRIER && type != BATCH_CONTROL_CHANGE && type != BATCH_CONTROL_GAP;
 }
 /* Appends a complete control batch to `out`. */
 void batch_control_encode(struct bytes *out, const struct batch_control *control);

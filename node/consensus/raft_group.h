@@ -43,8 +43,8 @@ struct raft_group_callbacks {
      * stored in the journal. */
     void (*snapshot)(void *data, struct bytes *out);
     /* Replaces the state, at startup or from a leader's snapshot. A `size` of 0 means the empty state.
-     * `next_offset` is the first offset after the snapshot; all earlier ones are committed. Returns 0, or
-     * nonzero if the state is invalid. */
+     * `next_offset` is the first offset after the snapshot; all earlier ones are committed. Returns 0,
+     * ERR_UNSUPPORTED_VERSION for the state of a later version, or another error if it is invalid. */
     int (*restore)(void *data, const void *state, size_t size, int64_t next_offset);
     /* Returns the first entry that the applied state refers to (BATCH_STATE_KEPT), or UINT64_MAX. May be
      * NULL. */
@@ -131,6 +131,10 @@ void raft_group_close(struct raft_group *g, bool clean, void (*closed)(void *dat
 /* Stops the replica; the `failed` callback follows later. The state machine may call this from `apply`, and
  * must then ignore the entries that are still passed to it. No further snapshot is taken. */
 void raft_group_fail(struct raft_group *g, int status, const char *message);
+/* Stops the replica at a committed entry that it cannot apply, because skipping the entry would make its
+ * state diverge. `status` is ERR_CORRUPT, or ERR_UNSUPPORTED_VERSION for an entry of a later version. With
+ * the latter, no further entry is applied, and the replica is not reopened. */
+void raft_group_reject_entry(struct raft_group *g, uint64_t index, int status);
 
 struct log *raft_group_log(const struct raft_group *g);
 uint64_t raft_group_id(const struct raft_group *g);

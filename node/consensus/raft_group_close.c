@@ -1,5 +1,6 @@
 /* Stopping a replica, because it has failed or is being closed. */
 #include "node/consensus/raft_group_internal.h"
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -52,6 +53,15 @@ void raft_group_fail(struct raft_group *g, int status, const char *message)
     LOG(g->consensus->options.logger, LOG_ERROR, "replica stopped", "group=%s cause=%s reason=%s", g->name,
         error_name(status), logger_quote(quoted, sizeof quoted, message));
     env_defer(raft_group_env(g), &g->life.fail_task, on_fail);
+}
+
+void raft_group_reject_entry(struct raft_group *g, uint64_t index, int status)
+{
+    char message[128];
+    snprintf(message, sizeof message, "the committed entry %" PRIu64 " %s", index,
+             status == ERR_UNSUPPORTED_VERSION ? "needs a later version of Flotilla; upgrade this node"
+                                               : "is malformed, or does not fit the replica's state");
+    raft_group_fail(g, status, message);
 }
 
 /* ---- closing ---- */
