@@ -21,16 +21,34 @@ static const struct error_entry entries[] = {
 ERROR_TABLE(X)
 #undef X
 
+enum { LAST_CODE_OF_1_0 = -118 };
+#define CLASS_OF_LATER_CODE(code)                                                                            \
+    ((code) / -100 == 2   ? ERROR_RETRIABLE                                                                  \
+     : (code) / -100 == 3 ? ERROR_OUTCOME_UNKNOWN                                                            \
+     : (code) / -100 == 4 ? ERROR_BAD_ARGUMENT                                                               \
+     : (code) / -100 == 5 ? ERROR_FENCED                                                                     \
+                          : ERROR_FATAL)
+#define X(name, number, cls, text)                                                                           \
+    _Static_assert(number >= LAST_CODE_OF_1_0 || CLASS_OF_LATER_CODE(number) == ERROR_##cls,                 \
+                   #name " needs a number from the range of its class");
+ERROR_TABLE(X)
+#undef X
+
+#define X(name, number, cls, text) ROW_##name,
+enum { ERROR_TABLE(X) };
+#undef X
+
 static const struct error_entry *entry_find(int code)
 {
-    size_t count = sizeof(entries) / sizeof(entries[0]);
-    /* The codes are consecutive, so a code gives its index in the table. */
-    if (code < 0 && code >= -(int)count) {
-        const struct error_entry *entry = &entries[-code - 1];
-        if (entry->code == code)
-            return entry;
+    switch (code) {
+#define X(name, number, cls, text)                                                                           \
+    case number:                                                                                             \
+        return &entries[ROW_##name];
+        ERROR_TABLE(X)
+#undef X
+    default:
+        return &entries[ROW_UNKNOWN];
     }
-    return &entries[0];
 }
 
 const char *error_name(int code)
@@ -45,6 +63,8 @@ const char *error_text(int code)
 
 enum error_class error_class_of(int code)
 {
+    if (code < LAST_CODE_OF_1_0)
+        return CLASS_OF_LATER_CODE(code);
     return code == 0 ? ERROR_NONE : entry_find(code)->cls;
 }
 

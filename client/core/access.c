@@ -25,7 +25,8 @@ bool core_error_is_denial(int error)
 bool core_error_is_rejection(int error)
 {
     return error == ERR_TLS || error == ERR_LOGIN_REQUIRED || error == ERR_AUTHENTICATION_FAILED ||
-           error == ERR_UNSUPPORTED_MECHANISM || error == ERR_SECURITY_DISABLED;
+           error == ERR_UNSUPPORTED_MECHANISM || error == ERR_SECURITY_DISABLED ||
+           error == ERR_UNSUPPORTED_VERSION;
 }
 
 bool core_error_is_access(int error)

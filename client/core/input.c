@@ -75,6 +75,13 @@ static void dispatch_silent_node(struct core_endpoint *reporter, uint64_t node_i
     }
 }
 
+/* A keepalive needs no handling, because any data restarts the timeout. A later version may send further
+ * notices. */
+static bool may_be_skipped(const struct core_endpoint *e, const struct frame_head *head)
+{
+    return head->type == FRAME_PING || (e->state == ENDPOINT_READY && head->correlation == 0);
+}
+
 static void dispatch(struct core_endpoint *e, const unsigned char *data, const struct frame_head *head,
                      struct core_buffer *owner)
 {
@@ -101,7 +108,7 @@ static void dispatch(struct core_endpoint *e, const unsigned char *data, const s
         dispatch_response(e, &frame);
     else if (head->type == FRAME_PING && head->correlation != 0 && e->state == ENDPOINT_READY)
         dispatch_silent_node(e, head->correlation);
-    else if (head->type != FRAME_PING) /* A keepalive needs no handling: any data restarts the timeout. */
+    else if (!may_be_skipped(e, head))
         core_endpoint_fail(e, ERR_PROTOCOL, "unexpected %s frame", frame_type_name(head->type));
 }
 
@@ -119,7 +126,9 @@ static bool input_decode_head(struct core_endpoint *e, const unsigned char *at, 
         return false;
     }
     int rc = frame_head_decode(at, FRAME_MAX_SIZE, head);
-    if (rc != 0)
+    if (rc == ERR_UNSUPPORTED_VERSION && e->state == ENDPOINT_HANDSHAKE)
+        core_endpoint_fail(e, rc, FRAME_MAGIC_MISSING);
+    else if (rc != 0)
         core_endpoint_fail(e, ERR_PROTOCOL, "bad frame: %s", error_text(rc));
     return rc == 0;
 }

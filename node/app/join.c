@@ -89,7 +89,8 @@ static const char *contact_address(const struct node_join *j, char text[ADDRESS_
 static bool is_valid(const struct node_join *j, const Flotilla__JoinResponse *r)
 {
     size_t id_size = strcspn(r->cluster_id, "\n");
-    return r->node_id != 0 && (j->header.node_id == 0 || r->node_id == j->header.node_id) && id_size > 0 &&
+    return r->version == PEER_PROTOCOL_VERSION && r->node_id != 0 &&
+           (j->header.node_id == 0 || r->node_id == j->header.node_id) && id_size > 0 &&
            id_size < sizeof j->config.cluster_id && r->cluster_id[id_size] == '\0' && r->n_members > 0 &&
            r->n_members <= CLUSTER_HOSTS_MAX && r->feature_level >= FEATURE_LEVEL_MIN &&
            r->feature_level <= j->header.max_feature_level;

@@ -197,9 +197,10 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
     }
     if (hello->min_version > PEER_PROTOCOL_VERSION || hello->max_version < PEER_PROTOCOL_VERSION) {
         snprintf(message, size,
-                 "node %u uses peer protocol %u, and node %u uses %d: stop all nodes, and start them with "
-                 "the same version",
-                 hello->node_id, hello->max_version, rpc->options.node_id, PEER_PROTOCOL_VERSION);
+                 "node %u (%.40s) supports peer protocols %u to %u, and node %u only %d: install the version "
+                 "that the other nodes run",
+                 host_of_node(hello->node_id), hello->software, hello->min_version, hello->max_version,
+                 host_of_node(rpc->options.node_id), PEER_PROTOCOL_VERSION);
         return ERR_UNSUPPORTED_VERSION;
     }
     if (peer_is_retired(rpc, hello->node_id)) {
@@ -490,7 +491,9 @@ static void on_invalid_frame(struct inbound *in, int status)
     struct rpc *rpc = in->rpc;
     if (in->peer == NULL) {
         reject(in, REJECTION_MALFORMED,
-               "its first frame is not a peer's HELLO: clients must use another port");
+               status == ERR_UNSUPPORTED_VERSION
+                   ? FRAME_MAGIC_MISSING
+                   : "its first frame is not a peer's HELLO: clients must use another port");
         return;
     }
     LOG_LIMITED(&rpc->log_limit, env_now_ms(rpc->options.env), env_stream_peer(in->stream),

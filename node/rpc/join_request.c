@@ -127,6 +127,8 @@ static void on_read(void *data, ssize_t n)
         slice_unref(&frame.payload);
     if (req->response != NULL)
         finish(req, 0, "");
+    else if (rv == ERR_UNSUPPORTED_VERSION)
+        finish(req, rv, FRAME_MAGIC_MISSING);
     else
         finish(req, ERR_PROTOCOL, "this is not the peer port of a Flotilla node");
 }

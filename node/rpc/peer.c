@@ -298,19 +298,26 @@ static void await_tls(struct rpc_peer *p)
         free(wait); /* The read callback handles a broken stream. */
 }
 
+static void log_rejection(struct rpc_peer *p, const char *reason)
+{
+    struct rpc *rpc = p->rpc;
+    char quoted[256];
+    LOG_LIMITED(&rpc->log_limit, env_now_ms(env_of(p)), env_stream_peer(p->stream), rpc->options.logger,
+                LOG_ERROR, "rejected a peer", "from=%s reason=%s", env_stream_peer(p->stream),
+                logger_quote(quoted, sizeof quoted, reason));
+}
+
 /* Returns true if the peer's feature levels overlap ours; otherwise fails the link. This node's range may
  * have shrunk since it sent its HELLO. */
 static bool accept_feature_levels(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
 {
     struct rpc *rpc = p->rpc;
-    char message[200], quoted[256];
+    char message[200];
     int status = rpc_check_feature_levels(rpc, p->id, r->min_feature_level, r->max_feature_level, message,
                                           sizeof message);
     if (status == 0)
         return true;
-    LOG_LIMITED(&rpc->log_limit, env_now_ms(env_of(p)), env_stream_peer(p->stream), rpc->options.logger,
-                LOG_ERROR, "rejected a peer", "from=%s reason=%s", env_stream_peer(p->stream),
-                logger_quote(quoted, sizeof quoted, message));
+    log_rejection(p, message);
     p->backoff_ms = BACKOFF_MAX_MS;
     peer_fail(p, status, "hello");
     return false;
@@ -521,6 +528,8 @@ static void on_read(void *data, ssize_t n)
         return;
     frame_reader_filled(&p->reader, (size_t)n);
     int rv = read_frames(p);
+    if (rv == ERR_UNSUPPORTED_VERSION)
+        log_rejection(p, FRAME_MAGIC_MISSING);
     if (rv == 0)
         frame_reader_settle(&p->reader);
     else

@@ -109,7 +109,7 @@ static void test_request_with_unknown_fields_is_accepted(void **state)
     Flotilla__MetadataRequest metadata = FLOTILLA__METADATA_REQUEST__INIT;
     struct raw_frame reply;
     hello.min_version = FRAME_PROTOCOL_MIN;
-    hello.max_version = FRAME_PROTOCOL_MAX;
+    hello.max_version = FRAME_PROTOCOL_MAX + 8;
     hello.base.n_unknown_fields = metadata.base.n_unknown_fields = 2;
     hello.base.unknown_fields = metadata.base.unknown_fields = later;
     int fd = raw_connect(cluster.nodes[0].client_port);

@@ -10,6 +10,7 @@
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
+#include "proto/unknown_fields.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -392,12 +393,22 @@ bool controller_needs_placement(const Flotilla__ControllerRequest *request)
     }
 }
 
+/* A plan would ignore such a field, and a command would carry it into the log, where it stops the replicas. A
+ * join is exempt, because its sender cannot know the cluster's feature level. */
+static bool has_unknown_field(const Flotilla__ControllerRequest *request)
+{
+    return request->request_case != FLOTILLA__CONTROLLER_REQUEST__REQUEST_JOIN &&
+           unknown_fields_find(&request->base) != NULL;
+}
+
 static void serve(struct controller_request *r)
 {
     const struct request_type *type = request_type_of(r->request);
     char reason[sizeof r->message] =
         "the controller does not support this request because it runs an older version";
-    int rc = type != NULL ? request_check_size(r->request, reason, sizeof reason) : ERR_UNSUPPORTED;
+    int rc = type != NULL && !has_unknown_field(r->request)
+                 ? request_check_size(r->request, reason, sizeof reason)
+                 : ERR_UNSUPPORTED;
     if (rc != 0) {
         (void)controller_reject(r, rc, "%s", reason);
         controller_respond(r);

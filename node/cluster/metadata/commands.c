@@ -3,6 +3,7 @@
 #include "node/cluster/metadata/access/delegate.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
+#include "proto/unknown_fields.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -365,6 +366,8 @@ static int apply_batch(struct metadata *m, const Flotilla__CommandBatch *batch)
 
 static bool is_known(const Flotilla__MetadataEntry *entry)
 {
+    if (unknown_fields_find(&entry->base) != NULL)
+        return false;
     if (entry->batch == NULL)
         return entry->command != NULL && command_type_of(entry->command) != NULL;
     for (size_t i = 0; i < entry->batch->n_commands; i++)

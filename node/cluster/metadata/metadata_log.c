@@ -82,7 +82,8 @@ static void stop_at_unknown_entry(struct metadata_log *g, uint64_t index, int er
     char message[200];
     (void)snprintf(message, sizeof message,
                    "entry %" PRIu64 " %s: this flotillad supports feature levels up to %" PRIu32, index,
-                   error == ERR_UNSUPPORTED_VERSION ? "is an unknown command" : "cannot be decoded",
+                   error == ERR_UNSUPPORTED_VERSION ? "is an unknown command or has an unknown field"
+                                                    : "cannot be decoded",
                    env_max_feature_level(g->options.env));
     g->has_unknown_entry = true;
     raft_group_fail(g->group != NULL ? g->group : g->reopened, ERR_UNSUPPORTED_VERSION, message);

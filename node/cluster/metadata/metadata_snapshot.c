@@ -3,6 +3,7 @@
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
+#include "proto/unknown_fields.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
@@ -210,7 +211,7 @@ static int read_topic(struct metadata *m, const Flotilla__TopicRecord *topic)
 static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot)
 {
     m->feature_level = snapshot->feature_level;
-    if (m->feature_level > m->max_feature_level) {
+    if (m->feature_level > m->max_feature_level || unknown_fields_find(&snapshot->base) != NULL) {
         return ERR_UNSUPPORTED_VERSION;
     }
     if (m->feature_level == 0 || snapshot->next_group_id <= METADATA_GROUP_ID ||

@@ -57,6 +57,7 @@ static void accept_node(struct join *j, const Flotilla__ControllerResponse *repl
     const struct cluster *c = j->cluster;
     struct member_list *list = memory_alloc(sizeof *list);
     Flotilla__JoinResponse *response = &j->response;
+    response->version = PEER_PROTOCOL_VERSION;
     response->node_id = reply->joined_node_id;
     response->cluster_id = c->id;
     response->feature_level = reply->joined_feature_level;
@@ -158,6 +159,13 @@ static int check_cluster(struct join *j)
 
 static int check(struct join *j, const struct rpc_join_sender *sender, const Flotilla__JoinRequest *request)
 {
+    /* The version comes first, because the meaning of the other fields depends on it. */
+    if (request != NULL &&
+        (request->min_version > PEER_PROTOCOL_VERSION || request->max_version < PEER_PROTOCOL_VERSION))
+        return reject(j, ERR_UNSUPPORTED_VERSION,
+                      "the joining node supports peer protocols %" PRIu32 " to %" PRIu32
+                      ", and the cluster only %d: install the version that the other nodes run",
+                      request->min_version, request->max_version, PEER_PROTOCOL_VERSION);
     if (request == NULL || request->directory_id == 0)
         return reject(j, ERR_PROTOCOL, "the request is malformed");
     int rc = check_sender(j, sender, request);

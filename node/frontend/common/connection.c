@@ -269,6 +269,9 @@ static void report_input_error(struct connection *c)
                  "this node's memory for requests (memory-bytes) is used up; try again later");
     else if (c->input_error == ERR_TOO_LARGE)
         snprintf(message, sizeof(message), "the frame is longer than this node accepts");
+    else if (c->input_error == ERR_UNSUPPORTED_VERSION)
+        snprintf(message, sizeof(message),
+                 "this node does not support the client's version of the %s protocol", c->protocol->name);
     else
         snprintf(message, sizeof(message), "these bytes are not a frame of the %s protocol",
                  c->protocol->name);

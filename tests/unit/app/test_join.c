@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/commands.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
+#include "node/rpc/join.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
@@ -456,6 +457,49 @@ static void test_node_must_support_the_level_that_an_upgrade_prepares(void **sta
     assert_rejected(w, joiner(w, 4, 1), ERR_UNSUPPORTED_VERSION, "install the version");
 }
 
+static void on_join_response(struct rpc_join_request *req, int status)
+{
+    (void)req;
+    assert_int_equal(status, 0);
+}
+
+/* Joins like a later version, with a field that this one lacks. Returns the response's error. */
+static int join_with_protocols(struct world *w, uint32_t min, uint32_t max)
+{
+    Flotilla__JoinRequest header = FLOTILLA__JOIN_REQUEST__INIT;
+    ProtobufCMessageUnknownField later = {999, PROTOBUF_C_WIRE_TYPE_VARINT, 1, (uint8_t[]){1}};
+    header.base.n_unknown_fields = 1;
+    header.base.unknown_fields = &later;
+    header.min_version = min;
+    header.max_version = max;
+    header.directory_id = 7;
+    header.peer_address = (char[]){"n4:9292"};
+    header.min_feature_level = FEATURE_LEVEL_MIN;
+    header.max_feature_level = FEATURE_LEVEL_MAX + 8;
+    struct rpc_join_request req = {.env = env_of(&w->hosts[4]),
+                                   .header = &header.base,
+                                   .response_type = &flotilla__join_response__descriptor};
+    rpc_join_send(&req, &joiner(w, 4, 1)->config.join[0], on_join_response);
+    run_for(w, NS_PER_S);
+    Flotilla__JoinResponse *response = (Flotilla__JoinResponse *)req.response;
+    assert_non_null(response);
+    int error = response->error;
+    assert_true(error == 0 ? response->version == PEER_PROTOCOL_VERSION
+                           : strstr(response->message, "supports peer protocols") != NULL);
+    flotilla__join_response__free_unpacked(response, NULL);
+    return error;
+}
+
+static void test_join_changes_nothing_without_a_common_protocol(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(join_with_protocols(w, 0, 0), ERR_UNSUPPORTED_VERSION);
+    assert_int_equal(join_with_protocols(w, PEER_PROTOCOL_VERSION + 1, 99), ERR_UNSUPPORTED_VERSION);
+    assert_null(metadata_node(metadata_of(w, 1), 4));
+    assert_int_equal(join_with_protocols(w, PEER_PROTOCOL_VERSION, 99), 0);
+    assert_non_null(metadata_node(metadata_of(w, 1), 4));
+}
+
 static void test_level_is_not_raised_above_a_node_that_has_joined(void **state)
 {
     struct world *w = *state;
@@ -628,6 +672,7 @@ int main(void)
         TEST(test_conflicting_settings_are_rejected),
         TEST(test_encrypted_queue_needs_the_setting_on_every_node),
         TEST(test_node_must_support_the_level_that_an_upgrade_prepares),
+        TEST(test_join_changes_nothing_without_a_common_protocol),
         TEST(test_level_is_not_raised_above_a_node_that_has_joined),
         TEST_EMPTY(test_full_cluster_rejects_a_node),
         TEST(test_plain_text_join_cannot_bypass_access_control),

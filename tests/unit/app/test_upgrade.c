@@ -3,6 +3,7 @@
  * NEXT. */
 #include "node/app/node_internal.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/commands.h"
 #include "node/env/env_ops.h"
 #include "node/env/thresholds.h"
 #include "tests/unit/seed.h"
@@ -301,8 +302,12 @@ static void on_proposal_done(struct proposal *p, int status)
 static void propose_unknown_command(struct local_nodes *cluster)
 {
     enum { COMMANDS = 60 };
-    static const uint8_t unknown[] = {0xfa, 0x07, 0x00};           /* Field 127 with an empty message. */
-    static const uint8_t valid[] = {0x32, 0x04, 0x08, 1, 0x10, 1}; /* An AllocateProducerIds command. */
+    static const uint8_t unknown[] = {0xfa, 0x07, 0x00}; /* Field 127 with an empty message. */
+    Flotilla__AllocateProducerIds ids = FLOTILLA__ALLOCATE_PRODUCER_IDS__INIT;
+    uint8_t valid[16];
+    ids.count = 1;
+    size_t valid_size = flotilla__metadata_entry__pack(
+        METADATA_ENTRY(METADATA_COMMAND(ALLOCATE_PRODUCER_IDS, .allocate_producer_ids = &ids)), valid);
     static struct proposal proposals[COMMANDS];
     struct metadata_log *g =
         &cluster_of(cluster, cluster_controller(cluster_of(cluster, 0)) - 1)->metadata_log;
@@ -313,7 +318,7 @@ static void propose_unknown_command(struct local_nodes *cluster)
         bytes_init(&batch);
         batch_builder_init(&builder);
         batch_builder_add(&builder, 0, NULL, 0, i == 0 ? unknown : valid,
-                          i == 0 ? sizeof unknown : sizeof valid, NULL, 0);
+                          i == 0 ? sizeof unknown : valid_size, NULL, 0);
         assert_int_equal(batch_builder_finish(&builder, &options, &batch), 0);
         struct slice slice = slice_copy(batch.data, batch.size);
         assert_int_equal(raft_group_propose(g->group, &proposals[i], &slice, on_proposal_done), 0);
@@ -366,6 +371,28 @@ static void test_unknown_command_stops_metadata_replica_even_after_restart(void 
     assert_true(stopped >= 2);
 }
 
+static void on_reply(void *data, int status, const Flotilla__ControllerResponse *reply, bool uncertain)
+{
+    (void)uncertain;
+    *(int *)data = status != 0 ? status : reply->error;
+}
+
+static void test_controller_rejects_request_with_unknown_field(void **state)
+{
+    struct local_nodes *cluster = *state;
+    Flotilla__PauseBalancer body = FLOTILLA__PAUSE_BALANCER__INIT;
+    ProtobufCMessageUnknownField later = {999, PROTOBUF_C_WIRE_TYPE_VARINT, 1, (uint8_t[]){1}};
+    int status = 1;
+    body.base.n_unknown_fields = 1;
+    body.base.unknown_fields = &later;
+    const Flotilla__ControllerRequest request =
+        request_for_command(METADATA_COMMAND(PAUSE_BALANCER, .pause_balancer = &body));
+    request_send(cluster_of(cluster, 0), &request, 5000, on_reply, &status);
+    AWAIT(cluster, status != 1);
+    assert_int_equal(status, ERR_UNSUPPORTED);
+    AWAIT(cluster, is_settled(cluster));
+}
+
 /* ---- trimming ---- */
 
 static void recover_from_trimmed_log(struct local_nodes *cluster, bool has_new_disk)
@@ -412,6 +439,7 @@ int main(void)
         MIXED(test_upgrade_interrupted_while_raising_level_reports_end_of_rollback),
         MIXED(test_old_binary_on_empty_disk_is_rejected_as_peer),
         NEW(test_unknown_command_stops_metadata_replica_even_after_restart),
+        NEW(test_controller_rejects_request_with_unknown_field),
         NEW(test_node_behind_trimmed_log_recovers_from_snapshot),
         NEW(test_wiped_node_recovers_from_snapshot_of_trimmed_log),
     };

@@ -101,7 +101,6 @@ static void test_connection_is_closed_on_invalid_frame(void **state)
     inject(data, frame(data, FRAME_PRODUCE, FRAME_RESPONSE, 1000000, 3, 0), "never made");
     inject(data, frame(data, FRAME_PRODUCE, 0, 1, 3, 0), "unexpected produce frame");
     inject(data, frame(data, FRAME_PUSH, 0, 0, 30, 10), "malformed push");
-    inject(data, frame(data, 999, 0, 0, 0, 0), "unexpected");
     inject(data, frame(data, FRAME_ERROR, 0, 0, 5, 0), "malformed response");
 }
 
@@ -189,6 +188,32 @@ static void test_connection_stays_open_after_keepalive(void **state)
     assert_true(network_inject(&f->n, ping, frame(ping, FRAME_PING, 0, 0, 0, 0)));
     network_run(&f->n, 10 * MS);
     assert_null(strstr(f->log.text, "unexpected"));
+    teardown(f);
+}
+
+static int fail_once_with_later_code(struct broker *broker, uint32_t partition,
+                                     const struct batch_header *header)
+{
+    enum { LATER_RETRIABLE_CODE = -299 };
+
+    (void)partition, (void)header;
+    broker->on_produce = NULL;
+    return LATER_RETRIABLE_CODE;
+}
+
+static void test_client_tolerates_frames_flags_and_errors_of_later_version(void **state)
+{
+    struct fixture *f = setup();
+    unsigned char notice[FRAME_HEAD_SIZE + 10];
+
+    (void)state;
+    assert_true(network_inject(&f->n, notice, frame(notice, 999, 0x8000, 0, 5, 5)));
+    broker_on_produce(&f->n.broker, fail_once_with_later_code, NULL);
+    assert_int_equal(network_produce(&f->n, 0, 0), 0);
+    network_run_until(&f->n, all_delivered, f, 1000 * MS);
+    assert_int_equal(f->n.broker.produce_requests, 2);
+    assert_int_equal(f->failed, 0);
+    assert_null(strstr(f->log.text, "connection lost"));
     teardown(f);
 }
 
@@ -285,6 +310,7 @@ int main(void)
         cmocka_unit_test(test_client_knows_2048_nodes_but_contacts_one_core_of_each_host),
         cmocka_unit_test(test_connection_to_frozen_node_times_out),
         cmocka_unit_test(test_connection_stays_open_after_keepalive),
+        cmocka_unit_test(test_client_tolerates_frames_flags_and_errors_of_later_version),
         cmocka_unit_test(test_connection_stays_open_after_client_is_suspended),
         cmocka_unit_test(test_reconnects_to_dead_nodes_are_rate_limited),
         cmocka_unit_test(test_client_follows_cluster_whose_nodes_are_all_replaced),

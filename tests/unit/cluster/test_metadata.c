@@ -705,6 +705,47 @@ static void test_feature_level_only_rises_and_survives_a_snapshot(void **state)
     metadata_destroy(m);
 }
 
+typedef int metadata_reader(struct metadata *m, const void *packed, size_t size);
+
+/* The fields that lead from an entry or a snapshot to one of its messages, innermost first. */
+struct field_path {
+    uint32_t number;
+    const struct field_path *outer;
+};
+
+/* Puts an unknown field into the message at `path`, and then into each message that it can contain. Returns
+ * the number of cases. */
+static unsigned check_unknown_fields(metadata_reader *read, const ProtobufCMessageDescriptor *type,
+                                     const struct field_path *path)
+{
+    const struct field_path unknown = {2000, path};
+    unsigned char packed[128], *end = packed + sizeof packed, *at = end;
+    for (const struct field_path *p = &unknown; p != NULL; p = p->outer) {
+        uint32_t tag = p->number << 3 | PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED;
+        const uint8_t prefix[] = {(uint8_t)(tag | 0x80), (uint8_t)(tag >> 7), (uint8_t)(end - at)};
+        at = memcpy(at - sizeof prefix, prefix, sizeof prefix);
+    }
+    struct metadata *m = metadata_create();
+    if (read(m, at, (size_t)(end - at)) != ERR_UNSUPPORTED_VERSION || metadata_version(m) != 0) {
+        fail_msg("an unknown field of %s was not detected", type->name);
+    }
+    metadata_destroy(m);
+    unsigned cases = 1;
+    for (const ProtobufCFieldDescriptor *f = type->fields; f < type->fields + type->n_fields; f++) {
+        if (f->type == PROTOBUF_C_TYPE_MESSAGE) {
+            cases += check_unknown_fields(read, f->descriptor, &(struct field_path){f->id, path});
+        }
+    }
+    return cases;
+}
+
+static void test_unknown_field_anywhere_in_entry_or_snapshot_is_unsupported(void **state)
+{
+    (void)state;
+    assert_true(check_unknown_fields(metadata_apply, &flotilla__metadata_entry__descriptor, NULL) > 200);
+    assert_true(check_unknown_fields(metadata_restore, &flotilla__metadata_snapshot__descriptor, NULL) > 50);
+}
+
 int main(void)
 {
     prng_init(&prng, unit_seed());
@@ -723,6 +764,7 @@ int main(void)
         cmocka_unit_test(test_corrupt_snapshot_or_command_is_rejected),
         cmocka_unit_test(test_defaults_survive_snapshot_and_invalid_command),
         cmocka_unit_test(test_feature_level_only_rises_and_survives_a_snapshot),
+        cmocka_unit_test(test_unknown_field_anywhere_in_entry_or_snapshot_is_unsupported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -27,12 +27,16 @@ static void test_error_names_and_codes_are_unique(void **state)
     }
 }
 
-/* The lookup by index relies on consecutive codes, and stored codes must keep their meaning. */
-static void test_error_codes_count_down_from_minus_one(void **state)
+static void test_code_of_later_version_has_class_of_its_range(void **state)
 {
     (void)state;
-    for (int i = 0; i < COUNT; i++)
-        assert_int_equal(table[i].code, -(i + 1));
+    for (int i = 0; i < 100; i++) {
+        assert_int_equal(error_class_of(-200 - i), ERROR_RETRIABLE);
+        assert_int_equal(error_class_of(-300 - i), ERROR_OUTCOME_UNKNOWN);
+        assert_int_equal(error_class_of(-400 - i), ERROR_BAD_ARGUMENT);
+        assert_int_equal(error_class_of(-500 - i), ERROR_FENCED);
+        assert_int_equal(error_class_of(-600 - i), ERROR_FATAL);
+    }
 }
 
 static void test_error_name_is_lowercase_table_name(void **state)
@@ -63,7 +67,7 @@ static void test_error_text_has_no_final_period(void **state)
 static void test_code_outside_table_maps_to_unknown(void **state)
 {
     (void)state;
-    const int outside[] = {1, 4711, -(COUNT + 1), -4711, INT32_MIN, INT32_MAX};
+    const int outside[] = {1, 4711, -199, -4711, INT32_MIN, INT32_MAX};
     for (size_t i = 0; i < sizeof(outside) / sizeof(outside[0]); i++) {
         assert_string_equal(error_name(outside[i]), "unknown");
         assert_string_equal(error_text(outside[i]), error_text(ERR_UNKNOWN));
@@ -105,7 +109,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_error_names_and_codes_are_unique),
-        cmocka_unit_test(test_error_codes_count_down_from_minus_one),
+        cmocka_unit_test(test_code_of_later_version_has_class_of_its_range),
         cmocka_unit_test(test_error_name_is_lowercase_table_name),
         cmocka_unit_test(test_error_text_has_no_final_period),
         cmocka_unit_test(test_code_outside_table_maps_to_unknown),

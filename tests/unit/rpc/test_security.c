@@ -159,11 +159,12 @@ static struct tls_context *context_with(struct nodes *s, const struct certificat
     return context;
 }
 
-static struct slice hello_in_protocol(uint32_t version, const char *cluster_id, uint32_t node_id,
+static struct slice hello_in_protocol(uint32_t min_version, const char *cluster_id, uint32_t node_id,
                                       uint64_t session)
 {
     Flotilla__PeerHello hello = FLOTILLA__PEER_HELLO__INIT;
-    hello.min_version = hello.max_version = version;
+    hello.min_version = min_version;
+    hello.max_version = 9; /* Every test that gets past the handshake thus covers a later version. */
     hello.min_feature_level = FEATURE_LEVEL_MIN;
     hello.max_feature_level = FEATURE_LEVEL_MAX;
     hello.cluster_id = (char *)(uintptr_t)cluster_id;
@@ -373,9 +374,18 @@ static void test_peer_with_another_protocol_version_is_rejected(void **state)
     Flotilla__PeerHelloResponse *r = flotilla__peer_hello_response__unpack(
         NULL, a->received_size - FRAME_HEAD_SIZE, a->received + FRAME_HEAD_SIZE);
     assert_int_equal(r->error, ERR_UNSUPPORTED_VERSION);
-    assert_non_null(strstr(r->message, "node 3 uses peer protocol"));
+    assert_non_null(strstr(r->message, "supports peer protocols 2 to 9, and node 1 only 1"));
     assert_int_equal(count_log_lines(s, r->message), 1);
     flotilla__peer_hello_response__free_unpacked(r, NULL);
+}
+
+static void test_hello_without_magic_number_is_rejected(void **state)
+{
+    struct nodes *s = *state;
+    struct slice hello = hello_to_node_1("test", 3, rpc_session(s->node[3].rpc));
+    memset(memmem(hello.data, FRAME_HEAD_SIZE, FRAME_MAGIC, 4), 0, 4);
+    assert_int_equal(attack(s, NULL, hello)->received_size, 0);
+    assert_int_equal(count_log_lines(s, FRAME_MAGIC_MISSING), 1);
 }
 
 static void test_second_hello_closes_connection_after_rejection(void **state)
@@ -646,6 +656,7 @@ int main(void)
         TEST(test_plain_text_does_not_replace_tls_connection),
         TEST(test_rejected_hello_reveals_nothing_in_open_cluster),
         TEST(test_peer_with_another_protocol_version_is_rejected),
+        TEST(test_hello_without_magic_number_is_rejected),
         TEST(test_second_hello_closes_connection_after_rejection),
         TEST(test_other_hosts_neither_evict_peer_handshake_nor_flood_log),
         TEST(test_relay_can_neither_read_nor_alter_frames_with_tls),
