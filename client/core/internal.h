@@ -270,7 +270,7 @@ int core_describe_unreachable(const struct core *core, char *out, size_t size);
 
 /* Returns true for the errors of the authorizer, such as ERR_TOPIC_DENIED. */
 bool core_error_is_denial(int error);
-/* Returns true for the errors with which TLS or a login fails. */
+/* Returns true for the errors with which TLS, the choice of a version or a login fails. */
 bool core_error_is_rejection(int error);
 /* Returns true for both kinds. They are reported immediately, but an administrator can remove their cause, so
  * they never end a producer or consumer. */
