@@ -1,5 +1,5 @@
 /* The ids by which messages are traced (docs/how-to/trace.md#which-headers-count). The trace index stores
- * their hashes, so a change of these rules needs a new TRACE_FILE_VERSION.
+ * their hashes, so a change of these rules needs a new version of that file.
  *
  * All functions are pure and may be called on any thread. */
 #ifndef PROTO_TRACE_ID_H

@@ -1,6 +1,7 @@
-#include "node/base/assert.h"
 #include "node/config/identify.h"
+#include "node/base/assert.h"
 #include "node/env/tls/tls.h"
+#include "node/storage/core_dirs.h"
 #include "node/storage/data_dir.h"
 #include "proto/bytes.h"
 #include "proto/error.h"
@@ -168,6 +169,9 @@ int config_identify(struct env *env, struct node_config *config, char *message, 
 {
     struct identity found;
     int status = data_dir_read_identity(env, config->data_dir, &found);
+    if (status != ERR_INVALID_ARGUMENT &&
+        core_dirs_check_version(env, config->data_dir, message, message_size) != 0)
+        return ERR_UNSUPPORTED_VERSION;
     if (status == 0)
         return identify_from_directory(env, config, &found, message, message_size);
     /* With an unreadable identity, data_dir_open restores it from the journal or reports the error. */

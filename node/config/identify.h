@@ -13,8 +13,9 @@
 #include "node/env/env.h"
 
 /* Fills in the ids of a complete configuration. Blocks, and writes no file. The cluster id stays empty only
- * if the node must still join. Returns 0, or ERR_CLUSTER_MISMATCH and a message if the settings would make
- * the directory of a single node part of another cluster. */
+ * if the node must still join. Returns 0, or an error and a message: ERR_UNSUPPORTED_VERSION for the
+ * directory of another version, or ERR_CLUSTER_MISMATCH if the settings would make the directory of a single
+ * node part of another cluster. */
 int config_identify(struct env *env, struct node_config *config, char *message, size_t message_size);
 
 #endif

@@ -10,8 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FIRST_LINE "flotilla-addresses\n"
-
 enum {
     FILE_BYTES_MAX = 4 << 20, /* Enough for 200,000 retired nodes. */
     LINE_SIZE = ADDRESS_BOOK_HOST_SIZE + 80,
@@ -70,10 +68,7 @@ static bool decode_line(const char *line, struct address_book *book)
 static int decode(char *text, struct address_book *book)
 {
     char *position;
-    if (strncmp(text, FIRST_LINE, strlen(FIRST_LINE)) != 0)
-        return ERR_CORRUPT;
-    for (char *line = strtok_r(text + strlen(FIRST_LINE), "\n", &position); line != NULL;
-         line = strtok_r(NULL, "\n", &position)) {
+    for (char *line = strtok_r(text, "\n", &position); line != NULL; line = strtok_r(NULL, "\n", &position)) {
         if (!decode_line(line, book)) {
             address_book_close(book);
             return ERR_CORRUPT;
@@ -88,7 +83,7 @@ int address_book_read(struct env *env, const char *directory, struct address_boo
     char *text;
     *book = (struct address_book){0};
     format_path(path, directory, "addresses");
-    int status = text_file_read(env, path, FILE_BYTES_MAX, &text);
+    int status = text_file_read(env, FILE_ADDRESSES, path, FILE_BYTES_MAX, &text);
     if (status != 0)
         return status;
     status = decode(text, book);
@@ -110,7 +105,6 @@ __attribute__((format(printf, 2, 3))) static void append_line(struct bytes *out,
 
 static void encode(const struct address_book *book, struct bytes *out)
 {
-    append_line(out, FIRST_LINE);
     if (book->generation.directory_id != 0)
         append_line(out, "directory_id=%016" PRIx64 " generation=%" PRIu64 "\n",
                     book->generation.directory_id, book->generation.count);
@@ -131,7 +125,7 @@ int address_book_write(struct env *env, const char *directory, const struct addr
     struct bytes lines;
     bytes_init(&lines);
     encode(book, &lines);
-    int status = text_file_write(env, directory, "addresses", "addresses.new", &lines);
+    int status = text_file_write(env, FILE_ADDRESSES, directory, "addresses", "addresses.new", &lines);
     bytes_close(&lines);
     return status;
 }

@@ -45,8 +45,8 @@ const struct address_entry *address_book_find(const struct address_book *book, u
 /* Frees the contents, and leaves the book empty. */
 void address_book_close(struct address_book *book);
 
-/* Reads "<directory>/addresses", blocking. Returns 0, or ERR_NOT_FOUND, ERR_CORRUPT or an I/O error and an
- * empty book. */
+/* Reads "<directory>/addresses", blocking. Returns 0, or ERR_NOT_FOUND, ERR_CORRUPT, ERR_UNSUPPORTED_VERSION
+ * or an I/O error and an empty book. */
 int address_book_read(struct env *env, const char *directory, struct address_book *book);
 /* Writes the file atomically and durably, blocking. A running node uses data_dir_save_addresses. */
 int address_book_write(struct env *env, const char *directory, const struct address_book *book);

@@ -37,6 +37,20 @@ uint64_t core_dirs_list(struct env *env, const char *data_dir)
     return cores;
 }
 
+int core_dirs_check_version(struct env *env, const char *data_dir, char *message, size_t message_size)
+{
+    char path[FORMAT_PATH_MAX];
+    uint64_t cores = core_dirs_list(env, data_dir) | 1;
+    int status = 0;
+    for (uint32_t core = 0; status == 0 && core < HOST_CORES_MAX; core++) {
+        if (cores & UINT64_C(1) << core) {
+            core_dir_path(data_dir, core, path);
+            status = identity_check_version(env, path, message, message_size);
+        }
+    }
+    return status;
+}
+
 static int create_durably(struct env *env, const char *parent, const char *path)
 {
     int status = env_dir_create(env, path);
@@ -99,7 +113,7 @@ uint32_t core_dirs_read_wanted(struct env *env, const char *data_dir)
     char path[FORMAT_PATH_MAX], *text;
     uint32_t cores = 0;
     format_path(path, data_dir, "cores/wanted");
-    if (text_file_read(env, path, WANTED_MAX_BYTES, &text) != 0)
+    if (text_file_read(env, FILE_CORES, path, WANTED_MAX_BYTES, &text) != 0)
         return 0;
     bool is_valid = sscanf(text, "cores=%2" SCNu32, &cores) == 1 && cores <= HOST_CORES_MAX;
     free(text);
@@ -119,7 +133,7 @@ int core_dirs_write_wanted(struct env *env, const char *data_dir, uint32_t cores
     struct bytes lines;
     bytes_init(&lines);
     bytes_append(&lines, line, (size_t)snprintf(line, sizeof line, "cores=%" PRIu32 "\n", cores));
-    status = text_file_write(env, parent, "wanted", "wanted.new", &lines);
+    status = text_file_write(env, FILE_CORES, parent, "wanted", "wanted.new", &lines);
     bytes_close(&lines);
     return status;
 }

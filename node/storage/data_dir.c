@@ -97,6 +97,8 @@ const char *data_dir_advice(int status)
         return ": raise the limit of open files (ulimit -n)";
     case ERR_NOT_A_FILE:
         return ": move it away";
+    case ERR_UNSUPPORTED_VERSION:
+        return ": run the version of Flotilla that wrote it";
     default:
         return "";
     }
@@ -252,42 +254,25 @@ static void data_dir_update_copy(const struct data_dir *d)
         (void)identity_write_copy(d->env, d->path, &d->identity);
 }
 
-static int data_dir_error_version(const struct data_dir *d, const struct identity *found,
-                                  const struct error_buffer *c)
-{
-    if (found->format != DATA_FORMAT_VERSION)
-        return set_error(c, ERR_UNSUPPORTED_VERSION,
-                         "%s has data format %" PRIu32 ", and this flotillad reads only format %d: run the "
-                         "version that wrote it, or choose an empty directory; nothing was changed",
-                         d->path, found->format, DATA_FORMAT_VERSION);
-    return set_error(c, ERR_UNSUPPORTED_VERSION,
-                     "%s needs feature level %" PRIu32 ", and this flotillad supports levels %d to %" PRIu32
-                     ": run the version that the other nodes of the cluster run",
-                     d->path, found->feature_level, FEATURE_LEVEL_MIN, env_max_feature_level(d->env));
-}
-
 /* Rejects a directory of another version. Without the identity, only its copy shows the version, because the
  * journal's header is the same at every feature level. Changes nothing on disk. */
 static int data_dir_check_version(const struct data_dir *d, const struct error_buffer *c)
 {
     char path[FORMAT_PATH_MAX];
     struct identity found;
+    int status = identity_check_version(d->env, d->path, c->message, c->size);
 
+    if (status != 0)
+        return status;
     format_path(path, d->path, "identity");
-    int status = identity_read(d->env, path, &found);
-    if (status == ERR_UNSUPPORTED_VERSION)
-        return data_dir_error_version(d, &found, c);
-    if (status != ERR_NOT_FOUND && status != ERR_CORRUPT)
+    status = identity_read(d->env, path, &found);
+    if ((status != ERR_NOT_FOUND && status != ERR_CORRUPT) || data_dir_read_copy(d, &found) == 0 ||
+        !data_dir_is_ours(d))
         return 0;
-    status = data_dir_read_copy(d, &found);
-    if (status == 0 || (status != ERR_UNSUPPORTED_VERSION && !data_dir_is_ours(d)))
-        return 0;
-    return set_error(
-        c, ERR_UNSUPPORTED_VERSION,
-        "%s is missing or corrupt, and identity.copy does not show feature level %d and a format "
-        "that this flotillad reads: restore the file from a backup, or start the older or newer "
-        "version that wrote the directory, or choose an empty directory; nothing was changed",
-        path, FEATURE_LEVEL_MIN);
+    return set_error(c, ERR_UNSUPPORTED_VERSION,
+                     "%s and its copy are missing or corrupt, so the directory's feature level is unknown: "
+                     "restore the file from a backup, or choose an empty directory; nothing was changed",
+                     path);
 }
 
 enum data_dir_owned { OWNED_BY_US, NOT_OWNED, OWNED_WITHOUT_IDENTITY };
@@ -312,8 +297,6 @@ static int data_dir_read_owner(struct data_dir *d, const struct identity *wanted
         *owned = NOT_OWNED;
         return data_dir_check_empty(d, c);
     }
-    if (status == ERR_UNSUPPORTED_VERSION)
-        return data_dir_error_version(d, &found, c);
     if (status == ERR_CORRUPT)
         return set_error(c, status, "%s is corrupt (its checksum does not match): restore it from a backup",
                          path);
@@ -507,10 +490,10 @@ static int data_dir_find_identity(const struct data_dir *d, struct identity *ide
     format_path(path, d->path, "identity");
     int status = identity_read(d->env, path, identity);
     if (status != ERR_NOT_FOUND && status != ERR_CORRUPT)
-        return status == ERR_UNSUPPORTED_VERSION ? 0 : status;
+        return status;
     int copy_status = data_dir_read_copy(d, identity);
-    if ((copy_status == 0 || copy_status == ERR_UNSUPPORTED_VERSION) && identity->node_id != 0)
-        return 0;
+    if (copy_status == ERR_UNSUPPORTED_VERSION || (copy_status == 0 && identity->node_id != 0))
+        return copy_status;
     return data_dir_find_journal(d, &is_ours) == 0 ? ERR_CORRUPT : status;
 }
 
@@ -593,7 +576,11 @@ static void raise_level_work(struct env_work *job)
     struct identity identity = req->dir->identity;
 
     identity.feature_level = req->level;
-    req->status = identity_write(req->dir->env, req->dir->path, &identity);
+    /* The copy comes first: with a lower level, it would admit an older version once the identity is corrupt.
+     */
+    req->status = identity_write_copy(req->dir->env, req->dir->path, &identity);
+    if (req->status == 0)
+        req->status = identity_write(req->dir->env, req->dir->path, &identity);
 }
 
 static void raise_level_done(struct env_work *job)

@@ -2,7 +2,7 @@
  *
  *    <data>/identity            node id, cluster id and feature level (text with a CRC)
  *    <data>/addresses           see address_book.h
- *    <data>/identity.copy       the same as of the last start; during a join, only the directory id
+ *    <data>/identity.copy       the same; during a join, only the directory id
  *    <data>/lock
  *    <data>/journal             and its identical copy, journal.copy
  *    <data>/probe               see disk_probe.h

@@ -1,13 +1,14 @@
 /* Encodes and decodes segment names, index files and the clean shutdown marker. */
-#include "node/base/assert.h"
 #include "node/storage/format.h"
+#include "node/base/assert.h"
+#include "node/base/file_format.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-enum { INDEX_MAGIC = 0x464c4958 /* FLIX */, MARKER_MAGIC = 0x464c434d /* FLCM */, SEGMENT_DIGITS = 20 };
+enum { SEGMENT_DIGITS = 20 };
 
 /* ---- names ---- */
 
@@ -64,14 +65,12 @@ void format_index_header_encode(struct bytes *out, const struct segment_header *
 {
     size_t from = out->size;
 
-    bytes_put_u32(out, INDEX_MAGIC);
-    bytes_put_u32(out, FORMAT_INDEX_VERSION);
+    file_signature_put(out, FILE_INDEX);
     bytes_put_u64(out, header->base_index);
     bytes_put_u64(out, (uint64_t)header->base_offset);
     bytes_put_u64(out, header->previous_term);
     bytes_put_u64(out, (uint64_t)header->created_ms);
     bytes_put_u64(out, header->raft_group_id);
-    memset(bytes_extend(out, FORMAT_INDEX_HEADER_SIZE - 52), 0, FORMAT_INDEX_HEADER_SIZE - 52);
     put_crc(out, from);
 }
 
@@ -82,7 +81,7 @@ int format_index_header_decode(const void *data, size_t size, struct segment_hea
     if (size < FORMAT_INDEX_HEADER_SIZE || !crc_matches(data, FORMAT_INDEX_HEADER_SIZE))
         return ERR_CORRUPT;
     reader_init(&r, data, FORMAT_INDEX_HEADER_SIZE);
-    if (reader_u32(&r) != INDEX_MAGIC || reader_u32(&r) != FORMAT_INDEX_VERSION)
+    if (file_signature_read(&r, FILE_INDEX) != 0)
         return ERR_CORRUPT;
     header->base_index = reader_u64(&r);
     header->base_offset = (int64_t)reader_u64(&r);
@@ -115,7 +114,7 @@ static struct log_position read_position(struct reader *r)
     return p;
 }
 
-enum { HAS_FIRST = 1, HAS_LAST = 2 };
+enum fingerprint_flag { HAS_FIRST = 1, HAS_LAST = 2 };
 
 static void put_fingerprint(struct bytes *out, const struct segment_fingerprint *w)
 {
@@ -201,11 +200,9 @@ void format_marker_encode(struct bytes *out, const struct clean_marker *marker)
 {
     size_t from = out->size;
 
-    bytes_put_u32(out, MARKER_MAGIC);
-    bytes_put_u32(out, FORMAT_VERSION);
+    file_signature_put(out, FILE_CLEAN_MARKER);
     bytes_put_u64(out, marker->base_index);
     put_position(out, &marker->end);
-    memset(bytes_extend(out, FORMAT_MARKER_SIZE - 68), 0, FORMAT_MARKER_SIZE - 68);
     put_crc(out, from);
 }
 
@@ -216,7 +213,7 @@ int format_marker_decode(const void *data, size_t size, struct clean_marker *mar
     if (size != FORMAT_MARKER_SIZE || !crc_matches(data, size))
         return ERR_CORRUPT;
     reader_init(&r, data, size);
-    if (reader_u32(&r) != MARKER_MAGIC || reader_u32(&r) != FORMAT_VERSION)
+    if (file_signature_read(&r, FILE_CLEAN_MARKER) != 0)
         return ERR_CORRUPT;
     marker->base_index = reader_u64(&r);
     marker->end = read_position(&r);

@@ -8,13 +8,11 @@
 #include "proto/bytes.h"
 
 enum {
-    FORMAT_VERSION = 1,
-    FORMAT_INDEX_VERSION = 3,
     FORMAT_PATH_MAX = 1024,     /* Maximum size of any path that this module builds, including the NUL. */
     FORMAT_DIRECTORY_MAX = 960, /* Maximum length of a directory path passed to this module. */
-    FORMAT_INDEX_HEADER_SIZE = 64,
+    FORMAT_INDEX_HEADER_SIZE = 52,
     FORMAT_INDEX_RECORD_SIZE = 84,
-    FORMAT_MARKER_SIZE = 80,
+    FORMAT_MARKER_SIZE = 68,
     /* The maximum number of unsynced bytes in one log. A crash can therefore tear only this many bytes at the
      * end of the log. Recovery uses this limit to distinguish a torn tail from corruption. */
     FORMAT_FLUSH_MAX_BYTES = 16 * 1024 * 1024,
@@ -49,7 +47,7 @@ struct segment_header {
 };
 
 void format_index_header_encode(struct bytes *out, const struct segment_header *header);
-/* Decodes an index header. Returns 0 or ERR_CORRUPT. */
+/* Decodes an index header. Returns 0, or ERR_CORRUPT, also for another version. */
 int format_index_header_decode(const void *data, size_t size, struct segment_header *header);
 /* The checksums of a segment's first and last batch. They reveal that the file was replaced by another one,
  * even if all its batches are valid. */

@@ -9,19 +9,20 @@
 enum { IDENTITY_CLUSTER_MAX = 255 };
 
 struct identity {
-    /* The feature level that a binary must support to open the directory. Its key is "version". */
+    /* The feature level that a binary must support to open the directory. */
     uint32_t feature_level;
-    /* The DATA_FORMAT_VERSION of the build that wrote the file. Only reading sets it. */
-    uint32_t format;
     uint32_t node_id;
     char cluster_id[IDENTITY_CLUSTER_MAX + 1];
     /* The random id with which the node joined its cluster; 0 for a bootstrap member. */
     uint64_t directory_id;
 };
 
-/* Reads the file. Returns 0, ERR_NOT_FOUND, ERR_CORRUPT, ERR_UNSUPPORTED_VERSION (with `id` filled in) or an
- * I/O error. */
+/* Reads the file. Returns 0, ERR_NOT_FOUND, ERR_CORRUPT, an I/O error, or ERR_UNSUPPORTED_VERSION with the
+ * file's feature level in `id`, which is 0 if the format is unknown. */
 int identity_read(struct env *env, const char *path, struct identity *id);
+/* Returns ERR_UNSUPPORTED_VERSION and a message if the directory's identity, or in its absence the copy, is
+ * one of another version. Returns 0 in every other case. Blocks, and changes nothing. */
+int identity_check_version(struct env *env, const char *directory, char *message, size_t message_size);
 /* Returns a nonzero number that combines the node id and cluster id. The journal header stores it too. */
 uint64_t identity_owner(const struct identity *id);
 /* Writes "<directory>/identity" atomically and durably. */

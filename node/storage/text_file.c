@@ -8,6 +8,30 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum { LINE_SIZE = 64 };
+
+/* Returns the length of the line. */
+static size_t first_line(enum file_kind kind, char line[LINE_SIZE])
+{
+    struct file_format format = file_format_of(kind);
+    return (size_t)snprintf(line, LINE_SIZE, "%s %" PRIu32 "\n", format.magic, format.version);
+}
+
+/* The checksum has matched, so an unknown line is that of another version. The line of another kind of file
+ * shows a misdirected write. */
+static int remove_first_line(enum file_kind kind, char *text)
+{
+    char line[LINE_SIZE];
+    for (enum file_kind found = 0; found < FILE_KINDS; found++) {
+        size_t length = first_line(found, line);
+        if (strncmp(text, line, length) == 0) {
+            memmove(text, text + length, strlen(text + length) + 1);
+            return found == kind ? 0 : ERR_CORRUPT;
+        }
+    }
+    return ERR_UNSUPPORTED_VERSION;
+}
+
 /* Fills `text`, which has space for `size` bytes and a terminator, and cuts off the checksum line. */
 static int read_checked(struct env_file *file, char *text, size_t size)
 {
@@ -24,7 +48,7 @@ static int read_checked(struct env_file *file, char *text, size_t size)
     return 0;
 }
 
-static int read_file(struct env_file *file, size_t max_bytes, char **text)
+static int read_file(struct env_file *file, enum file_kind kind, size_t max_bytes, char **text)
 {
     uint64_t size;
     int status = env_file_size(file, &size);
@@ -38,34 +62,40 @@ static int read_file(struct env_file *file, size_t max_bytes, char **text)
         status = read_checked(file, content, size);
     }
     if (status == 0)
+        status = remove_first_line(kind, content);
+    if (status == 0)
         *text = content;
     else
         free(content);
     return status;
 }
 
-int text_file_read(struct env *env, const char *path, size_t max_bytes, char **text)
+int text_file_read(struct env *env, enum file_kind kind, const char *path, size_t max_bytes, char **text)
 {
     struct env_file *file;
     int status = env_file_open(env, path, ENV_READ, &file);
     if (status != 0)
         return status;
-    status = read_file(file, max_bytes, text);
+    status = read_file(file, kind, max_bytes, text);
     env_file_close(env, file);
     return status;
 }
 
-int text_file_write(struct env *env, const char *directory, const char *name, const char *temporary_name,
-                    struct bytes *lines)
+int text_file_write(struct env *env, enum file_kind kind, const char *directory, const char *name,
+                    const char *temporary_name, const struct bytes *lines)
 {
     char path[FORMAT_PATH_MAX];
     char temporary_path[FORMAT_PATH_MAX];
-    char crc_line[sizeof "crc=12345678\n"];
-    (void)snprintf(crc_line, sizeof crc_line, "crc=%08" PRIx32 "\n", crc32c(0, lines->data, lines->size));
-    bytes_append(lines, crc_line, strlen(crc_line));
+    char line[LINE_SIZE];
+    struct bytes content = {0};
+    bytes_append(&content, line, first_line(kind, line));
+    bytes_append(&content, lines->data, lines->size);
+    (void)snprintf(line, sizeof line, "crc=%08" PRIx32 "\n", crc32c(0, content.data, content.size));
+    bytes_append(&content, line, strlen(line));
     format_path(path, directory, name);
     format_path(temporary_path, directory, temporary_name);
-    int status = segment_write_file(env, temporary_path, lines);
+    int status = segment_write_file(env, temporary_path, &content);
+    bytes_close(&content);
     if (status == 0)
         status = env_rename(env, temporary_path, path);
     return status != 0 ? status : env_dir_sync(env, directory);

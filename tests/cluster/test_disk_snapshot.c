@@ -26,6 +26,7 @@ struct file_range {
 struct journal_file {
     char path[CORRUPTION_PATH_MAX], copy_path[CORRUPTION_PATH_MAX];
     struct bytes content; /* File content up to the end of the last valid frame. */
+    struct journal_header header;
     uint64_t last_flush;
     struct file_range newest, previous; /* The partition's last two snapshot references. */
 };
@@ -49,7 +50,9 @@ static void journal_read(struct journal_file *j, struct scenario *s, unsigned no
     scenario_data_path(s, node, "journal", j->path);
     scenario_data_path(s, node, "journal.copy", j->copy_path);
     assert_true(corruption_read(j->path, &j->content));
-    while (journal_frame_decode(j->content.data + end, j->content.size - end, &j->last_flush, &body) == 0) {
+    assert_int_equal(journal_header_decode(j->content.data, j->content.size, &j->header), 0);
+    while (journal_frame_decode(j->content.data + end, j->content.size - end, j->header.id, &j->last_flush,
+                                &body) == 0) {
         end += JOURNAL_FRAME_HEADER_SIZE + reader_left(&body);
         find_in_frame(j, &body);
     }
@@ -185,7 +188,7 @@ static void append_reference(struct journal_file *j, const Flotilla__SnapshotRec
     size_t size = flotilla__snapshot_record__get_packed_size(record);
     flotilla__snapshot_record__pack(record, bytes_extend(&payload, size));
     journal_record_encode(&body, JOURNAL_SNAPSHOT, PARTITION_GROUP, payload.data, payload.size);
-    journal_frame_encode(&frame, ++j->last_flush, &body);
+    journal_frame_encode(&frame, j->header.id, ++j->last_flush, &body);
     bytes_append(&j->content, frame.data, frame.size);
     bytes_close(&frame);
     bytes_close(&body);

@@ -3,6 +3,7 @@
  *
  * The input is the file. Its first directory provides the state of the journal. */
 #include "node/base/assert.h"
+#include "node/base/file_format.h"
 #include "node/storage/inspect/inspect.h"
 #include "node/storage/journal/journal_format.h"
 #include "node/storage/wal/wal_replay.h"
@@ -35,13 +36,19 @@ static void put_numbers(struct bytes *body, enum journal_record_type type, uint6
 static void write_journal(const struct node *n)
 {
     const struct journal_wal *w = &n->state;
-    const uint64_t state[JOURNAL_WAL_NUMBERS] = {w->id, w->file_bytes, w->first_file, w->end_file,
-                                                 w->first_frame};
+    const uint64_t state[JOURNAL_WAL_NUMBERS] = {w->id,
+                                                 w->file_bytes,
+                                                 w->first_file,
+                                                 w->end_file,
+                                                 w->first_frame,
+                                                 0,
+                                                 0,
+                                                 file_format_of(FILE_WAL).version};
     struct bytes body = {0}, frame = {0}, file = {0};
     put_numbers(&body, JOURNAL_INCARNATION, n->first.raft_group_id, &n->first.incarnation, 1);
     put_numbers(&body, JOURNAL_WAL, 0, state, JOURNAL_WAL_NUMBERS);
-    journal_frame_encode(&frame, 1, &body);
-    journal_header_encode(&file, 1, data_dir_owner(n->data_dir));
+    journal_frame_encode(&frame, 1, 1, &body);
+    journal_header_encode(&file, (struct journal_header){1, data_dir_owner(n->data_dir), 1});
     bytes_append(&file, frame.data, frame.size);
     scratch_write(n->scratch, "data/journal", file.data, file.size);
     bytes_close(&body);

@@ -36,14 +36,14 @@ static void print_identity(void *data, const struct inspect_identity *i)
     if (as_json(data)) {
         print_json(json_pack("{s:s, s:s, s:I, s:I, s:s, s:I}", "kind", "identity", "path", i->path, "node",
                              (json_int_t)host_of_node(i->node_id), "core",
-                             (json_int_t)core_of_node(i->node_id), "cluster_id", i->cluster_id, "format",
-                             (json_int_t)i->version));
+                             (json_int_t)core_of_node(i->node_id), "cluster_id", i->cluster_id,
+                             "feature_level", (json_int_t)i->feature_level));
         return;
     }
     printf("identity %s: node %" PRIu32, i->path, host_of_node(i->node_id));
     if (core_of_node(i->node_id) != 0)
         printf(", core %" PRIu32, core_of_node(i->node_id));
-    printf(", cluster %s, format %" PRIu32 "\n", i->cluster_id, i->version);
+    printf(", cluster %s, feature level %" PRIu32 "\n", i->cluster_id, i->feature_level);
 }
 
 static void print_segment(void *data, const struct inspect_segment *s)
@@ -257,7 +257,7 @@ static void print_journal_record_json(const struct inspect_journal_record *r)
 {
     json_t *object = json_pack("{s:s, s:s, s:I, s:I, s:I}", "kind", "journal", "record",
                                inspect_journal_type_name(r->type), "position", (json_int_t)r->position,
-                               "round", (json_int_t)r->round, "group", (json_int_t)r->raft_group_id);
+                               "frame", (json_int_t)r->frame, "group", (json_int_t)r->raft_group_id);
     if (r->type == INSPECT_JOURNAL_HARD_STATE) {
         json_object_set_new(object, "term", json_integer((json_int_t)r->term));
         json_object_set_new(object, "vote", json_integer((json_int_t)r->vote));
@@ -283,13 +283,13 @@ static void print_journal_record_json(const struct inspect_journal_record *r)
     } else if (r->type == INSPECT_JOURNAL_WAL) {
         add_wal_state(object, &r->wal);
     } else if (r->type == INSPECT_JOURNAL_CORRUPT) {
-        json_object_set_new(object, "damaged", json_boolean(r->corrupt));
+        json_object_set_new(object, "corrupt", json_boolean(r->corrupt));
         if (r->wiped)
-            json_object_set_new(object, "emptied", json_true());
+            json_object_set_new(object, "wiped", json_true());
         if (r->known_end_index != 0) {
             json_object_set_new(object, "end_term", json_integer((json_int_t)r->known_end_term));
             json_object_set_new(object, "end_index", json_integer((json_int_t)r->known_end_index));
-            json_object_set_new(object, "at_rest", json_boolean(r->is_frozen));
+            json_object_set_new(object, "frozen", json_boolean(r->is_frozen));
         }
     }
     print_json(object);
@@ -301,7 +301,7 @@ static void print_journal_record(void *data, const struct inspect_journal_record
         print_journal_record_json(r);
         return;
     }
-    printf("  @%-10" PRIu64 " round %-6" PRIu64, r->position, r->round);
+    printf("  @%-10" PRIu64 " frame %-6" PRIu64, r->position, r->frame);
     if (r->type != INSPECT_JOURNAL_WAL)
         printf(" group %-6" PRIu64, r->raft_group_id);
     printf(" %s", inspect_journal_type_name(r->type));
@@ -319,7 +319,7 @@ static void print_journal_record(void *data, const struct inspect_journal_record
         fputs(r->wiped ? " yes, disk replaced" : r->corrupt ? " yes" : " no", stdout);
         if (r->known_end_index != 0)
             printf(" end term %" PRIu64 " index %" PRIu64 "%s", r->known_end_term, r->known_end_index,
-                   r->is_frozen ? ", at rest" : "");
+                   r->is_frozen ? ", frozen" : "");
         break;
     case INSPECT_JOURNAL_FETCHED:
         printf(" from index %" PRIu64, r->fetched_from);

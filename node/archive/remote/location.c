@@ -1,6 +1,6 @@
 /* Compares a Location with a node's settings, and keeps its copy in a data directory. */
-#include "node/archive/catalog/catalog.h"
 #include "node/archive/remote/location.h"
+#include "node/archive/catalog/catalog.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/storage/format.h"
 #include "node/storage/text_file.h"
@@ -11,8 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FILE_NAME  "remote-location"
-#define FIRST_LINE "flotilla-remote-location\n"
+#define FILE_NAME "remote-location"
 
 enum { KEYS_MAX = SECRET_KEYS_MAX + 1, FILE_BYTES_MAX = CONFIG_PATH_SIZE + 1024 };
 
@@ -137,7 +136,7 @@ bool location_is_wanted(const struct metadata *m)
 static bool has_lines(struct env *env, const char *path, const struct bytes *lines)
 {
     char *text;
-    if (text_file_read(env, path, FILE_BYTES_MAX, &text) != 0)
+    if (text_file_read(env, FILE_REMOTE_LOCATION, path, FILE_BYTES_MAX, &text) != 0)
         return false;
     bool is_same = strlen(text) == lines->size && memcmp(text, lines->data, lines->size) == 0;
     free(text);
@@ -155,7 +154,7 @@ int location_file_write(struct env *env, const char *data_dir, const Flotilla__R
         return status == ERR_NOT_FOUND ? 0 : status == 0 ? env_dir_sync(env, data_dir) : status;
     }
     bytes_init(&lines);
-    snprintf(line, sizeof line, FIRST_LINE "url=%.*s\n", CONFIG_PATH_SIZE, l->url);
+    snprintf(line, sizeof line, "url=%.*s\n", CONFIG_PATH_SIZE, l->url);
     bytes_append(&lines, line, strlen(line));
     for (size_t i = 0; i < l->n_key_ids; i++) {
         snprintf(line, sizeof line, "key=%08" PRIx32 "\n", l->key_ids[i]);
@@ -164,7 +163,7 @@ int location_file_write(struct env *env, const char *data_dir, const Flotilla__R
     /* A node that starts on a full disk must be able to evict, so an unchanged copy needs no space. */
     status = has_lines(env, path, &lines)
                  ? env_dir_sync(env, data_dir)
-                 : text_file_write(env, data_dir, FILE_NAME, FILE_NAME ".new", &lines);
+                 : text_file_write(env, FILE_REMOTE_LOCATION, data_dir, FILE_NAME, FILE_NAME ".new", &lines);
     bytes_close(&lines);
     return status;
 }
@@ -176,7 +175,7 @@ bool location_file_is_readable(struct env *env, const char *data_dir, const stru
     uint32_t ids[KEYS_MAX];
     Flotilla__Remote__Location l = FLOTILLA__REMOTE__LOCATION__INIT;
     format_path(path, data_dir, FILE_NAME);
-    if (text_file_read(env, path, FILE_BYTES_MAX, &text) != 0)
+    if (text_file_read(env, FILE_REMOTE_LOCATION, path, FILE_BYTES_MAX, &text) != 0)
         return true;
     l.key_ids = ids;
     for (char *line = strtok_r(text, "\n", &position); line != NULL; line = strtok_r(NULL, "\n", &position)) {

@@ -41,7 +41,7 @@ static int read_state(struct env *env, const char *directory, const char *name, 
     struct rpc_restore job;
     *state = (struct staging_state){0};
     format_path(path, directory, name);
-    int status = text_file_read(env, path, STATE_MAX_BYTES, &text);
+    int status = text_file_read(env, FILE_RESTORE_STATE, path, STATE_MAX_BYTES, &text);
     if (status != 0)
         return unless_missing(status);
     int count = sscanf(text, "job=%" SCNx64 " version=%" SCNu64 " step=%15s", &job.id, &job.version, step);
@@ -60,7 +60,7 @@ static int write_state(const struct paths *p, struct staging_state state)
                         state.job.version, step_names[state.step]);
     bytes_init(&lines);
     bytes_append(&lines, line, (size_t)size);
-    int status = text_file_write(p->env, p->staging, "state", "state.new", &lines);
+    int status = text_file_write(p->env, FILE_RESTORE_STATE, p->staging, "state", "state.new", &lines);
     bytes_close(&lines);
     return status;
 }

@@ -1,5 +1,6 @@
 #include "node/queue/dedup/id_run.h"
 
+#include "node/base/file_format.h"
 #include "node/queue/log/queue_log.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
@@ -56,11 +57,12 @@ static bool filter_may_have(const unsigned char *filter, const struct recent_id 
     return true;
 }
 
-/* The seed detects a bucket of another run or position. */
+/* The seed detects a bucket of another version, run or position. */
 static uint32_t bucket_crc(const struct id_directory *d, const struct id_run *run, uint64_t number,
                            const unsigned char *bucket)
 {
-    return crc32c((uint32_t)(run->tag + bucket_count(d, run) + number), bucket, CRC_AT);
+    return crc32c(file_signature_crc(FILE_ID_INDEX) + (uint32_t)(run->tag + bucket_count(d, run) + number),
+                  bucket, CRC_AT);
 }
 
 /* ---- files ---- */

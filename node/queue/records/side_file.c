@@ -1,6 +1,7 @@
 /* Implements the file format of the side index. */
 #include "node/queue/records/side_file.h"
 
+#include "node/base/file_format.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -8,13 +9,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define MAGIC            "FLSIDE03"
-#define HIGH_PRIORITY    (UINT64_C(1) << 63) /* In an entry: the byte of the priority is unsigned. */
 #define SUFFIX           ".side"
 #define TEMPORARY_SUFFIX ".side.tmp"
 
 enum {
-    MAGIC_SIZE = 8,
+    RANK_BITS = 64 - SIDE_OFFSET_BITS,
     HEADER_SIZE = 40,
     MARK_SIZE = 16,
     ENTRY_SIZE = 28,
@@ -59,9 +58,7 @@ static void put_entries(struct bytes *out, const struct side_entry *entries, siz
     unsigned char *at = bytes_extend(out, count * ENTRY_SIZE);
     for (size_t i = 0; i < count; i++, at += ENTRY_SIZE) {
         store_be64(at, (uint64_t)entries[i].due_ms);
-        int16_t priority = side_entry_priority(entries[i]);
-        store_be64(at + 8, (priority > INT8_MAX ? HIGH_PRIORITY : 0) | (uint64_t)entries[i].offset << 8 |
-                               (uint8_t)priority);
+        store_be64(at + 8, (uint64_t)entries[i].offset << RANK_BITS | (uint64_t)entries[i].rank);
         store_be32(at + 16, entries[i].position);
         store_be32(at + 20, entries[i].size);
         store_be32(at + 24, entries[i].crc);
@@ -72,7 +69,7 @@ static void encode(struct bytes *out, const struct side_directory *directory, co
 {
     size_t blocks = run->block_ends.count;
     bytes_reserve(out, summary_size(run->mark_count, blocks) + blocks * BLOCK_SIZE);
-    bytes_append(out, MAGIC, MAGIC_SIZE);
+    file_signature_put(out, FILE_SIDE_INDEX);
     bytes_put_u64(out, directory->log_id);
     bytes_put_u64(out, (uint64_t)run->first_offset);
     bytes_put_u64(out, (uint64_t)run->end_offset);
@@ -128,13 +125,13 @@ static bool get_entries(const unsigned char *at, size_t count, const struct side
 {
     for (size_t i = 0; i < count; i++, at += ENTRY_SIZE) {
         uint64_t word = load_be64(at + 8);
-        int priority = word & HIGH_PRIORITY ? (uint8_t)word : (int8_t)word;
-        struct side_entry entry = side_entry_of((int64_t)load_be64(at), word >> 8, priority);
+        int priority = (int)(word % (1 << RANK_BITS)) + MESSAGE_NO_PRIORITY;
+        struct side_entry entry = side_entry_of((int64_t)load_be64(at), word >> RANK_BITS, priority);
         entry.position = load_be32(at + 16);
         entry.size = load_be32(at + 20);
         entry.crc = load_be32(at + 24);
         int64_t offset = side_entry_position(entry).offset;
-        if (offset < run->first_offset || offset >= run->end_offset || priority < MESSAGE_NO_PRIORITY)
+        if (offset < run->first_offset || offset >= run->end_offset || priority > UINT8_MAX)
             return false;
         list->entries[list->count++] = entry;
     }
@@ -191,8 +188,7 @@ static bool decode_summary(const unsigned char *bytes, size_t size, uint64_t log
 {
     struct reader r;
     reader_init(&r, bytes, size);
-    const unsigned char *magic = reader_bytes(&r, MAGIC_SIZE);
-    if (magic == NULL || memcmp(magic, MAGIC, MAGIC_SIZE) != 0 || reader_u64(&r) != log_id ||
+    if (file_signature_read(&r, FILE_SIDE_INDEX) != 0 || reader_u64(&r) != log_id ||
         reader_u64(&r) != (uint64_t)run->first_offset)
         return false;
     run->end_offset = (int64_t)reader_u64(&r);

@@ -1,5 +1,6 @@
 #include "node/queue/stream/pager_file.h"
 
+#include "node/base/file_format.h"
 #include "node/queue/log/queue_log.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
@@ -9,9 +10,8 @@
 #define PAGES_NAME      "subjects.pages"
 #define CHECKPOINT_NAME "subjects.checkpoint"
 #define TEMPORARY_NAME  "subjects.checkpoint.new"
-#define MAGIC           "FLSUBJ01"
 
-enum { MAGIC_SIZE = 8, CRC_SIZE = 4, CHECKPOINT_SIZE_MAX = 1 << 30 };
+enum { CRC_SIZE = 4, CHECKPOINT_SIZE_MAX = 1 << 30 };
 
 static const char *path_of(const struct pager_job *job, const char *name, char path[PATH_MAX])
 {
@@ -123,7 +123,7 @@ static int write_checkpoint(const struct pager_job *job)
     if (status != 0)
         return status;
     struct bytes out = {0};
-    bytes_append(&out, MAGIC, MAGIC_SIZE);
+    file_signature_put(&out, FILE_SUBJECT_INDEX);
     bytes_put_u64(&out, job->id);
     bytes_put_u32(&out, (uint32_t)job->page_size);
     put_numbers(&out, &job->places);
@@ -140,11 +140,12 @@ static int write_checkpoint(const struct pager_job *job)
 
 static int decode_checkpoint(struct pager_job *job, const unsigned char *bytes, size_t size)
 {
-    if (size < MAGIC_SIZE + CRC_SIZE || memcmp(bytes, MAGIC, MAGIC_SIZE) != 0 ||
-        load_be32(bytes + size - CRC_SIZE) != crc32c(0, bytes, size - CRC_SIZE))
+    if (size < CRC_SIZE || load_be32(bytes + size - CRC_SIZE) != crc32c(0, bytes, size - CRC_SIZE))
         return ERR_CORRUPT;
     struct reader r;
-    reader_init(&r, bytes + MAGIC_SIZE, size - MAGIC_SIZE - CRC_SIZE);
+    reader_init(&r, bytes, size - CRC_SIZE);
+    if (file_signature_read(&r, FILE_SUBJECT_INDEX) != 0)
+        return ERR_CORRUPT;
     uint64_t id = reader_u64(&r);
     job->page_size = reader_u32(&r);
     get_numbers(&r, &job->places);

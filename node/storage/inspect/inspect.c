@@ -34,7 +34,9 @@ void inspect_problem(struct inspect *in, enum inspect_severity severity, const c
 
 int inspect_failed(struct inspect *in, int status, const char *path)
 {
-    snprintf(in->message, in->message_size, "cannot read %s: %s", path, error_text(status));
+    snprintf(in->message, in->message_size, "cannot read %s: %s", path,
+             status == ERR_UNSUPPORTED_VERSION ? "another version of Flotilla wrote it; run that version"
+                                               : error_text(status));
     return status;
 }
 
@@ -398,6 +400,21 @@ static bool copy_path(char out[FORMAT_PATH_MAX], const char *path)
     return true;
 }
 
+/* The files of another version would look corrupt. Only the identity shows the version of a segment, which
+ * lies three levels below it. */
+static int check_version(struct inspect *in, const char *path)
+{
+    char parents[3][FORMAT_PATH_MAX];
+    int status = core_dirs_check_version(in->env, path, in->message, in->message_size);
+
+    for (size_t i = 0; status == 0 && i < sizeof(parents) / sizeof(parents[0]); i++) {
+        format_parent_path(parents[i], path);
+        path = parents[i];
+        status = identity_check_version(in->env, path, in->message, in->message_size);
+    }
+    return status;
+}
+
 int inspect_path(struct env *env, const char *path, const struct inspect_callbacks *callbacks, void *data,
                  struct inspect_summary *summary, char *message, size_t message_size)
 {
@@ -412,7 +429,9 @@ int inspect_path(struct env *env, const char *path, const struct inspect_callbac
         snprintf(message, message_size, "the path is empty or too long");
         return ERR_INVALID_ARGUMENT;
     }
-    int status;
+    int status = check_version(&in, clean);
+    if (status != 0)
+        return status;
     if (env_dir_list(env, clean, list_entry, &l) == 0) {
         status = inspect_directory(&in, clean, &l);
     } else if ((status = env_file_open(env, clean, ENV_READ, &file)) == 0) {

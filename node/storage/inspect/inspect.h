@@ -18,7 +18,7 @@ struct inspect_identity {
     const char *path;
     uint32_t node_id;
     const char *cluster_id;
-    uint32_t version;
+    uint32_t feature_level;
 };
 
 struct inspect_segment {
@@ -80,7 +80,7 @@ enum inspect_journal_type {
 struct inspect_journal_record {
     const char *path;
     uint64_t position; /* Byte position of the frame that contains the record. */
-    uint64_t round;    /* Number of that frame. */
+    uint64_t frame;    /* Number of that frame. */
     enum inspect_journal_type type;
     uint64_t raft_group_id;
     uint64_t term, vote;             /* Set in HARD_STATE records. */

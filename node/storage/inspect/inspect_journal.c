@@ -15,11 +15,11 @@ const char *inspect_journal_type_name(enum inspect_journal_type type)
     case INSPECT_JOURNAL_SNAPSHOT:
         return "snapshot";
     case INSPECT_JOURNAL_DURABLE_INDEX:
-        return "floor";
+        return "durable_index";
     case INSPECT_JOURNAL_CORRUPT:
-        return "damaged";
+        return "corrupt";
     case INSPECT_JOURNAL_DELETE:
-        return "forget";
+        return "delete";
     case INSPECT_JOURNAL_FETCHED:
         return "fetched";
     case INSPECT_JOURNAL_COMMIT:
@@ -100,12 +100,12 @@ static void apply_record(struct inspect *in, const struct inspect_journal_record
 
 /* ---- records ---- */
 
-static void show_record(struct inspect *in, const char *path, uint64_t position, uint64_t round,
+static void show_record(struct inspect *in, const char *path, uint64_t position, uint64_t frame,
                         const struct journal_record *r)
 {
     struct inspect_journal_record shown = {.path = path,
                                            .position = position,
-                                           .round = round,
+                                           .frame = frame,
                                            .type = (enum inspect_journal_type)r->type,
                                            .raft_group_id = r->raft_group_id};
 
@@ -142,31 +142,34 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
 }
 
 /* Reports all frames except those that end within the first `skip` bytes, and then checks the rest of the
- * file. */
-static void show_frames(struct inspect *in, const char *path, const struct bytes *content,
-                        uint64_t next_frame_number, size_t skip)
+ * file. Returns 0 or ERR_UNSUPPORTED_VERSION. */
+static int show_frames(struct inspect *in, const char *path, const struct bytes *content,
+                       const struct journal_header *header, size_t skip)
 {
+    uint64_t next_frame_number = header->first_frame_number;
     size_t at = JOURNAL_HEADER_SIZE;
     struct journal_record record;
     struct reader body;
-    uint64_t round;
+    uint64_t frame;
     int result = 0;
 
-    while (journal_frame_decode(content->data + at, content->size - at, &round, &body) == 0) {
+    while (journal_frame_decode(content->data + at, content->size - at, header->id, &frame, &body) == 0) {
         size_t size = JOURNAL_FRAME_HEADER_SIZE + reader_left(&body);
         bool shown = at + size > skip;
-        if (shown && round != next_frame_number)
+        if (shown && frame != next_frame_number)
             inspect_problem(in, INSPECT_CORRUPTION, path, at, "found frame %" PRIu64 ", expected %" PRIu64,
-                            round, next_frame_number);
+                            frame, next_frame_number);
         while (shown && (result = journal_record_decode(&body, &record)) == 1)
-            show_record(in, path, at, round, &record);
+            show_record(in, path, at, frame, &record);
+        if (result == ERR_UNSUPPORTED_VERSION)
+            return inspect_failed(in, result, path);
         if (shown && result < 0)
             inspect_problem(in, INSPECT_CORRUPTION, path, at, "a record in this frame cannot be decoded");
         in->summary->bytes += shown ? size : 0;
-        next_frame_number = round + 1;
+        next_frame_number = frame + 1;
         at += size;
     }
-    int64_t valid = journal_find_frame(content->data, content->size, at, next_frame_number);
+    int64_t valid = journal_find_frame(content->data, content->size, at, header->id, next_frame_number);
     size_t used = content->size;
     while (used > at && content->data[used - 1] == 0)
         used--;
@@ -176,6 +179,7 @@ static void show_frames(struct inspect *in, const char *path, const struct bytes
     else if (used > at)
         inspect_problem(in, INSPECT_NOTE, path, at,
                         "%zu bytes of an unfinished write, which the node will discard", used - at);
+    return 0;
 }
 
 /* ---- files ---- */
@@ -198,8 +202,8 @@ struct journal_file {
 };
 
 /* Reports one journal copy. If `first` was already reported, only the part that differs from it is
- * reported. */
-static void show_journal(struct inspect *in, const struct journal_file *f, const struct journal_file *first)
+ * reported. Returns 0 or ERR_UNSUPPORTED_VERSION. */
+static int show_journal(struct inspect *in, const struct journal_file *f, const struct journal_file *first)
 {
     struct journal_header header;
     struct inspect_journal shown = {f->path, NULL};
@@ -210,16 +214,19 @@ static void show_journal(struct inspect *in, const struct journal_file *f, const
     if (in->callbacks->journal != NULL)
         in->callbacks->journal(in->data, &shown);
     if (shown.same_as != NULL)
-        return;
+        return 0;
     if (first != NULL)
         inspect_problem(in, INSPECT_NOTE, f->path, same,
                         "the journal's copies differ from here on: one may lack the last frame, and the node "
                         "reconciles them when it starts");
-    if (journal_header_decode(f->content.data, f->content.size, &header) == 0)
-        show_frames(in, f->path, &f->content, header.first_frame_number, same);
-    else
-        inspect_problem(in, INSPECT_CORRUPTION, f->path, 0,
-                        "the journal's header is corrupt, or this is not a journal");
+    int status = journal_header_decode(f->content.data, f->content.size, &header);
+    if (status == 0)
+        return show_frames(in, f->path, &f->content, &header, same);
+    if (status == ERR_UNSUPPORTED_VERSION)
+        return inspect_failed(in, status, f->path);
+    inspect_problem(in, INSPECT_CORRUPTION, f->path, 0,
+                    "the journal's header is corrupt, or this is not a journal");
+    return 0;
 }
 
 static int read_journal(struct inspect *in, struct journal_file *f)
@@ -236,7 +243,7 @@ int inspect_journal(struct inspect *in, const char *path)
     bytes_init(&f.content);
     int status = read_journal(in, &f);
     if (status == 0)
-        show_journal(in, &f, NULL);
+        status = show_journal(in, &f, NULL);
     bytes_close(&f.content);
     return status;
 }
@@ -261,7 +268,7 @@ int inspect_journals(struct inspect *in, const char *directory)
                             "restore it from the other copy");
             status = 0;
         } else if (status == 0) {
-            show_journal(in, f, first);
+            status = show_journal(in, f, first);
             first = f;
         }
     }

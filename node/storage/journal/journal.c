@@ -88,7 +88,7 @@ static void journal_add_frame(struct journal *j, const struct bytes *body)
     struct bytes frame;
 
     bytes_init(&frame);
-    journal_frame_encode(&frame, j->next_frame_number + j->flush.frames++, body);
+    journal_frame_encode(&frame, j->id, j->next_frame_number + j->flush.frames++, body);
     bytes_append(&j->flush.image, frame.data, frame.size);
     bytes_close(&frame);
 }
@@ -103,7 +103,8 @@ static void journal_encode_file(struct journal *j)
 
     bytes_init(&body);
     bytes_clear(&j->flush.image);
-    journal_header_encode(&j->flush.image, j->next_frame_number, j->options.owner);
+    journal_header_encode(&j->flush.image,
+                          (struct journal_header){j->next_frame_number, j->options.owner, j->id});
     j->flush.frames = 0;
     if (j->scrub.index != 0) {
         unsigned char index[8];
@@ -131,7 +132,7 @@ static void journal_encode_flush(struct journal *j)
         journal_encode_file(j);
         return;
     }
-    journal_frame_encode(&j->flush.image, j->next_frame_number, &j->flushing);
+    journal_frame_encode(&j->flush.image, j->id, j->next_frame_number, &j->flushing);
     j->flush.frames = 1;
 }
 

@@ -40,6 +40,7 @@ struct journal {
     struct journal_options options;
     char *directory;
     struct journal_copy copies[JOURNAL_COPIES];
+    uint64_t id;       /* See struct journal_header. */
     uint64_t position; /* End of the valid frames in the file. */
     uint64_t next_frame_number;
     struct list groups; /* In the order of their creation. */

@@ -70,8 +70,9 @@ static int journal_create_files(struct journal *j)
 {
     struct bytes header;
 
+    env_random_bytes(j->options.env, &j->id, sizeof(j->id));
     bytes_init(&header);
-    journal_header_encode(&header, j->next_frame_number, j->options.owner);
+    journal_header_encode(&header, (struct journal_header){j->next_frame_number, j->options.owner, j->id});
     int status = journal_write_new(j, &header);
     bytes_close(&header);
     j->position = JOURNAL_HEADER_SIZE;
@@ -147,8 +148,8 @@ static int scan_replay(struct copy_scan *f, struct journal *j)
 
     f->end = JOURNAL_HEADER_SIZE;
     f->next_frame_number = f->header.first_frame_number;
-    while (journal_frame_decode(f->content.data + f->end, f->content.size - f->end, &frame_number, &body) ==
-           0) {
+    while (journal_frame_decode(f->content.data + f->end, f->content.size - f->end, f->header.id,
+                                &frame_number, &body) == 0) {
         size_t size = JOURNAL_FRAME_HEADER_SIZE + reader_left(&body);
         if (frame_number != f->next_frame_number)
             return ERR_CORRUPT;
@@ -181,8 +182,8 @@ static bool has_lost_frames(const struct copy_scan *f)
 {
     if (f->next_frame_number == f->header.first_frame_number && f->header.first_frame_number > 1)
         return true;
-    return f->torn &&
-           journal_find_frame(f->content.data, f->content.size, f->end + 1, f->next_frame_number) >= 0;
+    return f->torn && journal_find_frame(f->content.data, f->content.size, f->end + 1, f->header.id,
+                                         f->next_frame_number) >= 0;
 }
 
 static int scan_check(struct copy_scan *f)
@@ -191,7 +192,7 @@ static int scan_check(struct copy_scan *f)
     int status = journal_header_decode(f->content.data, f->content.size, &f->header);
 
     if (status == ERR_UNSUPPORTED_VERSION)
-        return scan_fail(f, status, "was written by another version of Flotilla");
+        return scan_fail(f, status, "has the format of another version");
     if (status != 0)
         return scan_fail(f, status, "is corrupt at byte 0");
     if (is_foreign(j, f->header.owner))
@@ -199,6 +200,8 @@ static int scan_check(struct copy_scan *f)
                          (uint32_t)(f->header.owner >> 32),
                          f->header.owner >> 32 == j->options.owner >> 32 ? " of another cluster" : "");
     status = scan_replay(f, NULL);
+    if (status == ERR_UNSUPPORTED_VERSION)
+        return scan_fail(f, status, "has a record of a later version in the frame at byte %" PRIu64, f->end);
     f->torn = !is_zero(f->content.data + f->end, f->content.size - f->end);
     if (status != 0 || has_lost_frames(f))
         return scan_fail(f, ERR_CORRUPT, "is corrupt at byte %" PRIu64, f->end);
@@ -247,11 +250,15 @@ static int scan_merge_later_frames(struct copy_scan *f, const struct copy_scan *
     uint64_t frame_number;
     int64_t at = -1;
 
+    if (corrupt_copy->header.id != 0 && corrupt_copy->header.id != f->header.id)
+        return scan_fail(f, ERR_CORRUPT, "is not a copy of the same journal");
     if (corrupt_copy->header.first_frame_number > f->next_frame_number)
         return scan_fail(f, ERR_CORRUPT, "is older than the other copy");
     f->content.size = f->end;
-    while ((at = journal_find_frame(from->data, from->size, (size_t)(at + 1), f->next_frame_number)) >= 0) {
-        (void)journal_frame_decode(from->data + at, from->size - (size_t)at, &frame_number, &body);
+    while ((at = journal_find_frame(from->data, from->size, (size_t)(at + 1), f->header.id,
+                                    f->next_frame_number)) >= 0) {
+        (void)journal_frame_decode(from->data + at, from->size - (size_t)at, f->header.id, &frame_number,
+                                   &body);
         if (frame_number != f->next_frame_number)
             return scan_fail(f, ERR_CORRUPT, "is older than the other copy");
         bytes_append(&f->content, from->data + at, JOURNAL_FRAME_HEADER_SIZE + reader_left(&body));
@@ -364,6 +371,7 @@ static int journal_resume(struct journal *j, struct copy_scan *best, const struc
 {
     int status = scan_replay(best, j);
 
+    j->id = best->header.id;
     j->position = best->end;
     j->next_frame_number = best->next_frame_number;
     j->outdated = best->header.owner != j->options.owner;

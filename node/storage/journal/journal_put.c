@@ -34,11 +34,15 @@ void journal_put_durable_index_lazy(struct journal *j, uint64_t raft_group_id,
     (void)journal_put_numbers(j, JOURNAL_DURABLE_INDEX, raft_group_id, recorded_durable_index, 0, 8, true);
 }
 
-static uint64_t journal_put_flags(struct journal *j, uint64_t raft_group_id, unsigned char flags)
+static uint64_t journal_put_flags(struct journal *j, uint64_t raft_group_id, uint64_t flags,
+                                  uint64_t end_term, uint64_t end_index)
 {
+    unsigned char payload[JOURNAL_CORRUPT_SIZE];
     struct journal_record record = {
-        JOURNAL_CORRUPT, raft_group_id, &flags, JOURNAL_CORRUPT_SIZE, {flags, 0, 0}};
+        JOURNAL_CORRUPT, raft_group_id, payload, sizeof(payload), {flags, end_term, end_index}};
 
+    for (size_t i = 0; i < sizeof(payload) / 8; i++)
+        store_be64(payload + 8 * i, record.numbers[i]);
     return journal_put(j, &record, false);
 }
 
@@ -49,12 +53,12 @@ uint64_t journal_put_corrupt(struct journal *j, uint64_t raft_group_id, bool cor
     journal_get(j, raft_group_id, &recorded);
     if (corrupt && recorded.wiped)
         return journal_put_wiped(j, raft_group_id);
-    return journal_put_flags(j, raft_group_id, corrupt ? JOURNAL_IS_CORRUPT : 0);
+    return journal_put_flags(j, raft_group_id, corrupt ? JOURNAL_IS_CORRUPT : 0, 0, 0);
 }
 
 uint64_t journal_put_wiped(struct journal *j, uint64_t raft_group_id)
 {
-    return journal_put_flags(j, raft_group_id, JOURNAL_IS_CORRUPT | JOURNAL_IS_WIPED);
+    return journal_put_flags(j, raft_group_id, JOURNAL_IS_CORRUPT | JOURNAL_IS_WIPED, 0, 0);
 }
 
 static bool is_before(uint64_t term, uint64_t index, uint64_t other_term, uint64_t other_index)
@@ -65,8 +69,6 @@ static bool is_before(uint64_t term, uint64_t index, uint64_t other_term, uint64
 static uint64_t journal_put_end(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
                                 uint64_t end_index, bool is_frozen)
 {
-    unsigned char payload[JOURNAL_KNOWN_END_SIZE] = {JOURNAL_IS_CORRUPT |
-                                                     (is_frozen ? JOURNAL_IS_FROZEN : 0)};
     struct journal_group recorded;
 
     journal_get(j, raft_group_id, &recorded);
@@ -78,11 +80,8 @@ static uint64_t journal_put_end(struct journal *j, uint64_t raft_group_id, uint6
         end_term = recorded.known_end_term;
         end_index = recorded.known_end_index;
     }
-    store_be64(payload + 1, end_term);
-    store_be64(payload + 9, end_index);
-    struct journal_record record = {
-        JOURNAL_CORRUPT, raft_group_id, payload, sizeof(payload), {payload[0], end_term, end_index}};
-    return journal_put(j, &record, false);
+    return journal_put_flags(j, raft_group_id, JOURNAL_IS_CORRUPT | (is_frozen ? JOURNAL_IS_FROZEN : 0),
+                             end_term, end_index);
 }
 
 uint64_t journal_put_corrupt_with_end(struct journal *j, uint64_t raft_group_id, uint64_t end_term,

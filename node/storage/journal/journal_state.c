@@ -1,4 +1,5 @@
 /* Maintains the journal's in-memory table of Raft groups. */
+#include "node/base/file_format.h"
 #include "node/storage/journal/journal_internal.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -6,7 +7,7 @@
 /* The maximum size of one group in a compacted file, excluding its snapshot payload. The records are hard
  * state, snapshot, durable index, corrupt, fetched, commit, mark, cleaning and incarnation. */
 enum {
-    GROUP_BYTES = JOURNAL_RECORD_HEADER_SIZE * 9 + 16 + 8 + JOURNAL_KNOWN_END_SIZE + 16 + 16 + 8 +
+    GROUP_BYTES = JOURNAL_RECORD_HEADER_SIZE * 9 + 16 + 8 + JOURNAL_CORRUPT_SIZE + 16 + 16 + 8 +
                   JOURNAL_CLEANING_SIZE + 8
 };
 
@@ -107,7 +108,7 @@ void journal_apply(struct journal *j, const struct journal_record *record)
     }
 }
 
-static unsigned char corruption_flags(const struct journal_group *state)
+static unsigned corruption_flags(const struct journal_group *state)
 {
     unsigned flags = JOURNAL_IS_CORRUPT;
 
@@ -115,7 +116,7 @@ static unsigned char corruption_flags(const struct journal_group *state)
         flags |= JOURNAL_IS_WIPED;
     if (state->is_frozen)
         flags |= JOURNAL_IS_FROZEN;
-    return (unsigned char)flags;
+    return flags;
 }
 
 void journal_cleaning_encode(unsigned char payload[JOURNAL_CLEANING_SIZE], struct log_cleaning cleaning)
@@ -133,7 +134,8 @@ struct journal_record journal_wal_record(unsigned char payload[JOURNAL_WAL_SIZE]
                                     payload,
                                     JOURNAL_WAL_SIZE,
                                     {wal->id, wal->file_bytes, wal->first_file, wal->end_file,
-                                     wal->first_frame, wal->synced_frame, wal->is_damaged}};
+                                     wal->first_frame, wal->synced_frame, wal->is_damaged,
+                                     file_format_of(FILE_WAL).version}};
 
     for (unsigned i = 0; i < JOURNAL_WAL_NUMBERS; i++)
         store_be64(payload + 8 * i, record.numbers[i]);
@@ -152,12 +154,11 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
                               e->state.snapshot.size);
     store_be64(numbers, e->state.recorded_durable_index);
     journal_record_encode(out, JOURNAL_DURABLE_INDEX, e->raft_group_id, numbers, 8);
-    numbers[0] = corruption_flags(&e->state);
-    store_be64(numbers + 1, e->state.known_end_term);
-    store_be64(numbers + 9, e->state.known_end_index);
+    store_be64(numbers, corruption_flags(&e->state));
+    store_be64(numbers + 8, e->state.known_end_term);
+    store_be64(numbers + 16, e->state.known_end_index);
     if (e->state.corrupt)
-        journal_record_encode(out, JOURNAL_CORRUPT, e->raft_group_id, numbers,
-                              e->state.known_end_index != 0 ? JOURNAL_KNOWN_END_SIZE : JOURNAL_CORRUPT_SIZE);
+        journal_record_encode(out, JOURNAL_CORRUPT, e->raft_group_id, numbers, JOURNAL_CORRUPT_SIZE);
     store_be64(numbers, e->state.fetched_from);
     store_be64(numbers + 8, e->state.fetched_after_term);
     if (e->state.fetched_from != 0)

@@ -1,5 +1,6 @@
 /* Reads and writes the trace index of a segment; see trace_file.h. */
 #include "node/storage/trace/trace_file.h"
+#include "node/base/file_format.h"
 #include "node/env/sabotage.h"
 #include "node/storage/segment/walker.h"
 #include "node/storage/trace/log_trace.h"
@@ -26,7 +27,7 @@ static int open_index(const struct trace_source *source, int flags, struct env_f
 static struct trace_extent empty_extent(const struct segment *s)
 {
     unsigned char identity[3 * 8];
-    store_be64(identity, TRACE_FILE_VERSION);
+    file_signature_store(identity, FILE_TRACE_INDEX);
     store_be64(identity + 8, s->header.raft_group_id);
     store_be64(identity + 16, s->header.base_index);
     return (struct trace_extent){.end = segment_begin(s), .crc = crc32c(0, identity, sizeof(identity))};

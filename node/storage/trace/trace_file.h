@@ -14,8 +14,6 @@
 
 #include "node/storage/segment/segment.h"
 
-enum { TRACE_FILE_VERSION = 2 };
-
 struct decode_job;
 
 struct trace_source {

@@ -23,7 +23,7 @@ int wal_pointer_read(struct env *env, const char *path, struct wal_region *regio
     char pointer[FORMAT_PATH_MAX], *text;
 
     wal_pointer_path(pointer, path);
-    int status = text_file_read(env, pointer, POINTER_MAX_BYTES, &text);
+    int status = text_file_read(env, FILE_WAL_POINTER, pointer, POINTER_MAX_BYTES, &text);
     if (status != 0)
         return status == ERR_NOT_A_FILE ? ERR_CORRUPT : status;
     bool is_valid = sscanf(text, "core=%2" SCNu32 " offset=%18" SCNu64 " bytes=%18" SCNu64, &region->core,
@@ -45,7 +45,8 @@ int wal_pointer_write(struct env *env, const char *directory, uint64_t number,
                         region->core, region->offset, region->bytes);
     bytes_init(&lines);
     bytes_append(&lines, text, (size_t)size);
-    int status = text_file_write(env, directory, strrchr(path, '/') + 1, "region.new", &lines);
+    int status =
+        text_file_write(env, FILE_WAL_POINTER, directory, strrchr(path, '/') + 1, "region.new", &lines);
     bytes_close(&lines);
     return status;
 }

@@ -1,8 +1,9 @@
 /* Encodes and decodes the directory of a WAL frame. */
 #include "node/storage/wal/wal_format.h"
+#include "node/base/file_format.h"
 #include "proto/crc32c.h"
 
-enum { MAGIC = 0x464c5746 /* FLWF */, HEADER_SIZE = 40, RECORD_SIZE = 56, CRC_SIZE = 4 };
+enum { HEADER_SIZE = 40, RECORD_SIZE = 56, CRC_SIZE = 4 };
 
 void wal_file_path(char out[FORMAT_PATH_MAX], const char *directory, uint64_t number)
 {
@@ -37,7 +38,7 @@ uint64_t wal_frame_end(const struct wal_frame *frame)
 void wal_directory_encode(struct bytes *out, const struct wal_frame *frame, const struct wal_record *records)
 {
     bytes_clear(out);
-    bytes_put_u32(out, MAGIC);
+    bytes_append(out, file_format_of(FILE_WAL).magic, FILE_MAGIC_SIZE);
     bytes_put_u32(out, frame->record_count);
     bytes_put_u64(out, frame->wal_id);
     bytes_put_u64(out, frame->file);
@@ -81,7 +82,7 @@ bool wal_directory_decode(const unsigned char *data, size_t size, struct wal_fra
 {
     uint64_t record_bytes = 0;
 
-    if (size < HEADER_SIZE || load_be32(data) != MAGIC)
+    if (size < HEADER_SIZE || memcmp(data, file_format_of(FILE_WAL).magic, FILE_MAGIC_SIZE) != 0)
         return false;
     *frame = (struct wal_frame){.record_count = load_be32(data + 4),
                                 .wal_id = load_be64(data + 8),

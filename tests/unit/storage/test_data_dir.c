@@ -1,7 +1,9 @@
 /* Tests that a data directory belongs to one node of one cluster, and to one process at a time. */
+#include "node/storage/core_dirs.h"
 #include "node/storage/data_dir.h"
+#include "node/storage/inspect/inspect.h"
 #include "node/storage/journal/journal_format.h"
-#include "node/storage/text_file.h"
+#include "proto/crc32c.h"
 #include "tests/unit/storage/helper_log.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,19 +54,16 @@ static void test_data_dir_of_other_node_or_cluster_is_rejected(void **state)
     data_dir_close(dir);
 }
 
-static void write_identity(struct fixture *f, const struct test_dir *p, const char *name, unsigned level,
-                           unsigned format)
-{
-    char text[128];
-    struct bytes lines;
+#define LATER_LEVEL "flotilla identity 1\nlevel=1000\nnode=2\ncluster=blue\n"
 
-    bytes_init(&lines);
-    bytes_append(&lines, text,
-                 (size_t)snprintf(text, sizeof(text),
-                                  "flotilla-data\nversion=%u\nnode=2\ncluster=blue\nformat=%u\n", level,
-                                  format));
-    assert_int_equal(text_file_write(f->env, p->path, name, "identity.new", &lines), 0);
-    bytes_close(&lines);
+static void write_identity(const struct test_dir *p, const char *name, const char *lines)
+{
+    char path[HELPER_PATH_MAX + 32];
+
+    file_in(p, name, path);
+    FILE *out = fopen(path, "w");
+    fprintf(out, "%scrc=%08x\n", lines, crc32c(0, lines, strlen(lines)));
+    assert_int_equal(fclose(out), 0);
 }
 
 /* Describes the names, times and contents of all files. */
@@ -78,31 +77,95 @@ static void fingerprint(const struct test_dir *p, char out[128])
     assert_int_equal(pclose(in), 0);
 }
 
-static void test_data_dir_of_other_version_is_rejected_and_left_untouched(void **state)
+static void expect_untouched(struct fixture *f, struct test_dir *p, const char *message)
 {
-    static const struct {
-        unsigned level, format;
-        const char *message;
-    } cases[] = {
-        {FEATURE_LEVEL_MIN - 1, DATA_FORMAT_VERSION, "needs feature level"},
-        {FEATURE_LEVEL_MAX + 1, DATA_FORMAT_VERSION, "needs feature level"},
-        {FEATURE_LEVEL_MIN, DATA_FORMAT_VERSION - 1, "has data format"},
-        {FEATURE_LEVEL_MIN, DATA_FORMAT_VERSION + 1, "has data format"},
-    };
-    struct fixture *f = *state;
-    struct test_dir p = test_dir_in(f);
     struct data_dir *dir;
     char before[128], after[128];
 
+    fingerprint(p, before);
+    assert_int_equal(open_dir(f, p, 2, "blue", &dir), ERR_UNSUPPORTED_VERSION);
+    assert_non_null(strstr(p->message, message));
+    assert_int_equal(data_dir_check(f->env, p->path, 2, "blue", p->message, sizeof(p->message)),
+                     ERR_UNSUPPORTED_VERSION);
+    fingerprint(p, after);
+    assert_string_equal(before, after);
+}
+
+static int inspect(struct fixture *f, struct test_dir *p, const char *name)
+{
+    char path[HELPER_PATH_MAX + 32];
+    struct inspect_summary summary;
+
+    file_in(p, name, path);
+    return inspect_path(f->env, path, &(struct inspect_callbacks){0}, NULL, &summary, p->message,
+                        sizeof(p->message));
+}
+
+static void test_data_dir_of_other_version_is_rejected_and_left_untouched(void **state)
+{
+    static const struct {
+        const char *lines, *message;
+    } cases[] = {
+        {LATER_LEVEL, "needs feature level 1000"},
+        {LATER_LEVEL "more=1\n", "needs feature level 1000"},
+        {"flotilla identity 1\nlevel=1\nnode=2\ncluster=blue\nmore=1\n", "data format of another version"},
+        {"flotilla identity 2\nlevel=1\nnode=2\ncluster=blue\n", "data format of another version"},
+        {"flotilla-data\nversion=1\nnode=2\ncluster=blue\n", "before 1.0"},
+        {"flotilla-data\nversion=10\nnode=0\ncluster=\nformat=23\n", "before 1.0"},
+    };
+    struct fixture *f = *state;
+    struct test_dir p = test_dir_in(f);
+    struct identity identity;
+
     assert_int_equal(mkdir(p.path, 0700), 0);
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        write_identity(f, &p, "identity", cases[i].level, cases[i].format);
-        fingerprint(&p, before);
-        assert_int_equal(open_dir(f, &p, 2, "blue", &dir), ERR_UNSUPPORTED_VERSION);
-        assert_non_null(strstr(p.message, cases[i].message));
-        fingerprint(&p, after);
-        assert_string_equal(before, after);
+    for (int has_identity = 0; has_identity < 2; has_identity++) {
+        for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+            write_identity(&p, has_identity ? "identity" : "identity.copy", cases[i].lines);
+            expect_untouched(f, &p, cases[i].message);
+            /* ERR_NOT_FOUND would start a join. */
+            assert_int_equal(data_dir_read_identity(f->env, p.path, &identity), ERR_UNSUPPORTED_VERSION);
+            assert_int_equal(inspect(f, &p, ""), ERR_UNSUPPORTED_VERSION);
+            assert_int_equal(inspect(f, &p, "groups/0/1.log"), ERR_UNSUPPORTED_VERSION);
+        }
     }
+}
+
+static void on_raised(struct data_dir_level_req *req, int status)
+{
+    (void)req;
+    assert_int_equal(status, 0);
+}
+
+static void test_raised_level_survives_corrupt_identity(void **state)
+{
+    struct fixture *f = *state;
+    struct test_dir p = test_dir_in(f);
+    struct data_dir_level_req req = {.level = 1000};
+    char path[HELPER_PATH_MAX + 32];
+    struct data_dir *dir;
+
+    assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
+    data_dir_raise_feature_level(dir, &req, on_raised);
+    RUN_UNTIL(f->env, data_dir_feature_level(dir) == req.level);
+    data_dir_close(dir);
+    file_in(&p, "identity", path);
+    helper_flip(path, 20, 1);
+    expect_untouched(f, &p, "needs feature level 1000");
+}
+
+static void test_later_level_of_further_core_is_found(void **state)
+{
+    struct fixture *f = *state;
+    struct test_dir p = test_dir_in(f);
+    struct data_dir *dir;
+
+    assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
+    data_dir_close(dir);
+    assert_int_equal(
+        core_dir_create(f->env, p.path, &(struct identity){.feature_level = 1000, .node_id = 100002}), 0);
+    assert_int_equal(core_dirs_check_version(f->env, p.path, p.message, sizeof(p.message)),
+                     ERR_UNSUPPORTED_VERSION);
+    assert_non_null(strstr(p.message, "cores/1 needs feature level 1000"));
 }
 
 static void test_new_data_dir_is_at_lowest_level_at_once_and_old_copy_is_no_obstacle(void **state)
@@ -118,8 +181,8 @@ static void test_new_data_dir_is_at_lowest_level_at_once_and_old_copy_is_no_obst
     assert_int_equal(identity_read(f->env, path, &identity), 0);
     assert_int_equal(identity.feature_level, FEATURE_LEVEL_MIN);
     data_dir_close(dir);
-    /* A start replaces an outdated copy. */
-    write_identity(f, &p, "identity.copy", 1, DATA_FORMAT_VERSION);
+    /* A start replaces the copy of an interrupted upgrade. */
+    write_identity(&p, "identity.copy", LATER_LEVEL);
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
     data_dir_close(dir);
     assert_int_equal(remove(path), 0);
@@ -185,7 +248,7 @@ static void write_journal(const struct test_dir *p, uint64_t owner)
 
     file_in(p, "journal", path);
     bytes_init(&header);
-    journal_header_encode(&header, 1, owner);
+    journal_header_encode(&header, (struct journal_header){.first_frame_number = 1, .owner = owner});
     helper_fill(path, 0, header.data, header.size);
     bytes_close(&header);
 }
@@ -222,37 +285,18 @@ static void test_lost_identity_file_is_restored_from_journal(void **state)
 
 static void test_data_dir_without_identity_or_current_copy_is_rejected_and_left_untouched(void **state)
 {
-    static const struct {
-        unsigned level; /* 0 stands for a lost copy. */
-        unsigned format;
-    } copies[] = {{0, 0},
-                  {1, DATA_FORMAT_VERSION},
-                  {FEATURE_LEVEL_MAX + 1, DATA_FORMAT_VERSION},
-                  {FEATURE_LEVEL_MIN, 1000}};
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
-    struct data_dir *dir;
-    char path[HELPER_PATH_MAX + 32], before[128], after[128];
+    char path[HELPER_PATH_MAX + 32];
 
     assert_int_equal(mkdir(p.path, 0700), 0);
     write_journal(&p, identity_owner(&(struct identity){.node_id = 2, .cluster_id = "blue"}));
+    expect_untouched(f, &p, "feature level is unknown");
     file_in(&p, "identity", path);
-    for (size_t i = 0; i < sizeof(copies) / sizeof(copies[0]); i++) {
-        if (copies[i].level != 0)
-            write_identity(f, &p, "identity.copy", copies[i].level, copies[i].format);
-        for (int is_corrupt = 0; is_corrupt < 2; is_corrupt++) {
-            if (is_corrupt)
-                helper_fill(path, 0, "x", 1);
-            fingerprint(&p, before);
-            assert_int_equal(open_dir(f, &p, 2, "blue", &dir), ERR_UNSUPPORTED_VERSION);
-            assert_non_null(strstr(p.message, "feature level 10"));
-            assert_int_equal(data_dir_check(f->env, p.path, 2, "blue", p.message, sizeof(p.message)),
-                             ERR_UNSUPPORTED_VERSION);
-            fingerprint(&p, after);
-            assert_string_equal(before, after);
-        }
-        assert_int_equal(remove(path), 0);
-    }
+    helper_fill(path, 0, "x", 1);
+    expect_untouched(f, &p, "feature level is unknown");
+    write_identity(&p, "identity.copy", LATER_LEVEL);
+    expect_untouched(f, &p, "needs feature level 1000");
 }
 
 static void note_group(void *data, uint64_t raft_group_id)
@@ -334,6 +378,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_data_dir_of_other_node_or_cluster_is_rejected),
+        TEST(test_raised_level_survives_corrupt_identity),
+        TEST(test_later_level_of_further_core_is_found),
         TEST(test_data_dir_cannot_be_opened_twice),
         TEST(test_data_dir_of_other_version_is_rejected_and_left_untouched),
         TEST(test_new_data_dir_is_at_lowest_level_at_once_and_old_copy_is_no_obstacle),

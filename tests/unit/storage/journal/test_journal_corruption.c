@@ -3,6 +3,7 @@
 #include "node/storage/journal/journal_format.h"
 #include "tests/unit/storage/helper_journal.h"
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -62,6 +63,75 @@ static void test_journal_uses_other_copy_when_one_has_torn_tail(void **state)
     tear_tail(*state, 1);
 }
 
+static uint64_t read_id(const struct fixture *f)
+{
+    unsigned char bytes[JOURNAL_HEADER_SIZE];
+    struct journal_header header;
+
+    read_file(f->journal_path, 0, bytes, sizeof(bytes));
+    assert_int_equal(journal_header_decode(bytes, sizeof(bytes), &header), 0);
+    return header.id;
+}
+
+/* A snapshot holds bytes of clients, who can study the journal of a node of their own. */
+static void test_journal_ignores_frame_forged_inside_torn_snapshot(void **state)
+{
+    struct fixture *f = *state;
+    struct bytes forged = {0};
+
+    journal_frame_encode(&forged, read_id(f), 1000, &(struct bytes){0});
+    fixture_close_journal(f);
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++)
+        assert_int_equal(remove(fixture_journal_copy(f, i)), 0);
+    fixture_open_journal(f);
+    struct slice snapshot = slice_copy(forged.data, forged.size);
+    fixture_sync_journal(f, journal_put_snapshot(f->journal, 1, snapshot));
+    fixture_close_journal(f);
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++)
+        helper_flip(fixture_journal_copy(f, i), JOURNAL_HEADER_SIZE, 1);
+    fixture_open_journal(f);
+    fixture_expect_group(f, 1, 0, 0, 0, false, "");
+    slice_unref(&snapshot);
+    bytes_close(&forged);
+}
+
+/* ---- later versions ---- */
+
+/* Appends the fourth frame to one copy only, where it could also pass for a torn tail or for corruption. */
+static void expect_unsupported(struct fixture *f, uint64_t at, unsigned type, uint64_t first_number,
+                               size_t size)
+{
+    unsigned char payload[JOURNAL_WAL_SIZE + 8] = {0};
+    struct bytes body = {0}, frame = {0};
+    char message[512];
+
+    store_be64(payload, first_number);
+    journal_record_encode(&body, (enum journal_record_type)type, 1, payload, size);
+    journal_frame_encode(&frame, read_id(f), 4, &body);
+    helper_fill(f->journal_path, at, frame.data, frame.size);
+    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_UNSUPPORTED_VERSION);
+    assert_non_null(strstr(message, "later version"));
+    f->journal = NULL;
+    unsigned char *content = helper_content(f->journal_path, at + frame.size);
+    assert_memory_equal(content + at, frame.data, frame.size);
+    free(content);
+    bytes_close(&body);
+    bytes_close(&frame);
+}
+
+static void test_journal_with_unknown_record_is_rejected_and_kept(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t ends[4];
+
+    three_frames(f, ends);
+    expect_unsupported(f, ends[3], JOURNAL_MARK, UINT8_MAX, 8);
+    expect_unsupported(f, ends[3], JOURNAL_CORRUPT, 1 << 16, JOURNAL_CORRUPT_SIZE);
+    for (unsigned type = 0; type <= UINT8_MAX; type++)
+        if (type != JOURNAL_SNAPSHOT)
+            expect_unsupported(f, ends[3], type, 0, JOURNAL_WAL_SIZE + 8);
+}
+
 /* ---- corruption of one copy ---- */
 
 enum { VARIANTS = 7 };
@@ -74,9 +144,9 @@ static void put_foreign(const char *path)
     bytes_init(&file);
     bytes_init(&body);
     bytes_init(&frame);
-    journal_header_encode(&file, 1, 8);
+    journal_header_encode(&file, (struct journal_header){.first_frame_number = 1, .owner = 8, .id = 1});
     for (uint64_t frame_number = 1; frame_number < 9; frame_number++) {
-        journal_frame_encode(&frame, frame_number, &body);
+        journal_frame_encode(&frame, 1, frame_number, &body);
         bytes_append(&file, frame.data, frame.size);
     }
     helper_truncate(path, 0);
@@ -225,6 +295,9 @@ static void test_journal_does_not_use_stale_copy(void **state)
     helper_flip(fixture_journal_copy(f, 1), JOURNAL_HEADER_SIZE, 1);
     assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
     assert_non_null(strstr(message, "is older"));
+    put_foreign(fixture_journal_copy(f, 0)); /* The fixture does not check the owner. */
+    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
+    assert_non_null(strstr(message, "not a copy of the same journal"));
     f->journal = NULL;
 }
 
@@ -337,6 +410,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_journal_discards_last_frame_torn_at_any_byte),
         TEST(test_journal_uses_other_copy_when_one_has_torn_tail),
+        TEST(test_journal_ignores_frame_forged_inside_torn_snapshot),
+        TEST(test_journal_with_unknown_record_is_rejected_and_kept),
         TEST(test_journal_restores_corrupt_copy_from_intact_one),
         TEST(test_journal_merges_copies_that_lost_different_frames),
         TEST(test_corrupt_journal_copy_is_restored_once_full_disk_has_space),

@@ -79,8 +79,10 @@ static size_t check_frames(const struct fixture *f)
     unsigned char *content = helper_content(f->journal_path, size);
     struct reader body;
     uint64_t frame_number;
+    struct journal_header header;
 
-    while (journal_frame_decode(content + at, size - at, &frame_number, &body) == 0) {
+    assert_int_equal(journal_header_decode(content, size, &header), 0);
+    while (journal_frame_decode(content + at, size - at, header.id, &frame_number, &body) == 0) {
         assert_in_range(reader_left(&body), 0, 2 * FRAME_BYTES);
         at += JOURNAL_FRAME_HEADER_SIZE + reader_left(&body);
         end = reader_left(&body) > 0 ? at : end;
