@@ -145,5 +145,7 @@ void doctor_disk(struct doctor_report *r, const struct node_config *config)
     }
     check_file_system(r, directory);
     check_free_space(r, directory);
-    check_sync(r, directory);
+    if (is_ours) { /* The measurement writes a file, and a rejected directory must stay untouched. */
+        check_sync(r, directory);
+    }
 }
