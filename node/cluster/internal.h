@@ -136,6 +136,7 @@ struct controller {
     uint64_t since_ns;   /* Time at which this node became the controller, or 0 if it is not. */
     bool is_registering; /* A command that registers a founder is in flight. */
     bool is_creating_offsets;
+    bool is_upgrading;  /* See upgrade/automatic.h. */
     bool is_activating; /* A command that makes a joining node active is in flight. */
     uint64_t joins_total;
 };
@@ -170,7 +171,7 @@ struct access_state {
 struct queue_batches {
     struct list waiting; /* The changes that are not in a batch yet. */
     struct fair_pool waiting_bytes;
-    struct list rejected;           /* The changes that only await their callback. */
+    struct list rejected; /* The changes that only await their callback. */
     struct env_timer rejection_timer;
     struct list refreshing;         /* The committed changes of policies whose virtual host is still stale. */
     struct env_timer refresh_timer; /* Runs between two slices of the refresh. */

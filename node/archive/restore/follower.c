@@ -9,6 +9,7 @@
 #include "node/archive/restore/internal.h"
 #include "node/archive/restore/reader.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/upgrade/automatic.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/format.h"
 #include "node/storage/journal/journal.h"
@@ -451,6 +452,25 @@ static void give_up(struct archive_follower *f, const char *reason)
     end_pass(f, RETRY_MIN_MS);
 }
 
+/* A standby continues the archive after its newest cut, whereas a restore may go back to before an upgrade.
+ */
+static uint32_t needed_level(const struct archive_follower *f)
+{
+    return (f->job->is_standby ? f->history.newest : f->history.found)->feature_level;
+}
+
+/* A cluster stores nothing above its own level, and must not fence a primary that it cannot replace. */
+static void await_upgrade(struct archive_follower *f)
+{
+    char message[RESTORE_MESSAGE_SIZE];
+    cluster_upgrade_automatically(options(f)->cluster, needed_level(f));
+    snprintf(message, sizeof message,
+             "the archive has feature level %" PRIu32 ", but this cluster only %" PRIu32
+             "; it raises its level as soon as all its nodes are up and run the new version",
+             needed_level(f), metadata_feature_level(restore_metadata(f->restore)));
+    retry(f, message);
+}
+
 static void on_catalog_loaded(struct history_req *req, int status)
 {
     struct archive_follower *f = req->data;
@@ -469,6 +489,8 @@ static void on_catalog_loaded(struct history_req *req, int status)
         fail_read(f, status, req->bad_cut, req->message);
     } else if (objection != NULL) {
         give_up(f, objection);
+    } else if (needed_level(f) > metadata_feature_level(restore_metadata(f->restore))) {
+        await_upgrade(f);
     } else if (!seals(f) && req->found->branch != f->job->branch) {
         follow_branch(f);
     } else if (seals(f) && req->found->id != f->job->cut_id) {

@@ -1,7 +1,9 @@
 /* Tasks that the controller runs without a request. It adds the founders to the metadata, so that they
- * are listed even before their first start. In a new cluster, it also creates __consumer_offsets. */
+ * are listed even before their first start. In a new cluster, it also raises the feature level and creates
+ * __consumer_offsets. */
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/nodes/join.h"
+#include "node/cluster/upgrade/automatic.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -109,10 +111,17 @@ static void create_offsets_topic(struct cluster *c)
         metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) != NULL) {
         return;
     }
+    bool may_wait = env_now_ns(c->env) - controller->since_ns < bootstrap_wait_ns;
     /* Being reachable is not enough: if the first controller crashes, a node that has stored nothing is
      * treated as wiped, and a partition with a majority of wiped replicas needs manual recovery. */
-    if (!(controller_all_in_sync(c) && knows_layout(c)) &&
-        env_now_ns(c->env) - controller->since_ns < bootstrap_wait_ns) {
+    if (!(controller_all_in_sync(c) && knows_layout(c)) && may_wait) {
+        return;
+    }
+    /* No node is ready without the topic, so the first clients find the level that the founders support. */
+    if (may_wait) {
+        cluster_upgrade_automatically(c, cluster_available_feature_level(c));
+    }
+    if (controller->is_upgrading) {
         return;
     }
     struct plan plan = {0};

@@ -1,7 +1,9 @@
 /* Coordinates an upgrade: checks the nodes' versions, probes the nodes, asks them to prepare, and then asks
  * the controller to raise the level. See upgrade.h. */
 #include "node/cluster/internal.h"
+#include "node/cluster/upgrade/automatic.h"
 #include "proto/error.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -11,6 +13,7 @@
 /* Preparing takes two disk syncs. The node that runs the upgrade polls for completion, so the other nodes
  * need no per-request state. */
 static const uint64_t poll_interval_ns = 10 * NS_PER_MS;
+static const uint64_t automatic_timeout_ms = 5000;
 
 struct participant {
     struct upgrade *upgrade;
@@ -28,6 +31,7 @@ struct upgrade {
     /* The level that the nodes are asked to prepare for. It is FEATURE_LEVEL_MIN during the probe: every node
      * is prepared for that level, so the request changes nothing and only proves that the node responds. */
     uint32_t level;
+    uint32_t max_level; /* The upgrade goes no further, even if all nodes could. */
     uint64_t probe_deadline_ns;
     uint64_t deadline_ns;
     struct env_timer timer;
@@ -258,7 +262,7 @@ static void check_nodes(struct env_timer *timer)
     struct cluster *c = u->cluster;
     struct cluster_op *op = u->op;
     op->previous_feature_level = metadata_feature_level(c->metadata_log.metadata);
-    op->feature_level = cluster_available_feature_level(c);
+    op->feature_level = (uint32_t)min_u64(cluster_available_feature_level(c), u->max_level);
     bool can_rise = op->feature_level > op->previous_feature_level;
     if (!can_rise && highest_supported(c) > op->feature_level) {
         fail_blocked(u, op->feature_level + 1, false);
@@ -281,7 +285,8 @@ bool upgrade_is_incomplete(const struct cluster *c)
     return c->membership.is_loaded && c->prepared.wanted > metadata_feature_level(c->metadata_log.metadata);
 }
 
-void cluster_upgrade(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op))
+static void start_upgrade(struct cluster *c, struct cluster_op *op, uint32_t max_level,
+                          void (*cb)(struct cluster_op *op))
 {
     struct upgrade *u = memory_zalloc(sizeof *u + c->peer_count * sizeof u->participants[0]);
     u->participant_count = c->peer_count;
@@ -291,6 +296,7 @@ void cluster_upgrade(struct cluster *c, struct cluster_op *op, void (*cb)(struct
     cluster_op_begin(op, c->env, cb);
     u->cluster = c;
     u->op = op;
+    u->max_level = max_level;
     uint64_t timeout_ns = (op->timeout_ms != 0 ? op->timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;
     uint64_t probe_ns = ATTEMPT_TIMEOUT_MS * NS_PER_MS;
     u->deadline_ns = env_now_ns(c->env) + timeout_ns;
@@ -300,6 +306,33 @@ void cluster_upgrade(struct cluster *c, struct cluster_op *op, void (*cb)(struct
     list_push(&c->upgrades, &u->node);
     env_timer_start(c->env, &u->timer, 0, check_nodes);
     async_submitted(&op->async);
+}
+
+void cluster_upgrade(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op))
+{
+    start_upgrade(c, op, UINT32_MAX, cb);
+}
+
+static void on_automatic_upgrade_done(struct cluster_op *op)
+{
+    struct cluster *c = op->data;
+    c->controller.is_upgrading = false;
+    free(op);
+    cluster_wake(c);
+}
+
+void cluster_upgrade_automatically(struct cluster *c, uint32_t level)
+{
+    if (c->phase != CLUSTER_RUNNING || !c->metadata_log.is_ready || c->controller.is_upgrading ||
+        level <= metadata_feature_level(c->metadata_log.metadata) ||
+        level > cluster_available_feature_level(c)) {
+        return;
+    }
+    struct cluster_op *op = memory_zalloc(sizeof *op);
+    op->data = c;
+    op->timeout_ms = automatic_timeout_ms;
+    c->controller.is_upgrading = true;
+    start_upgrade(c, op, level, on_automatic_upgrade_done);
 }
 
 void upgrades_close(struct cluster *c)
