@@ -7,6 +7,7 @@
 #include "node/cluster/recovery/recovery.h"
 #include "node/consensus/image.h"
 #include "node/env/limit_usage.h"
+#include "node/rpc/cluster_level.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -64,7 +65,9 @@ void cluster_wake(struct cluster *c)
 
 static void on_metadata_changed(void *data)
 {
-    cluster_wake(data);
+    struct cluster *c = data;
+    rpc_set_cluster_level(c->options.rpc, metadata_feature_level(c->metadata_log.metadata));
+    cluster_wake(c);
 }
 
 static void on_metadata_joined(void *data)

@@ -70,7 +70,7 @@ static void explain(const struct cluster *c, const struct change *change, const 
         limit_reached(c->env, limit);
         text = limit_message(c->env, limit);
     }
-        snprintf(op->text, sizeof op->text, "%s", text);
+    snprintf(op->text, sizeof op->text, "%s", text);
 }
 
 static void complete(struct cluster *c, struct change *change, const struct queue_batch *b)
@@ -254,7 +254,9 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
     cluster_op_begin(op, c->env, cb);
     op->queue_id = 0;
     change->bytes = size + CHANGE_OVERHEAD_BYTES;
-    op->status = size > QUEUE_CHANGE_BYTES_MAX ? ERR_TOO_LARGE : 0;
+    op->status = size > QUEUE_CHANGE_BYTES_MAX
+                     ? ERR_TOO_LARGE
+                     : metadata_log_check_level(&c->metadata_log, &record->base, op->text, sizeof op->text);
     if (op->status == 0 &&
         !fair_pool_take(&c->queues.waiting_bytes, op->requester != NULL ? op->requester : FAIR_EVERYONE,
                         false, change->bytes, &change->hold))
@@ -262,7 +264,7 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
     if (op->status == ERR_TOO_LARGE)
         snprintf(op->text, sizeof op->text, "the definition has %zu bytes, allowed: at most %d", size,
                  QUEUE_CHANGE_BYTES_MAX);
-    else if (op->status != 0)
+    else if (op->status == ERR_OVERLOADED)
         limit_format(c->env, LIMIT_DEFINITION_BYTES, op->text, sizeof op->text);
 
     if (op->status != 0) {

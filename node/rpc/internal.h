@@ -230,6 +230,7 @@ struct rpc {
     char *cluster_id;
     uint64_t session;
     struct feature_range feature_levels;
+    uint32_t cluster_level; /* See cluster_level.h. */
     struct env_listener *listener;
     char *local_host;            /* Where this machine reaches `listener`, and so those of the other cores. */
     struct peer_address address; /* This node's own. */

@@ -7,6 +7,7 @@
  * receiver separately limits the requests that its handlers have not finished, including those that have
  * already timed out at the sender. */
 #include "node/env/limit_usage.h"
+#include "node/rpc/cluster_level.h"
 #include "node/rpc/idle_links.h"
 #include "node/rpc/internal.h"
 #include "proto/util/units.h"
@@ -149,6 +150,8 @@ static int admit_outbound(struct rpc_peer *p, enum rpc_request_type type, const 
 {
     if (!peer_is_up(p) || p->rpc->closing || (p->is_silent && is_for_leader(type)))
         return ERR_UNREACHABLE;
+    if (!rpc_cluster_has_feature(p->rpc, FEATURE_PEER_REQUEST, type))
+        return ERR_UNSUPPORTED;
     if (!fits_into_frame(body))
         return ERR_TOO_LARGE;
     if (!window_is_full(&p->sent, &p->rpc->options))

@@ -1,6 +1,7 @@
 /* Creation and shutdown of the RPC layer, its observers, dispatch by frame type, and feature level checks. */
 #include "node/config/address.h"
 #include "node/env/limit_usage.h"
+#include "node/rpc/cluster_level.h"
 #include "node/rpc/internal.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -64,6 +65,7 @@ struct rpc *rpc_create(const struct rpc_options *options)
     rpc->options.cluster_id = rpc->cluster_id;
     env_random_bytes(options->env, &rpc->session, sizeof rpc->session);
     rpc->feature_levels = (struct feature_range){FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX};
+    rpc->cluster_level = FEATURE_LEVEL_MIN;
     list_init(&rpc->peers);
     list_init(&rpc->inbounds);
     list_init(&rpc->tunnels);
@@ -249,6 +251,16 @@ void rpc_set_feature_levels(struct rpc *rpc, struct feature_range levels)
         if (p->state == PEER_UP && p->max_feature_level < levels.min)
             peer_fail(p, ERR_UNSUPPORTED_VERSION, "upgrade");
     }
+}
+
+void rpc_set_cluster_level(struct rpc *rpc, uint32_t level)
+{
+    rpc->cluster_level = level;
+}
+
+bool rpc_cluster_has_feature(const struct rpc *rpc, enum feature_kind kind, uint32_t number)
+{
+    return feature_level_of(kind, number) <= rpc->cluster_level;
 }
 
 uint32_t rpc_peer_max_feature_level(const struct rpc *rpc, uint32_t node_id)

@@ -1,7 +1,9 @@
 /* The send queue of a link. Frame heads and headers are packed into a shared buffer, payloads are referenced,
  * and a deferred task passes everything to the socket in one write at the end of the loop iteration. */
 #include "node/env/limit_usage.h"
+#include "node/env/sabotage.h"
 #include "node/env/work/flush_task.h"
+#include "node/rpc/cluster_level.h"
 #include "node/rpc/internal.h"
 #include <stdlib.h>
 #include <string.h>
@@ -200,6 +202,9 @@ static int check_link(const struct rpc_peer *p, const struct rpc_message *messag
 {
     if (!peer_is_up(p))
         return ERR_CLOSED;
+    if (!rpc_cluster_has_feature(p->rpc, FEATURE_PEER_FRAME, message->type) &&
+        !env_sabotaged(p->rpc->options.env, SABOTAGE_FRAME_UNGATED))
+        return ERR_UNSUPPORTED;
     return is_full(p) && !message->ignores_queue_limit ? ERR_OVERLOADED : 0;
 }
 

@@ -376,6 +376,9 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     o->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     list_push(&c->operations, &o->node);
     op->status = request_check_size(request, op->text, sizeof op->text);
+    if (op->status == 0) {
+        op->status = metadata_log_check_level(&c->metadata_log, &request->base, op->text, sizeof op->text);
+    }
     if (op->status != 0) {
         /* The callback must not run inside this call. */
         env_timer_start(c->env, &o->timer, 0, on_rejected);

@@ -2,6 +2,7 @@
  * after a failure. */
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/base/assert.h"
+#include "node/base/features.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/consensus/wire/message.h"
@@ -534,12 +535,24 @@ static size_t proposed_bytes(struct metadata_log *g)
     return bytes;
 }
 
+int metadata_log_check_level(const struct metadata_log *g, const ProtobufCMessage *message, char *reason,
+                             size_t reason_size)
+{
+    if (env_sabotaged(g->options.env, SABOTAGE_COMMAND_UNGATED)) {
+        return 0;
+    }
+    return feature_check_message(message, metadata_feature_level(g->metadata), reason, reason_size);
+}
+
 int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p,
                          const Flotilla__MetadataEntry *entry,
                          void (*cb)(struct metadata_log_proposal *p, int status))
 {
     if (g->group == NULL || !g->is_ready) {
         return ERR_NOT_LEADER;
+    }
+    if (metadata_log_check_level(g, &entry->base, NULL, 0) != 0) {
+        return ERR_UNSUPPORTED;
     }
     p->bytes = flotilla__metadata_entry__get_packed_size(entry);
     if (!metadata_space_admits(&g->space, g->metadata, entry, proposed_bytes(g) + p->bytes,

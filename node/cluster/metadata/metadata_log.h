@@ -128,5 +128,9 @@ struct metadata_log_proposal {
 int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p,
                          const Flotilla__MetadataEntry *entry,
                          void (*cb)(struct metadata_log_proposal *p, int status));
+/* Runs feature_check_message at this node's level. metadata_log_propose returns the same error. The node that
+ * submits a change checks it too, because an older controller would not recognize a new value. */
+int metadata_log_check_level(const struct metadata_log *g, const ProtobufCMessage *message, char *reason,
+                             size_t reason_size);
 
 #endif

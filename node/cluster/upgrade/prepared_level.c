@@ -1,5 +1,6 @@
 /* Implements this node's part of the first phase of an upgrade (see upgrade.h). */
 #include "node/cluster/internal.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>
 
@@ -11,6 +12,9 @@ static void raise_target_level(struct cluster *c, uint32_t level)
         return;
     }
     c->prepared.wanted = level;
+    if (env_sabotaged(c->env, SABOTAGE_OLD_PEER_ACCEPTED)) {
+        level = FEATURE_LEVEL_MIN;
+    }
     rpc_set_feature_levels(c->options.rpc, (struct feature_range){level, c->self.max_feature_level});
 }
 
@@ -65,7 +69,8 @@ int prepared_level_raise(struct cluster *c, uint32_t level)
     if (level > c->self.max_feature_level) {
         return ERR_UNSUPPORTED_VERSION;
     }
-    if (data_dir_feature_level(c->options.data_dir) >= level) {
+    if (data_dir_feature_level(c->options.data_dir) >= level ||
+        env_sabotaged(c->env, SABOTAGE_LEVEL_UNRECORDED)) {
         return 0;
     }
     raise_target_level(c, level);

@@ -5,6 +5,7 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
+#include "node/rpc/cluster_level.h"
 
 enum { MAX_PER_APPEND = 4096 };
 
@@ -159,11 +160,19 @@ int raft_group_propose(struct raft_group *g, struct proposal *p, const struct sl
     return 0;
 }
 
+/* Works like raft_group_check_proposal for a control entry. */
+static int check_control(const struct raft_group *g, enum batch_control_type type, size_t size)
+{
+    if (!rpc_cluster_has_feature(g->consensus->options.rpc, FEATURE_CONTROL_ENTRY, type))
+        return ERR_UNSUPPORTED;
+    return raft_group_check_proposal(g, size);
+}
+
 int raft_group_propose_command(struct raft_group *g, struct proposal *p, enum batch_control_type type,
                                int64_t offset, void (*cb)(struct proposal *p, int status))
 {
     struct bytes encoded;
-    int rv = raft_group_check_proposal(g, BATCH_COMMAND_SIZE);
+    int rv = check_control(g, type, BATCH_COMMAND_SIZE);
     if (rv != 0)
         return rv;
     assign_position(g, p, cb);
@@ -178,7 +187,7 @@ int raft_group_propose_compact(struct raft_group *g, struct proposal *p, const s
                                void (*cb)(struct proposal *p, int status))
 {
     struct bytes encoded;
-    int rv = raft_group_check_proposal(g, BATCH_COMPACT_SIZE);
+    int rv = check_control(g, BATCH_CONTROL_COMPACT, BATCH_COMPACT_SIZE);
     if (rv != 0)
         return rv;
     assign_position(g, p, cb);
@@ -194,6 +203,9 @@ int raft_group_propose_state(struct raft_group *g, struct proposal *p, const voi
 {
     if (size > g->consensus->options.max_batch_bytes - BATCH_HEADER_SIZE - BATCH_CONTROL_BODY_SIZE)
         return ERR_INVALID_ARGUMENT;
+    if (!rpc_cluster_has_feature(g->consensus->options.rpc, FEATURE_STATE_ENTRY,
+                                 batch_state_kind_of(entry, size)))
+        return ERR_UNSUPPORTED;
     int rv = check_writable_leader(g);
     if (rv != 0)
         return rv;

@@ -1,5 +1,6 @@
 /* Replaces node/rpc for the nodes of fake_consensus.h. Requests and responses are deferred tasks. */
 #include "node/rpc/access_order.h"
+#include "node/rpc/cluster_level.h"
 #include "node/rpc/join.h"
 #include "proto/util/memory.h"
 #include "tests/unit/cluster/fake_consensus.h"
@@ -114,6 +115,12 @@ void rpc_set_feature_levels(struct rpc *rpc, struct feature_range levels)
 {
     (void)rpc;
     assert_int_equal(levels.min, FEATURE_LEVEL_MIN);
+}
+
+void rpc_set_cluster_level(struct rpc *rpc, uint32_t level)
+{
+    (void)rpc;
+    (void)level;
 }
 
 uint32_t rpc_peer_max_feature_level(const struct rpc *rpc, uint32_t node_id)
