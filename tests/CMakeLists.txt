@@ -108,6 +108,8 @@ function(unit_tests layer)
   endforeach()
 endfunction()
 
+add_subdirectory(next)
+
 # The simulated environment: hosts on one virtual clock, see sim/env/env_sim.h.
 file(GLOB SIM_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/env/*.c)
 add_library(sim_env STATIC ${SIM_SOURCES})
@@ -176,6 +178,7 @@ target_link_libraries(test_support PUBLIC app sim_env test_certificates ${CMOCKA
 foreach(layer net config bucket remote archive session service monitor frontend app)
   unit_tests(${layer} test_support)
 endforeach()
+target_link_libraries(unit_app_upgrade PRIVATE next_version)
 foreach(name keys restore topic_copy)
   test(unit/archive/remote/${name}_long LONG SIMULATED COMMAND unit_archive_remote_${name} --long)
 endforeach()

@@ -1,11 +1,13 @@
 /* Tests feature levels on three simulated nodes: the upgrade, the exclusion of older binaries, unknown
- * metadata commands and the trimming of the metadata log. A node imitates a newer binary that also supports
- * NEXT. */
+ * metadata commands and the trimming of the metadata log. The program is the next version (tests/next), whose
+ * nodes can also run as the current one. */
 #include "node/app/node_internal.h"
+#include "node/base/features.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/commands.h"
 #include "node/env/env_ops.h"
 #include "node/env/thresholds.h"
+#include "tests/next/next.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/router_clients.h"
@@ -113,20 +115,31 @@ static bool reports_incomplete_upgrade(const struct local_nodes *cluster, unsign
     return false;
 }
 
-static int set_up_new(void **state)
+/* Founds a cluster whose first `next_count` nodes run the next version. */
+static struct local_nodes *found_cluster(unsigned next_count)
 {
     static struct local_nodes cluster;
-    *state = &cluster;
-    local_nodes_open_simulated(&cluster, unit_seed(), NODES, NULL);
+    local_nodes_start_simulated(&cluster, unit_seed(), NODES);
+    for (unsigned i = 0; i < NODES; i++)
+        local_nodes_stop_node(&cluster, i, false);
+    for (unsigned i = 0; i < NODES; i++) {
+        replace_disk(&cluster, i);
+        local_nodes_env(&cluster, i)->max_feature_level = i < next_count ? NEXT : CURRENT;
+        local_nodes_start_node(&cluster, i);
+    }
     AWAIT(&cluster, is_settled(&cluster));
+    return &cluster;
+}
+
+static int set_up_new(void **state)
+{
+    *state = found_cluster(0);
     return 0;
 }
 
 static int set_up_mixed(void **state)
 {
-    set_up_new(state);
-    for (unsigned i = 0; i < OLD; i++)
-        restart_with_max_level(*state, i, NEXT);
+    *state = found_cluster(OLD);
     return 0;
 }
 
@@ -149,6 +162,11 @@ static void test_new_cluster_has_queues_although_one_node_stops_at_the_first_ele
     test_publish(&publisher, "jobs", 3);
     test_publisher_confirm(&publisher);
     publisher_destroy(publisher.publisher);
+}
+
+static void test_new_cluster_is_ready_at_the_level_that_all_founders_support(void **state)
+{
+    assert_levels(*state = found_cluster(NODES), NEXT);
 }
 
 /* ---- the upgrade ---- */
@@ -290,12 +308,80 @@ static void test_old_binary_on_empty_disk_is_rejected_as_peer(void **state)
     AWAIT(cluster, data_dir_feature_level(cluster->nodes[OLD]->data_dir) == NEXT);
 }
 
-/* ---- unknown commands ---- */
+/* ---- what the next level adds ---- */
+
+enum { NEXT_NUMBER = 200 /* That of the unused rows in tests/next/changes.cmake. */ };
 
 static void on_proposal_done(struct proposal *p, int status)
 {
     (void)p, (void)status;
 }
+
+static void test_additions_are_used_only_after_the_upgrade_and_survive_in_a_snapshot(void **state)
+{
+    struct local_nodes *cluster = *state;
+    struct bytes snapshot = {0};
+    restart_with_max_level(cluster, OLD, NEXT);
+    sim_run_for(cluster->sim, 3 * NS_PER_S);
+    assert_int_equal(next_usage_of(cluster->nodes[0]).marks, 0);
+    assert_int_equal(next_usage_of(cluster->nodes[0]).greetings_received, 0);
+    assert_int_equal(upgrade(cluster, false).status, 0);
+    AWAIT(cluster, next_usage_of(cluster->nodes[0]).marks == NODES);
+    AWAIT(cluster, next_usage_of(cluster->nodes[0]).greetings_received > 0);
+
+    struct metadata *copy = metadata_create();
+    metadata_snapshot(metadata_of(cluster, 0), &snapshot);
+    assert_int_equal(metadata_restore(copy, snapshot.data, snapshot.size), 0);
+    assert_int_equal(feature_check_message(&metadata_cluster(copy)->base, CURRENT, NULL, 0), ERR_UNSUPPORTED);
+    metadata_destroy(copy);
+    bytes_close(&snapshot);
+}
+
+static void test_entries_and_requests_of_the_next_level_are_rejected(void **state)
+{
+    struct local_nodes *cluster = *state;
+    struct cluster *c = cluster_of(cluster, cluster_controller(cluster_of(cluster, 0)) - 1);
+    static struct metadata_log_proposal p;
+    static struct rpc_request request;
+    struct raft_group *g = c->metadata_log.group;
+    Flotilla__SetNodeState body = FLOTILLA__SET_NODE_STATE__INIT;
+    const Flotilla__MetadataEntry *entry =
+        METADATA_ENTRY(METADATA_COMMAND(SET_NODE_STATE, .set_node_state = &body));
+    body.state = NODE_LEAVING;
+    assert_int_equal(feature_check_message(&entry->base, CURRENT, NULL, 0), 0);
+    body.state = NEXT_NUMBER;
+    assert_int_equal(metadata_log_propose(&c->metadata_log, &p, entry, NULL), ERR_UNSUPPORTED);
+    assert_int_equal(
+        raft_group_propose_command(g, &p.proposal, (enum batch_control_type)NEXT_NUMBER, 0, on_proposal_done),
+        ERR_UNSUPPORTED);
+    assert_int_equal(raft_group_propose_state(g, &p.proposal, &(uint8_t){NEXT_NUMBER}, 1, on_proposal_done),
+                     ERR_UNSUPPORTED);
+    assert_int_equal(rpc_request_send(c->options.rpc, &request, c->self.id % NODES + 1,
+                                      (enum rpc_request_type)NEXT_NUMBER, &(struct rpc_body){0}, 1000, NULL),
+                     ERR_UNSUPPORTED);
+}
+
+static void test_setting_of_the_next_level_asks_for_the_upgrade_and_spares_its_batch(void **state)
+{
+    struct local_nodes *cluster = *state;
+    bool done[2] = {false, false};
+    struct cluster_op ops[2] = {{.data = &done[0]}, {.data = &done[1]}};
+    Flotilla__QueueSettingRecord setting = FLOTILLA__QUEUE_SETTING_RECORD__INIT, *settings[] = {&setting};
+    Flotilla__AlterQueue body = FLOTILLA__ALTER_QUEUE__INIT;
+    body.settings = settings;
+    body.n_settings = 1;
+    for (unsigned i = 0; i < 2; i++) {
+        setting.name = i == 0 ? "next-setting" : "max-length";
+        cluster_submit(cluster_of(cluster, 0), &ops[i], METADATA_COMMAND(ALTER_QUEUE, .alter_queue = &body),
+                       on_done);
+    }
+    AWAIT(cluster, done[0] && done[1]);
+    assert_int_equal(ops[0].status, ERR_UNSUPPORTED);
+    assert_non_null(strstr(ops[0].message, "next-setting needs feature level"));
+    assert_int_equal(ops[1].status, ERR_UNKNOWN_QUEUE);
+}
+
+/* ---- unknown commands ---- */
 
 /* Proposes, in one loop iteration, an unknown command and then enough valid commands to trigger a
  * snapshot. */
@@ -430,6 +516,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(test_new_cluster_has_queues_although_one_node_stops_at_the_first_election,
                                   local_nodes_tear_down),
+        cmocka_unit_test_teardown(test_new_cluster_is_ready_at_the_level_that_all_founders_support,
+                                  local_nodes_tear_down),
         MIXED(test_mixed_version_cluster_keeps_its_level_and_registers_each_node_once),
         MIXED(test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped),
         MIXED(test_dry_run_reports_level_and_still_allows_rollback),
@@ -438,6 +526,9 @@ int main(void)
         MIXED(test_upgrade_interrupted_while_preparing_reports_end_of_rollback),
         MIXED(test_upgrade_interrupted_while_raising_level_reports_end_of_rollback),
         MIXED(test_old_binary_on_empty_disk_is_rejected_as_peer),
+        MIXED(test_additions_are_used_only_after_the_upgrade_and_survive_in_a_snapshot),
+        MIXED(test_entries_and_requests_of_the_next_level_are_rejected),
+        MIXED(test_setting_of_the_next_level_asks_for_the_upgrade_and_spares_its_batch),
         NEW(test_unknown_command_stops_metadata_replica_even_after_restart),
         NEW(test_controller_rejects_request_with_unknown_field),
         NEW(test_node_behind_trimmed_log_recovers_from_snapshot),
