@@ -137,7 +137,7 @@ def compare(*bench):
 
 
 def measure_cost():
-    for subject, rate in zip((US, "no backup"), compare(lambda result: result["bytes_per_second"] / 1e6, "produce")):
+    for subject, rate in zip((US, "no backup"), compare(lambda result: result["bytes_per_s"] / 1e6, "produce")):
         report.add(subject, "throughput", rate, "MB/s", Target("at least", 0.85, is_ratio=True))
 
 

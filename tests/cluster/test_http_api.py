@@ -268,7 +268,7 @@ def check_queues_and_exchanges(c, nodes):
     assert api("GET", "/bindings" + vhost + "&queue=other")["total"] == 0
     api("POST", "/exchanges/x/messages" + vhost, {"value": "two", "routing_key": "eu.de", "delay_ms": 3600000})
     assert api("POST", "/exchanges/x/messages" + vhost, {"routing_key": "us"}, 409)["code"] == "no_route"
-    api("POST", "/exchanges/x/messages" + vhost, {"routing_key": "us", "allow_unrouted": True})
+    api("POST", "/exchanges/x/messages" + vhost, {"routing_key": "us", "allow_unroutable": True})
     eventually(lambda: [api("GET", queue + vhost)[name] for name in ("ready", "delayed")] == [1, 1])
     assert api("GET", queue + "/dead-letters" + vhost) == {"groups": []}
     assert not api("GET", queue + "/history" + vhost)["omitted"]

@@ -221,7 +221,7 @@ class SecureCluster:
 
     def with_certificate(self, name):
         prefix = os.path.join(self.directory, name)
-        self.flotilla("cert", "issue", name, "--ca", os.path.join(self.security, "ca"), "--out", prefix)
+        self.flotilla("cert", "issue", name, "--ca", os.path.join(self.security, "ca"), "--output", prefix)
         with open(prefix + ".pem", "w") as both, open(prefix + ".key") as key, open(prefix + ".crt") as certificate:
             both.write(key.read() + certificate.read())
         return self.settings("SSL", {"ssl.certificate.location": prefix + ".crt", "ssl.key.location": prefix + ".key"},

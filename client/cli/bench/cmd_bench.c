@@ -129,10 +129,10 @@ static json_t *latency_json(struct samples *s)
 
 static void print_json(struct bench_load_result *r)
 {
-    json_t *root = json_pack("{sI sf sf sf so so}", "records", (json_int_t)r->records, "seconds", r->seconds,
-                             "records_per_second", r->records_per_s, "bytes_per_second", r->bytes_per_s,
-                             "ack_latency_ms", latency_json(&r->acknowledged), "end_to_end_latency_ms",
-                             latency_json(&r->received));
+    json_t *root =
+        json_pack("{sI sf sf sf so so}", "records", (json_int_t)r->records, "seconds", r->seconds,
+                  "records_per_s", r->records_per_s, "bytes_per_s", r->bytes_per_s, "ack_latency_ms",
+                  latency_json(&r->acknowledged), "end_to_end_latency_ms", latency_json(&r->received));
     json_dumpf(root, stdout, JSON_COMPACT | JSON_REAL_PRECISION(10));
     putchar('\n');
     json_decref(root);

@@ -70,7 +70,7 @@ static int issue(const struct cli_command *self, int argc, char **argv)
     struct certificate_request request = {.lifetime_ms = CERTIFICATE_LIFETIME_MS};
     const struct cli_option options[] = {
         AUTHORITY_OPTION(directory),
-        {"out", 'o', CLI_TEXT, &prefix, "PREFIX", "write PREFIX.crt and PREFIX.key (default: NAME)", 0, 0},
+        {"output", 'o', CLI_TEXT, &prefix, "PREFIX", "write PREFIX.crt and PREFIX.key (default: NAME)", 0, 0},
         LIFETIME_OPTION(request.lifetime_ms),
         CRL_URL_OPTION(request.crl_url),
     };

@@ -295,8 +295,10 @@ json_t *display_message_json(const struct flotilla_message *message)
     if (message->state != 0) /* A reply is in no queue. */
         json_object_update_new(
             root, json_pack("{s:o, s:s, s:s, s:I, s:I}", "queue", cli_json_text(message->queue), "id",
-                            display_id(id, message), "state", display_state(message), "deliveries",
-                            (json_int_t)message->deliveries, "failures", (json_int_t)message->failures));
+                            display_id(id, message), "state",
+                            message->state == FLOTILLA_MESSAGE_LEASED ? "in_flight" : display_state(message),
+                            "deliveries", (json_int_t)message->deliveries, "failures",
+                            (json_int_t)message->failures));
     json_object_set_new(root, "timestamp", json_integer(message->timestamp_ms));
     if (message->state == FLOTILLA_MESSAGE_DELAYED)
         json_object_set_new(root, "due", json_integer(message->due_ms));

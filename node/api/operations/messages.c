@@ -59,7 +59,7 @@ static void publish(struct api_call *call, const char *exchange, const char *rou
                                       .routing_key = routing_key,
                                       .delay_ms = api_integer(call, "delay_ms", 0),
                                       .has_delay = api_integer(call, "delay_ms", -1) >= 0,
-                                      .is_mandatory = !api_boolean(call, "allow_unrouted")};
+                                      .is_mandatory = !api_boolean(call, "allow_unroutable")};
     const char *reason = decode_message(call, &publication.record);
     if (reason != NULL) {
         api_fail(call, ERR_INVALID_ARGUMENT, reason);
@@ -120,7 +120,7 @@ static void purge(struct api_call *call)
 static const struct field exchange_body[] = {
     PUBLISH_FIELDS,
     STRING_IN("routing_key", OPTIONAL, 0, QUEUE_NAME_MAX, "The routing key."),
-    BOOLEAN("allow_unrouted", OPTIONAL,
+    BOOLEAN("allow_unroutable", OPTIONAL,
             "If true, a message that no queue receives is dropped without an error."),
     {0},
 };

@@ -115,7 +115,7 @@ def deletion_ends_a_long_poll(cluster, admin):
 
 def certificate_needs_no_key(cluster, admin):
     prefix = os.path.join(cluster.directory, "billing")
-    cluster.flotilla("cert", "issue", "billing", "--ca", cluster.environment["COMPAT_CLUSTER"] + "/security/ca", "--out", prefix)
+    cluster.flotilla("cert", "issue", "billing", "--ca", cluster.environment["COMPAT_CLUSTER"] + "/security/ca", "--output", prefix)
     connect(cluster, PLACEHOLDER, client_cert=(prefix + ".crt", prefix + ".key")).list_queues()
 
 

@@ -74,7 +74,7 @@ struct path {
 
 #define PUBLISH(exchange, key)                                                                               \
     "!publishToExchange {'exchange':'" exchange "','routing_key':'" key "','value':'" SECRET                 \
-    "','allow_unrouted':true};"
+    "','allow_unroutable':true};"
 
 #define REPLACE_ALICE                                                                                        \
     "!deleteUser {'user':'alice'};!createUser {'name':'alice','password':'another password'};"
