@@ -164,8 +164,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} has given up its leaderships because its disk is far slower than the others"}
-      - alert: FlotillaConnectionsRefused
-        expr: increase(flotilla_connections_refused_total[5m]) > 0
+      - alert: FlotillaConnectionsRejected
+        expr: increase(flotilla_connections_rejected_total[5m]) > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has reached max-connections and rejects new clients"}
       - alert: FlotillaProtocolErrors

@@ -193,7 +193,7 @@ static void add_flusher(struct node *n, struct node_metrics *m)
                           "Time to write the batches of one flush to a log's file.", "", &stats->write_ns);
     metrics_add_histogram(&n->metrics, &m->sync, "flotilla_log_sync_seconds",
                           "Time of the fdatasync that ends one flush of a log.", "", &stats->sync_ns);
-    metrics_add_counter(&n->metrics, &m->rounds, "flotilla_log_rounds_total",
+    metrics_add_counter(&n->metrics, &m->rounds, "flotilla_log_flushes_total",
                         "Log flushes (group commits), each of which is a write followed by a sync.", "",
                         &stats->flushes);
     metrics_add_counter(&n->metrics, &m->bytes, "flotilla_log_written_bytes_total", "Bytes written to logs.",

@@ -190,13 +190,13 @@ static const struct setting table[] = {
     {"offsets-partitions", SETTING_NUMBER, FIELD(offsets_partitions), 1, 1000, "16", NULL,
      "Number of partitions of __consumer_offsets. It applies only when the cluster starts for the first "
      "time."},
-    {"voter-replace-delay-ms", SETTING_DURATION, FIELD(voter_replace_delay_ms), 100, DAY, "5min", NULL,
+    {"voter-replace-delay", SETTING_DURATION, FIELD(voter_replace_delay_ms), 100, DAY, "5min", NULL,
      "Time after which a node that is down loses its vote on the metadata to another node, if one is "
      "available. The controller's value applies."},
     {"balancer-moves-per-node", SETTING_NUMBER, FIELD(balancer_moves_per_node), 1, 1000, "2", NULL,
      "Number of partitions that the balancer lets a node receive at a time, and also the number that it lets "
      "a node send. The controller's value applies."},
-    {"replica-refill-delay-ms", SETTING_DURATION, FIELD(replica_refill_delay_ms), 0, 30 * DAY, "30min", NULL,
+    {"replica-refill-delay", SETTING_DURATION, FIELD(replica_refill_delay_ms), 0, 30 * DAY, "30min", NULL,
      "Time for which a node must be down before its replicas are rebuilt on other nodes. The node stays a "
      "member of the cluster. 0 disables this. The controller's value applies."},
     {"leader-return-delay", SETTING_DURATION, FIELD(leader_return_delay_ms), 0, 10 * MINUTE, "0ms", NULL,

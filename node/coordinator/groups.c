@@ -79,7 +79,7 @@ static void add_metrics(struct groups *g)
          &s->replaced},
         {"flotilla_group_changes_total", "Consumer group membership changes.", "change=\"left\"", &s->left},
         {"flotilla_group_changes_total", "Consumer group membership changes.", "change=\"died\"", &s->died},
-        {"flotilla_group_steps_total",
+        {"flotilla_group_transitions_total",
          "Consumer group state transitions committed by this node as coordinator.", "", &s->steps},
         {"flotilla_group_offsets_expired_total", "Committed offsets deleted by expiry.", "",
          &s->expired_offsets},

@@ -109,7 +109,7 @@ void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metr
     metrics_add_gauge(registry, next++, "flotilla_produce_queued_bytes",
                       "Produced bytes that wait for validation or are being validated", "", queued_bytes, b);
     metrics_add_counter(registry, next++, "flotilla_fetches_total", "Fetch requests", "", &m->fetches);
-    metrics_add_gauge(registry, next++, "flotilla_produce_inflight_bytes",
+    metrics_add_gauge(registry, next++, "flotilla_produce_in_flight_bytes",
                       "Produced bytes that are proposed and not yet committed", "", in_flight_bytes, b);
     metrics_add_counter(registry, next++, "flotilla_scrub_bytes_total",
                         "Stored bytes that the scrubber read and found intact", "", &b->scrub.bytes);
@@ -214,7 +214,7 @@ void partition_metrics_init(struct partition_metrics *m, struct partition *p, st
         {"flotilla_partition_leader", "1 where this node leads the partition", is_leader},
         {"flotilla_partition_under_replicated", "1 on a leader with replicas out of sync",
          is_under_replicated},
-        {"flotilla_partition_inflight_bytes", "Proposed and not yet committed", bytes_in_flight},
+        {"flotilla_partition_in_flight_bytes", "Proposed and not yet committed", bytes_in_flight},
         {"flotilla_partition_open_transactions", "Transactions that have records and no marker",
          open_transactions},
         {"flotilla_partition_stable_offset_lag", "High watermark minus the last stable offset",

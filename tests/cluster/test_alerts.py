@@ -608,7 +608,7 @@ try:
     send_invalid_bytes(1, b"GET / HTTP/1.1\r\n\r\n", 15)
     expect(healthy, "FlotillaProtocolErrors")
     crowd = [socket.create_connection(("127.0.0.1", ports[1]["client"])) for _ in range(40)]
-    expect(healthy, "FlotillaConnectionsRefused", "FlotillaLimitNear")
+    expect(healthy, "FlotillaConnectionsRejected", "FlotillaLimitNear")
     for s in crowd:
         s.close()
 

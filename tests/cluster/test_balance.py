@@ -143,7 +143,7 @@ def test_pinned_partitions_regain_their_sizes_after_shrink():
     check(replicas()[1] == [1, 2], f"the partition that was reduced by hand has changed: {replicas()}")
 
 
-local("start --nodes 3 --node-option --replica-refill-delay-ms=3s --node-option --offsets-partitions=2")
+local("start --nodes 3 --node-option --replica-refill-delay=3s --node-option --offsets-partitions=2")
 load = None
 try:
     ports = column(json.load(open(f"{directory}/c/cluster.json"))["nodes"], "client_port")

@@ -79,7 +79,7 @@ static unsigned wait_shape(struct scenario *s, size_t nodes, size_t voters)
 
 static struct scenario *start_nodes(const char *topic, unsigned count, size_t voters)
 {
-    static const char *const options[] = {"--voter-replace-delay-ms=1s", "--balancer-moves-per-node=8"};
+    static const char *const options[] = {"--voter-replace-delay=1s", "--balancer-moves-per-node=8"};
     struct scenario *s = scenario_start_with(&(struct scenario_options){.topic = topic,
                                                                         .partitions = 6,
                                                                         .count = SCENARIO_ENDLESS,

@@ -37,7 +37,7 @@ static void add_plain(struct server *s)
         const uint64_t *value;
     } plain[PLAIN_COUNTERS] = {
         {"flotilla_connections_accepted_total", "Client connections accepted.", "", &c->accepted},
-        {"flotilla_connections_refused_total", "Client connections rejected because of max-connections.", "",
+        {"flotilla_connections_rejected_total", "Client connections rejected because of max-connections.", "",
          &c->rejected},
         {"flotilla_protocol_errors_total", "Malformed frames and messages from clients.", "",
          &c->protocol_errors},

@@ -153,7 +153,7 @@ static void test_each_protocol_at_max_connections_names_the_limit(void **state)
             continue;
         probe->expect_rejection();
         run_loop_for(cluster->env, SETTLE_MS);
-        assert_int_equal(local_nodes_metric(cluster, 0, "flotilla_connections_refused_total"), ++rejected);
+        assert_int_equal(local_nodes_metric(cluster, 0, "flotilla_connections_rejected_total"), ++rejected);
         assert_int_equal(cluster->nodes[0]->server.connection_count, MAX_CONNECTIONS);
     }
 }
