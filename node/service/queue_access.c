@@ -18,9 +18,9 @@ enum { UNCACHED_BINDINGS_MAX = 8, OWNER_PREFIX_SIZE = sizeof TEMPORARY_TOPIC_PRE
 
 static uint64_t digest_of(const void *data, size_t size)
 {
-    uint64_t digest[2];
-    crypto_generichash((unsigned char *)digest, sizeof digest, data, size, NULL, 0);
-    return digest[0];
+    unsigned char digest[crypto_generichash_BYTES_MIN];
+    crypto_generichash(digest, sizeof digest, data, size, NULL, 0);
+    return load_le64(digest);
 }
 
 /* ---- temporary topics ---- */

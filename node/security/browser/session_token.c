@@ -1,12 +1,12 @@
-/* A token consists of the claims as six big-endian numbers, the user's name, a zero byte and the roles if
- * there are any, and the signature of all that. */
+/* A token consists of its format (1 byte), the claims as six big-endian numbers, the user's name, a zero byte
+ * and the roles if there are any, and the signature of all that. */
 #include "node/security/browser/session_token.h"
 #include "node/base/assert.h"
 #include "proto/bytes.h"
 #include <openssl/err.h>
 #include <openssl/evp.h>
 
-enum { CLAIMS_SIZE = 6 * 8 };
+enum { TOKEN_FORMAT = 1, CLAIMS_AT = 1, NAMES_AT = CLAIMS_AT + 6 * 8 };
 
 void session_key_derive(const uint8_t private_key[SESSION_KEY_SIZE], uint8_t public_key[SESSION_KEY_SIZE])
 {
@@ -31,12 +31,12 @@ void session_token_sign(const struct session_claims *claims, const char *user, c
                                 claims->password_changed,
                                 (uint64_t)claims->started_ms,
                                 (uint64_t)claims->expires_ms};
-    unsigned char bytes[SESSION_TOKEN_BYTES_MAX];
-    size_t size = CLAIMS_SIZE + strlen(user), signature_size = SESSION_SIGNATURE_SIZE;
-    ASSERT(size > CLAIMS_SIZE && size <= CLAIMS_SIZE + USER_NAME_MAX);
+    unsigned char bytes[SESSION_TOKEN_BYTES_MAX] = {TOKEN_FORMAT};
+    size_t size = NAMES_AT + strlen(user), signature_size = SESSION_SIGNATURE_SIZE;
+    ASSERT(size > NAMES_AT && size <= NAMES_AT + USER_NAME_MAX);
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
-        store_be64(bytes + 8 * i, numbers[i]);
-    memcpy(bytes + CLAIMS_SIZE, user, size - CLAIMS_SIZE);
+        store_be64(bytes + CLAIMS_AT + 8 * i, numbers[i]);
+    memcpy(bytes + NAMES_AT, user, size - NAMES_AT);
     if (roles[0] != '\0') {
         ASSERT(strlen(roles) < ROLE_LIST_SIZE);
         bytes[size++] = 0;
@@ -55,9 +55,9 @@ void session_token_sign(const struct session_claims *claims, const char *user, c
 
 bool session_token_parse(struct session_token *token, const char *text, size_t size)
 {
-    const unsigned char *at = token->bytes;
+    const unsigned char *at = token->bytes + CLAIMS_AT;
     ssize_t decoded = base64_decode(text, size, token->bytes, sizeof(token->bytes));
-    if (decoded <= CLAIMS_SIZE + SESSION_SIGNATURE_SIZE)
+    if (decoded <= NAMES_AT + SESSION_SIGNATURE_SIZE || token->bytes[0] != TOKEN_FORMAT)
         return false;
     token->size = (size_t)decoded - SESSION_SIGNATURE_SIZE;
     token->claims = (struct session_claims){.key_id = load_be64(at),
@@ -66,8 +66,8 @@ bool session_token_parse(struct session_token *token, const char *text, size_t s
                                             .password_changed = load_be64(at + 24),
                                             .started_ms = (int64_t)load_be64(at + 32),
                                             .expires_ms = (int64_t)load_be64(at + 40)};
-    const char *names = (const char *)at + CLAIMS_SIZE;
-    size_t names_size = token->size - CLAIMS_SIZE, user_size = strnlen(names, names_size);
+    const char *names = (const char *)token->bytes + NAMES_AT;
+    size_t names_size = token->size - NAMES_AT, user_size = strnlen(names, names_size);
     size_t roles_size = names_size > user_size ? names_size - user_size - 1 : 0;
     if (user_size > USER_NAME_MAX || roles_size >= ROLE_LIST_SIZE)
         return false;

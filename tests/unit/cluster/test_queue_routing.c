@@ -306,6 +306,7 @@ static void test_consistent_hash_follows_weights_and_moves_only_affected_keys(vo
     bind_queue("hash", "1", "a");
     bind_queue("hash", "3", "b");
     assert_in_range(spread_keys(before, 'a'), 1400, 1600);
+    assert_memory_equal(before, "bababbbbbbbbbbbbbbbbabaababbbbbb", 32); /* No upgrade may move a key. */
     bind_queue("hash", "2", "c");
     assert_in_range(spread_keys(after, 'c'), 1880, 2120);
     for (unsigned i = 0; i < HASHED_KEYS; i++)

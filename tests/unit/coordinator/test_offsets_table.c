@@ -116,6 +116,7 @@ static void test_snapshot_keeps_first_creator_of_group(void **state)
     Flotilla__OffsetTable *table = flotilla__offset_table__unpack(NULL, packed.size, packed.data);
     assert_int_equal(offsets_table_unpack(t, table->entries, table->n_entries), 0);
     assert_int_equal(offsets_table_group_creator(t, key.group), user_tag("alice"));
+    assert_int_equal(user_tag("alice"), 0xefa57f29471b); /* Records store it, so it must never change. */
     flotilla__offset_table__free_unpacked(table, NULL);
     bytes_close(&packed);
     offsets_table_destroy(t);

@@ -288,6 +288,8 @@ static void test_receipt_parses_only_in_its_own_form(void **state)
     char receipt[LEASE_RECEIPT_SIZE];
     struct lease_ref ref;
     lease_receipt_format(largest, receipt);
+    /* Clients hold receipts across an upgrade. */
+    assert_string_equal(receipt, "ffffffffffffffff-ffffffff-7fffffffffffffff-fffffffe");
     assert_true(lease_receipt_parse(receipt, &ref));
     assert_memory_equal(&ref, &largest, sizeof ref);
     for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
