@@ -469,9 +469,8 @@ static bool batch_control_payload_ok(struct batch_control *control)
             return false;
         control->offset = (int64_t)load_be64(control->payload);
         return control->offset >= 0 && control->offset <= control->next_offset;
-    default:
-        return false;
     }
+    return control->type != 0; /* A command of a later version is no corruption. */
 }
 
 int batch_control_decode(const void *data, size_t size, struct batch_control *control)
@@ -486,7 +485,7 @@ int batch_control_decode(const void *data, size_t size, struct batch_control *co
     reader_init(&r, data, size);
     reader_bytes(&r, BATCH_HEADER_SIZE);
     uint16_t type = reader_u16(&r);
-    uint16_t version = reader_u16(&r);
+    uint16_t zero = reader_u16(&r);
     control->type = (enum batch_control_type)type;
     control->index = reader_u64(&r);
     control->term = reader_u64(&r);
@@ -495,7 +494,7 @@ int batch_control_decode(const void *data, size_t size, struct batch_control *co
     control->payload = reader_bytes(&r, control->payload_size);
 
     /* The header's offset and epoch are not covered by the CRC; their copies in the body are. */
-    bool ok = version == 0 && header.base_offset == control->next_offset &&
+    bool ok = zero == 0 && header.base_offset == control->next_offset &&
               header.leader_epoch == (int32_t)control->term && batch_control_payload_ok(control);
     return ok ? 0 : ERR_CORRUPT;
 }

@@ -32,13 +32,15 @@ int raft_group_start(struct raft_group *g, char *message, size_t message_size)
         contradiction_load_commit(g);
         return 0;
     }
+    const char *reason = libraft_error(g->libraft);
+    if (g->life.failed_status == ERR_UNSUPPORTED_VERSION)
+        rv = raft_group_failure(g, &reason);
     if (rv == ERR_CORRUPT)
         snprintf(message, message_size,
                  "can't load the replica of %s: %s; to rebuild it from its leader, move %s away", g->name,
-                 libraft_error(g->libraft), g->life.directory);
+                 reason, g->life.directory);
     else
-        snprintf(message, message_size, "can't load the replica of %s: %s", g->name,
-                 libraft_error(g->libraft));
+        snprintf(message, message_size, "can't load the replica of %s: %s", g->name, reason);
     raft_group_stop(g);
     return rv;
 }

@@ -19,10 +19,11 @@ struct partition_extension {
     /* Called after the replica's Raft group and log have closed. */
     void (*destroy)(void *state);
 
-    /* These four work like the callbacks of the Raft group. The high watermark includes the applied batch. */
-    void (*apply_batch)(void *state, uint64_t index, const struct batch_header *header,
-                        const struct slice *batch);
-    void (*apply_state)(void *state, uint64_t index, const void *entry, size_t size);
+    /* These four work like the callbacks of the Raft group. The high watermark includes the applied batch.
+     * The first two return 0, or an error for raft_group_reject_entry. */
+    int (*apply_batch)(void *state, uint64_t index, const struct batch_header *header,
+                       const struct slice *batch);
+    int (*apply_state)(void *state, uint64_t index, const void *entry, size_t size);
     void (*snapshot)(void *state, struct bytes *out);
     int (*restore)(void *state, const void *bytes, size_t size);
     /* Reports that partition_leader_term may have changed. A deposed leader can apply its successor's entries

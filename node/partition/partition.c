@@ -110,11 +110,12 @@ static void apply_skip(struct partition *p, const struct batch_header *header)
 static void on_apply(void *data, uint64_t index, const struct batch_header *header, const struct slice *bytes)
 {
     struct partition *p = data;
+    int status = 0;
     apply_to_producers(p, header, bytes);
     if (batch_is_skip(header))
         apply_skip(p, header);
     else if (p->machine != NULL)
-        p->machine->apply(p->state, header, bytes);
+        status = p->machine->apply(p->state, header, bytes);
     p->high_watermark = batch_next_offset(header);
     if (batch_last_time_us(header) > 0)
         p->applied_time_us = batch_last_time_us(header);
@@ -122,25 +123,45 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
     removals_apply_batch(p, header, bytes);
     tiering_apply_batch(p, header->size);
     if (p->extension != NULL)
-        p->extension->apply_batch(p->extension_state, index, header, bytes);
+        status = p->extension->apply_batch(p->extension_state, index, header, bytes);
+    if (status != 0)
+        raft_group_reject_entry(p->group, index, status);
     wake_later(p);
+}
+
+static int apply_state(struct partition *p, uint64_t index, const void *entry, size_t size)
+{
+    switch (batch_state_kind_of(entry, size)) {
+    case BATCH_STATE_QUEUE:
+    case BATCH_STATE_TIED:
+    case BATCH_STATE_IDS:
+    case BATCH_STATE_KEPT:
+        return p->extension != NULL ? p->extension->apply_state(p->extension_state, index, entry, size) : 0;
+    case BATCH_STATE_REMOVAL:
+        return removals_apply_entry(p, index, entry, size);
+    case BATCH_STATE_REMOTE:
+        return tiering_apply_entry(p, entry, size);
+    case BATCH_STATE_CHAIN:
+        if (size != CHAIN_ENTRY_SIZE)
+            break;
+        producer_table_apply_chain_entry(p->producers, entry, p->high_watermark, env_now_ns(p->broker->env));
+        return 0;
+    case BATCH_STATE_USER:
+        if (!user_entry_is_known(entry, size))
+            break;
+        producer_table_apply_user_entry(p->producers, entry);
+        producers_report(p);
+        return 0;
+    }
+    return ERR_UNSUPPORTED_VERSION;
 }
 
 static void on_state(void *data, uint64_t index, const void *entry, size_t size)
 {
     struct partition *p = data;
-    if (removal_is_entry(entry, size))
-        removals_apply_entry(p, index, entry, size);
-    else if (remote_is_entry(entry, size))
-        tiering_apply_entry(p, entry, size);
-    else if (producer_user_is_entry(entry, size))
-        producer_table_apply_user_entry(p->producers, entry);
-    else if (chain_is_entry(entry, size))
-        producer_table_apply_chain_entry(p->producers, entry, p->high_watermark, env_now_ns(p->broker->env));
-    else if (p->extension != NULL)
-        p->extension->apply_state(p->extension_state, index, entry, size);
-    if (producer_user_is_entry(entry, size))
-        producers_report(p);
+    int status = apply_state(p, index, entry, size);
+    if (status != 0)
+        raft_group_reject_entry(p->group, index, status);
     retention_note_change(p);
 }
 
@@ -257,6 +278,9 @@ static void on_failed(void *data, int status, const char *message)
         summary =
             "a leader contradicts committed records: the replica keeps its files and stays stopped; see "
             "docs/how-to/lost-majority.md";
+    else if (status == ERR_UNSUPPORTED_VERSION)
+        summary = "the replica has data of a later version: it keeps its files and stays stopped; upgrade "
+                  "this node";
     else if (status == ERR_NO_SPACE)
         summary =
             "disk full during a sync of the replica's log: it will be reopened until space is available";

@@ -28,8 +28,8 @@ struct broker;
 struct partition_state_machine {
     void *(*create)(void *data, struct partition *p);
     void (*destroy)(void *state);
-    /* Receives data batches and transaction markers. */
-    void (*apply)(void *state, const struct batch_header *header, const struct slice *batch);
+    /* Receives data batches and transaction markers. Returns 0, or an error for raft_group_reject_entry. */
+    int (*apply)(void *state, const struct batch_header *header, const struct slice *batch);
     void (*snapshot)(void *state, struct bytes *out);
     /* Replaces the whole state. A size of 0 selects the empty state. */
     int (*restore)(void *state, const void *bytes, size_t size);

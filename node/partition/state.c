@@ -6,6 +6,7 @@
 #include "node/partition/producers/producer_snapshot.h"
 #include "node/partition/producers/producer_users.h"
 #include "proto/schema/storage.pb-c.h"
+#include "proto/unknown_fields.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -237,7 +238,7 @@ int partition_state_decode(struct partition *p, const void *data, size_t size)
     int status = ERR_CORRUPT;
     Flotilla__PartitionState *state = flotilla__partition_state__unpack(NULL, size, data);
     if (state != NULL) {
-        status = restore(p, state);
+        status = unknown_fields_find(&state->base) != NULL ? ERR_UNSUPPORTED_VERSION : restore(p, state);
         flotilla__partition_state__free_unpacked(state, NULL);
     }
     if (status != 0)

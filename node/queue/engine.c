@@ -187,8 +187,9 @@ static int on_state_applied(void *data, uint64_t index, const void *bytes, size_
     struct state_entry entry;
     enum id_kind kind = recent_ids_kind_of(bytes, size);
     bool has_ids = kind != ID_KINDS;
-    if (e->is_corrupt || (!has_ids && state_entry_decode(bytes, size, &entry) != 0))
-        return ERR_CORRUPT;
+    int status = has_ids ? 0 : state_entry_decode(bytes, size, &entry);
+    if (status != 0)
+        return status;
     e->applied_index = index;
     discard_tied(e);
     if (has_ids)
@@ -201,8 +202,18 @@ static int on_state_applied(void *data, uint64_t index, const void *bytes, size_
 }
 
 /* Another leader's barrier would have the index after a tied entry whose batch was lost. */
-static void on_batch_applied(void *data, uint64_t index, const struct batch_header *header,
-                             const struct slice *batch)
+static int resolve_tied(struct queue_engine *e, uint64_t batch_index)
+{
+    struct state_entry entry;
+    int status = state_entry_decode(e->tied.data, e->tied.size, &entry);
+    if (status == 0 && batch_index == e->tied_index + 1)
+        status = execute_entry(e, &entry);
+    discard_tied(e);
+    return status;
+}
+
+static int on_batch_applied(void *data, uint64_t index, const struct batch_header *header,
+                            const struct slice *batch)
 {
     struct queue_engine *e = data;
     e->applied_index = index;
@@ -210,15 +221,10 @@ static void on_batch_applied(void *data, uint64_t index, const struct batch_head
         dedup_apply_batch(*d, index, header, batch->data);
     if (e->replica.index != NULL)
         side_index_apply(e->replica.index, header, batch);
-    if (e->tied.size > 0) {
-        struct state_entry entry;
-        if (index == e->tied_index + 1 &&
-            (state_entry_decode(e->tied.data, e->tied.size, &entry) != 0 || execute_entry(e, &entry) != 0))
-            e->is_corrupt = true;
-        discard_tied(e);
-    }
+    int status = e->tied.size > 0 ? resolve_tied(e, index) : 0;
     if (e->leader != NULL)
         leader_batch_committed(e->leader);
+    return status;
 }
 
 static void on_snapshot(void *data, struct bytes *out)
@@ -250,16 +256,18 @@ static int on_restore(void *data, const void *state, size_t size)
     destroy_index(r);
     discard_tied(e);
     e->applied_index = 0;
-    e->is_corrupt = false;
     struct engine_snapshot s = {0};
-    if ((size > 0 && engine_snapshot_decode(state, size, &s) != 0) ||
-        restore_ids(e, ID_OF_MESSAGE, s.ids, s.ids_size) != 0 ||
+    int status = size > 0 ? engine_snapshot_decode(state, size, &s) : 0;
+    if (status != 0)
+        return status;
+    if (restore_ids(e, ID_OF_MESSAGE, s.ids, s.ids_size) != 0 ||
         restore_ids(e, ID_OF_REQUEST, s.keys, s.keys_size) != 0)
         return ERR_CORRUPT;
     if (size == 0)
         return r->mover != NULL ? mover_restore(r->mover, NULL, 0) : 0;
-    if (queue_table_apply(&r->committed, s.table, s.table_size, NULL, NULL) != 0)
-        return ERR_CORRUPT;
+    status = queue_table_apply(&r->committed, s.table, s.table_size, NULL, NULL);
+    if (status != 0)
+        return status;
     bytes_append(&e->tied, s.tied, s.tied_size);
     e->tied_index = s.tied_index;
     count_ranges(r);

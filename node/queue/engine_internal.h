@@ -10,7 +10,6 @@ struct queue_engine {
     uint64_t applied_index;
     struct bytes tied;   /* A tied entry that waits for its batch, or empty. */
     uint64_t tied_index; /* The index of that entry. */
-    bool is_corrupt;     /* A tied entry was invalid. The next state entry reports it. */
     struct env_task index_task;
     struct dedup *dedup[ID_KINDS]; /* Each is NULL until the log needs it. */
 

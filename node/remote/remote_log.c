@@ -1,6 +1,8 @@
 #include "node/remote/remote_log.h"
+#include "proto/batch.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
+#include "proto/unknown_fields.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -155,7 +157,7 @@ void remote_change_encode(const struct remote_change *change, struct bytes *out)
     m.end_index = change->end_index;
     m.first_offset = change->first_offset;
     m.first_byte = change->first_byte;
-    bytes_append(out, &(unsigned char){REMOTE_ENTRY_FORMAT}, 1);
+    bytes_put_u8(out, BATCH_STATE_REMOTE);
     append_message(&m.base, out);
 }
 
@@ -229,10 +231,12 @@ static int apply_change(struct remote_log *log, const Flotilla__Remote__Change *
 int remote_log_apply(struct remote_log *log, const void *entry, size_t size)
 {
     Flotilla__Remote__Change *m =
-        remote_is_entry(entry, size)
+        batch_state_kind_of(entry, size) == BATCH_STATE_REMOTE
             ? flotilla__remote__change__unpack(NULL, size - 1, (const uint8_t *)entry + 1)
             : NULL;
-    int status = m != NULL ? apply_change(log, m) : ERR_CORRUPT;
+    if (m == NULL)
+        return ERR_CORRUPT;
+    int status = unknown_fields_find(&m->base) != NULL ? ERR_UNSUPPORTED_VERSION : apply_change(log, m);
     flotilla__remote__change__free_unpacked(m, NULL);
     return status;
 }
@@ -275,11 +279,12 @@ int remote_log_decode(struct remote_log *log, const void *data, size_t size)
     *log = (struct remote_log){
         m->sequence, m->first_offset, m->first_byte, m->end_index, parts_from_messages(m->parts, m->n_parts),
         m->n_parts};
+    bool is_known = unknown_fields_find(&m->base) == NULL;
     flotilla__remote__log__free_unpacked(m, NULL);
-    if (log->parts != NULL && is_valid(log))
+    if (is_known && log->parts != NULL && is_valid(log))
         return 0;
     remote_log_close(log);
-    return ERR_CORRUPT;
+    return is_known ? ERR_CORRUPT : ERR_UNSUPPORTED_VERSION;
 }
 
 void remote_listing_encode(const struct remote_listing *listing, struct bytes *out)

@@ -89,15 +89,10 @@ struct remote_change {
     uint64_t first_byte;
 };
 
-/* The first byte of a state entry, distinct from those of the queue engine and of removals. */
-enum { REMOTE_ENTRY_FORMAT = 0x52 };
-static inline bool remote_is_entry(const void *entry, size_t size)
-{
-    return size > 0 && *(const unsigned char *)entry == REMOTE_ENTRY_FORMAT;
-}
+/* Appends a state entry. */
 void remote_change_encode(const struct remote_change *change, struct bytes *out);
-/* Applies a state entry. Returns 0, ERR_CORRUPT if it is malformed, or ERR_CONFLICT if it does not fit the
- * log. After an error, the log is unchanged on every replica. */
+/* Applies a state entry. Returns 0, ERR_CORRUPT if it is malformed, ERR_UNSUPPORTED_VERSION, or ERR_CONFLICT
+ * if it does not fit the log. After an error, the log is unchanged on every replica. */
 int remote_log_apply(struct remote_log *log, const void *entry, size_t size);
 
 /* ---- encoding ---- */

@@ -3,6 +3,7 @@
 
 #include "proto/error.h"
 #include "proto/schema/transaction.pb-c.h"
+#include "proto/unknown_fields.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -92,7 +93,7 @@ static bool identity_is_valid(const Flotilla__ProducerIdentity *identity, int32_
 
 static bool value_is_valid(const Flotilla__TransactionValue *v)
 {
-    if (v == NULL || v->state >= TRANSACTION_STATES || v->timeout_ms <= 0)
+    if (v == NULL || v->timeout_ms <= 0)
         return false;
     for (size_t i = 1; i < v->n_partitions; i++)
         if (v->partitions[i - 1] >= v->partitions[i])
@@ -157,6 +158,8 @@ void id_table_clear(struct id_table *table)
 static int store(struct id_table *table, const char *id, size_t size, const Flotilla__TransactionValue *value,
                  int64_t offset, uint64_t now_ns)
 {
+    if (value != NULL && (value->state >= TRANSACTION_STATES || unknown_fields_find(&value->base) != NULL))
+        return ERR_UNSUPPORTED_VERSION;
     if (size == 0 || size > TRANSACTIONAL_ID_MAX || memchr(id, '\0', size) != NULL || !value_is_valid(value))
         return ERR_CORRUPT;
     struct id_entry *e = find(table, id, size);
@@ -223,7 +226,7 @@ int id_table_restore(struct id_table *table, const void *bytes, size_t size, uin
     Flotilla__TransactionSnapshot *snapshot = flotilla__transaction_snapshot__unpack(NULL, size, bytes);
     if (snapshot == NULL)
         return ERR_CORRUPT;
-    int status = 0;
+    int status = unknown_fields_find(&snapshot->base) != NULL ? ERR_UNSUPPORTED_VERSION : 0;
     for (size_t i = 0; i < snapshot->n_entries && status == 0; i++) {
         const Flotilla__TransactionEntry *e = snapshot->entries[i];
         status = store(table, e->transactional_id, strlen(e->transactional_id), e->value, e->offset, now_ns);

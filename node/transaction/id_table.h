@@ -40,10 +40,10 @@ void id_table_clear(struct id_table *table);
 const struct id_entry *id_table_find(const struct id_table *table, const char *id);
 /* Appends the value of the record that stores `t`, which must exist. */
 void id_table_encode_value(const struct transaction *t, struct bytes *out);
-/* Applies a committed record. Returns 0, or ERR_CORRUPT without any change. */
+/* Applies a committed record. Returns 0, or ERR_CORRUPT or ERR_UNSUPPORTED_VERSION without any change. */
 int id_table_apply(struct id_table *table, const struct record *record, uint64_t now_ns);
 void id_table_snapshot(const struct id_table *table, struct bytes *out);
-/* Replaces the contents. Returns 0, or ERR_CORRUPT and leaves the table empty. */
+/* Replaces the contents. Returns 0, or one of these errors and leaves the table empty. */
 int id_table_restore(struct id_table *table, const void *bytes, size_t size, uint64_t now_ns);
 
 #endif

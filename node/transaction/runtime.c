@@ -33,17 +33,19 @@ static void destroy(void *state)
 }
 
 /* Applies a batch. Every replica skips the same malformed records. */
-static void apply(void *state, const struct batch_header *header, const struct slice *batch)
+static int apply(void *state, const struct batch_header *header, const struct slice *batch)
 {
     struct transaction_replica *replica = state;
     struct batch_reader reader;
     struct record record;
     if (batch_is_marker(header) ||
         batch_reader_init(&reader, batch->data, batch->size, UNCOMPRESSED_MAX) != 0)
-        return;
-    while (batch_reader_next(&reader, &record) == 1)
-        (void)id_table_apply(&replica->table, &record, env_now_ns(replica->runtime->options.env));
+        return 0;
+    int status = 0;
+    while (status != ERR_UNSUPPORTED_VERSION && batch_reader_next(&reader, &record) == 1)
+        status = id_table_apply(&replica->table, &record, env_now_ns(replica->runtime->options.env));
     batch_reader_close(&reader);
+    return status == ERR_UNSUPPORTED_VERSION ? status : 0;
 }
 
 static void snapshot(void *state, struct bytes *out)

@@ -83,9 +83,10 @@ static const char *control_name(const struct inspect_batch *b)
         return "compact";
     case BATCH_CONTROL_STATE:
         return "state";
-    default:
+    case BATCH_CONTROL_CHANGE:
         return "configuration";
     }
+    return "unknown";
 }
 
 static bool decode_marker(const struct inspect_batch *b, struct marker *marker)

@@ -63,12 +63,13 @@ static int apply_to_coordinator(struct replay *r, const struct slice *batch)
 static int execute_state(struct replay *r, const void *data, size_t size)
 {
     struct state_entry entry;
-    if (state_entry_decode(data, size, &entry) != 0)
-        return ERR_CORRUPT;
+    int status = state_entry_decode(data, size, &entry);
+    if (status != 0)
+        return status;
     return queue_table_apply(&r->queues, entry.table_operations, entry.table_size, NULL, NULL);
 }
 
-static int apply_state(struct replay *r, const struct batch_control *control)
+static int apply_to_queues(struct replay *r, const struct batch_control *control)
 {
     struct state_entry entry;
     r->tied.size = 0;
@@ -213,43 +214,66 @@ int replay_snapshot(struct replay *r, struct slice record)
     return status;
 }
 
+static int apply_state(struct replay *r, const struct batch_control *control)
+{
+    const unsigned char *entry = control->payload;
+    size_t size = control->payload_size;
+    switch (batch_state_kind_of(entry, size)) {
+    case BATCH_STATE_QUEUE:
+    case BATCH_STATE_TIED:
+        return r->queue_id != 0 ? apply_to_queues(r, control) : 0;
+    case BATCH_STATE_IDS:
+    case BATCH_STATE_KEPT:
+        if (recent_ids_kind_of(entry, size) != ID_OF_MESSAGE)
+            return 0; /* A clone has no producers, and so no idempotency keys. */
+        return recent_ids_apply_entry(&r->recent_ids, control->index, entry, size);
+    case BATCH_STATE_REMOVAL:
+        return removal_state_apply(&r->removals, entry, size, r->start_offset, NULL, NULL);
+    case BATCH_STATE_REMOTE: {
+        int status = remote_log_apply(&r->remote, entry, size);
+        return status == ERR_UNSUPPORTED_VERSION ? status : 0; /* As on a replica. */
+    }
+    case BATCH_STATE_CHAIN:
+        if (size != CHAIN_ENTRY_SIZE)
+            break;
+        producer_table_apply_chain_entry(chains_of(r), entry, control->next_offset, 0);
+        return 0;
+    case BATCH_STATE_USER:
+        if (!user_entry_is_known(entry, size))
+            break;
+        producer_table_apply_user_entry(chains_of(r), entry);
+        return 0;
+    }
+    return ERR_UNSUPPORTED_VERSION;
+}
+
 static int apply_command(struct replay *r, const struct slice *batch)
 {
     struct batch_control control;
     if (batch_control_decode(batch->data, batch->size, &control) != 0)
         return ERR_CORRUPT;
-    if (control.type == BATCH_CONTROL_START)
+    switch (control.type) {
+    case BATCH_CONTROL_STATE:
+        return apply_state(r, &control);
+    case BATCH_CONTROL_START:
         r->start_offset = max_i64(r->start_offset, control.offset);
-    if (control.type == BATCH_CONTROL_EVICT)
+        return 0;
+    case BATCH_CONTROL_EVICT:
         r->evicted_offset = max_i64(r->evicted_offset, control.offset);
-    if (control.type == BATCH_CONTROL_STATE && remote_is_entry(control.payload, control.payload_size)) {
-        (void)remote_log_apply(&r->remote, control.payload, control.payload_size); /* As on a replica. */
         return 0;
-    }
-    if (control.type == BATCH_CONTROL_COMPACT)
+    case BATCH_CONTROL_COMPACT:
         compaction_apply(&r->compaction, &control.compact);
-    if (control.type == BATCH_CONTROL_STATE && removal_is_entry(control.payload, control.payload_size))
-        return removal_state_apply(&r->removals, control.payload, control.payload_size, r->start_offset, NULL,
-                                   NULL);
-    enum id_kind kind = control.type == BATCH_CONTROL_STATE
-                            ? recent_ids_kind_of(control.payload, control.payload_size)
-                            : ID_KINDS;
-    if (kind == ID_OF_MESSAGE)
-        return recent_ids_apply_entry(&r->recent_ids, control.index, control.payload, control.payload_size);
-    if (kind == ID_OF_REQUEST) /* A clone has no producers, and so no idempotency keys. */
         return 0;
-    if (control.type == BATCH_CONTROL_EXPIRE_PRODUCERS)
+    case BATCH_CONTROL_EXPIRE_PRODUCERS:
         (void)producer_table_expire(chains_of(r), control.offset);
-    if (control.type == BATCH_CONTROL_STATE &&
-        producer_user_is_entry(control.payload, control.payload_size)) {
-        producer_table_apply_user_entry(chains_of(r), control.payload);
+        return 0;
+    case BATCH_CONTROL_RECLAIM:
+    case BATCH_CONTROL_BARRIER:
+    case BATCH_CONTROL_CHANGE:
+    case BATCH_CONTROL_GAP:
         return 0;
     }
-    if (control.type == BATCH_CONTROL_STATE && chain_is_entry(control.payload, control.payload_size)) {
-        producer_table_apply_chain_entry(chains_of(r), control.payload, control.next_offset, 0);
-        return 0;
-    }
-    return control.type == BATCH_CONTROL_STATE && r->queue_id != 0 ? apply_state(r, &control) : 0;
+    return ERR_UNSUPPORTED_VERSION;
 }
 
 static int apply_entry(struct replay *r, const struct log_entry *entry)

@@ -18,6 +18,30 @@ static void limit_memory(struct libraft *lr, size_t size)
         raft_set_snapshot_threshold(&lr->raft, 1);
 }
 
+/* Returns false for a type that this version does not know. */
+static bool dispatch_command(struct raft_group *g, const struct batch_control *control)
+{
+    switch (control->type) {
+    case BATCH_CONTROL_STATE:
+        if (g->callbacks->state)
+            g->callbacks->state(g->data, control->index, control->payload, control->payload_size);
+        return true;
+    case BATCH_CONTROL_COMPACT:
+        if (g->callbacks->compact)
+            g->callbacks->compact(g->data, &control->compact);
+        return true;
+    case BATCH_CONTROL_START:
+    case BATCH_CONTROL_EXPIRE_PRODUCERS:
+    case BATCH_CONTROL_RECLAIM:
+    case BATCH_CONTROL_EVICT:
+        if (g->callbacks->command)
+            g->callbacks->command(g->data, control->type, control->offset);
+        return true;
+    default:
+        return false;
+    }
+}
+
 /* Applies a command. Most commands also request a snapshot: they free disk space only
  * once a snapshot covers them, and an idle Raft group would otherwise never take one. State entries are as
  * frequent as data batches, and only count towards the next snapshot. */
@@ -26,19 +50,10 @@ static void apply_command(struct libraft *lr, const struct slice *bytes)
     struct batch_control control;
     int rv = batch_control_decode(bytes->data, bytes->size, &control);
     ASSERT(rv == 0);
-    if (control.type == BATCH_CONTROL_STATE) {
-        if (lr->group->callbacks->state)
-            lr->group->callbacks->state(lr->group->data, control.index, control.payload,
-                                        control.payload_size);
-        return;
-    }
-    if (control.type == BATCH_CONTROL_COMPACT) {
-        if (lr->group->callbacks->compact)
-            lr->group->callbacks->compact(lr->group->data, &control.compact);
-    } else if (lr->group->callbacks->command) {
-        lr->group->callbacks->command(lr->group->data, control.type, control.offset);
-    }
-    raft_set_snapshot_threshold(&lr->raft, 1); /* Requests a snapshot. */
+    if (!dispatch_command(lr->group, &control))
+        raft_group_reject_entry(lr->group, control.index, ERR_UNSUPPORTED_VERSION);
+    else if (control.type != BATCH_CONTROL_STATE)
+        raft_set_snapshot_threshold(&lr->raft, 1); /* Requests a snapshot. */
 }
 
 static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
@@ -51,7 +66,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
     int rv = batch_header_decode(bytes->data, bytes->size, bytes->size, &header);
     ASSERT(rv == 0); /* The batch was checked when it was proposed, received or loaded. */
     limit_memory(lr, entry_memory_cost(bytes->size));
-    if (index <= lr->restored_index)
+    if (index <= lr->restored_index || raft_group_failure(lr->group, NULL) == ERR_UNSUPPORTED_VERSION)
         return 0;
     if (batch_is_control(&header))
         apply_command(lr, bytes);
@@ -168,6 +183,9 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     lr->applied_bytes = 0;
     entry_memory_set(lr, 0);
     flotilla__snapshot_record__free_unpacked(record, NULL);
+    if (rv ==
+        ERR_UNSUPPORTED_VERSION) /* libraft has no such error, and this one must not lead to a repair. */
+        raft_group_fail(lr->group, rv, "the snapshot needs a later version of Flotilla; upgrade this node");
     if (rv != 0) {
         snprintf(lr->raft.errmsg, sizeof lr->raft.errmsg, "the state in its snapshot can't be read");
         return RAFT_CORRUPT;

@@ -6,6 +6,7 @@
 #include "node/env/sabotage.h"
 #include "proto/crc32c.h"
 #include "proto/marker.h"
+#include "proto/unknown_fields.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
@@ -107,20 +108,64 @@ static void apply_or_hold(struct group_state *state, const struct batch_header *
     apply_record(state, record);
 }
 
+/* Returns NULL for a kind of record of a later version. */
+static const ProtobufCMessageDescriptor *value_descriptor(Flotilla__GroupRecord kind)
+{
+    switch (kind) {
+    case FLOTILLA__GROUP_RECORD__GROUP_RECORD_OFFSET:
+    case FLOTILLA__GROUP_RECORD__GROUP_RECORD_REPEATED_OFFSET:
+        return &flotilla__offset_value__descriptor;
+    case FLOTILLA__GROUP_RECORD__GROUP_RECORD_GROUP:
+        return &flotilla__group_value__descriptor;
+    case FLOTILLA__GROUP_RECORD__GROUP_RECORD_MEMBER:
+        return &flotilla__member_value__descriptor;
+    case FLOTILLA__GROUP_RECORD__GROUP_RECORD_ASSIGNMENT:
+        return &flotilla__assignment_value__descriptor;
+    case FLOTILLA__GROUP_RECORD__GROUP_RECORD_CLASSIC:
+    case FLOTILLA__GROUP_RECORD__GROUP_RECORD_REPEATED_CLASSIC:
+        return &flotilla__classic_value__descriptor;
+    case FLOTILLA__GROUP_RECORD__GROUP_RECORD_RESTORED:
+        return &flotilla__restored_value__descriptor;
+    default:
+        return NULL;
+    }
+}
+
+static bool is_of_later_version(const struct record *record)
+{
+    Flotilla__GroupKey *key = flotilla__group_key__unpack(NULL, record->key_size, record->key);
+    if (key == NULL)
+        return false;
+    const ProtobufCMessageDescriptor *type = value_descriptor(key->record);
+    ProtobufCMessage *value =
+        type != NULL ? protobuf_c_message_unpack(type, NULL, record->value_size, record->value) : NULL;
+    bool is_later =
+        type == NULL || unknown_fields_find(&key->base) != NULL || unknown_fields_find(value) != NULL;
+    protobuf_c_message_free_unpacked(value, NULL);
+    flotilla__group_key__free_unpacked(key, NULL);
+    return is_later;
+}
+
 /* Applies a batch. Every replica skips the same malformed records. */
-static void apply(void *state, const struct batch_header *header, const struct slice *batch)
+static int apply(void *state, const struct batch_header *header, const struct slice *batch)
 {
     if (batch_is_marker(header)) {
         apply_marker(state, batch);
-        return;
+        return 0;
     }
     struct batch_reader reader;
     if (batch_reader_init(&reader, batch->data, batch->size, UNCOMPRESSED_MAX) != 0)
-        return;
+        return 0;
     struct record record;
-    while (batch_reader_next(&reader, &record) == 1)
-        apply_or_hold(state, header, &record);
+    int status = 0;
+    while (status == 0 && batch_reader_next(&reader, &record) == 1) {
+        if (is_of_later_version(&record))
+            status = ERR_UNSUPPORTED_VERSION;
+        else
+            apply_or_hold(state, header, &record);
+    }
     batch_reader_close(&reader);
+    return status;
 }
 
 /* ---- snapshot ---- */
@@ -162,7 +207,9 @@ static int restore(void *data, const void *bytes, size_t size)
     if (table == NULL)
         return ERR_CORRUPT;
     state->history = table->history;
-    int status = offsets_table_unpack(state->offsets, table->entries, table->n_entries);
+    int status = unknown_fields_find(&table->base) != NULL ? ERR_UNSUPPORTED_VERSION : 0;
+    if (status == 0)
+        status = offsets_table_unpack(state->offsets, table->entries, table->n_entries);
     if (status == 0)
         status = group_table_unpack(&state->groups, table->groups, table->n_groups);
     if (status == 0)

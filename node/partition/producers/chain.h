@@ -13,6 +13,7 @@
 #define PARTITION_PRODUCERS_CHAIN_H
 
 #include "node/partition/produce_req.h"
+#include "proto/batch.h"
 #include "proto/bytes.h"
 #include <inttypes.h>
 
@@ -37,18 +38,13 @@ static inline bool producer_is_chained(int64_t id)
     return id >= PRODUCER_ID_FIRST_CHAINED && id < PRODUCER_ID_FIRST_KEY;
 }
 
-/* The state entry has this first byte, the producer id and the owner. */
-enum { CHAIN_ENTRY_FORMAT = 0x43, CHAIN_ENTRY_TICKET_AT = 17, CHAIN_ENTRY_SIZE = 25 };
-
-static inline bool chain_is_entry(const void *entry, size_t size)
-{
-    return size == CHAIN_ENTRY_SIZE && *(const unsigned char *)entry == CHAIN_ENTRY_FORMAT;
-}
+/* The state entry has its kind, the producer id and the owner. */
+enum { CHAIN_ENTRY_TICKET_AT = 17, CHAIN_ENTRY_SIZE = 25 };
 
 static inline void chain_entry_encode(unsigned char entry[CHAIN_ENTRY_SIZE], int64_t producer_id,
                                       struct chain_owner owner)
 {
-    entry[0] = CHAIN_ENTRY_FORMAT;
+    entry[0] = BATCH_STATE_CHAIN;
     store_be64(entry + 1, (uint64_t)producer_id);
     store_be64(entry + 9, owner.name_check);
     store_be64(entry + CHAIN_ENTRY_TICKET_AT, owner.ticket);

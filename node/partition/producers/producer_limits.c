@@ -164,7 +164,7 @@ static void on_expiry_proposed(struct proposal *proposal, int status)
 static struct bytes user_entry(enum user_entry_kind kind, int64_t id, const char *user)
 {
     struct bytes entry = {0};
-    bytes_put_u8(&entry, USER_ENTRY_FORMAT);
+    bytes_put_u8(&entry, BATCH_STATE_USER);
     bytes_put_u8(&entry, (uint8_t)kind);
     bytes_put_u64(&entry, (uint64_t)id);
     bytes_append(&entry, user, strlen(user) + 1);

@@ -26,14 +26,14 @@ struct producer_user {
     char name[];
 };
 
-/* An entry has this first byte, its kind, the producer id, and the user's name with a zero byte. */
-enum { USER_ENTRY_FORMAT = 0x55, USER_ENTRY_NAME_AT = 10 };
-enum user_entry_kind { USER_ENTRY_EXTERNAL, USER_ENTRY_STORED, USER_ENTRY_REMOVAL };
+/* An entry has BATCH_STATE_USER, its kind, the producer id, and the user's name with a zero byte. */
+enum { USER_ENTRY_NAME_AT = 10 };
+enum user_entry_kind { USER_ENTRY_EXTERNAL = 0, USER_ENTRY_STORED = 1, USER_ENTRY_REMOVAL = 2 };
 
-static inline bool producer_user_is_entry(const void *entry, size_t size)
+static inline bool user_entry_is_known(const void *entry, size_t size)
 {
     const unsigned char *bytes = entry;
-    return size > USER_ENTRY_NAME_AT + 1 && bytes[0] == USER_ENTRY_FORMAT && bytes[size - 1] == 0;
+    return size > USER_ENTRY_NAME_AT + 1 && bytes[1] <= USER_ENTRY_REMOVAL && bytes[size - 1] == 0;
 }
 
 /* Makes an empty table charge its users in the pools of `env`. */

@@ -386,14 +386,14 @@ static void on_added(void *data, struct offset_run run)
         OBSERVERS_CALL(p, removed, o, run.first, run.end)
 }
 
-void removals_apply_entry(struct partition *p, uint64_t index, const void *entry, size_t size)
+int removals_apply_entry(struct partition *p, uint64_t index, const void *entry, size_t size)
 {
     struct removals *r = &p->removals;
     r->applied_index = index;
-    if (removal_state_apply(&r->state, entry, size, p->start_offset, on_added, p) != 0)
-        raft_group_fail(p->group, ERR_CORRUPT, "a committed removal cannot be decoded");
+    int status = removal_state_apply(&r->state, entry, size, p->start_offset, on_added, p);
     offset_set_remove(&r->ahead, 0, p->start_offset);
     report_runs(p);
+    return status;
 }
 
 void removals_apply_start(struct partition *p)

@@ -1,5 +1,6 @@
 #include "node/partition/removal/removal_state.h"
 
+#include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/util/minmax.h"
 #include <string.h>
@@ -106,7 +107,7 @@ int64_t removal_entry_encode(const struct offset_set *runs, const struct removal
 {
     static const struct removal_mark no_mark;
     int64_t end = fitting_end(runs);
-    bytes_put_u8(out, REMOVAL_ENTRY_FORMAT);
+    bytes_put_u8(out, BATCH_STATE_REMOVAL);
     put_head(out, end == INT64_MAX ? erased : NULL, end == INT64_MAX ? mark : &no_mark);
     put_runs(out, runs, end);
     return end;
@@ -137,7 +138,7 @@ int removal_state_apply(struct removal_state *s, const void *entry, size_t size,
         }
     }
     get_silent(&r, s);
-    return r.failed ? ERR_CORRUPT : 0;
+    return r.failed || reader_left(&r) > 0 ? ERR_CORRUPT : 0;
 }
 
 void removal_state_apply_reclaim(struct removal_state *s)
@@ -178,5 +179,5 @@ int removal_state_decode(struct removal_state *s, const void *data, size_t size)
     get_head(&r, s);
     offset_set_decode(&s->removed, &r);
     offset_set_decode(&s->silent, &r);
-    return r.failed ? ERR_CORRUPT : 0;
+    return r.failed || reader_left(&r) > 0 ? ERR_CORRUPT : 0;
 }

@@ -19,12 +19,7 @@ struct removal_state {
 
 void removal_state_clear(struct removal_state *s);
 
-/* The first byte of a state entry is the queue engine's (node/queue/table/state_entry.h), or this one. */
-enum { REMOVAL_ENTRY_FORMAT = 3, REMOVAL_ENTRY_RUNS_MAX = 8192 };
-static inline bool removal_is_entry(const void *entry, size_t size)
-{
-    return size > 0 && *(const unsigned char *)entry == REMOVAL_ENTRY_FORMAT;
-}
+enum { REMOVAL_ENTRY_RUNS_MAX = 8192 };
 
 /* Appends an entry with the first runs of `runs`, and returns the end of the last one, or INT64_MAX if the
  * entry has all of them. Only then does it have `mark` and `erased` too, which may be NULL. */

@@ -47,7 +47,8 @@ void removals_close(struct partition *p);
 
 /* Events of the Raft group. Each also calls the observers. */
 void removals_apply_batch(struct partition *p, const struct batch_header *header, const struct slice *batch);
-void removals_apply_entry(struct partition *p, uint64_t index, const void *entry, size_t size);
+/* Returns 0 or ERR_CORRUPT. */
+int removals_apply_entry(struct partition *p, uint64_t index, const void *entry, size_t size);
 void removals_apply_start(struct partition *p);
 void removals_note_restore(struct partition *p);
 void removals_note_role(struct partition *p);

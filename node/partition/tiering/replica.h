@@ -47,7 +47,8 @@ int64_t tiering_retention_offset(struct partition *p, int64_t max_bytes, int64_t
 /* ---- events ---- */
 
 void tiering_apply_batch(struct partition *p, size_t size);
-void tiering_apply_entry(struct partition *p, const void *entry, size_t size);
+/* Returns 0 or ERR_UNSUPPORTED_VERSION. Every replica ignores a change that does not fit. */
+int tiering_apply_entry(struct partition *p, const void *entry, size_t size);
 void tiering_apply_evict(struct partition *p, int64_t offset);
 void tiering_note_start(struct partition *p);
 void tiering_note_restore(struct partition *p);

@@ -265,12 +265,14 @@ void tiering_apply_batch(struct partition *p, size_t size)
     tiering_step_later(w);
 }
 
-void tiering_apply_entry(struct partition *p, const void *entry, size_t size)
+int tiering_apply_entry(struct partition *p, const void *entry, size_t size)
 {
     int status = remote_log_apply(&p->tiering.log, entry, size);
-    if (status != 0)
-        LOG(p->broker->options.logger, LOG_WARN, "a change does not fit the remote log, and is ignored",
-            "group=%s error=%s", p->name, error_name(status));
+    if (status == 0 || status == ERR_UNSUPPORTED_VERSION)
+        return status;
+    LOG(p->broker->options.logger, LOG_WARN, "a change does not fit the remote log, and is ignored",
+        "group=%s error=%s", p->name, error_name(status));
+    return 0;
 }
 
 void tiering_note_start(struct partition *p)

@@ -211,14 +211,14 @@ void recent_ids_decide(struct recent_ids *ids, int64_t producer_id, bool commits
 enum id_kind recent_ids_kind_of(const void *entry, size_t size)
 {
     const unsigned char *at = entry;
-    bool has_ids = size > 1 && (at[0] == ID_ENTRY_FORMAT || at[0] == BATCH_STATE_KEPT);
+    bool has_ids = size > 1 && (at[0] == BATCH_STATE_IDS || at[0] == BATCH_STATE_KEPT);
     return has_ids && at[1] < ID_KINDS ? at[1] : ID_KINDS;
 }
 
 void recent_ids_encode_entry(enum id_kind kind, int64_t expired_ms, int64_t latest_ms,
                              const struct id_ring *announced, struct bytes *out)
 {
-    bytes_put_u8(out, ID_ENTRY_FORMAT);
+    bytes_put_u8(out, BATCH_STATE_IDS);
     bytes_put_u8(out, (uint8_t)kind);
     bytes_put_u64(out, (uint64_t)expired_ms);
     bytes_put_u64(out, (uint64_t)latest_ms);
@@ -229,7 +229,7 @@ int recent_ids_apply_entry(struct recent_ids *ids, uint64_t index, const void *e
 {
     struct reader r;
     reader_init(&r, entry, size);
-    if (reader_u8(&r) != ID_ENTRY_FORMAT)
+    if (reader_u8(&r) != BATCH_STATE_IDS)
         return apply_chunk_entry(ids, index, entry, size);
     enum id_kind kind = reader_u8(&r);
     int64_t expired_ms = (int64_t)reader_u64(&r);

@@ -14,7 +14,7 @@
 #include "proto/batch.h"
 
 /* Each kind has its own state and window. */
-enum id_kind { ID_OF_MESSAGE, ID_OF_REQUEST /* An idempotency key. */, ID_KINDS };
+enum id_kind { ID_OF_MESSAGE = 0, ID_OF_REQUEST = 1 /* An idempotency key. */, ID_KINDS };
 
 enum { ID_CHUNK_IDS = 16384 };
 
@@ -59,7 +59,7 @@ int64_t recent_ids_sealed_end(const struct recent_ids *ids);  /* Returns the las
 /* Counts the stored ids before the first one of an open transaction. */
 uint32_t recent_ids_count_decided(const struct recent_ids *ids);
 
-enum { ID_ENTRY_FORMAT = 0x49, CHUNK_ENTRY_IS_COPY_AT = 2 };
+enum { CHUNK_ENTRY_IS_COPY_AT = 2 };
 /* Returns the kind of an id entry or a chunk entry, and ID_KINDS for any other state entry. */
 enum id_kind recent_ids_kind_of(const void *entry, size_t size);
 

@@ -568,7 +568,8 @@ static void apply(struct memory_log *m, struct memory_entry *e)
         if (tsearch(e, &m->by_offset, compare_offsets) == NULL)
             abort();
         m->high_watermark = e->next_offset;
-        m->log.listener->batch_applied(m->log.listener_data, m->applied_index, &header, &e->bytes);
+        ASSERT(m->log.listener->batch_applied(m->log.listener_data, m->applied_index, &header, &e->bytes) ==
+               0);
     } else {
         /* The entry never left this process, so only a defect in the engine can make it invalid. */
         ASSERT(m->log.listener->state_applied(m->log.listener_data, m->applied_index, e->bytes.data,

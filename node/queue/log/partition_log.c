@@ -28,7 +28,7 @@ struct partition_log {
     struct partition_observer observer;
     uint64_t leader_term; /* The term that the listener knows this replica to lead, or 0. */
     bool needs_plan;      /* A batch was proposed since the last `plan`. */
-    bool is_corrupt;      /* The listener has rejected a state entry, so later entries are ignored. */
+    int apply_status;     /* Once the listener has rejected an entry, it receives no further ones. */
     char directory[];
 };
 
@@ -554,27 +554,26 @@ static void on_role_changed(void *state)
 
 /* ---- events of every replica ---- */
 
-static void on_apply_batch(void *state, uint64_t index, const struct batch_header *header,
-                           const struct slice *batch)
+static int on_apply_batch(void *state, uint64_t index, const struct batch_header *header,
+                          const struct slice *batch)
 {
     struct partition_log *l = state;
     report_stop_if_deposed(l);
     l->log.has_markers |= batch_is_marker(header);
     l->log.has_holes |=
         batch_is_transactional(header) || (batch_is_thinned(header) && !batch_is_skip(header));
-    if (!l->is_corrupt)
-        l->log.listener->batch_applied(l->log.listener_data, index, header, batch);
+    if (l->apply_status == 0)
+        l->apply_status = l->log.listener->batch_applied(l->log.listener_data, index, header, batch);
+    return l->apply_status;
 }
 
-static void on_apply_state(void *state, uint64_t index, const void *entry, size_t size)
+static int on_apply_state(void *state, uint64_t index, const void *entry, size_t size)
 {
     struct partition_log *l = state;
     report_stop_if_deposed(l);
-    if (l->is_corrupt || l->log.listener->state_applied(l->log.listener_data, index, entry, size) == 0)
-        return;
-    l->is_corrupt = true;
-    raft_group_fail(partition_group(l->partition), ERR_CORRUPT,
-                    "a committed state entry does not fit the state of the partition's queues");
+    if (l->apply_status == 0)
+        l->apply_status = l->log.listener->state_applied(l->log.listener_data, index, entry, size);
+    return l->apply_status;
 }
 
 static void on_snapshot(void *state, struct bytes *out)

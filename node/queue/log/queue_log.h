@@ -29,13 +29,13 @@ struct transaction_join_req;
 
 struct queue_log_listener {
     /* ---- on every replica, in index order ---- */
-    void (*batch_applied)(void *data, uint64_t index, const struct batch_header *header,
-                          const struct slice *batch);
-    /* Returns 0, or ERR_CORRUPT, which stops the replica. */
+    /* These two return 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. An error stops the replica. */
+    int (*batch_applied)(void *data, uint64_t index, const struct batch_header *header,
+                         const struct slice *batch);
     int (*state_applied)(void *data, uint64_t index, const void *entry, size_t size);
     /* Appends the state as of the last applied entry. Appends nothing for the empty state. */
     void (*snapshot)(void *data, struct bytes *out);
-    /* Replaces the state. A size of 0 selects the empty state. Returns 0 or ERR_CORRUPT. The log's accessors
+    /* Replaces the state. A size of 0 selects the empty state. Returns the same errors. The log's accessors
      * may not reflect the snapshot yet. */
     int (*restore)(void *data, const void *state, size_t size);
     /* Returns the lowest offset that committed state still needs, or INT64_MAX. Retention by age stops there,

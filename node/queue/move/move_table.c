@@ -8,13 +8,13 @@
 
 /* The values are stored in state entries and snapshots, and must not change. */
 enum move_operation {
-    OP_ASSIGN = 1,    /* queue, offset, envelope, count, and for each leg: log, sequence, is_advisory */
-    OP_REMOVE,        /* queue, offset */
-    OP_NEEDS_ROUTE,   /* queue, offset; only in snapshots */
-    OP_TARGET,        /* log, last sequence; only in snapshots */
-    OP_REMOVE_TARGET, /* log */
-    OP_SOURCE,        /* log, sequence */
-    OP_REMOVE_SOURCE, /* log */
+    OP_ASSIGN = 1,        /* queue, offset, envelope, count, and for each leg: log, sequence, is_advisory */
+    OP_REMOVE = 2,        /* queue, offset */
+    OP_NEEDS_ROUTE = 3,   /* queue, offset; only in snapshots */
+    OP_TARGET = 4,        /* log, last sequence; only in snapshots */
+    OP_REMOVE_TARGET = 5, /* log */
+    OP_SOURCE = 6,        /* log, sequence */
+    OP_REMOVE_SOURCE = 7, /* log */
 };
 
 /* ---- the table ---- */
@@ -381,24 +381,24 @@ static void apply_log_operation(struct move_table *t, enum move_operation type, 
         remove_source(t, ensure_source(t, log_id));
 }
 
-static bool apply_operation(struct move_table *t, struct reader *r, struct slice *envelope)
+static int apply_operation(struct move_table *t, struct reader *r, struct slice *envelope)
 {
     enum move_operation type = reader_u8(r);
     switch (type) {
     case OP_ASSIGN:
-        return apply_assign(t, r, envelope);
+        return apply_assign(t, r, envelope) ? 0 : ERR_CORRUPT;
     case OP_REMOVE:
     case OP_NEEDS_ROUTE:
         apply_move_operation(t, type, r);
-        return true;
+        return 0;
     case OP_TARGET:
     case OP_REMOVE_TARGET:
     case OP_SOURCE:
     case OP_REMOVE_SOURCE:
         apply_log_operation(t, type, r);
-        return true;
+        return 0;
     }
-    return false;
+    return ERR_UNSUPPORTED_VERSION;
 }
 
 int move_table_apply(struct move_table *t, const void *operations, size_t size)
@@ -406,9 +406,9 @@ int move_table_apply(struct move_table *t, const void *operations, size_t size)
     struct reader r;
     reader_init(&r, operations, size);
     struct slice envelope = slice_none();
-    bool is_valid = true;
-    while (is_valid && reader_left(&r) > 0)
-        is_valid = apply_operation(t, &r, &envelope) && !r.failed;
+    int status = 0;
+    while (status == 0 && !r.failed && reader_left(&r) > 0)
+        status = apply_operation(t, &r, &envelope);
     slice_unref(&envelope);
-    return is_valid ? 0 : ERR_CORRUPT;
+    return r.failed ? ERR_CORRUPT : status;
 }

@@ -93,7 +93,7 @@ struct move *move_table_move(const struct move_table *t, struct move_key key);
 struct move_target *move_table_target(const struct move_table *t, uint64_t log_id);
 struct move_source *move_table_source(const struct move_table *t, uint64_t log_id);
 
-/* Applies a list of operations. Returns 0 or ERR_CORRUPT. */
+/* Applies a list of operations. Returns 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int move_table_apply(struct move_table *t, const void *operations, size_t size);
 void move_table_snapshot(const struct move_table *t, struct bytes *out);
 void move_table_drop_queue(struct move_table *t, uint64_t queue_id);

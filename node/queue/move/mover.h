@@ -85,13 +85,13 @@ void mover_destroy(struct mover *m);
 
 /* ---- on every replica ---- */
 
-/* Applies committed operations. Those of a tied entry arrive only together with its batch. Returns 0 or
- * ERR_CORRUPT. */
+/* Applies committed operations. Those of a tied entry arrive only together with its batch. Returns 0,
+ * ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int mover_apply(struct mover *m, const void *operations, size_t size);
 /* Reports that the committed state has dropped the queue, with its departures. */
 void mover_queue_dropped(struct mover *m, uint64_t queue_id);
 void mover_snapshot(const struct mover *m, struct bytes *out);
-/* A size of 0 selects the empty state. Returns 0 or ERR_CORRUPT. */
+/* A size of 0 selects the empty state. Returns 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int mover_restore(struct mover *m, const void *state, size_t size);
 
 /* ---- on the leader ---- */

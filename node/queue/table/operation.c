@@ -85,12 +85,13 @@ static uint64_t get_number(struct reader *r, uint64_t highest)
     return 0;
 }
 
-static void decode_range(struct reader *r, struct range *range)
+/* Returns false if the range has a field of a later version. */
+static bool decode_range(struct reader *r, struct range *range)
 {
     *range = (struct range){.first = (int64_t)get_number(r, INT64_MAX)};
     range->end = range->first + (int64_t)get_number(r, (uint64_t)(INT64_MAX - range->first));
     range->state = (enum message_state)get_number(r, MESSAGE_MOVING);
-    uint64_t mask = get_number(r, (1u << RANGE_FIELD_COUNT) - 1);
+    uint64_t mask = get_number(r, INT64_MAX);
 #define X(bit, field, type, highest)                                                                         \
     if ((mask >> (bit)) & 1)                                                                                 \
         range->field = (type)get_number(r, highest);
@@ -98,17 +99,18 @@ static void decode_range(struct reader *r, struct range *range)
 #undef X
     if (range->detail_size > 0)
         range->detail = (const char *)reader_bytes(r, range->detail_size);
+    return mask >> RANGE_FIELD_COUNT == 0;
 }
 
 int operation_decode(struct reader *r, struct operation *op)
 {
     uint8_t type = reader_u8(r);
     if (type < OPERATION_CREATE || type >= OPERATION_TYPES)
-        return ERR_CORRUPT;
+        return ERR_UNSUPPORTED_VERSION;
     op->type = type;
     op->queue_id = get_number(r, UINT64_MAX);
-    if (has_range(op->type))
-        decode_range(r, &op->range);
+    if (has_range(op->type) && !decode_range(r, &op->range))
+        return ERR_UNSUPPORTED_VERSION;
     bool names_holder = type == OPERATION_OWNER || type == OPERATION_CONSUMER || type == OPERATION_READER;
     for (unsigned i = 0; i < argument_counts[type]; i++)
         op->arguments[i] = (int64_t)get_number(r, names_holder ? UINT64_MAX : INT64_MAX);

@@ -8,30 +8,30 @@
 /* The values are stored and must not change. */
 enum operation_type {
     OPERATION_CREATE = 1, /* Adds a queue that starts at an offset. */
-    OPERATION_DROP,
-    OPERATION_FLAGS,   /* Replaces the queue's flags. */
-    OPERATION_ADVANCE, /* Moves the cursor of a level, which passes `count` records of that level. */
-    OPERATION_DEFER, /* Leaves `count` passed records, from `first` on and due by a position, to the timer. */
-    OPERATION_TIMER, /* Moves the timer, which passes `count` deferred records. */
-    OPERATION_PUT,   /* Opens a range or replaces its state. */
-    OPERATION_SETTLE,     /* Removes the open ranges between two offsets, and adds the distance to a total. */
-    OPERATION_SKIP,       /* Marks a range as taken up before a cursor has reached it. */
-    OPERATION_UNSKIP,     /* Removes that mark, because a cursor has passed the range. */
-    OPERATION_COUNT,      /* Adds to a total. */
-    OPERATION_PURGE,      /* Settles everything below an offset that is neither leased nor moving. */
-    OPERATION_RELOCATION, /* Voids the records below an offset, including `count` deferred ones. */
-    OPERATION_OWNER,      /* Names the exclusive or the single active consumer. */
-    OPERATION_SEEK,       /* Restarts the queue at an offset, without open messages. */
-    OPERATION_RETAIN,     /* Adds a range to the retained offsets, or takes it out. */
-    OPERATION_MARK,       /* Replaces the queue's marks. */
-    OPERATION_REWIND,     /* Moves the only cursor back over records that the filter has excluded. */
-    OPERATION_ASSIGN,     /* Adds or replaces an entry of the queue's `assignments`. */
-    OPERATION_UNASSIGN,   /* Removes one. */
-    OPERATION_FENCE,      /* Replaces the fence of the queue or, with the queue id 0, of the topic. */
-    OPERATION_CONSUMER,   /* Adds a holder to the queue's consumers, or removes it. */
-    OPERATION_BACKLOG,    /* Replaces the stored count of the backlog. */
-    OPERATION_UNDEFER,    /* Takes the `count` deferred records below an offset from the timer. */
-    OPERATION_READER,     /* Names the router whose takes need no commit. */
+    OPERATION_DROP = 2,
+    OPERATION_FLAGS = 3,       /* Replaces the queue's flags. */
+    OPERATION_ADVANCE = 4,     /* Moves the cursor of a level, which passes `count` records of that level. */
+    OPERATION_DEFER = 5,       /* Leaves `count` passed records, from `first` on, to the timer. */
+    OPERATION_TIMER = 6,       /* Moves the timer, which passes `count` deferred records. */
+    OPERATION_PUT = 7,         /* Opens a range or replaces its state. */
+    OPERATION_SETTLE = 8,      /* Removes the open ranges between two offsets, and counts them in a total. */
+    OPERATION_SKIP = 9,        /* Marks a range as taken up before a cursor has reached it. */
+    OPERATION_UNSKIP = 10,     /* Removes that mark, because a cursor has passed the range. */
+    OPERATION_COUNT = 11,      /* Adds to a total. */
+    OPERATION_PURGE = 12,      /* Settles everything below an offset that is neither leased nor moving. */
+    OPERATION_RELOCATION = 13, /* Voids the records below an offset, including `count` deferred ones. */
+    OPERATION_OWNER = 14,      /* Names the exclusive or the single active consumer. */
+    OPERATION_SEEK = 15,       /* Restarts the queue at an offset, without open messages. */
+    OPERATION_RETAIN = 16,     /* Adds a range to the retained offsets, or takes it out. */
+    OPERATION_MARK = 17,       /* Replaces the queue's marks. */
+    OPERATION_REWIND = 18,     /* Moves the only cursor back over records that the filter has excluded. */
+    OPERATION_ASSIGN = 19,     /* Adds or replaces an entry of the queue's `assignments`. */
+    OPERATION_UNASSIGN = 20,   /* Removes one. */
+    OPERATION_FENCE = 21,      /* Replaces the fence of the queue or, with the queue id 0, of the topic. */
+    OPERATION_CONSUMER = 22,   /* Adds a holder to the queue's consumers, or removes it. */
+    OPERATION_BACKLOG = 23,    /* Replaces the stored count of the backlog. */
+    OPERATION_UNDEFER = 24,    /* Takes the `count` deferred records below an offset from the timer. */
+    OPERATION_READER = 25,     /* Names the router whose takes need no commit. */
     OPERATION_TYPES,
 };
 
@@ -124,7 +124,8 @@ struct operation {
 };
 
 void operation_encode(const struct operation *op, struct bytes *out);
-/* Reads one operation. An error text points into the reader's bytes. Returns 0 or ERR_CORRUPT. */
+/* Reads one operation. An error text points into the reader's bytes. Returns 0, ERR_CORRUPT or
+ * ERR_UNSUPPORTED_VERSION. */
 int operation_decode(struct reader *r, struct operation *op);
 
 #endif

@@ -1,12 +1,12 @@
 #include "node/queue/table/state_entry.h"
+#include "proto/batch.h"
 #include "proto/error.h"
 
-enum { FORMAT_PLAIN = 1, FORMAT_TIED };
 enum { SNAPSHOT_FORMAT = 1 };
 
 void state_entry_encode(const struct state_entry *entry, struct bytes *out)
 {
-    bytes_put_u8(out, entry->is_tied ? FORMAT_TIED : FORMAT_PLAIN);
+    bytes_put_u8(out, entry->is_tied ? BATCH_STATE_TIED : BATCH_STATE_QUEUE);
     bytes_put_u32(out, (uint32_t)entry->table_size);
     bytes_append(out, entry->table_operations, entry->table_size);
     bytes_append(out, entry->mover_operations, entry->mover_size);
@@ -16,13 +16,15 @@ int state_entry_decode(const void *data, size_t size, struct state_entry *entry)
 {
     struct reader r;
     reader_init(&r, data, size);
-    uint8_t format = reader_u8(&r);
-    entry->is_tied = format == FORMAT_TIED;
+    uint8_t kind = reader_u8(&r);
+    if (kind != BATCH_STATE_QUEUE && kind != BATCH_STATE_TIED)
+        return ERR_UNSUPPORTED_VERSION;
+    entry->is_tied = kind == BATCH_STATE_TIED;
     entry->table_size = reader_u32(&r);
     entry->table_operations = reader_bytes(&r, entry->table_size);
     entry->mover_size = reader_left(&r);
     entry->mover_operations = r.at;
-    return r.failed || (format != FORMAT_PLAIN && format != FORMAT_TIED) ? ERR_CORRUPT : 0;
+    return r.failed ? ERR_CORRUPT : 0;
 }
 
 static void put_section(struct bytes *out, const void *data, size_t size)
@@ -37,10 +39,9 @@ void engine_snapshot_encode(const struct engine_snapshot *s, struct bytes *out)
     put_section(out, s->table, s->table_size);
     put_section(out, s->mover, s->mover_size);
     put_section(out, s->tied, s->tied_size);
+    put_section(out, s->ids, s->ids_size);
+    put_section(out, s->keys, s->keys_size);
     bytes_put_u64(out, s->tied_index);
-    if (s->ids_size + s->keys_size > 0)
-        put_section(out, s->ids, s->ids_size);
-    bytes_append(out, s->keys, s->keys_size);
 }
 
 static const void *get_section(struct reader *r, size_t *size)
@@ -53,14 +54,13 @@ int engine_snapshot_decode(const void *data, size_t size, struct engine_snapshot
 {
     struct reader r;
     reader_init(&r, data, size);
-    uint8_t format = reader_u8(&r);
+    if (reader_u8(&r) != SNAPSHOT_FORMAT)
+        return ERR_UNSUPPORTED_VERSION;
     s->table = get_section(&r, &s->table_size);
     s->mover = get_section(&r, &s->mover_size);
     s->tied = get_section(&r, &s->tied_size);
+    s->ids = get_section(&r, &s->ids_size);
+    s->keys = get_section(&r, &s->keys_size);
     s->tied_index = reader_u64(&r);
-    s->ids_size = 0;
-    s->ids = reader_left(&r) > 0 ? get_section(&r, &s->ids_size) : NULL;
-    s->keys = r.at;
-    s->keys_size = reader_left(&r);
-    return r.failed || format != SNAPSHOT_FORMAT ? ERR_CORRUPT : 0;
+    return r.failed || reader_left(&r) > 0 ? ERR_CORRUPT : 0;
 }

@@ -13,7 +13,7 @@ struct state_entry {
 };
 
 void state_entry_encode(const struct state_entry *entry, struct bytes *out);
-/* The result points into `data`. Returns 0 or ERR_CORRUPT. */
+/* The result points into `data`. Returns 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int state_entry_decode(const void *data, size_t size, struct state_entry *entry);
 
 struct engine_snapshot {
@@ -27,7 +27,7 @@ struct engine_snapshot {
 };
 
 void engine_snapshot_encode(const struct engine_snapshot *s, struct bytes *out);
-/* The result points into `data`. Returns 0 or ERR_CORRUPT. */
+/* The result points into `data`. Returns 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int engine_snapshot_decode(const void *data, size_t size, struct engine_snapshot *s);
 
 #endif

@@ -1,5 +1,5 @@
-#include "node/base/assert.h"
 #include "node/queue/table/table.h"
+#include "node/base/assert.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -372,10 +372,21 @@ struct operation queue_owner_operation(uint64_t queue_id, struct holder_id owner
 
 static int add_to_total(struct queue_state *q, int64_t total, int64_t count)
 {
-    if (total >= QUEUE_TOTALS || count < 0)
+    if (total >= QUEUE_TOTALS || (total > TOTAL_SEEKS && total < TOTAL_REMOVED) ||
+        (total >= TOTAL_REMOVED + QUEUE_RULES && total < TOTAL_REPORTED))
+        return ERR_UNSUPPORTED_VERSION;
+    if (count < 0)
         return ERR_CORRUPT;
     q->totals[total] += (uint64_t)count;
     return 0;
+}
+
+static int settle(struct queue_state *q, const struct operation *op)
+{
+    int status = add_to_total(q, op->settle.total, op->settle.end - op->settle.first);
+    if (status == 0)
+        range_set_remove(&q->open, op->settle.first, op->settle.end);
+    return status;
 }
 
 static int change(struct queue_state *q, const struct operation *op)
@@ -383,7 +394,7 @@ static int change(struct queue_state *q, const struct operation *op)
     switch (op->type) {
     case OPERATION_FLAGS:
         if (op->flags > QUEUE_FLAGS_ALL)
-            return ERR_CORRUPT;
+            return ERR_UNSUPPORTED_VERSION;
         q->flags = (unsigned)op->flags;
         return 0;
     case OPERATION_ADVANCE:
@@ -397,10 +408,7 @@ static int change(struct queue_state *q, const struct operation *op)
     case OPERATION_PUT:
         return put(q, &q->open, &op->range);
     case OPERATION_SETTLE:
-        if (add_to_total(q, op->settle.total, op->settle.end - op->settle.first) != 0)
-            return ERR_CORRUPT;
-        range_set_remove(&q->open, op->settle.first, op->settle.end);
-        return 0;
+        return settle(q, op);
     case OPERATION_SKIP:
         return put(q, &q->skipped, &op->range);
     case OPERATION_UNSKIP:
@@ -493,8 +501,11 @@ int queue_table_apply(struct queue_table *t, const void *operations, size_t size
     reader_init(&r, operations, size);
     while (reader_left(&r) > 0) {
         struct operation op;
-        if (operation_decode(&r, &op) != 0 || queue_table_execute(t, &op) != 0)
-            return ERR_CORRUPT;
+        int status = operation_decode(&r, &op);
+        if (status == 0)
+            status = queue_table_execute(t, &op);
+        if (status != 0)
+            return status;
         if (op.type == OPERATION_DROP && dropped != NULL)
             dropped(data, op.queue_id);
     }

@@ -29,25 +29,27 @@ enum queue_flag {
     /* The queue needs no side index: it is unsubscribed, or has met no delay in a long or counted backlog. */
     QUEUE_UNINDEXED = 256,
     QUEUE_IGNORED_DELAYS = 512, /* A consumer has ignored delays, so a ready message may not be due. */
-    QUEUE_FLAGS_ALL = 1023,
 };
+enum { QUEUE_FLAGS_ALL = 1023 };
 enum queue_total {
-    TOTAL_ACKNOWLEDGED,
-    TOTAL_RETRIED,
-    TOTAL_DEAD_LETTERED,
-    TOTAL_EXPIRED,
-    TOTAL_LEASED,
-    TOTAL_UNSENT,
-    TOTAL_REDRIVEN,
-    TOTAL_UNDELIVERABLE, /* Redriven messages that have not reached their target. */
-    TOTAL_IGNORED,       /* Offsets that are no messages of the queue, including those before its start. */
-    TOTAL_REPEATED,      /* Offsets that count once more, as after a seek. */
-    TOTAL_ESTIMATED,     /* 1 once a total contains an estimate. */
-    TOTAL_REMOVED,       /* Plus an enum queue_rule. */
-    TOTAL_REPORTED = TOTAL_REMOVED + QUEUE_RULES, /* Likewise: the part that a leader has logged. */
-    TOTAL_SEEKS = TOTAL_REPORTED + QUEUE_RULES,
-    QUEUE_TOTALS,
+    TOTAL_ACKNOWLEDGED = 0,
+    TOTAL_RETRIED = 1,
+    TOTAL_DEAD_LETTERED = 2,
+    TOTAL_EXPIRED = 3,
+    TOTAL_LEASED = 4,
+    TOTAL_UNSENT = 5,
+    TOTAL_REDRIVEN = 6,
+    TOTAL_UNDELIVERABLE = 7, /* Redriven messages that have not reached their target. */
+    TOTAL_IGNORED = 8,    /* Offsets that are no messages of the queue, including those before its start. */
+    TOTAL_REPEATED = 9,   /* Offsets that count once more, as after a seek. */
+    TOTAL_ESTIMATED = 10, /* 1 once a total contains an estimate. */
+    TOTAL_SEEKS = 11,
+    /* The next two leave room, so that a new total or rule moves no other. */
+    TOTAL_REMOVED = 16,  /* Plus an enum queue_rule. */
+    TOTAL_REPORTED = 40, /* Likewise: the part that a leader has logged. */
 };
+enum { QUEUE_TOTALS = TOTAL_REPORTED + QUEUE_RULES };
+_Static_assert(TOTAL_REMOVED + QUEUE_RULES <= TOTAL_REPORTED, "the totals of the rules overlap");
 
 enum { DEFERRED_SPANS_MAX = 32, MESSAGES_PER_RANGE = 4 };
 
@@ -109,10 +111,11 @@ const struct queue_state *queue_table_moving_from(const struct queue_table *t, u
  * it has created all queues of the log with lower ids. */
 bool queue_table_has_deleted(const struct queue_table *t, uint64_t id);
 
-/* Returns 0, or ERR_CORRUPT without a change if the operation does not fit the state. */
+/* Returns 0, ERR_CORRUPT if the operation does not fit the state, or ERR_UNSUPPORTED_VERSION for an unknown
+ * flag or total. An error changes nothing. */
 int queue_table_execute(struct queue_table *t, const struct operation *op);
 /* Executes encoded operations, and calls `dropped`, unless it is NULL, for each queue that they drop. Returns
- * 0, or ERR_CORRUPT after executing those before the invalid one. */
+ * 0, or one of these errors after executing those before the invalid one. */
 int queue_table_apply(struct queue_table *t, const void *operations, size_t size,
                       void (*dropped)(void *data, uint64_t queue_id), void *data);
 /* Appends the operations that turn an empty table into this one. Equal tables give equal bytes. */

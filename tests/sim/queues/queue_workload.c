@@ -294,9 +294,7 @@ static int replay_entry(void *data, const struct log_entry *entry)
         if (batch_control_decode(bytes.data, bytes.size, &control) != 0)
             replay_apply_batch(model, entry->index, &bytes);
         else if (control.type == BATCH_CONTROL_STATE &&
-                 !remote_is_entry(control.payload, control.payload_size) &&
-                 !producer_user_is_entry(control.payload, control.payload_size) &&
-                 !chain_is_entry(control.payload, control.payload_size))
+                 batch_state_kind_of(control.payload, control.payload_size) <= BATCH_STATE_KEPT)
             replay_apply_state(model, entry->index, control.payload, control.payload_size);
     }
     slice_unref(&bytes);

@@ -129,15 +129,16 @@ static void after_apply(const struct log_tap *t, uint64_t index)
 
 /* ---- the listener. The model comes first, because the engine sends deliveries while it applies. ---- */
 
-static void on_batch_applied(void *data, uint64_t index, const struct batch_header *header,
-                             const struct slice *batch)
+static int on_batch_applied(void *data, uint64_t index, const struct batch_header *header,
+                            const struct slice *batch)
 {
     const struct log_tap *t = data;
     read_definitions(t->runtime);
     if (is_checking(t))
         replay_apply_batch(t->model, index, batch);
-    t->listener->batch_applied(t->engine, index, header, batch);
+    int status = t->listener->batch_applied(t->engine, index, header, batch);
     after_apply(t, index);
+    return status;
 }
 
 static int on_state_applied(void *data, uint64_t index, const void *entry, size_t size)

@@ -303,8 +303,8 @@ static void test_failed_commit_leaves_table_unchanged(void **state)
 
 /* ---- tombstones and malformed records ---- */
 
-static void apply_record(struct partition *p, const void *key, size_t key_size, const void *value,
-                         size_t value_size)
+static int apply_record(struct partition *p, const void *key, size_t key_size, const void *value,
+                        size_t value_size)
 {
     struct batch_builder builder;
     batch_builder_init(&builder);
@@ -316,10 +316,11 @@ static void apply_record(struct partition *p, const void *key, size_t key_size, 
     struct slice batch = slice_copy(out.data, out.size);
     struct batch_header header;
     assert_int_equal(batch_header_decode(batch.data, batch.size, batch.size, &header), 0);
-    offsets_state_machine.apply(p->state, &header, &batch);
+    int status = offsets_state_machine.apply(p->state, &header, &batch);
     slice_unref(&batch);
     bytes_close(&out);
     batch_builder_close(&builder);
+    return status;
 }
 
 static size_t pack_key(const char *group, uint8_t topic, unsigned char *out)
@@ -742,6 +743,21 @@ static void test_group_maps_to_partition_by_crc32c(void **state)
 
 #define TEST(function) cmocka_unit_test_setup_teardown(function, setup, teardown)
 
+static void test_record_or_snapshot_of_later_version_is_rejected(void **state)
+{
+    static const unsigned char field[] = {0xf8, 0x7f, 1};
+    const ProtobufCEnumDescriptor *kinds = &flotilla__group_record__descriptor;
+    struct partition *p = *state;
+    for (unsigned char kind = 0; kind <= kinds->n_values; kind++) {
+        const unsigned char key[] = {4 << 3, kind};
+        assert_int_equal(apply_record(p, key, sizeof key, "", 0),
+                         kind < kinds->n_values ? 0 : ERR_UNSUPPORTED_VERSION);
+        assert_int_equal(apply_record(p, key, sizeof key, field, sizeof field), ERR_UNSUPPORTED_VERSION);
+    }
+    assert_int_equal(apply_record(p, field, sizeof field, "", 0), ERR_UNSUPPORTED_VERSION);
+    assert_int_equal(offsets_state_machine.restore(p->state, field, sizeof field), ERR_UNSUPPORTED_VERSION);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -764,6 +780,7 @@ int main(void)
         TEST(test_random_transactions_leave_latest_committed_offset),
         TEST(test_pending_offsets_beyond_limit_are_rejected_until_marker),
         TEST(test_group_maps_to_partition_by_crc32c),
+        TEST(test_record_or_snapshot_of_later_version_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

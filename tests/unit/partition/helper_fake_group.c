@@ -290,6 +290,12 @@ void raft_group_fail(struct raft_group *group, int status, const char *message)
     of_group(group)->ready = false;
 }
 
+void raft_group_reject_entry(struct raft_group *group, uint64_t index, int status)
+{
+    (void)index;
+    raft_group_fail(group, status, "");
+}
+
 int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
                           void (*cb)(struct read_index_req *req, int status))
 {

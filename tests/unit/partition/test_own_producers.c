@@ -72,7 +72,7 @@ static void test_snapshot_keeps_the_users_of_producers(void **state)
     assert_true(user->is_stored);
     assert_int_equal(fair_hold_user_total(&user->in_core), 2);
 
-    unsigned char removal[32] = {USER_ENTRY_FORMAT, USER_ENTRY_REMOVAL};
+    unsigned char removal[32] = {BATCH_STATE_USER, USER_ENTRY_REMOVAL};
     memcpy(removal + USER_ENTRY_NAME_AT, "alice", 5);
     producer_table_apply_user_entry(f->partition->producers, removal);
     fixture_snapshot_and_restore(f);

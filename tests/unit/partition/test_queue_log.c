@@ -49,19 +49,20 @@ static void assert_events(struct world *w, const char *expected)
     w->events[0] = '\0';
 }
 
-static void on_batch_applied(void *data, uint64_t index, const struct batch_header *header,
-                             const struct slice *batch)
+static int on_batch_applied(void *data, uint64_t index, const struct batch_header *header,
+                            const struct slice *batch)
 {
     struct world *w = data;
     (void)batch;
     assert_int_equal(w->log->ops->stable_offset(w->log), batch_next_offset(header));
     note(w, "batch@%" PRIu64 " ", index);
+    return 0;
 }
 
 static int on_state_applied(void *data, uint64_t index, const void *entry, size_t size)
 {
     struct world *w = data;
-    snprintf(w->state, sizeof w->state, "%.*s", (int)size, (const char *)entry);
+    snprintf(w->state, sizeof w->state, "%.*s", (int)size - 1, (const char *)entry + 1);
     note(w, "%s@%" PRIu64 " ", w->state, index);
     return strcmp(w->state, "bad") == 0 ? ERR_CORRUPT : 0;
 }
@@ -115,7 +116,8 @@ static void on_batch_proposed(void *data, const struct batch_header *header, con
 
 static int propose(struct world *w, const char *entry)
 {
-    return w->log->ops->propose(w->log, entry, strlen(entry));
+    char bytes[sizeof w->state] = {BATCH_STATE_QUEUE};
+    return w->log->ops->propose(w->log, strcat(bytes, entry), 1 + strlen(entry));
 }
 
 static void on_plan(void *data)
@@ -195,7 +197,8 @@ static int tear_down(void **state)
 static int propose_tied(struct world *w, const char *entry)
 {
     struct slice batch = plain_batch(2);
-    int status = w->log->ops->propose_tied(w->log, entry, strlen(entry), &batch);
+    char bytes[sizeof w->state] = {BATCH_STATE_TIED};
+    int status = w->log->ops->propose_tied(w->log, strcat(bytes, entry), 1 + strlen(entry), &batch);
     slice_unref(&batch);
     return status;
 }
@@ -274,7 +277,7 @@ static void test_apply_before_the_role_report_stops_the_leader_first(void **stat
     struct fake_group *g = w->f.group;
     g->ready = false;
     g->term++;
-    g->callbacks->state(g->data, 1, "other", 5);
+    g->callbacks->state(g->data, 1, "\1other", 6);
     g->callbacks->role_changed(g->data, RAFT_GROUP_FOLLOWER, g->term, false);
     assert_events(w, "stop(1) other@1 ");
     assert_int_equal(propose(w, "done"), ERR_NOT_LEADER);

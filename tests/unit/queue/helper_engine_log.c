@@ -50,7 +50,7 @@ static void apply(struct rig_replica *replica, size_t position, const struct rig
         if (batch_is_transactional(&entry->header))
             track_transaction(replica, &entry->header);
         replica->high_watermark = batch_next_offset(&entry->header);
-        REPORT(replica, batch_applied, position + 1, &entry->header, &entry->bytes);
+        assert_int_equal(REPORT(replica, batch_applied, position + 1, &entry->header, &entry->bytes), 0);
     }
 }
 

@@ -32,13 +32,14 @@ static void note(void *data, const char *event)
         strcat(f->events, event);
 }
 
-static void on_batch_applied(void *data, uint64_t index, const struct batch_header *header,
-                             const struct slice *batch)
+static int on_batch_applied(void *data, uint64_t index, const struct batch_header *header,
+                            const struct slice *batch)
 {
     (void)index;
     assert_true(batch_crc_ok(batch->data, header) && batch_is_log_append_time(header));
     assert_int_equal(header->max_timestamp_ms, NOW_MS);
     note(data, "B");
+    return 0;
 }
 
 static int on_state_applied(void *data, uint64_t index, const void *entry, size_t size)

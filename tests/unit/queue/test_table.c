@@ -209,7 +209,6 @@ static void test_operation_that_does_not_fit_is_corrupt(void **state)
         {OPERATION_TIMER, 7, .timer = {1, 1, 4}},
         {OPERATION_PUT, 7, .range = {5, 5, MESSAGE_READY}},
         {OPERATION_SETTLE, 7, .settle = {5, 4, 0}},
-        {OPERATION_COUNT, 7, .count = {QUEUE_TOTALS, 1}},
         {OPERATION_PURGE, 7, .offset = 149},
     };
     for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++)
@@ -229,7 +228,7 @@ static void test_mutated_snapshot_is_rejected_or_gives_a_table_that_can_be_copie
         for (unsigned change = 1; change < 256; change++) {
             bytes.data[i] ^= (unsigned char)change;
             queue_table_clear(&t);
-            rejected += queue_table_apply(&t, bytes.data, bytes.size, NULL, NULL) == ERR_CORRUPT;
+            rejected += queue_table_apply(&t, bytes.data, bytes.size, NULL, NULL) != 0;
             queue_table_copy(&copy, &t);
             queue_table_clear(&copy);
             bytes.data[i] ^= (unsigned char)change;
@@ -250,6 +249,17 @@ static void test_hottest_key_is_found_in_a_sample(void **state)
     range_set_clear(&set);
 }
 
+static void test_numbers_of_rules_are_stable(void **state)
+{
+    (void)state;
+    static const char *const names[] = {"ttl",       "max_length", "max_attempts", "rejected", "no_route",
+                                        "purge",     "seek",       "redrive",      "deleted",  "compaction",
+                                        "retention", "unreadable", "declined"};
+    assert_int_equal(sizeof names / sizeof *names, QUEUE_RULES);
+    for (unsigned i = 0; i < QUEUE_RULES; i++)
+        assert_string_equal(queue_rules[i].name, names[i]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -260,6 +270,7 @@ int main(void)
         cmocka_unit_test(test_operation_that_does_not_fit_is_corrupt),
         cmocka_unit_test(test_mutated_snapshot_is_rejected_or_gives_a_table_that_can_be_copied),
         cmocka_unit_test(test_hottest_key_is_found_in_a_sample),
+        cmocka_unit_test(test_numbers_of_rules_are_stable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

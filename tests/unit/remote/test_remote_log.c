@@ -155,7 +155,7 @@ static void test_change_that_does_not_fit_is_rejected(void **state)
     ASSERT_REJECTED(trim_all, c.first_offset++, ERR_CONFLICT);
     ASSERT_REJECTED(trim_all, (c.first_offset = 0, c.first_byte = 1), ERR_CONFLICT);
     ASSERT_REJECTED(trim_all, c.first_byte++, ERR_CONFLICT);
-    assert_int_equal(remote_log_apply(&f.log, "R\xff", 2), ERR_CORRUPT);
+    assert_int_equal(remote_log_apply(&f.log, (uint8_t[]){BATCH_STATE_REMOTE, 0xff}, 2), ERR_CORRUPT);
     assert_int_equal(apply_to(&f.log, trim_all), 0);
     bytes_close(&pages[FANOUT + 1]);
 }

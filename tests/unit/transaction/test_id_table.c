@@ -79,12 +79,23 @@ static void test_invalid_record_changes_nothing(void **state)
     (void)state;
     struct id_table table = {0};
     struct transaction invalid[] = {decided(), decided(), decided(), decided()};
-    invalid[0].state = TRANSACTION_STATES;
+    invalid[0].timeout_ms = 0;
     invalid[1].producer.epoch = INT16_MAX;
     invalid[2].marked = NO_PRODUCER_IDENTITY;
     invalid[3].partitions = (uint64_t[]){5, 5};
     for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++)
         assert_int_equal(apply(&table, "a", &invalid[i], 1), ERR_CORRUPT);
+    struct transaction later = decided();
+    later.state = TRANSACTION_STATES;
+    assert_int_equal(apply(&table, "a", &later, 1), ERR_UNSUPPORTED_VERSION);
+    static const unsigned char unknown_field[] = {0xf8, 0x7f, 1};
+    const struct record record = {.key = (const unsigned char *)"a",
+                                  .key_size = 1,
+                                  .value = unknown_field,
+                                  .value_size = sizeof unknown_field};
+    assert_int_equal(id_table_apply(&table, &record, 0), ERR_UNSUPPORTED_VERSION);
+    assert_int_equal(id_table_restore(&table, unknown_field, sizeof unknown_field, 0),
+                     ERR_UNSUPPORTED_VERSION);
     assert_null(table.entries);
 }
 
