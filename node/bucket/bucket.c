@@ -170,7 +170,7 @@ static void open_frames(struct env_work *job)
         store_fail(&op->result, ERR_CORRUPT, "it is truncated");
     /* An earlier attempt, whose response was lost, may have created the object that a writer has found. */
     if (op->verb == STORE_CREATE &&
-        (rv == ERR_WRONG_KEY ||
+        (rv == ERR_WRONG_KEY || rv == ERR_UNSUPPORTED_VERSION ||
          (op->result.status == 0 &&
           (op->opened.size != op->content.size ||
            (op->content.size > 0 && memcmp(op->result.body.data, op->content.data, op->content.size) != 0)))))
@@ -203,6 +203,11 @@ static void on_called(struct store_call *call, struct store_result *result);
 static void on_rejected(struct env_timer *timer)
 {
     finish(container_of(timer, struct bucket_operation, timer));
+}
+
+struct env *bucket_env(const struct bucket *b)
+{
+    return b->env;
 }
 
 void bucket_set_guard(struct bucket *b, bucket_guard guard, void *data)

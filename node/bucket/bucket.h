@@ -14,6 +14,7 @@
  *   ERR_WRONG_KEY    The object's key is missing, or the object is not encrypted although keys are required.
  *   ERR_PERMISSION   The store rejects the credentials, or there are none.
  *   ERR_UNSUPPORTED  The store ignores the condition of a write, or does not sort its listings.
+ *   ERR_UNSUPPORTED_VERSION  The object has the format of another version. That is no damage.
  *   ERR_UNREACHABLE  Any other failure. A write or a deletion may have taken effect, or may do so later.
  *
  * All functions and callbacks run on the event loop. */
@@ -49,6 +50,7 @@ int bucket_open(const struct bucket_options *options, struct bucket **bucket, ch
                 size_t message_size);
 /* No request may be pending. Accepts NULL. */
 void bucket_close(struct bucket *b);
+struct env *bucket_env(const struct bucket *b);
 
 /* Sets the function that decides whether an object may be deleted or replaced now. It returns NULL, or a
  * static text that explains why not. Without a guard, everything is allowed. */

@@ -1,12 +1,12 @@
 /* A frame, with big-endian numbers:
  *
- *   "FLA1" | key id (4) | salt (16) | last-frame bit and size (4) | CRC of these (4) | content | tag (16)
+ *   "FLO1" | key id (4) | salt (16) | last-frame bit and size (4) | CRC of these (4) | content | tag (16)
  *
- * The header's own checksum distinguishes a key that this node lacks from a corrupt key id. The nonce is the
- * frame's number and the header is authenticated, as in the STREAM construction of Hoang, Reyhanitabar,
- * Rogaway and Vizar. */
-#include "node/base/assert.h"
+ * The header's own checksum distinguishes a key that this node lacks from a corrupt key id, and the magic
+ * number of another version from a corrupt one. The nonce is the frame's number and the header is
+ * authenticated, as in the STREAM construction of Hoang, Reyhanitabar, Rogaway and Vizar. */
 #include "node/bucket/envelope.h"
+#include "node/base/assert.h"
 #include "proto/bytes.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
@@ -15,7 +15,7 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#define MAGIC      "FLA1"
+#define MAGIC      "FLO1"
 #define KEY_LABEL  "flotilla archive object"
 #define LAST_FRAME UINT32_C(0x80000000)
 
@@ -108,13 +108,17 @@ void envelope_seal(const struct envelope_keys *k, const char *name, const uint8_
     EVP_CIPHER_CTX_free(cipher);
 }
 
+static bool has_intact_header(const unsigned char *header)
+{
+    return load_be32(header + CRC_AT) == crc32c(0, header, CRC_AT);
+}
+
 /* Returns NULL and completes the frame, or returns the reason why its header is corrupt. */
 static const char *parse_header(struct envelope_frame *f, size_t available, bool *is_last)
 {
     if (available < ENVELOPE_OVERHEAD_BYTES)
         return "it is truncated";
-    if (memcmp(f->header, MAGIC, KEY_ID_AT) != 0 ||
-        load_be32(f->header + CRC_AT) != crc32c(0, f->header, CRC_AT))
+    if (!has_intact_header(f->header))
         return "the header of a frame is corrupt";
     *is_last = (load_be32(f->header + SIZE_AT) & LAST_FRAME) != 0;
     f->size = load_be32(f->header + SIZE_AT) & ~LAST_FRAME;
@@ -157,6 +161,11 @@ int envelope_open(const struct envelope_keys *k, const char *name, uint64_t firs
     unsigned char common[SIZE_AT]; /* The part of the header that all frames share. */
     struct envelope_frame f = {first_frame, frames.data, 0};
     *r = (struct envelope_result){0};
+    if (frames.size >= HEADER_SIZE && memcmp(f.header, MAGIC, KEY_ID_AT) != 0 &&
+        has_intact_header(f.header)) {
+        r->reason = "it " ENVELOPE_OTHER_FORMAT;
+        return ERR_UNSUPPORTED_VERSION;
+    }
     if ((r->reason = parse_header(&f, frames.size, &r->has_end)) != NULL)
         return ERR_CORRUPT;
     if ((r->reason = select_key(k, name, f.header, &cipher)) != NULL)

@@ -12,6 +12,9 @@ enum {
     ENVELOPE_SALT_SIZE = 16,
 };
 
+#define ENVELOPE_OTHER_FORMAT                                                                                \
+    "has the format of another version of Flotilla; run that version, or choose an empty archive"
+
 struct envelope_keys {
     struct secret_keys keys; /* The first one encrypts. Without any, objects only get checksums. */
     bool accepts_unencrypted;
@@ -29,7 +32,7 @@ struct envelope_result {
     const char *reason; /* After an error: a static text. */
 };
 /* Replaces consecutive frames, which begin with number `first_frame`, with their content. Returns 0,
- * ERR_CORRUPT or ERR_WRONG_KEY. */
+ * ERR_CORRUPT, ERR_WRONG_KEY or ERR_UNSUPPORTED_VERSION. */
 int envelope_open(const struct envelope_keys *k, const char *name, uint64_t first_frame, struct slice frames,
                   struct envelope_result *result);
 

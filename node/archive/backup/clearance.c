@@ -119,8 +119,10 @@ static void end_read(struct clearance *c, int status, const char *message)
 {
     struct evidence *e = &c->evidence;
     if (status != 0 || e->is_downloading) {
+        /* A cut of a higher feature level still shows whether a standby has been promoted. */
+        const Flotilla__Archive__Header *h = status == 0 ? c->history.found : c->history.unsupported;
         archive_header_free(e->newest);
-        e->newest = status == 0 ? archive_header_copy(c->history.found) : NULL;
+        e->newest = h != NULL ? archive_header_copy(h) : NULL;
     }
     e->has_no_cut = status == ERR_NOT_FOUND;
     e->has_unreadable_cut =

@@ -29,6 +29,15 @@ static void replace_damaged_cuts(struct backup_coordinator *c, Flotilla__Archive
     coordinator_start_over(c, readable);
 }
 
+/* A standby may have been upgraded first. Its promotion must fence this cluster nevertheless. */
+static void fail_read(struct backup_coordinator *c, const struct history_req *req)
+{
+    if (req->unsupported != NULL && archive_has_superseded(req->unsupported, c->round.meta.owner))
+        (void)coordinator_check_owner(c, req->unsupported);
+    else
+        coordinator_fail_round(c, req->message);
+}
+
 /* Receives the newest cut that can be read, which identifies the archive's owner. */
 static void on_readable_cut(struct history_req *req, int status)
 {
@@ -38,7 +47,7 @@ static void on_readable_cut(struct history_req *req, int status)
                      (struct history_query){.target = HISTORY_NEWEST_CUT, .number = req->bad_cut}, NULL,
                      on_readable_cut);
     } else if (status != 0) {
-        coordinator_fail_round(c, req->message);
+        fail_read(c, req);
     } else if (coordinator_check_owner(c, req->found)) {
         replace_damaged_cuts(c, req->found);
     }
@@ -112,7 +121,7 @@ static void on_newest_cut(struct history_req *req, int status)
         history_load(req, options(c)->bucket, (struct history_query){.target = HISTORY_NEWEST_CUT}, NULL,
                      on_readable_cut);
     } else if (status != 0) {
-        coordinator_fail_round(c, req->message);
+        fail_read(c, req);
     } else if (coordinator_check_owner(c, req->found)) {
         continue_archive(c, req->found);
     }
@@ -121,7 +130,9 @@ static void on_newest_cut(struct history_req *req, int status)
 static void on_cut_of_unwritable_bucket(struct history_req *req, int status)
 {
     struct backup_coordinator *c = req->data;
-    if (status != 0 || coordinator_check_owner(c, req->found))
+    if (status != 0)
+        fail_read(c, req);
+    else if (coordinator_check_owner(c, req->found))
         coordinator_fail_round(c, "");
 }
 

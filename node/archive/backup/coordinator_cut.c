@@ -274,6 +274,7 @@ static Flotilla__Archive__Header next_header(struct backup_coordinator *c,
     h.window_ms = c->round.meta.history.window_ms;
     h.shortenings = c->round.meta.history.shortenings;
     h.format = ARCHIVE_FORMAT;
+    h.feature_level = (uint32_t)max_u64(h.feature_level, metadata_feature_level(metadata(c)));
     h.number++;
     h.previous_id = h.id;
     h.id = c->round.id;

@@ -315,6 +315,7 @@ Flotilla__Archive__Header *catalog_promotion(const struct catalog *c, const Flot
         h.restore_point = h.number;
     h.id = id;
     h.previous_id = newest->id;
+    h.feature_level = newest->feature_level;
     h.window_ms = newest->window_ms;
     h.shortenings = newest->shortenings;
     /* With an equal time, this cut would hide a stale one before it from every query. */

@@ -15,7 +15,9 @@
 #include "node/storage/log/log.h"
 #include "proto/schema/archive.pb-c.h"
 
-enum { ARCHIVE_FORMAT = 12 };
+/* It is the same in all versions 1.x. Archives grow by feature levels (docs/reference/archive.md#versions).
+ */
+enum { ARCHIVE_FORMAT = 1 };
 
 #define ARCHIVE_CUTS "cuts/"
 #define ARCHIVE_DATA "data/"

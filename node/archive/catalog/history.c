@@ -1,6 +1,8 @@
 /* A search lists the cuts, reads the newest, bisects by time, and applies the chain of the cut that it finds.
  */
 #include "node/archive/catalog/history.h"
+#include "node/bucket/envelope.h"
+#include "node/env/thresholds.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -83,6 +85,29 @@ static int note_bad_cut(struct history_search *s, uint64_t number, const char *r
     return ERR_CORRUPT;
 }
 
+static int check_version(struct history_search *s, uint64_t number, const Flotilla__Archive__Header *h)
+{
+    char reason[160] = ENVELOPE_OTHER_FORMAT;
+    uint32_t max_level = env_max_feature_level(bucket_env(s->bucket));
+    if (h->format == ARCHIVE_FORMAT) {
+        if (h->feature_level <= max_level)
+            return 0;
+        s->req->unsupported = archive_header_copy(h);
+        snprintf(reason, sizeof reason,
+                 "has feature level %" PRIu32 ", but this flotillad supports only up to %" PRIu32
+                 "; upgrade this cluster",
+                 h->feature_level, max_level);
+    }
+    note_bad_cut(s, number, reason);
+    return ERR_UNSUPPORTED_VERSION;
+}
+
+static bool is_valid_header(const Flotilla__Archive__Header *h, uint64_t number)
+{
+    return h != NULL && h->number == number && h->full_cut != 0 && h->full_cut <= number &&
+           h->restore_point <= number && h->stale_restore_point <= number;
+}
+
 /* Converts the result of a read. Returns 0 and the cut, or an error whose message is in the request. */
 static int decode(struct history_search *s, struct bucket_req *read, int status, uint64_t number,
                   Flotilla__Archive__Cut **cut)
@@ -99,13 +124,8 @@ static int decode(struct history_search *s, struct bucket_req *read, int status,
     s->req->read_bytes += read->content.size;
     slice_unref(&read->content);
     const Flotilla__Archive__Header *h = *cut != NULL ? (*cut)->header : NULL;
-    if (h != NULL && h->format != ARCHIVE_FORMAT) {
-        note_bad_cut(
-            s, number,
-            "has the format of another version of Flotilla; run that version, or choose an empty archive");
-        status = ERR_UNSUPPORTED_VERSION;
-    } else if (h == NULL || h->number != number || h->full_cut == 0 || h->full_cut > number ||
-               h->restore_point > number || h->stale_restore_point > number) {
+    status = h != NULL ? check_version(s, number, h) : 0;
+    if (status == 0 && !is_valid_header(h, number)) {
         s->req->is_invalid = true;
         status = note_bad_cut(s, number, "is not a valid cut");
     }
@@ -427,5 +447,6 @@ void history_close(struct history_req *req)
     free(req->cuts);
     archive_header_free(req->found);
     archive_header_free(req->newest);
+    archive_header_free(req->unsupported);
     *req = (struct history_req){.data = req->data};
 }

@@ -24,15 +24,18 @@ struct history_query {
 struct history_req {
     void *data;
     Flotilla__Archive__Header *found;
-    Flotilla__Archive__Header *newest; /* Also set after a failure, if it could be read. */
-    uint64_t oldest_cut;               /* 0 if the listing began at the catalog's cut. */
-    uint64_t newest_cut;               /* 0 if no cut was listed. */
-    bool is_claimed;                   /* The listing had ARCHIVE_CLAIM. */
-    bool has_former_claim;             /* The listing had ARCHIVE_FORMER_CLAIM. */
-    uint64_t bad_cut;                  /* After ERR_CORRUPT or ERR_WRONG_KEY, the cut that caused it. */
+    Flotilla__Archive__Header *newest;  /* Also set after a failure, if it could be read. */
+    uint64_t oldest_cut;                /* 0 if the listing began at the catalog's cut. */
+    uint64_t newest_cut;                /* 0 if no cut was listed. */
+    bool is_claimed;                    /* The listing had ARCHIVE_CLAIM. */
+    bool has_former_claim;              /* The listing had ARCHIVE_FORMER_CLAIM. */
+    uint64_t bad_cut;                   /* After ERR_CORRUPT or ERR_WRONG_KEY, the cut that caused it. */
     char bad_section[BUCKET_NAME_SIZE]; /* The section of that cut that caused it, or empty. */
-    bool is_invalid;                   /* That cut could be read, but has the wrong content. */
+    bool is_invalid;                    /* That cut could be read, but has the wrong content. */
     uint64_t read_bytes;
+    /* After ERR_UNSUPPORTED_VERSION: the cut whose feature level is too high, or NULL. It serves only to find
+     * the archive's owner. */
+    Flotilla__Archive__Header *unsupported;
     char message[BUCKET_MESSAGE_SIZE];
 
     /* Private. */
@@ -47,7 +50,8 @@ struct history_req {
  *
  * `cb` runs exactly once unless the request is closed, and never from inside this call. It receives 0,
  * ERR_NOT_FOUND if the archive has no such restore point or no cut at all, ERR_CORRUPT if a needed cut is
- * missing or damaged, ERR_UNSUPPORTED_VERSION for another format, or another error of bucket.h. */
+ * missing or damaged, ERR_UNSUPPORTED_VERSION for another format or a feature level that this program lacks,
+ * or another error of bucket.h. */
 void history_load(struct history_req *req, struct bucket *b, struct history_query query,
                   struct catalog *catalog, void (*cb)(struct history_req *req, int status));
 /* Returns true if the cut that a successful search has found may be that of a copy of the primary's disks.

@@ -3,8 +3,10 @@
 #include "node/archive/catalog/history.h"
 #include "node/archive/clone/internal.h"
 #include "node/archive/restore/reader.h"
+#include "node/cluster/cluster.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -136,6 +138,17 @@ static void plan_job(struct clone_planner *p, const struct metadata *archived)
     arena_close(&arena);
 }
 
+/* The clone would bring entries into the cluster that some of its nodes may be unable to apply. */
+static void fail_for_level(struct clone_planner *p, uint32_t level)
+{
+    char message[CLONE_MESSAGE_SIZE];
+    snprintf(message, sizeof message,
+             "the restore point has feature level %" PRIu32 ", but this cluster only %" PRIu32
+             "; run `flotilla cluster upgrade` first",
+             p->catalog.header->feature_level, level);
+    finish(p, ERR_UNSUPPORTED_VERSION, NULL, message);
+}
+
 static void on_metadata(struct archived_metadata_req *req, int status)
 {
     struct clone_planner *p = req->data;
@@ -157,7 +170,10 @@ static void on_metadata(struct archived_metadata_req *req, int status)
 static void on_history(struct history_req *req, int status)
 {
     struct clone_planner *p = req->data;
-    if (status == 0) {
+    uint32_t level = metadata_feature_level(cluster_metadata(p->runner->options.cluster));
+    if (status == 0 && p->catalog.header->feature_level > level) {
+        fail_for_level(p, level);
+    } else if (status == 0) {
         archived_metadata_load(&p->load, p->runner->options.env, p->bucket, &p->catalog, on_metadata);
     } else if (status == ERR_NOT_FOUND && p->high != 0) {
         p->low = p->probed;

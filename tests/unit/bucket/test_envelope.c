@@ -1,4 +1,6 @@
 #include "node/bucket/envelope.h"
+#include "proto/bytes.h"
+#include "proto/crc32c.h"
 #include "tests/unit/run_until.h"
 #include <stdio.h>
 #include <string.h>
@@ -30,10 +32,10 @@ static int open_as(const struct envelope_keys *k, const char *name, uint64_t fir
 static void test_envelope_has_the_documented_bytes(void **state)
 {
     (void)state;
-    static const char *const expected[] = {"464c4131000000000700000000000000000000000000000080000003ddd417a8"
+    static const char *const expected[] = {"464c4f3100000000070000000000000000000000000000008000000358ab5903"
                                            "0001020000000000000000fb0b40a392fd4bfa",
-                                           "464c4131000000010700000000000000000000000000000080000003d0de6a45"
-                                           "e0517296faf2071c3c4e380014ab316fc04812"};
+                                           "464c4f3100000001070000000000000000000000000000008000000355a124ee"
+                                           "e051725752e46bbfa8611d02e4fd00a587bfc7"};
     for (size_t w = 0; w < 2; w++) {
         char hex[2 * (3 + ENVELOPE_OVERHEAD_BYTES) + 1];
         seal(writers[w], 7, 3, sealed);
@@ -94,6 +96,17 @@ static void test_first_key_encrypts_and_any_key_decrypts(void **state)
     assert_int_equal(open_as(&old, "a/b", 0, SEALED), ERR_WRONG_KEY);
 }
 
+static void test_other_magic_in_an_intact_header_is_no_corruption(void **state)
+{
+    (void)state;
+    for (size_t w = 0; w < 2; w++) {
+        seal(writers[w], 0, SIZE, sealed);
+        sealed[3]++;
+        store_be32(sealed + 28, crc32c(0, sealed, 28));
+        assert_int_equal(open_as(writers[w], "a/b", 0, SEALED), ERR_UNSUPPORTED_VERSION);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -101,6 +114,7 @@ int main(void)
         cmocka_unit_test(test_any_changed_byte_is_corruption_and_no_wrong_key),
         cmocka_unit_test(test_frames_are_bound_to_name_position_and_object),
         cmocka_unit_test(test_first_key_encrypts_and_any_key_decrypts),
+        cmocka_unit_test(test_other_magic_in_an_intact_header_is_no_corruption),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

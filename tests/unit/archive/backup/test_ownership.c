@@ -41,15 +41,15 @@ static void assert_is_in(void *bucket, const char *name, const void *bytes, size
         fail_msg("%s was added, changed or deleted", name);
 }
 
-static void test_archive_of_other_format_is_rejected_and_left_untouched(void **state)
+static void check_rejected_and_untouched(uint32_t format, uint32_t feature_level, const char *reason)
 {
     char name[BUCKET_NAME_SIZE];
     int result = PENDING;
     struct bucket_req req = {.data = &result};
-    (void)state;
     assert_int_equal(load_restore_point(INT64_MAX, false), 0);
     Flotilla__Archive__Header header = *catalog.header;
-    header.format = ARCHIVE_FORMAT - 1;
+    header.format = format;
+    header.feature_level = feature_level;
     header.number += 9; /* The running backup must not overtake it. */
     bucket_put(service(0)->bucket, &req, archive_cut_name(header.number, name),
                catalog_pack(&catalog, &header), on_put);
@@ -60,7 +60,7 @@ static void test_archive_of_other_format_is_rejected_and_left_untouched(void **s
     struct sim_bucket *before = sim_bucket_clone(store);
     open_cluster(unit_seed() + 1);
     run_ms(2 * WINDOW_MS);
-    assert_non_null(strstr(status()->failure, "format of another version"));
+    assert_non_null(strstr(status()->failure, reason));
     assert_int_equal(load_restore_point(INT64_MAX, false), ERR_UNSUPPORTED_VERSION);
     sim_bucket_each(before, assert_is_in, store);
     sim_bucket_each(store, assert_is_in, before);
@@ -255,6 +255,18 @@ static void test_final_restore_point_waits_for_node_that_missed_demotion(void **
     assert_true(status()->is_final);
 }
 
+static void test_archive_of_other_format_is_rejected_and_left_untouched(void **state)
+{
+    (void)state;
+    check_rejected_and_untouched(ARCHIVE_FORMAT + 1, FEATURE_LEVEL_MIN, "format of another version");
+}
+
+static void test_archive_of_higher_level_is_rejected_and_left_untouched(void **state)
+{
+    (void)state;
+    check_rejected_and_untouched(ARCHIVE_FORMAT, UINT32_MAX, "upgrade this cluster");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -272,6 +284,7 @@ int main(void)
         TEST(test_primary_that_cannot_write_sees_promotion),
         TEST(test_one_bad_read_does_not_override_promotion),
         TEST(test_node_stops_during_listing),
+        TEST(test_archive_of_higher_level_is_rejected_and_left_untouched),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

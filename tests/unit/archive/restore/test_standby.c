@@ -1,6 +1,7 @@
 /* Tests how a standby follows an archive and is promoted. */
 #include "node/archive/backup/backup.h"
 #include "node/archive/catalog/catalog.h"
+#include "node/env/env_ops.h"
 #include "tests/unit/archive/restore/fixture.h"
 
 static void test_standby_lag_is_low_while_idle_and_grows_with_missing_object(void **state)
@@ -242,6 +243,90 @@ static void test_standby_does_not_mix_archives_of_two_clusters(void **state)
     expect_last_batch(&host, "other", 0);
 }
 
+/* ---- feature levels ---- */
+
+static void install_next_version(struct local_nodes *c)
+{
+    for (unsigned i = 0; i < c->count; i++) {
+        local_nodes_stop_node(c, i, false);
+        local_nodes_env(c, i)->max_feature_level++;
+        local_nodes_start_node(c, i);
+    }
+    run_ms(c, SETTLE_MS);
+}
+
+static void upgrade(struct local_nodes *c)
+{
+    install_next_version(c);
+    succeed(c, "upgradeCluster", "{}");
+    run_ms(c, SETTLE_MS);
+}
+
+static void test_old_standby_waits_at_higher_level_and_continues_after_upgrade(void **state)
+{
+    (void)state;
+    open_standby(&host, 1);
+    upgrade(&primary);
+    archive_batch("second", RECORDS);
+    succeed(&host, "promoteStandby", "{}");
+    run_ms(&host, 40000);
+    assert_non_null(strstr(status_of(&host).obstacle, "but this flotillad supports only"));
+    run_ms(&primary, SETTLE_MS);
+    assert_int_equal(status_of(&primary).role, ROLE_PRIMARY);
+    upgrade(&host);
+    await_switch(&host);
+    expect_last_batch(&host, "second", RECORDS);
+}
+
+static void promote_standby_of_higher_level(void)
+{
+    open_standby(&host, 1);
+    upgrade(&host);
+    succeed(&host, "promoteStandby", "{}");
+    await_switch(&host);
+    expect_last_batch(&host, "first", 0);
+    run_ms(&host, SETTLE_MS);
+}
+
+static void test_promotion_at_higher_level_fences_running_primary(void **state)
+{
+    (void)state;
+    promote_standby_of_higher_level();
+    run_ms(&primary, SETTLE_MS);
+    assert_int_equal(status_of(&primary).role, ROLE_SUPERSEDED);
+}
+
+static void test_clone_needs_the_level_of_its_restore_point(void **state)
+{
+    const char *arguments = "{'topic': 't', 'name': 'back'}";
+    struct client client;
+    uint8_t id[16];
+    (void)state;
+    upgrade(&primary);
+    local_nodes_open_simulated(&host, ++seed, 3, NULL);
+    local_nodes_connect(&host, 0, &client);
+    create_topic(&client, "own", 1, 1, id);
+    client_close(&client);
+    attach(&host);
+    install_next_version(&host);
+    assert_int_not_equal(call(&host, "startClone", arguments), 0);
+    assert_non_null(strstr(message, "flotilla cluster upgrade"));
+    succeed(&host, "upgradeCluster", "{}");
+    succeed(&host, "startClone", arguments);
+}
+
+static void test_promotion_at_higher_level_fences_starting_node(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < primary.count; i++)
+        local_nodes_stop_node(&primary, i, false);
+    promote_standby_of_higher_level();
+    for (unsigned i = 0; i < primary.count; i++)
+        start_again(&primary, i);
+    run_ms(&primary, SETTLE_MS);
+    assert_int_equal(status_of(&primary).role, ROLE_SUPERSEDED);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -255,6 +340,10 @@ int main(int argc, char **argv)
         TEST(test_promotion_with_dead_node_waits_for_its_removal),
         TEST(test_refused_promotion_does_not_supersede_primary_later),
         TEST(test_standby_does_not_mix_archives_of_two_clusters),
+        TEST(test_old_standby_waits_at_higher_level_and_continues_after_upgrade),
+        TEST(test_promotion_at_higher_level_fences_running_primary),
+        TEST(test_clone_needs_the_level_of_its_restore_point),
+        TEST(test_promotion_at_higher_level_fences_starting_node),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
