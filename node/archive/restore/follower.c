@@ -456,7 +456,8 @@ static void give_up(struct archive_follower *f, const char *reason)
  */
 static uint32_t needed_level(const struct archive_follower *f)
 {
-    return (f->job->is_standby ? f->history.newest : f->history.found)->feature_level;
+    const struct history_req *h = &f->history; /* A load of one given cut does not read the newest. */
+    return (f->job->is_standby && h->newest != NULL ? h->newest : h->found)->feature_level;
 }
 
 /* A cluster stores nothing above its own level, and must not fence a primary that it cannot replace. */
