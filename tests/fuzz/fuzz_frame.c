@@ -113,7 +113,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
 
     int rc = frame_head_decode(data, FRAME_MAX_SIZE, &head);
-    ASSERT(rc == 0 || rc == ERR_TOO_LARGE || rc == ERR_PROTOCOL);
+    ASSERT(rc == 0 || rc == ERR_TOO_LARGE || rc == ERR_PROTOCOL || rc == ERR_UNSUPPORTED_VERSION);
     if (rc == 0) {
         check_head(&head, data, FRAME_MAX_SIZE);
         if (head.header_length <= size - FRAME_HEAD_SIZE)
