@@ -38,6 +38,12 @@ finds change disk 'belongs to node 1, not 2' -- --data-dir "$data" --node-id 2 -
 finds change disk 'belongs to cluster' -- --data-dir "$data" --cluster-id another
 finds change disk 'identity or one of its parents is a file' -- --data-dir "$data/identity"
 flotilla local stop --dir "$directory/c" >/dev/null
+later=$directory/later
+mkdir -p "$later/cores/1"
+printf 'flotilla identity 1\nlevel=1000\ncrc=23b1844f\n' >"$later/cores/1/identity"
+touch -d @0 "$later"
+finds change disk 'cores/1 needs feature level 1000' -- --data-dir "$later"
+[ "$(stat -c %Y "$later")" = 0 ] || fail "doctor has written into the directory of a later version"
 finds consider addresses "node 2 is not reachable" -- --node-id 1 --peers "1@127.0.0.1:1,2@127.0.0.1:$port"
 finds change addresses 'advertise-host no-such-host.invalid' -- --advertise-host no-such-host.invalid
 finds change addresses 'advertises 127.0.0.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@127.0.0.2:2 --advertise-host 127.0.0.1
