@@ -315,15 +315,14 @@ static void test_clone_needs_the_level_of_its_restore_point(void **state)
     succeed(&host, "startClone", arguments);
 }
 
-static void test_promotion_at_higher_level_fences_starting_node(void **state)
+static void test_promotion_at_higher_level_fences_node_without_controller(void **state)
 {
     (void)state;
-    for (unsigned i = 0; i < primary.count; i++)
+    for (unsigned i = 1; i < primary.count; i++)
         local_nodes_stop_node(&primary, i, false);
-    promote_standby_of_higher_level();
-    for (unsigned i = 0; i < primary.count; i++)
-        start_again(&primary, i);
     run_ms(&primary, SETTLE_MS);
+    promote_standby_of_higher_level();
+    run_ms(&primary, 10 * SETTLE_MS);
     assert_int_equal(status_of(&primary).role, ROLE_SUPERSEDED);
 }
 
@@ -343,7 +342,7 @@ int main(int argc, char **argv)
         TEST(test_old_standby_waits_at_higher_level_and_continues_after_upgrade),
         TEST(test_promotion_at_higher_level_fences_running_primary),
         TEST(test_clone_needs_the_level_of_its_restore_point),
-        TEST(test_promotion_at_higher_level_fences_starting_node),
+        TEST(test_promotion_at_higher_level_fences_node_without_controller),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
