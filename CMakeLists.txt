@@ -20,7 +20,7 @@ option(FLOTILLA_TRAINING "Build programs that write FLOTILLA_PROFILE when they e
 option(FLOTILLA_WERROR "Treat warnings as errors; for developers and CI, because new compilers add warnings" OFF)
 
 find_program(CCACHE ccache)
-if(CCACHE AND NOT FLOTILLA_PROFILE)
+if(CCACHE AND NOT FLOTILLA_PROFILE AND NOT FLOTILLA_PRODUCTION) # ccache can rewrite the paths that a program records
   set(CMAKE_C_COMPILER_LAUNCHER ${CCACHE})
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CCACHE})
 endif()
@@ -61,6 +61,14 @@ set(FLOTILLA_LTO OFF)
 if(FLOTILLA_PRODUCTION)
   add_compile_definitions(FLOTILLA_PRODUCTION)
   add_compile_options(-g) # a core dump from a user's node must be readable
+  # The programs must not depend on the directory of the build (decision 222). With DWARF 5, the assembler of Debian 12
+  # records it in objects that also have LTO code, in spite of the maps. LTO compiles while it links, so both steps need them.
+  set(reproducible -gdwarf-4 -ffile-prefix-map=${CMAKE_SOURCE_DIR}=. -ffile-prefix-map=${CMAKE_BINARY_DIR}=.)
+  if(FLOTILLA_LIBRAFT_PREFIX)
+    list(APPEND reproducible -ffile-prefix-map=${FLOTILLA_LIBRAFT_PREFIX}=/usr)
+  endif()
+  add_compile_options(${reproducible} -Werror=date-time)
+  add_link_options(${reproducible})
   if(CMAKE_C_COMPILER_ID STREQUAL "GNU")
     set(FLOTILLA_LTO ON)
     add_link_options(-fno-lto)

@@ -22,7 +22,7 @@ add_programs() {
     for program in "${programs[@]}"; do
         install "$build/launcher" "$tree/bin/$program"
         install "$build/$program" "$tree/libexec/$program"
-        loader=$(LC_ALL=C readelf --program-headers "$build/$program" | sed -n 's/.*interpreter: \(.*\)]/\1/p')
+        loader=$(readelf --program-headers "$build/$program" | sed -n 's/.*interpreter: \(.*\)]/\1/p')
         ln -s "../$(basename "$loader")" "$tree/lib/loader/$program"
     done
 }
@@ -51,5 +51,5 @@ cp "$source"/{LICENSE,NOTICE} "$tree"
 install -D -m 644 -t "$tree/share/man/man1" "$source/docs/man/flotilla.1"
 install -D -m 644 -t "$tree/share/man/man8" "$source/docs/man/flotillad.8"
 install -D -m 644 -t "$tree/share/flotilla" "$source"/docs/{alerts.yml,dashboard.json}
-tar -C "$work" --owner=0 --group=0 --sort=name -czf "$output/$name.tar.gz" "$name"
+pack "$tree" "$output/$name.tar.gz"
 echo "$output/$name.tar.gz"

@@ -9,6 +9,8 @@ trap 'rm -rf "$work"' EXIT
 
 "$source/docker/root.sh" "$1" "$work/image"
 sed -n '/^FROM scratch/,$ { s/ --from=build//; p }' "$source/docker/Dockerfile" >"$work/Dockerfile"
+options=()
+[[ -z ${SOURCE_DATE_EPOCH:-} || $engine != *podman ]] || options=(--timestamp "$SOURCE_DATE_EPOCH")
 # Podman's default format has no health check.
-BUILDAH_FORMAT=docker "$engine" build --quiet --tag "$2" "$work" >/dev/null
+BUILDAH_FORMAT=docker "$engine" build --quiet "${options[@]}" --tag "$2" "$work" >/dev/null
 [ $# -lt 3 ] || "$engine" save "$2" >"$3" # Podman 4.3 could not load it if it were compressed.

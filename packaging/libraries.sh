@@ -1,5 +1,7 @@
 # Functions that find the libraries of programs, and their Debian packages, for the archive and the image.
 
+export LC_ALL=C # The order of files and lines must not depend on the locale.
+
 die() { echo "${0##*/}: $*" >&2; exit 1; }
 
 command -v dpkg-query >/dev/null || die "licenses are found through dpkg, so this needs Debian or a derived system"
@@ -25,6 +27,12 @@ packages_of() {
 
 # Prints the packages whose code is compiled into the programs, other than libraft.
 embedded_packages() { grep -E '^(libjs-.*|uthash-dev)$' "$(dirname "${BASH_SOURCE[0]}")/build-packages.txt"; }
+
+# pack DIRECTORY ARCHIVE: writes an archive that does not depend on the user or the umask, nor on the time if SOURCE_DATE_EPOCH is set.
+pack() {
+    tar -C "$(dirname "$1")" --owner=0 --group=0 --mode=u+w,go=rX,a-s --sort=name ${SOURCE_DATE_EPOCH:+"--mtime=@$SOURCE_DATE_EPOCH"} \
+        -czf "$2" "$(basename "$1")"
+}
 
 # cached BUILD_DIR NAME: prints a variable of the build's configuration.
 cached() { sed -n "s/^$2:[A-Z]*=//p" "$1/CMakeCache.txt"; }

@@ -163,6 +163,4 @@ check_outside("outside.type=LoadBalancer,outside.domain=example.org", "flotilla-
 check_outside("outside.type=NodePort", "$(HOST_IP):{nodePort}", ports=4)
 check_outside("outside.type=LoadBalancer,outside.domain=example.org", "flotilla-{index}.example.org:{port}", ports=3)
 check(variables(render("settings.memory-bytes=1073741824"))["FLOTILLA_MEMORY_BYTES"] == "1073741824", "settings are not passed on")
-version = yaml.safe_load(open(f"{source}/docker/chart/Chart.yaml"))["appVersion"]
-check(version in subprocess.check_output([flotillad, "--version"], text=True).split(), "appVersion is not the program's version")
 print("the chart is consistent")

@@ -29,3 +29,15 @@ wait_until() {
         sleep 0.1
     done
 }
+
+# conda_tool PROGRAM PACKAGE: prints the path of a program. If it is not installed, micromamba installs it into build/PROGRAM.
+# Skips the test if that fails.
+conda_tool() {
+    local prefix=$source/build/$1
+    command -v "$1" && return
+    if [ ! -x "$prefix/bin/$1" ]; then
+        command -v micromamba >/dev/null || skip "neither $1 nor micromamba is installed"
+        timeout 300 micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge "$2" >&2 || skip "micromamba cannot install $1"
+    fi
+    echo "$prefix/bin/$1"
+}

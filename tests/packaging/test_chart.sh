@@ -4,7 +4,7 @@ set -euo pipefail
 . "$(dirname "$0")/common.sh"
 chart=$source/docker/chart
 python3 -c 'import yaml' 2>/dev/null || skip "python3-yaml is not installed"
-helm=$("$source/tests/packaging/helm.sh")
+helm=$(conda_tool helm kubernetes-helm)
 
 quietly "$helm" lint --strict "$chart"
 rejects() { fails_with "$2" "$helm" template flotilla "$chart" --set "$1"; }

@@ -13,7 +13,7 @@ if [ $# -eq 1 ]; then
     python3 -c 'import yaml' 2>/dev/null || skip "python3-yaml is not installed"
     isolate=(unshare --mount --net --pid --fork --kill-child --mount-proc)
     "${isolate[@]}" true 2>/dev/null || skip "namespaces are not permitted"
-    helm=$("$source/tests/packaging/helm.sh")
+    helm=$(conda_tool helm kubernetes-helm)
     work=$(mktemp -d)
     trap 'rm -rf --one-file-system "$work"' EXIT
     "${isolate[@]}" "$(realpath "$0")" "$build" "$helm" "$work" </dev/null

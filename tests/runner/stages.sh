@@ -34,7 +34,7 @@ stage_quick() {
     run_ctest release -LE long -E ^fuzz/ # --ci and --all run the fuzzers with sanitizers
 }
 
-stage_simulator() { run_long 'sim/|model/|scale/|hostile/'; }
+stage_simulator() { run_long 'sim/|model/|scale/|hostile/|unit/'; }
 stage_cluster() { run_long cluster/; }
 stage_clients() { run_long 'compat/|differential/'; }
 stage_packaging() { run_long packaging/; }
@@ -152,6 +152,7 @@ seed_from_sources() {
 run_tests() {
     local all=(build quick simulator cluster clients packaging benchmarks protocols sanitizers threads determinism)
     local results=build/results/last stage # Only --all can be resumed, so it has its own directory.
+    [ "$*" != --list-stages ] || { printf '%s\n' "${all[@]}" && return; }
     WERROR=ON
     PACKAGES+=("${TEST_PACKAGES[@]}")
     rm -rf $results
@@ -183,7 +184,7 @@ run_tests() {
         run_stages $results "$@"
         ;;
     --resume) die "--resume needs --all before it: ./run test --all --resume" ;;
-    -*) die "unknown option: $1 (--ci, --all, --stage NAME)" ;;
+    -*) die "unknown option: $1 (--ci, --all, --stage NAME, --list-stages)" ;;
     *)
         local pattern
         pattern=$(IFS='|'; printf '%s' "$*")

@@ -1,0 +1,136 @@
+# The test packaging/workflow checks this file. The containers are Debian 12 with Git, and ./run installs its own packages.
+#
+# The tests and Podman create namespaces, mounts and containers, which needs --privileged. Podman cannot keep its layers on the
+# container's own overlay file system, so it gets a volume. --init reaps the nodes that tests kill.
+name: CI
+
+on:
+  push:
+    branches: [main, 'release-*']
+    tags: ['v*']
+  pull_request:
+  schedule:
+    - cron: '17 1 * * *'
+  workflow_dispatch: # runs the nightly jobs
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.event.pull_request.number || github.run_id }}
+  cancel-in-progress: true
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  change:
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      image: buildpack-deps:bookworm-scm
+      options: --privileged --init --volume /tmp --shm-size 2g
+    steps:
+      - &checkout
+        uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - &trust
+        name: Let root use the checkout of the runner's user
+        run: git config --system --add safe.directory '*'
+      - &micromamba
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: .ci/run
+      - &results
+        if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: results-${{ github.job }}-${{ strategy.job-index }}
+          path: build/results
+
+  nightly:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      stages: ${{ steps.list.outputs.stages }}
+    steps:
+      - *checkout
+      - id: list
+        run: ./run test --list-stages | jq --null-input --raw-input --raw-output '"stages=\([inputs])"' >>"$GITHUB_OUTPUT"
+
+  # GitHub ends a job after six hours, so each stage of `./run test --all` has its own.
+  stage:
+    needs: nightly
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: ${{ fromJSON(needs.nightly.outputs.stages) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    container:
+      image: rust:1-bookworm # Some clients need a newer Rust, Go or Node.js than Debian 12 has.
+      options: --privileged --init --volume /tmp --shm-size 2g
+    steps:
+      - *checkout
+      - *trust
+      - *micromamba
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: ./run test --stage "$STAGE"
+        env:
+          STAGE: ${{ matrix.stage }}
+      - *results
+
+  seeds:
+    needs: nightly
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    container: buildpack-deps:bookworm-scm
+    steps:
+      - *checkout
+      - run: ./run sim --minutes 240 --jobs "$(nproc)" # The first seed comes from the clock.
+
+  # Only this job sees the key, so it uses no action of a third party. It attaches the files to the run, and creates no release.
+  release:
+    if: github.ref_type == 'tag'
+    needs: change
+    environment: release
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: buildpack-deps:bookworm-scm
+      options: --privileged --init --volume /var/lib/containers
+    steps:
+      - *checkout
+      - *trust
+      - id: tag
+        name: Compare the tag with the version
+        run: |
+          grep -qF "set(FLOTILLA_VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt ||
+            { echo "The tag $GITHUB_REF_NAME is not the version in CMakeLists.txt; correct one of them." >&2; exit 1; }
+      - name: Build and sign
+        env:
+          RELEASE_KEY: ${{ secrets.RELEASE_KEY }}
+          RELEASE_IMAGE: ${{ vars.RELEASE_IMAGE }}
+        run: |
+          key=$(mktemp)
+          trap 'rm "$key"' EXIT
+          printf '%s\n' "$RELEASE_KEY" >"$key"
+          unset RELEASE_KEY
+          ./run release --key "$key" --image "${RELEASE_IMAGE:-localhost/flotilla}:${GITHUB_REF_NAME#v}"
+      - uses: actions/upload-artifact@v6
+        with:
+          name: flotilla-${{ github.ref_name }}
+          path: build/artifacts
+          if-no-files-found: error
