@@ -164,7 +164,7 @@ expect 0 'changed 2 cluster-wide defaults' flotilla cluster config set log.roll.
 expect 0 '"settings":\{"log.roll.ms":"86400000"\},"overridden":\[[^]]*"log.roll.ms"' flotilla cluster config get log.roll.ms --json
 expect 0 'segment.ms +1d +cluster' flotilla topic describe orders
 expect 0 'segment.bytes +256MiB +default' flotilla topic describe orders --all
-expect 0 '^ *1 +up .* zone-a$' flotilla cluster status
+expect 0 "^ *1 +up .* zone-a +$(flotilla --version | cut -d' ' -f2)\$" flotilla cluster status
 expect 0 '"rack":"zone-a"' flotilla cluster status --json
 expect 1 'with 3 nodes, 1 to 3 are possible' flotilla cluster config set default.replication.factor=5
 expect 1 'use log.retention.ms, in which an hour' flotilla cluster config set log.retention.hours=1

@@ -164,6 +164,9 @@ def check_node_page(tab):
 def test_nodes():
     with cluster("--node-option=--memory-bytes=300MiB", "--cores", "2") as c, console(c.environment["FLOTILLA_HTTP"]) as tab:
         check_node_page(tab)
+        tab.open("nodes")
+        expect(tab.row("Node 3")).to_contain_text(c.tool("--version").split()[1])
+        tab.shows("The cluster is at feature level")
         tab.open("nodes/3")
         tab.shows("Node 3 can be stopped safely.")
         Client(tab.url.removeprefix("http://"))("POST", "/topics", {"name": "pair", "assignment": [{"replicas": [1, 3]}, {"replicas": [1, 2]}]})

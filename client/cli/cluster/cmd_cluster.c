@@ -64,6 +64,13 @@ static void busiest_cell(struct cli_table *table, const json_t *node)
     cli_table_cell(table, utilization != NULL ? "%.0f%%" : "-", 100 * json_number_value(utilization));
 }
 
+/* Omits the program's name from a text such as "flotillad/1.2.3". */
+static void version_cell(struct cli_table *table, const json_t *node)
+{
+    const char *slash = strchr(cli_member_text(node, "version"), '/');
+    cli_table_cell(table, "%s", slash != NULL ? slash + 1 : "-");
+}
+
 static void print_nodes(const json_t *nodes)
 {
     struct cli_column columns[] = {
@@ -77,6 +84,7 @@ static void print_nodes(const json_t *nodes)
         {"RACK", .path = "rack"},
         {"CORES", .path = "none", .format = COLUMN_OPTIONAL},
         {"BUSIEST", .path = "none", .format = COLUMN_OPTIONAL},
+        {"VERSION", .cell = version_cell},
         {0},
     };
     /* These columns are empty, and thus omitted, unless a node needs them. */

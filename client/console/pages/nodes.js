@@ -32,7 +32,7 @@ export const NodeTable = component(props => {
     columns: 'Node, State, Host, Disk, Memory, #Leaders, #Replicas, #Clients, #Uptime',
     rows: props.cluster.nodes.map(node => withUsage(node, usage)),
     cells: row => html`
-      <td title=${row.version}><a href=${link('nodes', row.id)}><b>Node ${row.id}</b></a></td>
+      <td><a href=${link('nodes', row.id)}><b>Node ${row.id}</b></a><br><small class="muted">${row.version.split('/').pop()}</small></td>
       <td>${stateBadges(row, props.cluster)}${coresLine(row)}</td>
       <td>${row.host} <span class="muted">${row.rack}</span></td>
       <td>${usageBar(row.disk_used_bytes, row.disk_bytes)}</td>
@@ -69,11 +69,14 @@ export const MoveTable = component(() => {
     })}`);
 });
 
+const levelLine = ({ feature_level: level }) => level > 0 && html`
+  <p class="muted">The cluster is at feature level ${level}. <a href=${manualLink('how-to/upgrade.md')}>About upgrades</a></p>`;
+
 export const Nodes = component(() => {
   const cluster = resource(() => 'cluster', { everyMs: 1000 });
   return () => html`
     ${pageHeader({ title: 'Nodes' }, html`<a href=${manualLink('how-to/nodes.md')}>Add or remove a node</a>`)}
-    ${whenLoaded(cluster, data => html`${data.problems.map(problemNote)}${NodeTable({ cluster: data })}${data.moving > 0 && MoveTable()}`)}`;
+    ${whenLoaded(cluster, data => html`${data.problems.map(problemNote)}${NodeTable({ cluster: data })}${levelLine(data)}${data.moving > 0 && MoveTable()}`)}`;
 });
 
 const askToDrain = id => ask({
