@@ -1,10 +1,14 @@
 /* The torture test's disk faults: corrupt files, full disks and I/O errors. */
 #include "tests/torture/torture.h"
 
+#include "proto/util/minmax.h"
 #include "tests/cluster/support/scrape.h"
+#include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 enum {
@@ -168,9 +172,30 @@ void disks_scrub(struct torture *t)
 
 /* ---- full disk ---- */
 
+/* The disk is in memory, and has gigabytes of free space in a long run. Filling those could exhaust the
+ * machine, so the disk shrinks first. */
+static void resize_disk(struct torture *t, bool shrinks)
+{
+    enum {
+        SPARE_BYTES = 256 << 20
+    }; /* The node keeps writing, and a size below the used space is rejected. */
+    char data[CORRUPTION_PATH_MAX], options[32];
+    struct statvfs disk;
+    scenario_data_path(t->scenario, SMALL_DISK_NODE, "", data);
+    assert_int_equal(statvfs(data, &disk), 0);
+    uint64_t used_bytes = (disk.f_blocks - disk.f_bfree) * disk.f_frsize;
+    if (shrinks) {
+        t->small_disk_bytes = disk.f_blocks * disk.f_frsize;
+    }
+    snprintf(options, sizeof(options), "size=%" PRIu64,
+             shrinks ? min_u64(used_bytes + SPARE_BYTES, t->small_disk_bytes) : t->small_disk_bytes);
+    assert_int_equal(mount("none", data, "tmpfs", MS_REMOUNT, options), 0);
+}
+
 static bool fill(struct torture *t)
 {
     if (t->has_small_disk) {
+        resize_disk(t, true);
         scenario_fill_disk(t->scenario, SMALL_DISK_NODE);
         log_event(t, "the disk of node %d is full", SMALL_DISK_NODE);
     }
@@ -179,6 +204,7 @@ static bool fill(struct torture *t)
 
 static void free_space(struct torture *t)
 {
+    resize_disk(t, false);
     scenario_free_disk(t->scenario, SMALL_DISK_NODE);
     log_event(t, "the disk of node %d has free space again", SMALL_DISK_NODE);
 }

@@ -34,6 +34,7 @@ struct torture {
     uint64_t began_ns;
     bool has_hosts; /* False if all nodes run on loopback. */
     bool has_small_disk;
+    uint64_t small_disk_bytes; /* The size to which that disk returns after it was full. */
     /* The only node whose files are corrupted, because durability requires a majority of intact disks. */
     unsigned corrupted_node;
     /* The currently active faults. */
