@@ -36,11 +36,15 @@ static bool have_all_succeeded(void *probes)
 
 void probes_start(struct probes *p, struct scenario *s)
 {
-    char script[4200], tool[4200], log_path[4200];
+    char script[4200], tool[4200], log_path[4200], offsets[48];
+    const struct local_node *n = &s->cluster.nodes[0];
+    snprintf(offsets, sizeof(offsets), "%d,%d,%d,%d", local_port(n, "kafka") - n->client_port,
+             local_port(n, "http") - n->client_port, local_port(n, "sqs") - n->client_port,
+             local_port(n, "nats") - n->client_port);
     local_program("torture_probes.py", script, sizeof(script));
     local_program("flotilla", tool, sizeof(tool));
     local_node_path(&s->cluster, 1, "probes.log", log_path, sizeof(log_path));
-    const char *const command[] = {"python3", script, tool, NULL};
+    const char *const command[] = {"python3", script, tool, offsets, NULL};
     assert_int_equal(driver_start(&p->driver, command, &s->cluster, "", "", &s->admin, log_path), 0);
     assert_int_equal(pthread_create(&p->thread, NULL, read_successes, p), 0);
     wait_until(have_all_succeeded, p, 3 * PAUSE_LIMIT_MS, "a success of every probe (see node-1/probes.log)");

@@ -1,15 +1,13 @@
 #!/usr/bin/env bash
-# Runs torture_pauses and the torture test with the Java clients included. Maven fetches them first, because the tests'
-# network namespace has no external route. Exits with 77 if the client cannot be installed.
-#
-#     with_java.sh BUILD_DIRECTORY [--open] [--cores N] MINUTES [SEED]
+# with_java.sh PROGRAM [ARGUMENT...]: runs a test of this directory with the Java clients included. Maven fetches them first, because
+# the test's network namespace may have no external route. Exits with 77 if they cannot be installed.
 set -euo pipefail
-build=$(realpath "$1")
+program=$(realpath "$1")
 drivers=$(dirname "$(realpath "${BASH_SOURCE[0]}")")/drivers
-classes=$build/torture-java
+classes=$(realpath "$(dirname "$program")/torture-java")
 
 skip() {
-    echo "cannot install the Java client: $1. To run without it: $build/torture [--open] [--cores N] MINUTES [SEED]" >&2
+    echo "cannot install the Java client: $1. To test without it, run $program directly" >&2
     exit 77
 }
 
@@ -25,6 +23,4 @@ for class in Driver AmqpDriver; do
         javac -cp "$classes/*" -d "$classes" "$drivers/$class.java"
     fi
 done
-[ "${2:-}" = --open ] && mode=(--open) || mode=()
-"$build/torture_pauses" --java "$classes:$classes/*" "${mode[@]}"
-exec "$build/torture" --java "$classes:$classes/*" "${@:2}"
+exec "$program" --java "$classes:$classes/*" "${@:2}"

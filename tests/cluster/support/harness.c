@@ -93,7 +93,7 @@ static void check_none_lost(struct scenario *s)
 
 /* ---- start ---- */
 
-static void start_nodes(struct scenario *s, const struct scenario_options *o)
+static void start_nodes(struct scenario *s, unsigned count, const struct scenario_options *o)
 {
     const char *base = getenv("TMPDIR");
     char directory[1024];
@@ -101,11 +101,13 @@ static void start_nodes(struct scenario *s, const struct scenario_options *o)
     snprintf(directory, sizeof(directory), "%s/flotilla-XXXXXX",
              base != NULL && base[0] != 0 ? base : "/tmp");
     assert_non_null(mkdtemp(directory));
-    if (!local_create_with_cores(&s->cluster, directory, NODES, o->cores, 0, &node_options)) {
+    if (!local_create_with_cores(&s->cluster, directory, count, o->cores, 0, &node_options)) {
         fail_msg("%s", s->cluster.error);
     }
     s->cluster.owned = true;
-    set_live(s);
+    if (s->topic != NULL) {
+        set_live(s);
+    }
     if (o->prepare != NULL) {
         o->prepare(s);
     }
@@ -115,20 +117,19 @@ static void start_nodes(struct scenario *s, const struct scenario_options *o)
     if (o->configure != NULL) {
         o->configure(s);
     }
-    for (unsigned node = 1; node <= NODES; node++) {
+    for (unsigned node = 1; node <= count; node++) {
         scenario_start_node(s, node);
     }
     if (!local_wait_ready(&s->cluster, TIMEOUT_MS)) {
         fail_msg("%s", s->cluster.error);
     }
+    local_bootstrap(&s->cluster, s->bootstrap, sizeof(s->bootstrap));
+    assert_int_equal(client_profile_connect(&s->client, s->bootstrap, &s->admin, NULL, NULL, 0), 0);
 }
 
 static void create_topic(struct scenario *s, const struct scenario_options *o)
 {
     char error[512] = "";
-    local_bootstrap(&s->cluster, s->bootstrap, sizeof(s->bootstrap));
-    assert_int_equal(client_profile_connect(&s->client, s->bootstrap, &s->admin, NULL, error, sizeof(error)),
-                     0);
     if (o->administer != NULL) {
         o->administer(s);
     } else if (flotilla_topic_create(s->client,
@@ -146,7 +147,7 @@ struct scenario *scenario_start_with(const struct scenario_options *o)
     assert_non_null(s);
     s->seed = choose_seed();
     s->topic = o->topic;
-    start_nodes(s, o);
+    start_nodes(s, NODES, o);
     create_topic(s, o);
     if (o->secure && o->administer == NULL &&
         !user_create(&s->cluster, s->client, "workload", o->topic, readers, READERS, &s->user)) {
@@ -170,6 +171,16 @@ struct scenario *scenario_start(const char *topic, uint32_t partitions, uint64_t
     struct scenario_options options = {
         .topic = topic, .partitions = partitions, .count = count, .rate = rate};
     return scenario_start_with(&options);
+}
+
+struct scenario *scenario_start_further(unsigned nodes, const struct scenario_options *o)
+{
+    struct scenario *s = calloc(1, sizeof(*s));
+    assert_non_null(s);
+    s->verified = true;
+    start_nodes(s, nodes, o);
+    print_message("a further cluster runs in %s\n", s->cluster.directory);
+    return s;
 }
 
 /* ---- load ---- */
@@ -325,8 +336,10 @@ void scenario_end(struct scenario *s)
     local_stop(&s->cluster, false, 10000);
     check_logs(s);
     check_none_lost(s);
-    live = NULL;
-    workload_close(&s->workload);
+    if (s->topic != NULL) {
+        live = NULL;
+        workload_close(&s->workload);
+    }
     flotilla_client_destroy(s->client);
     if (!local_destroy(&s->cluster)) {
         fail_msg("%s", s->cluster.error);
@@ -433,14 +446,23 @@ void scenario_start_node(struct scenario *s, unsigned node)
 struct probed_node {
     const struct local_node *node;
     const struct client_profile *profile;
+    const char *path;
 };
 
-static bool node_is_ready(void *data)
+static bool responds_ok(void *data)
 {
     const struct probed_node *n = data;
     int status = 0;
-    free(scrape(n->node, n->profile, "/readyz", &status));
+    free(scrape(n->node, n->profile, n->path, &status));
     return status == 200;
+}
+
+void scenario_wait_endpoint(struct scenario *s, unsigned node, const char *path)
+{
+    struct probed_node probed = {&s->cluster.nodes[node - 1], &s->admin, path};
+    char what[64];
+    snprintf(what, sizeof(what), "%s of node %u succeeds", path, node);
+    wait_until(responds_ok, &probed, TIMEOUT_MS, what);
 }
 
 void scenario_repair(struct scenario *s, unsigned node, const char *option, const char *message)
@@ -457,8 +479,7 @@ void scenario_restart_node(struct scenario *s, unsigned node)
     scenario_start_node(s, node);
     /* A leader updates its in-sync set on its next tick. After a very quick restart the set can still list
      * this node although its log is gone, so the node itself must report that it has caught up. */
-    struct probed_node probed = {&s->cluster.nodes[node - 1], &s->admin};
-    wait_until(node_is_ready, &probed, TIMEOUT_MS, "the restarted node to be ready");
+    scenario_wait_endpoint(s, node, "/readyz");
     scenario_wait_settled(s);
 }
 

@@ -56,6 +56,9 @@ enum { SCENARIO_ENDLESS = 500000 };
  * the directory is printed. */
 struct scenario *scenario_start(const char *topic, uint32_t partitions, uint64_t count, uint64_t rate);
 struct scenario *scenario_start_with(const struct scenario_options *options);
+/* Starts a further cluster beside the running scenario, such as its standby. It has no topic and no load, so
+ * only the options and functions for nodes apply. scenario_end frees the result. */
+struct scenario *scenario_start_further(unsigned nodes, const struct scenario_options *options);
 /* Waits until `count` records, or all records, are acknowledged. Fails the test after a minute without
  * progress. */
 void scenario_wait_acknowledged(struct scenario *s, uint64_t count);
@@ -87,6 +90,8 @@ void scenario_start_node(struct scenario *s, unsigned node);
 void scenario_repair(struct scenario *s, unsigned node, const char *option, const char *message);
 /* Starts the node and waits until it is ready and all replicas are in sync. */
 void scenario_restart_node(struct scenario *s, unsigned node);
+/* Waits until the node responds to `path`, such as "/readyz", with the HTTP status 200. */
+void scenario_wait_endpoint(struct scenario *s, unsigned node, const char *path);
 /* Sends SIGTERM and waits until the node has exited. */
 void scenario_stop_node(struct scenario *s, unsigned node);
 /* Waits until this node leads the first partition. */

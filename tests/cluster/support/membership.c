@@ -6,6 +6,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -40,21 +41,17 @@ static void await_command(struct scenario *s, FILE *output, const char *line)
     }
 }
 
-void scenario_command(struct scenario *s, const char *format, ...)
+/* `error` is NULL if the command must succeed. */
+static void run_command(struct scenario *s, const char *error, const char *arguments)
 {
     char program[4200], bootstrap[256], output[4096], *line = NULL;
     size_t size;
-    va_list arguments;
     local_program("flotilla", program, sizeof(program));
     local_bootstrap(&s->cluster, bootstrap, sizeof(bootstrap));
     FILE *command = open_memstream(&line, &size);
     assert_non_null(command);
     append_login(&s->admin, command);
-    fprintf(command, "'%s' ", program);
-    va_start(arguments, format);
-    vfprintf(command, format, arguments);
-    va_end(arguments);
-    fprintf(command, " --bootstrap %s 2>&1", bootstrap);
+    fprintf(command, "'%s' </dev/null 2>&1 %s --bootstrap %s", program, arguments, bootstrap);
     fclose(command);
     FILE *pipe = popen(line, "r");
     assert_non_null(pipe);
@@ -62,9 +59,27 @@ void scenario_command(struct scenario *s, const char *format, ...)
     output[fread(output, 1, sizeof(output) - 1, pipe)] = '\0';
     while (fgetc(pipe) != EOF)
         ;
-    if (pclose(pipe) != 0)
+    bool has_failed = pclose(pipe) != 0;
+    if (error != NULL && (!has_failed || strstr(output, error) == NULL))
+        fail_msg("%s did not fail with \"%s\":\n%s", line, error, output);
+    if (error == NULL && has_failed)
         fail_msg("%s failed; the nodes' logs are in %s:\n%s", line, s->cluster.directory, output);
     free(line);
+}
+
+void scenario_command(struct scenario *s, const char *format, ...)
+{
+    char arguments[8192];
+    va_list list;
+    va_start(list, format);
+    vsnprintf(arguments, sizeof(arguments), format, list);
+    va_end(list);
+    run_command(s, NULL, arguments);
+}
+
+void scenario_command_fails(struct scenario *s, const char *error, const char *arguments)
+{
+    run_command(s, error, arguments);
 }
 
 unsigned scenario_add_node(struct scenario *s, const char *host, unsigned replaces)

@@ -8,6 +8,8 @@
 /* Runs `flotilla ARGUMENTS` as the administrator. Its output is printed only if it fails. It may take three
  * minutes, or longer while the number of remaining moves falls. */
 void scenario_command(struct scenario *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Runs a command in the same way. It must fail, and its output must contain `error`. */
+void scenario_command_fails(struct scenario *s, const char *error, const char *arguments);
 /* Starts a further node at `host`, waits until it is active, and returns its id. `replaces` may be 0. */
 unsigned scenario_add_node(struct scenario *s, const char *host, unsigned replaces);
 /* Waits until a node that is being decommissioned has exited. */

@@ -59,7 +59,9 @@ rd_kafka_t *create_client(rd_kafka_type_t type, rd_kafka_conf_t *conf, const str
     }
     /* Use the Java client's default. With librdkafka's default of 10 s, the backoff would dominate the
      * measured pauses. */
-    configure(conf, "reconnect.backoff.max.ms", "1000");
+    if (getenv("TORTURE_KAFKA_DEFAULTS") == NULL) {
+        configure(conf, "reconnect.backoff.max.ms", "1000");
+    }
     const char *timeout_ms = getenv("TORTURE_KAFKA_TIMEOUT_MS");
     if (timeout_ms != NULL) { /* By default, the library waits for a frozen node for a minute. */
         configure(conf, "socket.timeout.ms", timeout_ms);

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""probes.py FLOTILLA KAFKA_BOOTSTRAP NAME ID [CA_FILE USER PASSWORD_FILE]: runs the kinds of client that the torture test has
+"""probes.py FLOTILLA OFFSETS KAFKA_BOOTSTRAP NAME ID [CA_FILE USER PASSWORD_FILE]: runs the kinds of client that the torture test has
 no library for, until the input ends. It prints "NODES KIND" for each success. NODES is the mask of the nodes that the client is
-connected to, or 0 if it chooses them itself.
+connected to, or 0 if it chooses them itself. OFFSETS are those of the Kafka, HTTP, SQS and NATS ports from the native one.
 
 A probe sends one request at a time, so the time between its successes is its latency. It uses three queues, partitions or
 streams in turn, and continues only after a success, so it notices a pause of any of them."""
@@ -21,7 +21,7 @@ import time
 
 NODES = 3
 PACE_S, ADMIN_PACE_S, TIMEOUT_S = 0.03, 0.1, 3
-HTTP, SQS, NATS = 2, 5, 6  # The offsets of a local node's ports from its native port.
+HTTP, SQS, NATS = 2, 5, 6  # The offsets of a local node's ports from its native port, if it has one core.
 KEY_ID, SECRET = "FLOT" + "P" * 16, "p" * 40
 
 stopped = threading.Event()  # Ends the probes.
@@ -242,8 +242,10 @@ def run_native_queues(tool, options, report):
         time.sleep(PACE_S)
 
 
-def main(tool, bootstrap, name, identifier, *credentials):
-    addresses = [(host, int(port) - 3) for host, port in (address.split(":") for address in bootstrap.split(","))]
+def main(tool, offsets, bootstrap, name, identifier, *credentials):
+    global HTTP, SQS, NATS
+    kafka, HTTP, SQS, NATS = map(int, offsets.split(","))
+    addresses = [(host, int(port) - kafka) for host, port in (address.split(":") for address in bootstrap.split(","))]
     login = (*credentials[:2], open(credentials[2]).read().strip()) if credentials else None
     options = ["--timeout=60s", "--bootstrap=" + ",".join(f"{host}:{port}" for host, port in addresses),
                *map("{}={}".format, ("--ca-file", "--user", "--password-file"), credentials)]
