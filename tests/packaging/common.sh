@@ -41,3 +41,23 @@ conda_tool() {
     fi
     echo "$prefix/bin/$1"
 }
+
+# under_traffic HOSTS COMMAND...: runs a command while the clients of rollout_traffic.py use the cluster and account for each message.
+under_traffic() {
+    local clients
+    coproc TRAFFIC { "$source/tests/packaging/rollout_traffic.py" "$1"; }
+    clients=$!
+    read -r -u "${TRAFFIC[0]}" || fail "the clients did not start"
+    "${@:2}"
+    echo >&"${TRAFFIC[1]}"
+    wait $clients || fail "messages were lost or repeated"
+}
+
+# cluster_runs LEVEL old|new...: succeeds if the test's `tool` shows a healthy cluster with this feature level and these programs.
+cluster_runs() {
+    local status
+    status=$(tool cluster status) && [[ $status == *", feature level $1,"* ]] &&
+        [ "$(awk '$2 == "up" { print $NF ~ /[+]next$/ ? "new" : "old" }' <<<"$status" | xargs)" = "${*:2}" ]
+}
+
+feature_level() { tool cluster status | grep -oP ', feature level \K[0-9]+'; }

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # kubernetes_lab.sh BUILD_DIR COMMAND...: runs a command beside a real Kubernetes on this machine, with kubectl, helm, and the
 # cluster's DNS and Services. The hosts host-1 to host-3 are each in a zone of their own, and have local volumes and an image of
-# the programs in BUILD_DIR. The command may call `kubernetes_lab.sh --kill-host N`, and finds the logs in $LAB.
+# the programs in BUILD_DIR. The tag "next" has BUILD_DIR/next/flotillad.
+# The command may call `kubernetes_lab.sh --kill-host N`, and finds the logs in $LAB.
 #
 # Everything lives in private network, mount and PID namespaces, and in control groups below the caller's. /sys and the
 # machine-wide part of /proc/sys are read-only there. The first run downloads Kubernetes from conda-forge, and unpacks containerd
@@ -25,19 +26,28 @@ download() {
     for package in "$tools"/*.deb; do dpkg-deb --extract "$package" "$tools/debian" && rm "$package"; done
 }
 
+# describe_image CONFIG LAYER...
+describe_image() {
+    echo '{"os": "linux", "architecture": "'"$(dpkg --print-architecture)"'", "config": '"$1"',
+        "rootfs": {"type": "layers", "diff_ids": ['"$(sha256sum "${@:2}" | sed -E 's/(\w+).*/"sha256:\1"/' | paste -sd,)"']}}'
+}
+
 # The image has the files of the real one, in the format of `docker save`. test_container.sh covers the Dockerfile.
 make_image() {
     "$source/docker/root.sh" "$build" files
     mkdir -p archive files/root/{etc,var/lib}/flotilla
     tar -C files/root -cf archive/layer.tar .
-    local layer='"rootfs": {"type": "layers", "diff_ids": ["sha256:'$(sha256sum <archive/layer.tar | cut -d' ' -f1)'"]}'
-    local common='"os": "linux", "architecture": "'$(dpkg --print-architecture)'", '$layer
-    echo '{'"$common"', "config": {"User": "10001:10001", "Entrypoint": ["flotilla-entrypoint"], "Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/bin",
-        "FLOTILLA_DATA_DIR=/var/lib/flotilla/data", "FLOTILLA_LISTEN_HOST=0.0.0.0"]}}' >archive/node.json
-    echo '{'"$common"', "config": {"Entrypoint": ["/usr/bin/sleep", "infinity"]}}' >archive/sandbox.json
-    echo '[{"Config": "node.json", "Layers": ["layer.tar"], "RepoTags": ["'$image'", "'${image%:*}':next"]},
+    strip --strip-debug -o files/root/usr/local/sbin/flotillad "$build/next/flotillad"
+    tar -C files/root -cf archive/next.tar ./usr/local/sbin/flotillad
+    local node='{"User": "10001:10001", "Entrypoint": ["flotilla-entrypoint"], "Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/bin",
+        "FLOTILLA_DATA_DIR=/var/lib/flotilla/data", "FLOTILLA_LISTEN_HOST=0.0.0.0"]}'
+    describe_image "$node" archive/layer.tar >archive/node.json
+    describe_image "$node" archive/{layer,next}.tar >archive/next.json
+    describe_image '{"Entrypoint": ["/usr/bin/sleep", "infinity"]}' archive/layer.tar >archive/sandbox.json
+    echo '[{"Config": "node.json", "Layers": ["layer.tar"], "RepoTags": ["'$image'"]},
+        {"Config": "next.json", "Layers": ["layer.tar", "next.tar"], "RepoTags": ["'${image%:*}':next"]},
         {"Config": "sandbox.json", "Layers": ["layer.tar"], "RepoTags": ["registry.example.org/sandbox:1"]}]' >archive/manifest.json
-    tar -C archive -cf image.tar layer.tar node.json sandbox.json manifest.json
+    tar -C archive -cf image.tar {layer,next}.tar {node,next,sandbox,manifest}.json
     rm -r files archive
 }
 

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
-"""rollout_traffic.py COMMAND...: runs a command in test_kubernetes.sh while three clients each send 20 messages a second and receive them.
+"""rollout_traffic.py HOST,...: three clients each send 20 messages a second and receive them. It writes a line once they run,
+and stops them when it reads one (see under_traffic in common.sh).
 
 Prints each client's longest time from when a message was due until it arrived. Fails if a message is lost, or repeated in a topic.
-Without a command, it only installs the clients.
+Without an argument, it only installs the clients.
 """
 import glob
+import itertools
 import os
 import ssl
 import subprocess
@@ -29,7 +31,10 @@ warnings.simplefilter("ignore", DeprecationWarning)
 RATE, PARTITIONS, PATIENCE_S = 20, 12, 120
 CA_FILE, PASSWORD_FILE = "flotilla-cluster/admin/ca.crt", "flotilla-cluster/admin/password"
 PASSWORD = open(PASSWORD_FILE).read().strip()
-LOGIN = ["--bootstrap", "flotilla:9192,flotilla-nodes:9192", "--ca-file", CA_FILE, "--user", "admin", "--password-file", PASSWORD_FILE]
+HOSTS = sys.argv[1].split(",")
+NATIVE, KAFKA = (",".join(f"{host}:{port}" for host in HOSTS) for port in (9192, 9092))
+AMQP_HOSTS = [host for host in HOSTS if not host.endswith("-nodes")]  # A headless Service also lists pods that are gone.
+LOGIN = ["--bootstrap", NATIVE, "--ca-file", CA_FILE, "--user", "admin", "--password-file", PASSWORD_FILE]
 
 
 def background(function, *arguments):
@@ -59,7 +64,7 @@ class Librdkafka:
 
     def __init__(self, name):
         subprocess.check_call(["flotilla", "topic", "create", name, "--partitions", str(PARTITIONS), *LOGIN])
-        options = {"bootstrap.servers": "flotilla:9092,flotilla-nodes:9092", "security.protocol": "SASL_SSL", "ssl.ca.location": CA_FILE,
+        options = {"bootstrap.servers": KAFKA, "security.protocol": "SASL_SSL", "ssl.ca.location": CA_FILE,
                    "sasl.mechanism": "SCRAM-SHA-256", "sasl.username": "admin", "sasl.password": PASSWORD, "log_level": 2}
         self.name = name
         self.producer = confluent_kafka.Producer({**options, "enable.idempotence": True})
@@ -81,11 +86,12 @@ class Pika:
     may_repeat = True  # AMQP repeats what was not confirmed or acknowledged when a connection ended.
 
     def __init__(self, name):
-        self.name, self.publisher = name, None
+        self.name, self.publisher, self.hosts = name, None, itertools.cycle(AMQP_HOSTS)
 
     def connect(self):
-        tls = pika.SSLOptions(ssl.create_default_context(cafile=CA_FILE), "flotilla")
-        parameters = pika.ConnectionParameters("flotilla", 5672, credentials=pika.PlainCredentials("admin", PASSWORD), ssl_options=tls)
+        host = next(self.hosts)
+        tls = pika.SSLOptions(ssl.create_default_context(cafile=CA_FILE), host)
+        parameters = pika.ConnectionParameters(host, 5672, credentials=pika.PlainCredentials("admin", PASSWORD), ssl_options=tls)
         channel = pika.BlockingConnection(parameters).channel()
         channel.queue_declare(self.name, durable=True)
         channel.confirm_delivery()
@@ -157,12 +163,15 @@ def await_all(condition):
 
 
 children, finished, is_correct = [], threading.Event(), False
+control = os.dup(1)
+os.dup2(2, 1)
 try:
     traffic = [Traffic(kind) for kind in (Native, Librdkafka, Pika)]
     if not await_all(Traffic.has_caught_up):
         print("the clients are behind before the command starts, so the pauses mean nothing", flush=True)
     begin = time.time()
-    subprocess.check_call(sys.argv[1:], stdout=subprocess.DEVNULL)
+    os.write(control, b"running\n")
+    input()
     finished.set()
     await_all(Traffic.is_complete)
     is_correct = all([each.report(begin) for each in traffic])

@@ -183,10 +183,40 @@ part_cores() {
 }
 
 # The last pod gets its leaderships back after the rollout is complete.
-part_traffic() {
-    "$traffic" sh -c "helm upgrade flotilla docker/chart --reuse-values --wait --timeout 30m --set settings.memory-bytes=768MiB &&
-        sleep $((delay + 15))"
+change_setting() {
+    guide 'helm upgrade flotilla docker/chart --reuse-values --wait --timeout 30m --set settings.memory-bytes'
+    sleep $((delay + 15))
 }
+
+part_traffic() { under_traffic flotilla,flotilla-nodes change_setting; }
+
+upgrade_and_roll_back() {
+    local upgrade='helm upgrade flotilla docker/chart --reset-then-reuse-values' level others
+    level=$(feature_level)
+    # A second disruption budget holds the rollout before the last pod.
+    kubectl create poddisruptionbudget hold --selector statefulset.kubernetes.io/pod-name=flotilla-0 --min-available 1
+    guide "$upgrade"
+    eventually logged 'does not allow stopping flotilla-0'
+    eventually cluster_runs "$level" old new new
+    fails_with 'node 1 is too old' tool cluster upgrade
+    guide 'helm rollback'
+    eventually cluster_runs "$level" old old old
+    kubectl delete poddisruptionbudget hold
+    guide "$upgrade" 2
+    guide 'flotilla cluster upgrade'
+    eventually cluster_runs $((level + 1)) new new new
+
+    others=$(uids flotilla-0 flotilla-1)
+    quietly helm rollback flotilla
+    eventually eval 'kubectl logs flotilla-2 | grep "needs feature level"'
+    eventually logged 'waiting: flotilla-2 is not ready'
+    guide "$upgrade" 2
+    [ "$(uids flotilla-0 flotilla-1)" = "$others" ] || fail "a rollback that came too late stopped a second pod"
+    eventually cluster_runs $((level + 1)) new new new
+}
+
+# The later parts run with the next feature level.
+part_upgrade() { under_traffic flotilla,flotilla-nodes upgrade_and_roll_back; }
 
 part_backup() {
     mkdir -m 777 "$LAB/backups"
@@ -255,7 +285,7 @@ show_state() {
 trap '[ $? -eq 0 ] || show_state' EXIT
 parts=("${@:2}")
 [ $# -gt 1 ] || parts=(install zones mistakes enlarge pod_down scaled_without_helm grow_and_shrink backup lost_majority
-    restarted_survivor repair outside cores traffic dead_host)
+    restarted_survivor repair outside cores traffic upgrade dead_host)
 for part in "${parts[@]}"; do
     echo "$(date +%T) == $part"
     "part_$part"

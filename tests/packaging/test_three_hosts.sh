@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # test_three_hosts.sh BUILD_DIR: runs the commands of docs/how-to/deploy.md on three hosts, each with its
 # own name, address and systemd, and on a fourth host with only the tool. Then it runs the upgrade procedure of
-# docs/how-to/upgrade.md while a producer writes. Skipped (77) where no host can be booted.
+# docs/how-to/upgrade.md under traffic, with packages of the next feature level. Skipped (77) where no host can be booted.
 set -euo pipefail
 self=$(realpath "$0") build=$(realpath "$1") source=$(realpath "$(dirname "$0")/../..")
 . "$source/tests/packaging/hosts.sh"
@@ -55,37 +55,78 @@ deploy() {
     grep -q hello seen || fail "the record was not read back"
 }
 
-count_until_upgraded() {
-    local next
-    for ((next = 0; ; next += 20)); do
-        seq $next $((next + 19))
-        [ ! -e upgraded ] || break
-        sleep 0.02
+# Repacks the packages into ./new, with a higher version and the program of the next feature level.
+make_next_packages() {
+    local name
+    mkdir new
+    for name in node tool; do
+        dpkg-deb --raw-extract flotilla-"$name"_*.deb unpacked
+        sed -i 's/^Version: .*/&+next/' unpacked/DEBIAN/control
+        rm unpacked/DEBIAN/md5sums
+        [ $name != node ] || install "$build/next/flotillad" unpacked/usr/sbin/
+        quietly dpkg-deb -Znone --build unpacked new
+        rm -r unpacked
     done
 }
 
-upgrade_under_load() {
-    local host producer before
-    quietly tool topic create numbers --partitions 6 --replicas 3
-    count_until_upgraded | tee sent | tool produce numbers &
-    producer=$!
-    for host in "${nodes[@]}"; do
-        wait_until "all nodes are up" all_is_up
-        before=$(on "$host" pgrep --exact flotillad)
-        commands upgrade "Restart a node" | quietly type_on "$host" || fail "the upgrade of $host"
-        [ "$(on "$host" pgrep --exact flotillad)" != "$before" ] || fail "$host runs the old program"
+upgrade_step() { commands upgrade "$2" | type_on "$1"; }
+host_state() { on "$1" systemctl show --property MainPID,UnitFileState,NeedDaemonReload flotilla && on "$1" find /etc/flotilla -printf '%p %C@\n'; }
+
+# change_version HEADING HOST...
+change_version() {
+    local host before
+    for host in "${@:2}"; do
+        echo "$(date +%T) $1: $host"
+        before=$(host_state "$host")
+        quietly upgrade_step "$host" "$1"
+        [ "$(host_state "$host")" = "$before" ] || fail "the packages changed the service or the settings on $host"
+        quietly upgrade_step "$host" "Restart a node"
     done
-    touch upgraded
-    wait $producer || fail "the producer saw an error"
-    tool consume numbers --from beginning --exit-at-end --format '%s\n' | sort -n | cmp - sent || fail "records were lost or duplicated"
-    echo "$(wc -l <sent) records were sent during the upgrade, and each was read once"
+}
+
+roll_back_too_late() {
+    quietly upgrade_step ten "Roll back"
+    fails_with "flotilla.service failed" upgrade_step ten "Restart a node"
+    wait_until "the journal gives the reason" on ten journalctl --unit flotilla --grep "needs feature level"
+    quietly upgrade_step ten "Install the new version"
+    commands upgrade "Restart a node" | tail -n +2 | quietly type_on ten
+}
+
+upgrade() {
+    local level
+    level=$(feature_level)
+    change_version "Install the new version" ten eleven
+    wait_until "two nodes are upgraded" cluster_runs "$level" new new old
+    fails_with "node 3 is too old" upgrade_step client "Raise the feature level"
+    change_version "Roll back" eleven ten
+    wait_until "all nodes are rolled back" cluster_runs "$level" old old old
+    change_version "Install the new version" "${nodes[@]}"
+    upgrade_step client "Raise the feature level"
+    roll_back_too_late
+    wait_until "the cluster is upgraded" cluster_runs $((level + 1)) new new new
+}
+
+# The clients of the traffic run outside the hosts, on the switch.
+upgrade_under_traffic() {
+    local host
+    for host in "${nodes[@]}"; do
+        install -D -m 644 -t "$host/root/packages/old" flotilla-{node,tool}_*.deb
+        install -D -m 644 -t "$host/root/packages/new" new/*.deb
+    done
+    ip link set lo up
+    ip address add 10.78.0.1/24 dev switch
+    mount --bind client/root/etc/hosts /etc/hosts
+    ln -s client/root/packages/flotilla-cluster .
+    PATH=$build:$PATH under_traffic ten,eleven,twelve upgrade
 }
 
 if [ -z "${WITH_HOSTS:-}" ]; then
     work=$(mktemp -d)
     trap 'rm -rf "$work"' EXIT
     cd "$work"
+    "$source/tests/packaging/rollout_traffic.py" || skip "cannot install the Python clients" # The hosts have no network.
     make_packages "$build"
+    make_next_packages
     with_hosts "$self" "$build"
     exit
 fi
@@ -98,4 +139,4 @@ for host in "${!address[@]}"; do
 done
 trap '[ $? -eq 0 ] || for host in "${nodes[@]}"; do on "$host" journalctl --unit flotilla --lines 20; done' EXIT
 deploy
-upgrade_under_load
+upgrade_under_traffic
