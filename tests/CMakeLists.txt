@@ -218,7 +218,7 @@ endif()
 target_link_options(unit_frontend_access_all_protocols_lagging_node PRIVATE -Wl,--wrap=admission_receive,--wrap=rpc_access_is_behind)
 
 add_executable(sim sim/main.c)
-target_link_libraries(sim PRIVATE simulator)
+target_link_libraries(sim PRIVATE next_version simulator)
 set_target_properties(sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 if(FLOTILLA_SANITIZE) # --ci would take more than an hour.
   test(sim/cluster LONG HEAVY SIMULATED COMMAND sim --seeds 25..56 --jobs 2 --no-reduce)
@@ -230,6 +230,7 @@ test(sim/first_seeds HEAVY SIMULATED COMMAND sim --seeds 1..4 --jobs 2)
 test(sim/cluster_sample HEAVY SIMULATED COMMAND sim --seeds 5..24 --jobs 2)
 test(sim/cores_lost_majority LONG HEAVY SIMULATED
      COMMAND sim --cores 2 --scenario lost-majority --seeds 1..12 --nodes 3 --duration-ms 1500 --jobs 2 --no-reduce)
+test(sim/upgrade_backup LONG HEAVY SIMULATED COMMAND sim --scenario upgrade --backup --seeds 1..24 --jobs 2 --no-reduce)
 test(sim/pauses LONG HEAVY SIMULATED COMMAND sim --pauses --seeds 1..8 --nodes 3 --jobs 2 --no-reduce)
 test(sim/pauses_more_nodes LONG HEAVY SIMULATED COMMAND sim --pauses --seeds 13..16 --jobs 2 --no-reduce)
 test(sim/pauses_backup LONG HEAVY SIMULATED COMMAND sim --pauses --backup --seeds 1..4 --nodes 3 --jobs 2 --no-reduce)

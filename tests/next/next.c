@@ -13,7 +13,7 @@ struct next {
     struct node *node;
     struct env_timer timer;
     struct cluster_op op;
-    bool needs_mark;
+    bool is_marking, has_marked;
     uint64_t greetings_sent, greetings_received;
     struct metric marks, first_mark, greetings;
 };
@@ -29,14 +29,16 @@ int command_add_mark(struct metadata *m, const Flotilla__MetadataCommand *comman
 
 static void on_marked(struct cluster_op *op)
 {
-    container_of(op, struct next, op)->needs_mark = op->status != 0;
+    struct next *x = container_of(op, struct next, op);
+    x->is_marking = false;
+    x->has_marked = op->status == 0;
 }
 
 static void submit_mark(struct next *x)
 {
     uint16_t number;
     env_random_bytes(x->node->env, &number, sizeof number);
-    x->needs_mark = false;
+    x->is_marking = true;
     x->op = (struct cluster_op){0};
     cluster_submit(x->node->cluster, &x->op, METADATA_COMMAND(ADD_MARK, .add_mark = number + 1u), on_marked);
 }
@@ -64,7 +66,7 @@ struct next_usage next_usage_of(const struct node *n)
 {
     const Flotilla__ClusterRecord *record = metadata_cluster(cluster_metadata(n->cluster));
     return (struct next_usage){record->marks, record->first_mark, n->next->greetings_sent,
-                               n->next->greetings_received};
+                               n->next->greetings_received, n->next->has_marked};
 }
 
 static double read_marks(void *node)
@@ -82,7 +84,7 @@ static void on_timer(struct env_timer *timer)
     struct next *x = container_of(timer, struct next, timer);
     env_timer_start(x->node->env, timer, interval_ns, on_timer);
     greet_peers(x);
-    if (x->needs_mark && cluster_metadata_loaded(x->node->cluster))
+    if (!x->has_marked && !x->is_marking && cluster_metadata_loaded(x->node->cluster))
         submit_mark(x);
 }
 
@@ -91,7 +93,6 @@ static int start_next(struct module_start *s)
     struct node *n = s->node;
     struct next *x = n->next = memory_zalloc(sizeof *x);
     x->node = n;
-    x->needs_mark = true;
     rpc_set_message_handler(n->rpc, FRAME_PEER_GREETING, on_greeting, x);
     metrics_add_gauge(&n->metrics, &x->marks, "flotilla_next_marks", "Marks in the metadata", NULL,
                       read_marks, n);

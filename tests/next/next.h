@@ -13,6 +13,7 @@ struct next_usage {
     uint64_t marks;                              /* The number of marks in the node's metadata. */
     uint32_t first_mark;                         /* The random number of the first one, or 0. */
     uint64_t greetings_sent, greetings_received; /* Since the node started. */
+    bool has_marked;                             /* Likewise. */
 };
 
 /* The node must be running. A simulated node of the older version only counts what reaches it. */

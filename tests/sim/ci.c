@@ -20,6 +20,13 @@ enum {
  * code. */
 static const char *const required_counters[] = {"elections",
                                                 "truncations",
+                                                "hosts_upgraded",
+                                                "hosts_rolled_back",
+                                                "upgrades_blocked",
+                                                "rollbacks_between_phases",
+                                                "levels_raised_under_faults",
+                                                "old_versions_rejected",
+                                                "next_greetings_total",
                                                 "group_resumed",
                                                 "log catch-up done",
                                                 "produce_duplicates_total",

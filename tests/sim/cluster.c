@@ -153,6 +153,7 @@ static void end_process(struct sim_node *n, uint64_t down_ns)
 
 static struct env *prepare_loop(struct sim_node *n, struct env *env)
 {
+    env->max_feature_level = sim_host_env(n->host)->max_feature_level;
     if (n->cluster->options.tiny_limits != NULL) {
         tiny_limits_apply(n->cluster->options.tiny_limits, env);
         answers_watch(n, env);
@@ -167,6 +168,7 @@ static void prepare_process(struct sim_node *n)
         env = sim_host_restart(n->host);
     env->sabotage = n->cluster->sabotage;
     env->small_thresholds = n->cluster->small_thresholds;
+    env->max_feature_level = n->has_next ? CLUSTER_NEXT_LEVEL : FEATURE_LEVEL_MAX;
     prepare_loop(n, env);
     n->incarnation++;
     if (n->config.security.access_control == ACCESS_ENFORCE)
@@ -204,6 +206,7 @@ static void fail_start(struct sim_node *n, int status, const char *message)
 {
     fprintf(stderr, "node %u failed to start: %s\n", n->id, message);
     counters_add(n->cluster->counters, "node_start_failures", 1);
+    counters_add(n->cluster->counters, "old_versions_rejected", status == ERR_UNSUPPORTED_VERSION);
     if (status == ERR_NODE_RETIRED)
         n->expelled_status = status;
 }
@@ -355,6 +358,7 @@ static struct sim_node *create_node(struct sim_cluster *c)
     snprintf(name, sizeof(name), "n%u", c->count);
     n->disk_of = c->count;
     n->is_lost = false;
+    n->has_next = c->options.installs_next;
     if (n->host == NULL)
         n->host = sim_host_create(c->sim, name);
     link_nodes(c);
@@ -408,6 +412,7 @@ void cluster_init_copy(struct sim_cluster *c, const struct sim_cluster *original
     for (unsigned i = 0; i < original->count; i++) {
         struct sim_node *n = create_node(c);
         n->config = original->nodes[i].config;
+        n->has_next = c->options.has_upgrade;
         n->config.webhook_hosts[0] = '\0'; /* The endpoint is in the other simulation. */
     }
     for (const struct sim_node *n = original->nodes; n < original->nodes + original->count; n++) {
@@ -423,6 +428,16 @@ void cluster_bootstrap_again(struct sim_cluster *c, unsigned count)
     c->options.replace_delay_ms = 0;
     c->is_successor = true;
     start_founders(c);
+}
+
+void cluster_install_next(struct sim_cluster *c)
+{
+    c->options.installs_next = true;
+    for (struct sim_node *n = c->nodes; n < c->nodes + c->count; n++) {
+        if (!n->has_next && n->node != NULL)
+            cluster_kill(n, 0);
+        n->has_next = true;
+    }
 }
 
 void cluster_use_bucket(struct sim_cluster *c, struct sim_bucket *bucket)

@@ -24,6 +24,7 @@
 
 enum {
     CLUSTER_MAX_FOUNDERS = 7,
+    CLUSTER_NEXT_LEVEL = FEATURE_LEVEL_MAX + 1, /* That of the next version (tests/next). */
     CLUSTER_NATS_PORT = 4222,
     CLUSTER_AMQP_PORT = 5672,
     CLUSTER_PULSAR_PORT = 6650,
@@ -64,6 +65,7 @@ struct sim_node {
     /* The remaining fields describe the host, and only core 0 has them. */
     struct host *process;        /* NULL while the host is down, and once a graceful stop has begun. */
     bool has_exited;             /* True once a graceful stop is complete, until the next cluster_step. */
+    bool has_next;               /* True if the next version is installed. It runs from the next start. */
     unsigned interrupted_starts; /* This many of the next starts end with a power loss. */
     /* Id of the host whose disk is mounted. It equals `id` unless disks were swapped. */
     uint32_t disk_of;
@@ -123,6 +125,8 @@ struct sim_cluster_options {
     struct sim_bucket *bucket;    /* NULL if the cluster has no backup. */
     uint64_t archive_interval_ms, archive_window_ms;
     uint64_t remote_cache_bytes; /* 0 keeps the default. */
+    bool has_upgrade;            /* See faults/rolling_upgrade.h. The program must link next_version. */
+    bool installs_next;          /* If true, new hosts have the next version. */
 };
 
 struct sim_cluster {
@@ -175,6 +179,8 @@ void cluster_set_clock_error(struct sim_node *n, int64_t error_ms);
 /* Starts a new cluster of `count` nodes after cluster_destroy_nodes. It has the same host names and cluster
  * id, so the clients accept it. */
 void cluster_bootstrap_again(struct sim_cluster *c, unsigned count);
+/* Installs the next version on all present and future hosts, and kills the processes of the older one. */
+void cluster_install_next(struct sim_cluster *c);
 /* Makes the URL of the archive lead to another bucket from now on. */
 void cluster_use_bucket(struct sim_cluster *c, struct sim_bucket *bucket);
 /* Changes the settings of all nodes, which take effect at their next starts. */

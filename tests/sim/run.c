@@ -7,6 +7,7 @@
 #include "tests/sim/backup/disk_copy.h"
 #include "tests/sim/backup/phases.h"
 #include "tests/sim/backup/survivors.h"
+#include "tests/sim/checkers/level_checks.h"
 #include "tests/sim/clocks/wrong_clocks.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/faults/lost_majority.h"
@@ -54,6 +55,7 @@ void run_check_nodes(struct run *r)
     checks_step(&r->checks, r->nemesis.faulty_disk);
     time_checks_step(&r->time_checks);
     metadata_checks_step(&r->metadata_checks);
+    level_checks_step(&r->cluster, &r->history);
     placement_checks_step(&r->placement_checks);
     host_checks_step(&r->host_checks, r->nemesis.faulty_disk);
     quiescent_groups_step(&r->quiescent_groups);

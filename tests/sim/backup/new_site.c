@@ -28,6 +28,7 @@ struct site {
     uint64_t fault_ms; /* The time of the next fault. */
     uint64_t heal_ms;  /* The end of the current faults of the network and the bucket, or UINT64_MAX. */
     enum restore_phase phase; /* The newest that any node has reported. */
+    bool has_older_level;     /* It was founded before its hosts got the next version. */
 };
 
 static uint64_t draw(const struct site *s, uint64_t limit)
@@ -264,6 +265,22 @@ static bool await_convergence(struct site *s)
 
 /* ---- the machines ---- */
 
+/* The archive may have the next feature level. Half of the sites are founded below it, and must then raise
+ * their own. */
+static void found_site(struct site *s, unsigned count)
+{
+    enum { FOUNDING_MS = 1500 };
+    struct sim_cluster *c = &s->run->cluster;
+    c->options.installs_next = c->options.has_upgrade && draw(s, 2) == 0;
+    cluster_bootstrap_again(c, count);
+    if (!c->options.has_upgrade || c->options.installs_next)
+        return;
+    for (uint64_t end_ms = run_now_ms(s->run) + FOUNDING_MS; run_now_ms(s->run) < end_ms && step(s);)
+        ;
+    cluster_install_next(c);
+    s->has_older_level = true;
+}
+
 static void replace_machines(struct site *s, const struct site_plan *plan)
 {
     static const unsigned counts[] = {1, 1, 2, 3, 3, 3, 3, 3, 4, SITE_NODES_MAX};
@@ -284,7 +301,7 @@ static void replace_machines(struct site *s, const struct site_plan *plan)
         sim_bucket_set_origin(r->cluster.options.bucket, plan->bucket);
     }
     archive_workload_end(r->archive, false);
-    cluster_bootstrap_again(&r->cluster, count);
+    found_site(s, count);
     r->cluster_operator = NULL;
     w->replicas = w->replicas < count ? w->replicas : count;
     nemesis_init(&r->nemesis, &r->cluster, w, r->faults & LATER_FAULTS, 1, NO_SCENARIO);
@@ -305,6 +322,9 @@ bool site_replace(struct run *r, const struct site_plan *plan)
                                               .discards_later = true});
     if (!is_ordered || !await_switch(&s, plan) || !await_convergence(&s))
         return false;
+    counters_add(r->counters, "levels_raised_for_restore",
+                 s.has_older_level &&
+                     metadata_feature_level(cluster_newest_metadata(&r->cluster)) == CLUSTER_NEXT_LEVEL);
     counters_add(r->counters,
                  plan->is_planned   ? "switchovers"
                  : plan->is_standby ? "promotions"

@@ -170,6 +170,7 @@ void nemesis_step(struct nemesis *n)
         return;
     if (n->rolling > 0)
         nemesis_roll_next(n);
+    rolling_upgrade_step(n);
     nemesis_step_wal(n);
     if (n->targeted.node != NULL)
         return;
@@ -195,6 +196,7 @@ void nemesis_heal(struct nemesis *n)
     n->scenario.next_ns = 0;
     nemesis_end_swap(n);
     nemesis_heal_environment(n);
+    rolling_upgrade_heal(n);
     workload_heal_clients(n->workload);
     if (n->draining != 0)
         workload_drain(n->workload, n->draining, false);
@@ -225,4 +227,5 @@ void nemesis_init(struct nemesis *n, struct sim_cluster *cluster, struct workloa
         nemesis_heal_disk(n, &cluster->nodes[i]);
     n->next_ns = sim_now_ns(n->sim) + n->gap_ms * (uint64_t)MS;
     scenario_init(n, scenario);
+    rolling_upgrade_init(n);
 }

@@ -10,6 +10,7 @@
 
 #include "tests/sim/clients/workload.h"
 #include "tests/sim/cluster.h"
+#include "tests/sim/faults/rolling_upgrade.h"
 #include "tests/sim/faults/scenario.h"
 
 /* X(NAME, "name", weight). The weight is the fault's relative frequency in a run that enables it. */
@@ -149,6 +150,7 @@ struct nemesis {
     struct wal_faults wal;
     struct targeted_fault targeted;
     struct scenario scenario;
+    struct rolling_upgrade upgrade;
     struct sim_node *swapped[2]; /* The nodes whose disks are swapped, or NULL. */
     uint64_t swap_end_ns;
     uint32_t draining;    /* Id of the drained node, or 0. */

@@ -18,6 +18,7 @@ static const struct {
     [SCENARIO_LOST_ACKS] = {"lost-acks", FAULT_BIT(FAULT_CUT) | FAULT_BIT(FAULT_KILL)},
     [SCENARIO_VOTER_CRASH] = {"voter-crash", FAULT_BIT(FAULT_CRASH) | FAULT_BIT(FAULT_SPLIT)},
     [SCENARIO_LOST_MAJORITY] = {"lost-majority", FAULT_BIT(FAULT_WIPE)},
+    [SCENARIO_UPGRADE] = {"upgrade", 0},
 };
 
 const char *scenario_name(enum scenario_kind kind)
@@ -41,9 +42,10 @@ bool scenario_parse(const char *text, unsigned *kind)
 enum scenario_kind scenario_choose(struct sim *sim, uint64_t faults, enum scenario_kind wanted)
 {
     enum { NONE_WEIGHT = 2 }; /* Having no scenario is twice as likely as any one kind. */
-    unsigned drawn = NO_SCENARIO + 1 + (unsigned)sim_random(sim, SCENARIOS - NO_SCENARIO - 1 + NONE_WEIGHT);
+    unsigned drawn =
+        NO_SCENARIO + 1 + (unsigned)sim_random(sim, SCENARIO_UPGRADE - NO_SCENARIO - 1 + NONE_WEIGHT);
     enum scenario_kind kind = wanted != SCENARIO_OF_SEED ? wanted
-                              : drawn < SCENARIOS        ? (enum scenario_kind)drawn
+                              : drawn < SCENARIO_UPGRADE ? (enum scenario_kind)drawn
                                                          : NO_SCENARIO;
     return (table[kind].faults & ~faults) == 0 ? kind : NO_SCENARIO;
 }

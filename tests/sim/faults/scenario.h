@@ -8,7 +8,9 @@
  * - voter-crash: The candidates can reach only one voter, which loses power as soon as one of them is
  *   elected.
  * - lost-majority: At the end of the run, a majority of the disks is wiped or rolled back
- *   (lost_majority.h). */
+ *   (lost_majority.h).
+ * - upgrade: The cluster gets the next version (rolling_upgrade.h). Random faults continue meanwhile, and a
+ *   seed may select it in addition to another scenario. */
 #ifndef SIM_FAULTS_SCENARIO_H
 #define SIM_FAULTS_SCENARIO_H
 
@@ -24,6 +26,7 @@ enum scenario_kind {
     SCENARIO_LOST_ACKS,
     SCENARIO_VOTER_CRASH,
     SCENARIO_LOST_MAJORITY,
+    SCENARIO_UPGRADE,
     SCENARIOS
 };
 

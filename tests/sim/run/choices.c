@@ -340,6 +340,18 @@ void run_choose_cores(const struct run_options *o, struct sim_cluster_options *c
                             (needs_cores(o->sabotage) || one_run_in(o, 2, choice + 2));
 }
 
+/* By default, a fifth of the runs that may restart nodes have an upgrade. An eighth of those begin with the
+ * next version. */
+void run_choose_upgrade(const struct run_options *o, struct sim_cluster_options *cluster)
+{
+    unsigned choice = FIRST_OTHER_CHOICE + 16; /* Beyond those of choose_for_tiny_limits. */
+    bool is_plain = o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && o->scenario == SCENARIO_OF_SEED;
+    cluster->has_upgrade =
+        o->scenario == SCENARIO_UPGRADE ||
+        (is_plain && (o->faults & FAULT_BIT(FAULT_ROLLING_RESTART)) != 0 && one_run_in(o, 5, choice));
+    cluster->installs_next = cluster->has_upgrade && one_run_in(o, 8, choice + 1);
+}
+
 /* Adjusts the settings to a deliberate bug that most of them would hide. */
 void run_expose_sabotage(struct sim_storage_options *o, enum sabotage sabotage)
 {

@@ -34,6 +34,7 @@ bool run_has_events(const struct run *r);
 unsigned run_member_count(const struct run_options *o);
 unsigned run_small_limits(const struct run_options *o);
 void run_choose_cores(const struct run_options *o, struct sim_cluster_options *cluster);
+void run_choose_upgrade(const struct run_options *o, struct sim_cluster_options *cluster);
 void run_expose_sabotage(struct sim_storage_options *o, enum sabotage sabotage);
 
 #endif

@@ -120,6 +120,7 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
     run_choose_cores(r->options, &options);
     if (options.cores > 1 && r->plan.machines == CLUSTER_MAX_HOSTS)
         r->plan.machines--;
+    run_choose_upgrade(r->options, &options);
     draw_archive(r, &options);
     if (r->options->has_tiny_limits)
         options.tiny_limits = tiny_limits_draw(r->sim, r->options->verbose);

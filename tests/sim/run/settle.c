@@ -5,6 +5,7 @@
 #include "tests/sim/api/api_workload.h"
 #include "tests/sim/backup/relay.h"
 #include "tests/sim/checkers/answers.h"
+#include "tests/sim/checkers/level_checks.h"
 #include "tests/sim/clients/search_audit.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/faults/tiny_limits.h"
@@ -151,6 +152,8 @@ static void converge(struct run *r)
         run_restart_failed(r);
         if (!cluster_operator_finish(r->cluster_operator, why, sizeof(why)) ||
             !all_members_are_up(&r->cluster, why, sizeof(why)) ||
+            !rolling_upgrade_finish(&r->nemesis, why, sizeof(why)) ||
+            !level_checks_settled(&r->cluster, why, sizeof(why)) ||
             !host_checks_settled(&r->host_checks, why, sizeof(why)) ||
             !access_workload_is_settled(&r->security, why, sizeof(why)))
             continue;

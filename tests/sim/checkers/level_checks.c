@@ -1,0 +1,82 @@
+/* Compares what each node stores, sends and receives with the feature levels; see level_checks.h. */
+#include "tests/sim/checkers/level_checks.h"
+#include "node/env/thresholds.h"
+#include "tests/next/next.h"
+#include <stdio.h>
+
+static bool is_raised(const struct sim_node *n)
+{
+    return metadata_feature_level(cluster_metadata(n->node->cluster)) == CLUSTER_NEXT_LEVEL;
+}
+
+static bool is_prepared(const struct sim_node *n)
+{
+    return data_dir_feature_level(n->node->data_dir) == CLUSTER_NEXT_LEVEL;
+}
+
+/* A directory that is newer than the upgrade records the level only after loading the metadata. */
+static bool predates_upgrade(const struct sim_node *n)
+{
+    const struct sim_cluster *c = n->cluster;
+    if (!cluster_node_is_member(n) || n->first_core->id > c->founders || n->first_core->wipe_count > 0)
+        return false;
+    bool has_fixed_cores = c->options.replace_delay_ms == 0 && !c->options.installs_next;
+    return n == n->first_core || has_fixed_cores;
+}
+
+static void check_usage(const struct sim_node *n, struct history *history)
+{
+    struct next_usage usage = next_usage_of(n->node);
+    if (!is_raised(n) && usage.marks > 0)
+        history_fail(history, "node %u has applied a command above the cluster's feature level", n->id);
+    if (!is_raised(n) && usage.greetings_sent > 0)
+        history_fail(history, "node %u has sent a frame above the cluster's feature level", n->id);
+    if (env_max_feature_level(n->node->env) < CLUSTER_NEXT_LEVEL &&
+        (is_raised(n) || is_prepared(n) || usage.greetings_received > 0))
+        history_fail(history, "the next feature level has reached node %u, which runs the older version",
+                     n->id);
+}
+
+static void check_links(const struct sim_node *n, struct history *history)
+{
+    CLUSTER_FOR_EACH_NODE (peer, n->cluster)
+        if (rpc_peer_is_up(n->node->rpc, peer->id) &&
+            rpc_peer_max_feature_level(n->node->rpc, peer->id) < CLUSTER_NEXT_LEVEL)
+            history_fail(history, "node %u has prepared for the next level, but accepts the older node %u",
+                         n->id, peer->id);
+}
+
+void level_checks_step(struct sim_cluster *c, struct history *history)
+{
+    const struct sim_node *unprepared = NULL;
+    bool has_risen = false;
+    CLUSTER_FOR_EACH_NODE (n, c) {
+        if (!c->options.has_upgrade || !cluster_node_is_up(n))
+            continue;
+        check_usage(n, history);
+        has_risen |= is_raised(n);
+        if (is_prepared(n))
+            check_links(n, history);
+        else if (predates_upgrade(n))
+            unprepared = n;
+    }
+    if (has_risen && unprepared != NULL)
+        history_fail(history,
+                     "the feature level has risen, but the older version can open the data of node %u",
+                     unprepared->id);
+}
+
+bool level_checks_settled(const struct sim_cluster *c, char *why, size_t why_size)
+{
+    CLUSTER_FOR_EACH_NODE (n, c) {
+        if (!cluster_node_is_up(n) || !cluster_node_is_member(n) || !is_raised(n))
+            continue;
+        struct next_usage usage = next_usage_of(n->node);
+        if (!is_prepared(n) || !usage.has_marked ||
+            (usage.greetings_received == 0 && cluster_peer_count(n->node->cluster) > 1)) {
+            snprintf(why, why_size, "node %u does not use the next feature level", n->id);
+            return false;
+        }
+    }
+    return true;
+}
