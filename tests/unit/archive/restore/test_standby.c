@@ -278,6 +278,21 @@ static void test_old_standby_waits_at_higher_level_and_continues_after_upgrade(v
     expect_last_batch(&host, "second", RECORDS);
 }
 
+static void test_standby_raises_its_level_to_that_of_the_archive_and_no_further(void **state)
+{
+    (void)state;
+    open_standby(&host, 1);
+    install_next_version(&host);
+    install_next_version(&host);
+    assert_int_equal(data_dir_feature_level(host.nodes[0]->data_dir), FEATURE_LEVEL_MAX);
+    upgrade(&primary);
+    archive_batch("second", RECORDS);
+    succeed(&host, "promoteStandby", "{}");
+    await_switch(&host);
+    expect_last_batch(&host, "second", RECORDS);
+    assert_int_equal(data_dir_feature_level(host.nodes[0]->data_dir), FEATURE_LEVEL_MAX + 1);
+}
+
 static void promote_standby_of_higher_level(void)
 {
     open_standby(&host, 1);
@@ -340,6 +355,7 @@ int main(int argc, char **argv)
         TEST(test_refused_promotion_does_not_supersede_primary_later),
         TEST(test_standby_does_not_mix_archives_of_two_clusters),
         TEST(test_old_standby_waits_at_higher_level_and_continues_after_upgrade),
+        TEST(test_standby_raises_its_level_to_that_of_the_archive_and_no_further),
         TEST(test_promotion_at_higher_level_fences_running_primary),
         TEST(test_clone_needs_the_level_of_its_restore_point),
         TEST(test_promotion_at_higher_level_fences_node_without_controller),
