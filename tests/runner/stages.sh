@@ -35,7 +35,7 @@ stage_quick() {
 }
 
 stage_simulator() { run_long 'sim/|model/|scale/|hostile/|unit/'; }
-stage_cluster() { run_long cluster/; }
+stage_cluster() { run_long 'cluster/|interfaces/'; }
 stage_clients() { run_long 'compat/|differential/'; }
 stage_packaging() { run_long packaging/; }
 stage_benchmarks() { run_long bench/; }

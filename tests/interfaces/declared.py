@@ -1,0 +1,219 @@
+"""Yields the facts that tables, schemas and headers declare.
+
+A compatible addition must only add facts, and an incompatible one must change a fact. Each choice of a setting is therefore
+a fact of its own, whereas the required arguments of an operation are one fact together."""
+import json
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+BUILD = pathlib.Path(sys.argv[1]).resolve()
+MEMBER = r"(?:^|,)\s*(\w+)"  # Of an enum.
+# These members count or combine the others.
+GROWING = r"(?!FLOTILLA_|ERR_)\w+_(ARGUMENTS|CAUSES|KINDS|MODES|REASONS|ROLES|RULES|STATES|TYPES|VALUES|\w+ITIES|TYPE_END|OPERATION_END)|RULES_OF_\w+"
+# These enums have explicit values, but are neither stored nor sent, or another project defines them.
+EXEMPT_ENUMS = set("""
+    command_kind consensus_guard definition_kind disk_limit disk_space env_open_flag fetch_state field_flag heap_kind
+    figure inspect_journal_type instruction_place lookup nats_wait pool_kind producer_verdict pulsar_wait space_demand stomp_wait
+    confluent_error js_error_code outcome""".split())
+POSITIONAL_ENUMS = {"queue_rule"}  # The order of its table is stored.
+
+
+def output(*command, **options):
+    return subprocess.check_output(command, text=True, cwd=ROOT, **options)
+
+
+def table(name):
+    return output(BUILD / "tests/interface_tables", name).splitlines()
+
+
+def source(*patterns):
+    return "".join(path.read_text() for pattern in patterns for path in sorted(ROOT.glob(pattern)))
+
+
+# ---- settings, codes and commands ----
+
+def settings():
+    return table("settings")
+
+
+def codes():
+    return table("codes")
+
+
+def commands():
+    yield from table("commands")
+    yield from (f"flotillad --{name}" for name in re.findall(r'strcmp\(name, "([a-z-]+)"\)', source("node/config/config.c")))
+    variables = re.findall(r'(?:"|export )(FLOTILLA_\w*[A-Z])["=]', source("client/cli/**/*.[ch]", "client/context/*.c", "node/config/*.c"))
+    of_settings = {"FLOTILLA_" + name.upper().replace("-", "_") for name in re.findall(r"^node (\S+):", "\n".join(settings()), re.M)}
+    yield from (f"variable {name}" for name in set(variables) - of_settings)
+    yield from (f"variable of a job: {part}" for part in re.findall(r'"([A-Z_]+)"', source("client/cli/queues/job.c")))
+    yield from enum_values(source("client/cli/cli.h", "node/app/main.c"), lambda name, _: name in ("cli_exit", "exit_status"))
+
+
+# ---- JSON schemas ----
+
+def schema_facts(where, schema, is_input, is_required=False):
+    types = schema.get("type", "choice")
+    limits = [f"{key}={schema[key]}" for key in ("minimum", "maximum", "minLength", "maxLength", "pattern") if is_input and key in schema]
+    yield " ".join([f"{where}:", *([types] if isinstance(types, str) else types), *limits, "always" if is_required and not is_input else ""])
+    yield from (f"{where} accepts {value}" for value in schema.get("propertyNames", schema).get("enum", []))
+    required = sorted(schema.get("required", []))
+    if is_input and "properties" in schema:
+        yield f"{where} requires {', '.join(required) or 'nothing'}"
+    for name, member in schema.get("properties", {}).items():
+        yield from schema_facts(f"{where}.{name}", member, is_input, name in required)
+    for key, suffix in ("items", "[]"), ("additionalProperties", ".*"):
+        if isinstance(schema.get(key), dict):
+            yield from schema_facts(where + suffix, schema[key], is_input)
+
+
+def content_facts(where, message, is_input):
+    for media_type, content in message.get("content", {}).items():
+        yield f"{where} is {media_type}"
+        yield from schema_facts(where, content["schema"], is_input)
+
+
+def openapi():
+    return json.loads(table("openapi")[0])
+
+
+def operations():
+    """Returns the operations by name, each with its method, its path, and the status and the response of a success."""
+    return {o["operationId"]: o | {"method": method.upper(), "path": path, "status": status, "response": o["responses"][status]}
+            for path, methods in openapi()["paths"].items() for method, o in methods.items() for status in [min(o["responses"])]}
+
+
+def http():
+    yield from content_facts("problem", openapi()["components"]["responses"]["Problem"], False)
+    for name, o in operations().items():
+        required = sorted(p["name"] for p in o["parameters"] if p["required"]) + ["a body"] * ("requestBody" in o)
+        yield f"{name} = {o['method']} {o['path']}, returns {o['status']}, requires {', '.join(required) or 'nothing'}"
+        for p in o["parameters"]:
+            yield from schema_facts(f"{name} {p['in']}.{p['name']}", p["schema"], True)
+        yield from content_facts(f"{name} body", o.get("requestBody", {}), True)
+        yield from content_facts(f"{name} result", o["response"], False)
+
+
+def default_facts(where, value):
+    if isinstance(value, dict) and value:
+        for name, member in value.items():
+            yield from default_facts(f"{where}.{name}", member)
+    else:
+        yield f"{where} defaults to {json.dumps(value)}"
+
+
+def chart():
+    import yaml  # Only this interface needs the package.
+    yield from schema_facts("values", json.loads(source("docker/chart/values.schema.json")), True)
+    yield from default_facts("values", yaml.safe_load(source("docker/chart/values.yaml")))
+
+
+# ---- protobuf ----
+
+def parse_text_format(lines):
+    """Returns a dict of strings, and of lists of such dicts."""
+    message = {}
+    while (line := next(lines, "}").strip()) != "}":
+        if line.endswith(" {"):
+            message.setdefault(line[:-2], []).append(parse_text_format(lines))
+        else:
+            name, value = line.split(": ", 1)
+            message[name] = value.strip('"')
+    return message
+
+
+def descriptor_facts(prefix, scope):
+    for field in scope.get("field", []):
+        label = field["label"].removeprefix("LABEL_").lower().replace("optional", "")
+        if "oneof_index" in field:
+            label = f"oneof {scope['oneof_decl'][int(field['oneof_index'])]['name']}"
+        kind = field.get("type_name", "").removeprefix(".flotilla.") or field["type"].removeprefix("TYPE_").lower()
+        yield f"{prefix}{field['name']} = {field['number']}: {label} {kind} {field.get('default_value', '')}"
+    for enum in scope.get("enum_type", []):
+        yield from (f"{prefix}{enum['name']}.{value['name']} = {value['number']}" for value in enum["value"])
+    for message in scope.get("message_type", []) + scope.get("nested_type", []):
+        yield prefix + message["name"]
+        yield from descriptor_facts(f"{prefix}{message['name']}.", message)
+
+
+def protobuf():
+    with tempfile.NamedTemporaryFile() as descriptors:
+        output("protoc", "-o", descriptors.name, *(path.relative_to(ROOT) for path in ROOT.glob("proto/schema/*.proto")))
+        text = output("protoc", "--decode=google.protobuf.FileDescriptorSet", "google/protobuf/descriptor.proto", stdin=descriptors)
+    for file in parse_text_format(iter(text.splitlines()))["file"]:
+        yield from descriptor_facts("", file)
+
+
+# ---- C ----
+
+def preprocess(code):
+    """Removes the comments and expands the tables, without reading other files."""
+    return output("gcc", "-E", "-P", "-w", "-", input=re.sub(r"^# *include.*", "", code, flags=re.M))
+
+
+def print_value(label, expression):
+    return f'printf("{label} %lld\\n", (long long)({expression}));\n'
+
+
+def run_c(statements, includes=""):
+    with tempfile.TemporaryDirectory() as directory:
+        output("gcc", "-xc", "-", "-o", f"{directory}/a",
+               input=f"#include <stdint.h>\n#include <stdio.h>\n{includes}int main(void) {{{''.join(statements)}}}")
+        return output(f"{directory}/a").splitlines()
+
+
+def enum_values(code, selects=lambda name, body: True):
+    """Returns a fact for each member of the selected enums. The compiler computes the values."""
+    enums, blocks = re.findall(r"\benum (\w*) ?\{(.*?)\}", preprocess(code), re.S), []
+    definitions = {member: body for _, body in enums for member in re.findall(MEMBER, body)}
+    for name, body in (enum for enum in enums if selects(*enum)):
+        members = re.findall(MEMBER, body)
+        needed = {definitions[word] for word in re.findall(r"\w+", body) if word in definitions and word not in members}
+        blocks += ["{", *(f"enum {{{text}}};" for text in [*needed, body])]
+        blocks += [*(print_value(f"enum {name} {member} =", member) for member in members if not re.fullmatch(GROWING, member)), "}"]
+    return run_c(blocks)
+
+
+def numbers():
+    """Covers each named enum with explicit values. The numbers of other brokers' protocols are not ours to change."""
+    paths = [path for folder in ("proto", "node") for path in sorted((ROOT / folder).rglob("*.[ch]"))
+             if not re.match(r"proto/(amqp1?|kafka)/|node/frontend/kafka/|node/app/main.c", str(path.relative_to(ROOT)))]
+    code = "".join(text for path in paths if re.search(r"enum \w+ \{", text := path.read_text()))
+    yield from enum_values(code, lambda name, body: name in POSITIONAL_ENUMS or name and "=" in body and name not in EXEMPT_ENUMS)
+    yield from table("limits")
+
+
+def struct_layouts(code):
+    for struct, body in re.findall(r"^struct (\w+) \{(.*?)^\};", code, re.S | re.M):
+        declarations = re.findall(r"\s*([^;]*?)(\w+(?:, \w+)*)(\[\w+\])?;", " ".join(body.split()))
+        assert len(declarations) == body.count(";"), f"cannot parse struct {struct}"
+        fields = [(kind + length, name) for kind, names, length in declarations for name in names.split(", ")]
+        for number, (kind, name) in enumerate(fields):
+            yield print_value(f"struct {struct} field {number:02}: {kind} {name} at", f"offsetof(struct {struct}, {name})")
+    yield print_value("struct flotilla_header has size", "sizeof(struct flotilla_header)")  # It forms arrays.
+
+
+def signatures(includes, callbacks):
+    """Returns the declarations as the compiler prints them, without the names of parameters."""
+    with tempfile.NamedTemporaryFile("r") as listing:
+        output("gcc", "-xc", "-", "-fsyntax-only", "-aux-info", listing.name,
+               input=includes + "".join(f"{result} callback_{name}{parameters};" for result, name, parameters in callbacks))
+        found = re.findall(r"\*/ extern (.*?)(\w*flotilla_\w+) (\(.*);", listing.read())
+    return [f"function {name}{parameters}: {result}".replace("function callback_", "callback ") for result, name, parameters in found]
+
+
+def library():
+    shared, headers = BUILD / "libflotilla.so", source("client/include/*.h")
+    includes = "".join(f'#include "{path}"\n' for path in ROOT.glob("client/include/*.h"))
+    code = preprocess(headers)
+    yield "soname " + re.search(r"SONAME +(\S+)", output("objdump", "-p", shared))[1]
+    yield from (f"symbol {name}" for name in re.findall(r" [^A] (\S+)", output("nm", "-D", "--defined-only", shared)))
+    yield from (f"header {path.name}" for path in ROOT.glob("client/include/*.h"))
+    yield from (f"macro {text}" for text in re.findall(r"#define (FLOTILLA_\S+ \S.*)", output("gcc", "-E", "-dM", "-", input=includes)))
+    yield from signatures(includes, re.findall(r"typedef ([^;(]*)\(\*(\w+)\)([^;]*);", code))
+    yield from enum_values(headers)
+    yield from run_c(struct_layouts(code), includes)
