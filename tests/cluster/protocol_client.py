@@ -28,7 +28,7 @@ def read_schema(path):
         line = line.split("//")[0].strip()
         if match := re.match(r"message (\w+) \{", line):
             fields = schema[match[1]] = {}
-        elif match := re.match(r"(repeated )?(\w+) (\w+) = (\d+)", line):
+        elif match := re.match(r"(?:optional |required |(repeated ))?(?:flotilla\.)?(\w+) (\w+) = (\d+)", line):
             fields[match[3]] = (int(match[4]), match[2], bool(match[1]))
     return schema
 
@@ -144,7 +144,7 @@ def crc32c(data):
     return crc ^ 0xFFFFFFFF
 
 
-def build_batch(records, timestamp=1_700_000_000_000, producer=(-1, -1, -1)):
+def build_batch(records, timestamp=1_700_000_000_000, producer=(-1, -1, -1), attributes=0):
     body = b""
     for delta, (key, value) in enumerate(records):
         record = b"\0" + varint(0) + varint(zigzag(delta))
@@ -152,7 +152,7 @@ def build_batch(records, timestamp=1_700_000_000_000, producer=(-1, -1, -1)):
             record += varint(zigzag(-1)) if part is None else varint(zigzag(len(part))) + part
         record += varint(0)
         body += varint(zigzag(len(record))) + record
-    covered = struct.pack(">hiqqqhii", 0, len(records) - 1, timestamp, timestamp, *producer, len(records)) + body
+    covered = struct.pack(">hiqqqhii", attributes, len(records) - 1, timestamp, timestamp, *producer, len(records)) + body
     rest = struct.pack(">ibI", -1, 2, crc32c(covered)) + covered
     return struct.pack(">qi", 0, len(rest)) + rest
 

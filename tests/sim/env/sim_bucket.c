@@ -104,11 +104,16 @@ static void store(struct sim_bucket *b, const char *name, struct slice bytes)
     b->objects[i] = o;
 }
 
-void sim_bucket_touch(struct sim_bucket *b, const char *name)
+void sim_bucket_put(struct sim_bucket *b, const char *name, const void *data, size_t size)
 {
-    struct slice bytes = slice_copy(name, strlen(name));
+    struct slice bytes = slice_copy(data, size);
     store(b, name, bytes);
     slice_unref(&bytes);
+}
+
+void sim_bucket_touch(struct sim_bucket *b, const char *name)
+{
+    sim_bucket_put(b, name, name, strlen(name));
 }
 
 bool sim_bucket_corrupt(struct sim_bucket *b, const char *name, uint64_t position)

@@ -62,6 +62,7 @@ void sim_bucket_each(const struct sim_bucket *b,
                      void (*each)(void *data, const char *name, const void *bytes, size_t size), void *data);
 /* Returns the stored bytes, or NULL. The pointer is valid until the bucket changes. */
 const struct slice *sim_bucket_find(const struct sim_bucket *b, const char *name);
+void sim_bucket_put(struct sim_bucket *b, const char *name, const void *data, size_t size);
 /* Stores an object whose content is never read. */
 void sim_bucket_touch(struct sim_bucket *b, const char *name);
 /* These two return false if the object does not exist. `position` wraps around its size. */

@@ -174,6 +174,8 @@ static void set_kafka(struct arena *arena, const struct kafka_type *type, void *
     struct kafka_items array = kafka_items_load(member);
     if (path == NULL && strcmp(value->data, "null") == 0)
         array.count = KAFKA_NULL;
+    else if (path == NULL && strcmp(value->data, "empty") == 0)
+        array.count = 0;
     else if (array.count <= 0)
         array = (struct kafka_items){
             f->of != NULL ? create_struct(arena, f->of()) : allocate(arena, kafka_element_size(f)), 1};

@@ -5,8 +5,9 @@
  *
  *     "acks=-1 topic_data.name=$TOPIC topic_data.partition_data.records=$BATCH"
  *
- * A value is a number, a text or a variable. A Kafka string or array may be "null". An unknown
- * field or variable fails the test. Messages are allocated in `arena` and point into the variables. */
+ * A value is a number, a text or a variable. A Kafka string or array may be "null", and an array "empty". An
+ * unknown field or variable fails the test. Messages are allocated in `arena` and point into the variables.
+ */
 #ifndef UNIT_SUPPORT_MESSAGE_TEXT_H
 #define UNIT_SUPPORT_MESSAGE_TEXT_H
 

@@ -1,0 +1,57 @@
+"""Opens a case, and reports how its content differs from the record, and what the nodes have repaired instead of reading."""
+import json
+import re
+
+import kinds
+from cluster import Cluster, Failure
+from history import ask
+from sets import VOLATILE, content_of
+
+# A node may overwrite or remove these files once it has read them. It may only append to the others.
+REPLACED = re.compile(r"/(addresses|clean|journal|journal\.copy|[^/]*\.wal|[^/]*\.wal\.region|restore/.*)$")
+INDEX_HEADER_BYTES = 64  # A replay of the WAL writes this header and the segment again.
+EXPECTED_WARNINGS = re.compile("insecure is set|secrets-key-file is not set|bypasses access control|restored consumer group lacks offsets")
+
+
+def content_problems(c, case):
+    """Ignores values that the record lacks, because later versions add fields."""
+    for probe, expected in case.content:
+        actual = content_of(ask(c, probe))
+        lines = [f"  - {path} = {value}\n  + {path} = {actual.get(path, '(missing)')}"
+                 for path, value in expected.items() if actual.get(path) != value and not VOLATILE.search(path)]
+        if lines:
+            yield "\n".join([f"{len(lines)} values differ in {json.dumps(probe)[:200]}", *lines[:8]])
+
+
+def file_problems(case, actions):
+    """A node rebuilds an index that it cannot read, and then has the right content, so only its actions show the fault."""
+    for path, content in case.files.items():
+        kind, size = kinds.file_kind(path), len((content or b"").rstrip(b"\0"))
+        if not size or not kinds.FILES.get(kind) or path.startswith("bucket/"):
+            continue
+        own = actions.get(path, {})
+        if "read" not in own:
+            yield f"{path} was not read"
+        for action, position in own.items():
+            is_replayed = action == "written" and (path.endswith(".log") or path.endswith(".idx") and size <= INDEX_HEADER_BYTES)
+            if action != "read" and position < size and not is_replayed and not REPLACED.search(path):
+                yield f"{path} was {action} at byte {position} of {size}"
+
+
+def log_problems(lines):
+    for line in lines:
+        if re.search('level=(warn|error)|msg=".*(rebuil|repair|discard)', line) and not EXPECTED_WARNINGS.search(line):
+            yield line
+
+
+def check(driver, case, seed):
+    """Returns the problems, and the observer's report."""
+    problems = []
+    with Cluster(driver, seed) as c:
+        try:
+            case.open(c)
+            problems += content_problems(c, case)
+            report = c.run("report")
+        except Failure as failure:
+            return [*problems, *log_problems(c.log()), str(failure)], None
+        return [*problems, *log_problems(c.log()), *file_problems(case, report["files"])], report
