@@ -34,6 +34,11 @@ add_compile_options(-Wall -Wextra -Wconversion -Wshadow
                     "$<$<COMPILE_LANGUAGE:C>:-Wstrict-prototypes;-Wmissing-prototypes>"
                     $<$<COMPILE_LANGUAGE:CXX>:-Wmissing-declarations>
                     @${CMAKE_BINARY_DIR}/werror.flag -fno-omit-frame-pointer)
+# Replicas on different architectures must compute the same results. Unlike x86-64, arm64 has by default an unsigned char, and
+# rounds a multiplication and an addition only once.
+if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+  add_compile_options(-fsigned-char -ffp-contract=off)
+endif()
 # Line tables (-g1) are enough for stack traces and profiles. Full debug information makes the build 20 % slower.
 set(CMAKE_C_FLAGS_RELEASE "-O2 -g1")
 set(CMAKE_CXX_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")
@@ -250,7 +255,7 @@ install(FILES docs/man/flotilla.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1 COMPO
 foreach(shell bash zsh fish)
   add_custom_command(OUTPUT completion/${shell} DEPENDS flotilla VERBATIM
     COMMAND ${CMAKE_COMMAND} -E make_directory completion
-    COMMAND sh -c "\"$<TARGET_FILE:flotilla>\" completion ${shell} >completion/${shell}")
+    COMMAND flotilla completion ${shell} > completion/${shell})
   list(APPEND COMPLETIONS completion/${shell})
 endforeach()
 add_custom_target(completions ALL DEPENDS ${COMPLETIONS})

@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# libraft.sh DIRECTORY: provides libraft 0.15 and prints its prefix, for cmake's FLOTILLA_LIBRAFT_PREFIX.
+# libraft.sh DIRECTORY [MACHINE]: provides libraft 0.15 and prints its prefix, for cmake's FLOTILLA_LIBRAFT_PREFIX.
 #
 # Prints nothing if the system has that version. Otherwise it unpacks Debian 12's package into DIRECTORY, once. The
 # package comes from the system's Debian mirror, or from the file or URL in FLOTILLA_LIBRAFT, and must have the pinned
 # checksum. FLOTILLA_LIBRAFT may also name a directory, which is then used as the prefix.
+# MACHINE is the target of a cross build, as `uname -m` names it.
 set -euo pipefail
 directory=$(realpath -m "$1")
 origin=${FLOTILLA_LIBRAFT:-}
+machine=${2:-$(uname -m)}
 
-case $(uname -m) in
+case $machine in
 x86_64) package=libraft-dev_0.15.0-1_amd64.deb sha256=d0883ccee61281e1f406dcef1a6a296d6bd80f81abd725d24c704d7950ed4fcc ;;
 aarch64) package=libraft-dev_0.15.0-1_arm64.deb sha256=f9e6468465f90365b1039ea780ac4cd4705db83d708b58006afba1c9d4b4d305 ;;
 *) package="" ;;
@@ -29,6 +31,7 @@ TEXT
 } >&2
 
 system_has_it() {
+    [ "$machine" = "$(uname -m)" ] || return 1
     [[ $(pkg-config --modversion raft 2>/dev/null) == 0.15.* ]] && [ -f "$(pkg-config --variable=libdir raft)/libraft.a" ]
 }
 
@@ -42,7 +45,7 @@ download() {
 }
 
 unpack() {
-    [ -n "$package" ] || fail "no package is pinned for $(uname -m)"
+    [ -n "$package" ] || fail "no package is pinned for $machine"
     if [ -z "$origin" ]; then
         origin=$("$(dirname "$0")/debian_mirror.sh")/$pool/$package ||
             fail "this system has neither that version nor a Debian mirror"

@@ -34,7 +34,7 @@ stage_quick() {
     run_ctest release -LE long -E ^fuzz/ # --ci and --all run the fuzzers with sanitizers
 }
 
-stage_simulator() { run_long 'sim/|model/|scale/|hostile/|unit/'; }
+stage_simulator() { run_long 'sim/|model/|scale/|hostile/|unit/|golden/'; }
 stage_cluster() { run_long 'cluster/|interfaces/'; }
 stage_clients() { run_long 'compat/|differential/'; }
 stage_packaging() { run_long packaging/; }
@@ -72,18 +72,40 @@ stage_threads() {
     FLOTILLAD=$PWD/build/tsan/flotillad TSAN_OPTIONS=halt_on_error=1 timeout 2400 tests/runner/with_ports build/release/change_cores --slow
 }
 
+# list_seeds KIND COUNT [EMULATOR...]: runs the first seeds, and writes the hashes of their events to build/KIND/hashes.
+list_seeds() {
+    local log=build/$1/seeds.log
+    build "$1" sim
+    "${@:3}" "build/$1/sim" --seeds "1..$2" --jobs "$(nproc)" --no-reduce --list >"$log" 2>&1 ||
+        die "the simulator failed in build/$1: $(tail -n 40 "$log")"
+    grep -o '^seed .*' "$log" | sort >"build/$1/hashes"
+    [ "$(wc -l <"build/$1/hashes")" -eq "$2" ] || die "the simulator did not list $2 seeds: see $log"
+}
+
 # A seed must produce the same events, and so the same hash, with and without optimization and sanitizers.
 stage_determinism() {
-    local seeds=8 kind
     export ASAN_OPTIONS=detect_leaks=0:abort_on_error=1 UBSAN_OPTIONS=print_stacktrace=1
-    for kind in release asan; do
-        build $kind sim
-        "build/$kind/sim" --seeds 1..$seeds --jobs "$(nproc)" --list >"build/$kind/seeds.log" 2>&1 ||
-            die "the simulator failed in build/$kind: $(tail -n 40 "build/$kind/seeds.log")"
-        grep -o '^seed .*' "build/$kind/seeds.log" | sort >"build/$kind/hashes"
-    done
-    [ "$(wc -l <build/asan/hashes)" -eq $seeds ] || die "the simulator did not list $seeds seeds: see build/asan/seeds.log"
+    list_seeds release 8
+    list_seeds asan 8
     diff build/release/hashes build/asan/hashes >&2 || die "the same seed produced different events in the two builds"
+}
+
+# Runs the tests of the formats and some seeds under qemu-user. Each architecture then opens the data that the other has written.
+stage_arm64() {
+    local formats='^(golden/data|unit/(proto/.*|base/hash|env/files|bucket/envelope|remote/remote_log|cluster/(commands|metadata.*)))$'
+    formats+='|^unit/(queue/(recent_ids|side_index|table|move/letter)|storage/(address_book|data_dir|inspect.*|journal/journal|log/log|trace/.*|wal/wal))$'
+    if [ "$(uname -m)" != x86_64 ]; then
+        echo "arm64: the stage compares with x86-64, which this machine is not" >"$results/skipped"
+        return
+    fi
+    build_tests arm64 -R "$formats"
+    run_ctest arm64 -R "$formats"
+    build arm64 flotillad
+    build release flotilla flotillad golden_driver
+    tests/runner/with_ports tests/golden/data/exchange.sh build/release build/arm64
+    list_seeds release 4
+    list_seeds arm64 4 packaging/arm64_emulator.sh
+    diff build/release/hashes build/arm64/hashes >&2 || die "the same seed produced different events on the two architectures"
 }
 
 # Prints the commit, and a checksum of any uncommitted changes.
@@ -150,7 +172,7 @@ seed_from_sources() {
 }
 
 run_tests() {
-    local all=(build quick simulator cluster clients packaging benchmarks protocols sanitizers threads determinism)
+    local all=(build quick simulator cluster clients packaging benchmarks protocols sanitizers threads determinism arm64)
     local results=build/results/last stage # Only --all can be resumed, so it has its own directory.
     [ "$*" != --list-stages ] || { printf '%s\n' "${all[@]}" && return; }
     WERROR=ON
