@@ -15,6 +15,7 @@ RESERVED_LETTERS = {"b": "bootstrap", "c": "config", "g": "group", "n": "count",
 # Options of other programs, placeholders, and the labels of key derivations.
 OTHER_OPTIONS = {"argv0", "entity-default", "inhibit-cache", "library-path", "list", "name", "run-pipe-steps", "throttle"}
 OTHER_PHRASES = "flotilla and ", "flotilla archive object", "flotilla key id"
+OTHER_PHRASES += tuple(re.findall(r'"(flotilla [a-z-]+)"', (ROOT / "node/base/file_format.c").read_text()))  # Magic strings.
 OPTION = r"(?<![\w=-])--([a-z][a-z0-9-]*[a-z0-9])(?![\w%*-])"
 STRING = r'"(?:[^"\\\n]|\\.)*"'
 
