@@ -130,9 +130,11 @@ static bool leaves_election_to_others(const struct raft_group *g)
                                              TIMEOUTS * g->consensus->options.election_timeout_ms;
 }
 
+/* A voter with an empty log has no configuration. libraft would ignore its ticks, so it would keep a lost
+ * leader, and reject all candidates. */
 static bool may_campaign(struct raft_group *g)
 {
-    return !g->repair.is_corrupt && !leaves_election_to_others(g) &&
+    return !g->repair.is_corrupt && libraft_last_index(g->libraft) > 0 && !leaves_election_to_others(g) &&
            raft_group_has_voter(g, g->consensus->options.node_id) && !survey_blocks_campaign(g) &&
            election_may_tick(g);
 }

@@ -68,6 +68,21 @@ static void test_late_initial_voter_helps_to_elect_a_leader(void **state)
     assert_false(simulated_is_corrupt(&simulated, 2));
 }
 
+static void test_late_initial_voter_votes_after_losing_a_leader_that_sent_no_entry(void **state)
+{
+    struct test_node *late = &simulated.cluster.nodes[2];
+    struct message heartbeat = {.type = MESSAGE_APPEND_ENTRIES, .peer = 2, .raft_group_id = 1, .term = 2};
+    (void)state;
+    simulated.cluster.late_node_id = 3;
+    simulated_crash(&simulated, 0);
+    simulated_start(&simulated, 2);
+    assert_true(simulated_run_until(&simulated, 500, is_open, late));
+    raft_inbox_receive(late->groups[0].group, &heartbeat);
+    assert_int_equal(libraft_leader(late->groups[0].group->libraft), 2);
+    simulated_start(&simulated, 0);
+    assert_true(simulated_run_until(&simulated, 10000, simulated_has_leader, &simulated));
+}
+
 static void test_late_initial_voter_stays_intact_if_it_restarts_after_a_term_change(void **state)
 {
     struct test_node *late = &simulated.cluster.nodes[2];
@@ -94,6 +109,9 @@ int main(void)
                                         simulated_tear_down),
         cmocka_unit_test_setup_teardown(
             test_late_initial_voter_stays_intact_if_it_restarts_after_a_term_change, set_up,
+            simulated_tear_down),
+        cmocka_unit_test_setup_teardown(
+            test_late_initial_voter_votes_after_losing_a_leader_that_sent_no_entry, set_up,
             simulated_tear_down),
         cmocka_unit_test_setup_teardown(test_new_replica_survives_power_loss_before_journal_sync, set_up,
                                         simulated_tear_down)};
