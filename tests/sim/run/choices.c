@@ -345,7 +345,7 @@ void run_choose_cores(const struct run_options *o, struct sim_cluster_options *c
 void run_choose_upgrade(const struct run_options *o, struct sim_cluster_options *cluster)
 {
     unsigned choice = FIRST_OTHER_CHOICE + 16; /* Beyond those of choose_for_tiny_limits. */
-    bool is_plain = o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && o->scenario == SCENARIO_OF_SEED;
+    bool is_plain = o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && o->scenario != NO_SCENARIO;
     cluster->has_upgrade =
         o->scenario == SCENARIO_UPGRADE ||
         (is_plain && (o->faults & FAULT_BIT(FAULT_ROLLING_RESTART)) != 0 && one_run_in(o, 5, choice));
