@@ -35,4 +35,15 @@ struct node_address kafka_node_address(const struct request *r, uint32_t node_id
  * cores, a host without a rack is its own, which tells tools which brokers fail together. */
 struct kafka_string kafka_node_rack(struct request *r, uint32_t node_id, const char *rack);
 
+/* Fills the fields that every description of a broker has. All responses must agree on them: the Java
+ * consumer takes two descriptions that differ for two brokers with one fetch session, and discards their
+ * responses. */
+#define KAFKA_DESCRIBE_BROKER(r, broker, node)                                                               \
+    do {                                                                                                     \
+        struct node_address address_ = kafka_node_address(r, (node)->id);                                    \
+        (broker)->host = kafka_string_of(address_.host);                                                     \
+        (broker)->port = address_.port;                                                                      \
+        (broker)->rack = kafka_node_rack(r, (node)->id, (node)->rack);                                       \
+    } while (0)
+
 #endif

@@ -39,16 +39,14 @@ static void add_broker(void *data, const Flotilla__NodeRecord *node)
 {
     struct brokers *b = data;
     struct request *r = b->call->request;
-    struct node_address address = kafka_node_address(r, node->id);
     uint64_t listed_ns =
         kafka_connection_of(r->connection)->is_java_client ? 0 : DOWN_NODE_LISTED_S * NS_PER_S;
-    if (address.port == 0 || view_node_is_down(r->server->service, node->id, listed_ns))
+    if (kafka_node_address(r, node->id).port == 0 ||
+        view_node_is_down(r->server->service, node->id, listed_ns))
         return;
     struct kafka_metadata_response_broker *broker = &b->response->brokers.items[b->response->brokers.count++];
     broker->node_id = (int32_t)node->id;
-    broker->host = kafka_string_of(address.host);
-    broker->port = address.port;
-    broker->rack = kafka_node_rack(r, node->id, node->rack);
+    KAFKA_DESCRIBE_BROKER(r, broker, node);
 }
 
 static bool fill_brokers(struct metadata_call *call, struct kafka_metadata_response *response)

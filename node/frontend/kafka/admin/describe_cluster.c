@@ -15,16 +15,13 @@ static void add_node(void *data, const Flotilla__NodeRecord *node)
 {
     struct listing *l = data;
     bool alive = !view_node_is_down(l->request->server->service, node->id, 0);
-    struct node_address address = kafka_node_address(l->request, node->id);
-    if (address.port == 0 || (!alive && !l->with_fenced))
+    if (kafka_node_address(l->request, node->id).port == 0 || (!alive && !l->with_fenced))
         return;
     struct kafka_describe_cluster_response_broker *broker =
         &l->response->brokers.items[l->response->brokers.count++];
     broker->broker_id = (int32_t)node->id;
-    broker->host = kafka_string_of(address.host);
-    broker->port = address.port;
     broker->is_fenced = !alive;
-    broker->rack = kafka_node_rack(l->request, node->id, node->rack);
+    KAFKA_DESCRIBE_BROKER(l->request, broker, node);
 }
 
 static bool fill(struct request *r, struct kafka_describe_cluster_response *response)

@@ -44,10 +44,8 @@ bool leader_hints_find(struct leader_hints *h, int16_t error, const struct route
         if ((h)->count > 0)                                                                                  \
             (response)->node_endpoints.items = KAFKA_NEW(&(h)->request->arena, type, (h)->count);            \
         for (size_t i_ = 0; i_ < (h)->count && (response)->node_endpoints.items != NULL; i_++) {             \
-            struct node_address address_ = kafka_node_address((h)->request, (h)->nodes[i_]->id);             \
             (response)->node_endpoints.items[i_].node_id = (int32_t)(h)->nodes[i_]->id;                      \
-            (response)->node_endpoints.items[i_].host = kafka_string_of(address_.host);                      \
-            (response)->node_endpoints.items[i_].port = address_.port;                                       \
+            KAFKA_DESCRIBE_BROKER((h)->request, &(response)->node_endpoints.items[i_], (h)->nodes[i_]);      \
             (response)->node_endpoints.count++;                                                              \
         }                                                                                                    \
     } while (0)

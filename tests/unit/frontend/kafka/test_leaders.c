@@ -14,10 +14,15 @@ enum { NODES = 3, TIMEOUT_MS = 20000, RECORDS = 10, DELETED = 4 };
 static const char topic_name[] = "moving";
 static struct local_nodes cluster;
 
+static void one_rack_each(struct node_config *config)
+{
+    snprintf(config->rack, sizeof(config->rack), "rack-%u", config->node_id);
+}
+
 static int setup(void **state)
 {
     *state = &cluster;
-    local_nodes_open(&cluster, NODES, NULL);
+    local_nodes_open(&cluster, NODES, one_rack_each);
     return 0;
 }
 
@@ -114,7 +119,14 @@ static int64_t start_offset(struct kafka_client *c)
     return response.topics.items[0].partitions.items[0].offset;
 }
 
-/* Checks that the follower `node` rejects Produce and Fetch with the id and the address of the leader. */
+static void assert_rack_of(uint32_t node, struct kafka_string rack)
+{
+    char expected[16];
+    assert_int_equal(rack.size, snprintf(expected, sizeof(expected), "rack-%u", node));
+    assert_memory_equal(rack.data, expected, (size_t)rack.size);
+}
+
+/* Checks that the follower `node` rejects Produce and Fetch with the id, address and rack of the leader. */
 static void check_hints(uint32_t node, uint32_t leader)
 {
     struct kafka_produce_response produced;
@@ -131,12 +143,14 @@ static void check_hints(uint32_t node, uint32_t leader)
     assert_int_equal(produced.node_endpoints.count, 1);
     assert_int_equal(produced.node_endpoints.items[0].node_id, leader);
     assert_int_equal(produced.node_endpoints.items[0].port, node_kafka_port(cluster.nodes[leader - 1]));
+    assert_rack_of(leader, produced.node_endpoints.items[0].rack);
     fetch_at(&c, 16, &fetched);
     const struct kafka_fetch_response_partition *f = &fetched.responses.items[0].partitions.items[0];
     assert_int_equal(f->error_code, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
     assert_non_null(f->current_leader);
     assert_int_equal(f->current_leader->leader_id, leader);
     assert_int_equal(fetched.node_endpoints.count, 1);
+    assert_rack_of(leader, fetched.node_endpoints.items[0].rack);
     assert_int_equal(fetched.node_endpoints.items[0].port, node_kafka_port(cluster.nodes[leader - 1]));
     kafka_client_close(&c);
 }
