@@ -199,10 +199,11 @@ static const struct setting table[] = {
     {"replica-refill-delay", SETTING_DURATION, FIELD(replica_refill_delay_ms), 0, 30 * DAY, "30min", NULL,
      "Time for which a node must be down before its replicas are rebuilt on other nodes. The node stays a "
      "member of the cluster. 0 disables this. The controller's value applies."},
-    {"leader-return-delay", SETTING_DURATION, FIELD(leader_return_delay_ms), 0, 10 * MINUTE, "0ms", NULL,
+    {"leader-return-delay", SETTING_DURATION, FIELD(leader_return_delay_ms), 0, 10 * MINUTE, "10s", NULL,
      "Time for which a node must be connected before this node transfers leaderships to it, unless no other "
-     "replica can take them. Set it on all nodes if they restart with new IP addresses, to the time that "
-     "clients need to find a new address."},
+     "replica can take them. The default covers librdkafka's longest wait before it reconnects. If nodes "
+     "restart with new IP addresses, raise it on all of them to the time that clients need to find one. "
+     "flotilla local uses 0."},
     {"heartbeat", SETTING_DURATION, FIELD(heartbeat_ms), 5, 10 * SECOND, "100ms", NULL,
      "Interval between a leader's Raft heartbeats. They run at half this rate while the followers have every "
      "entry, if election-timeout is at least four intervals. A partition that has been idle for two election "

@@ -95,6 +95,7 @@ static void await_op(struct large_cluster *c)
 static void configure(struct node_config *config, uint32_t id, uint32_t cores)
 {
     config_defaults(config, &built_protocols);
+    config->leader_return_delay_ms = 0;
     config->node_id = id;
     config->cores = cores;
     config->http_off = config->security.insecure = true;

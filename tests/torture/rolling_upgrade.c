@@ -9,6 +9,7 @@
 #include "client/cli/init/cluster_files.h"
 #include "client/cli/util/operation.h"
 #include "node/base/feature_level.h"
+#include "node/config/config.h"
 #include "tests/cluster/support/membership.h"
 #include "tests/torture/pause_table.h"
 
@@ -29,6 +30,7 @@ static struct pause_table pauses;
 static struct scenario *primary, *standby, *late_standby;
 static char directory[1024]; /* Has the archive, its key, and the files that the test compares. */
 static const char *java_class_path;
+static struct node_config defaults;
 
 /* Runs a command that must succeed in `directory`. */
 __attribute__((format(printf, 1, 2))) static void shell(const char *format, ...)
@@ -139,6 +141,8 @@ static void bring_up(struct scenario *s, unsigned node, enum program program)
     pauses.absent_nodes = 0;
     assert_int_equal(scenario_metric(s, node, "flotilla_feature_level_supported"),
                      program == NEW ? NEW_LEVEL : OLD_LEVEL);
+    if (s == primary)
+        cli_sleep_ms((unsigned)defaults.leader_return_delay_ms);
 }
 
 static void install(struct scenario *s, unsigned node, enum program program)
@@ -325,7 +329,11 @@ static struct scenario *start_standby(unsigned nodes, unsigned cores)
 
 static void start(void)
 {
-    const char *const node_options[] = {"--memory-bytes=384MiB"};
+    char return_delay[64]; /* A local cluster does not have the default by itself. */
+    config_defaults(&defaults, &built_protocols);
+    snprintf(return_delay, sizeof(return_delay), "--leader-return-delay=%ums",
+             (unsigned)defaults.leader_return_delay_ms);
+    const char *const node_options[] = {"--memory-bytes=384MiB", return_delay};
     const struct scenario_options options = {.topic = "orders",
                                              .partitions = PARTITIONS,
                                              .count = MINUTES * 60 * RATE,

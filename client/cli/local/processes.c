@@ -189,6 +189,14 @@ static void webhook_argument(const struct local_cluster *c, const struct local_n
     }
 }
 
+/* In an experiment, a restarted node should lead again soon, even if that makes a client wait. */
+static void return_delay_argument(const struct local_cluster *c, struct arguments *a)
+{
+    if (strstr(c->extra, "--leader-return-delay") == NULL && getenv("FLOTILLA_LEADER_RETURN_DELAY") == NULL) {
+        argument(a, "--leader-return-delay=0ms");
+    }
+}
+
 bool local_has_own_secrets_key(const struct local_cluster *c)
 {
     return strstr(c->extra, "--secrets-key-file") != NULL || getenv("FLOTILLA_SECRETS_KEY_FILE") != NULL;
@@ -233,6 +241,7 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     webhook_argument(c, n, a);
     secrets_key_argument(c, a);
     memory_argument(c, a);
+    return_delay_argument(c, a);
     if (strstr(c->extra, "--cores") == NULL) {
         argument(a, "--cores=%u", c->cores);
     }

@@ -87,6 +87,7 @@ static void configure(struct host *h)
 {
     struct node_config *c = &h->config;
     config_defaults(c, &built_protocols);
+    c->leader_return_delay_ms = 0;
     c->http_off = c->security.insecure = true;
     c->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_DEBUG : LOG_ERROR;
     c->memory_bytes = UINT64_C(1) << 30;

@@ -1,4 +1,5 @@
 /* Starts and stops in-process test nodes, and implements the native requests that most tests need. */
+#include "tests/unit/support/local_nodes.h"
 #include "node/app/node_internal.h"
 #include "node/cluster/cluster.h"
 #include "node/env/env_ops.h"
@@ -7,7 +8,6 @@
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "tests/unit/free_port.h"
-#include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/sasl_client.h"
 #include <arpa/inet.h>
 #include <setjmp.h>
@@ -29,6 +29,7 @@ static void configure(struct local_nodes *cluster, unsigned index, const uint16_
 {
     struct node_config *c = &cluster->configs[index];
     config_defaults(c, &built_protocols);
+    c->leader_return_delay_ms = 0;
     c->node_id = index + 1;
     memset(c->ports, 0, sizeof c->ports);
     c->http_off = cluster->sim != NULL;          /* The HTTP library cannot use the simulated network. */

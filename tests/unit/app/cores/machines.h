@@ -218,6 +218,7 @@ static inline int set_up(void **state)
     for (unsigned i = 1; i <= MACHINES; i++) {
         struct node_config *c = &w->at[i].config;
         config_defaults(c, &built_protocols);
+        c->leader_return_delay_ms = 0;
         c->http_off = c->security.insecure = true;
         c->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_INFO : LOG_ERROR;
         c->memory_bytes = UINT64_C(4) << 30;
