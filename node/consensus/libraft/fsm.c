@@ -3,6 +3,7 @@
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/instance.h"
 #include "node/storage/log/log_cleaning.h"
+#include "proto/unknown_fields.h"
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -173,7 +174,9 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, buf->len, buf->base);
     if (!record)
         return RAFT_CORRUPT;
-    int rv = lr->group->callbacks->restore(lr->group->data, record->state.data, record->state.len,
+    int rv = ERR_UNSUPPORTED_VERSION;
+    if (unknown_fields_find(&record->base) == NULL)
+        rv = lr->group->callbacks->restore(lr->group->data, record->state.data, record->state.len,
                                            record->next_offset);
     if (lr->raft.state != RAFT_UNAVAILABLE)
         /* This is an install and not the initial load, so the state is exactly that of the snapshot. */
@@ -183,8 +186,8 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     lr->applied_bytes = 0;
     entry_memory_set(lr, 0);
     flotilla__snapshot_record__free_unpacked(record, NULL);
-    if (rv ==
-        ERR_UNSUPPORTED_VERSION) /* libraft has no such error, and this one must not lead to a repair. */
+    /* libraft has no such error, and this one must not lead to a repair. */
+    if (rv == ERR_UNSUPPORTED_VERSION)
         raft_group_fail(lr->group, rv, "the snapshot needs a later version of Flotilla; upgrade this node");
     if (rv != 0) {
         snprintf(lr->raft.errmsg, sizeof lr->raft.errmsg, "the state in its snapshot can't be read");

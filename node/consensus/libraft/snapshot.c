@@ -34,10 +34,10 @@ static struct raft_snapshot *snapshot_create(const Flotilla__SnapshotRecord *rec
     if (record->index == 0 || record->term == 0 ||
         configuration_decode(record->configuration.data, record->configuration.len, &configuration) != 0)
         return NULL;
-    Flotilla__SnapshotRecord state = FLOTILLA__SNAPSHOT_RECORD__INIT;
-    state.next_offset = record->next_offset;
-    state.log_start_offset = record->log_start_offset;
-    state.state = record->state;
+    /* This reverses snapshot_pack. Unknown fields stay, so that fsm.c can reject them. */
+    Flotilla__SnapshotRecord state = *record;
+    state.index = state.term = state.configuration_index = 0;
+    state.configuration = (ProtobufCBinaryData){0, NULL};
     struct raft_snapshot *snapshot = raft_calloc(1, sizeof *snapshot);
     snapshot->index = record->index;
     snapshot->term = record->term;

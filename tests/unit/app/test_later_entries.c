@@ -4,7 +4,6 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/partition/partition.h"
 #include "node/storage/journal/journal.h"
-#include "proto/schema/storage.pb-c.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
@@ -41,12 +40,14 @@ static const struct later_data entries[] = {
     {"a kind of user entry", BYTES(BATCH_STATE_USER, UNKNOWN, [10] = 'u', 0)},
 };
 
-/* Packed PartitionStates. */
+/* These bytes are appended to a packed SnapshotRecord, where a second PartitionState replaces the first. */
+#define STATE(...) BYTES(7 << 3 | 2, sizeof((unsigned char[]){__VA_ARGS__}), __VA_ARGS__)
 static const struct later_data snapshots[] = {
-    {"a field", BYTES(UNKNOWN_FIELD)},
-    {"a field of a producer", BYTES(1 << 3 | 2, 3, UNKNOWN_FIELD)},
-    {"a format of the queues", BYTES(5 << 3 | 2, 1, UNKNOWN)},
-    {"a field of the remote log", BYTES(8 << 3 | 2, 3, UNKNOWN_FIELD)},
+    {"a field of the state", STATE(UNKNOWN_FIELD)},
+    {"a field of a producer", STATE(1 << 3 | 2, 3, UNKNOWN_FIELD)},
+    {"a format of the queues", STATE(5 << 3 | 2, 1, UNKNOWN)},
+    {"a field of the remote log", STATE(8 << 3 | 2, 3, UNKNOWN_FIELD)},
+    {"a field beside the state", BYTES(UNKNOWN_FIELD)},
 };
 
 static struct local_nodes cluster;
@@ -115,14 +116,19 @@ static void restart(void)
     settle();
 }
 
+static bool has_stopped(unsigned node, const struct later_data *data)
+{
+    if (local_nodes_has_logged(&cluster, node, "corrupt"))
+        fail_msg("node %u takes %s for corruption", node + 1, data->name);
+    return local_nodes_has_logged(&cluster, node, "unsupported_version");
+}
+
 /* The last replica may never learn that the entry is committed. */
 static void assert_majority_has_stopped(const struct later_data *data)
 {
     unsigned stopped = 0;
     for (unsigned i = 0; i < cluster.count; i++) {
-        if (local_nodes_has_logged(&cluster, i, "corrupt"))
-            fail_msg("node %u takes %s for corruption", i + 1, data->name);
-        stopped += local_nodes_has_logged(&cluster, i, "unsupported_version");
+        stopped += has_stopped(i, data);
         assert_true(replica(i) == NULL || !raft_group_is_ready_leader(replica(i)));
     }
     if (stopped <= cluster.count / 2)
@@ -155,21 +161,26 @@ static void test_later_command_is_replicated_and_stops_the_followers(void **stat
     check_entry(&entries[0], 3);
 }
 
-static void replace_snapshot_state(const struct later_data *data)
+/* A command causes a snapshot. */
+static void take_snapshot(struct raft_group *g)
 {
-    struct journal *journal = cluster.nodes[0]->journal;
+    assert_int_equal(raft_group_propose_command(g, proposals, BATCH_CONTROL_START, 1, on_proposed), 0);
+    settle();
+}
+
+static void extend_snapshot(struct raft_group *g, const struct later_data *data)
+{
+    struct journal *journal = g->consensus->options.journal;
     struct journal_group stored;
-    unsigned char packed[256];
+    struct bytes packed = {0};
     journal_get(journal, group_id, &stored);
-    Flotilla__SnapshotRecord *old =
-        flotilla__snapshot_record__unpack(NULL, stored.snapshot.size, stored.snapshot.data);
-    Flotilla__SnapshotRecord record = *old;
-    assert_true(record.index > 0);
-    record.state = (ProtobufCBinaryData){data->size, (uint8_t *)data->bytes};
-    struct slice snapshot = slice_copy(packed, flotilla__snapshot_record__pack(&record, packed));
+    assert_true(stored.snapshot.size > 0);
+    bytes_append(&packed, stored.snapshot.data, stored.snapshot.size);
+    bytes_append(&packed, data->bytes, data->size);
+    struct slice snapshot = slice_copy(packed.data, packed.size);
     journal_put_snapshot(journal, group_id, snapshot);
     slice_unref(&snapshot);
-    flotilla__snapshot_record__free_unpacked(old, NULL);
+    bytes_close(&packed);
 }
 
 static void test_later_snapshot_is_not_loaded(void **state)
@@ -177,13 +188,40 @@ static void test_later_snapshot_is_not_loaded(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof snapshots / sizeof *snapshots; i++) {
         struct raft_group *g = open_partition(1);
-        assert_int_equal(raft_group_propose_command(g, proposals, BATCH_CONTROL_START, 1, on_proposed), 0);
-        settle(); /* A command causes a snapshot. */
-        replace_snapshot_state(&snapshots[i]);
+        take_snapshot(g);
+        extend_snapshot(g, &snapshots[i]);
         restart();
         assert_majority_has_stopped(&snapshots[i]);
         local_nodes_close(&cluster);
     }
+}
+
+static void check_snapshot_from_leader(const struct later_data *data)
+{
+    struct raft_group *leader = open_partition(3);
+    unsigned follower = leader == replica(2) ? 1 : 2;
+    local_nodes_stop_node(&cluster, follower, false);
+    settle();
+    leader->entry_memory_bytes = 1; /* Each snapshot then drops the entries that the follower lacks. */
+    for (unsigned i = 0; i < 3; i++)
+        take_snapshot(leader);
+    extend_snapshot(leader, data);
+    for (unsigned start = 0; start < 2; start++) {
+        local_nodes_start_node(&cluster, follower);
+        settle();
+        if (!has_stopped(follower, data))
+            fail_msg("the follower has not stopped at %s", data->name);
+        assert_true(raft_group_is_ready_leader(leader));
+        local_nodes_stop_node(&cluster, follower, false);
+    }
+    local_nodes_close(&cluster);
+}
+
+static void test_later_snapshot_from_the_leader_stops_only_the_follower(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof snapshots / sizeof *snapshots; i++)
+        check_snapshot_from_leader(&snapshots[i]);
 }
 
 int main(void)
@@ -192,6 +230,7 @@ int main(void)
         cmocka_unit_test(test_later_entry_stops_the_replica_at_each_start),
         cmocka_unit_test(test_later_command_is_replicated_and_stops_the_followers),
         cmocka_unit_test(test_later_snapshot_is_not_loaded),
+        cmocka_unit_test(test_later_snapshot_from_the_leader_stops_only_the_follower),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
