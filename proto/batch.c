@@ -450,7 +450,8 @@ static bool batch_control_header_ok(const struct batch_header *h)
            h->record_count == 0 && h->size >= BATCH_HEADER_SIZE + BATCH_CONTROL_BODY_SIZE;
 }
 
-static bool batch_control_payload_ok(struct batch_control *control)
+static bool batch_control_payload_ok(struct batch_control *control, const void *batch,
+                                     const struct batch_header *header)
 {
     switch (control->type) {
     case BATCH_CONTROL_BARRIER:
@@ -470,7 +471,9 @@ static bool batch_control_payload_ok(struct batch_control *control)
         control->offset = (int64_t)load_be64(control->payload);
         return control->offset >= 0 && control->offset <= control->next_offset;
     }
-    return control->type != 0; /* A command of a later version is no corruption. */
+    /* Only the checksum distinguishes a command of a later version from a corrupt type, and a scan of a
+     * segment's headers has not verified it. */
+    return control->type != 0 && batch_crc_ok(batch, header);
 }
 
 int batch_control_decode(const void *data, size_t size, struct batch_control *control)
@@ -495,6 +498,7 @@ int batch_control_decode(const void *data, size_t size, struct batch_control *co
 
     /* The header's offset and epoch are not covered by the CRC; their copies in the body are. */
     bool ok = zero == 0 && header.base_offset == control->next_offset &&
-              header.leader_epoch == (int32_t)control->term && batch_control_payload_ok(control);
+              header.leader_epoch == (int32_t)control->term &&
+              batch_control_payload_ok(control, data, &header);
     return ok ? 0 : ERR_CORRUPT;
 }

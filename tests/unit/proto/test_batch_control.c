@@ -198,6 +198,19 @@ static void test_gap_decodes_only_if_it_advances(void **state)
     }
 }
 
+static void test_unknown_type_is_accepted_only_with_its_checksum(void **state)
+{
+    (void)state;
+    struct batch_control control = {.type = (enum batch_control_type)0x100, .index = 1, .term = 1};
+    struct bytes b = {0};
+
+    batch_control_encode(&b, &control);
+    assert_int_equal(batch_control_decode(b.data, b.size, &control), 0);
+    b.data[BATCH_HEADER_SIZE] ^= 0x80;
+    assert_int_equal(batch_control_decode(b.data, b.size, &control), ERR_CORRUPT);
+    bytes_close(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -210,6 +223,7 @@ int main(void)
         cmocka_unit_test(test_truncated_control_batch_is_rejected),
         cmocka_unit_test(test_control_batch_has_no_records_and_fails_client_validation),
         cmocka_unit_test(test_data_batch_cannot_be_decoded_as_control_batch),
+        cmocka_unit_test(test_unknown_type_is_accepted_only_with_its_checksum),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
