@@ -42,72 +42,6 @@ static void destroy(void *data)
 
 /* ---- records ---- */
 
-static void apply_value(struct offsets_table *t, const Flotilla__GroupKey *key, const struct record *record)
-{
-    if (record->value == NULL) {
-        offsets_table_set(t, key, NULL);
-        return;
-    }
-    Flotilla__OffsetValue *value = flotilla__offset_value__unpack(NULL, record->value_size, record->value);
-    if (value == NULL)
-        return;
-    offsets_table_set(t, key, value);
-    flotilla__offset_value__free_unpacked(value, NULL);
-}
-
-static ProtobufCBinaryData binary(const unsigned char *data, size_t size)
-{
-    return (ProtobufCBinaryData){size, (uint8_t *)(uintptr_t)data};
-}
-
-static void apply_record(struct group_state *state, const struct record *record)
-{
-    Flotilla__GroupKey *key = flotilla__group_key__unpack(NULL, record->key_size, record->key);
-    if (key == NULL)
-        return;
-    if (key->record == FLOTILLA__GROUP_RECORD__GROUP_RECORD_OFFSET)
-        apply_value(state->offsets, key, record);
-    else if (key->record == FLOTILLA__GROUP_RECORD__GROUP_RECORD_CLASSIC)
-        (void)classic_table_apply(&state->classic, key->group, record->value, record->value_size);
-    else if (key->record == FLOTILLA__GROUP_RECORD__GROUP_RECORD_RESTORED)
-        restored_apply(state, record);
-    else if (key->record != FLOTILLA__GROUP_RECORD__GROUP_RECORD_REPEATED_OFFSET &&
-             key->record != FLOTILLA__GROUP_RECORD__GROUP_RECORD_REPEATED_CLASSIC)
-        (void)group_table_apply(&state->groups, key, record->value, record->value_size);
-    flotilla__group_key__free_unpacked(key, NULL);
-}
-
-static void apply_pending(void *state, ProtobufCBinaryData key, ProtobufCBinaryData value)
-{
-    apply_record(
-        state,
-        &(struct record){.key = key.data, .key_size = key.len, .value = value.data, .value_size = value.len});
-}
-
-static void apply_marker(struct group_state *state, const struct slice *batch)
-{
-    struct marker marker;
-    if (marker_decode(batch->data, batch->size, &marker) == 0)
-        pending_offsets_end(&state->pending, marker.producer_id, marker.commits ? apply_pending : NULL,
-                            state);
-}
-
-static void apply_or_hold(struct group_state *state, const struct batch_header *header,
-                          const struct record *record)
-{
-    ProtobufCBinaryData key = binary(record->key, record->key_size);
-    if (key.len == 0)
-        return;
-    if (batch_is_transactional(header) &&
-        !env_sabotaged(partition_env(state->partition), SABOTAGE_PENDING_OFFSET_VISIBLE)) {
-        pending_offsets_add(&state->pending, header->producer_id, key,
-                            binary(record->value, record->value_size));
-        return;
-    }
-    pending_offsets_supersede(&state->pending, key);
-    apply_record(state, record);
-}
-
 /* Returns NULL for a kind of record of a later version. */
 static const ProtobufCMessageDescriptor *value_descriptor(Flotilla__GroupRecord kind)
 {
@@ -131,19 +65,86 @@ static const ProtobufCMessageDescriptor *value_descriptor(Flotilla__GroupRecord 
     }
 }
 
-static bool is_of_later_version(const struct record *record)
+struct unpacked_record {
+    Flotilla__GroupKey *key; /* NULL if it is malformed. */
+    ProtobufCMessage *value; /* NULL if it is null, malformed or of an unknown kind. */
+};
+
+static struct unpacked_record unpack_record(const struct record *record)
 {
-    Flotilla__GroupKey *key = flotilla__group_key__unpack(NULL, record->key_size, record->key);
-    if (key == NULL)
-        return false;
-    const ProtobufCMessageDescriptor *type = value_descriptor(key->record);
-    ProtobufCMessage *value =
-        type != NULL ? protobuf_c_message_unpack(type, NULL, record->value_size, record->value) : NULL;
-    bool is_later =
-        type == NULL || unknown_fields_find(&key->base) != NULL || unknown_fields_find(value) != NULL;
-    protobuf_c_message_free_unpacked(value, NULL);
-    flotilla__group_key__free_unpacked(key, NULL);
-    return is_later;
+    struct unpacked_record r = {flotilla__group_key__unpack(NULL, record->key_size, record->key), NULL};
+    const ProtobufCMessageDescriptor *type = r.key != NULL ? value_descriptor(r.key->record) : NULL;
+    if (type != NULL && record->value != NULL)
+        r.value = protobuf_c_message_unpack(type, NULL, record->value_size, record->value);
+    return r;
+}
+
+static void unpacked_record_free(struct unpacked_record r)
+{
+    protobuf_c_message_free_unpacked(r.value, NULL);
+    flotilla__group_key__free_unpacked(r.key, NULL);
+}
+
+static bool is_of_later_version(struct unpacked_record r)
+{
+    return r.key != NULL &&
+           (value_descriptor(r.key->record) == NULL || unknown_fields_find(&r.key->base) != NULL ||
+            unknown_fields_find(r.value) != NULL);
+}
+
+static ProtobufCBinaryData binary(const unsigned char *data, size_t size)
+{
+    return (ProtobufCBinaryData){size, (uint8_t *)(uintptr_t)data};
+}
+
+static void apply_record(struct group_state *state, const struct record *record,
+                         struct unpacked_record unpacked)
+{
+    const Flotilla__GroupKey *key = unpacked.key;
+    if (key == NULL || (record->value != NULL && unpacked.value == NULL))
+        return;
+    if (key->record == FLOTILLA__GROUP_RECORD__GROUP_RECORD_OFFSET)
+        offsets_table_set(state->offsets, key, (const Flotilla__OffsetValue *)unpacked.value);
+    else if (key->record == FLOTILLA__GROUP_RECORD__GROUP_RECORD_CLASSIC)
+        (void)classic_table_apply(&state->classic, key->group, record->value, record->value_size);
+    else if (key->record == FLOTILLA__GROUP_RECORD__GROUP_RECORD_RESTORED)
+        restored_apply(state, record);
+    else if (key->record != FLOTILLA__GROUP_RECORD__GROUP_RECORD_REPEATED_OFFSET &&
+             key->record != FLOTILLA__GROUP_RECORD__GROUP_RECORD_REPEATED_CLASSIC)
+        (void)group_table_apply(&state->groups, key, record->value, record->value_size);
+}
+
+static void apply_pending(void *state, ProtobufCBinaryData key, ProtobufCBinaryData value)
+{
+    const struct record record = {
+        .key = key.data, .key_size = key.len, .value = value.data, .value_size = value.len};
+    struct unpacked_record unpacked = unpack_record(&record);
+    apply_record(state, &record, unpacked);
+    unpacked_record_free(unpacked);
+}
+
+static void apply_marker(struct group_state *state, const struct slice *batch)
+{
+    struct marker marker;
+    if (marker_decode(batch->data, batch->size, &marker) == 0)
+        pending_offsets_end(&state->pending, marker.producer_id, marker.commits ? apply_pending : NULL,
+                            state);
+}
+
+static void apply_or_hold(struct group_state *state, const struct batch_header *header,
+                          const struct record *record, struct unpacked_record unpacked)
+{
+    ProtobufCBinaryData key = binary(record->key, record->key_size);
+    if (key.len == 0)
+        return;
+    if (batch_is_transactional(header) &&
+        !env_sabotaged(partition_env(state->partition), SABOTAGE_PENDING_OFFSET_VISIBLE)) {
+        pending_offsets_add(&state->pending, header->producer_id, key,
+                            binary(record->value, record->value_size));
+        return;
+    }
+    pending_offsets_supersede(&state->pending, key);
+    apply_record(state, record, unpacked);
 }
 
 /* Applies a batch. Every replica skips the same malformed records. */
@@ -159,10 +160,12 @@ static int apply(void *state, const struct batch_header *header, const struct sl
     struct record record;
     int status = 0;
     while (status == 0 && batch_reader_next(&reader, &record) == 1) {
-        if (is_of_later_version(&record))
+        struct unpacked_record unpacked = unpack_record(&record);
+        if (is_of_later_version(unpacked))
             status = ERR_UNSUPPORTED_VERSION;
         else
-            apply_or_hold(state, header, &record);
+            apply_or_hold(state, header, &record, unpacked);
+        unpacked_record_free(unpacked);
     }
     batch_reader_close(&reader);
     return status;
