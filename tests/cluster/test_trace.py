@@ -43,7 +43,7 @@ def check_dead_letter_is_followed_to_its_end(c, nodes):
     for failures, node in enumerate(nodes):
         receipt = receive(api, "mail")
         assert trace(node, "m1")[0]["queues"] == [
-            {"name": "mail", "vhost": "/", "state": "leased", "deliveries": failures + 1, "failures": failures}]
+            {"name": "mail", "vhost": "/", "state": "in_flight", "deliveries": failures + 1, "failures": failures}]
         api("POST", "/queues/mail/settle", {"receipt": receipt, "outcome": "retry", "delay_ms": 0, "error": "no \x1b[2J"})
     died = ("published", "mail", "dead_lettered")
     eventually(lambda: story(api, "m1") == [died, ("dead_lettered", "mail.dead", "ready")])

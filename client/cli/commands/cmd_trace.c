@@ -13,7 +13,7 @@ enum { COLUMNS = 5, TEXT_SIZE = 640, VALUE_MAX = 4096 };
 static const char *readable(const char *word)
 {
     static const char *const words[][2] = {{"dead_lettered", "dead-lettered"},
-                                           {"leased", "in-flight"},
+                                           {"in_flight", "in-flight"},
                                            {"settled", "acknowledged or removed"},
                                            {"filtered", "filtered out"}};
     for (size_t i = 0; i < CLI_COUNT(words); i++)

@@ -8,7 +8,7 @@ import { go, link, manualLink } from '../core/route.js';
 import { bind, component, html } from '../core/view.js';
 
 const EVENTS = { published: 'Published to', dead_lettered: 'Dead-lettered to', redriven: 'Redriven to' };
-const STATES = { leased: 'in flight', settled: 'acknowledged or removed' };
+const STATES = { in_flight: 'in flight', settled: 'acknowledged or removed' };
 const TONES = { settled: 'good', committed: 'good', dead_lettered: 'bad', aborted: 'bad', delayed: 'warn', filtered: '', skipped: '' };
 
 const stateBadge = state => html`<span class="badge ${TONES[state] ?? 'info'}">${STATES[state] ?? fmt.words(state)}</span>`;

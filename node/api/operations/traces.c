@@ -15,7 +15,7 @@ static const struct field queue_fields[] = {
     STRING("name", REQUIRED, "The queue's name."),
     STRING("vhost", REQUIRED, "The queue's virtual host."),
     STRING("state", REQUIRED,
-           "ready, leased, delayed, moving, dead_lettered, redriven, settled, filtered or skipped."),
+           "ready, in_flight, delayed, moving, dead_lettered, redriven, settled, filtered or skipped."),
     INTEGER("deliveries", OPTIONAL, "The number of deliveries, if it is still known."),
     INTEGER("failures", OPTIONAL, "The number of failed deliveries, if it is still known."),
     INTEGER("due_ms", OPTIONAL, "The time at which a delayed message becomes ready."),

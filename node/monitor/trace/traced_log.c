@@ -1,6 +1,6 @@
 /* Authorizes and describes the messages of a trace; see traced_log.h. */
-#include "node/monitor/trace/timeline.h"
 #include "node/monitor/trace/traced_log.h"
+#include "node/monitor/trace/timeline.h"
 #include "node/partition/partition.h"
 #include "node/queue/runtime.h"
 #include "node/service/metadata_view.h"
@@ -144,7 +144,7 @@ static enum transaction_view transaction_of(const struct traced_log *log, const 
 static const char *state_name(const struct message_fate *fate)
 {
     static const char *const states[] = {[MESSAGE_READY] = "ready",
-                                         [MESSAGE_LEASED] = "leased",
+                                         [MESSAGE_LEASED] = "in_flight",
                                          [MESSAGE_DELAYED] = "delayed",
                                          [MESSAGE_MOVING] = "moving"};
     static const char *const kinds[] = {[MESSAGE_FATE_SETTLED] = TRACE_SETTLED,
