@@ -109,6 +109,12 @@ static void test_partition_for_key_matches_kafka_clients(void **state)
                              (int32_t)(vectors[i].hash & 0x7fffffff) % counts[j]);
 }
 
+static void test_group_maps_to_partition_by_crc32c(void **state)
+{
+    (void)state;
+    assert_int_equal(flotilla_group_partition("123456789", 1000), 0xe3069283 % 1000); /* The check value. */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -116,6 +122,7 @@ int main(void)
         cmocka_unit_test(test_option_with_invalid_value_is_rejected_with_reason),
         cmocka_unit_test(test_compression_choices_match_codec_order),
         cmocka_unit_test(test_partition_for_key_matches_kafka_clients),
+        cmocka_unit_test(test_group_maps_to_partition_by_crc32c),
     };
     return cmocka_run_group_tests_name("client/basics", tests, NULL, NULL);
 }

@@ -4,7 +4,6 @@
 #include "node/coordinator/coordinator.h"
 #include "node/coordinator/offsets/offsets.h"
 #include "node/partition/trim_delay.h"
-#include "proto/crc32c.h"
 #include "proto/marker.h"
 #include "tests/unit/seed.h"
 
@@ -737,7 +736,7 @@ static void test_pending_offsets_count_toward_table_limit(void **state)
 static void test_group_maps_to_partition_by_crc32c(void **state)
 {
     (void)state;
-    assert_int_equal(offsets_partition_for("email", 16), crc32c(0, "email", 5) % 16);
+    assert_int_equal(offsets_partition_for("123456789", 1000), 0xe3069283 % 1000); /* The check value. */
     assert_int_equal(offsets_partition_for("email", 1), 0);
 }
 

@@ -242,6 +242,27 @@ static void test_keys_that_wait_for_a_slow_consumer_fill_the_state(void **state)
     rig_stop(r);
 }
 
+/* A leader of another version must find the same entries and choose the same consumers. */
+static void test_hashes_have_their_stored_values(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    consume(r, 1, "color IS NULL", KEY_AFFINITY_STICKY, 10);
+    publish(r, "x");
+    assert_received(r, 1, "0");
+    assert_non_null(range_set_at(&rig_committed_state(r)->assignments, INT64_C(0x22eef2a303c9fd00)));
+    rig_stop(r);
+
+    r = rig_start("");
+    consume(r, 1, NULL, KEY_AFFINITY_BALANCED, 10);
+    consume(r, 2, NULL, KEY_AFFINITY_BALANCED, 10);
+    publish(r, "stuvwxyz");
+    assert_received(r, 1, "3 6");
+    assert_received(r, 2, "0-2 4-5 7");
+    assert_non_null(range_set_at(&rig_committed_state(r)->assignments, INT64_C(0x13f3127bb4d84edd)));
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -255,6 +276,7 @@ int main(void)
         cmocka_unit_test(test_take_passes_the_keys_of_an_idle_consumer),
         cmocka_unit_test(test_prepared_lease_keeps_its_key_until_the_marker),
         cmocka_unit_test(test_keys_that_wait_for_a_slow_consumer_fill_the_state),
+        cmocka_unit_test(test_hashes_have_their_stored_values),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -460,6 +460,22 @@ static void test_new_cluster_never_reports_transactions_as_unsupported(void **st
     assert_int_equal(status, 0);
 }
 
+/* Every bit of a hash then affects the partition. */
+static void use_prime_partition_count(struct node_config *config)
+{
+    config->transaction_state_partitions = 31;
+}
+
+static void test_id_maps_to_partition_by_crc32c(void **state)
+{
+    (void)state;
+    open_cluster(1, TRANSACTION_V2, use_prime_partition_count);
+    assert_int_equal(test_producer_init(&p, LONG_MS), 0);
+    const struct transaction_runtime *runtime = cluster->nodes[0]->service.transaction_runtime;
+    assert_int_equal(transaction_runtime_partition(runtime, "123456789")->index, 0xe3069283 % 31);
+    assert_int_equal(transaction_runtime_partition(runtime, "a")->index, 0xc1d04330 % 31);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
@@ -481,6 +497,7 @@ int main(void)
         TEST(test_limits_reject_until_capacity_is_free),
         TEST(test_full_share_of_memory_rejects_only_new_ids),
         TEST(test_new_cluster_never_reports_transactions_as_unsupported),
+        TEST(test_id_maps_to_partition_by_crc32c),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
