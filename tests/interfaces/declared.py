@@ -20,6 +20,17 @@ EXEMPT_ENUMS = set("""
     figure inspect_journal_type instruction_place lookup nats_wait pool_kind producer_verdict pulsar_wait space_demand stomp_wait
     confluent_error js_error_code outcome""".split())
 POSITIONAL_ENUMS = {"queue_rule"}  # The order of its table is stored.
+# This code runs while a replica applies a metadata command or an entry, so its constants can change the result.
+APPLYING_CODE = """
+    node/cluster/metadata/**/*.c node/security/acl_table.c node/security/names.c node/security/scopes.c proto/security/acl.c
+    node/selector/filter_policy.c node/selector/json_reader.c node/selector/selector_lexer.c node/selector/selector_parser.c
+    node/selector/selector_tree.c proto/label.c proto/subject.c proto/queue/pattern.c proto/queue/policy.c proto/queue/settings.c
+    proto/queue/subjects.c node/coordinator/*/*_table.c node/transaction/id_table.c node/queue/table/*.c node/queue/move/move_table.c
+    node/queue/dedup/recent_ids.c node/partition/cleaner/compaction.c node/partition/producers/producer_state.c
+    node/partition/removal/removal_state.c node/partition/skips.c node/remote/remote_log.c""".split()
+# These files among them only decide what a node proposes, routes or caches.
+LOCAL_CODE = {"changes.c", "metadata_log.c", "metadata_space.c", "queue_routing.c", "routing_budget.c", "state_memory.c"}
+GROWING_CONSTANTS = GROWING + r"|FEATURE_LEVEL_MAX|KEY_COUNT|RANGE_FIELD_COUNT|QUEUE_FLAGS_ALL|QUEUE_TOTALS"
 
 
 def output(*command, **options):
@@ -184,6 +195,33 @@ def numbers():
              if not re.match(r"proto/(amqp1?|kafka)/|node/frontend/kafka/|node/app/main.c", str(path.relative_to(ROOT)))]
     code = "".join(text for path in paths if re.search(r"enum \w+ \{", text := path.read_text()))
     yield from enum_values(code, lambda name, body: name in POSITIONAL_ENUMS or name and "=" in body and name not in EXEMPT_ENUMS)
+
+
+def code_of(path):
+    return re.sub(r"""/\*.*?\*/|"(?:\\.|[^"\\])*"|('(?:\\.|[^'\\])')""", lambda m: m[1] or '""' * (m[0][0] == '"'), path.read_text(), flags=re.S)
+
+
+def constants_of(code):
+    """Returns the expressions of the anonymous enums' members and of the numeric macros, by name."""
+    members = re.findall(r"(\w+) =([^,]+)", ",".join(re.findall(r"\benum \{(.*?)\}", code, re.S)))
+    return dict(members + re.findall(r"^#define (\w+) +(?=.*\b\d)([\w ()<*/+-]+)$", code, re.M))
+
+
+def used_constants(code, known):
+    for name in set(re.findall(r"\w+", code)) & known.keys():
+        if not re.fullmatch(GROWING_CONSTANTS, name):
+            yield f"constant {name} = {known[name]}"
+            yield from used_constants(known[name], known)
+
+
+def applying():
+    """Covers the limits and costs on which all replicas must agree (docs/internals/feature-levels.md#change-a-format)."""
+    shared = constants_of("".join(code_of(path) for folder in ("proto", "node") for path in sorted((ROOT / folder).rglob("*.h"))))
+    for pattern in APPLYING_CODE:
+        paths = [path for path in ROOT.glob(pattern) if path.name not in LOCAL_CODE]
+        assert paths, f"APPLYING_CODE names {pattern}, which has moved"
+        for code in map(code_of, paths):
+            yield from used_constants(code, shared | constants_of(code))
     yield from table("limits")
 
 

@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/defaults.h"
 #include "node/config/settings.h"
 #include "node/env/limit_table.h"
+#include "proto/queue/pattern.h"
 #include "proto/reserved_headers.h"
 
 /* These files keep their tables private. Two of their names would collide. */
@@ -180,9 +181,16 @@ static void print_codes(void)
         printf("header %s\n", reserved_headers[i].name);
 }
 
-/* These limits decide whether a metadata command is applied, so all versions must agree on them. */
+/* These limits and costs decide whether a metadata command is applied, so all versions must agree on them. */
 static void print_limits(void)
 {
+    static const char *const patterns[] = {"orders",      "^a.*z$",     "[a-f0-9]{2,8}", "(ab|cd)+e?",
+                                           "(a(bc)*){3}", "(?i)\\bjob", "^(?!amq\\.)",   "(?<=a)b"};
+    for (size_t i = 0; i < CLI_COUNT(patterns); i++) {
+        struct pattern *pattern = pattern_create(patterns[i], NULL, 0);
+        printf("pattern %s costs %u\n", patterns[i], pattern != NULL ? pattern_steps(pattern) : 0);
+        pattern_destroy(pattern);
+    }
     for (enum limit_id id = LIMIT_METADATA_BYTES; id <= LIMIT_TOPIC_LABEL_BYTES; id++)
         printf("limit %s = %" PRIu64 "\n", limit_spec(id)->name, limit_spec(id)->value);
 }
