@@ -40,7 +40,7 @@ static void test_scenario_with_disallowed_faults_is_not_chosen(void **state)
     }
     assert_int_equal(drawn[SCENARIO_OF_SEED], 0);
     for (unsigned k = NO_SCENARIO; k < SCENARIOS; k++)
-        assert_true(drawn[k] > 0);
+        assert_int_equal(drawn[k] > 0, k != SCENARIO_UPGRADE); /* run_choose_upgrade draws that one. */
     sim_destroy(sim);
 }
 
