@@ -554,8 +554,9 @@ static int promote(const struct cli_command *self, int argc, char **argv)
     status = NULL;
     if (error == 0 && (may_lose || choice.is_dry_run))
         error = call_start(&s, "promoteStandby", state_choice_arguments(&choice, arguments, true), &status);
-    if (error != 0 && may_lose && !choice.is_dry_run) {
-        /* A promotion waits for the bucket, and then enforces the choice itself. */
+    if (error != 0 && error != FLOTILLA_ERR_UNSUPPORTED_VERSION && may_lose && !choice.is_dry_run) {
+        /* A promotion waits for the bucket, and then enforces the choice itself. It must not wait for a new
+         * version, because it would fence the primary whenever someone installs that. */
         cli_line(stderr, "what will be lost is unknown: %s", s.error);
         error = 0;
     }
