@@ -364,7 +364,6 @@ static struct slice pack_snapshot(const struct part *p)
     record.term = p->term;
     record.configuration = (ProtobufCBinaryData){configuration.size, configuration.data};
     record.next_offset = log_end_offset(p->log);
-    record.log_start_offset = log_start_offset(p->log);
     replay_encode_clone(&p->replay, p->source != NULL ? p->source->start_offset : 0,
                         job->queue != NULL ? job->queue->id : 0, &state);
     record.state = (ProtobufCBinaryData){state.size, state.data};

@@ -218,7 +218,7 @@ void restored_log_replace_state(struct restored_log *c, struct slice state)
     record.index = record.configuration_index = c->target.group->last_index + 1;
     record.term = seal_term(c);
     record.configuration = (ProtobufCBinaryData){configuration.size, configuration.data};
-    record.next_offset = record.log_start_offset = c->target.group->end_offset;
+    record.next_offset = c->target.group->end_offset;
     record.state = (ProtobufCBinaryData){state.size, state.data};
     struct slice packed = archive_pack(&record.base);
     restored_log_put_snapshot(c, record.index, packed);

@@ -150,7 +150,6 @@ static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsign
     lr->applied_offset = offset_after_applied(lr);
     Flotilla__SnapshotRecord record = FLOTILLA__SNAPSHOT_RECORD__INIT;
     record.next_offset = lr->applied_offset;
-    record.log_start_offset = log_start_offset(lr->group->log);
     record.state = (ProtobufCBinaryData){state.size, state.data};
     *bufs = raft_malloc(sizeof **bufs);
     (*bufs)->len = flotilla__snapshot_record__get_packed_size(&record);

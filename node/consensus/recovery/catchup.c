@@ -431,8 +431,7 @@ static bool needs_data(struct raft_group *g, const struct install_snapshot *s)
 static bool snapshot_is_valid(const struct install_snapshot *s)
 {
     Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, s->data.size, s->data.data);
-    bool valid = record && record->next_offset >= 0 && record->next_offset <= MESSAGE_OFFSET_MAX &&
-                 record->log_start_offset >= 0 && record->log_start_offset <= MESSAGE_OFFSET_MAX;
+    bool valid = record && record->next_offset >= 0 && record->next_offset <= MESSAGE_OFFSET_MAX;
     if (record)
         flotilla__snapshot_record__free_unpacked(record, NULL);
     return valid;

@@ -278,7 +278,7 @@ static void test_election_message_with_out_of_range_field_is_rejected(void **sta
 struct install {
     uint64_t index, last_term, configuration_index;
     uint32_t third_voter;
-    int64_t next_offset, log_start_offset;
+    int64_t next_offset;
 };
 
 static bool rejects_install(unsigned to, struct install i)
@@ -287,7 +287,6 @@ static bool rejects_install(unsigned to, struct install i)
     unsigned char packed[64];
     struct slice voters = encoded_voters(i.third_voter);
     record.next_offset = i.next_offset;
-    record.log_start_offset = i.log_start_offset;
     bool rejected = REJECTS(to, .type = MESSAGE_INSTALL_SNAPSHOT, .term = term, .last_log_index = i.index,
                             .last_log_term = i.last_term, .configuration_index = i.configuration_index,
                             .configuration = {voters.size, voters.data},
@@ -299,16 +298,15 @@ static bool rejects_install(unsigned to, struct install i)
 static void test_snapshot_with_out_of_range_field_is_rejected(void **state)
 {
     (void)state;
-    assert_true(rejects_install(follower, (struct install){UINT64_MAX, term, 1, 3, 50, 0}));
-    assert_true(rejects_install(follower, (struct install){100, term + 1, 1, 3, 50, 0}));
-    assert_true(rejects_install(follower, (struct install){100, term, 101, 3, 50, 0}));
-    assert_true(rejects_install(follower, (struct install){100, term, 1, 0, 50, 0}));
-    assert_true(rejects_install(follower, (struct install){100, term, 1, 3, INT64_MAX, 0}));
-    assert_true(rejects_install(follower, (struct install){100, term, 1, 3, 50, -1}));
-    assert_true(rejects_install(leader, (struct install){100, term, 1, 3, 50, 0}));
+    assert_true(rejects_install(follower, (struct install){UINT64_MAX, term, 1, 3, 50}));
+    assert_true(rejects_install(follower, (struct install){100, term + 1, 1, 3, 50}));
+    assert_true(rejects_install(follower, (struct install){100, term, 101, 3, 50}));
+    assert_true(rejects_install(follower, (struct install){100, term, 1, 0, 50}));
+    assert_true(rejects_install(follower, (struct install){100, term, 1, 3, INT64_MAX}));
+    assert_true(rejects_install(leader, (struct install){100, term, 1, 3, 50}));
     /* This snapshot is in range, but the leader does not have it. The catch-up fails, and the follower
      * continues. */
-    assert_false(rejects_install(follower, (struct install){100, term, 1, 3, 50, 0}));
+    assert_false(rejects_install(follower, (struct install){100, term, 1, 3, 50}));
     assert_elects_and_commits();
 }
 
