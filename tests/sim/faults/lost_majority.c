@@ -415,7 +415,8 @@ static void recover_from_survivors(struct disaster *d)
 static void lose_machines(struct disaster *d)
 {
     note(d, "majorities_lost_for_good");
-    kill_node(cluster_draw_node(d->cluster, survivor_mask(d)), DIVERGE_MS + sim_random(d->cluster->sim, 500));
+    const uint64_t down_ms = DIVERGE_MS + sim_random(d->cluster->sim, 500);
+    kill_node(cluster_draw_node(d->cluster, survivor_mask(d)), down_ms);
     run_for(d, DIVERGE_MS);
     for (unsigned i = 0; i < d->cluster->count; i++) {
         d->cluster->nodes[i].is_lost = d->is_lost[i];
