@@ -2,7 +2,9 @@
 #include "node/base/file_format.h"
 #include "node/queue/move/move_table.h"
 #include "node/queue/table/operation.h"
+#include "node/storage/format.h"
 #include "node/storage/inspect/inspect.h"
+#include "node/storage/text_file.h"
 #include "proto/schema/archive.pb-c.h"
 #include "proto/schema/group.pb-c.h"
 #include "proto/schema/metadata.pb-c.h"
@@ -127,6 +129,24 @@ WRAP(int, env_dir_remove, struct env *env, const char *path)
 {
     note_action(host_path(env, path), "removed", 0);
     return __real_env_dir_remove(env, path);
+}
+
+/* A node silently does without some of these files if it cannot decode them. */
+WRAP(int, text_file_read, struct env *env, enum file_kind kind, const char *path, size_t max_bytes,
+     char **text)
+{
+    int rv = __real_text_file_read(env, kind, path, max_bytes, text);
+    if (rv == ERR_CORRUPT || rv == ERR_UNSUPPORTED_VERSION)
+        fprintf(stderr, "level=warn msg=\"a node cannot decode %s\"\n", path);
+    return rv;
+}
+
+WRAP(int, format_marker_decode, const void *data, size_t size, struct clean_marker *marker)
+{
+    int rv = __real_format_marker_decode(data, size, marker);
+    if (rv != 0)
+        fprintf(stderr, "level=warn msg=\"a node cannot decode the marker of a clean stop\"\n");
+    return rv;
 }
 
 void observer_clear_files(void)
