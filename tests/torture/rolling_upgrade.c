@@ -16,8 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The load is light, so that the pauses of three clusters on one machine do not show a lack of CPU time. */
-enum { RATE = 150, MINUTES = 30, CORES = 2, REST_MS = 2000, TARGET_MS = 2000, TIMEOUT_MS = 120000 };
+/* At a lower rate, the gaps between the records of one partition would look like pauses. */
+enum { RATE = 500, MINUTES = 30, CORES = 2, REST_MS = 2000, TARGET_MS = 2000, TIMEOUT_MS = 120000 };
 enum { OLD_LEVEL = FEATURE_LEVEL_MAX, NEW_LEVEL };
 enum program { OLD, NEW };
 
