@@ -151,7 +151,8 @@ static void test_malformed_snapshot_is_rejected(void **state)
     assert_int_equal(f->group->callbacks->restore(f->group->data, "\x0a\x00", 2, 0), ERR_CORRUPT);
 }
 
-/* Restoring a snapshot with any single bit flipped must succeed or return ERR_CORRUPT, and never crash. */
+/* In a node, a checksum catches the flipped bit first. Here, a flipped tag can look like a later version's
+ * field. */
 static void test_snapshot_with_flipped_bit_does_not_crash(void **state)
 {
     struct fixture *f = *state;
@@ -169,7 +170,7 @@ static void test_snapshot_with_flipped_bit_does_not_crash(void **state)
         for (unsigned bit = 0; bit < 8; bit++) {
             good.data[at] ^= (unsigned char)(1u << bit);
             int status = f->group->callbacks->restore(f->group->data, good.data, good.size, 30);
-            assert_true(status == 0 || status == ERR_CORRUPT);
+            assert_true(status == 0 || status == ERR_CORRUPT || status == ERR_UNSUPPORTED_VERSION);
             rejections += status != 0;
             good.data[at] ^= (unsigned char)(1u << bit);
         }
