@@ -17,7 +17,7 @@ printf '#!/usr/bin/env bash\nexec %q %q "$@"\n' "$emulator" "$arm64/flotillad" >
 chmod +x "$directory/flotillad"
 programs=("$directory/flotillad" "$native/flotillad")
 for turn in 0 1 2 3 4; do
-    FLOTILLAD=${programs[turn % 2]} flotilla local start --nodes 1 --node-option --cores=2 >/dev/null
+    FLOTILLAD=${programs[turn % 2]} flotilla local start --nodes 1 --cores 2 >/dev/null
     eval "$(flotilla local env)"
     [ $turn -gt 0 ] || flotilla topic create numbers --partitions 4 >/dev/null
     seq $((1000 * turn + 1)) $((1000 * turn + 1000)) | flotilla produce numbers
