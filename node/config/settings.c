@@ -203,7 +203,7 @@ static const struct setting table[] = {
      "Time for which a node must be connected before this node transfers leaderships to it, unless no other "
      "replica can take them. The default covers librdkafka's longest wait before it reconnects. If nodes "
      "restart with new IP addresses, raise it on all of them to the time that clients need to find one. "
-     "flotilla local uses 0."},
+     "Local clusters use 0."},
     {"heartbeat", SETTING_DURATION, FIELD(heartbeat_ms), 5, 10 * SECOND, "100ms", NULL,
      "Interval between a leader's Raft heartbeats. They run at half this rate while the followers have every "
      "entry, if election-timeout is at least four intervals. A partition that has been idle for two election "
