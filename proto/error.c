@@ -105,6 +105,7 @@ int error_from_errno(int errnum)
     case ENAMETOOLONG:
     case EADDRNOTAVAIL:
     case ENOTDIR:
+    case ELOOP:
         return ERR_INVALID_ARGUMENT;
     case EISDIR:
     case ENXIO:
@@ -118,7 +119,17 @@ int error_from_errno(int errnum)
         return ERR_TIMED_OUT;
     case EIO:
     case ESTALE:
+    case ENODEV:
+    case EREMOTEIO:
+    case EBADMSG: /* File systems report their own corruption with this value and the next. */
+    case EUCLEAN:
         return ERR_IO;
+    case EBUSY:
+    case ETXTBSY:
+        return ERR_LOCKED;
+    case EMLINK:
+    case ENOLCK:
+        return ERR_LIMIT_REACHED;
     case ENOSPC:
     case EDQUOT:
     case EFBIG:
@@ -137,9 +148,11 @@ int error_from_errno(int errnum)
         return ERR_TOO_MANY_FILES;
     case EMSGSIZE:
     case E2BIG:
+    case EOVERFLOW:
         return ERR_TOO_LARGE;
     case EOPNOTSUPP:
     case ENOSYS:
+    case EXDEV:
         return ERR_UNSUPPORTED;
     case EINTR:
     case EAGAIN:

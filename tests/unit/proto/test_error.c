@@ -105,9 +105,24 @@ static void test_errno_of_either_sign_is_translated(void **state)
         assert_true(error_from_errno(e) < 0);
 }
 
+/* These are the errors of open, write, fsync, rename, mkdir, unlink and flock that no bug of ours causes. */
+static void test_no_failure_of_a_file_system_is_an_internal_error(void **state)
+{
+    static const int causes[] = {EACCES,    EAGAIN,  EBADMSG,    EBUSY,     EDQUOT, EEXIST,    EFBIG,
+                                 EINTR,     EIO,     EISDIR,     ELOOP,     EMFILE, EMLINK,    ENAMETOOLONG,
+                                 ENFILE,    ENODEV,  ENOENT,     ENOLCK,    ENOMEM, ENOSPC,    ENOTDIR,
+                                 ENOTEMPTY, ENXIO,   EOPNOTSUPP, EOVERFLOW, EPERM,  EREMOTEIO, EROFS,
+                                 ESTALE,    ETXTBSY, EUCLEAN,    EXDEV};
+    (void)state;
+    for (size_t i = 0; i < sizeof causes / sizeof *causes; i++)
+        if (error_from_errno(causes[i]) == ERR_UNKNOWN)
+            fail_msg("errno %d has no error code", causes[i]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_no_failure_of_a_file_system_is_an_internal_error),
         cmocka_unit_test(test_error_names_and_codes_are_unique),
         cmocka_unit_test(test_code_of_later_version_has_class_of_its_range),
         cmocka_unit_test(test_error_name_is_lowercase_table_name),
