@@ -24,7 +24,7 @@ static void print_overview(FILE *out)
                 group->summary);
     fputs("\n`flotilla help topic` lists a group's commands, and `flotilla help topic create`\n"
           "shows options and examples. `flotilla help connecting` covers TLS and logins.\n"
-          "Exit status: 0 success, 1 failure, 2 invalid usage, 3 no node responded,\n"
+          "Exit status: 0 success, 1 failure, 2 invalid usage, 3 unreachable or timed out,\n"
           "4 lost or corrupt data found, 5 cluster unhealthy, 130 interrupted.\n",
           out);
 }

@@ -131,7 +131,7 @@ static const char tail[] =
     ".TP\n0\nSuccess.\n"
     ".TP\n1\nThe operation was rejected or failed; the message gives the reason.\n"
     ".TP\n2\nThe command line is invalid.\n"
-    ".TP\n3\nNo node responded in time.\n"
+    ".TP\n3\nNo node responded, or the operation did not finish in time. It may have taken effect.\n"
     ".TP\n4\nLost, duplicated, reordered or corrupt data was found.\n"
     ".TP\n5\nThe cluster is unhealthy (\\fBcluster status\\fR).\n"
     ".TP\n130\nThe command was interrupted. On SIGINT or SIGTERM, \\fBproduce\\fR waits for "
