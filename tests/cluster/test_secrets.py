@@ -70,6 +70,17 @@ def test_existing_secrets_are_encrypted_when_cluster_gets_key():
         eventually(lambda: not is_on_disk(c, secret) and not problems(api))
 
 
+def test_status_lists_the_missing_key_as_a_warning_apart_from_errors():
+    with mock.patch.dict(os.environ, FLOTILLA_SECRETS_KEY_FILE=""), cluster("--secure") as c:
+        new_access_key(c)
+        eventually(lambda: "secrets_unencrypted" in problems(connect(c)))
+        c.local("kill", "3")
+        status = subprocess.run(["flotilla", "cluster", "status"], env=c.environment, text=True, stdout=subprocess.PIPE).stdout
+        errors, _, warnings = status.partition("\nWarnings:\n")
+        assert "The cluster is unhealthy:" in errors and "- node 3: " in errors, status
+        assert "secrets-key-file" in warnings and "secrets-key-file" not in errors, status
+
+
 def test_token_in_path_is_neither_stored_nor_logged():
     endpoint, token = Endpoint(), os.urandom(12).hex()
     with mock.patch.dict(os.environ, FLOTILLA_WEBHOOK_HOSTS="127.0.0.1:*"), cluster("--nodes", "1", "--secure") as c:

@@ -142,23 +142,31 @@ static bool is_warning(const json_t *problem)
     return strcmp(cli_member_text(problem, "severity"), "warning") == 0;
 }
 
-static void print_problems(const json_t *cluster)
+/* Prints either the warnings or the errors, under their heading. */
+static void print_problems(const json_t *cluster, bool warnings)
 {
     const json_t *p;
-    size_t i;
-    if (cli_member_is_true(cluster, "healthy"))
-        printf("\nThe cluster is healthy.\n");
+    size_t i, printed = 0;
     json_array_foreach(cli_member(cluster, "problems"), i, p)
     {
-        if (i == 0)
-            printf("\n%s\n",
-                   cli_member_is_true(cluster, "healthy") ? "Warnings:" : "The cluster is unhealthy:");
+        if (is_warning(p) != warnings)
+            continue;
+        if (printed++ == 0)
+            printf("\n%s\n", warnings ? "Warnings:" : "The cluster is unhealthy:");
         printf("- %s", cli_colour(stdout, is_warning(p) ? CLI_YELLOW : CLI_RED));
         if (cli_member(p, "node") != NULL)
             printf("node %" PRId64 ": ", cli_member_integer(p, "node"));
         printf("%s%s\n  %s\n", cli_member_text(p, "message"), cli_colour(stdout, CLI_PLAIN),
                cli_member_text(p, "advice"));
     }
+}
+
+static void print_health(const json_t *cluster)
+{
+    if (cli_member_is_true(cluster, "healthy"))
+        printf("\nThe cluster is healthy.\n");
+    print_problems(cluster, false);
+    print_problems(cluster, true);
 }
 
 static void print_summary(const json_t *cluster)
@@ -222,7 +230,7 @@ static int status(const struct cli_command *self, int argc, char **argv)
         print_summary(cluster);
         print_nodes(cli_member(cluster, "nodes"));
         print_listeners(cli_member(cluster, "nodes"));
-        print_problems(cluster);
+        print_health(cluster);
     }
     rc = cli_member_is_true(cluster, "healthy") ? CLI_OK : CLI_UNHEALTHY;
     json_decref(cluster);
