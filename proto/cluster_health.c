@@ -87,6 +87,15 @@ static bool reports_problem(const Flotilla__ClusterStatusResponse *m, const char
     return false;
 }
 
+/* Returns true if the other nodes reject this node of the overview for its version. They require the next
+ * level as soon as an upgrade has begun. */
+static bool is_too_old(const struct survey *s, const Flotilla__NodeStatus *status)
+{
+    uint32_t supported = own_view(s, status)->max_feature_level;
+    return !info_of(status)->alive && supported != 0 &&
+           supported < s->overview->feature_level + reports_problem(s->overview, "upgrade_incomplete");
+}
+
 /* A node that knows the controller is on the majority side of any network partition. */
 bool cluster_health_is_authoritative(const Flotilla__ClusterStatusResponse *status)
 {
@@ -216,7 +225,8 @@ static void check_links(struct survey *s, uint32_t node_id, const Flotilla__Clus
                            own != NULL && !reports_problem(own, "core_unresponsive") &&
                            !reports_problem(own, "starting");
         if ((peer->alive || own != NULL) && s->overview->nodes[i]->state != STATE_JOINING &&
-            (!is_reached || lacks_cores) && ++down <= LINKS_LISTED_MAX)
+            (!is_reached || lacks_cores) && !is_too_old(s, s->overview->nodes[i]) &&
+            ++down <= LINKS_LISTED_MAX)
             problem_derive(s, node_id, "link_down", advice,
                            lacks_cores ? "cannot reach every core of node %u; each has its own peer port"
                                        : "cannot reach node %u",
@@ -238,14 +248,24 @@ static void check_node(struct survey *s, const Flotilla__NodeStatus *status, boo
 {
     uint32_t id = info_of(status)->id;
     const Flotilla__ClusterStatusResponse *m = report_of(s, id)->status;
+    if (is_too_old(s, status)) {
+        problem_derive(s, id, m == NULL ? "node_down" : "link_down",
+                       "Install the version that the other nodes run, and restart the node.",
+                       "its version is too old for the cluster: it supports only feature level %u",
+                       own_view(s, status)->max_feature_level);
+        return;
+    }
     if (m == NULL) {
         check_unresponsive_node(s, status);
         return;
     }
     for (size_t i = 0; i < m->n_problems && i < NODE_PROBLEMS_MAX; i++) {
         const Flotilla__NodeProblem *p = m->problems[i];
-        /* A missing majority is reported once for the cluster instead of once per node. */
-        if (!concerns_role(p) && (has_majority || strcmp(p->code, "no_majority") != 0))
+        /* A missing majority is reported once for the cluster instead of once per node, unless the node's
+         * version is the cause. Only the text shows that. */
+        bool is_repeated = !has_majority && strcmp(p->code, "no_majority") == 0 &&
+                           strstr(p->message, "feature level") == NULL;
+        if (!concerns_role(p) && !is_repeated)
             problem_add(s, id, p->code, p->warning, p->message, p->advice);
     }
     if (status->state != STATE_JOINING)
@@ -376,11 +396,13 @@ static json_t *describe_node(const struct survey *s, const Flotilla__NodeStatus 
                                                          : "active";
     /* A live node has at least one core, even before its report arrives. */
     uint32_t cores = own->cores != 0 ? own->cores : node->alive || has_answered;
+    /* A rejected node cannot register, so the metadata still has the version that it ran before. */
+    const char *version = is_too_old(s, status) ? "" : status->software;
     return json_pack(
         "{sI ss so sI sb sb sb sb so so so* so* sI so* so* so* so* so* so}", "id", (json_int_t)node->id,
         "state", state, "host", string_of(node->host), "port", (json_int_t)node->port, "alive", node->alive,
         "answered", has_answered, "voter", !status->is_learner, "draining", node->draining, "rack",
-        string_of(node->rack), "version", string_of(status->software), "max_feature_level",
+        string_of(node->rack), "version", string_of(version), "max_feature_level",
         integer_if(own->max_feature_level != 0, own->max_feature_level), "uptime_ms",
         integer_if(has_answered, own->uptime_ms), "cores", (json_int_t)cores, "wanted_cores",
         integer_if(status->wanted_cores != 0, status->wanted_cores), "utilization",

@@ -5,6 +5,7 @@
  * replica that is created while the node runs affects readiness only after it has first caught up. As a
  * result, load balancers and rolling restarts react to node failures, but not to elections or new topics. */
 #include "node/cluster/internal.h"
+#include "node/rpc/cluster_level.h"
 #include "proto/error.h"
 #include <inttypes.h>
 
@@ -274,11 +275,13 @@ bool cluster_reaches_majority(const struct cluster *c)
 
 static void report_no_controller(const struct cluster *c, struct problem_list *list)
 {
-    char peers[256];
+    char reason[256];
     const struct node_set *voters = &c->tracking.voters;
-    if (readiness_awaits_bootstrap(c, peers, sizeof peers)) {
+    if (rpc_is_too_old(c->options.rpc, reason, sizeof reason)) {
+        problem_add(list, PROBLEM_NO_MAJORITY, "%s", reason);
+    } else if (readiness_awaits_bootstrap(c, reason, sizeof reason)) {
         problem_add(list, PROBLEM_AWAITING_BOOTSTRAP, "this node is empty and waits for its peers: %s",
-                    peers);
+                    reason);
     } else if (!cluster_reaches_majority(c)) {
         problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the %s is unreachable",
                     voters->count < peers_host_count(c) ? "voting nodes" : "nodes");

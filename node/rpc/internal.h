@@ -165,6 +165,7 @@ struct rpc_peer {
     /* The peer's highest feature level. 0 if the link is down, unless the cause is a feature level
      * mismatch. */
     uint32_t max_feature_level;
+    uint32_t min_feature_level; /* Its lowest. Valid only while the highest is not 0. */
     struct rpc_node_status status;
     struct generation generation; /* The newest that the peer has reported in a ping response. */
     uint64_t generation_session;  /* The process that reported it. */

@@ -377,6 +377,7 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
         peer_fail(p, ERR_PROTOCOL, "hello");
         return;
     }
+    p->min_feature_level = r->min_feature_level;
     p->max_feature_level = r->max_feature_level;
     if (r->error != 0 || r->node_id != p->id) {
         char quoted[256];

@@ -242,6 +242,18 @@ int rpc_check_feature_levels(const struct rpc *rpc, uint32_t node_id, uint32_t m
     return ERR_UNSUPPORTED_VERSION;
 }
 
+bool rpc_is_too_old(const struct rpc *rpc, char *message, size_t size)
+{
+    LIST_FOR_EACH (node, &rpc->peers) {
+        const struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
+        if (p->max_feature_level > rpc->feature_levels.max &&
+            rpc_check_feature_levels(rpc, p->id, p->min_feature_level, p->max_feature_level, message, size) !=
+                0)
+            return true;
+    }
+    return false;
+}
+
 void rpc_set_feature_levels(struct rpc *rpc, struct feature_range levels)
 {
     rpc->feature_levels = levels;

@@ -304,6 +304,14 @@ static void test_old_binary_on_empty_disk_is_rejected_as_peer(void **state)
     sim_run_for(cluster->sim, 10 * NS_PER_S);
     assert_false(cluster_node_alive(cluster_of(cluster, 0), OLD + 1));
     assert_int_equal(metadata_version(metadata_of(cluster, OLD)), 0);
+    for (unsigned i = 0; i < 100; i++) { /* Both sides know the cause throughout their attempts to connect. */
+        char reason[256];
+        assert_false(cluster_ready(cluster_of(cluster, OLD), reason, sizeof reason));
+        assert_non_null(strstr(reason, "needs feature level"));
+        assert_non_null(strstr(reason, "but node 3 supports only level"));
+        assert_int_equal(cluster_node_max_feature_level(cluster_of(cluster, 0), OLD + 1), CURRENT);
+        sim_run_for(cluster->sim, 50 * NS_PER_MS);
+    }
     restart_with_max_level(cluster, OLD, NEXT);
     AWAIT(cluster, data_dir_feature_level(cluster->nodes[OLD]->data_dir) == NEXT);
 }

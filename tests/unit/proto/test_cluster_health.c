@@ -98,6 +98,51 @@ static void test_health_prefers_report_of_node_that_knows_the_controller(void **
     assert_null(problem_text(1, "code"));
 }
 
+/* Returns the only problem of node 3, which supports level 1 and has no link to the others. */
+static const char *describe_cut_off_node(uint32_t cluster_level)
+{
+    for (size_t i = 0; i < NODES; i++) {
+        statuses[i].feature_level = cluster_level;
+        views[i][2].max_feature_level = 1;
+        infos[i][2].alive = infos[2][i].alive = i == 2;
+    }
+    result = cluster_health_describe(reports, NODES, false);
+    assert_null(problem_text(statuses[0].n_problems + 1, "code"));
+    return problem_text(statuses[0].n_problems, "message");
+}
+
+static void test_node_that_is_too_old_is_no_network_fault(void **state)
+{
+    (void)state;
+    assert_non_null(strstr(describe_cut_off_node(2), "too old"));
+}
+
+static void test_node_is_too_old_once_an_upgrade_has_begun(void **state)
+{
+    Flotilla__NodeProblem incomplete = FLOTILLA__NODE_PROBLEM__INIT, *problems[] = {&incomplete};
+    (void)state;
+    reports[2].status = NULL;
+    assert_string_equal(describe_cut_off_node(1), "down or unreachable");
+    json_decref(result);
+    incomplete.code = "upgrade_incomplete";
+    statuses[0].problems = problems;
+    statuses[0].n_problems = 1;
+    assert_non_null(strstr(describe_cut_off_node(1), "too old"));
+}
+
+static void test_report_of_only_the_rejected_node_names_its_version(void **state)
+{
+    Flotilla__NodeProblem rejected = FLOTILLA__NODE_PROBLEM__INIT, *problems[] = {&rejected};
+    (void)state;
+    rejected.code = "no_majority";
+    rejected.message = "the cluster needs feature level 2";
+    statuses[0].problems = problems;
+    statuses[0].n_problems = 1;
+    infos[0][1].alive = infos[0][2].alive = false;
+    result = cluster_health_describe(reports, 1, false);
+    assert_string_equal(problem_text(0, "message"), rejected.message);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -107,6 +152,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_core_that_one_node_cannot_reach_is_a_link_problem, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_health_prefers_report_of_node_that_knows_the_controller, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_node_that_is_too_old_is_no_network_fault, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_node_is_too_old_once_an_upgrade_has_begun, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_report_of_only_the_rejected_node_names_its_version, set_up,
                                         tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
