@@ -310,11 +310,15 @@ static void check_feature_level(struct survey *s)
     /* The advice below assumes that a rollback is still possible. */
     if (newer == 0 || s->overview->metadata_missing || s->is_upgrade_incomplete)
         return;
+    bool is_standby = strcmp(s->overview->role, "standby") == 0; /* Its level follows the primary's. */
+    if (is_standby && newer == count)
+        return;
     snprintf(message, sizeof(message),
              "the cluster runs at feature level %u, and %zu of %zu nodes support a higher one",
              s->feature_level, newer, count);
     problem_add(s, 0, "upgrade_pending", true, message,
-                newer == count
+                is_standby ? "Install the new version on the other nodes."
+                : newer == count
                     ? "When you no longer need to roll back, run flotilla cluster upgrade."
                     : "Install the new version on the other nodes, then run flotilla cluster upgrade.");
 }

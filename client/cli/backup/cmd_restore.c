@@ -132,6 +132,7 @@ static void print_status(const json_t *status)
                       has(status, "lag_ms") ? " behind the archive" : "");
     state_choice_print_stale(status);
     state_choice_print_contested(status);
+    state_choice_print_level(status);
     if (cli_member_integer(status, "total_bytes") > 0)
         display_field("Downloaded", "%s, on all nodes together",
                       describe_download(text, sizeof(text), status));
@@ -523,6 +524,17 @@ static enum verdict judge_final_restore_point(const json_t *status)
                : REACHED;
 }
 
+/* Warns of a higher feature level. Returns an error only if a node is too old for the archive. */
+static int check_switchover(struct cli_session *s, const json_t *status)
+{
+    if (!s->target.json)
+        state_choice_print_level(status);
+    if (!has(status, "obstacle"))
+        return 0;
+    int error = cli_call(s, "promoteStandby", json_pack("{sb}", "dry_run", true), NULL);
+    return error == FLOTILLA_ERR_UNSUPPORTED_VERSION ? error : 0;
+}
+
 static int promote(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
@@ -542,7 +554,10 @@ static int promote(const struct cli_command *self, int argc, char **argv)
         return rc;
     json_t *status = NULL;
     int error = cli_call(&s, "getRestore", json_object(), &status);
-    if (error == 0 && is_planned && !choice.is_dry_run && judge_final_restore_point(status) == PENDING) {
+    bool switches_over = error == 0 && is_planned && !choice.is_dry_run;
+    if (switches_over) /* A promotion that cannot happen must not wait for the primary's demotion. */
+        error = check_switchover(&s, status);
+    if (switches_over && error == 0 && judge_final_restore_point(status) == PENDING) {
         fprintf(
             stderr,
             "waiting for the final restore point, which `flotilla standby demote` on the primary writes\n");

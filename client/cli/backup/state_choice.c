@@ -52,6 +52,13 @@ void state_choice_print_contested(const json_t *object)
                                  "without production's records");
 }
 
+void state_choice_print_level(const json_t *status)
+{
+    if (cli_member_is_true(status, "raises_feature_level"))
+        display_field("Warning", "this standby has a higher feature level than its primary; after a "
+                                 "promotion, the old site needs this version to fail back");
+}
+
 static void print_time(const char *label, int64_t time_ms)
 {
     char time[DISPLAY_TEXT_SIZE], age[DISPLAY_TEXT_SIZE];
@@ -74,6 +81,7 @@ void state_choice_print_preview(const json_t *status)
     else
         display_field("Restore point", "none is in the window");
     state_choice_print_contested(preview);
+    state_choice_print_level(status);
     if (cli_member_is_true(preview, "damaged"))
         display_field("Warning", "the archive has a damaged object, which that restore point may need");
     if (stale == NULL) {

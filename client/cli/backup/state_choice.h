@@ -38,5 +38,7 @@ void state_choice_print_preview(const json_t *status);
 void state_choice_print_stale(const json_t *object);
 /* Prints a warning if the member `contested` is true. */
 void state_choice_print_contested(const json_t *object);
+/* Prints a warning if the standby's feature level is above its primary's. */
+void state_choice_print_level(const json_t *status);
 
 #endif

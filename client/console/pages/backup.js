@@ -221,6 +221,7 @@ const ClusterRestore = component(() => {
             ${job.standby && job.phase !== 'following' && job.obstacle.includes('--skip-damaged')
               && html`<button class="danger" onclick=${askToSkipDamage}>Leave out</button>`}
           </p>`}
+        ${job.raises_feature_level && html`<p class="note warn">This standby has a higher feature level than its primary. After a promotion, the old site needs this version to fail back.</p>`}
         ${job.contested && html`<p class="note warn">Two clusters claim the archive, so this standby may be following a copy of the primary.</p>`}
         ${job.promotion_failure && html`
           <p class="note bad">

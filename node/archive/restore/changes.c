@@ -210,11 +210,21 @@ static const char *explain_damage(const struct restore_change *c, int status, ch
     return out;
 }
 
+/* Returns false after failing the request. */
+static bool check_level(struct restore_change *c, uint32_t archive_level)
+{
+    char message[RESTORE_MESSAGE_SIZE];
+    if (restore_supports_level(c->restore, archive_level, message))
+        return true;
+    finish(c, ERR_UNSUPPORTED_VERSION, "%s", message);
+    return false;
+}
+
 static void on_searched(struct history_req *req, int status)
 {
     struct restore_change *c = req->data;
     char message[RESTORE_MESSAGE_SIZE];
-    if (skip_bad_cut(c, status, on_searched))
+    if (!check_level(c, restore_archive_level(req)) || skip_bad_cut(c, status, on_searched))
         return;
     /* A cut after the requested time does not matter. A standby waits for damaged cuts to be replaced. */
     bool is_usable = status == 0 && (c->bad_status == 0 || req->newest->time_ms >= c->asked.at_ms ||
@@ -485,6 +495,8 @@ static bool check_promotion(struct restore_change *c, const cluster_job *job)
 {
     if (c->has_searched)
         return check_choice(c);
+    if (!check_level(c, follower_seen_level(c->restore->follower, job)))
+        return false;
     if (c->asked.preview == NULL &&
         (c->asked.allows_stale || c->asked.is_planned || follower_staleness(c->restore->follower) == NULL))
         return true;

@@ -44,6 +44,7 @@ struct archive_follower {
     struct history_req history;
     int64_t listed_ms; /* The cluster's time at which the pass began. */
     uint64_t seen_owner;
+    uint32_t seen_level;
     struct archived_metadata_req load;
     struct metadata *archived;
     uint64_t archived_index, archived_term; /* Where the metadata log behind `archived` ends. */
@@ -120,9 +121,10 @@ static void stop(struct archive_follower *f, uint64_t bad_cut, const char *messa
     retry(f, message);
 }
 
+/* An object of a later version is intact, so the job waits for that version. */
 static void fail_read(struct archive_follower *f, int status, uint64_t bad_cut, const char *message)
 {
-    if (fetch_status_is_damage(status) || status == ERR_UNSUPPORTED_VERSION)
+    if (fetch_status_is_damage(status))
         stop(f, bad_cut, message);
     else
         retry(f, message);
@@ -481,6 +483,8 @@ static void on_catalog_loaded(struct history_req *req, int status)
     bool is_foreign = req->newest != NULL && !job_has_archive(f->job, req->newest);
     if (req->newest != NULL && !is_foreign)
         f->seen_owner = req->newest->owner;
+    if (restore_archive_level(req) != 0 && !is_foreign)
+        f->seen_level = restore_archive_level(req);
     if (status == 0)
         f->report.is_contested = history_is_contested(req);
     if (is_foreign) {
@@ -573,6 +577,7 @@ static void adopt(struct archive_follower *f, const cluster_job *job)
     if (f->report.job_id != job->id) {
         f->report = (node_report)FLOTILLA__RESTORE__REPORT__INIT;
         f->seen_owner = 0;
+        f->seen_level = 0;
     }
     if (job->n_left_out > 0 || (f->job != NULL && f->job->n_left_out > 0))
         f->filled_id = 0;
@@ -655,6 +660,11 @@ const Flotilla__Archive__Staleness *follower_staleness(const struct archive_foll
 uint64_t follower_seen_owner(const struct archive_follower *f)
 {
     return f->seen_owner;
+}
+
+uint32_t follower_seen_level(const struct archive_follower *f, const cluster_job *job)
+{
+    return f->report.job_id == job->id ? f->seen_level : 0;
 }
 
 struct archive_follower *follower_create(struct restore *r)

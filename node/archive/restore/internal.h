@@ -46,6 +46,11 @@ enum restore_phase job_phase(const cluster_job *job); /* Accepts NULL. */
  * the same ids, indexes and terms, so they must not continue the downloads. */
 bool job_has_archive(const cluster_job *job, const Flotilla__Archive__Header *h);
 bool job_leaves_out(const cluster_job *job, uint64_t raft_group_id);
+/* Returns false, and a message that names the node, if a node's program is known to lack this feature level
+ * of an archive. A node that is down counts with the program that it ran last. */
+bool restore_supports_level(const struct restore *r, uint32_t level, char message[RESTORE_MESSAGE_SIZE]);
+/* Returns the archive's feature level as far as an ended search has seen it, even a failed one, or 0. */
+uint32_t restore_archive_level(const struct history_req *history);
 /* Makes the next loop iteration check the job. */
 void restore_wake(struct restore *r);
 /* Opens a bucket with this node's keys and credentials, under the rules of bucket_open. */
@@ -117,7 +122,7 @@ struct claim {
     bool is_contested; /* See history_is_contested. */
     /* Receives 0 if the job is changing, or if the attempt should be repeated immediately. */
     void (*cb)(struct claim *claim, int status, const char *message);
-    struct bucket_req request; /* private from here */
+    struct bucket_req request;    /* private from here */
     struct section_writer writer; /* The claim owns its header. */
     struct history_req history;
 };
@@ -154,6 +159,8 @@ struct staging_state follower_staging(const struct archive_follower *f);
 const Flotilla__Archive__Staleness *follower_staleness(const struct archive_follower *f);
 /* Returns the owner of the newest cut that the follower has seen, or 0. */
 uint64_t follower_seen_owner(const struct archive_follower *f);
+/* Returns the feature level that the follower has last seen in the job's archive, or 0. */
+uint32_t follower_seen_level(const struct archive_follower *f, const cluster_job *job);
 /* May call `closed` before it returns. */
 void follower_close(struct archive_follower *f, void (*closed)(void *data), void *data);
 

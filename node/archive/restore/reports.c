@@ -163,6 +163,16 @@ __attribute__((format(printf, 2, 3))) static void note_obstacle(struct restore_s
     va_end(arguments);
 }
 
+static void note_if_down(void *data, const Flotilla__NodeRecord *node)
+{
+    struct summary *sum = data;
+    if (!cluster_node_alive(sum->restore->options.cluster, node->id))
+        note_obstacle(sum->status,
+                      "node %" PRIu32 " is down: start it or, if it is lost for good, run `flotilla cluster "
+                      "remove %" PRIu32 " --dead`",
+                      host_of_node(node->id), host_of_node(node->id));
+}
+
 static void add_node(void *data, const Flotilla__NodeRecord *node)
 {
     static const node_report none = FLOTILLA__RESTORE__REPORT__INIT;
@@ -177,14 +187,7 @@ static void add_node(void *data, const Flotilla__NodeRecord *node)
     sum->current_ms = report->current_ms < sum->current_ms ? report->current_ms : sum->current_ms;
     sum->is_final &= report->is_final;
     s->is_contested |= report->is_contested;
-    if (s->phase == RESTORE_SWITCHING)
-        return;
-    if (!cluster_node_alive(sum->restore->options.cluster, node->id))
-        note_obstacle(s,
-                      "node %" PRIu32 " is down: start it or, if it is lost for good, run `flotilla cluster "
-                      "remove %" PRIu32 " --dead`",
-                      host_of_node(node->id), host_of_node(node->id));
-    else if (report->failure[0] != '\0' && report->step == sum->job->step)
+    if (s->phase != RESTORE_SWITCHING && report->failure[0] != '\0' && report->step == sum->job->step)
         note_obstacle(s, "node %" PRIu32 ": %s", host_of_node(node->id), report->failure);
 }
 
@@ -193,10 +196,18 @@ static void summarize(const struct restore *r, const cluster_job *job, struct re
     struct summary sum = {r, job, s, INT64_MAX, INT64_MAX, true};
     int64_t now_ms = cluster_time_ms(r->options.cluster);
     uint64_t limit_ms = max_u64(LAG_LIMIT_INTERVALS * r->options.config->interval_ms, LAG_LIMIT_MIN_MS);
+    uint32_t level = follower_seen_level(r->follower, job);
+    char message[RESTORE_MESSAGE_SIZE];
+    /* A node that is too old or down comes first, because the others may only be waiting for it. */
+    if (!restore_supports_level(r, level, message))
+        note_obstacle(s, "%s", message);
+    if (s->phase != RESTORE_SWITCHING)
+        metadata_each_node(restore_metadata(r), note_if_down, &sum);
     metadata_each_node(restore_metadata(r), add_node, &sum);
     if (s->phase == RESTORE_FOLLOWING || s->phase == RESTORE_CLAIMING) {
         s->restore_point_ms = sum.restore_point_ms;
         s->is_final = sum.is_final && !s->is_contested;
+        s->raises_level = level != 0 && level < metadata_feature_level(restore_metadata(r));
         s->stale = follower_staleness(r->follower);
         s->stale_groups = s->stale != NULL ? s->stale->count : 0;
         s->lag_ms = sum.current_ms <= 0 ? -1 : now_ms > sum.current_ms ? now_ms - sum.current_ms : 0;

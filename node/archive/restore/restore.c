@@ -3,8 +3,11 @@
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/metadata_access.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { ACTIVE_CHECK_MS = 100, IDLE_CHECK_MS = 1000, SWITCH_NOTICE_MS = 300 };
@@ -59,6 +62,40 @@ int restore_open_bucket(const struct restore *r, const char *url, struct bucket 
     return bucket_open(&options, bucket, message, message_size);
 }
 
+/* ---- feature levels ---- */
+
+/* The newest cut decides for the whole archive (decision 216). */
+uint32_t restore_archive_level(const struct history_req *history)
+{
+    const Flotilla__Archive__Header *h = history->unsupported != NULL ? history->unsupported
+                                         : history->newest != NULL    ? history->newest
+                                                                      : history->found;
+    return h != NULL ? h->feature_level : 0;
+}
+
+bool restore_supports_level(const struct restore *r, uint32_t level, char message[RESTORE_MESSAGE_SIZE])
+{
+    const struct cluster *cluster = r->options.cluster;
+    if (level <= metadata_feature_level(restore_metadata(r)))
+        return true;
+    for (unsigned i = 0; i < cluster_peer_count(cluster); i++) {
+        uint32_t id = cluster_peer_at(cluster, i).id;
+        const Flotilla__NodeRecord *node = metadata_node(restore_metadata(r), host_of_node(id));
+        uint32_t max_level = cluster_node_max_feature_level(cluster, id);
+        if (max_level == 0 && node != NULL)
+            max_level = node->max_feature_level;
+        if (max_level == 0 || max_level >= level)
+            continue;
+        snprintf(message, RESTORE_MESSAGE_SIZE,
+                 "the archive has feature level %" PRIu32 ", but node %" PRIu32
+                 " supports only up to %" PRIu32
+                 "; start all nodes of this cluster with the version that wrote the archive",
+                 level, host_of_node(id), max_level);
+        return false;
+    }
+    return true;
+}
+
 /* ---- the periodic check ---- */
 
 static void on_peer_switched(void *data, struct rpc_restore completed)
@@ -100,9 +137,15 @@ static void leave_out(struct restore *r, const cluster_job *job)
 static void decide(struct restore *r, const cluster_job *job)
 {
     uint64_t version = metadata_version(restore_metadata(r));
+    char message[RESTORE_MESSAGE_SIZE];
     bool is_claiming = job_phase(job) == RESTORE_CLAIMING;
     if ((!is_claiming && job_phase(job) != RESTORE_FILLING) || !changes_may_advance(r))
         return;
+    /* A promotion that waited for a new version would fence the primary whenever someone installs that. */
+    if (is_claiming && !restore_supports_level(r, follower_seen_level(r->follower, job), message)) {
+        changes_give_up(r, *job, message);
+        return;
+    }
     /* A promotion waits for all nodes, so that a refusal names the damage of all. */
     if (reports_have_damage(r, job) && (!is_claiming || reports_are_complete(r, job, 0))) {
         leave_out(r, job);

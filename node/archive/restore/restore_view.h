@@ -90,6 +90,8 @@ struct restore_status {
      * restore point.
      */
     bool is_final;
+    bool
+        raises_level; /* The standby's feature level is above the archive's, which a promotion would raise. */
     bool is_contested;     /* The standby may be following a copy of the primary. */
     uint32_t stale_groups; /* Partitions that are restored to an earlier instant. */
     const Flotilla__Archive__Staleness

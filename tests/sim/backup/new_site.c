@@ -265,6 +265,22 @@ static bool await_convergence(struct site *s)
 
 /* ---- the machines ---- */
 
+/* Until a node's new version is in the metadata, a fault would make it count as too old for a promotion. */
+static bool has_recorded_next(struct sim_cluster *c)
+{
+    CLUSTER_FOR_EACH_NODE (n, c) {
+        if (!cluster_node_is_up(n))
+            return false;
+        for (unsigned i = 0; i < c->count; i++) {
+            const Flotilla__NodeRecord *record =
+                metadata_node(cluster_metadata(n->node->cluster), c->nodes[i].id);
+            if (record == NULL || record->max_feature_level < CLUSTER_NEXT_LEVEL)
+                return false;
+        }
+    }
+    return true;
+}
+
 /* The archive may have the next feature level. Half of the sites are founded below it, and must then raise
  * their own. */
 static void found_site(struct site *s, unsigned count)
@@ -278,6 +294,9 @@ static void found_site(struct site *s, unsigned count)
     for (uint64_t end_ms = run_now_ms(s->run) + FOUNDING_MS; run_now_ms(s->run) < end_ms && step(s);)
         ;
     cluster_install_next(c);
+    for (uint64_t end_ms = run_now_ms(s->run) + PROGRESS_MS;
+         run_now_ms(s->run) < end_ms && step(s) && !has_recorded_next(c);)
+        ;
     s->has_older_level = true;
 }
 

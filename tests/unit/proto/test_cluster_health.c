@@ -74,6 +74,23 @@ static void test_core_that_one_node_cannot_reach_is_a_link_problem(void **state)
     assert_null(problem_text(1, "code"));
 }
 
+static void test_standby_is_not_advised_to_raise_its_level(void **state)
+{
+    static char role[] = "standby";
+    (void)state;
+    for (size_t i = 0; i < NODES; i++) {
+        statuses[i].role = role;
+        statuses[i].feature_level = 1;
+        views[i][i].max_feature_level = i == 0 ? 1 : 2;
+    }
+    result = cluster_health_describe(reports, NODES, false);
+    assert_string_equal(problem_text(0, "advice"), "Install the new version on the other nodes.");
+    json_decref(result);
+    views[0][0].max_feature_level = 2;
+    result = cluster_health_describe(reports, NODES, false);
+    assert_null(problem_text(0, "code"));
+}
+
 static void test_health_without_metadata_has_no_counts(void **state)
 {
     (void)state;
@@ -149,6 +166,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_health_without_report_of_running_leader_has_no_total, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_health_without_metadata_has_no_counts, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_standby_is_not_advised_to_raise_its_level, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_core_that_one_node_cannot_reach_is_a_link_problem, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_health_prefers_report_of_node_that_knows_the_controller, set_up,

@@ -37,6 +37,9 @@ static const struct field status_fields[] = {
     BOOLEAN("final", REQUIRED,
             "True if the primary was demoted, and acknowledged nothing after the restore point."),
     CONTESTED_FIELD,
+    BOOLEAN("raises_feature_level", OPTIONAL,
+            "True if the standby's feature level is above its primary's, so that a promotion raises the "
+            "archive's."),
     INTEGER("stale_partitions", REQUIRED, "The number of partitions that are restored to an earlier time."),
     INTEGER("stale_ms", OPTIONAL, "The time of a later state in which some partitions are behind the rest."),
     STALE_STATE_FIELD,
@@ -121,6 +124,8 @@ static void respond(struct api_call *call, const struct restore_preview *preview
     set_left_out(result, &s);
     if (s.is_contested)
         json_object_set_new(result, "contested", json_true());
+    if (s.raises_level)
+        json_object_set_new(result, "raises_feature_level", json_true());
     set_text(result, "promotion_failure", s.promotion_failure);
     remote_copy_describe(call, result);
     stale_state_describe(s.stale, result);

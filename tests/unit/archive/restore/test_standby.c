@@ -245,14 +245,18 @@ static void test_standby_does_not_mix_archives_of_two_clusters(void **state)
 
 /* ---- feature levels ---- */
 
+static void install(struct local_nodes *c, unsigned index, uint32_t max_level)
+{
+    local_nodes_stop_node(c, index, false);
+    local_nodes_env(c, index)->max_feature_level = max_level;
+    local_nodes_start_node(c, index);
+    run_ms(c, SETTLE_MS);
+}
+
 static void install_next_version(struct local_nodes *c)
 {
-    for (unsigned i = 0; i < c->count; i++) {
-        local_nodes_stop_node(c, i, false);
-        local_nodes_env(c, i)->max_feature_level++;
-        local_nodes_start_node(c, i);
-    }
-    run_ms(c, SETTLE_MS);
+    for (unsigned i = 0; i < c->count; i++)
+        install(c, i, local_nodes_env(c, i)->max_feature_level + 1);
 }
 
 static void upgrade(struct local_nodes *c)
@@ -262,20 +266,87 @@ static void upgrade(struct local_nodes *c)
     run_ms(c, SETTLE_MS);
 }
 
-static void test_old_standby_waits_at_higher_level_and_continues_after_upgrade(void **state)
+#define OLD_NODE "node 3 supports only"
+
+static void install_on_two_nodes(void)
+{
+    install(&host, 0, FEATURE_LEVEL_MAX + 1);
+    install(&host, 1, FEATURE_LEVEL_MAX + 1);
+}
+
+static void expect_rejection_by_all_nodes(const char *operation)
+{
+    for (unsigned i = 0; i < 2 * host.count; i++) {
+        struct client client;
+        local_nodes_connect(&host, i / 2, &client);
+        int error = client_run(&client, NULL, operation, "{'dry_run': %s}", i % 2 == 0 ? "true" : "false");
+        assert_int_equal(error, ERR_UNSUPPORTED_VERSION);
+        assert_non_null(strstr(client.message, OLD_NODE));
+        client_close(&client);
+    }
+}
+
+static void test_old_node_prevents_restore_until_it_is_upgraded(void **state)
 {
     (void)state;
-    open_standby(&host, 1);
+    upgrade(&primary);
+    open_cluster(&host, 3);
+    install_on_two_nodes();
+    expect_rejection_by_all_nodes("startRestore");
+    install(&host, 2, FEATURE_LEVEL_MAX + 1);
+    succeed(&host, "startRestore", "{}");
+    await_switch(&host);
+    expect_last_batch(&host, "first", 0);
+}
+
+static void test_restore_waits_for_node_that_is_rolled_back(void **state)
+{
+    (void)state;
+    upgrade(&primary);
+    open_cluster(&host, 3);
+    install_next_version(&host);
+    succeed(&host, "startRestore", "{}");
+    install(&host, 2, FEATURE_LEVEL_MAX);
+    run_ms(&host, SETTLE_MS);
+    assert_int_equal(status_of(&host).phase, RESTORE_FILLING);
+    assert_non_null(strstr(status_of(&host).obstacle, OLD_NODE));
+    install(&host, 2, FEATURE_LEVEL_MAX + 1);
+    await_switch(&host);
+    expect_last_batch(&host, "first", 0);
+}
+
+static void test_old_node_prevents_promotion_and_none_happens_later(void **state)
+{
+    (void)state;
+    open_standby(&host, 3);
+    install_on_two_nodes();
     upgrade(&primary);
     archive_batch("second", RECORDS);
+    succeed(&host, "promoteStandby", "{}"); /* The standby has not seen the new level yet. */
+    run_ms(&host, SETTLE_MS);
+    assert_non_null(strstr(status_of(&host).promotion_failure, OLD_NODE));
+    assert_non_null(strstr(status_of(&host).obstacle, OLD_NODE));
+    expect_rejection_by_all_nodes("promoteStandby");
+
+    install(&host, 2, FEATURE_LEVEL_MAX + 1);
+    run_ms(&host, 5 * SETTLE_MS);
+    assert_int_equal(status_of(&host).phase, RESTORE_FOLLOWING);
+    assert_string_equal(status_of(&host).obstacle, "");
+    assert_false(status_of(&host).raises_level);
     succeed(&host, "promoteStandby", "{}");
-    run_ms(&host, 40000);
-    assert_non_null(strstr(status_of(&host).obstacle, "but this flotillad supports only"));
-    run_ms(&primary, SETTLE_MS);
-    assert_int_equal(status_of(&primary).role, ROLE_PRIMARY);
-    upgrade(&host);
     await_switch(&host);
     expect_last_batch(&host, "second", RECORDS);
+}
+
+static void test_standby_names_the_down_node_that_holds_back_its_level(void **state)
+{
+    (void)state;
+    open_standby(&host, 3);
+    install_next_version(&host);
+    local_nodes_stop_node(&host, 2, false);
+    upgrade(&primary);
+    run_ms(&host, 2 * SETTLE_MS);
+    assert_non_null(strstr(status_of(&host).obstacle, "node 3 is down"));
 }
 
 static void test_standby_raises_its_level_to_that_of_the_archive_and_no_further(void **state)
@@ -297,6 +368,7 @@ static void promote_standby_of_higher_level(void)
 {
     open_standby(&host, 1);
     upgrade(&host);
+    assert_true(status_of(&host).raises_level);
     succeed(&host, "promoteStandby", "{}");
     await_switch(&host);
     expect_last_batch(&host, "first", 0);
@@ -354,7 +426,10 @@ int main(int argc, char **argv)
         TEST(test_promotion_with_dead_node_waits_for_its_removal),
         TEST(test_refused_promotion_does_not_supersede_primary_later),
         TEST(test_standby_does_not_mix_archives_of_two_clusters),
-        TEST(test_old_standby_waits_at_higher_level_and_continues_after_upgrade),
+        TEST(test_old_node_prevents_restore_until_it_is_upgraded),
+        TEST(test_restore_waits_for_node_that_is_rolled_back),
+        TEST(test_old_node_prevents_promotion_and_none_happens_later),
+        TEST(test_standby_names_the_down_node_that_holds_back_its_level),
         TEST(test_standby_raises_its_level_to_that_of_the_archive_and_no_further),
         TEST(test_promotion_at_higher_level_fences_running_primary),
         TEST(test_clone_needs_the_level_of_its_restore_point),
