@@ -321,3 +321,9 @@ void fake_rpc_notify_observers(struct fake_world *w, uint32_t node_id)
         }
     }
 }
+
+bool rpc_is_too_old(const struct rpc *rpc, char *message, size_t size)
+{
+    (void)rpc, (void)message, (void)size;
+    return false;
+}
