@@ -50,7 +50,7 @@ under_traffic() {
     read -r -u "${TRAFFIC[0]}" || fail "the clients did not start"
     "${@:2}"
     echo >&"${TRAFFIC[1]}"
-    wait $clients || fail "messages were lost or repeated"
+    wait $clients || fail "a client failed, or messages were lost or repeated"
 }
 
 # cluster_runs LEVEL old|new...: succeeds if the test's `tool` shows a healthy cluster with this feature level and these programs.

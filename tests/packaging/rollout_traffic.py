@@ -2,8 +2,8 @@
 """rollout_traffic.py HOST,...: three clients each send 20 messages a second and receive them. It writes a line once they run,
 and stops them when it reads one (see under_traffic in common.sh).
 
-Prints each client's longest time from when a message was due until it arrived. Fails if a message is lost, or repeated in a topic.
-Without an argument, it only installs the clients.
+Prints each client's longest time from when a message was due until it arrived. Fails if a sender fails, or if a message is lost,
+or repeated in a topic. Without an argument, it only installs the clients.
 """
 import glob
 import itertools
@@ -122,7 +122,8 @@ class Traffic:
         self.label = kind.__name__.lower()
         self.client = kind(f"{self.label}-{int(time.time())}")
         self.start, self.sent, self.repeated, self.arrivals = time.time(), 0, 0, {}
-        self.sender = background(self.send)
+        self.has_sent_all = False
+        background(self.send)
         background(self.receive)
 
     def due(self, number):
@@ -132,6 +133,7 @@ class Traffic:
         while not finished.wait(max(0, self.due(self.sent) - time.time())):
             self.client.send(self.sent)
             self.sent += 1
+        self.has_sent_all = True
 
     def receive(self):
         for number in map(int, self.client.receive()):
@@ -142,7 +144,7 @@ class Traffic:
         return int((time.time() - self.start - 1) * RATE) in self.arrivals
 
     def is_complete(self):
-        return not self.sender.is_alive() and len(self.arrivals) == self.sent
+        return self.has_sent_all and len(self.arrivals) == self.sent
 
     def report(self, since):
         """Returns true if the messages arrived as the protocol promises."""
@@ -150,6 +152,8 @@ class Traffic:
         delay, due = max(delays, default=(float("inf"), since))
         print(f"{self.label}: longest pause {delay:.2f} s at {time.strftime('%T', time.localtime(due))}; {self.sent} sent, "
               f"{self.sent - len(self.arrivals)} missing, {self.repeated} repeated", flush=True)
+        if not self.has_sent_all:
+            print(f"{self.label}: the sender has failed or is blocked", flush=True)
         return self.is_complete() and (self.client.may_repeat or not self.repeated)
 
 
