@@ -249,7 +249,7 @@ static void check_node(struct survey *s, const Flotilla__NodeStatus *status, boo
     uint32_t id = info_of(status)->id;
     const Flotilla__ClusterStatusResponse *m = report_of(s, id)->status;
     if (is_too_old(s, status)) {
-        problem_derive(s, id, m == NULL ? "node_down" : "link_down",
+        problem_derive(s, id, m == NULL ? "node_down" : "version_too_old",
                        "Install the version that the other nodes run, and restart the node.",
                        "its version is too old for the cluster: it supports only feature level %u",
                        own_view(s, status)->max_feature_level);
@@ -261,10 +261,8 @@ static void check_node(struct survey *s, const Flotilla__NodeStatus *status, boo
     }
     for (size_t i = 0; i < m->n_problems && i < NODE_PROBLEMS_MAX; i++) {
         const Flotilla__NodeProblem *p = m->problems[i];
-        /* A missing majority is reported once for the cluster instead of once per node, unless the node's
-         * version is the cause. Only the text shows that. */
-        bool is_repeated = !has_majority && strcmp(p->code, "no_majority") == 0 &&
-                           strstr(p->message, "feature level") == NULL;
+        /* A missing majority is reported once for the cluster instead of once per node. */
+        bool is_repeated = !has_majority && strcmp(p->code, "no_majority") == 0;
         if (!concerns_role(p) && !is_repeated)
             problem_add(s, id, p->code, p->warning, p->message, p->advice);
     }

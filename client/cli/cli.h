@@ -17,7 +17,7 @@ enum cli_exit {
     CLI_OK = 0,
     CLI_FAILED = 1,      /* The operation was rejected or failed. */
     CLI_USAGE = 2,       /* The command line is invalid. */
-    CLI_UNREACHABLE = 3, /* No node of the cluster responded. */
+    CLI_UNREACHABLE = 3, /* No node responded, or the operation did not finish in time. */
     CLI_DATA_LOSS = 4,   /* A check found lost, duplicated, reordered or corrupt data. */
     CLI_UNHEALTHY = 5,   /* `cluster status` or `backup status` found a problem. */
     CLI_INTERRUPTED = 130,

@@ -19,6 +19,8 @@ enum problem_severity {
       "For a new cluster, start every node. If disks were lost, see docs/how-to/lost-majority.md.")          \
     X(JOINING, "joining", NOT_READY,                                                                         \
       "Wait. If this lasts, check that the other nodes can reach this node's peer port.")                    \
+    X(VERSION_TOO_OLD, "version_too_old", NOT_READY,                                                         \
+      "Install the version that the other nodes run, and restart the node.")                                 \
     X(NO_MAJORITY, "no_majority", NOT_READY,                                                                 \
       "Start the other nodes, or repair the network to their peer ports. Check that their versions match.")  \
     X(NO_CONTROLLER, "no_controller", NOT_READY,                                                             \

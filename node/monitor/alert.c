@@ -61,6 +61,7 @@ static const struct alert_rule rules[] = {
     {"out_of_sync", ALERT_ON_NODE, WARNING, 30000, 10000, "how-to/troubleshoot.md#a-slow-disk", NULL},
     {"awaiting_bootstrap", ALERT_ON_NODE, ERROR, 10000, 400,
      "how-to/troubleshoot.md#a-new-cluster-does-not-form", NULL},
+    {"version_too_old", ALERT_ON_NODE, ERROR, 2000, 400, "how-to/upgrade.md#install-the-new-version", NULL},
     {"no_majority", ALERT_ON_NODE, ERROR, 2000, 400, "how-to/lost-majority.md", NULL},
     {"no_controller", ALERT_ON_NODE, ERROR, 5000, 400, "reference/alerts.md#problem-codes", NULL},
     {"core_unresponsive", ALERT_ON_NODE, ERROR, 5000, 1400, "reference/alerts.md#problem-codes", NULL},

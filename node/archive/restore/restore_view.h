@@ -90,12 +90,10 @@ struct restore_status {
      * restore point.
      */
     bool is_final;
-    bool
-        raises_level; /* The standby's feature level is above the archive's, which a promotion would raise. */
+    bool raises_level;     /* A promotion would raise the archive's feature level to the standby's. */
     bool is_contested;     /* The standby may be following a copy of the primary. */
     uint32_t stale_groups; /* Partitions that are restored to an earlier instant. */
-    const Flotilla__Archive__Staleness
-        *stale;                       /* Names them, or is NULL. Valid until the next loop iteration. */
+    const Flotilla__Archive__Staleness *stale; /* Names them, or NULL. Valid in this loop iteration. */
     int64_t stale_ms;                 /* The time of a later state that only `allows_stale` restores, or 0. */
     uint64_t done_bytes, total_bytes; /* Sums over the nodes. */
     /* For a standby: how long ago every node had all that the archive had; -1 if that is unknown. */

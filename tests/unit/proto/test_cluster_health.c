@@ -151,7 +151,7 @@ static void test_report_of_only_the_rejected_node_names_its_version(void **state
 {
     Flotilla__NodeProblem rejected = FLOTILLA__NODE_PROBLEM__INIT, *problems[] = {&rejected};
     (void)state;
-    rejected.code = "no_majority";
+    rejected.code = "version_too_old";
     rejected.message = "the cluster needs feature level 2";
     statuses[0].problems = problems;
     statuses[0].n_problems = 1;
