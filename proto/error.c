@@ -148,11 +148,11 @@ int error_from_errno(int errnum)
         return ERR_TOO_MANY_FILES;
     case EMSGSIZE:
     case E2BIG:
-    case EOVERFLOW:
         return ERR_TOO_LARGE;
     case EOPNOTSUPP:
     case ENOSYS:
     case EXDEV:
+    case EOVERFLOW:
         return ERR_UNSUPPORTED;
     case EINTR:
     case EAGAIN:
