@@ -75,6 +75,7 @@ uint32_t restore_archive_level(const struct history_req *history)
 
 bool restore_supports_level(const struct restore *r, uint32_t level, char message[RESTORE_MESSAGE_SIZE])
 {
+    static const char if_lost[] = ". If that node is lost for good, run `flotilla cluster remove ID --dead`";
     const struct cluster *cluster = r->options.cluster;
     if (level <= metadata_feature_level(restore_metadata(r)))
         return true;
@@ -89,8 +90,8 @@ bool restore_supports_level(const struct restore *r, uint32_t level, char messag
         snprintf(message, RESTORE_MESSAGE_SIZE,
                  "the archive has feature level %" PRIu32 ", but node %" PRIu32
                  " supports only up to %" PRIu32
-                 "; start all nodes of this cluster with the version that wrote the archive",
-                 level, host_of_node(id), max_level);
+                 "; start all nodes of this cluster with the version that wrote the archive%s",
+                 level, host_of_node(id), max_level, cluster_node_alive(cluster, id) ? "" : if_lost);
         return false;
     }
     return true;

@@ -349,6 +349,24 @@ static void test_standby_names_the_down_node_that_holds_back_its_level(void **st
     assert_non_null(strstr(status_of(&host).obstacle, "node 3 is down"));
 }
 
+static void test_standby_is_promoted_after_removing_lost_node_of_old_version(void **state)
+{
+    (void)state;
+    open_standby(&host, 3);
+    install_on_two_nodes();
+    local_nodes_stop_node(&host, 2, false);
+    upgrade(&primary);
+    archive_batch("second", RECORDS);
+    run_ms(&host, 2 * SETTLE_MS);
+    assert_non_null(strstr(status_of(&host).obstacle, OLD_NODE));
+    assert_non_null(strstr(status_of(&host).obstacle, "--dead"));
+    succeed(&host, "removeDeadNode", "{'node': 3}");
+    run_ms(&host, 5 * SETTLE_MS);
+    succeed(&host, "promoteStandby", "{}");
+    await_switch(&host);
+    expect_last_batch(&host, "second", RECORDS);
+}
+
 static void test_standby_raises_its_level_to_that_of_the_archive_and_no_further(void **state)
 {
     (void)state;
@@ -430,6 +448,7 @@ int main(int argc, char **argv)
         TEST(test_restore_waits_for_node_that_is_rolled_back),
         TEST(test_old_node_prevents_promotion_and_none_happens_later),
         TEST(test_standby_names_the_down_node_that_holds_back_its_level),
+        TEST(test_standby_is_promoted_after_removing_lost_node_of_old_version),
         TEST(test_standby_raises_its_level_to_that_of_the_archive_and_no_further),
         TEST(test_promotion_at_higher_level_fences_running_primary),
         TEST(test_clone_needs_the_level_of_its_restore_point),
