@@ -13,8 +13,8 @@ import observed
 
 BASELINES = pathlib.Path(__file__).resolve().parent / "baselines"
 INTERFACES = {facts.__name__: facts for facts in (
-    declared.applying, declared.chart, declared.codes, declared.commands, declared.http, declared.library, declared.numbers,
-    declared.protobuf, declared.settings, observed.json_output, observed.metrics)}
+    declared.applying, declared.chart, declared.codes, declared.commands, declared.files, declared.http, declared.library,
+    declared.numbers, declared.protobuf, declared.settings, observed.json_output, observed.metrics)}
 
 
 def check(name, writes):

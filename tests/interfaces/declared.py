@@ -45,24 +45,51 @@ def source(*patterns):
     return "".join(path.read_text() for pattern in patterns for path in sorted(ROOT.glob(pattern)))
 
 
-# ---- settings, codes and commands ----
+def described_facts(where, text, verb="accepts"):
+    """Yields the choices that a help text lists, as in "a, b or c", and a default that is a single word or number."""
+    for default in re.findall(r"(?<!a )default(?: is|:) (\S+?)(?:\)|\.?$|[,.] )|(\w+)(?:, which is| \()(?: ?the )?default\b(?!:)", text):
+        yield f"{where} defaults to {''.join(default)}"
+    lists = re.findall(r"\(([\w-]+(?:, [\w-]+)+)\)$", text)
+    for clause in re.split(r"[.;:] ", re.sub(r" \(.*?\)|, which [^,]*|, each also[^;]*|default: .*|, UTC TIME", "", text).replace("; or", ", or")):
+        lists += re.findall(r"^(?:[Oo]nly |Otherwise |hash |set )?((?:[\w-]+, )*[\w-]+(?:,? or [\w-]+)+)(?:[.,]| instead| if | to |$)", clause)
+    yield from (f"{where} {verb} {word}" for word in re.findall(r"[\w-]+", " ".join(lists)) if word not in ("or", "-5m", "OFFSET"))
+
+
+# ---- settings, codes, commands and files ----
 
 def settings():
     return table("settings")
 
 
 def codes():
-    return table("codes")
+    derived = re.findall(r'problem_(?:add|derive)\(\s*s,[^,]+,([^,]+)', source("proto/cluster_health.c"))
+    return table("codes") + [f"problem {code}" for code in re.findall(r'"(\w+)"', "".join(derived))]
 
 
 def commands():
-    yield from table("commands")
+    for line in table("commands"):
+        if "\t" in line:
+            option, argument, text = line.split("\t")
+            yield from described_facts(option, argument.replace("|", " or ") + ". " + text)
+        else:
+            yield line
     yield from (f"flotillad --{name}" for name in re.findall(r'strcmp\(name, "([a-z-]+)"\)', source("node/config/config.c")))
-    variables = re.findall(r'(?:"|export )(FLOTILLA_\w*[A-Z])["=]', source("client/cli/**/*.[ch]", "client/context/*.c", "node/config/*.c"))
+    variables = re.findall(r'(?:"|export )(FLOTILLA_\w*[A-Z]|FLOTILLAD)["=]', source("client/cli/**/*.[ch]", "client/context/*.c", "node/config/*.c"))
     of_settings = {"FLOTILLA_" + name.upper().replace("-", "_") for name in re.findall(r"^node (\S+):", "\n".join(settings()), re.M)}
     yield from (f"variable {name}" for name in set(variables) - of_settings)
     yield from (f"variable of a job: {part}" for part in re.findall(r'"([A-Z_]+)"', source("client/cli/queues/job.c")))
     yield from enum_values(source("client/cli/cli.h", "node/app/main.c"), lambda name, _: name in ("cli_exit", "exit_status"))
+
+
+def files():
+    """Covers the keys and choices of the files for `apply`, `pipe` and contexts. A section is named after the function that reads it."""
+    for kind, path in ("apply", "node/api/definitions/file_read.c"), ("pipe", "client/cli/pipe/plan.c"):
+        for section, body in re.findall(r"^\w[^(\n]*?(\w+)\([^{;]*^\{(.*?)^\}", source(path), re.S | re.M):
+            lists = re.findall(r'const \w+\[\w*\] = \{[^}]*|read_choice\(.*|strcmp\([^"\n]*"[^"]*"', body)
+            yield from (f"{kind} {section.removeprefix('read_')}: {word}" for word in re.findall(r'(?<=")[\w-]+(?=")|HEADER_\w+', " ".join(lists)))
+    steps = re.search(r"step_names\[\w+\] = \{[^}]*", source("client/cli/pipe/*.c"))[0]
+    yield from (f"pipe step: {name}" for name in re.findall(r'"(.*?)"', steps))
+    yield from (f"context: {key}" for key in re.findall(r'^ +\{"(\w+)",', source("client/context/profile.c"), re.M))
 
 
 # ---- JSON schemas ----
@@ -72,6 +99,7 @@ def schema_facts(where, schema, is_input, is_required=False):
     limits = [f"{key}={schema[key]}" for key in ("minimum", "maximum", "minLength", "maxLength", "pattern") if is_input and key in schema]
     yield " ".join([f"{where}:", *([types] if isinstance(types, str) else types), *limits, "always" if is_required and not is_input else ""])
     yield from (f"{where} accepts {value}" for value in schema.get("propertyNames", schema).get("enum", []))
+    yield from described_facts(where, schema.get("description", ""), "accepts" if is_input else "may be")
     required = sorted(schema.get("required", []))
     if is_input and "properties" in schema:
         yield f"{where} requires {', '.join(required) or 'nothing'}"

@@ -131,6 +131,8 @@ static void print_option(const char *command, const struct cli_option *o)
     }
     if (o->letter != 0)
         printf("%s --%s is also -%c\n", command, o->name, o->letter);
+    printf("%s --%s\t%s\t%s\n", command, o->name, o->argument != NULL ? o->argument : "",
+           o->help != NULL ? o->help : ""); /* declared.py reads choices and defaults from these. */
     printf("%s --%s: %s", command, o->name, types[o->kind]);
     char text[256];
     if (cli_option_default(o, text, sizeof(text))[0] != '\0')
