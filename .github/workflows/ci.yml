@@ -90,6 +90,11 @@ jobs:
       - run: ./run test --stage "$STAGE"
         env:
           STAGE: ${{ matrix.stage }}
+      - id: skips
+        name: Fail if a test was skipped # Only packaging/kubernetes may be, because GitHub's machines have no cgroup v1.
+        run: |
+          find build/results -name results -type f -exec cat {} + |
+            awk '$2 == "Skipped" && $1 != "packaging/kubernetes" { print $1, "was skipped"; failed = 1 } END { exit failed }'
       - *results
 
   seeds:
