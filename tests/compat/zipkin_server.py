@@ -13,7 +13,7 @@ WAIT_S = 600  # Only for a hang. The server can start slowly on a busy machine.
 class Zipkin:
     def __init__(self, jar, variables, options=(), log=subprocess.DEVNULL):
         self.port = free_port()
-        self.process = subprocess.Popen(["java", "-Xmx256m", "-jar", jar, "--logging.level.root=ERROR", *options],
+        self.process = subprocess.Popen(["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-jar", jar, "--logging.level.root=ERROR", *options],
                                         env=dict(os.environ, QUERY_PORT=str(self.port), **variables), stdout=log, stderr=log)
 
     def traces(self):

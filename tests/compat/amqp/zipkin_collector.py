@@ -6,11 +6,12 @@
     two-instances:  both running servers get a share of further spans, and together store each span once"""
 import contextlib
 import sys
+import time
 
 import pika
 
-from support import URLS, run_features, wait_for
-from zipkin_server import Zipkin, spans, wait_for_traces
+from support import URLS, run_features
+from zipkin_server import WAIT_S, Zipkin, spans, wait_for_traces
 
 QUEUE = "zipkin"
 SPANS = 300
@@ -24,8 +25,14 @@ def send_spans():
 
 def start_servers():
     for url in (URLS * 2)[len(servers):2]:
-        servers.append(Zipkin(sys.argv[1], dict(RABBIT_URI=url, RABBIT_QUEUE=QUEUE)))
+        servers.append(Zipkin(sys.argv[1], dict(RABBIT_URI=url, RABBIT_QUEUE=QUEUE), log=sys.stderr))
         cleanup.callback(servers[-1].stop)
+    end = time.monotonic() + WAIT_S
+    while (count := channel.queue_declare(QUEUE, passive=True).method.consumer_count) != 2:
+        statuses = [server.process.poll() for server in servers]
+        if statuses != [None, None] or time.monotonic() > end:
+            sys.exit("the queue has %d consumers; exit statuses of the servers: %s" % (count, statuses))  # The caller shows their logs.
+        time.sleep(0.2)
 
 
 def check_traces():
@@ -40,7 +47,6 @@ def test_down():
 
 def test_two_instances():
     start_servers()
-    wait_for(lambda: channel.queue_declare(QUEUE, passive=True).method.consumer_count == 2, "both collectors")
     first = len(sent)
     send_spans()
     check_traces()
