@@ -22,6 +22,7 @@ enum letter_target {
     /* It also loses the headers that need a right to subjects, because no session could prove that right. */
     LETTER_TO_GUARDED_SUBJECTS,
     LETTER_TO_QUEUE,
+    LETTER_TO_UNKNOWN, /* This node's metadata lacks the target, so the letter cannot be composed. */
 };
 
 struct letter_input {

@@ -39,14 +39,15 @@ static int compose(struct mover *m, const struct leg *leg)
     struct departure departure;
     if (!mover_find_departure(m, move->key, &departure))
         return ERR_NOT_FOUND;
-    if (source == NULL)
-        return RECORD_LOADING; /* The metadata is behind, or the engine is about to drop the queue. */
+    enum letter_target target = mover_target_of(m, leg->target->log_id);
+    if (source == NULL || target == LETTER_TO_UNKNOWN)
+        return RECORD_LOADING; /* The metadata is behind, or a deletion is about to end the leg. */
     if (leg->is_advisory)
         return move_advisory_compose(m, &departure, source);
     return mover_compose(m, (struct letter_input){.departure = &departure,
                                                   .queue = source->name,
                                                   .envelope = &move->envelope,
-                                                  .target = mover_target_of(m, leg->target->log_id)});
+                                                  .target = target});
 }
 
 static bool awaits_advisory(const struct move *move)
@@ -140,6 +141,9 @@ void move_send_plan(struct mover *m)
 {
     struct list *busy = &m->ahead.busy_targets;
     size_t count = 0, in_flight_bytes = 0, sent_bytes = 0;
+    /* A letter's form depends on its target and on the access rules, which a new leader may not know yet. */
+    if (list_empty(busy) || !m->runtime->may_route(m->runtime->data))
+        return;
     LIST_FOR_EACH (node, busy) {
         const struct target_progress *p = &LIST_ITEM(node, struct move_target, node)->progress;
         in_flight_bytes += mover_now_ms(m) < p->retry_ms ? p->in_flight_bytes : 0;

@@ -161,7 +161,7 @@ enum letter_target mover_target_of(const struct mover *m, uint64_t log_id)
     const struct partition_meta *partition;
     const struct topic_meta *topic = metadata_topic_by_group(metadata, log_id, &partition);
     if (topic == NULL)
-        return (log_id & QUEUE_LOG_TRANSIENT) != 0 ? LETTER_TO_QUEUE : LETTER_TO_TOPIC;
+        return (log_id & QUEUE_LOG_TRANSIENT) != 0 ? LETTER_TO_QUEUE : LETTER_TO_UNKNOWN;
     if (topic->queue_id != 0)
         return LETTER_TO_QUEUE;
     bool has_rules = acl_table_count(metadata_acls(metadata)) > 0;

@@ -593,6 +593,44 @@ static void test_dead_letter_without_route_waits_for_current_metadata(void **sta
     assert_string_equal(world_ids(w, "late"), "0-2");
 }
 
+/* Leaves three committed legs from "q" to "late" that the mover has not sent. */
+static struct rig *route_without_sending(struct world *w)
+{
+    world_create_queue(w, "q", "max-length=0;" FANOUT);
+    create_bound(w, "amq.fanout", "late", "", "");
+    world_log(w, "late", 0)->has_no_leader = true;
+    world_publish(w, "q", 0, 3, false);
+    world_run(w, 200);
+    world_log(w, "late", 0)->has_no_leader = false;
+    return world_rig(w, "q");
+}
+
+static void test_routed_letter_waits_for_current_metadata(void **state)
+{
+    struct world *w = *state;
+    struct rig *source = route_without_sending(w);
+    source->metadata_is_stale = true;
+    world_run(w, 1000);
+    assert_int_equal(w->move_frames, 0);
+    source->metadata_is_stale = false;
+    world_settle(w);
+    assert_string_equal(world_ids(w, "late"), "0-2");
+}
+
+static void test_routed_letter_waits_until_its_target_is_known(void **state)
+{
+    struct world *w = *state, *earlier = world_start(1);
+    struct rig *source = route_without_sending(w);
+    world_create_queue(earlier, "q", "max-length=0;" FANOUT);
+    source->metadata = earlier->metadata;
+    world_run(w, 1000);
+    source->metadata = w->metadata;
+    world_stop(earlier);
+    assert_int_equal(w->move_frames, 0);
+    world_settle(w);
+    assert_string_equal(world_ids(w, "late"), "0-2");
+}
+
 static void test_dead_letter_with_too_costly_routing_waits_for_simpler_bindings(void **state)
 {
     struct world *w = *state;
@@ -792,6 +830,8 @@ int main(void)
         TEST(test_move_frame_malformed_is_rejected),
         TEST(test_operations_truncated_are_corrupt),
         TEST(test_dead_letter_without_route_waits_for_current_metadata),
+        TEST(test_routed_letter_waits_for_current_metadata),
+        TEST(test_routed_letter_waits_until_its_target_is_known),
         TEST(test_dead_letter_with_too_costly_routing_waits_for_simpler_bindings),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
