@@ -122,6 +122,8 @@ struct lease_settlement {
     /* The node itself settles a message that it has just delivered. No client could repeat that, so a full
      * pool does not reject it. The queue's limit on open messages bounds such settlements. */
     bool completes_delivery;
+    /* If true, an ended lease is ERR_LEASE_LOST even if an attempt of this settlement may have ended it. */
+    bool may_be_late;
 };
 
 /* Copies the settlement. A node's settlements for one partition take effect in the order of the calls, and

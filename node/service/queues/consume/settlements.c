@@ -21,6 +21,7 @@ struct settlement {
     void *data;
     struct fair_hold hold; /* Closed for a return. */
     int64_t *held_ms;      /* May be NULL. It is valid until `done` has run. */
+    bool may_be_late;
 };
 
 struct settle_batch {
@@ -91,7 +92,7 @@ void settlements_fail(struct lease_partition *p, int status)
 static int status_of_loss(const struct settle_batch *b, const struct settlement *s)
 {
     bool is_repeatable = s->wire.outcome == OUTCOME_DONE || s->wire.outcome == OUTCOME_EXTEND;
-    return b->attempts == 1 || is_repeatable ? ERR_LEASE_LOST : ERR_OUTCOME_UNKNOWN;
+    return b->attempts == 1 || is_repeatable || s->may_be_late ? ERR_LEASE_LOST : ERR_OUTCOME_UNKNOWN;
 }
 
 static void on_settled(struct log_request *request, const Flotilla__QueueResult *result,
@@ -248,7 +249,8 @@ int lease_settle(const struct session *session, const struct lease_settlement *s
     uint32_t index;
     if (!queue_logs_find(&c->logs, message->partition, message->offset, &index))
         return view_missing_error(r->service, ERR_INVALID_ARGUMENT);
-    struct settlement s = {FLOTILLA__DETACHED_SETTLEMENT__INIT, done, data, {0}, settlement->held_ms};
+    struct settlement s = {FLOTILLA__DETACHED_SETTLEMENT__INIT, done, data, .held_ms = settlement->held_ms,
+                           .may_be_late = settlement->may_be_late};
     if (settlement->completes_delivery)
         fair_hold_open(&s.hold, sessions_pool(session->sessions, POOL_SETTLEMENT_BYTES),
                        session_pool_user(session));

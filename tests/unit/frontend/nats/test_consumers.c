@@ -559,14 +559,38 @@ static void test_filtered_consumer_removes_no_other_subject(void **state)
     assert_int_equal(count_messages(""), 53);
 }
 
-static void test_pull_and_acknowledgement_survive_an_election(void **state)
+/* Returns the id of the stream's leader. */
+static uint32_t connect_to_followers(void **state)
 {
-    publish("a");
-    CREATE(DURABLE ",'filter_subject':'*.a'");
     const struct service *s = &cluster.nodes[0]->service;
     uint32_t leader_id = view_live_leader(s, metadata_topic(view_metadata(s), stream)->partitions);
     close_clients(state);
     open_clients(leader_id);
+    return leader_id;
+}
+
+static void test_late_nak_succeeds_during_an_election(void **state)
+{
+    publish("a");
+    CREATE(DURABLE);
+    uint32_t leader_id = connect_to_followers(state);
+    assert_pull(ALL, "a:1.1.1.0 408");
+    assert_true(ack(acks[1], "+ACK"));
+    struct sim_host *leader = cluster.hosts[leader_id - 1];
+    for (unsigned i = 0; i < 2; i++)
+        sim_link_cut(leader, cluster.hosts[(leader_id + i) % 3]);
+    bool has_succeeded = ack(acks[1], "-NAK");
+    for (unsigned i = 0; i < 2; i++)
+        sim_link_heal(leader, cluster.hosts[(leader_id + i) % 3]);
+    pass_seconds(5);
+    assert_true(has_succeeded);
+}
+
+static void test_pull_and_acknowledgement_survive_an_election(void **state)
+{
+    publish("a");
+    CREATE(DURABLE ",'filter_subject':'*.a'");
+    uint32_t leader_id = connect_to_followers(state);
     send_pull("in", "3");
     assert_string_equal(receive(1), "a:1.1.1.0");
     local_nodes_stop_node(&cluster, leader_id - 1, false);
@@ -615,6 +639,7 @@ int main(void)
         TEST(test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic),
         TEST(test_filtered_consumer_reads_only_its_subject),
         TEST(test_filtered_consumer_removes_no_other_subject),
+        TEST(test_late_nak_succeeds_during_an_election),
         TEST(test_pull_and_acknowledgement_survive_an_election),
     };
     local_nodes_open_simulated(&cluster, 1, 3, nats_enable);

@@ -77,11 +77,15 @@ static void announce(struct reply *reply)
     bytes_close(&body);
 }
 
+/* As in NATS, these two succeed without an effect if they come too late. */
+static bool may_be_late(enum js_ack_kind kind)
+{
+    return kind == JS_ACK_NEGATIVE || kind == JS_ACK_PROGRESS;
+}
+
 static void send_reply(const struct reply *reply, int status)
 {
-    /* As in NATS, these two succeed without an effect if they come too late. */
-    bool may_be_late = reply->kind == JS_ACK_NEGATIVE || reply->kind == JS_ACK_PROGRESS;
-    if (status == 0 || (status == ERR_LEASE_LOST && may_be_late))
+    if (status == 0 || (status == ERR_LEASE_LOST && may_be_late(reply->kind)))
         subject_respond(
             reply->js->service, reply->inbox,
             &(struct subject_message){.subject = reply->inbox, .data = (const unsigned char *)""});
@@ -137,6 +141,7 @@ static bool settle(struct jetstream_client *client, const struct queue_meta *q,
                                           .covers_later_deliveries = true,
                                           .covers_ended_leases = true,
                                           .covers_earlier_messages = covers_earlier,
+                                          .may_be_late = may_be_late(ack->kind),
                                           .sequence =
                                               ack->kind == JS_ACK_TERMINATE ? subject->consumer_sequence : 0};
     char reason[MESSAGE_ERROR_MAX + 2]; /* The service truncates it between two characters. */
