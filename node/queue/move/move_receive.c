@@ -78,7 +78,7 @@ static int store(struct mover *m, const Flotilla__QueueMove *move, const struct 
     struct batch_header header;
     if (!is_valid(move, batch, &header))
         return ERR_CORRUPT;
-    if (metadata_queue_log_was_deleted(mover_metadata(m), move->source_log_id))
+    if (mover_log_was_deleted(m, move->source_log_id))
         return ERR_UNKNOWN_QUEUE; /* The source's sequence number may have been removed. */
 
     uint64_t stored = stored_sequence(&m->ahead, move->source_log_id);

@@ -632,7 +632,7 @@ static void readmit_targets(struct mover *m)
 void move_route_plan(struct mover *m)
 {
     add_sweeps(m);
-    if (m->sweeps == NULL || !m->runtime->may_route(m->runtime->data))
+    if (m->sweeps == NULL || !mover_check_lease(m))
         return;
     readmit_targets(m);
 

@@ -142,7 +142,7 @@ void move_send_plan(struct mover *m)
     struct list *busy = &m->ahead.busy_targets;
     size_t count = 0, in_flight_bytes = 0, sent_bytes = 0;
     /* A letter's form depends on its target and on the access rules, which a new leader may not know yet. */
-    if (list_empty(busy) || !m->runtime->may_route(m->runtime->data))
+    if (list_empty(busy) || !mover_check_lease(m))
         return;
     LIST_FOR_EACH (node, busy) {
         const struct target_progress *p = &LIST_ITEM(node, struct move_target, node)->progress;

@@ -100,7 +100,7 @@ static uint64_t queue_of_log(const struct metadata *metadata, uint64_t log_id)
 enum queue_obstacle move_waits_obstacle(const struct mover *m, const struct move_target *target,
                                         uint64_t *target_queue_id)
 {
-    *target_queue_id = queue_of_log(mover_metadata(m), target->log_id);
+    *target_queue_id = queue_of_log(mover_stale_metadata(m), target->log_id);
     if (m->runtime->leader(m->runtime->data, target->log_id).node_id == 0)
         return OBSTACLE_TARGET_UNAVAILABLE;
     switch (target->progress.error) {

@@ -209,7 +209,7 @@ static void remove_deleted_busy_targets(struct mover *m)
     unsigned count = 0;
     LIST_FOR_EACH (node, &m->ahead.busy_targets) {
         uint64_t log_id = LIST_ITEM(node, struct move_target, node)->log_id;
-        if (count < TARGET_REMOVALS_PER_PLAN && metadata_queue_log_was_deleted(mover_metadata(m), log_id)) {
+        if (count < TARGET_REMOVALS_PER_PLAN && mover_log_was_deleted(m, log_id)) {
             move_put_remove_target(&m->operations, log_id);
             count++;
         }
@@ -225,13 +225,12 @@ static void remove_deleted_busy_targets(struct mover *m)
 static void remove_deleted_idle_logs(struct mover *m)
 {
     for (struct move_target *target = m->ahead.targets; target != NULL; target = target->hh.next)
-        if (target->leg_count == 0 && metadata_queue_log_was_deleted(mover_metadata(m), target->log_id) &&
-            mover_has_capacity(m))
+        if (target->leg_count == 0 && mover_log_was_deleted(m, target->log_id) && mover_has_capacity(m))
             move_put_remove_target(&m->operations, target->log_id);
     for (struct move_source *source = m->ahead.sources; source != NULL; source = source->hh.next) {
         if (source->was_seen_deleted && mover_has_capacity(m))
             move_put_remove_source(&m->operations, source->log_id);
-        source->was_seen_deleted = metadata_queue_log_was_deleted(mover_metadata(m), source->log_id);
+        source->was_seen_deleted = mover_log_was_deleted(m, source->log_id);
     }
     mover_apply_ahead(m);
     m->cleanup_ms = mover_now_ms(m) + CLEANUP_INTERVAL_MS;
@@ -250,6 +249,7 @@ void mover_plan(struct mover *m)
         remove_deleted_idle_logs(m);
     move_send_plan(m);
     move_route_plan(m);
+    m->has_lease = false;
 
     if (m->operations.size > 0) {
         m->engine.record(m->engine.data, m->operations.data, m->operations.size);

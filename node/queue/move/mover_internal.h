@@ -10,6 +10,7 @@
 #ifndef QUEUE_MOVE_MOVER_INTERNAL_H
 #define QUEUE_MOVE_MOVER_INTERNAL_H
 
+#include "node/base/assert.h"
 #include "node/env/work/pace.h"
 #include "node/queue/move/letter.h"
 #include "node/queue/move/move_table.h"
@@ -37,6 +38,7 @@ struct mover {
     struct move_table ahead;      /* The committed table, with the recorded operations applied. */
     struct bytes operations;      /* Those of the current plan. */
     size_t operations_applied;    /* The size of the prefix that `ahead` includes. */
+    bool has_lease;               /* The current plan has checked the routing lease. */
     struct env_timer timer;       /* Runs while a message is moving. */
     uint64_t cleanup_ms;          /* When to check again for deleted logs. */
     uint64_t sequence_base;       /* The sequence numbers of this term's legs are above it. */
@@ -71,9 +73,25 @@ struct mover {
 
 /* ---- mover.c ---- */
 
-static inline const struct metadata *mover_metadata(const struct mover *m)
+/* Returns true if the node holds a routing lease. The rest of the plan may then call mover_metadata. */
+static inline bool mover_check_lease(struct mover *m)
+{
+    m->has_lease = m->runtime->may_route(m->runtime->data);
+    return m->has_lease;
+}
+/* Only for diagnostics, and for facts that never change back, such as a deletion. */
+static inline const struct metadata *mover_stale_metadata(const struct mover *m)
 {
     return m->runtime->metadata(m->runtime->data);
+}
+static inline const struct metadata *mover_metadata(const struct mover *m)
+{
+    ASSERT(m->has_lease);
+    return mover_stale_metadata(m);
+}
+static inline bool mover_log_was_deleted(const struct mover *m, uint64_t log_id)
+{
+    return metadata_queue_log_was_deleted(mover_stale_metadata(m), log_id);
 }
 static inline uint64_t mover_now_ms(const struct mover *m)
 {
