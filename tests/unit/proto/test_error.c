@@ -114,9 +114,12 @@ static void test_no_failure_of_a_file_system_is_an_internal_error(void **state)
                                  ENOTEMPTY, ENXIO,   EOPNOTSUPP, EOVERFLOW, EPERM,  EREMOTEIO, EROFS,
                                  ESTALE,    ETXTBSY, EUCLEAN,    EXDEV};
     (void)state;
-    for (size_t i = 0; i < sizeof causes / sizeof *causes; i++)
+    for (size_t i = 0; i < sizeof causes / sizeof *causes; i++) {
         if (error_from_errno(causes[i]) == ERR_UNKNOWN)
             fail_msg("errno %d has no error code", causes[i]);
+        if (error_from_errno(causes[i]) == ERR_TOO_LARGE)
+            fail_msg("an archive would take errno %d for a corrupt object", causes[i]);
+    }
 }
 
 int main(void)
