@@ -181,13 +181,15 @@ static void check_priority(struct queue_model *q, int64_t offset, const struct r
     }
 }
 
-/* A key can hold a message back, and a consumer with a selector or with affinity searches by offset. */
+/* A key can hold a message back. A consumer with a selector searches by offset, and all consumers do if one
+ * has an affinity. */
 static void check_turn(struct queue_model *q, int64_t offset, const struct range *lease)
 {
     const struct worker_terms terms = terms_of(q, &lease->holder);
     const uint64_t turn = replay_copy(q, offset)->turn;
     if (turn == 0 || terms.color >= 0 || terms.affinity != KEY_AFFINITY_NONE || q->had_affinity ||
-        q->definition->settings.ordered_by_key)
+        q->definition->settings.ordered_by_key ||
+        holders_model_had_affinity(&q->log->holders, q->definition->id))
         return;
     for (int64_t other = q->unsettled_from; other < replay_end(q->log); other = replay_next(q->log, other)) {
         const struct copy *c = replay_copy(q, other);

@@ -16,6 +16,7 @@ struct holder_model {
     int64_t credit;          /* Of the current attachment. */
     bool is_consumer, may_lose_leases;
     struct worker_terms terms;
+    uint64_t affinity_queue_id; /* Its queue, once it has attached with an affinity. */
 };
 
 static int compare_id(const void *key, const void *item)
@@ -46,6 +47,14 @@ struct worker_terms holders_model_terms(struct holder_models *hs, const struct h
     return find_or_add(hs, id)->terms;
 }
 
+bool holders_model_had_affinity(const struct holder_models *hs, uint64_t queue_id)
+{
+    for (size_t i = 0; i < hs->all.count; i++)
+        if (((const struct holder_model *)hs->all.items[i])->affinity_queue_id == queue_id)
+            return true;
+    return false;
+}
+
 void holders_model_request(struct holder_models *hs, struct queue_peer from,
                            const Flotilla__QueueFrame *frame)
 {
@@ -59,6 +68,8 @@ void holders_model_request(struct holder_models *hs, struct queue_peer from,
         h->is_consumer = frame->attach->is_consumer;
         h->terms = (struct worker_terms){-1, frame->attach->affinity, frame->attach->is_failover,
                                          frame->attach->ignores_delays};
+        if (h->terms.affinity != KEY_AFFINITY_NONE)
+            h->affinity_queue_id = frame->queue_id;
         for (int color = 0; color < COLORS; color++)
             if (strcmp(frame->attach->selector, color_selector(color)) == 0)
                 h->terms.color = color;

@@ -17,6 +17,8 @@ struct holder_models {
 
 /* Returns the terms with which the holder has attached. */
 struct worker_terms holders_model_terms(struct holder_models *hs, const struct holder_id *id);
+/* Returns true if any holder of the queue has ever attached with an affinity. */
+bool holders_model_had_affinity(const struct holder_models *hs, uint64_t queue_id);
 /* Reports a router's frame to the current leader. */
 void holders_model_request(struct holder_models *hs, struct queue_peer from,
                            const Flotilla__QueueFrame *frame);
