@@ -1,7 +1,7 @@
+#include "tests/sim/webhooks/endpoint.h"
 #include "node/env/env_ops.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include "tests/sim/webhooks/endpoint.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,7 +36,7 @@ static struct http_transfer *submit(struct http_client *client, const struct htt
                                                    [THROTTLED] = {.status = 429, .retry_after_s = 1},
                                                    [ACCEPTED] = {.status = 204}};
     struct endpoint_client *c = container_of(client, struct endpoint_client, base);
-    bool fails = !c->endpoint->is_reliable && sim_random(c->sim, 2) == 0;
+    bool fails = c->endpoint->may_fail(c->endpoint, post) && sim_random(c->sim, 2) == 0;
     enum fate fate = fails ? (enum fate)sim_random(c->sim, ACCEPTED) : ACCEPTED;
     c->endpoint->attempted(c->endpoint, post, fate == ACCEPTED || fate == RESPONSE_LOST);
     struct http_transfer *t = memory_alloc(sizeof(*t));

@@ -9,7 +9,7 @@
 enum { ENDPOINT_HEADER_SIZE = 256 };
 
 struct sim_endpoint {
-    bool is_reliable;
+    bool (*may_fail)(struct sim_endpoint *e, const struct http_outbound *post);
     /* Reports every attempt. `is_processed` is true if the server gets the request and accepts it. */
     void (*attempted)(struct sim_endpoint *e, const struct http_outbound *post, bool is_processed);
 };

@@ -1,10 +1,11 @@
+#include "tests/sim/webhooks/webhook_workload.h"
 #include "node/service/queues/publish/publisher.h"
 #include "node/service/requests/requests.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/sessions.h"
 #include "tests/sim/webhooks/endpoint.h"
-#include "tests/sim/webhooks/webhook_workload.h"
+#include <stdlib.h>
 #include <string.h>
 
 #define QUEUE        "hooked"
@@ -48,6 +49,16 @@ struct webhook_workload {
 };
 
 /* ---- the endpoint ---- */
+
+/* Callbacks have the default back-off, which after more failures could outlast the run. */
+static bool may_fail(struct sim_endpoint *e, const struct http_outbound *post)
+{
+    enum { CALLBACK_FAILURES_MAX = 5 };
+    char attempt[ENDPOINT_HEADER_SIZE];
+    sim_endpoint_header(post, "flotilla-attempt", attempt);
+    return !container_of(e, struct webhook_workload, endpoint)->has_ended &&
+           (strcmp(post->url, CALLBACK_URL) != 0 || atoi(attempt) <= CALLBACK_FAILURES_MAX);
+}
 
 static void on_attempted(struct sim_endpoint *e, const struct http_outbound *post, bool is_processed)
 {
@@ -210,7 +221,7 @@ struct webhook_workload *webhook_workload_create(struct sim_cluster *cluster, st
     struct webhook_workload *w = memory_zalloc(sizeof(*w));
     w->cluster = cluster;
     w->history = history;
-    w->endpoint.attempted = on_attempted;
+    w->endpoint = (struct sim_endpoint){may_fail, on_attempted};
     cluster->observer = (struct cluster_observer){w, on_node_started, on_node_stopping};
     CLUSTER_FOR_EACH_NODE (n, cluster)
         if (n->node != NULL)
@@ -240,7 +251,7 @@ void webhook_workload_step(struct webhook_workload *w)
 void webhook_workload_end(struct webhook_workload *w)
 {
     if (w != NULL)
-        w->has_ended = w->endpoint.is_reliable = true;
+        w->has_ended = true;
 }
 
 bool webhook_workload_is_settled(const struct webhook_workload *w, char *why, size_t why_size)
