@@ -17,6 +17,7 @@ void __libc_free(void *block);
 static struct {
     size_t bytes, peak_bytes, limit_bytes;
     uint64_t allocations;
+    const struct sim_host *host;
     void (*exceeded)(void);
     struct size_class {
         size_t blocks, bytes;
@@ -41,7 +42,8 @@ static void count(size_t size, ssize_t blocks)
 static void *track(unsigned char *block)
 {
     size_t size = malloc_usable_size(block);
-    if (block != NULL && (block[size - 1] = sim_heap_owner != NULL))
+    bool counts = heap.host != NULL ? sim_heap_owner == heap.host : sim_heap_owner != NULL;
+    if (block != NULL && (block[size - 1] = counts))
         count(size, 1);
     return block;
 }
@@ -83,6 +85,11 @@ int posix_memalign(void **block, size_t alignment, size_t size)
 void free(void *block)
 {
     __libc_free(untrack(block));
+}
+
+void heap_select(const struct sim_host *host)
+{
+    heap.host = host;
 }
 
 uint64_t heap_allocations(void)

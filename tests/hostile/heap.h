@@ -7,6 +7,8 @@
 
 enum { MIB = 1024 * 1024 };
 
+/* Counts the new blocks of only this host, or with NULL those of all hosts again. */
+void heap_select(const struct sim_host *host);
 /* Returns the number of blocks that the node has ever allocated, as a measure of its work. */
 uint64_t heap_allocations(void);
 size_t heap_bytes(void);

@@ -20,7 +20,8 @@ static void add_owned(void *data, const struct queue_meta *q)
 {
     struct partition_sum *s = data;
     if ((q->storage == QUEUE_ATTACHED || q->storage == QUEUE_TRANSIENT) && is_owned(s, q))
-        s->count += queue_partition_count(s->metadata, q);
+        s->count +=
+            q->storage == QUEUE_TRANSIENT ? TRANSIENT_QUEUE_WEIGHT : queue_partition_count(s->metadata, q);
 }
 
 uint64_t queue_partitions_of_account(const struct metadata *m, const char *account)

@@ -155,20 +155,21 @@ int op_require_share_of_memory(struct definition_op *op, const char *topic)
     if (!creators_apply(op->session))
         return 0;
     const struct topic_meta *t = topic != NULL ? metadata_topic(op_metadata(op), topic) : NULL;
+    const double weight = topic == NULL ? TRANSIENT_QUEUE_WEIGHT : t != NULL ? t->partition_count : 1;
     const char *message = "";
     struct bytes key = key_of(op, DEFINITION_QUEUE);
-    const struct charged_creation creation = {
-        .kind = CREATES_QUEUE_STATE,
-        .limit = LIMIT_USER_ENTRY_BYTES,
-        .key = key.data,
-        .key_size = key.size,
-        .cost = (t != NULL ? t->partition_count : 1.0) / QUEUE_PARTITIONS_MAX,
-        .memory_bytes = (double)QUEUE_PARTITIONS_MAX * QUEUE_PARTITION_BYTES /
-                        core_budget_parts(op->session->sessions->config),
-        .message = &message,
-        .exists = exists,
-        .owned = owned_partitions,
-        .context = op_metadata(op)};
+    const struct charged_creation creation = {.kind = CREATES_QUEUE_STATE,
+                                              .limit = LIMIT_USER_ENTRY_BYTES,
+                                              .key = key.data,
+                                              .key_size = key.size,
+                                              .cost = weight / QUEUE_PARTITIONS_MAX,
+                                              .memory_bytes =
+                                                  (double)QUEUE_PARTITIONS_MAX * QUEUE_PARTITION_BYTES /
+                                                  core_budget_parts(op->session->sessions->config),
+                                              .message = &message,
+                                              .exists = exists,
+                                              .owned = owned_partitions,
+                                              .context = op_metadata(op)};
     bool is_admitted = creators_admit(op->session, &creation);
     bytes_close(&key);
     return is_admitted ? 0 : op_fail(op, ERR_TOO_LARGE, "queue '%s': %s", op->name, message);

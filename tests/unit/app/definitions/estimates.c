@@ -1,4 +1,5 @@
 /* Compares the memory that calls for definitions are charged with what they take from the allocator. */
+#include "node/cluster/metadata/queues/state_memory.h"
 #include "node/session/pools.h"
 #include "tests/hostile/heap.h"
 #include "tests/unit/app/definitions/fixture.h"
@@ -102,9 +103,35 @@ static void test_plan_of_40000_queues_fits_into_512_mib(void **state)
     assert_int_equal(number("create"), 40000);
 }
 
+/* Declares exclusive queues on a node, and returns the growth of the heap for each. */
+static size_t bytes_per_transient_queue(unsigned node)
+{
+    enum { QUEUES = 500 };
+    struct visitor v;
+    visitor_init(&v, cluster, node, LOCAL_NODES_ADMIN);
+    const size_t before = heap_bytes();
+    for (unsigned i = 0; i < QUEUES; i++)
+        visitor_declare_exclusive(&v, "");
+    return (heap_bytes() - before) / QUEUES;
+}
+
+static void test_transient_queue_takes_less_memory_than_it_is_charged(void **state)
+{
+    const size_t charged = TRANSIENT_QUEUE_WEIGHT * QUEUE_PARTITION_BYTES;
+    (void)state;
+    heap_select(nodes.hosts[at]);
+    (void)bytes_per_transient_queue(controller);                     /* This fills the caches. */
+    const size_t definition = bytes_per_transient_queue(controller); /* Another limit covers this part. */
+    const size_t used = bytes_per_transient_queue(at) - definition;
+    heap_select(NULL);
+    printf("%zu of %zu bytes, and %zu for the definition\n", used, charged, definition);
+    assert_in_range(used, charged / 2, charged);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_transient_queue_takes_less_memory_than_it_is_charged),
         TEST(test_plan_takes_less_memory_than_it_is_charged),
         TEST(test_export_takes_less_memory_than_it_is_charged),
         TEST(test_plan_of_40000_queues_fits_into_512_mib),
