@@ -8,12 +8,15 @@ import urllib.request
 from harness import free_port
 
 WAIT_S = 600  # Only for a hang. The server can start slowly on a busy machine.
+# The server exits unless RabbitMQ's client has parsed the first frame within a fixed 5 s. To verify that parser, the JVM
+# would load the class of every AMQP method, which can take longer on a busy machine.
+JVM_OPTIONS = "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"
 
 
 class Zipkin:
     def __init__(self, jar, variables, options=(), log=subprocess.DEVNULL):
         self.port = free_port()
-        self.process = subprocess.Popen(["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-jar", jar, "--logging.level.root=ERROR", *options],
+        self.process = subprocess.Popen(["java", *JVM_OPTIONS, "-jar", jar, "--logging.level.root=ERROR", *options],
                                         env=dict(os.environ, QUERY_PORT=str(self.port), **variables), stdout=log, stderr=log)
 
     def traces(self):
