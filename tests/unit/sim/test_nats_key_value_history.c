@@ -202,5 +202,5 @@ int main(void)
         cmocka_unit_test(test_read_of_displaced_or_purged_revision_is_detected),
         cmocka_unit_test(test_random_histories_of_a_correct_register_are_accepted),
     };
-    return cmocka_run_group_tests_name("sim/key_value_history", tests, set_up, NULL);
+    return cmocka_run_group_tests_name("sim/nats_key_value_history", tests, set_up, NULL);
 }
