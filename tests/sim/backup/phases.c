@@ -63,6 +63,11 @@ static bool has_failed(const struct run *r)
     return r->history.violation[0] != '\0';
 }
 
+static bool step_run(void *run)
+{
+    return run_step(run);
+}
+
 /* Returns like run_step. */
 static bool run_for(struct run *r, uint64_t duration_ms)
 {
@@ -161,6 +166,18 @@ static void await_sweep(struct run *r, struct archive_audit *audit)
     } while (g.left[0] != '\0' && !has_failed(r));
 }
 
+/* A cluster whose only node gets a new address cannot be told from a copy, so it deletes nothing until the
+ * operator releases the archive (decision 177). A claim for any other reason stays, and fails the run. */
+static void release_after_move(struct run *r)
+{
+    const struct sim_node *controller = cluster_controller_node(&r->cluster);
+    if (r->cluster.founders > 1 || r->cluster.nodes[0].config.peer_port == CLUSTER_PEER_PORT ||
+        (controller != NULL && !backup_is_claimed(controller->node->service.backup)))
+        return;
+    run_note(r, "release the claim that the new address has caused");
+    site_command(&r->cluster, &r->history, BACKUP_RELEASE, step_run, r);
+}
+
 void backup_check_archive(struct run *r)
 {
     if (r->archive == NULL)
@@ -168,6 +185,7 @@ void backup_check_archive(struct run *r)
     run_note(r, "audit the archive");
     archive_workload_end(r->archive, false);
     await_restore_point(r);
+    release_after_move(r);
     struct archive_audit *audit = audit_bucket(r);
     archive_audit_entries(audit, &r->checks);
     check_stale_groups(r, audit);
@@ -443,11 +461,6 @@ static void await_new_work(struct run *r)
             history_fail(&r->history, "the restored cluster accepts no records");
     }
     producer_pause(producer);
-}
-
-static bool step_run(void *run)
-{
-    return run_step(run);
 }
 
 /* A leader takes its image after the instant, so its snapshot may cover entries that were appended but not
