@@ -127,6 +127,7 @@ struct measure {
     int64_t from_offset;
     uint64_t bytes;
     uint64_t first_chunk_bytes;
+    int64_t first_chunk_end_offset;
 };
 
 static void measure_part(void *data, const struct remote_part *part)
@@ -134,8 +135,10 @@ static void measure_part(void *data, const struct remote_part *part)
     struct measure *m = data;
     if (part->end_offset <= m->from_offset)
         return;
-    if (part->level == REMOTE_CHUNK && m->first_chunk_bytes == 0)
+    if (part->level == REMOTE_CHUNK && m->first_chunk_bytes == 0) {
         m->first_chunk_bytes = part->end_byte - part->first_byte;
+        m->first_chunk_end_offset = part->end_offset;
+    }
     if (part->level == REMOTE_BLOCK)
         m->bytes += part->end_byte - part->first_byte;
 }
@@ -312,11 +315,10 @@ static const char *find_local_lag(const struct tiered_partition *k, const struct
 static const char *find_remote_lag(struct tiered_replicas *t, const struct tiered_partition *k,
                                    const struct partition *p)
 {
-    struct measure m = {.from_offset = k->log.first_offset},
-                   live = {.from_offset = partition_start_offset(p)};
-    if (remote_log_is_empty(&k->log) || !k->is_retained || !measure(t, k, p, &m) || !measure(t, k, p, &live))
+    struct measure m = {.from_offset = k->log.first_offset};
+    if (remote_log_is_empty(&k->log) || !k->is_retained || !measure(t, k, p, &m))
         return NULL;
-    if (m.bytes - live.bytes >= m.first_chunk_bytes && m.first_chunk_bytes > 0)
+    if (m.first_chunk_bytes > 0 && m.first_chunk_end_offset <= partition_start_offset(p))
         return "keeps a chunk below the log start offset";
     return m.bytes - m.first_chunk_bytes >
                    HISTORY_RETENTION_BYTES + CONTROL_BYTES + INDEX_STEP_BYTES + BATCH_BYTES
