@@ -1,4 +1,5 @@
 /* Draws the settings of remote storage, and leads its checks through the phases of a run. */
+#include "tests/sim/remote/remote_workload.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/partition/internal.h"
@@ -10,7 +11,6 @@
 #include "tests/sim/compaction/key_history.h"
 #include "tests/sim/queues/plan.h"
 #include "tests/sim/remote/fetches.h"
-#include "tests/sim/remote/remote_workload.h"
 #include "tests/sim/run_internal.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -82,7 +82,8 @@ static void on_response(void *data, int status, const uint8_t *header, size_t si
 {
     struct remote_workload *w = data;
     (void)header, (void)size, (void)maybe_applied;
-    w->pending_calls--;
+    if (--w->pending_calls == 0)
+        w->replicas.may_turn_off = false;
     w->status = status;
 }
 
@@ -105,6 +106,7 @@ static json_t *draw_settings(struct remote_workload *w, enum mode mode)
     int bytes = mode == BY_SIZE ? sizes[draw(w, sizeof(sizes) / sizeof(sizes[0]))] : -2;
     int age_ms = mode == BY_AGE ? 1 + (int)draw(w, 600) : -2;
     counters_add(w->run->counters, names[mode], 1);
+    w->replicas.may_turn_off |= mode == OFF;
     return json_pack("{ss ss ss so so}", "remote.storage.enable", mode == OFF ? "false" : "true",
                      "remote.log.copy.disable", mode == COPY_DISABLED ? "true" : "false",
                      "remote.log.delete.on.disable", mode == OFF ? "true" : "false", "local.retention.bytes",

@@ -195,10 +195,11 @@ static void follow_remote_log(struct tiered_replicas *t, struct tiered_partition
 
 /* Turning remote storage off deletes what any replica has evicted. Without remote storage, a replica whose
  * disk is full applies the size limit by itself. */
-static void release_offsets(struct tiered_partition *k, const struct partition *p)
+static void release_offsets(const struct tiered_replicas *t, struct tiered_partition *k,
+                            const struct partition *p)
 {
     const struct topic_config *c = &p->config;
-    if (k->is_retained && !c->wants_remote_storage && c->deletes_remote_on_disable)
+    if (k->is_retained && (t->may_turn_off || (!c->wants_remote_storage && c->deletes_remote_on_disable)))
         k->released_offset = max_i64(k->released_offset, k->evicted_offset);
     if (k->is_compacted || (k->is_retained && !topic_config_is_tiered(c) &&
                             (remote_log_is_empty(&p->tiering.log) || !c->wants_remote_storage)))
@@ -256,7 +257,7 @@ static void check_partition(struct tiered_replicas *t, struct tiered_partition *
             continue;
         counters_add(t->history->counters, "remote_evictions", p->tiering.evicted_offset > k->evicted_offset);
         k->evicted_offset = max_i64(k->evicted_offset, p->tiering.evicted_offset);
-        release_offsets(k, p);
+        release_offsets(t, k, p);
     }
     CLUSTER_FOR_EACH_NODE (n, t->cluster)
         if (replicas[n->slot] != NULL)

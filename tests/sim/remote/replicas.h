@@ -33,6 +33,8 @@ struct tiered_replicas {
     struct history *history;
     struct remote_objects objects;
     bool has_queues; /* Their state entries count against a size limit only until they are uploaded. */
+    /* A request to turn remote storage off may be in flight. Another one can undo it between two checks. */
+    bool may_turn_off;
     struct tiered_partition partitions[TIERED_PARTITIONS_MAX];
     unsigned count;
 };
