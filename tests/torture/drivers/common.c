@@ -73,6 +73,9 @@ rd_kafka_t *create_client(rd_kafka_type_t type, rd_kafka_conf_t *conf, const str
             configure(conf, "coordinator.query.interval.ms", timeout_ms);
         }
     }
+    if (getenv("TORTURE_KAFKA_DEBUG") != NULL) {
+        configure(conf, "debug", getenv("TORTURE_KAFKA_DEBUG"));
+    }
     rd_kafka_conf_set_error_cb(conf, error_cb);
     rd_kafka_t *client = rd_kafka_new(type, conf, error, sizeof(error));
     if (client == NULL) {
