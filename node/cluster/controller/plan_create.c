@@ -254,6 +254,10 @@ static int place_private_topic(struct controller_request *r, struct candidates *
 {
     const struct cluster *c = r->cluster;
     struct factor factor = requested_factor(c, create->replicas);
+    /* No user has chosen the factor of an inbox, and its rejection would cost the queue its messages. */
+    if (create->inbox_of != 0 && factor.replicas > candidates_count_hosts(candidates)) {
+        factor = default_factor(c, factor.replicas);
+    }
     const struct new_partitions added = partitions_with(factor, create->partitions);
     struct plan plan = {0};
     if (plan_check_partition_count(r, create->partitions, create->partitions) != 0) {

@@ -1,5 +1,6 @@
 /* Tests changes of definitions: batching, retries, private topics, transient queues, limits and snapshots. */
 #include "node/cluster/internal.h"
+#include "node/cluster/nodes/leave.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -103,6 +104,20 @@ static void test_attached_queue_follows_its_topic(void **state)
     cluster_delete_topic(cluster_of(f, 1), &o.op, "t", on_done);
     assert_int_equal(await_operation(f, &o), 0);
     assert_true(f->nodes[0].queues_version > before && queue_on(1, "q") == NULL);
+}
+
+static void test_inbox_starts_with_fewer_replicas_than_its_topic_if_a_node_is_gone(void **state)
+{
+    (void)state;
+    assert_int_equal(create_on(f, 1, "t", 1, NODES), 0);
+    assert_int_equal(create("q", SETTINGS({"topic", "t"})), 0);
+    cluster_of(f, 1)->options.default_replicas = 1;
+    fake_world_set_up(&f->world, 3, false);
+    cluster_remove_dead_node(cluster_of(f, 1), &o.op, 3, on_done);
+    assert_int_equal(await_operation(f, &o), 0);
+    cluster_add_inbox(cluster_of(f, 1), &o.op, queue_on(1, "q"), on_done);
+    assert_int_equal(await_operation(f, &o), 0);
+    assert_int_equal(queue_on(1, "q")->inbox->wanted_replicas, NODES);
 }
 
 static void test_alter_with_an_invalid_result_changes_nothing(void **state)
@@ -345,6 +360,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_queue_with_own_storage_has_a_hidden_topic),
         TEST(test_attached_queue_follows_its_topic),
+        TEST(test_inbox_starts_with_fewer_replicas_than_its_topic_if_a_node_is_gone),
         TEST(test_alter_with_an_invalid_result_changes_nothing),
         TEST(test_burst_of_changes_shares_commands_and_spreads_leaders),
         TEST(test_batch_with_a_lost_response_is_applied_once),
