@@ -115,7 +115,7 @@ bool leadership_has_fast_successor(const struct cluster *c, const struct raft_gr
     return false;
 }
 
-static bool is_connected_for(const struct cluster *c, uint32_t node_id, uint64_t duration_ns)
+bool cluster_is_connected_for(const struct cluster *c, uint32_t node_id, uint64_t duration_ns)
 {
     const struct peer_state *peer = cluster_peer_state(c, node_id);
     return peer != NULL && peer->up_since_ns != 0 && env_now_ns(c->env) - peer->up_since_ns >= duration_ns;
@@ -127,7 +127,7 @@ static bool clients_find(const struct cluster *c, uint32_t node_id)
 {
     uint64_t delay_ms = c->options.leader_return_delay_ms;
     return delay_ms == 0 || env_sabotaged(c->env, SABOTAGE_RETURN_UNDELAYED) ||
-           is_connected_for(c, node_id, delay_ms * NS_PER_MS);
+           cluster_is_connected_for(c, node_id, delay_ms * NS_PER_MS);
 }
 
 static bool can_serve(const struct cluster *c, const struct raft_group *group, uint32_t node_id)
@@ -166,7 +166,7 @@ void cluster_yield_leadership(struct cluster *c, uint64_t raft_group_id)
     }
     struct raft_group *group = c->options.replicas->group(c->options.replicas_data, raft_group_id);
     uint32_t target = group != NULL && raft_group_is_ready_leader(group) ? find_successor(c, group) : 0;
-    if (target != 0 && is_connected_for(c, target, link_up_ns)) {
+    if (target != 0 && cluster_is_connected_for(c, target, link_up_ns)) {
         (void)leadership_move(c, group, led, target);
     }
 }
@@ -207,9 +207,11 @@ static uint32_t choose_leader_node(const struct cluster *c, const struct raft_gr
     return last_resort;
 }
 
+/* The outcome of the last transfer stays, because drain.c needs it if the leadership returns. */
 static void reset_leader_state(struct leader_state *led)
 {
-    *led = (struct leader_state){.is_moving = led->is_moving, .not_before_ns = led->not_before_ns};
+    *led = (struct leader_state){
+        .is_moving = led->is_moving, .was_moved = led->was_moved, .not_before_ns = led->not_before_ns};
 }
 
 /* Updates `led`, and returns true if the leadership should be transferred to `target` now. */
@@ -233,7 +235,7 @@ static bool is_due(struct cluster *c, struct raft_group *group, struct leader_st
         return true;
     }
     return now - led->target_in_sync_ns >= in_sync_ns && now - led->since_ns >= settled_ns &&
-           is_connected_for(c, target, link_up_ns) && can_serve(c, group, target);
+           cluster_is_connected_for(c, target, link_up_ns) && can_serve(c, group, target);
 }
 
 static void check_replica(struct cluster *c, struct replica *replica, uint64_t now)

@@ -1,8 +1,8 @@
 /* Replaces node/consensus, and implements the clock and the controls of fake_consensus.h. */
+#include "tests/unit/cluster/fake_consensus.h"
 #include "node/consensus/image.h"
 #include "node/consensus/leader/replica_progress.h"
 #include "proto/util/memory.h"
-#include "tests/unit/cluster/fake_consensus.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -534,8 +534,8 @@ int raft_group_propose(struct raft_group *g, struct proposal *p, const struct sl
 static void on_transfer(struct env_task *task)
 {
     struct raft_group *g = container_of(task, struct raft_group, transfer_task);
+    end_transfer(g, 0); /* A real leader, too, steps down before it learns of its successor. */
     fake_world_elect(g->world, g->id, g->transfer_target);
-    end_transfer(g, 0);
 }
 
 static void on_read_confirmed(struct env_timer *timer)
