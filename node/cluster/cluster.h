@@ -137,7 +137,8 @@ void cluster_replica_erased(struct cluster *c, uint64_t raft_group_id);
 void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id);
 /* Reports that a running replica's members have changed (raft_group_callbacks.members_changed). */
 void cluster_replica_members_changed(struct cluster *c, uint64_t raft_group_id);
-/* Returns true if current metadata shows that the partition has moved, and has no replica on the node. */
+/* Returns true if current metadata shows that the partition has no replica on the node, and none can be
+ * expected to start there. */
 bool cluster_replica_has_moved_away(const struct cluster *c, uint64_t raft_group_id, uint32_t node_id);
 /* Reports a leader change. The owner of the consensus layer must forward its leader_changed callback here. */
 void cluster_leader_changed(struct cluster *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term);

@@ -24,12 +24,19 @@ bool removal_is_allowed(const struct cluster *c, const struct partition_meta *pa
            state.mark != JOURNAL_MARK_CONTRADICTED && !cluster_replica_is_contradicted(c, METADATA_GROUP_ID);
 }
 
+/* If the partition has never changed, the metadata has lost the move. The node may then have files, so it
+ * gets the time to open them. */
 bool cluster_replica_has_moved_away(const struct cluster *c, uint64_t raft_group_id, uint32_t node_id)
 {
+    enum { OPENING_MS = 5000 };
     const struct partition_meta *partition;
-    return cluster_metadata_current(c) &&
-           metadata_topic_by_group(cluster_metadata(c), raft_group_id, &partition) != NULL &&
-           partition->members_index != 0 && !partition_has_replica(partition, node_id);
+    if (!cluster_metadata_current(c) ||
+        metadata_topic_by_group(cluster_metadata(c), raft_group_id, &partition) == NULL ||
+        partition_has_replica(partition, node_id))
+        return false;
+    return partition->members_index != 0 ||
+           (cluster_is_connected_for(c, node_id, OPENING_MS * NS_PER_MS) &&
+            !consensus_peer_is_loading(c->options.consensus, node_id, raft_group_id));
 }
 
 static void on_marked(struct journal_wait *wait, int status)

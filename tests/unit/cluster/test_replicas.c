@@ -93,6 +93,21 @@ static void test_node_is_not_ready_after_losing_majority(void **state)
     assert_true(is_ready(f, 1, "?"));
 }
 
+/* A surviving log can name a learner whose move the recovered metadata has lost. */
+static void test_forced_recovery_stops_waiting_for_a_connected_node_without_a_replica(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
+    const struct cluster *c = cluster_of(f, 1);
+    const struct partition_meta p = metadata_topic(cluster_metadata(c), "t")->partitions[0];
+    uint32_t other = p.replicas[0] == 3 ? 2 : 3;
+    fake_world_run(&f->world, 6000);
+    assert_true(cluster_replica_has_moved_away(c, p.raft_group_id, other));
+    assert_false(cluster_replica_has_moved_away(c, p.raft_group_id, p.replicas[0]));
+    fake_world_set_up(&f->world, other, false);
+    assert_false(cluster_replica_has_moved_away(c, p.raft_group_id, other));
+}
+
 /* A failed replica is closed and reopened without being erased, unless its topic is deleted in the
  * meantime. */
 static void test_corrupt_replica_is_reopened(void **state)
@@ -417,6 +432,7 @@ int main(void)
         WITH_CLUSTER(test_node_stays_ready_during_leader_changes),
         WITH_CLUSTER(test_new_replicas_affect_readiness_only_after_catching_up),
         WITH_CLUSTER(test_node_is_not_ready_after_losing_majority),
+        WITH_CLUSTER(test_forced_recovery_stops_waiting_for_a_connected_node_without_a_replica),
         WITH_CLUSTER(test_corrupt_replica_is_reopened),
         WITH_CLUSTER(test_replica_deleted_during_failed_start_is_erased),
         WITH_CLUSTER(test_metadata_reload_erases_no_replica),
