@@ -528,8 +528,9 @@ static enum verdict claim(struct quest *u, int64_t offset, const struct range *o
     u->target = affinity_target(q, u->holder, record, offset);
     if (!is_stale && (!accepts(u, u->target) || overtakes_parked(u, lane, offset)))
         return park(u, key, offset, u->target);
-    /* The later messages of its key may have all the capacity, so it may exceed the limit by one. */
-    bool unblocks = earlier != NULL && q->state->open.messages_in[MESSAGE_LEASED] == 0 &&
+    /* Parked messages may have all the capacity, and wait for this one or a later one. It may therefore
+     * exceed the limit by one. */
+    bool unblocks = u->s->parked > 0 && q->state->open.messages_in[MESSAGE_LEASED] == 0 &&
                     backlog_may_skip(q) &&
                     q->state->open.messages <= open_messages_limit(q->leader->log->env);
     if (open == NULL && !unblocks && !backlog_may_open(q, u->level, offset)) {

@@ -1,4 +1,5 @@
 /* Tests consumers with key affinity. */
+#include "node/env/limit_usage.h"
 #include "node/queue/leader/served_queue.h"
 #include "proto/marker.h"
 #include "tests/unit/queue/dispatch/fixture.h"
@@ -242,6 +243,28 @@ static void test_keys_that_wait_for_a_slow_consumer_fill_the_state(void **state)
     rig_stop(r);
 }
 
+/* The timer fills the state with messages of x, which wait for offset 2. Offset 1 precedes that, and is not
+ * open either. */
+static void test_full_state_still_delivers_the_messages_that_the_open_ones_await(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("key-affinity=sticky;backoff-min=1s;jitter=0;max-length=1000");
+    limit_override(leader_of(r)->log->env, LIMIT_PARTITION_RANGES, 8); /* 32 messages. */
+    rig_consume(r, 1, 100);
+    publish(r, "x");
+    assert_received(r, 1, "0");
+    rig_settle(r, 1, OUTCOME_RETRY, 0, 1, 1);
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 1500));
+    rig_publish(r, 1, MESSAGE(.key = "x", .due_in_ms = 500));
+    rig_publish(r, 40, MESSAGE(.key = "x", .due_in_ms = 200));
+    assert_received_after(r, 2000, 1, "0#2");
+    rig_settle(r, 1, OUTCOME_DONE, 0, 1, 2);
+    assert_received_after(r, 100, 1, "1");
+    rig_settle(r, 1, OUTCOME_DONE, 1, 1, 1);
+    assert_received_after(r, 100, 1, "2-34");
+    rig_stop(r);
+}
+
 /* A leader of another version must find the same entries and choose the same consumers. */
 static void test_hashes_have_their_stored_values(void **state)
 {
@@ -276,6 +299,7 @@ int main(void)
         cmocka_unit_test(test_take_passes_the_keys_of_an_idle_consumer),
         cmocka_unit_test(test_prepared_lease_keeps_its_key_until_the_marker),
         cmocka_unit_test(test_keys_that_wait_for_a_slow_consumer_fill_the_state),
+        cmocka_unit_test(test_full_state_still_delivers_the_messages_that_the_open_ones_await),
         cmocka_unit_test(test_hashes_have_their_stored_values),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
