@@ -444,7 +444,8 @@ static const uint64_t failed_before[] = {60,
                                          1798668391980,
                                          1798687193852,
                                          1798715620243,
-                                         1798808733732};
+                                         1798808733732,
+                                         8838111};
 
 static bool is_missing(const struct counters *c, const char *name, bool report)
 {
