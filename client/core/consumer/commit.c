@@ -291,6 +291,14 @@ void core_consumer_commit(struct core_consumer *consumer, const struct core_comm
     core_run(consumer->core);
 }
 
+void core_consumer_commits_fence(struct core_consumer *consumer)
+{
+    if (consumer->committing != NULL)
+        consumer->committing->member_epoch = 0;
+    for (struct core_commit *commit = consumer->commits; commit != NULL; commit = commit->next)
+        commit->member_epoch = 0;
+}
+
 void core_consumer_commits_cancel(struct core_consumer *consumer)
 {
     struct core_commit *commit;

@@ -165,5 +165,8 @@ void core_consumer_on_subscribe(struct core *core, struct core_request *request,
 void core_consumer_commits_init(struct core_consumer *consumer);
 void core_consumer_commit_start(struct core_consumer *consumer, const struct core_commit *commit);
 void core_consumer_commits_cancel(struct core_consumer *consumer);
+/* Makes the coordinator reject the pending commits of a lost membership. Their epoch is no protection,
+ * because a restored group issues it again. */
+void core_consumer_commits_fence(struct core_consumer *consumer);
 
 #endif

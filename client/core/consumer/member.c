@@ -60,6 +60,7 @@ static void member_lose(struct core_member *m, const char *why)
     core_member_detach(m);
     m->epoch = 0;
     m->is_stable = false;
+    core_consumer_commits_fence(m->consumer);
     core_member_drop_partitions(m);
 }
 

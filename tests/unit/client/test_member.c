@@ -356,7 +356,7 @@ static void test_fenced_member_loses_partitions_and_rejoins(void **state)
 /* Keeps a commit of offset 10 in flight for `outage_ms`, with a commit of offset 9 queued after it. The
  * coordinator then evicts the member, another member commits offset 20, and the partition is assigned back.
  * Offset 20 must survive, whether the old commits or the new join arrive first. */
-static void lose_while_committing(unsigned outage_ms)
+static void lose_while_committing(unsigned outage_ms, bool is_restored)
 {
     struct consumer *c = join(default_options, true);
     struct core_commit commit = {.timeout_ns = 10000 * MS};
@@ -376,6 +376,7 @@ static void lose_while_committing(unsigned outage_ms)
     assert_int_equal(committed(c, 0), -1);
     m->is_known = false;
     m->owned = m->revoking = 0;
+    m->epoch -= is_restored; /* A restored group issues its epochs again. */
     c->n.broker.partitions[0].committed[1] = 20;
     c->n.broker.offsets.leader = 1;
     c->n.broker.offsets.epoch++;
@@ -389,8 +390,10 @@ static void lose_while_committing(unsigned outage_ms)
 static void test_commit_from_earlier_membership_does_not_rewind_offset(void **state)
 {
     (void)state;
-    for (unsigned outage_ms = 20; outage_ms < 420; outage_ms += 10)
-        lose_while_committing(outage_ms);
+    for (unsigned outage_ms = 20; outage_ms < 420; outage_ms += 10) {
+        lose_while_committing(outage_ms, false);
+        lose_while_committing(outage_ms, true);
+    }
 }
 
 static void test_fenced_static_member_does_not_rejoin(void **state)
