@@ -46,6 +46,7 @@ struct archive_verify {
     uint64_t bytes_per_s;
     struct env_timer pause;
     bool has_resumed;
+    bool rereads_damage; /* The damaged objects were found in a cut that has been swept since. */
 
     /* The current cut. */
     uint64_t number, full_cut, cut_bytes;
@@ -181,8 +182,8 @@ static void load_next_cut(struct env_timer *timer)
     load_cut(v, v->number + 1);
 }
 
-/* A paced check may be slower than the sweep. It never reads an object twice, and does not follow the newest
- * cut, or it would never end. */
+/* A paced check may be slower than the sweep. It never reads an intact object twice, and does not follow the
+ * newest cut, or it would never end. */
 static void leave_swept_cut(struct archive_verify *v, const struct history_req *window)
 {
     uint64_t next = max_u64(v->number + 1, window->oldest_cut);
@@ -193,6 +194,7 @@ static void leave_swept_cut(struct archive_verify *v, const struct history_req *
     } else if (v->lacks_catalog || v->number < v->last) {
         v->last = max_u64(v->last, next);
     }
+    v->rereads_damage = v->position != NULL;
     v->lacks_catalog = v->is_outside = true;
     v->bad_cut = 0;
     load_cut(v, next);
@@ -203,8 +205,10 @@ static void count_cut(struct archive_verify *v)
     struct verify_report *r = &v->report;
     r->damage_count += v->suspect_count;
     r->restore_points += v->is_restore_point && !v->is_outside;
-    if (!v->lacks_catalog)
+    if (!v->lacks_catalog) {
         v->checked = v->number;
+        v->rereads_damage = false;
+    }
     if (v->is_restore_point && v->is_whole) {
         r->whole_restore_points++;
         r->newest_whole_restore_point = v->number;
@@ -302,7 +306,8 @@ static bool has_passed(const Flotilla__Archive__Position *p, const Flotilla__Arc
 
 static void collect_if_new(struct archive_verify *v, const Flotilla__Archive__Extent *e)
 {
-    if (e->object_cut <= v->checked || (v->position != NULL && has_passed(v->position, e)))
+    bool was_read = e->object_cut <= v->checked || (v->position != NULL && has_passed(v->position, e));
+    if (was_read && !(v->rereads_damage && id_map_find(&v->damaged_objects, e->object_id) != NULL))
         return;
     if ((v->extent_count & (v->extent_count + 1)) == 0)
         v->extents = memory_realloc(v->extents, (2 * v->extent_count + 1) * sizeof *v->extents);
@@ -345,7 +350,7 @@ static void on_fetched(struct fetch *f)
     v->report.bytes += f->status == 0 ? f->end : 0;
     v->fetch_count--;
     v->fetch_bytes -= f->end;
-    if (v->position != NULL) {
+    if (v->position != NULL && !has_passed(v->position, object)) {
         v->position->object_cut = object->object_cut;
         v->position->object_id = object->object_id;
     }

@@ -11,9 +11,11 @@ struct victim {
     char cut[BUCKET_NAME_SIZE], full_cut[BUCKET_NAME_SIZE]; /* The ends of a chain that needs it. */
     char page[BUCKET_NAME_SIZE];                            /* A page that is lost as well, or empty. */
     int64_t restore_point_ms; /* The time of `cut` if it is a restore point, and otherwise 0. */
+    /* The run ends when this cut is swept. */
+    char last_cut[BUCKET_NAME_SIZE];
     bool was_reported;
     int64_t verified_ms;
-    unsigned passes; /* That have ended since the damage, and one more. */
+    unsigned passes;      /* That have ended since the damage, and one more. */
     uint64_t deadline_ms; /* Each checked pass extends it, because its duration follows the archive's size. */
 };
 
@@ -88,8 +90,14 @@ static bool check_report(struct run *r, const struct backup *b, struct victim *v
         v->deadline_ms = run_now_ms(r) + REPAIR_MS;
     }
     v->verified_ms = backup_status(b)->verified_ms;
+    /* A pass takes about as long as the window lasts, so it may never reach an object that only older cuts
+     * need. */
+    if (v->was_reported)
+        strcpy(v->last_cut, v->cut);
+    else if (v->passes <= CHECKED_PASSES)
+        archive_cut_name(backup_status(b)->anchor_cut, v->last_cut);
     return v->passes > CHECKED_PASSES && list->n_damage == 0 && !damage_summarize(b).has_suspects &&
-           sim_bucket_find(bucket, v->cut) == NULL;
+           sim_bucket_find(bucket, v->last_cut) == NULL;
 }
 
 /* A late write could bring the object or a swept cut back. */

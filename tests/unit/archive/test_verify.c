@@ -194,6 +194,28 @@ static void test_sweep_at_any_point_is_no_damage(void **state)
     }
 }
 
+/* The sweep overtakes the check in cut 6, whose object the next chain needs too. */
+static void sweep_at_first_suspect(void *witness_cut, const Flotilla__Archive__Damage *damage)
+{
+    for (uint64_t cut = 1; damage->witness_cut == 6 && cut <= 6; cut++)
+        lose_cut(cut);
+    *(uint64_t *)witness_cut = damage->witness_cut;
+}
+
+static void test_paced_check_finds_a_loss_although_the_sweep_overtakes_it(void **state)
+{
+    (void)state;
+    uint64_t witness_cut = 0;
+    Flotilla__Archive__Position position = FLOTILLA__ARCHIVE__POSITION__INIT;
+    assert_true(sim_bucket_lose(m.store, m.object_names[6]));
+    verify = archive_verify_start(m.env, m.bucket, on_done, &witness_cut);
+    archive_verify_watch(verify, sweep_at_first_suspect);
+    archive_verify_pace(verify, 1 << 30, &position);
+    model_await(&m, &is_done);
+    assert_int_equal(witness_cut, 7);
+    assert_int_equal(archive_verify_report(verify)->damage_count, 1);
+}
+
 static void test_outage_is_a_failure_and_no_damage(void **state)
 {
     (void)state;
@@ -233,6 +255,7 @@ int main(void)
         TEST(test_restore_point_with_a_hole_before_its_log_is_damage),
         TEST(test_long_list_of_damage_is_cut_short),
         TEST(test_sweep_at_any_point_is_no_damage),
+        TEST(test_paced_check_finds_a_loss_although_the_sweep_overtakes_it),
         TEST(test_outage_is_a_failure_and_no_damage),
         TEST(test_canceled_check_makes_no_more_requests),
     };
