@@ -102,11 +102,18 @@ static bool classify(const struct catalog *c, const archive_damage *d, struct da
     return id == 0 ? cut >= c->header->full_cut : archive_is_section(c->header, cut, id);
 }
 
+/* A remote log that was deleted and has started again can repeat offsets, but not byte positions. */
+static bool is_trimmed(const struct remote_log *log, const Flotilla__Remote__Part *part)
+{
+    return part->end_offset <= log->first_offset ||
+           (part->first_byte < log->first_byte && part->end_byte <= log->first_byte);
+}
+
 static bool is_needed(const struct catalog *c, const archive_damage *d)
 {
     if (d->part != NULL) {
         const struct catalog_group *g = catalog_group(c, damage_group(d));
-        return g != NULL && d->part->end_offset > g->remote.first_offset;
+        return g != NULL && !is_trimmed(&g->remote, d->part);
     }
     struct damaged_objects objects = {0};
     bool needs = classify(c, d, &objects);
@@ -330,7 +337,7 @@ static bool looks_swept(const struct archive_scrubber *s, const archive_damage *
 }
 
 /* Ignores the objects that the sweep has deleted ahead of a slow pass. If one is listed already, its entry
- * stays, because later cuts may need it and the pass reads it only once. Objects that only earlier restore
+ * stays, because later cuts may need it. Objects that only earlier restore
  * points need go into the summary, if there is one, which leaves space for those of the newest. */
 static void on_suspected(void *data, const archive_damage *d)
 {

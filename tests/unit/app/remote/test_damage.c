@@ -136,6 +136,28 @@ static void test_damage_that_follower_finds_outlives_restarts_until_object_is_ba
     WAIT_UNTIL(damage().count == 0);
 }
 
+static void test_chunk_of_a_deleted_remote_log_is_no_damage_to_the_next_one(void **state)
+{
+    (void)state;
+    start(NULL, TIERED, 150);
+    const struct remote_log *log = &load_newest()->remote;
+    assert_false(remote_log_is_empty(log));
+    archive_damage d = FLOTILLA__ARCHIVE__DAMAGE__INIT;
+    Flotilla__Remote__Part part;
+    remote_part_to_message(&log->parts[log->count - 1], d.part = &part);
+    remote_object_name(group_id, log->parts[log->count - 1].object, d.name = name);
+    ALTER("'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true'");
+    run(SETTLE_MS);
+    ALTER("'remote.storage.enable': 'true'");
+    WAIT_UNTIL(sim_bucket_find(bucket, name) == NULL);
+    assert_true(load_newest()->remote.first_offset < part.end_offset);
+    damage_suspect(service(0)->backup, &d);
+    for (unsigned ms = 0; ms < SETTLE_MS; ms++) {
+        run(1);
+        assert_int_equal(damage().count, 0);
+    }
+}
+
 static void test_damaged_cuts_are_replaced_by_full_one(void **state)
 {
     (void)state;
@@ -388,6 +410,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_lost_object_is_found_and_replaced_without_command),
         TEST(test_damage_that_follower_finds_outlives_restarts_until_object_is_back),
+        TEST(test_chunk_of_a_deleted_remote_log_is_no_damage_to_the_next_one),
         TEST(test_damaged_cuts_are_replaced_by_full_one),
         TEST(test_corrupt_newest_cut_is_replaced_without_pass),
         TEST(test_many_lost_old_objects_neither_block_nor_hide_needed_one),
