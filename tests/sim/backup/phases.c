@@ -154,7 +154,9 @@ static void find_garbage(void *data, const char *name, const void *bytes, size_t
 static void await_sweep(struct run *r, struct archive_audit *audit)
 {
     struct garbage g = {.names = archive_audit_garbage(audit)};
-    uint64_t end_ms = run_now_ms(r) + CATCH_UP_MS;
+    enum { OBJECT_MS = 100 }; /* With small thresholds, the sweep walks a long remote log many times. */
+    uint64_t limit_ms = CATCH_UP_MS + OBJECT_MS * json_object_size(audit->objects),
+             end_ms = run_now_ms(r) + limit_ms;
     counters_add(r->counters, "archive_garbage_awaited", json_object_size(g.names));
     do {
         run_for(r, POLL_MS);
@@ -162,7 +164,7 @@ static void await_sweep(struct run *r, struct archive_audit *audit)
         sim_bucket_each(r->cluster.options.bucket, find_garbage, &g);
         if (g.left[0] != '\0' && run_now_ms(r) >= end_ms)
             history_fail(&r->history, "no restore point needs %s, but it is still in the bucket after %d s",
-                         g.left, CATCH_UP_MS / 1000);
+                         g.left, (int)(limit_ms / 1000));
     } while (g.left[0] != '\0' && !has_failed(r));
 }
 
@@ -359,7 +361,7 @@ static void choose_restore_point(struct past *p)
         const struct cut_instant *instant = instant_of(p, i, prefers_last);
         if (instant != NULL && draw(r, ++candidates) == 0) {
             p->position = i;
-            p->instant = instant;
+            p->instant = memory_dup(instant, sizeof *instant); /* The array still grows. */
         }
         if (r->options->recovery != RUN_RECOVERY_RESTORE ||
             (r->remote != NULL && i <= p->audit->window_position && p->instant != NULL))

@@ -1,5 +1,6 @@
 /* The simulated consumer application and its checks of start offsets. */
 #include "tests/sim/clients/consumer.h"
+#include "client/core/consumer/consumer.h"
 #include "client/core/consumer/inbox.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -67,6 +68,15 @@ static void check_group_start(struct sim_consumer *c, unsigned partition, int64_
                      c->group->name, offset, c->topic, partition, read);
 }
 
+/* Returns true if retention has deleted the start position, so the client has applied offset.reset. */
+static bool was_reset(const struct sim_consumer *c, const struct flotilla_record *r)
+{
+    struct core_topic *topic = core_topic_get(c->client->core, r->topic);
+    return c->topic == HISTORY_RETAINED &&
+           core_consumer_partition_find(c->core, topic, (uint32_t)r->partition)->start ==
+               FLOTILLA_START_BEGINNING;
+}
+
 static void check_first(struct sim_consumer *c, unsigned partition, const struct flotilla_record *r)
 {
     bool exact = c->topic != HISTORY_RETAINED;
@@ -91,7 +101,7 @@ static void check_first(struct sim_consumer *c, unsigned partition, const struct
     case FLOTILLA_START_TIME:
         /* If no record was recent enough, the consumer starts at the end, where records with older timestamps
          * may still be appended. */
-        if (r->timestamp_ms < c->start_value && r->offset < c->initial_offsets[partition])
+        if (r->timestamp_ms < c->start_value && r->offset < c->initial_offsets[partition] && !was_reset(c, r))
             history_fail(c->history,
                          "%s reads topic%u/%u from time %" PRId64 ", but starts with timestamp %" PRId64,
                          c->name, c->topic, partition, c->start_value, r->timestamp_ms);

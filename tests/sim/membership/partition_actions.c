@@ -36,12 +36,21 @@ static bool is_pinned(const struct partition_meta *p)
     return p->is_pinned;
 }
 
+/* Only a forced recovery repairs a moving partition whose few voters include a wiped disk; see
+ * has_small_move. */
+static bool must_stay(const struct cluster_operator *o, const struct partition_meta *p)
+{
+    const struct sim_node *n = o->nemesis->faulty_disk;
+    return n != NULL && n->wipe_count > 0 && partition_voters(p).count < 3;
+}
+
 /* Chooses uniformly among the selected partitions (reservoir sampling). */
 static void sample_topic(void *data, const struct topic_meta *topic)
 {
     struct batch *b = data;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
-        if (!b->selects(&topic->partitions[i]))
+        if (!b->selects(&topic->partitions[i]) ||
+            (b->selects == is_any && must_stay(b->owner, &topic->partitions[i])))
             continue;
         b->seen++;
         uint64_t at = b->count < b->wanted ? b->count++ : operator_draw(b->owner, b->seen);

@@ -201,11 +201,15 @@ static void create_queue(struct queue_operator *o, struct slot *s)
     run(o, "putQueue", arguments);
 }
 
-/* Without faults every node is reachable, and must have the binding when it is confirmed. */
+/* Without faults every node is reachable, and must have the binding when it is confirmed. One that still
+ * catches up after a restart of the set-up serves no clients. */
 static void on_bound(struct queue_operator *o)
 {
     struct catalog *c = &o->verifier->catalog;
     catalog_read_all(c);
+    CLUSTER_FOR_EACH_NODE (n, o->verifier->cluster)
+        if (cluster_node_is_up(n) && !cluster_metadata_current(n->node->cluster))
+            return;
     if (!o->has_faults && catalog_stable_target(c, o->route, NULL, UINT64_MAX) == NULL)
         VERIFIER_FAIL(o->verifier, "a binding of queue %s is confirmed before all nodes have it",
                       o->route->to.queue);

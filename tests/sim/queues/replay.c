@@ -290,8 +290,10 @@ static void check_queue(struct queue_model *q)
     totals_check_state(q);
     /* Order by key or by offset, and affinity, may exceed the limit by the one message that unblocks the
      * others. */
-    if (s->open.messages > log->open_limit + (q->definition->settings.ordered_by_key || q->had_affinity) +
-                               ((s->flags & QUEUE_IGNORED_DELAYS) != 0))
+    bool has_keys = q->definition->settings.ordered_by_key ||
+                    q->definition->settings.key_affinity != KEY_AFFINITY_NONE || q->had_affinity ||
+                    holders_model_had_affinity(&log->holders, q->definition->id);
+    if (s->open.messages > log->open_limit + has_keys + ((s->flags & QUEUE_IGNORED_DELAYS) != 0))
         replay_fail(q, q->unsettled_from, "is one of %" PRIu64 " open messages", s->open.messages);
     int64_t in_flight = (int64_t)s->open.messages_in[MESSAGE_LEASED],
             limit = q->definition->settings.max_in_flight;
