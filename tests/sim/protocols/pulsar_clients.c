@@ -51,6 +51,7 @@ struct stored_message {
     unsigned number; /* One more than the message's number, or 0. */
     uint64_t entry;
     bool is_processed[2]; /* By the subscription, and by the reader. */
+    bool was_acknowledged_early;
 };
 
 struct client {
@@ -132,8 +133,14 @@ static bool may_divide(const struct client *c)
 static void note_offset(struct client *c, unsigned number, int64_t offset, uint64_t entry)
 {
     struct pulsar_clients *all = c->all;
+    /* An early acknowledgement can remove the rest of a batch whose start is on its way to another consumer.
+     */
+    bool may_lack_rest =
+        (c->role == CONSUMER || c->role == PARTNER) && stored_at(c, offset + 1)->was_acknowledged_early;
     struct stored_message *stored = stored_at(c, offset);
     unsigned known = stored->number;
+    if (may_lack_rest && known == number + 1)
+        return;
     if (known != 0 && stored->entry != entry && !may_divide(c))
         message_history_fail(all->history, "Pulsar's message %u has the entries %" PRIu64 " and %" PRIu64,
                              number, stored->entry, entry);
@@ -388,6 +395,7 @@ static void acknowledge_early(struct client *c)
     const struct pulsar_entry entry = pulsar_entry_of(&d.id);
     if (c->processed_end < entry.first || c->processed_end >= entry.end) /* The log has skipped offsets. */
         return;
+    stored_at(c, c->processed_end)->was_acknowledged_early = true;
     process(c, d);
     message_history_count(c->all->history, "protocol_pulsar_early_acks");
 }

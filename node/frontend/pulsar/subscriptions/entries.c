@@ -383,12 +383,11 @@ static void insert(struct topic_consumer *c, struct waiting_record *w)
     memmove(e->records + rank + 1, e->records + rank, (e->count++ - rank) * sizeof *e->records);
     e->records[rank] = &w->record;
     fair_hold_set(&e->memory, e->memory.amount + w->size_bytes);
-    /* A source delivers the lowest offset that it has, apart from the inbox. A redelivery can also overtake
-     * new records. */
+    /* A source delivers the lowest offset that it has, apart from the inbox. */
     bool is_in_order = w->record.offset < INBOX_FIRST_OFFSET;
     for (size_t end = rank_of(c, w->entry.first); is_in_order && end > 0;
          end = rank_of(c, waiting_at(c, end - 1)->entry.first))
-        waiting_at(c, end - 1)->is_last |= !w->is_repeated || waiting_at(c, end - 1)->is_repeated;
+        waiting_at(c, end - 1)->is_last = true;
 }
 
 void entries_add(struct topic_consumer *c, const struct record *record, uint32_t redeliveries,
