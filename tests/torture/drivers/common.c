@@ -61,6 +61,11 @@ rd_kafka_t *create_client(rd_kafka_type_t type, rd_kafka_conf_t *conf, const str
      * measured pauses. */
     if (getenv("TORTURE_KAFKA_DEFAULTS") == NULL) {
         configure(conf, "reconnect.backoff.max.ms", "1000");
+        /* A consumer can lose its coordinator for this long; see "Known problems" in docs/reference/kafka.md.
+         */
+        if (type == RD_KAFKA_CONSUMER) {
+            configure(conf, "socket.timeout.ms", "8000");
+        }
     }
     const char *timeout_ms = getenv("TORTURE_KAFKA_TIMEOUT_MS");
     if (timeout_ms != NULL) { /* By default, the library waits for a frozen node for a minute. */
