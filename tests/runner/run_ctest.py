@@ -75,7 +75,7 @@ def main(directory, build, selection):
     names = selected(build, selection)
     if not names:
         sys.exit("no test matches; `ctest --test-dir build/release -N` lists their names")
-    done = {result.name for result in recorded(directory)}
+    done = {result.name for result in recorded(directory) if result.name in names}
     if done:
         print(f"resuming after {len(done)} of {len(names)} tests", flush=True)
     if remaining := set(names) - done:
