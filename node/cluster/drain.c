@@ -32,7 +32,7 @@ static uint32_t best_target(const struct cluster *c, struct raft_group *group)
     const uint32_t *replicas = raft_group_voters(group, &count);
     uint32_t second_best = 0;
     for (unsigned i = 0; i < count; i++) {
-        if (nodes_share_host(replicas[i], c->self.id) || !cluster_node_alive(c, replicas[i]) ||
+        if (nodes_share_host(replicas[i], c->self.id) || !leadership_may_go_to(c, replicas[i]) ||
             !raft_group_replica_can_take_over(group, replicas[i]) ||
             leadership_avoids_returned(c, group, replicas[i])) {
             continue;
@@ -53,7 +53,7 @@ static bool has_live_peer(const struct cluster *c, struct raft_group *group)
     unsigned count;
     const uint32_t *replicas = raft_group_voters(group, &count);
     for (unsigned i = 0; i < count; i++) {
-        if (!nodes_share_host(replicas[i], c->self.id) && cluster_node_alive(c, replicas[i])) {
+        if (!nodes_share_host(replicas[i], c->self.id) && leadership_may_go_to(c, replicas[i])) {
             return true;
         }
     }

@@ -513,6 +513,8 @@ void leadership_stop(struct cluster *c);
 void leadership_step(struct cluster *c);
 /* Must follow a replica's start, and a change of its leader or voters. */
 void leadership_note_change(struct cluster *c, uint64_t raft_group_id);
+/* Returns false if the node is down, or is stopping and would pass a leadership on immediately. */
+bool leadership_may_go_to(const struct cluster *c, uint32_t node_id);
 /* Returns true if the link to the node has been up for at least that long. */
 bool cluster_is_connected_for(const struct cluster *c, uint32_t node_id, uint64_t duration_ns);
 /* Starts a leadership transfer to `target`. `led` is the group's policy state. Returns false if the Raft

@@ -73,6 +73,9 @@ static void on_transferred(void *data, int status)
 
 bool leadership_move(struct cluster *c, struct raft_group *group, struct leader_state *led, uint32_t target)
 {
+    if (!leadership_may_go_to(c, target)) {
+        return false;
+    }
     struct requested_transfer *t = memory_zalloc(sizeof *t);
     t->cluster = c;
     t->raft_group_id = raft_group_id(group);
@@ -102,13 +105,24 @@ static bool is_unfit(const struct cluster *c, const struct raft_group *group)
     return cluster_node_draining(c, c->self.id) || (count > 2 && raft_group_disk_is_full(group));
 }
 
+bool leadership_may_go_to(const struct cluster *c, uint32_t node_id)
+{
+    return cluster_node_alive(c, node_id) && !rpc_peer_status(c->options.rpc, node_id).is_stopping;
+}
+
+static bool is_healthy_successor(const struct cluster *c, const struct raft_group *group, uint32_t node_id)
+{
+    return node_id != c->self.id && raft_group_replica_in_sync(group, node_id) &&
+           leadership_may_go_to(c, node_id) && !cluster_node_draining(c, node_id) &&
+           !cluster_node_disk_is_slow(c, node_id);
+}
+
 bool leadership_has_fast_successor(const struct cluster *c, const struct raft_group *group)
 {
     unsigned count;
     const uint32_t *voters = raft_group_voters(group, &count);
     for (unsigned i = 0; i < count; i++) {
-        if (voters[i] != c->self.id && raft_group_replica_in_sync(group, voters[i]) &&
-            !cluster_node_draining(c, voters[i]) && !cluster_node_disk_is_slow(c, voters[i])) {
+        if (is_healthy_successor(c, group, voters[i])) {
             return true;
         }
     }
@@ -142,9 +156,7 @@ static uint32_t find_successor(const struct cluster *c, const struct raft_group 
     unsigned count;
     const uint32_t *voters = raft_group_voters(group, &count);
     for (unsigned i = 0; i < count; i++) {
-        if (voters[i] != c->self.id && can_serve(c, group, voters[i]) &&
-            raft_group_replica_in_sync(group, voters[i]) && !cluster_node_draining(c, voters[i]) &&
-            !cluster_node_disk_is_slow(c, voters[i])) {
+        if (is_healthy_successor(c, group, voters[i]) && can_serve(c, group, voters[i])) {
             return voters[i];
         }
     }
@@ -192,7 +204,7 @@ static uint32_t choose_leader_node(const struct cluster *c, const struct raft_gr
     bool leaves = must_step_down(c, group);
     uint32_t last_resort = c->self.id;
     for (unsigned i = 0; i < count; i++) {
-        if (!cluster_node_alive(c, nodes[i]) || cluster_node_draining(c, nodes[i]) ||
+        if (!leadership_may_go_to(c, nodes[i]) || cluster_node_draining(c, nodes[i]) ||
             (leaves && (shares_fate(c, nodes[i]) || !raft_group_replica_can_take_over(group, nodes[i]) ||
                         leadership_avoids_returned(c, group, nodes[i])))) {
             continue;

@@ -431,6 +431,18 @@ static void on_ping(struct inbound *in, const struct frame *frame)
     respond(in, frame, &response.base);
 }
 
+/* Responds ahead of each peer's next ping, which may be seconds away. */
+void rpc_announce_stop(struct rpc *rpc)
+{
+    rpc->is_stopping = true;
+    LIST_FOR_EACH (node, &rpc->inbounds) {
+        struct inbound *in = LIST_ITEM(node, struct inbound, node);
+        if (in->peer != NULL && !in->peer->blocked)
+            on_ping(in,
+                    &(struct frame){.head = {.type = FRAME_PEER_PING, .correlation = KEEPALIVE_CORRELATION}});
+    }
+}
+
 /* Returns 0, ERR_CLOSED if it has closed the connection, or the error for which it must be closed. */
 static int on_frame(struct inbound *in, const struct frame *frame)
 {

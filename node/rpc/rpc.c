@@ -179,11 +179,6 @@ void rpc_remove_observer(struct rpc_observer *observer)
     list_remove(&observer->node);
 }
 
-void rpc_announce_stop(struct rpc *rpc)
-{
-    rpc->is_stopping = true;
-}
-
 void rpc_set_status_source(struct rpc *rpc, struct rpc_node_status (*source)(void *data), void *data)
 {
     rpc->status_source = source;

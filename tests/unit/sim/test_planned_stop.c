@@ -131,6 +131,26 @@ static void test_graceful_stop_of_leader_delays_producer_by_four_syncs(void **st
     assert_in_range(shortest_ms, 0, 4 * SYNC_MS + SYNC_MS / 2);
 }
 
+/* It would pass the leadership on immediately, and such a sequence can strand a partition in librdkafka. */
+static void test_stopping_node_receives_no_leadership(void **state)
+{
+    (void)state;
+    begin(1);
+    struct sim_node *preferred = settled_leader();
+    stop(preferred);
+    preferred->restart_ns = 0;
+    struct sim_node *leader = settled_leader();
+    assert_ptr_not_equal(leader, preferred);
+    rpc_announce_stop(preferred->node->rpc);
+    fixture_run(&fixture, 5);
+    assert_true(rpc_peer_status(leader->node->rpc, preferred->id).is_stopping);
+    fixture_run(&fixture, 4000 + (unsigned)leader->config.leader_return_delay_ms);
+    assert_ptr_equal(find_leader(&fixture).leader, leader);
+    stop(leader);
+    assert_non_null(find_leader(&fixture).leader);
+    assert_ptr_not_equal(find_leader(&fixture).leader, preferred);
+}
+
 /* A stopping node still ends leases by its time, so the checkers of deadlines must know its error. */
 static void test_time_checks_include_the_drift_of_a_stopping_node(void **state)
 {
@@ -160,6 +180,7 @@ int main(void)
         cmocka_unit_test(test_graceful_stop_does_not_stall_producer_if_first_follower_is_slow),
         cmocka_unit_test(test_graceful_stop_does_not_stall_producer_if_second_follower_is_slow),
         cmocka_unit_test(test_graceful_stop_of_leader_delays_producer_by_four_syncs),
+        cmocka_unit_test(test_stopping_node_receives_no_leadership),
         cmocka_unit_test(test_time_checks_include_the_drift_of_a_stopping_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
