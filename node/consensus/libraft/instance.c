@@ -65,6 +65,7 @@ int libraft_start(struct libraft *lr)
     lr->raft.id = lr->consensus->options.node_id; /* See guard_single_voter. */
     switch (rv) {
     case 0:
+        load_finish(lr);
         guard_configuration_started(lr);
         entry_memory_note_started(lr);
         return 0;

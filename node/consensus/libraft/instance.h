@@ -175,6 +175,8 @@ void membership_record_entry(struct libraft *lr, const struct log_entry *entry);
 void raft_io_init(struct libraft *lr);
 int raft_io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,
                  raft_index *start_index, struct raft_entry *entries[], size_t *n_entries);
+/* Takes the loaded entries out of their batches. Call it after raft_start has succeeded. */
+void load_finish(struct libraft *lr);
 int raft_io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
                  raft_io_send_cb cb);
 void fsm_init(struct libraft *lr);

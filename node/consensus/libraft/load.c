@@ -59,7 +59,8 @@ static int pass_rewritten(struct loader *loader, const struct log_entry *entry)
     return ERR_CANCELED;
 }
 
-/* Allocates each entry separately, because libraft needs quadratic time to compact a shared batch. */
+/* Allocates each entry separately, because libraft needs quadratic time to compact a shared batch. If
+ * raft_start fails, it frees only batches, so each entry is a batch of its own until load_finish. */
 static int load_entry(void *data, const struct log_entry *entry)
 {
     struct loader *loader = data;
@@ -83,7 +84,15 @@ static int load_entry(void *data, const struct log_entry *entry)
         into->buf = copy_to_raft_buffer(bytes);
         slice_unref(&bytes);
     }
+    into->batch = into->buf.base;
     return 0;
+}
+
+void load_finish(struct libraft *lr)
+{
+    struct raft_log *ring = &lr->raft.log;
+    for (size_t slot = ring->front; slot != ring->back; slot = (slot + 1) % ring->size)
+        ring->entries[slot].batch = NULL;
 }
 
 /* ---- choosing the entries to load ---- */

@@ -1,6 +1,7 @@
 /* Tests that a replica stops at an entry or a snapshot of a later version, and keeps its log. Feature levels
  * normally keep such data away from it. */
 #include "node/app/node_internal.h"
+#include "node/consensus/libraft/heap.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/partition/partition.h"
 #include "node/storage/journal/journal.h"
@@ -186,6 +187,7 @@ static void extend_snapshot(struct raft_group *g, const struct later_data *data)
 static void test_later_snapshot_is_not_loaded(void **state)
 {
     (void)state;
+    size_t live = heap_live_blocks();
     for (size_t i = 0; i < sizeof snapshots / sizeof *snapshots; i++) {
         struct raft_group *g = open_partition(1);
         take_snapshot(g);
@@ -193,6 +195,7 @@ static void test_later_snapshot_is_not_loaded(void **state)
         restart();
         assert_majority_has_stopped(&snapshots[i]);
         local_nodes_close(&cluster);
+        assert_int_equal(heap_live_blocks(), live); /* The failed start has freed the loaded entries. */
     }
 }
 
