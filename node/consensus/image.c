@@ -41,6 +41,16 @@ static bool is_running(const struct raft_group *g)
     return g->running && g->life.failed_status == 0 && !g->life.opening && !g->life.closing;
 }
 
+void consensus_each_running_group(struct consensus *c, void (*each)(void *data, struct raft_group *g),
+                                  void *data)
+{
+    LIST_FOR_EACH (node, &c->groups) {
+        struct raft_group *g = LIST_ITEM(node, struct raft_group, node);
+        if (is_running(g))
+            each(data, g);
+    }
+}
+
 void consensus_each_intact_group(struct consensus *c, void (*each)(void *data, struct raft_group *g),
                                  void *data)
 {

@@ -16,6 +16,9 @@ void consensus_release(struct consensus *c);
  * be NULL. Elections and changes of members do not depend on it. */
 void consensus_set_gate(struct consensus *c, int (*gate)(void *data, uint64_t raft_group_id), void *data);
 
+/* Calls `each` for the running replicas, including that of the metadata log. It must not close any. */
+void consensus_each_running_group(struct consensus *c, void (*each)(void *data, struct raft_group *g),
+                                  void *data);
 /* Calls `each` for the running replicas that are intact, so that their terms can be trusted. */
 void consensus_each_intact_group(struct consensus *c, void (*each)(void *data, struct raft_group *g),
                                  void *data);

@@ -1,6 +1,7 @@
 /* Implements the background verification of stored data (see scrub.h). */
 #include "node/partition/scrub.h"
 #include "node/base/assert.h"
+#include "node/consensus/image.h"
 #include "node/partition/internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -25,44 +26,48 @@ static uint64_t record_interval_ns(const struct broker *b)
 
 /* ---- reading ---- */
 
-static void next_partition(struct scrub *s)
+static void next_group(struct scrub *s)
 {
     s->group_at++;
     s->next_index = s->last_index = 0;
 }
 
+/* Returns the replica that the pass has reached, or NULL if it has stopped meanwhile. */
+static struct raft_group *current_group(const struct broker *b)
+{
+    return consensus_running_group(b->options.consensus, b->scrub.groups[b->scrub.group_at]);
+}
+
 /* Returns true if retention deleted the range during the read. The scrubber then continues at the new start
  * of the log. */
-static bool was_trimmed(const struct partition *p, const struct log_range_req *read, int status)
+static bool was_trimmed(const struct raft_group *g, const struct log_range_req *read, int status)
 {
-    return status == ERR_NOT_FOUND && log_first_index(raft_group_log(p->group)) > read->from_index;
+    return status == ERR_NOT_FOUND && g != NULL && log_first_index(raft_group_log(g)) > read->from_index;
 }
 
 static void on_read(struct log_range_req *read, int status)
 {
     struct broker *b = read->data;
     struct scrub *s = &b->scrub;
-    struct partition *p = s->partition;
     size_t size = status == 0 ? read->bytes.size : 0;
 
-    s->partition = NULL;
+    s->is_reading = false;
     if (status == 0)
         s->next_index = read->last_index + 1;
-    else if (!was_trimmed(p, read, status))
-        next_partition(s);
+    else if (!was_trimmed(current_group(b), read, status))
+        next_group(s);
     slice_unref(&read->bytes);
     s->bytes += size;
     throttle_release(b->options.throttle, &b->scrub.permit, size);
     scrub_wait(b, (uint64_t)size * 1000 * NS_PER_MS / b->options.scrub_bytes_per_s);
-    partition_unref(p);
 }
 
-/* Starts reading the partition's durable entries at next_index. Returns false if none remain or the read
+/* Starts reading the replica's durable entries at next_index. Returns false if none remain or the read
  * cannot start. */
-static bool read_some(struct broker *b, struct partition *p)
+static bool read_some(struct broker *b, const struct raft_group *g)
 {
     struct scrub *s = &b->scrub;
-    struct log *log = raft_group_log(p->group);
+    struct log *log = raft_group_log(g);
     uint64_t first = log_first_index(log);
     uint64_t from = s->next_index > first ? s->next_index : first;
     uint64_t durable = log_durable_index(log);
@@ -73,22 +78,21 @@ static bool read_some(struct broker *b, struct partition *p)
     if (from > s->last_index ||
         log_read_range(log, &s->read, from, s->last_index, SCRUB_READ_BYTES, on_read) != 0)
         return false;
-    partition_ref(p);
-    s->partition = p;
+    s->is_reading = true;
     if (env_now_ns(b->env) - s->recorded_ns >= record_interval_ns(b)) {
         s->recorded_ns = env_now_ns(b->env);
-        journal_put_scrub_lazy(b->options.journal, (struct journal_scrub){p->raft_group_id, from});
+        journal_put_scrub_lazy(b->options.journal, (struct journal_scrub){raft_group_id(g), from});
     }
     return true;
 }
 
 /* ---- passes ---- */
 
-static void add_to_pass(void *data, struct partition *p)
+static void add_to_pass(void *data, struct raft_group *g)
 {
     struct scrub *s = data;
     s->groups = memory_realloc(s->groups, (s->group_count + 1) * sizeof *s->groups);
-    s->groups[s->group_count++] = p->raft_group_id;
+    s->groups[s->group_count++] = raft_group_id(g);
 }
 
 static int by_id(const void *a, const void *b)
@@ -106,7 +110,7 @@ static void begin_pass(struct broker *b)
     s->next_index = s->last_index = 0;
     s->is_pass_active = true;
     s->pass_began_ns = s->recorded_ns = env_now_ns(b->env);
-    broker_each_partition(b, add_to_pass, s);
+    consensus_each_running_group(b->options.consensus, add_to_pass, s);
     if (s->group_count > 0)
         qsort(s->groups, s->group_count, sizeof *s->groups, by_id);
     const struct journal_scrub recorded = journal_get_scrub(b->options.journal);
@@ -126,21 +130,30 @@ static void end_pass(struct broker *b)
     s->is_pass_active = false;
     if (journal_get_scrub(b->options.journal).index != 0)
         journal_put_scrub_lazy(b->options.journal, (struct journal_scrub){0});
-    LOG(b->options.logger, LOG_DEBUG, "scrub pass completed", "partitions=%zu took_ms=%llu", s->group_count,
+    LOG(b->options.logger, LOG_DEBUG, "scrub pass completed", "logs=%zu took_ms=%llu", s->group_count,
         (unsigned long long)(took / NS_PER_MS));
     scrub_wait(b, took < interval ? interval - took : 0);
 }
 
-/* Starts the next read, moving on to later partitions as needed. Returns false if the pass is complete. */
+/* The only voter of a log truncates it at any corruption (only_replica.c). For the metadata log, that would
+ * discard later definitions because of an entry that the node has already applied. */
+static bool could_lose_metadata(const struct broker *b, const struct raft_group *g)
+{
+    unsigned count;
+    const uint32_t *voters = raft_group_voters(g, &count);
+    return raft_group_id(g) == METADATA_GROUP_ID && count == 1 && voters[0] == cluster_self(b->cluster);
+}
+
+/* Starts the next read, moving on to later replicas as needed. Returns false if the pass is complete. */
 static bool read_next(struct broker *b)
 {
     struct scrub *s = &b->scrub;
 
     if (!s->is_pass_active)
         begin_pass(b);
-    for (; s->group_at < s->group_count; next_partition(s)) {
-        struct partition *p = broker_partition(b, s->groups[s->group_at]);
-        if (p != NULL && read_some(b, p))
+    for (; s->group_at < s->group_count; next_group(s)) {
+        const struct raft_group *g = current_group(b);
+        if (g != NULL && !could_lose_metadata(b, g) && read_some(b, g))
             return true;
     }
     return false;
@@ -177,7 +190,7 @@ void scrub_start(struct broker *b)
 
 void scrub_stop(struct broker *b)
 {
-    ASSERT(b->scrub.partition == NULL);
+    ASSERT(!b->scrub.is_reading);
     env_timer_stop(b->env, &b->scrub.timer);
     throttle_release(b->options.throttle, &b->scrub.permit, 0);
     free(b->scrub.groups);

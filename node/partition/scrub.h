@@ -2,8 +2,9 @@
  * data that no client reads, while the other replicas still have intact copies. As with any other read,
  * corruption is then repaired from another replica.
  *
- * The scrubber visits one partition at a time, with one read in flight per node. It records its position in
- * the journal once a minute, and resumes there after a restart. Without one, it begins after a tenth of the
+ * The scrubber takes its logs from the consensus layer, so it covers the metadata log as well as the
+ * partitions. It visits one log at a time, with one read in flight per node. It records its position in the
+ * journal once a minute, and resumes there after a restart. Without one, it begins after a tenth of the
  * interval. It skips entries that are not durable yet. It also skips the indexes, which are verified against
  * their segments whenever they are used. */
 #ifndef PARTITION_SCRUB_H
@@ -14,7 +15,6 @@
 #include "node/storage/throttle.h"
 
 struct broker;
-struct partition;
 
 struct scrub {
     uint64_t passes; /* Number of completed passes. */
@@ -24,9 +24,8 @@ struct scrub {
     struct env_timer timer;
     struct log_range_req read;
     struct throttle_req permit;
-    /* The partition with a read in flight, or NULL. The scrubber holds a reference to it. */
-    struct partition *partition;
-    uint64_t next_index; /* Next log index to read in the current partition, or 0. */
+    bool is_reading;     /* A log that closes completes the read first. */
+    uint64_t next_index; /* Next log index to read in the current log, or 0. */
     /* Last log index to read in this pass, or 0 if unknown. Entries appended later wait for the next pass. */
     uint64_t last_index;
     uint64_t *groups; /* The Raft group ids to visit in this pass, in ascending order. */
@@ -38,6 +37,6 @@ struct scrub {
 };
 
 void scrub_start(struct broker *b);
-void scrub_stop(struct broker *b); /* All partitions must be stopped first. */
+void scrub_stop(struct broker *b); /* All Raft groups must be closed first. */
 
 #endif

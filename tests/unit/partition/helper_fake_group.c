@@ -1,5 +1,6 @@
 /* Implements the fake Raft group and the fake cluster, data directory and journal functions. */
 #include "node/cluster/leadership.h"
+#include "node/consensus/image.h"
 #include "node/consensus/recovery/full_follower.h"
 #include "tests/unit/partition/helper_partition.h"
 
@@ -92,6 +93,24 @@ void raft_group_close(struct raft_group *group, bool clean, void (*closed)(void 
     env_defer(&g->env->env, &g->close_task, on_close);
 }
 
+struct raft_group *consensus_running_group(const struct consensus *c, uint64_t id)
+{
+    const struct partition *p = broker_partition(((const struct fixture *)c)->broker, id);
+    return p != NULL ? partition_group(p) : NULL;
+}
+
+void consensus_each_running_group(struct consensus *c, void (*each)(void *data, struct raft_group *g),
+                                  void *data)
+{
+    struct raft_group *g = consensus_running_group(c, ((struct fixture *)c)->meta.raft_group_id);
+    if (g != NULL)
+        each(data, g);
+}
+
+uint64_t raft_group_id(const struct raft_group *g)
+{
+    return of_group(g)->raft_group_id;
+}
 struct log *raft_group_log(const struct raft_group *g)
 {
     return (struct log *)g;

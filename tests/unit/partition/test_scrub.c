@@ -149,10 +149,10 @@ static void test_partition_closes_cleanly_during_scrub_read(void **state)
     add(f, BATCHES);
     f->env.now_ns += INTERVAL_MS / 10 * UINT64_C(1000000);
     env_run_timers(&f->env.env.timers, f->env.now_ns);
-    assert_non_null(scrub(f)->partition);
+    assert_true(scrub(f)->is_reading);
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_run(f);
-    assert_null(scrub(f)->partition);
+    assert_false(scrub(f)->is_reading);
     assert_int_equal(f->cluster.stopped, 1);
     advance(f, INTERVAL_MS); /* The next pass must cope with having no partitions. */
 }
