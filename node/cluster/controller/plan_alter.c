@@ -80,8 +80,8 @@ static int check_queue_memory(struct controller_request *r, const struct topic_m
     if (account[0] == '\0') {
         return 0;
     }
-    uint64_t count = queue_partitions_after_growth(r->cluster->metadata_log.metadata, account, topic, added);
-    if (limit_admits(env, LIMIT_USER_ENTRY_BYTES, count * QUEUE_PARTITION_BYTES / env_core_count(env))) {
+    uint64_t bytes = queue_memory_after_growth(r->cluster->metadata_log.metadata, account, topic, added);
+    if (limit_admits(env, LIMIT_USER_ENTRY_BYTES, bytes / env_core_count(env))) {
         return 0;
     }
     limit_share_reached(env, LIMIT_USER_ENTRY_BYTES, account);

@@ -143,11 +143,11 @@ int op_require_share(struct definition_op *op, enum definition_kind kind)
                              : 0);
 }
 
-enum { QUEUE_PARTITIONS_MAX = 1 << 30 }; /* Only a scale, because no table limits their number. */
+static const double memory_scale_bytes = 0x1p42; /* Only a scale, because no table limits these queues. */
 
-static double owned_partitions(const void *metadata, const char *user)
+static double owned_memory(const void *metadata, const char *user)
 {
-    return (double)queue_partitions_of_account(metadata, user) / QUEUE_PARTITIONS_MAX;
+    return (double)queue_memory_of_account(metadata, user) / memory_scale_bytes;
 }
 
 int op_require_share_of_memory(struct definition_op *op, const char *topic)
@@ -155,21 +155,21 @@ int op_require_share_of_memory(struct definition_op *op, const char *topic)
     if (!creators_apply(op->session))
         return 0;
     const struct topic_meta *t = topic != NULL ? metadata_topic(op_metadata(op), topic) : NULL;
-    const double weight = topic == NULL ? TRANSIENT_QUEUE_WEIGHT : t != NULL ? t->partition_count : 1;
+    const double partitions = t != NULL ? t->partition_count : 1;
+    const double bytes = topic == NULL ? TRANSIENT_QUEUE_BYTES : partitions * ATTACHED_PARTITION_BYTES;
     const char *message = "";
     struct bytes key = key_of(op, DEFINITION_QUEUE);
-    const struct charged_creation creation = {.kind = CREATES_QUEUE_STATE,
-                                              .limit = LIMIT_USER_ENTRY_BYTES,
-                                              .key = key.data,
-                                              .key_size = key.size,
-                                              .cost = weight / QUEUE_PARTITIONS_MAX,
-                                              .memory_bytes =
-                                                  (double)QUEUE_PARTITIONS_MAX * QUEUE_PARTITION_BYTES /
-                                                  core_budget_parts(op->session->sessions->config),
-                                              .message = &message,
-                                              .exists = exists,
-                                              .owned = owned_partitions,
-                                              .context = op_metadata(op)};
+    const struct charged_creation creation = {
+        .kind = CREATES_QUEUE_STATE,
+        .limit = LIMIT_USER_ENTRY_BYTES,
+        .key = key.data,
+        .key_size = key.size,
+        .cost = bytes / memory_scale_bytes,
+        .memory_bytes = memory_scale_bytes / core_budget_parts(op->session->sessions->config),
+        .message = &message,
+        .exists = exists,
+        .owned = owned_memory,
+        .context = op_metadata(op)};
     bool is_admitted = creators_admit(op->session, &creation);
     bytes_close(&key);
     return is_admitted ? 0 : op_fail(op, ERR_TOO_LARGE, "queue '%s': %s", op->name, message);

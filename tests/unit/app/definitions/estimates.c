@@ -117,7 +117,7 @@ static size_t bytes_per_transient_queue(unsigned node)
 
 static void test_transient_queue_takes_less_memory_than_it_is_charged(void **state)
 {
-    const size_t charged = TRANSIENT_QUEUE_WEIGHT * QUEUE_PARTITION_BYTES;
+    const size_t charged = TRANSIENT_QUEUE_BYTES;
     (void)state;
     heap_select(nodes.hosts[at]);
     (void)bytes_per_transient_queue(controller);                     /* This fills the caches. */
@@ -128,10 +128,41 @@ static void test_transient_queue_takes_less_memory_than_it_is_charged(void **sta
     assert_in_range(used, charged / 2, charged);
 }
 
+/* Attaches queues to a new topic with one replica, and returns the growth of the heap for each. */
+static size_t bytes_per_attached_queue(const char *topic, unsigned partitions)
+{
+    enum { QUEUES = 200 };
+    char text[200];
+    snprintf(text, sizeof text, "topics: {%s: {partitions: %u, replicas: 1}}", topic, partitions);
+    apply(&admin, text, false);
+    sim_run_for(cluster->sim, 3000 * NS_PER_MS);
+    const size_t before = heap_bytes();
+    for (unsigned i = 0; i < QUEUES; i++) {
+        snprintf(text, sizeof text, "queues: {%s%u: {topic: %s}}", topic, i, topic);
+        apply(&admin, text, false);
+    }
+    sim_run_for(cluster->sim, 3000 * NS_PER_MS);
+    return (heap_bytes() - before) / QUEUES;
+}
+
+static void test_attached_queue_takes_less_memory_than_it_is_charged(void **state)
+{
+    enum { ADDED = 3 }; /* Each node leads this many more partitions. A follower needs less memory. */
+    (void)state;
+    heap_select(nodes.hosts[at]);
+    (void)bytes_per_attached_queue("a", NODES); /* This fills the caches. */
+    const size_t few = bytes_per_attached_queue("b", NODES);
+    const size_t used = (bytes_per_attached_queue("c", NODES * (1 + ADDED)) - few) / ADDED;
+    heap_select(NULL);
+    printf("%zu of %u bytes for each partition\n", used, ATTACHED_PARTITION_BYTES);
+    assert_in_range(used, ATTACHED_PARTITION_BYTES / 2, ATTACHED_PARTITION_BYTES);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_transient_queue_takes_less_memory_than_it_is_charged),
+        TEST(test_attached_queue_takes_less_memory_than_it_is_charged),
         TEST(test_plan_takes_less_memory_than_it_is_charged),
         TEST(test_export_takes_less_memory_than_it_is_charged),
         TEST(test_plan_of_40000_queues_fits_into_512_mib),
