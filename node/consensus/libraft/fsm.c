@@ -193,6 +193,7 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
         return RAFT_CORRUPT;
     }
     raft_free(buf->base);
+    lr->put.buffers = NULL;
     return 0;
 }
 

@@ -92,6 +92,8 @@ struct libraft {
         uint64_t index;
         uint64_t sequence;   /* The journal position to wait for, or 0. */
         struct slice record; /* The packed snapshot, kept here until the log is durable up to `index`. */
+        /* The array of an install's buffers, until libraft has restored the snapshot and freed the array. */
+        struct raft_buffer *buffers;
     } put;
     struct {
         struct raft_io_snapshot_get *req;

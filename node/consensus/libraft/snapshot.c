@@ -119,6 +119,7 @@ int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_
     lr->put.index = snapshot->index;
     lr->put.sequence = 0;
     lr->put.record = snapshot_pack(snapshot);
+    lr->put.buffers = install ? snapshot->bufs : NULL;
     lr->inflight++;
     if (install)
         members_record(lr->group, (struct journal_members){.term = snapshot->term,
@@ -136,16 +137,24 @@ int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_
     return 0;
 }
 
+/* If libraft discards a received snapshot, it frees the buffer but not the array that holds it. */
+static void end_put(struct libraft *lr, int status)
+{
+    struct raft_io_snapshot_put *req = lr->put.req;
+    lr->put.req = NULL;
+    lr->put.cb(req, status);
+    raft_free(lr->put.buffers);
+    lr->put.buffers = NULL;
+}
+
 static bool complete_put(struct libraft *lr)
 {
     record_snapshot(lr);
     if (!lr->put.req || lr->put.record.owner ||
         journal_durable(lr->consensus->options.journal) < lr->put.sequence)
         return false;
-    struct raft_io_snapshot_put *req = lr->put.req;
-    lr->put.req = NULL;
     lr->inflight--;
-    lr->put.cb(req, lr->put.install && env_sabotaged(lr->env, SABOTAGE_INSTALL_FAILS) ? RAFT_IOERR : 0);
+    end_put(lr, lr->put.install && env_sabotaged(lr->env, SABOTAGE_INSTALL_FAILS) ? RAFT_IOERR : 0);
     if (lr->put.install) {
         guard_configuration_installed(lr);
         members_reload(lr->group);
@@ -234,10 +243,8 @@ bool libraft_awaits_journal(const struct libraft *lr, uint64_t sequence)
 void snapshot_abort(struct libraft *lr)
 {
     if (lr->put.req) {
-        struct raft_io_snapshot_put *req = lr->put.req;
-        lr->put.req = NULL;
         slice_unref(&lr->put.record);
-        lr->put.cb(req, RAFT_CANCELED);
+        end_put(lr, RAFT_CANCELED);
     }
     while (lr->n_gets > 0) {
         lr->n_gets--;

@@ -89,6 +89,13 @@ static struct raft_group *open_partition(unsigned nodes)
     return replica(leader);
 }
 
+/* libraft's error paths do not free all of its memory, and these tests take them. */
+static void close_cluster(void)
+{
+    local_nodes_close(&cluster);
+    assert_int_equal(heap_live_blocks(), 0);
+}
+
 static void propose_before_batch(struct raft_group *g, const struct later_data *entry)
 {
     struct batch_builder builder;
@@ -146,7 +153,7 @@ static void check_entry(const struct later_data *entry, unsigned nodes)
                          RECORDS);
     restart();
     assert_majority_has_stopped(entry); /* So recovery has kept the entry. */
-    local_nodes_close(&cluster);
+    close_cluster();
 }
 
 static void test_later_entry_stops_the_replica_at_each_start(void **state)
@@ -187,15 +194,13 @@ static void extend_snapshot(struct raft_group *g, const struct later_data *data)
 static void test_later_snapshot_is_not_loaded(void **state)
 {
     (void)state;
-    size_t live = heap_live_blocks();
     for (size_t i = 0; i < sizeof snapshots / sizeof *snapshots; i++) {
         struct raft_group *g = open_partition(1);
         take_snapshot(g);
         extend_snapshot(g, &snapshots[i]);
         restart();
         assert_majority_has_stopped(&snapshots[i]);
-        local_nodes_close(&cluster);
-        assert_int_equal(heap_live_blocks(), live); /* The failed start has freed the loaded entries. */
+        close_cluster();
     }
 }
 
@@ -217,7 +222,7 @@ static void check_snapshot_from_leader(const struct later_data *data)
         assert_true(raft_group_is_ready_leader(leader));
         local_nodes_stop_node(&cluster, follower, false);
     }
-    local_nodes_close(&cluster);
+    close_cluster();
 }
 
 static void test_later_snapshot_from_the_leader_stops_only_the_follower(void **state)
