@@ -160,13 +160,25 @@ static int64_t wall_after_outage(const struct clock_ballot *ballot, int64_t save
     return clamp(max_i64(estimate_ms, saved_ms), possible(&clocks, ballot->voters));
 }
 
-/* Returns how long the response of a slow round trip took according to the local clock, whose base is
- * `own_ms`. If the sample contradicts that clock, the result is 0, so that nothing happens early. */
-static int64_t response_delay(const struct clock_sample *s, int64_t own_ms)
+/* Returns how long the sample's response took according to a clock, or -1 if the sample contradicts it. */
+static int64_t delay_by_clock(const struct clock_sample *s, int64_t base_ms)
 {
-    int64_t shown_ms = own_ms - (s->report.wall_ms - s->received_ms);
+    int64_t shown_ms = base_ms - (s->report.wall_ms - s->received_ms);
     int64_t delay_ms = clamp(shown_ms, (struct interval){0, s->received_ms - s->sent_ms});
-    return delay_ms > CLOCK_PRECISION_MS && is_close(delay_ms, shown_ms) ? delay_ms : 0;
+    return is_close(delay_ms, shown_ms) ? delay_ms : -1;
+}
+
+/* Returns how long the response of a slow round trip took according to the local clock, whose base is
+ * `own_ms`. If the sample contradicts that clock, the earliest clock that a majority confirms decides.
+ * Without one, the result is 0, so that nothing happens early. */
+static int64_t response_delay(const struct clock_ballot *ballot, const struct clock_sample *s, int64_t own_ms)
+{
+    const struct votes clocks = collect(ballot, CLOCKS, s->report.wall_ms - s->received_ms);
+    int64_t delay_ms = delay_by_clock(s, own_ms);
+    for (unsigned i = 0; i < clocks.count && delay_ms < 0; i++)
+        if (majority_confirms(ballot, CLOCKS, clocks.bases_ms[i], CLOCK_PRECISION_MS))
+            delay_ms = delay_by_clock(s, clocks.bases_ms[i]);
+    return delay_ms > CLOCK_PRECISION_MS ? delay_ms : 0;
 }
 
 static struct timekeeper propose(const struct clock_ballot *ballot, const struct clock_sample *source,
@@ -182,7 +194,7 @@ static struct timekeeper propose(const struct clock_ballot *ballot, const struct
         k.wall_base_ms = wall_after_outage(ballot, k.wall_base_ms);
         k.target_ms = max_i64(k.target_ms, k.wall_base_ms - lag_ms);
     } else {
-        int64_t delay_ms = response_delay(source, now.clock_ms - known_error_ms - now.uptime_ms);
+        int64_t delay_ms = response_delay(ballot, source, now.clock_ms - known_error_ms - now.uptime_ms);
         k.wall_base_ms += delay_ms;
         k.target_ms += delay_ms;
     }

@@ -294,6 +294,43 @@ static void test_start_with_a_late_response_takes_a_clock_that_it_confirms(void 
     }
 }
 
+/* Starts hosts 0 and 2. Host 0 then has a fresh sample of host 2, which does not know the time yet, and one
+ * of host 1 whose round trip has taken a second. Returns the error of the time that host 0 takes. */
+static int64_t error_after_slow_round_trip(int64_t response_ms)
+{
+    struct host *h = &hosts[0];
+    start(h);
+    start(&hosts[2]);
+    h->is_up = hosts[2].is_up = false;
+    const struct clock_sample slow = {report_of(&hosts[1]), h->uptime_ms + response_ms - 1000,
+                                      h->uptime_ms + response_ms};
+    for (run(response_ms); !h->keeper.is_set; run(TICK_MS)) {
+        const struct clock_ballot ballot = {.voters = 3,
+                                            .count = 3,
+                                            .samples = {slow,
+                                                        {report_of(h), h->uptime_ms, h->uptime_ms},
+                                                        {report_of(&hosts[2]), h->uptime_ms, h->uptime_ms}}};
+        timekeeper_update(&h->keeper, &ballot, reading_of(h));
+    }
+    return report_of(h).time_ms - true_ms;
+}
+
+static void test_start_with_a_slow_round_trip_ignores_one_wrong_clock(void **state)
+{
+    (void)state;
+    FOR_EACH_ERROR (e) {
+        for (unsigned wrong = 0; wrong <= 2; wrong += 2) {
+            for (int64_t response_ms = 0; response_ms <= 1000; response_ms += 1000) {
+                found(3);
+                hosts[wrong].error_ms = *e;
+                /* An error within the round trip looks like a delay. */
+                int64_t allowed_ms = llabs(*e) < 1000 ? llabs(*e) : 0;
+                assert_in_range(llabs(error_after_slow_round_trip(response_ms)), 0, allowed_ms);
+            }
+        }
+    }
+}
+
 static void test_paused_machine_rejoins_the_others(void **state)
 {
     (void)state;
@@ -331,6 +368,7 @@ int main(void)
         cmocka_unit_test(test_step_of_all_clocks_is_slewed_across_restarts),
         cmocka_unit_test(test_drift_is_cancelled_and_slow_samples_move_nothing),
         cmocka_unit_test(test_start_with_a_late_response_takes_a_clock_that_it_confirms),
+        cmocka_unit_test(test_start_with_a_slow_round_trip_ignores_one_wrong_clock),
         cmocka_unit_test(test_paused_machine_rejoins_the_others),
         cmocka_unit_test(test_report_with_absurd_time_is_invalid),
     };
