@@ -37,6 +37,8 @@ static bool change_guest(struct torture *t)
     if (t->guest == 0 && t->scenario->cluster.count >= LOCAL_NODES_MAX - DEPARTURES) {
         return false;
     }
+    /* Only the node's readiness covers its replicas of all topics and queues. */
+    scenario_wait_endpoint(t->scenario, t->corrupted_node, "/readyz");
     scenario_wait_settled(t->scenario);
     if (t->guest == 0) {
         add_guest(t, 0);
