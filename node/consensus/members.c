@@ -173,7 +173,11 @@ bool members_is_only_voter(const struct raft_group *g)
         return false;
     if (state.members.index != 0)
         return state.members.is_only_voter;
-    return g->members.assumed.count == 1 && !g->members.joins;
+    /* The metadata replica has `joins` at every restart. If it is not wiped and has stored no change of the
+     * members, it is a founder, and any change that left it as the only voter would have been stored here. */
+    bool is_founder =
+        g->detects_wiped_disk && node_set_has(&g->members.assumed, g->consensus->options.node_id);
+    return g->members.assumed.count == 1 && (!g->members.joins || is_founder);
 }
 
 void members_record(struct raft_group *g, struct journal_members members)

@@ -111,6 +111,9 @@ struct raft_group_options {
      * leader has brought the replica up to date. A new Raft group forms once all replicas report that they
      * are empty. */
     bool detects_wiped_disk;
+    /* True if the entries matter only for the state that they produce. An only voter then survives corruption
+     * that a snapshot covers, and otherwise does not open until the operator forces a recovery. */
+    bool snapshot_replaces_log;
     /* Sends each new commit index to the followers immediately, instead of with the next heartbeat. This is
      * for state machines that act on followers too. It costs one message per follower and commit. */
     bool pushes_commits;

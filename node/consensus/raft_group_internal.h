@@ -55,6 +55,7 @@ struct raft_group {
     void *data;
     uint64_t entry_memory_bytes; /* See struct raft_group_options. Never 0. */
     bool detects_wiped_disk;     /* See struct raft_group_options. */
+    bool snapshot_replaces_log;  /* See struct raft_group_options. */
     bool stays_awake;            /* See struct raft_group_options. */
     bool running;                /* True while libraft is started. */
     struct libraft *libraft;
@@ -87,7 +88,7 @@ struct raft_group {
     struct contradiction contradiction;
     struct large_snapshots large_snapshots;
     struct fetched_suffix fetched;
-    struct catchup *catchup; /* NULL unless a catch-up is running. */
+    struct catchup *catchup;   /* NULL unless a catch-up is running. */
     struct patch_fetch *patch; /* NULL unless the log waits for a patch. */
 
     struct reload reload;

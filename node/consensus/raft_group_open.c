@@ -201,6 +201,13 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     g->fetched.from_index = state.fetched_from;
     g->fetched.prev_term = state.fetched_after_term;
     note_recovery(g, recovery, &state);
+    if (!only_replica_check_state(g)) {
+        finish_open(
+            g, ERR_CORRUPT,
+            "the log is corrupt, and no other node votes in it; copy the data directory, then accept the "
+            "loss of the later changes with flotillad --force-recover; see docs/how-to/repair-corruption.md");
+        return;
+    }
     check_journal(g, &state);
     bool may_bootstrap = !is_blank(g, &state) || uninitialized_note_blank(g, &state);
     if (!only_replica_note_opened(g)) {
@@ -216,6 +223,8 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
 
 static void on_log_failed(void *data, int status)
 {
+    if (status == ERR_CORRUPT)
+        only_replica_save_state(data);
     raft_group_fail(data, status,
                     status == ERR_CORRUPT
                         ? "a read found corruption in the replica's log"
@@ -264,6 +273,7 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
     g->callbacks = o->callbacks;
     g->data = o->data;
     g->detects_wiped_disk = o->detects_wiped_disk;
+    g->snapshot_replaces_log = o->snapshot_replaces_log;
     g->stays_awake = o->stays_awake;
     g->leader.pushes_commits = o->pushes_commits;
     g->survey.began_ms = env_now_ms(c->options.env);

@@ -135,15 +135,6 @@ static void end_pass(struct broker *b)
     scrub_wait(b, took < interval ? interval - took : 0);
 }
 
-/* The only voter of a log truncates it at any corruption (only_replica.c). For the metadata log, that would
- * discard later definitions because of an entry that the node has already applied. */
-static bool could_lose_metadata(const struct broker *b, const struct raft_group *g)
-{
-    unsigned count;
-    const uint32_t *voters = raft_group_voters(g, &count);
-    return raft_group_id(g) == METADATA_GROUP_ID && count == 1 && voters[0] == cluster_self(b->cluster);
-}
-
 /* Starts the next read, moving on to later replicas as needed. Returns false if the pass is complete. */
 static bool read_next(struct broker *b)
 {
@@ -153,7 +144,7 @@ static bool read_next(struct broker *b)
         begin_pass(b);
     for (; s->group_at < s->group_count; next_group(s)) {
         const struct raft_group *g = current_group(b);
-        if (g != NULL && !could_lose_metadata(b, g) && read_some(b, g))
+        if (g != NULL && read_some(b, g))
             return true;
     }
     return false;

@@ -7,7 +7,12 @@
  * ones are applied. If no usable entries remain, the log restarts after the snapshot.
  *
  * With remote storage, the log restarts at the end of the remote log if it would not reach that. Any earlier,
- * offsets would have two different records. Any later, the gap would cost all remote records. */
+ * offsets would have two different records. Any later, the gap would cost all remote records.
+ *
+ * With `snapshot_replaces_log`, a lost entry means lost state, such as a topic and with it all of its
+ * records. Such a replica continues by itself only if its snapshot covers the lost entries. It takes that
+ * snapshot when a read finds the corruption, because the state is still in memory then (decision 28). */
+#include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/raft_group_internal.h"
 
 static void accept_corruption(struct raft_group *g)
@@ -40,7 +45,7 @@ static void fit_to_log(struct raft_group *g, Flotilla__SnapshotRecord *record)
         record->next_offset = remote_end;
         put_snapshot(g, record);
         log_reset(g->log, record->index + 1, record->term, record->next_offset);
-    } else if (!is_usable) {
+    } else if (!is_usable || (g->snapshot_replaces_log && last < record->index)) {
         log_reset(g->log, record->index + 1, record->term, record->next_offset);
     } else if (last < record->index) {
         leader_note_loss(g);
@@ -53,18 +58,51 @@ static void fit_to_log(struct raft_group *g, Flotilla__SnapshotRecord *record)
     }
 }
 
-void only_replica_fit_snapshot(struct raft_group *g)
+/* Returns NULL if there is no snapshot, or if it is unreadable, which libraft's start reports. */
+static Flotilla__SnapshotRecord *unpack_snapshot(const struct raft_group *g)
 {
     struct journal_group state;
     journal_get(g->consensus->options.journal, g->id, &state);
-    if (state.snapshot.size == 0)
-        return;
-    Flotilla__SnapshotRecord *record =
-        flotilla__snapshot_record__unpack(NULL, state.snapshot.size, state.snapshot.data);
+    return state.snapshot.size == 0
+               ? NULL
+               : flotilla__snapshot_record__unpack(NULL, state.snapshot.size, state.snapshot.data);
+}
+
+void only_replica_fit_snapshot(struct raft_group *g)
+{
+    Flotilla__SnapshotRecord *record = unpack_snapshot(g);
     if (!record)
-        return; /* libraft's start reports the unreadable record. */
+        return;
     fit_to_log(g, record);
     flotilla__snapshot_record__free_unpacked(record, NULL);
+}
+
+void only_replica_save_state(struct raft_group *g)
+{
+    if (g->snapshot_replaces_log && g->running && members_is_only_voter(g))
+        entry_memory_snapshot_idle(g->libraft);
+}
+
+/* Returns true if the snapshot or the remaining log reaches the position where the corrupt log ended. */
+static bool has_complete_state(const struct raft_group *g)
+{
+    uint64_t end = g->repair.known_end_index;
+    Flotilla__SnapshotRecord *record = unpack_snapshot(g);
+    bool is_complete = end != 0 && (log_last_index(g->log) >= end || (record && record->index >= end));
+    flotilla__snapshot_record__free_unpacked(record, NULL);
+    return is_complete;
+}
+
+bool only_replica_check_state(struct raft_group *g)
+{
+    if (!g->snapshot_replaces_log || !g->repair.is_corrupt || !members_is_only_voter(g))
+        return true;
+    if (!has_complete_state(g))
+        return g->survey.mark == JOURNAL_MARK_RECOVER;
+    LOG(g->consensus->options.logger, LOG_WARN,
+        "the only replica has discarded its corrupt entries without losing any state", "group=%s", g->name);
+    g->repair = (struct repair){.sequence = journal_put_corrupt(g->consensus->options.journal, g->id, false)};
+    return true;
 }
 
 /* Decides, now that the log is recovered, whether a damaged WAL has cost the last copy of any entry. */

@@ -1,5 +1,7 @@
-/* Tests that the scrubber of a complete node covers every log that the node stores. */
+/* Tests that the scrubber of a complete node covers every log that the node stores, and what a single node
+ * does about corruption in its metadata log. */
 #include "node/app/node_internal.h"
+#include "node/app/repair_command.h"
 #include "node/consensus/raft_group_internal.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
@@ -8,6 +10,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -37,10 +40,15 @@ static void open_cluster(unsigned nodes)
     await_two_passes();
 }
 
+static void first_segment_path(const struct raft_group *g, char *path, size_t size)
+{
+    snprintf(path, size, "%s/%020" PRIu64 ".log", g->life.directory, log_first_index(g->log));
+}
+
 static void corrupt_first_entry(const struct raft_group *g)
 {
     char path[512];
-    snprintf(path, sizeof path, "%s/%020" PRIu64 ".log", g->life.directory, log_first_index(g->log));
+    first_segment_path(g, path, sizeof path);
     assert_int_equal(sim_disk_flip(cluster.hosts[0], path, FIRST_ENTRY_POSITION), 0);
 }
 
@@ -60,14 +68,88 @@ static void test_scrub_repairs_the_log_of_every_raft_group(void **state)
     local_nodes_close(&cluster);
 }
 
-static void test_scrub_on_a_single_node_keeps_the_metadata_after_a_corrupt_entry(void **state)
+/* ---- the only voter of the metadata log ---- */
+
+static const struct raft_group *metadata_group(void)
+{
+    return consensus_group(cluster.nodes[0]->consensus, METADATA_GROUP_ID);
+}
+
+static const struct topic_meta *topic(const char *name)
+{
+    return metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), name);
+}
+
+static void create_another_topic(void)
+{
+    struct client client;
+    uint8_t id[16];
+    local_nodes_connect(&cluster, 0, &client);
+    create_topic(&client, "u", 1, 1, id);
+    client_close(&client);
+}
+
+static void restart(void)
+{
+    local_nodes_stop_node(&cluster, 0, true);
+    local_nodes_start_node(&cluster, 0);
+    await_two_passes();
+}
+
+static void check_snapshot_replaces_log(void)
+{
+    uint64_t last = log_last_index(metadata_group()->log);
+    corrupt_first_entry(metadata_group());
+    await_two_passes();
+    assert_true(local_nodes_has_logged(&cluster, 0, "without losing any state"));
+    assert_true(log_first_index(metadata_group()->log) > last);
+    create_another_topic();
+    restart();
+    assert_true(topic("t") != NULL && topic("u") != NULL);
+}
+
+static void test_single_node_replaces_its_corrupt_metadata_log_with_a_snapshot(void **state)
 {
     (void)state;
+    for (unsigned restarts = 0; restarts < 2; restarts++) {
+        open_cluster(1);
+        if (restarts > 0)
+            restart();
+        check_snapshot_replaces_log();
+        local_nodes_close(&cluster);
+    }
+}
+
+static void on_fatal(void *names_remedy, int status, const char *message)
+{
+    *(bool *)names_remedy = status == ERR_CORRUPT && strstr(message, "--force-recover") != NULL;
+}
+
+static void test_single_node_that_has_lost_metadata_waits_for_forced_recovery(void **state)
+{
+    char path[512], message[1024];
+    (void)state;
     open_cluster(1);
-    corrupt_first_entry(consensus_group(cluster.nodes[0]->consensus, METADATA_GROUP_ID));
+    uint64_t lost_group_id = topic("t")->partitions[1].raft_group_id;
+    first_segment_path(metadata_group(), path, sizeof path);
+    local_nodes_stop_node(&cluster, 0, true);
+    assert_int_equal(sim_disk_flip(cluster.hosts[0], path, FIRST_ENTRY_POSITION), 0);
+    /* The second start finds a log that is already truncated. */
+    for (unsigned i = 0; i < 2; i++) {
+        bool names_remedy = false;
+        local_nodes_start_node(&cluster, 0);
+        node_on_fatal(cluster.nodes[0], on_fatal, &names_remedy);
+        await_two_passes();
+        assert_true(names_remedy);
+        local_nodes_stop_node(&cluster, 0, false);
+    }
+    assert_int_equal(
+        repair_command_run(cluster.env, &cluster.configs[0], REPAIR_FORCE_RECOVER, message, sizeof message),
+        0);
+    local_nodes_start_node(&cluster, 0);
     await_two_passes();
-    assert_non_null(metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), "t"));
-    assert_false(local_nodes_has_logged(&cluster, 0, "corrupt"));
+    create_another_topic();
+    assert_true(topic("u")->partitions[0].raft_group_id > lost_group_id); /* It must not inherit old files. */
     local_nodes_close(&cluster);
 }
 
@@ -75,7 +157,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_scrub_repairs_the_log_of_every_raft_group),
-        cmocka_unit_test(test_scrub_on_a_single_node_keeps_the_metadata_after_a_corrupt_entry),
+        cmocka_unit_test(test_single_node_replaces_its_corrupt_metadata_log_with_a_snapshot),
+        cmocka_unit_test(test_single_node_that_has_lost_metadata_waits_for_forced_recovery),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
