@@ -120,11 +120,18 @@ static bool has_lost_last_copy(struct raft_group *g)
     return state.mark == JOURNAL_MARK_WAL_LOSS;
 }
 
+bool only_replica_continues(const struct raft_group *g)
+{
+    bool awaits_survey =
+        g->snapshot_replaces_log && g->repair.is_corrupt && g->survey.mark == JOURNAL_MARK_RECOVER;
+    return members_is_only_voter(g) && !awaits_survey;
+}
+
 bool only_replica_note_opened(struct raft_group *g)
 {
     if (has_lost_last_copy(g))
         return false;
-    if (!members_is_only_voter(g))
+    if (!only_replica_continues(g))
         return true;
     if (g->repair.is_corrupt)
         accept_corruption(g);

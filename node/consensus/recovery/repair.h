@@ -35,6 +35,9 @@ void repair_advance(struct raft_group *g);
  * (only_replica.c). Call it after opening the log and before starting libraft. Returns false if the replica
  * must stay stopped instead, with JOURNAL_MARK_WAL_LOSS. */
 bool only_replica_note_opened(struct raft_group *g);
+/* Returns true for an only voter, unless a forced recovery must first find out whether a learner still has
+ * the state that it has lost. */
+bool only_replica_continues(const struct raft_group *g);
 /* These two act only with `snapshot_replaces_log`. The first takes a snapshot when a read has found
  * corruption, unless entries are in flight. The second runs before only_replica_note_opened, and returns
  * false if the replica has lost state and must stay stopped until the operator forces a recovery. */

@@ -190,19 +190,25 @@ bool survey_forces(const struct raft_group *g)
     return g->survey.mark == JOURNAL_MARK_RECOVER && g->survey.is_unanimous;
 }
 
-/* In a forced recovery, lets a corrupt or wiped replica continue with its remaining entries, because no other
- * replica has more. Does nothing if the log ends before the snapshot. Does nothing for the metadata log
- * either: a wiped node must repair that log to find out which partitions it has lost. */
-static void accept_loss(struct raft_group *g)
+/* Returns false if the log ends before the snapshot, and for the metadata log: a wiped node must repair that
+ * log to find out which partitions it has lost. An only voter has no such source. It merely gives the further
+ * cores of its host time to take over, because its remaining entries may not name them. */
+static bool may_accept_loss(const struct raft_group *g)
 {
-    struct journal *journal = g->consensus->options.journal;
     struct journal_group state;
-    journal_get(journal, g->id, &state);
+    if (members_is_only_voter(g))
+        return env_now_ms(raft_group_env(g)) >= g->survey.began_ms + CORE_WAIT_MS;
+    journal_get(g->consensus->options.journal, g->id, &state);
     bool reaches_snapshot = libraft_restored_index(g->libraft) == 0 &&
                             (state.snapshot.size == 0 || raft_group_snapshot_index(g) > 0);
-    if (g->detects_wiped_disk || g->fetched.from_index != 0 || !reaches_snapshot)
-        return;
-    journal_put_corrupt(journal, g->id, false);
+    return !g->detects_wiped_disk && g->fetched.from_index == 0 && reaches_snapshot;
+}
+
+/* In a forced recovery, lets a corrupt or wiped replica continue with its remaining entries, because no other
+ * replica has more. */
+static void accept_loss(struct raft_group *g)
+{
+    journal_put_corrupt(g->consensus->options.journal, g->id, false);
     raft_group_fail(g, ERR_CORRUPT,
                     "forced recovery: no replica is intact, so this one restarts with its remaining entries");
 }
@@ -268,6 +274,6 @@ void survey_tick(struct raft_group *g)
         log_waiting(g, objections);
     else if (is_uninitialized(g) && !was_unanimous)
         begin_bootstrap(g);
-    else if (g->repair.is_corrupt && raft_group_leader(g) == 0)
+    else if (g->repair.is_corrupt && raft_group_leader(g) == 0 && may_accept_loss(g))
         accept_loss(g);
 }

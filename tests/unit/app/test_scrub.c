@@ -17,9 +17,11 @@
 enum { INTERVAL_MS = 2000, FIRST_ENTRY_POSITION = 70 };
 
 static struct local_nodes cluster;
+static unsigned cores;
 
 static void scrub_often(struct node_config *config)
 {
+    config->cores = cores;
     config->scrub_interval_ms = INTERVAL_MS;
     config->wal_checkpoint_ms = 100; /* The scrubber reads the segment files. */
 }
@@ -29,10 +31,11 @@ static void await_two_passes(void)
     sim_run_for(cluster.sim, 3 * INTERVAL_MS * NS_PER_MS);
 }
 
-static void open_cluster(unsigned nodes)
+static void open_cluster(unsigned nodes, unsigned cores_of_node)
 {
     struct client client;
     uint8_t id[16];
+    cores = cores_of_node;
     local_nodes_open_simulated(&cluster, unit_seed(), nodes, scrub_often);
     local_nodes_connect(&cluster, 0, &client);
     create_topic(&client, "t", 2, nodes, id);
@@ -56,7 +59,7 @@ static void test_scrub_repairs_the_log_of_every_raft_group(void **state)
 {
     unsigned corrupted = 0;
     (void)state;
-    open_cluster(3);
+    open_cluster(3, 1);
     struct consensus *c = cluster.nodes[0]->consensus;
     LIST_FOR_EACH (node, &c->groups) {
         corrupt_first_entry(LIST_ITEM(node, struct raft_group, node));
@@ -112,7 +115,7 @@ static void test_single_node_replaces_its_corrupt_metadata_log_with_a_snapshot(v
 {
     (void)state;
     for (unsigned restarts = 0; restarts < 2; restarts++) {
-        open_cluster(1);
+        open_cluster(1, 1);
         if (restarts > 0)
             restart();
         check_snapshot_replaces_log();
@@ -125,15 +128,31 @@ static void on_fatal(void *names_remedy, int status, const char *message)
     *(bool *)names_remedy = status == ERR_CORRUPT && strstr(message, "--force-recover") != NULL;
 }
 
-static void test_single_node_that_has_lost_metadata_waits_for_forced_recovery(void **state)
+static void stop_and_corrupt_metadata(void)
 {
-    char path[512], message[1024];
-    (void)state;
-    open_cluster(1);
-    uint64_t lost_group_id = topic("t")->partitions[1].raft_group_id;
+    char path[512];
     first_segment_path(metadata_group(), path, sizeof path);
     local_nodes_stop_node(&cluster, 0, true);
     assert_int_equal(sim_disk_flip(cluster.hosts[0], path, FIRST_ENTRY_POSITION), 0);
+}
+
+static void force_recovery(void)
+{
+    char message[1024];
+    assert_int_equal(
+        repair_command_run(cluster.env, &cluster.configs[0], REPAIR_FORCE_RECOVER, message, sizeof message),
+        0);
+    local_nodes_start_node(&cluster, 0);
+    await_two_passes();
+    create_another_topic();
+}
+
+static void test_single_node_that_has_lost_metadata_waits_for_forced_recovery(void **state)
+{
+    (void)state;
+    open_cluster(1, 1);
+    uint64_t lost_group_id = topic("t")->partitions[1].raft_group_id;
+    stop_and_corrupt_metadata();
     /* The second start finds a log that is already truncated. */
     for (unsigned i = 0; i < 2; i++) {
         bool names_remedy = false;
@@ -143,13 +162,19 @@ static void test_single_node_that_has_lost_metadata_waits_for_forced_recovery(vo
         assert_true(names_remedy);
         local_nodes_stop_node(&cluster, 0, false);
     }
-    assert_int_equal(
-        repair_command_run(cluster.env, &cluster.configs[0], REPAIR_FORCE_RECOVER, message, sizeof message),
-        0);
-    local_nodes_start_node(&cluster, 0);
-    await_two_passes();
-    create_another_topic();
-    assert_true(topic("u")->partitions[0].raft_group_id > lost_group_id); /* It must not inherit old files. */
+    force_recovery();
+    /* A new topic must not inherit the files of a lost one. */
+    assert_true(topic("u")->partitions[0].raft_group_id > lost_group_id);
+    local_nodes_close(&cluster);
+}
+
+static void test_forced_recovery_takes_the_lost_metadata_from_another_core(void **state)
+{
+    (void)state;
+    open_cluster(1, 2);
+    stop_and_corrupt_metadata();
+    force_recovery();
+    assert_non_null(topic("t"));
     local_nodes_close(&cluster);
 }
 
@@ -159,6 +184,7 @@ int main(void)
         cmocka_unit_test(test_scrub_repairs_the_log_of_every_raft_group),
         cmocka_unit_test(test_single_node_replaces_its_corrupt_metadata_log_with_a_snapshot),
         cmocka_unit_test(test_single_node_that_has_lost_metadata_waits_for_forced_recovery),
+        cmocka_unit_test(test_forced_recovery_takes_the_lost_metadata_from_another_core),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
