@@ -256,6 +256,12 @@ static bool run_step(struct served_queue *q, unsigned records, void (*step)(stru
     return q->is_waiting;
 }
 
+bool served_queue_may_await_bucket(const struct served_queue *q)
+{
+    const struct queue_log *log = q->leader->log;
+    return env_now_ns(log->env) < log->stalled_until_ns && !pace_is_waiting(&q->pace);
+}
+
 /* Returns true if the queue waits for the bucket. The log's queues share its reads, so one that is merely
  * busy differs only in that it soon makes progress. A pass without requests proves nothing. */
 static bool is_stalled(struct served_queue *q, bool is_waiting)
@@ -264,7 +270,7 @@ static bool is_stalled(struct served_queue *q, bool is_waiting)
     const struct queue_log *log = q->leader->log;
     if (!is_waiting && (q->take_count > 0 || !list_empty(&q->holders->polling)))
         q->stall.since_ns = 0;
-    if (!is_waiting || env_now_ns(log->env) >= log->stalled_until_ns)
+    if (!is_waiting || !served_queue_may_await_bucket(q))
         return false;
     if (q->stall.since_ns == 0)
         q->stall.since_ns = env_now_ns(log->env);

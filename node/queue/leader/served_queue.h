@@ -142,7 +142,7 @@ struct served_queue {
     struct searches *searches;
     struct limits *limits;
     struct queue_failure *last_failure; /* Owned; NULL before the first failure. */
-    struct listing *listing; /* Private to delivery/listing.c. */
+    struct listing *listing;            /* Private to delivery/listing.c. */
     struct list requests;
     size_t request_count;
     struct list takes, watches;
@@ -234,6 +234,9 @@ void served_queue_destroy(struct served_queue *q, int error);
 void served_queue_plan(struct served_queue *q, unsigned records);
 void served_queue_begin_step(struct served_queue *q, unsigned records);
 
+/* Returns true if the bucket may be what an unfinished step waits for. While the queue awaits its turn on the
+ * event loop, it has a record at hand, and only the pass in that turn can tell. */
+bool served_queue_may_await_bucket(const struct served_queue *q);
 /* Counts one unit of work. Returns false, and schedules another pass, if the step has reached its limit. */
 bool served_queue_spend(struct served_queue *q);
 /* An unparsable record has a valid checksum, so no replica has a better copy. It counts as lost. After

@@ -500,6 +500,46 @@ static void test_queues_that_take_turns_become_idle(void **state)
     rig_stop(r);
 }
 
+static struct {
+    struct pace pace;
+    struct env *env;
+} competitor;
+
+/* Uses up every turn, so that all other work must wait for one. */
+static void compete(struct pace *pace)
+{
+    while (pace_spend(competitor.env, pace, 10000, compete))
+        ;
+}
+
+/* The queue once ended each poll as stalled, announced the message in its turn, and was polled again. */
+static void test_poll_awaits_a_turn_while_another_queue_waits_for_the_bucket(void **state)
+{
+    (void)state;
+    char *selectors[] = {"", "color = 'red'"};
+    for (size_t i = 0; i < sizeof(selectors) / sizeof(selectors[0]); i++) {
+        struct rig *r = rig_start("topic=t");
+        r->env->small_thresholds = 1u << THRESHOLD_LOOP_WORK;
+        rig_define(r, 2, "topic=t"); /* A pass over both uses up its iteration. */
+        rig_attach(r, 1, ATTACH(.is_consumer = true, .selector = selectors[i]));
+        rig_poll(r, 1, 1, true);
+        rig_run(r, 5);
+        r->leader->log.stalled_until_ns = UINT64_MAX;
+        competitor.env = r->env;
+        compete(&competitor.pace);
+        rig_publish(r, 1, MESSAGE(.color = "red"));
+        rig_run(r, 5);
+        pace_stop(r->env, &competitor.pace);
+        rig_run(r, 300);
+        assert_int_equal(r->available, 1);
+        compete(&competitor.pace);
+        rig_poll(r, 1, 1, true);
+        assert_received(r, 1, "0");
+        pace_stop(r->env, &competitor.pace);
+        rig_stop(r);
+    }
+}
+
 /* Each of these messages needs a range until it is due. */
 static void publish_waiting(struct rig *r, unsigned count)
 {
@@ -591,6 +631,7 @@ int main(void)
         cmocka_unit_test(test_costly_filters_take_turns_and_select_the_same_records),
         cmocka_unit_test(test_record_that_is_too_costly_for_the_loop_is_filtered_by_a_worker),
         cmocka_unit_test(test_queues_that_take_turns_become_idle),
+        cmocka_unit_test(test_poll_awaits_a_turn_while_another_queue_waits_for_the_bucket),
         cmocka_unit_test(test_full_pool_of_ranges_is_reported_and_follows_each_leader),
         cmocka_unit_test(test_one_queue_leaves_a_part_of_the_ranges_to_the_others),
         cmocka_unit_test(test_backlog_of_one_key_stops_at_half_of_the_ranges),

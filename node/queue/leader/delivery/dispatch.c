@@ -465,13 +465,12 @@ void dispatch_messages(struct served_queue *q)
 
 void dispatch_finish_polls(struct served_queue *q, bool is_waiting, bool is_stalled)
 {
-    const struct queue_log *log = q->leader->log;
     struct list *polling = &q->holders->polling;
     for (struct list *node = list_first(polling), *next; node != polling; node = next) {
         next = node->next;
         struct holder *h = LIST_ITEM(node, struct holder, polling);
-        bool is_searching = search_is_waiting(q, h->search) &&
-                            !(h->poll.notify && env_now_ns(log->env) < log->stalled_until_ns);
+        bool is_searching =
+            search_is_waiting(q, h->search) && !(h->poll.notify && served_queue_may_await_bucket(q));
         bool may_get_more = (is_waiting && !(is_stalled && h->poll.notify)) || is_searching ||
                             h->poll.after_append > q->leader->replica->appends_completed;
         if (h->unsent.count > 0 || (may_get_more && credit_is_left(&h->poll.credit)))
