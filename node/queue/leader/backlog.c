@@ -1,5 +1,6 @@
 #include "node/queue/leader/backlog.h"
 #include "node/env/sabotage.h"
+#include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/filter.h"
@@ -485,7 +486,7 @@ static bool find_by_offset(struct served_queue *q, struct run *run)
  */
 static int64_t preceding_end(const struct served_queue *q, const struct range *r)
 {
-    return r->time_ms >= RANK_BACK && r->deliveries > 0 && q->state->assignments.count == 0
+    return r->time_ms >= RANK_BACK && r->deliveries > 0 && q->holders->affinity == KEY_AFFINITY_NONE
                ? (int64_t)r->sequence_base
                : 0;
 }

@@ -57,6 +57,21 @@ static void test_order_of_a_key_precedes_the_order_of_return(void **state)
     rig_stop(r);
 }
 
+static void test_first_sticky_key_starts_with_its_message_at_the_back(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("amqp-type=quorum;max-attempts=none");
+    consume(r, 1, NULL, KEY_AFFINITY_NONE, 1);
+    publish(r, "xyx");
+    assert_received(r, 1, "0");
+    rig_settle(r, 1, OUTCOME_RELEASE, 0, 1, 1);
+    rig_credit(r, 1, 1);
+    assert_received(r, 1, "1");
+    consume(r, 2, NULL, KEY_AFFINITY_STICKY, 1);
+    assert_received(r, 2, "0#2");
+    rig_stop(r);
+}
+
 static void test_acknowledgement_of_any_delivery_spares_a_prepared_lease(void **state)
 {
     (void)state;
@@ -86,6 +101,7 @@ int main(void)
         cmocka_unit_test(test_quorum_queue_redelivers_in_the_order_of_return),
         cmocka_unit_test(test_consumers_of_a_dead_node_return_messages_oldest_first),
         cmocka_unit_test(test_order_of_a_key_precedes_the_order_of_return),
+        cmocka_unit_test(test_first_sticky_key_starts_with_its_message_at_the_back),
         cmocka_unit_test(test_acknowledgement_of_any_delivery_spares_a_prepared_lease),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
