@@ -65,6 +65,14 @@ static void lose_page(struct run *r, const struct catalog *c, struct victim *v)
         sim_bucket_lose(r->cluster.options.bucket, v->page);
 }
 
+/* An idle cluster writes no later cut, and so never sweeps the last one. A whole pass over it must do. */
+static bool has_verified_last_cut(const struct backup *b, const struct victim *v)
+{
+    char newest[BUCKET_NAME_SIZE];
+    return !v->was_reported && v->passes > CHECKED_PASSES + 1 &&
+           strcmp(archive_cut_name(backup_status(b)->anchor_cut, newest), v->last_cut) == 0;
+}
+
 /* Returns true once the cluster claims that its archive is intact. The faults may have garbled two reads of a
  * remote object in a row, so such an entry need only end. */
 static bool check_report(struct run *r, const struct backup *b, struct victim *v)
@@ -97,7 +105,7 @@ static bool check_report(struct run *r, const struct backup *b, struct victim *v
     else if (v->passes <= CHECKED_PASSES)
         archive_cut_name(backup_status(b)->anchor_cut, v->last_cut);
     return v->passes > CHECKED_PASSES && list->n_damage == 0 && !damage_summarize(b).has_suspects &&
-           sim_bucket_find(bucket, v->last_cut) == NULL;
+           (sim_bucket_find(bucket, v->last_cut) == NULL || has_verified_last_cut(b, v));
 }
 
 /* A late write could bring the object or a swept cut back. */
