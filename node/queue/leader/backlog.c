@@ -1,6 +1,6 @@
 #include "node/queue/leader/backlog.h"
 #include "node/env/sabotage.h"
-#include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/filter.h"
@@ -486,7 +486,7 @@ static bool find_by_offset(struct served_queue *q, struct run *run)
  */
 static int64_t preceding_end(const struct served_queue *q, const struct range *r)
 {
-    return r->time_ms >= RANK_BACK && r->deliveries > 0 && q->holders->affinity == KEY_AFFINITY_NONE
+    return r->time_ms >= RANK_BACK && r->deliveries > 0 && q->state->assignments.count == 0
                ? (int64_t)r->sequence_base
                : 0;
 }
@@ -505,7 +505,9 @@ static bool find_by_priority(struct served_queue *q, enum purpose purpose, struc
                 await_timer(q);
                 return false;
             }
-            if (find_at_cursor(q, level, purpose, &survey, run) && run->range.first < end) {
+            /* The first key has no assignment yet, but a ready range may have an earlier message of it. */
+            if (find_at_cursor(q, level, purpose, &survey, run) && run->range.first < end &&
+                (ready == NULL || affinity_key(q, &run->record) == 0)) {
                 run->limit = min_i64(run->limit, end);
                 return may_take(q, purpose, run);
             }
