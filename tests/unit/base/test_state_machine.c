@@ -1,0 +1,76 @@
+/* Tests that a state machine stops the process at a forbidden transition or a broken invariant. */
+#include "node/base/assert.h"
+#include "node/base/state_machine.h"
+#include "proto/util/memory.h"
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+enum { OPENING, OPEN, CLOSED };
+
+struct file {
+    struct state_machine sm;
+    int readers;
+};
+
+static void check_file(const struct state_machine *m)
+{
+    const struct file *f = container_of(m, const struct file, sm);
+    ASSERT(sm_is_any(m, SM_BIT(OPENING) | SM_BIT(OPEN)) || f->readers == 0);
+}
+
+static const struct sm_state states[] = {
+    [OPENING] = {"opening", SM_BIT(OPEN) | SM_BIT(CLOSED)},
+    [OPEN] = {"open", SM_BIT(CLOSED)},
+    [CLOSED] = {"closed", 0},
+};
+static const struct sm_type file_type = SM_TYPE("file", states, check_file);
+
+/* Returns true if a file with this many readers aborts on its way through the two states. */
+static bool aborts(int readers, unsigned first, unsigned second)
+{
+    int status;
+    pid_t child = fork();
+    if (child == 0) {
+        signal(SIGABRT, SIG_DFL);
+        setrlimit(RLIMIT_CORE, &(struct rlimit){0});
+        close(STDERR_FILENO);
+        struct file f = {.readers = readers};
+        sm_init(&f.sm, &file_type);
+        sm_move(&f.sm, first);
+        sm_move(&f.sm, second);
+        ASSERT(sm_is(&f.sm, second));
+        _exit(0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    return WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT;
+}
+
+static void test_only_the_transitions_of_the_table_are_allowed(void **state)
+{
+    (void)state;
+    assert_false(aborts(0, OPEN, CLOSED));
+    assert_true(aborts(0, CLOSED, OPEN));
+    assert_true(aborts(0, OPEN, OPEN));
+    assert_true(aborts(0, OPEN, CLOSED + 1));
+}
+
+static void test_broken_invariant_aborts(void **state)
+{
+    (void)state;
+    assert_true(aborts(1, OPEN, CLOSED));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_only_the_transitions_of_the_table_are_allowed),
+        cmocka_unit_test(test_broken_invariant_aborts),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
