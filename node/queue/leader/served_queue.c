@@ -10,6 +10,7 @@
 #include "node/queue/leader/delivery/listing.h"
 #include "node/queue/leader/delivery/offset_acks.h"
 #include "node/queue/leader/delivery/prepared.h"
+#include "node/queue/leader/delivery/rate.h"
 #include "node/queue/leader/delivery/reader.h"
 #include "node/queue/leader/delivery/replay.h"
 #include "node/queue/leader/delivery/search.h"
@@ -169,6 +170,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     list_init(&q->watches);
     q->limits = limits_create();
     q->searches = searches_create();
+    q->rate = rate_create(q);
     q->holders = holders_create(q);
     if (is_new)
         totals_begin_backlog(q);
@@ -218,6 +220,7 @@ void served_queue_destroy(struct served_queue *q, int error)
     offset_acks_end(q, error);
     holders_destroy(q, error);
     searches_destroy(q);
+    rate_destroy(q->rate);
     relocation_close(q);
     limits_destroy(q->limits);
     listing_reset(q);

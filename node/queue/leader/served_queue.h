@@ -18,6 +18,7 @@ struct filter;
 struct holders;
 struct listing;
 struct limits;
+struct rate;
 struct searches;
 
 /* The facts about a message at the head that the leader needs without its record. */
@@ -141,6 +142,7 @@ struct served_queue {
     struct holders *holders;
     struct searches *searches;
     struct limits *limits;
+    struct rate *rate;
     struct queue_failure *last_failure; /* Owned; NULL before the first failure. */
     struct listing *listing;            /* Private to delivery/listing.c. */
     struct list requests;

@@ -4,6 +4,7 @@
 #include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/rate.h"
 #include "node/queue/leader/delivery/replay.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/suspects.h"
@@ -19,8 +20,6 @@ enum {
     RUN_MIN = 16,
     RUN_MAX = 256,
     IDLE_SEARCH_MAX = 64,
-    RATE_BURST_MS = 50, /* The token bucket holds the tokens of this time, which makes up for late timers. */
-    RATE_TICK_MS = 5,
     CONGESTION_WAIT_MS = 5000, /* A consumer that has stopped reading must not stop the others for longer. */
 };
 
@@ -88,39 +87,6 @@ static void resend(struct served_queue *q, struct holder *h)
     }
 }
 
-/* ---- the rate limit ---- */
-
-static double tokens_per_ns(const struct served_queue *q)
-{
-    return (double)q->settings.rate / q->partitions / (double)NS_PER_S;
-}
-
-static void refill(struct served_queue *q)
-{
-    struct holders *hs = q->holders;
-    uint64_t now_ns = env_now_ns(q->leader->log->env);
-    if (q->settings.rate != QUEUE_NO_LIMIT) {
-        double capacity = 1 + tokens_per_ns(q) * (double)(RATE_BURST_MS * NS_PER_MS);
-        double tokens = hs->tokens + tokens_per_ns(q) * (double)(now_ns - hs->refilled_ns);
-        hs->tokens = tokens < capacity ? tokens : capacity;
-    }
-    hs->refilled_ns = now_ns;
-}
-
-/* Returns the number of deliveries that the rate allows now. */
-static uint64_t rate_allowance(const struct served_queue *q)
-{
-    return q->settings.rate == QUEUE_NO_LIMIT ? UINT32_MAX : (uint64_t)q->holders->tokens;
-}
-
-static void wait_for_token(struct served_queue *q)
-{
-    if (q->settings.rate <= 0)
-        return;
-    uint64_t delay_ns = (uint64_t)((1 - q->holders->tokens) / tokens_per_ns(q)) + 1;
-    leader_wake_in(q->leader, delay_ns > RATE_TICK_MS * NS_PER_MS ? delay_ns : RATE_TICK_MS * NS_PER_MS);
-}
-
 /* ---- leasing ---- */
 
 /* Returns the number of further leases that max-in-flight allows. */
@@ -181,7 +147,7 @@ static bool may_lease_run(struct served_queue *q, const struct run *run)
         return false;
     if (rate_allowance(q) > 0)
         return true;
-    wait_for_token(q);
+    rate_await(q, run->range.level);
     return false;
 }
 
@@ -278,8 +244,7 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
     served_queue_count_deliveries(q, TOTAL_LEASED, range_count(&lease));
     marks_note_lease(q, &lease);
 
-    if (q->settings.rate != QUEUE_NO_LIMIT)
-        q->holders->tokens -= (double)range_count(&lease);
+    rate_charge(q, range_count(&lease));
     if (lease.time_ms != 0)
         leader_wake_at(q->leader, lease.time_ms);
     return lease;
@@ -453,7 +418,7 @@ void dispatch_messages(struct served_queue *q)
     searches_begin_pass(q);
     while (!list_empty(resending) && !q->is_waiting)
         resend(q, LIST_ITEM(list_first(resending), struct holder, resending));
-    refill(q);
+    rate_refill(q);
     suspects_resume_holders(q);
     takes_serve(q); /* Consumers with standing credit would leave nothing. */
     lease_messages(q);

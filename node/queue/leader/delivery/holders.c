@@ -337,8 +337,6 @@ struct holders *holders_create(struct served_queue *q)
     list_init(&hs->paused);
     list_init(&hs->offset_acks);
     inactivity_start(q);
-    hs->refilled_ns = now_ns(q);
-    hs->tokens = 1;
     hs->best_priority = INT32_MIN;
     const struct range_set *open = &q->state->open;
     /* Detached leases sort first, and have no holder to wait for. */

@@ -90,8 +90,6 @@ struct holders {
     struct holder *absent_owner; /* The exclusive or active consumer, while it is in its grace period. */
     bool active_must_wait;       /* Another holder may still have leases. */
 
-    double tokens; /* The rate limit's token bucket. */
-    uint64_t refilled_ns;
     struct breaker breaker;
     bool had_transaction_pause; /* Spares the other queues the visit of all holders. */
 };
