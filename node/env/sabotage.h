@@ -245,6 +245,11 @@
     X(QUEUE_TXN_ACKS_EARLY, "an acknowledgement takes effect although its transaction aborts")               \
     X(QUEUE_TXN_ACKS_LOST, "the end of a consumer undoes its acknowledgement in a committed transaction")    \
     X(CONSUMER_SELECTOR_IGNORED, "a consumer gets a message that its selector excludes")                     \
+    X(WAITER_NOT_OFFERED, "a consumer that waits without credit gets no offer")                              \
+    X(TURN_NOT_ENDED, "a consumer keeps its turn after it was served")                                       \
+    X(OFFER_PRIORITY_IGNORED, "a router claims offers regardless of their priority")                         \
+    X(RATE_PER_PARTITION, "each partition of a queue has a burst of its own")                                \
+    X(POISON_STAYS_FIRST, "a message that keeps failing stays ahead of the others")                          \
     X(KEY_AFFINITY_IGNORED, "two consumers hold messages of one key although they asked for affinity")       \
     X(AMQP1_ACCEPTED_EARLY, "an AMQP 1.0 transfer is accepted before it is stored")                          \
     X(STOMP_RECEIPT_EARLY, "a STOMP receipt precedes the storing of its message")                            \
