@@ -1,6 +1,6 @@
 /* The versions of everything that nodes send to each other and store.
  *
- * The formats of version 1.0 are feature level 1, and every addition needs a higher one (features.h,
+ * The formats of version 1.0 are feature level 1, and every later addition needs a higher one (features.h,
  * docs/internals/feature-levels.md). A binary supports a range of levels. The cluster has one level, which is
  * stored in the cluster metadata (metadata_feature_level) and only rises. Invariants:
  *
@@ -13,10 +13,10 @@
 #include <stdint.h>
 
 enum {
-    /* Changing one of these two would rule out a rolling upgrade, so they stay the same throughout 1.x. The
+    /* Changing one of these two would rule out a rolling upgrade, so they stay the same from 1.0.0 on. The
      * handshake rejects a peer with another protocol (rpc/inbound.c), and a node rejects a directory with
      * another format (storage/identity.c). The clients' protocol has its own version (proto/frame.h). */
-    PEER_PROTOCOL_VERSION = 1,
+    PEER_PROTOCOL_VERSION = 2, /* 1.0.0-rc.1 had version 1. */
     DATA_FORMAT_VERSION = 1,
 
     /* The feature levels that this binary supports. Every metadata log begins at the lowest, which therefore

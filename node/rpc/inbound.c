@@ -197,8 +197,8 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
     }
     if (hello->min_version > PEER_PROTOCOL_VERSION || hello->max_version < PEER_PROTOCOL_VERSION) {
         snprintf(message, size,
-                 "node %u (%.40s) supports peer protocols %u to %u, and node %u only %d: install the version "
-                 "that the other nodes run",
+                 "node %u (%.40s) supports peer protocols %u to %u, and node %u only %d: these versions "
+                 "cannot form a cluster; install the later one on all nodes",
                  host_of_node(hello->node_id), hello->software, hello->min_version, hello->max_version,
                  host_of_node(rpc->options.node_id), PEER_PROTOCOL_VERSION);
         return ERR_UNSUPPORTED_VERSION;

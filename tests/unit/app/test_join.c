@@ -494,7 +494,7 @@ static int join_with_protocols(struct world *w, uint32_t min, uint32_t max)
 static void test_join_changes_nothing_without_a_common_protocol(void **state)
 {
     struct world *w = *state;
-    assert_int_equal(join_with_protocols(w, 0, 0), ERR_UNSUPPORTED_VERSION);
+    assert_int_equal(join_with_protocols(w, 1, 1), ERR_UNSUPPORTED_VERSION); /* 1.0.0-rc.1 */
     assert_int_equal(join_with_protocols(w, PEER_PROTOCOL_VERSION + 1, 99), ERR_UNSUPPORTED_VERSION);
     assert_null(metadata_node(metadata_of(w, 1), 4));
     assert_int_equal(join_with_protocols(w, PEER_PROTOCOL_VERSION, 99), 0);

@@ -159,12 +159,12 @@ static struct tls_context *context_with(struct nodes *s, const struct certificat
     return context;
 }
 
-static struct slice hello_in_protocol(uint32_t min_version, const char *cluster_id, uint32_t node_id,
-                                      uint64_t session)
+static struct slice hello_in_protocols(uint32_t min_version, uint32_t max_version, const char *cluster_id,
+                                       uint32_t node_id, uint64_t session)
 {
     Flotilla__PeerHello hello = FLOTILLA__PEER_HELLO__INIT;
     hello.min_version = min_version;
-    hello.max_version = 9; /* Every test that gets past the handshake thus covers a later version. */
+    hello.max_version = max_version;
     hello.min_feature_level = FEATURE_LEVEL_MIN;
     hello.max_feature_level = FEATURE_LEVEL_MAX;
     hello.cluster_id = (char *)(uintptr_t)cluster_id;
@@ -180,7 +180,8 @@ static struct slice hello_in_protocol(uint32_t min_version, const char *cluster_
 
 static struct slice hello_to_node_1(const char *cluster_id, uint32_t node_id, uint64_t session)
 {
-    return hello_in_protocol(PEER_PROTOCOL_VERSION, cluster_id, node_id, session);
+    /* Every test that gets past the handshake thus covers a later version. */
+    return hello_in_protocols(PEER_PROTOCOL_VERSION, 9, cluster_id, node_id, session);
 }
 
 /* Returns a HELLO that node 1 could not tell from that of node 3. */
@@ -365,18 +366,28 @@ static void test_rejected_hello_reveals_nothing_in_open_cluster(void **state)
     assert_int_equal(s->node[3].downs[1], 0);
 }
 
-static void test_peer_with_another_protocol_version_is_rejected(void **state)
+static void assert_protocols_are_rejected(struct nodes *s, uint32_t min, uint32_t max, const char *reason)
 {
-    struct nodes *s = *state;
     const struct attacker *a =
-        attack(s, NULL, hello_in_protocol(PEER_PROTOCOL_VERSION + 1, "test", 3, rpc_session(s->node[3].rpc)));
+        attack(s, NULL, hello_in_protocols(min, max, "test", 3, rpc_session(s->node[3].rpc)));
     assert_true(a->received_size > FRAME_HEAD_SIZE);
     Flotilla__PeerHelloResponse *r = flotilla__peer_hello_response__unpack(
         NULL, a->received_size - FRAME_HEAD_SIZE, a->received + FRAME_HEAD_SIZE);
     assert_int_equal(r->error, ERR_UNSUPPORTED_VERSION);
-    assert_non_null(strstr(r->message, "supports peer protocols 2 to 9, and node 1 only 1"));
+    assert_non_null(strstr(r->message, reason));
+    assert_non_null(strstr(r->message, "install the later one on all nodes"));
     assert_int_equal(count_log_lines(s, r->message), 1);
     flotilla__peer_hello_response__free_unpacked(r, NULL);
+}
+
+static void test_peer_with_a_later_protocol_is_rejected(void **state)
+{
+    assert_protocols_are_rejected(*state, 3, 9, "supports peer protocols 3 to 9, and node 1 only 2");
+}
+
+static void test_peer_of_the_first_release_candidate_is_rejected(void **state)
+{
+    assert_protocols_are_rejected(*state, 1, 1, "supports peer protocols 1 to 1, and node 1 only 2");
 }
 
 static void test_hello_without_magic_number_is_rejected(void **state)
@@ -655,7 +666,8 @@ int main(void)
         TEST(test_node_is_isolated_without_the_secret),
         TEST(test_plain_text_does_not_replace_tls_connection),
         TEST(test_rejected_hello_reveals_nothing_in_open_cluster),
-        TEST(test_peer_with_another_protocol_version_is_rejected),
+        TEST(test_peer_with_a_later_protocol_is_rejected),
+        TEST(test_peer_of_the_first_release_candidate_is_rejected),
         TEST(test_hello_without_magic_number_is_rejected),
         TEST(test_second_hello_closes_connection_after_rejection),
         TEST(test_other_hosts_neither_evict_peer_handshake_nor_flood_log),
