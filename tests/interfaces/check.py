@@ -2,19 +2,32 @@
 """check.py BUILD_DIR [--write] [INTERFACE...]: compares the interfaces that 1.x keeps with their baselines (decision 219).
 
 An interface is a function that yields facts, and baselines/INTERFACE.txt has one fact on each line. A fact that no longer
-holds is an incompatible change. A new fact fails until --write records it. --write never removes a fact."""
+holds is an incompatible change. A new fact fails until --write records it. --write never removes a fact about stored data,
+and from 1.0.0 on no fact at all."""
 import pathlib
+import re
 import sys
 
 sys.dont_write_bytecode = True
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import declared
 import observed
+from versions import IS_FROZEN
 
 BASELINES = pathlib.Path(__file__).resolve().parent / "baselines"
 INTERFACES = {facts.__name__: facts for facts in (
     declared.applying, declared.chart, declared.codes, declared.commands, declared.files, declared.http, declared.library,
-    declared.numbers, declared.protobuf, declared.settings, observed.json_output, observed.metrics)}
+    declared.numbers, declared.protobuf, declared.settings, declared.wire, observed.json_output, observed.metrics)}
+# The facts on which stored data depends.
+STORED = {"applying": "", "protobuf": "", "settings": "(cluster|queue|topic) ",
+          "numbers": "enum (?!(frame_flag|frame_type|quiescence_message_type|rpc_request_type|subject_item_type|tunnel_frame) )"}
+
+
+def kept(name, facts):
+    """Returns what later versions must keep of the facts."""
+    if IS_FROZEN:
+        return facts
+    return {re.sub(r', default ".*"', "", fact) for fact in facts if name in STORED and re.match(STORED[name], fact)}
 
 
 def check(name, writes):
@@ -24,13 +37,13 @@ def check(name, writes):
     current = {" ".join(fact.split()) for fact in INTERFACES[name]()}
     for fact in sorted(recorded ^ current):
         print("-" if fact in recorded else "+", fact)
-    if recorded - current:
-        print(f"{path}: the lines with - no longer hold. Restore them, because 1.x keeps them (docs/reference/compatibility.md).")
+    if broken := kept(name, recorded) - kept(name, current):
+        print(f"{path}: restore these facts, because later versions keep them (docs/reference/compatibility.md):", *sorted(broken), sep="\n  ")
         return False
     if writes:
         path.write_text("".join(f"{fact}\n" for fact in sorted(current)))
-    elif current - recorded:
-        print(f"{path} lacks the lines with +. If 1.x can keep them, run: {sys.argv[0]} {sys.argv[1]} --write {name}")
+    elif current != recorded:
+        print(f"{path} differs. List the lines with - in CHANGELOG.md, and run: {sys.argv[0]} {sys.argv[1]} --write {name}")
         return False
     print(f"{name}: {len(current)} facts hold")
     return True

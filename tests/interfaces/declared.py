@@ -19,6 +19,7 @@ EXEMPT_ENUMS = set("""
     command_kind consensus_guard definition_kind disk_limit disk_space env_open_flag fetch_state field_flag heap_kind
     figure inspect_journal_type instruction_place lookup nats_wait pool_kind producer_verdict pulsar_wait space_demand stomp_wait
     confluent_error js_error_code outcome""".split())
+STORED_SCHEMAS = "archive classic group metadata remote restore storage transaction".split()
 POSITIONAL_ENUMS = {"queue_rule"}  # The order of its table is stored.
 # This code runs while a replica applies a metadata command or an entry, so its constants can change the result.
 APPLYING_CODE = """
@@ -179,12 +180,28 @@ def descriptor_facts(prefix, scope):
         yield from descriptor_facts(f"{prefix}{message['name']}.", message)
 
 
-def protobuf():
+def schema_files():
+    """Returns the facts of each file in proto/schema, by its name."""
     with tempfile.NamedTemporaryFile() as descriptors:
         output("protoc", "-o", descriptors.name, *(path.relative_to(ROOT) for path in ROOT.glob("proto/schema/*.proto")))
         text = output("protoc", "--decode=google.protobuf.FileDescriptorSet", "google/protobuf/descriptor.proto", stdin=descriptors)
-    for file in parse_text_format(iter(text.splitlines()))["file"]:
-        yield from descriptor_facts("", file)
+    return {pathlib.Path(file["name"]).stem: set(descriptor_facts("", file)) for file in parse_text_format(iter(text.splitlines()))["file"]}
+
+
+def protobuf():
+    """Covers the files that have stored messages, and the types that those use from other files."""
+    files = schema_files()
+    facts, added = set(), set().union(*(files[name] for name in STORED_SCHEMAS))
+    while added:
+        facts |= added
+        types = {fact.split()[-1] for fact in added if ":" in fact}
+        added = {fact for file in files.values() for fact in file if re.match(r"\w+", fact)[0] in types} - facts
+    return facts
+
+
+def wire():
+    """Covers the messages that are only sent."""
+    return set().union(*schema_files().values()) - protobuf()
 
 
 # ---- C ----

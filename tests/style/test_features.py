@@ -1,15 +1,19 @@
 #!/usr/bin/env python3
 """Checks that whatever was added to the replicated formats after version 1.0 has a row in node/base/features.c. Without one, it would
-count as a part of feature level 1, and could reach a node that does not know it."""
+count as a part of feature level 1, and could reach a node that does not know it. Before 1.0.0, level 1 may still grow."""
 import pathlib
 import re
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.dont_write_bytecode = True
+sys.path.append(str(ROOT / "tests/cluster"))
+from versions import IS_FROZEN
+
 KEYS = r"keys\[\w*\] = \{.*?\n\};"
 KEY = r"\n    [{\[]"
 
-# What is counted, its number at level 1 (which never changes), its file, the part of that file, one item, and its row in features.c.
+# What is counted, its number at level 1 (which 1.0.0 fixes for good), its file, the part of that file, one item, and its row in features.c.
 FORMATS = [
     ("fields", 652, "proto/schema/metadata.proto", r".*", r"\w = \d+ *[;\[]", r'\.field = "\w+"\}'),
     ("topic settings", 59, "node/cluster/metadata/topic_config.c", KEYS, KEY, r'"TopicConfigRecord",\s+\.field = "name"'),
@@ -29,7 +33,7 @@ table = source("node/base/features.c", r"feature_table\[\] = \{.*?\n\};")
 problems = []
 for what, original, path, part, item, row in FORMATS:
     items, rows = len(re.findall(item, source(path, part))), len(re.findall(row, table))
-    if items != original + rows:
+    if items != original + rows and (IS_FROZEN or items < original and not what.startswith("peer")):
         problems.append(f"{path} has {items} {what}, but level 1 has {original}, and node/base/features.c adds {rows}")
 
 # A misspelled row would match nothing.

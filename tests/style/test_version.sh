@@ -17,6 +17,6 @@ check() {
 check '\n(version|appVersion): ' docker/chart/Chart.yaml
 check '"Flotilla ' docs/man/*
 check 'Flotilla is at version ' README.md
-check '(?s)\A# Changelog.*?\n## ' CHANGELOG.md
+check '(?s)\A# Changelog.*?\n## (?!Unreleased)' CHANGELOG.md
 check 'flotilla[-:]' docker/README.md docs/how-to/kubernetes.md tests/packaging/{kubernetes_lab,test_kubernetes}.sh
 exit $status
