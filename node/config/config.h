@@ -86,7 +86,7 @@ struct security_config {
     char oauth_issuer[512], oauth_audience[256];
     char oauth_jwks_url[CONFIG_PATH_SIZE], oauth_ca_file[CONFIG_PATH_SIZE];
     char oauth_user_claim[64], oauth_user_prefix[64];
-    char oauth_roles_claim[256], oauth_roles_prefix[64];
+    char oauth_roles_claim[256], oauth_roles_prefix[64], oauth_roles_separator[8];
     char oauth_client_id[256], oauth_client_secret_file[CONFIG_PATH_SIZE];
 
     bool audit_log;                        /* Applies only if access control is on. */

@@ -93,6 +93,8 @@ static const char *oauth_problem(const struct security_config *s)
 {
     if (is_set(s->oauth_roles_prefix) && !is_set(s->oauth_roles_claim))
         return "oauth-roles-prefix has no effect without oauth-roles-claim";
+    if (is_set(s->oauth_roles_separator) && !is_set(s->oauth_roles_claim))
+        return "oauth-roles-separator has no effect without oauth-roles-claim";
     if (!is_set(s->oauth_issuer)) {
         bool has_other = is_set(s->oauth_audience) || is_set(s->oauth_jwks_url) || is_set(s->oauth_ca_file) ||
                          is_set(s->oauth_user_prefix) || is_set(s->oauth_roles_claim) ||

@@ -152,6 +152,10 @@ static const struct setting table[] = {
     {"oauth-roles-prefix", SETTING_TEXT, FIELD(security.oauth_roles_prefix), 0, 0, "", "no prefix",
      "Only the values of oauth-roles-claim that begin with this text count, and the rest of each is the "
      "role."},
+    {"oauth-roles-separator", SETTING_TEXT, FIELD(security.oauth_roles_separator), 0, 0, "",
+     "a string is one role",
+     "Characters at which oauth-roles-claim is split if it is a string, such as a comma. The claim scope "
+     "needs a space."},
     {"oauth-client-id", SETTING_TEXT, FIELD(security.oauth_client_id), 0, 0, "", "not set",
      "Id under which the console is registered with oauth-issuer. It enables the login through OpenID "
      "Connect."},

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 enum { RSA_MODULUS_TEXT_MIN = (2048 + 5) / 6 };
 /* Keeps the lifetime representable in nanoseconds, whatever the token claims. */
@@ -195,19 +196,34 @@ static bool has_audience(const json_t *claim, const char *audience)
     return text_equals(claim, audience);
 }
 
-/* Returns NULL if the claims pass the further checks of OpenID Connect Core 1.0, section 3.1.3.7. */
+/* Returns NULL if an ID token answers this login (OpenID Connect Core 1.0, section 3.1.3.7). What a token
+ * states about its user is checked in check_claims, for all kinds of token alike. */
 static const char *check_id_token(const json_t *claims, const struct jwt_policy *policy)
 {
-    const json_t *verified = json_object_get(claims, "email_verified");
     if (!has_audience(json_object_get(claims, "aud"), policy->audience) ||
         !field_is_absent_or_equals(claims, "azp", policy->audience))
         return "the ID token was not issued to oauth-client-id";
     if (!field_equals(claims, "nonce", policy->nonce))
         return "the ID token belongs to another login";
-    if (strcmp(policy->user_claim, "email") == 0 &&
-        (json_is_false(verified) || text_equals(verified, "false")))
-        return "the provider has not verified the user's email address";
     return NULL;
+}
+
+/* Returns true if the user's name is an address that the issuer has not verified, and that anyone could have
+ * entered (OpenID Connect Core 1.0, section 5.7). The values are compared because issuers copy an address
+ * into other claims, such as preferred_username. Some issuers omit the flag, and some send it as a string. */
+static bool is_unverified(const json_t *claims, const char *user)
+{
+    static const char *const addresses[][2] = {{"email", "email_verified"},
+                                               {"phone_number", "phone_number_verified"}};
+    for (size_t i = 0; i < sizeof(addresses) / sizeof(addresses[0]); i++) {
+        const char *address = json_string_value(json_object_get(claims, addresses[i][0]));
+        const json_t *flag = json_object_get(claims, addresses[i][1]);
+        bool may_be_address =
+            address != NULL ? strcasecmp(address, user) == 0 : i == 0 && strchr(user, '@') != NULL;
+        if (may_be_address && flag != NULL && !json_is_true(flag) && !text_equals(flag, "true"))
+            return true;
+    }
+    return false;
 }
 
 /* A name may itself contain dots, as in Auth0's "https://example.com/roles", so each dot is tried in turn. */
@@ -234,19 +250,17 @@ static bool add_role(const struct jwt_roles_policy *policy, const char *value, s
     return role_list_add(roles, name);
 }
 
-/* Returns false if the list is full. Spaces separate only scopes (RFC 8693, section 4.2): some issuers send a
- * single group as a string, and "billing admin" must not give the role admin. */
+/* Returns false if the list is full. Only the operator can name a separator: some issuers send a single group
+ * as a string, and a group "billing, admin" must not give the role admin. */
 static bool add_roles(const struct jwt_roles_policy *policy, const json_t *claim, bool must_exist,
                       char roles[ROLE_LIST_SIZE])
 {
-    const char *separator =
-        strcmp(policy->claim, "scope") == 0 || strcmp(policy->claim, "scp") == 0 ? " " : ",";
     bool fits = true;
-    for (const char *at = json_string_value(claim); fits && at != NULL && *at != '\0';
-         at += strspn(at, ", ")) {
-        size_t size = strcspn(at, separator);
+    for (const char *at = json_string_value(claim); fits && at != NULL && *at != '\0';) {
+        size_t size = strcspn(at, policy->separator);
         fits = add_role(policy, at, size, must_exist, roles);
-        at += size;
+        at += size + strspn(at + size, policy->separator);
+        at += strspn(at, " ");
     }
     for (size_t i = 0; fits && i < json_array_size(claim); i++) {
         const json_t *item = json_array_get(claim, i);
@@ -295,6 +309,8 @@ static int check_claims(const json_t *claims, const struct jwt_policy *policy, i
         return reject(result, "the token is not valid yet");
     if (json_string_length(user) == 0)
         return reject(result, "the token lacks the claim that oauth-user-claim names");
+    if (is_unverified(claims, json_string_value(user)))
+        return reject(result, "the issuer has not verified the address that names the token's user");
     if (strlen(policy->user_prefix) + json_string_length(user) > USER_NAME_MAX)
         return reject(result, "the token's user name is too long");
     snprintf(result->user, sizeof(result->user), "%s%s", policy->user_prefix, json_string_value(user));

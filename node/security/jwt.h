@@ -38,6 +38,7 @@ struct jwt_policy {
     struct jwt_roles_policy {
         const char *claim;  /* A claim's name, or a path of names with dots. NULL or empty gives no roles. */
         const char *prefix; /* Is removed from each value. A value without it is ignored. */
+        const char *separator; /* Each of these characters splits a claim that is a string. May be empty. */
         struct role_filter filter;
     } roles;
 };
@@ -49,7 +50,8 @@ struct jwt_result {
     const char *reason;   /* Why the token was rejected; a static string. */
 };
 
-/* Returns 0, ERR_NOT_FOUND if `keys` has no key with the token's key id, or ERR_AUTHENTICATION_FAILED. `keys`
+/* Checks an access token or an ID token; no other code reads a token's claims.
+ * Returns 0, ERR_NOT_FOUND if `keys` has no key with the token's key id, or ERR_AUTHENTICATION_FAILED. `keys`
  * may be NULL, and `now_ms` is the time since the epoch. */
 int jwt_validate(const struct jwk_set *keys, const struct jwt_policy *policy, const char *token, size_t size,
                  int64_t now_ms, struct jwt_result *result);

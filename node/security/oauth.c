@@ -440,12 +440,16 @@ int oauth_open(struct env *env, struct logger *logger, struct metrics *metrics,
     struct oauth *o = memory_zalloc(sizeof(*o));
     o->env = env;
     o->logger = logger;
-    o->policy = (struct jwt_policy){c->oauth_issuer,
-                                    c->oauth_audience,
-                                    c->oauth_user_claim,
-                                    c->oauth_user_prefix,
-                                    NULL,
-                                    {c->oauth_roles_claim, c->oauth_roles_prefix, {0}}};
+    o->policy =
+        (struct jwt_policy){c->oauth_issuer,
+                            c->oauth_audience,
+                            c->oauth_user_claim,
+                            c->oauth_user_prefix,
+                            NULL,
+                            {c->oauth_roles_claim, c->oauth_roles_prefix, c->oauth_roles_separator, {0}}};
+    if (strcmp(c->oauth_roles_claim, "scope") == 0 && c->oauth_roles_separator[0] == '\0')
+        LOG(logger, LOG_WARN, "the scopes of a token count as one role; set oauth-roles-separator to a space",
+            "claim=%s", c->oauth_roles_claim);
     o->download.url = o->jwks_url = c->oauth_jwks_url;
     o->download.ca_file = o->redemption.ca_file = c->oauth_ca_file;
     list_init(&o->to_validate);

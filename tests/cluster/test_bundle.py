@@ -21,7 +21,7 @@ CANARY = "canary00"  # It is valid base64, and too short to pass for a token in 
 NODE_SETTINGS = dict(re.findall(r"(?m)^\| `([a-z0-9-]+)` \|[^|]*\| ([^|]*) \|[^|]*\|$", (ROOT / "docs/reference/configuration.md").read_text()))
 # A new setting of free text must either get a canary or be listed here.
 PUBLIC_TEXTS = """cluster-id http-hosts webhook-hosts webhook-ca-file super-users rack oauth-audience oauth-user-claim
-                  oauth-user-prefix oauth-roles-claim oauth-roles-prefix oauth-client-id""".split()
+                  oauth-user-prefix oauth-roles-claim oauth-roles-prefix oauth-roles-separator oauth-client-id""".split()
 NODE_URLS = {"archive": f"s3://bucket/{CANARY}?endpoint=http://127.0.0.1:1", "oauth-issuer": f"https://127.0.0.1:1/{CANARY}",
              "oauth-jwks-url": f"https://127.0.0.1:1/keys?key={CANARY}"}
 

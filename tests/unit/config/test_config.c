@@ -523,6 +523,7 @@ static void test_partial_or_ineffective_security_settings_are_rejected(void **st
         {ADMIN "--oauth-client-id=c", "without oauth-issuer"},
         {ADMIN "--oauth-issuer=i|--oauth-audience=a|--oauth-client-secret-file=s", "without oauth-client-id"},
         {ADMIN "--oauth-user-claim=email", "without oauth-issuer"},
+        {ADMIN OAUTH "--oauth-roles-separator=,", "without oauth-roles-claim"},
         {ADMIN "--oauth-user-prefix=p", "without oauth-issuer"},
         {TLS_FILES, "super-users is empty"},
         {OAUTH, "super-users is empty"},

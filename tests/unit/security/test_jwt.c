@@ -156,6 +156,41 @@ static void test_key_set_skips_unsuitable_keys(void **state)
     cjose_jwk_release(symmetric);
 }
 
+static void test_unverified_address_names_no_user_in_any_kind_of_token(void **state)
+{
+    static const struct {
+        const char *user_claim, *members;
+        bool is_accepted;
+    } cases[] = {
+        {"email", "'email':'a@b','email_verified':true", true},
+        {"email", "'email':'a@b','email_verified':'true'", true},
+        {"email", "'email':'a@b'", true},
+        {"sub", "'sub':'s','email':'a@b','email_verified':false", true},
+        {"sub", "'sub':'s','email_verified':false,'phone_number_verified':false", true},
+        {"email", "'email':'a@b','email_verified':false", false},
+        {"email", "'email':'a@b','email_verified':'False'", false},
+        {"email", "'email':'a@b','email_verified':0", false},
+        {"email", "'email':'a@b','email_verified':null", false},
+        {"preferred_username", "'preferred_username':'a@b','email':'A@b','email_verified':false", false},
+        {"https://a.test/email", "'https://a.test/email':'a@b','email_verified':false", false},
+        {"phone_number", "'phone_number':'+1','phone_number_verified':false", false},
+    };
+    char claims[512];
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        snprintf(claims, sizeof(claims), "{" SCOPE ",'exp':1060,'nonce':'n',%s}", cases[i].members);
+        issuer_sign(token, ec, EC_HEADER, claims);
+        for (int is_id_token = 0; is_id_token < 2; is_id_token++) {
+            struct jwt_policy p = policy;
+            p.user_claim = cases[i].user_claim;
+            p.nonce = is_id_token ? "n" : NULL;
+            int status = jwt_validate(keys, &p, token, strlen(token), NOW_MS, &result);
+            assert_int_equal(status, cases[i].is_accepted ? 0 : ERR_AUTHENTICATION_FAILED);
+            assert_true(status == 0 || strstr(result.reason, "not verified") != NULL);
+        }
+    }
+}
+
 static int read_roles(struct jwt_roles_policy roles, const char *members)
 {
     char claims[1024];
@@ -173,28 +208,34 @@ static bool is_same_text(const void *data, const char *role)
 
 static void test_roles_come_from_the_chosen_claim(void **state)
 {
-    static const char *const cases[][4] = {
-        {"", "", "'roles':['admin'],'':'admin'", ""},
-        {"groups", "", "'roles':['admin']", ""},
-        {"roles", "", "'roles':['a',7,'b c','a','x,admin','*','']", "a,b c"},
-        {"roles", "", "'roles':'billing admin, b'", "billing admin,b"},
-        {"scope", "f:", "'scope':'admin f:viewer  f: f:b'", "viewer,b"},
-        {"realm_access.roles", "", "'realm_access':{'roles':['a']}", "a"},
-        {"https://a.test/x.roles", "", "'https://a.test/x':{'roles':'a'}", "a"},
+    /* The claim, the prefix, the separator, the token's members, and the roles. */
+    static const char *const cases[][5] = {
+        {"", "", "", "'roles':['admin'],'':'admin'", ""},
+        {"groups", "", "", "'roles':['admin']", ""},
+        {"roles", "", ",", "'roles':['a',7,'b c','a','x,admin','*','']", "a,b c"},
+        {"roles", "", "", "'roles':'billing,admin'", ""},
+        {"roles", "", "", "'roles':'billing admin'", "billing admin"},
+        {"roles", "", ",", "'roles':',billing admin, b,,c,'", "billing admin,b,c"},
+        {"roles", "", ";,", "'roles':'a;b,c'", "a,b,c"},
+        {"scope", "", "", "'scope':'openid admin'", "openid admin"},
+        {"scope", "f:", " ", "'scope':'admin f:viewer  f: f:b x,f:admin'", "viewer,b"},
+        {"realm_access.roles", "", "", "'realm_access':{'roles':['a']}", "a"},
+        {"https://a.test/x.roles", "", "", "'https://a.test/x':{'roles':'a'}", "a"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        assert_int_equal(read_roles((struct jwt_roles_policy){cases[i][0], cases[i][1], {0}}, cases[i][2]),
-                         0);
-        assert_string_equal(result.roles, cases[i][3]);
+        struct jwt_roles_policy roles = {cases[i][0], cases[i][1], cases[i][2], {0}};
+        assert_int_equal(read_roles(roles, cases[i][3]), 0);
+        assert_string_equal(result.roles, cases[i][4]);
     }
     char many[512] = "'g':'";
     for (int i = 0; i < 40; i++)
         sprintf(many + strlen(many), "r%d%c", i, i < 39 ? ',' : '\'');
-    assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", {is_same_text, "r39"}}, many), 0);
+    assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", ",", {is_same_text, "r39"}}, many), 0);
     assert_memory_equal(result.roles, "r39,r0,", 7);
-    assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", {0}}, many), ERR_AUTHENTICATION_FAILED);
-    assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", {0}}, "'g':{}"),
+    assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", ",", {0}}, many),
+                     ERR_AUTHENTICATION_FAILED);
+    assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", ",", {0}}, "'g':{}"),
                      ERR_AUTHENTICATION_FAILED);
 }
 
@@ -208,6 +249,7 @@ int main(void)
         cmocka_unit_test(test_token_is_rejected_if_algorithm_and_key_disagree),
         cmocka_unit_test(test_unknown_key_id_is_reported_separately),
         cmocka_unit_test(test_key_set_skips_unsuitable_keys),
+        cmocka_unit_test(test_unverified_address_names_no_user_in_any_kind_of_token),
         cmocka_unit_test(test_roles_come_from_the_chosen_claim),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);

@@ -13,6 +13,7 @@ static void use_issuer(struct node_config *config)
     char keys[ISSUER_TEXT_SIZE];
     limit_lifetime(config);
     strcpy(security->oauth_roles_claim, "roles");
+    strcpy(security->oauth_roles_separator, ",");
     strcpy(security->oauth_issuer, "issuer");
     strcpy(security->oauth_audience, "flotilla");
     snprintf(security->oauth_jwks_url, CONFIG_PATH_SIZE, "file://%.900s.jwks", config->data_dir);
