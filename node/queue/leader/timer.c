@@ -250,7 +250,8 @@ void timer_reapply_delay(struct served_queue *q)
 
 bool timer_is_bypassed(const struct served_queue *q)
 {
-    return q->holders->active != NULL && q->holders->active->ignores_delays;
+    const struct holder *active = owner_active(q);
+    return active != NULL && active->ignores_delays;
 }
 
 bool timer_is_premature(const struct served_queue *q, const struct message_facts *facts)

@@ -92,7 +92,7 @@ struct range_set {
     uint64_t messages_in[MESSAGE_MOVING + 1]; /* By state. */
     uint64_t returned;                        /* The ready messages that have been delivered before. */
     uint64_t attempted, redelivered; /* The messages with at least one and two deliveries, unless moving. */
-    uint64_t ready_bytes;                     /* Sum of the recorded body sizes of the ready messages. */
+    uint64_t ready_bytes;            /* Sum of the recorded body sizes of the ready messages. */
     uint64_t detail_bytes;
 };
 
@@ -123,6 +123,11 @@ const struct range *range_set_first(const struct range_set *set, enum range_orde
 /* Returns the successor of `range`, which may be the copy of a range that has since been removed. */
 const struct range *range_set_next(const struct range_set *set, enum range_order order,
                                    const struct range *range);
+/* Returns the first lease of the holder that follows `id`. */
+static inline const struct range *range_set_after_holder(const struct range_set *set, struct holder_id id)
+{
+    return range_set_next(set, RANGES_BY_HOLDER, &(struct range){.holder = id, .first = INT64_MAX});
+}
 /* Returns the last range that sorts before `probe`. */
 const struct range *range_set_previous(const struct range_set *set, enum range_order order,
                                        const struct range *probe);

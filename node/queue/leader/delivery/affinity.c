@@ -71,7 +71,7 @@ static const struct range *oldest_cached(const struct served_queue *q)
 /* Returns true if the sticky keys without an entry follow the hash. */
 static bool has_overflowed(const struct served_queue *q)
 {
-    return q->holders->affinity == KEY_AFFINITY_STICKY && !q->holders->is_single_active &&
+    return q->holders->affinity == KEY_AFFINITY_STICKY && !owner_is_single_active(q) &&
            (oldest_cached(q) != NULL || q->state->assignments.count >= (uint64_t)sticky_limit(q) / 2);
 }
 
@@ -104,7 +104,7 @@ static struct holder *hashed_owner(const struct served_queue *q, uint64_t key, u
 /* Returns the consumer to which the key belongs, or NULL. */
 static struct holder *owner_of(const struct served_queue *q, uint64_t key, uint64_t scope)
 {
-    if (q->holders->is_single_active)
+    if (owner_is_single_active(q))
         return NULL;
     if (q->holders->affinity == KEY_AFFINITY_BALANCED)
         return hashed_owner(q, key, scope);

@@ -15,7 +15,7 @@ static inline uint64_t affinity_key(const struct served_queue *q, const struct c
     if (q->holders->affinity != KEY_AFFINITY_NONE && record->facts.key_hash != 0)
         return record->facts.key_hash;
     if (record->facts.batch_position == 0 || !served_queue_has(q, RULE_KEEPS_BATCHES) ||
-        q->holders->is_single_active)
+        owner_is_single_active(q))
         return 0;
     return (uint64_t)(record->run.first_offset - record->facts.batch_position) + 2;
 }

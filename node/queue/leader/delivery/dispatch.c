@@ -137,7 +137,7 @@ static bool find_run(struct served_queue *q, const struct range *after, bool is_
 
 static bool may_lease(struct served_queue *q)
 {
-    return !is_paused(q) && !holders_await_predecessor(q) && !timer_is_reapplying(q) &&
+    return !is_paused(q) && !owner_awaits_predecessor(q) && !timer_is_reapplying(q) &&
            in_flight_allowance(q) > 0;
 }
 
@@ -451,7 +451,7 @@ void dispatch_finish_polls(struct served_queue *q, bool is_waiting, bool is_stal
 uint64_t dispatch_demand(const struct served_queue *q)
 {
     const struct holders *hs = q->holders;
-    if (is_paused(q) || hs->active_must_wait || q->settings.ordered_by_key || q->state->assignments.count > 0)
+    if (is_paused(q) || owner_is_changing(q) || q->settings.ordered_by_key || q->state->assignments.count > 0)
         return 0;
     uint64_t demand = 0;
     for (size_t i = 0; i < hs->eligible.count && demand < allowance(q); i++) {

@@ -5,10 +5,8 @@
 #include "node/queue/leader/delivery/offset_acks.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/inactivity.h"
-#include "node/queue/leader/timer.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include <stdio.h>
 #include <stdlib.h>
 
 static const int64_t CREDIT_MAX = INT64_MAX / 4;
@@ -62,34 +60,7 @@ struct recipient holder_recipient(const struct served_queue *q, const struct hol
 
 bool holder_may_lease(const struct served_queue *q, const struct holder *h)
 {
-    const struct holders *hs = q->holders;
-    if (!list_empty(&h->paused))
-        return false;
-    return !hs->is_single_active || (hs->active != NULL ? h == hs->active : !h->is_consumer);
-}
-
-/* Returns the first lease of the holder that follows `id`, or NULL. */
-static const struct range *lease_after_holder(const struct range_set *open, struct holder_id id)
-{
-    return range_set_next(open, RANGES_BY_HOLDER, &(struct range){.holder = id, .first = INT64_MAX});
-}
-
-static bool delays_successor(const struct served_queue *q, const struct holder_id *id)
-{
-    const struct holder *h = holders_find(q, id);
-    return h == NULL || (h != q->holders->active && (!h->has_handed_over || q->settings.ordered_by_key));
-}
-
-bool holders_await_predecessor(struct served_queue *q)
-{
-    struct holders *hs = q->holders;
-    if (!hs->active_must_wait)
-        return false;
-    const struct range *r = range_set_first(&q->state->open, RANGES_BY_HOLDER);
-    while (r != NULL && !delays_successor(q, &r->holder))
-        r = lease_after_holder(&q->state->open, r->holder);
-    hs->active_must_wait = r != NULL;
-    return hs->active_must_wait;
+    return list_empty(&h->paused) && owner_admits(q, h);
 }
 
 struct holder *holders_next_eligible(const struct served_queue *q, int32_t priority, uint64_t turn)
@@ -122,114 +93,6 @@ void holder_end_turn(struct served_queue *q, struct holder *h)
     sorted_set_remove(&q->holders->eligible, h, compare_turn);
     h->turn = ++q->holders->sequence;
     holder_update(q, h);
-}
-
-/* Prefers the recorded owner, so that an election does not change the active consumer. */
-static bool takes_precedence(const struct served_queue *q, const struct holder *a, const struct holder *b)
-{
-    if (a->priority != b->priority)
-        return a->priority > b->priority;
-    bool a_owns = holder_id_compare(&a->id, &q->state->owner) == 0;
-    bool b_owns = holder_id_compare(&b->id, &q->state->owner) == 0;
-    return a_owns != b_owns ? a_owns : a->arrival < b->arrival;
-}
-
-/* Records the consumer whose place a successor must keep. */
-static void record_owner(struct served_queue *q)
-{
-    const struct holders *hs = q->holders;
-    const struct holder *h = hs->exclusive != NULL ? hs->exclusive : hs->active;
-    struct operation op =
-        queue_owner_operation(q->id, h != NULL ? h->id : (struct holder_id){0}, hs->exclusive != NULL);
-    struct operation recorded = queue_owner_operation(q->id, q->state->owner, q->state->owner_is_exclusive);
-    if (hs->absent_owner == NULL && memcmp(&op.owner, &recorded.owner, sizeof(op.owner)) != 0)
-        plan_add(&q->leader->plan, &op);
-}
-
-static void report_role(struct served_queue *q, struct holder *h)
-{
-    bool is_active = h == q->holders->active;
-    if (!h->is_failover || !h->is_attached ||
-        h->reported_role == (is_active ? FAILOVER_ACTIVE : FAILOVER_STANDBY))
-        return;
-    h->reported_role = is_active ? FAILOVER_ACTIVE : FAILOVER_STANDBY;
-    struct recipient to = holder_recipient(q, h);
-    struct output *o = output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_ACTIVE);
-    o->is_active = is_active;
-    outputs_push(&q->leader->outputs, o);
-}
-
-static int compare_spread(const void *left, const void *right)
-{
-    const struct holder *a = *(struct holder *const *)left, *b = *(struct holder *const *)right;
-    int order = strcmp(a->spread_name, b->spread_name);
-    return order != 0 ? order : holder_id_compare(&a->id, &b->id);
-}
-
-/* Returns the consumer that FailoverSpread selects. At least one must have this priority. */
-static struct holder *spread_choice(const struct holders *hs, int32_t priority)
-{
-    struct holder **candidates = memory_alloc(hs->all.count * sizeof *candidates);
-    size_t count = 0;
-    for (size_t i = 0; i < hs->all.count; i++) {
-        struct holder *h = hs->all.items[i];
-        if (h->is_attached && h->is_consumer && h->priority == priority)
-            candidates[count++] = h;
-    }
-    qsort(candidates, count, sizeof *candidates, compare_spread);
-    struct holder *chosen = candidates[hs->spread.partition % count];
-    free(candidates);
-    return chosen;
-}
-
-/* After an election, the consumers return one by one, which must not move the partition among them. */
-static void join_spread(struct holders *hs, struct holder *h, const Flotilla__FailoverSpread *spread)
-{
-    hs->spread.is_used = spread != NULL;
-    if (spread == NULL)
-        return;
-    snprintf(h->spread_name, sizeof h->spread_name, "%s", spread->name);
-    hs->spread.partition = spread->partition;
-    hs->spread.is_due |= !spread->is_returning;
-}
-
-static void choose_active(struct served_queue *q)
-{
-    struct holders *hs = q->holders;
-    struct holder *best = NULL;
-    bool is_single = q->settings.single_active_consumer || hs->failovers > 0 ||
-                     (hs->absent_owner != NULL && !q->state->owner_is_exclusive);
-    for (size_t i = 0; is_single && hs->absent_owner == NULL && i < hs->all.count; i++) {
-        struct holder *h = hs->all.items[i];
-        if (h->is_attached && h->is_consumer && (best == NULL || takes_precedence(q, h, best)))
-            best = h;
-    }
-    if (best != NULL && hs->spread.is_used && hs->spread.is_due) {
-        best = spread_choice(hs, best->priority);
-        hs->spread.is_due = false;
-    }
-    bool is_same = best == hs->active && is_single == hs->is_single_active;
-    hs->active = best;
-    hs->is_single_active = is_single;
-    record_owner(q);
-    if (is_same)
-        return;
-    hs->active_must_wait = best != NULL;
-    if (timer_is_bypassed(q))
-        served_queue_set_flag(q, QUEUE_IGNORED_DELAYS, true);
-    searches_restart(q);
-    for (size_t i = 0; i < hs->all.count; i++) {
-        holder_update(q, hs->all.items[i]);
-        report_role(q, hs->all.items[i]);
-    }
-}
-
-static void set_failover(struct holders *hs, struct holder *h, bool is_failover)
-{
-    hs->failovers = hs->failovers - h->is_failover + is_failover;
-    hs->spread.is_due |= h->is_failover && !is_failover;
-    h->is_failover = is_failover;
-    h->reported_role = FAILOVER_UNREPORTED;
 }
 
 /* ---- life cycle ---- */
@@ -266,8 +129,6 @@ static void stop_serving(struct served_queue *q, struct holder *h, int poll_erro
         return;
     h->is_consumer = false;
     hs->consumers--;
-    if (hs->exclusive == h)
-        hs->exclusive = NULL;
 }
 
 static void disconnect(struct served_queue *q, struct holder *h, int poll_error)
@@ -275,12 +136,11 @@ static void disconnect(struct served_queue *q, struct holder *h, int poll_error)
     if (h->is_consumer)
         inactivity_note_absence(q);
     stop_serving(q, h, poll_error);
-    h->is_attached = h->has_handed_over = false;
+    h->is_attached = false;
     range_set_clear(&h->unsent);
     list_remove(&h->resending);
     list_remove(&h->in_grace);
-    if (q->holders->absent_owner == h)
-        q->holders->absent_owner = NULL;
+    owner_note_disconnect(q, h);
 }
 
 static bool has_ended(const struct served_queue *q, const struct holder *h)
@@ -300,20 +160,16 @@ static void begin_grace(struct served_queue *q, struct holders *hs, struct holde
         h->grace_until_ns = now_ns(q) + HOLDER_GRACE_MS * NS_PER_MS;
         list_push(&hs->in_grace, &h->in_grace);
     }
-    if (holder_id_compare(&h->id, &q->state->owner) == 0)
-        hs->absent_owner = h;
+    owner_note_grace(q, h);
 }
 
 static void remove_holder(struct served_queue *q, struct holder *h)
 {
     disconnect(q, h, 0);
     leases_revoke(q, &h->id);
-    bool was_failover = h->is_failover;
-    set_failover(q->holders, h, false);
     affinity_leave(q, h);
     search_release(q, h);
-    if (was_failover || q->holders->active == h || holder_id_compare(&h->id, &q->state->owner) == 0)
-        choose_active(q);
+    owner_note_removal(q, h);
     fair_hold_close(&h->share);
     free(sorted_set_remove(&q->holders->all, &h->id, compare_id));
     limit_report(q->leader->log->env, LIMIT_QUEUE_CONSUMERS, q, q->holders->all.count);
@@ -328,7 +184,8 @@ static void end_holder(struct served_queue *q, struct holder *h)
 
 struct holders *holders_create(struct served_queue *q)
 {
-    struct holders *hs = memory_zalloc(sizeof(*hs));
+    struct holders *hs = q->holders = memory_zalloc(sizeof(*hs));
+    hs->owner = owner_create();
     list_init(&hs->in_grace);
     list_init(&hs->polling);
     list_init(&hs->awaiting);
@@ -342,13 +199,13 @@ struct holders *holders_create(struct served_queue *q)
     /* Detached leases sort first, and have no holder to wait for. */
     const struct range first_held = {.holder.node_id = 1};
     for (const struct range *r = range_set_seek(open, RANGES_BY_HOLDER, &first_held); r != NULL;
-         r = lease_after_holder(open, r->holder))
+         r = range_set_after_holder(open, r->holder))
         begin_grace(q, hs, add_holder(q, hs, &r->holder));
-    if (q->state->owner.node_id != 0 && hs->absent_owner == NULL)
+    if (q->state->owner.node_id != 0 && holders_find(q, &q->state->owner) == NULL)
         begin_grace(q, hs, add_holder(q, hs, &q->state->owner));
     const struct range_set *assignments = &q->state->assignments;
     for (const struct range *r = range_set_first(assignments, RANGES_BY_HOLDER); r != NULL;
-         r = lease_after_holder(assignments, r->holder)) {
+         r = range_set_after_holder(assignments, r->holder)) {
         struct holder *h = sorted_set_find(&hs->all, &r->holder, compare_id);
         if (h == NULL)
             begin_grace(q, hs, h = add_holder(q, hs, &r->holder));
@@ -380,6 +237,7 @@ void holders_destroy(struct served_queue *q, int error)
     sorted_set_clear(&hs->all, free);
     limit_report(q->leader->log->env, LIMIT_QUEUE_CONSUMERS, q, 0);
     breaker_reset(&hs->breaker);
+    free(hs->owner);
     free(hs);
 }
 
@@ -389,7 +247,7 @@ void holders_configure(struct served_queue *q)
     if (q->settings.paused != QUEUE_RUNNING)
         breaker_reset(&hs->breaker);
     affinity_update(q);
-    choose_active(q);
+    owner_choose(q);
 }
 
 void holders_link_reset(struct served_queue *q, uint32_t node_id)
@@ -402,7 +260,7 @@ void holders_link_reset(struct served_queue *q, uint32_t node_id)
         disconnect(q, h, ERR_NOT_LEADER);
         begin_grace(q, hs, h);
     }
-    choose_active(q);
+    owner_choose(q);
 }
 
 /* The holders of a dead process are removed newest first, which must not become the order of the
@@ -571,13 +429,11 @@ static void reconcile(struct served_queue *q, struct holder *h, const Flotilla__
         list_push(&q->holders->resending, &h->resending);
 }
 
-static void become_consumer(struct served_queue *q, struct holder *h, bool is_exclusive)
+static void become_consumer(struct served_queue *q, struct holder *h)
 {
     h->is_consumer = true;
     q->holders->consumers++;
     served_queue_set_flag(q, QUEUE_UNSUBSCRIBED, false);
-    if (is_exclusive)
-        q->holders->exclusive = h;
     inactivity_note_consumer(q, &h->id);
 }
 
@@ -591,7 +447,7 @@ static uint32_t count_members(const struct holders *hs)
 static const char *find_conflict(const struct served_queue *q, const Flotilla__QueueAttach *attach)
 {
     const struct holders *hs = q->holders;
-    uint32_t others = count_members(hs), failovers = hs->failovers,
+    uint32_t others = count_members(hs), failovers = owner_failover_count(q),
              balanced = hs->members[KEY_AFFINITY_BALANCED];
     if (!q->settings.single_active_consumer && failovers != (attach->is_failover ? others : 0))
         return attach->is_failover
@@ -650,14 +506,9 @@ static int check_attach(const struct served_queue *q, const struct holder *h,
         *reason = limit_message(q->leader->log->env, LIMIT_QUEUE_CONSUMERS);
         return ERR_OVERLOADED;
     }
-    /* The router repeats the request, so the result depends on whether the owner returns. */
-    if (attach->is_consumer && hs->absent_owner != NULL && hs->absent_owner != h &&
-        (attach->is_exclusive || q->state->owner_is_exclusive ||
-         !(attach->is_failover || q->settings.single_active_consumer)))
-        return ERR_QUEUE_LOADING;
-    uint32_t others = hs->consumers - (h != NULL && h->is_consumer);
-    if (attach->is_consumer && others > 0 && (attach->is_exclusive || hs->exclusive != NULL))
-        return ERR_EXCLUSIVE_CONSUMER;
+    const int status = owner_check_attach(q, h, attach);
+    if (status != 0)
+        return status;
     /* A member that returns keeps its place, because the type of absent ones is only inferred. */
     if (attach->is_consumer && (h == NULL || !h->is_member) && (*reason = find_conflict(q, attach)) != NULL)
         return hs->consumers == count_members(hs) ? ERR_EXCLUSIVE_CONSUMER : ERR_QUEUE_LOADING;
@@ -713,14 +564,11 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     h->isolates_attempts = attach->isolates_attempts;
     h->ignores_delays = attach->ignores_delays && q->state->levels == 1 && !q->settings.ordered_by_key;
     h->lease_ms = attach->lease_ms < INT64_MAX ? (int64_t)attach->lease_ms : INT64_MAX;
-    h->arrival = ++hs->sequence;
     if (attach->is_consumer)
-        become_consumer(q, h, attach->is_exclusive);
+        become_consumer(q, h);
     search_release(q, h);
     h->search = search;
-    set_failover(hs, h, attach->is_consumer && attach->is_failover);
-    if (h->is_failover)
-        join_spread(hs, h, attach->spread);
+    owner_note_attach(q, h, attach);
     if (attach->is_consumer)
         affinity_join(q, h, (enum key_affinity)attach->affinity, search_scope(search));
     else
@@ -730,9 +578,9 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     result->result.count = seek_epoch(q);
     reconcile(q, h, attach, result);
-    choose_active(q);
+    owner_choose(q);
     outputs_push(&q->leader->outputs, result);
-    report_role(q, h);
+    owner_report_role(q, h);
 }
 
 static int64_t add_credit(int64_t amount, uint64_t more)
@@ -806,16 +654,13 @@ static void on_settle(struct served_queue *q, const struct holder *h, const stru
 /* The leases that the router has not received would otherwise follow the result. */
 static void on_cancel(struct served_queue *q, struct holder *h, const Flotilla__QueueCancel *cancel)
 {
-    h->has_handed_over = cancel->hands_over;
     stop_serving(q, h, 0);
-    set_failover(q->holders, h, false);
+    owner_note_cancel(q, h, cancel->hands_over);
     affinity_leave(q, h);
-    if (q->holders->absent_owner == h)
-        q->holders->absent_owner = NULL;
     leases_return_unsent(q, &h->id, &h->unsent);
     range_set_clear(&h->unsent);
     list_remove(&h->resending);
-    choose_active(q);
+    owner_choose(q);
 }
 
 void holders_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame)

@@ -5,6 +5,7 @@
 #define QUEUE_LEADER_DELIVERY_HOLDERS_H
 
 #include "node/queue/leader/delivery/breaker.h"
+#include "node/queue/leader/delivery/owner.h"
 #include "node/queue/leader/served_queue.h"
 #include "node/security/fair_pool.h"
 
@@ -23,23 +24,19 @@ struct holder {
     struct holder_id id;
     uint32_t attachment;
     bool is_attached, is_consumer;
-    bool has_handed_over; /* It has canceled, and its leases do not delay the next single active consumer. */
     /* A member is a consumer that is attached or in its grace period. affinity.c sets these three fields. */
     bool is_member;
     enum key_affinity affinity; /* The one that a member has asked for. */
     uint64_t scope;             /* Identifies its selector. */
-    bool is_failover;           /* Only of a member. */
-    char spread_name[96];       /* The start of the name in its FailoverSpread. */
-    enum { FAILOVER_UNREPORTED, FAILOVER_ACTIVE, FAILOVER_STANDBY } reported_role;
+    struct candidate candidate;
     struct search *search; /* NULL before its first attach to this leader. */
     int32_t priority;
     bool is_evictable, ignores_delays;
     bool isolates_attempts;
     int64_t lease_ms;
-    uint64_t arrival;        /* Orders the consumers by the time of their attachment. */
-    uint64_t turn;           /* Orders the holders with credit by the time at which they were last served. */
+    uint64_t turn; /* Orders the holders with credit by the time at which they were last served. */
     uint64_t awaited_until_ns; /* For RULE_AWAITS_BEST_CONSUMER. Each lease extends it. */
-    uint64_t grace_until_ns; /* Only while the holder is not attached. */
+    uint64_t grace_until_ns;   /* Only while the holder is not attached. */
 
     struct credit credit;
     Flotilla__TransactionPause transaction_pause;
@@ -66,29 +63,19 @@ struct holders {
     struct sorted_set all;      /* By id. */
     struct sorted_set eligible; /* Those that can take a message, in the order in which they are served. */
     struct list in_grace, polling, awaiting, resending, delivering;
-    struct list paused; /* Those that wait for the end of their suspects' leases. */
+    struct list paused;      /* Those that wait for the end of their suspects' leases. */
     struct list offset_acks; /* Those that wait for records. They outlast their holders. */
     uint64_t sequence;
     uint32_t consumers;                          /* Number of attached consumers. */
     uint32_t members[KEY_AFFINITY_BALANCED + 1]; /* Their number, by their affinity. */
-    uint32_t failovers;
-    uint64_t retried_at_reset; /* TOTAL_RETRIED when this leader last applied RULE_RESETS_FAILURES. */
-    int32_t best_priority; /* The highest one with which a holder has attached. */
-    struct {
-        bool is_used; /* The last failover consumer to attach had a FailoverSpread. */
-        bool is_due;  /* One has joined or left since the active one was chosen. */
-        uint32_t partition;
-    } spread;
+    uint64_t retried_at_reset;  /* TOTAL_RETRIED when this leader last applied RULE_RESETS_FAILURES. */
+    int32_t best_priority;      /* The highest one with which a holder has attached. */
     enum key_affinity affinity; /* The one in effect, which applies to all holders. */
-    bool is_single_active;      /* Because of the setting, or of consumers with `is_failover`. */
     /* Private to affinity.c. The leases below `keys_end` may be older than the affinity, and have got their
      * keys. */
     int64_t keys_end;
     bool has_all_keys, has_moved_keys;
-    struct holder *exclusive;
-    struct holder *active;       /* The single active consumer, or NULL. */
-    struct holder *absent_owner; /* The exclusive or active consumer, while it is in its grace period. */
-    bool active_must_wait;       /* Another holder may still have leases. */
+    struct owner *owner;
 
     struct breaker breaker;
     bool had_transaction_pause; /* Spares the other queues the visit of all holders. */
@@ -124,8 +111,6 @@ struct holder *holders_find(const struct served_queue *q, const struct holder_id
 struct holder *holders_next_eligible(const struct served_queue *q, int32_t priority, uint64_t turn);
 bool holder_is_eligible(const struct served_queue *q, const struct holder *h);
 struct recipient holder_recipient(const struct served_queue *q, const struct holder *h);
-/* Returns true while a new single active consumer must wait for the leases of other holders to end. */
-bool holders_await_predecessor(struct served_queue *q);
 /* Returns false if the holder is paused, or `single-active-consumer` keeps messages from it. */
 bool holder_may_lease(const struct served_queue *q, const struct holder *h);
 /* Adds the holder to the eligible ones or removes it, after a change of its credit or its state. */

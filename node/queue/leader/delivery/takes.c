@@ -226,11 +226,6 @@ void takes_receive(struct served_queue *q, const struct recipient *from, const F
 
 /* ---- passes ---- */
 
-static bool has_active_consumer(const struct served_queue *q)
-{
-    return q->holders->active != NULL || (q->holders->is_single_active && q->holders->absent_owner != NULL);
-}
-
 /* A take that could lease the last message must be able to report whether it has. */
 static bool awaits_count(const struct served_queue *q, const struct take *t)
 {
@@ -372,9 +367,9 @@ void takes_serve(struct served_queue *q)
     if (!serve_retries(q))
         return;
     LIST_FOR_EACH (node, &q->takes)
-        if (take_of(node)->result == NULL && (has_active_consumer(q) || !serve(q, take_of(node))))
+        if (take_of(node)->result == NULL && (owner_excludes_takes(q) || !serve(q, take_of(node))))
             break;
-    if (!has_active_consumer(q))
+    if (!owner_excludes_takes(q))
         serve_returned(q);
 }
 
@@ -406,7 +401,7 @@ static void announce_returned(struct served_queue *q)
 void takes_announce(struct served_queue *q)
 {
     struct run run;
-    if (list_empty(&q->watches) || has_active_consumer(q))
+    if (list_empty(&q->watches) || owner_excludes_takes(q))
         return;
     const uint64_t now_ns = env_now_ns(q->leader->log->env);
     if (now_ns < q->stall.quiet_until_ns) {
@@ -475,7 +470,7 @@ static void complete_responses(struct served_queue *q, struct list *list)
 
 void takes_finish(struct served_queue *q, bool is_waiting)
 {
-    if (!is_waiting || has_active_consumer(q))
+    if (!is_waiting || owner_excludes_takes(q))
         respond_without_messages(q, &q->takes);
     complete_responses(q, &q->takes);
     complete_responses(q, &q->watches);
