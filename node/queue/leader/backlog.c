@@ -18,36 +18,32 @@ enum {
 
 enum record_kind { OTHER_LEVEL, EXCLUDED, DEFERRED, SKIPPED, EARLY, READY };
 
-/* The records that a cursor has passed, and that are not in the plan yet. */
+/* The records that a cursor has passed, and that are not in the plan yet. The other cursors at the same
+ * offset move along until they meet a record of their own, so idle levels read nothing and share operations.
+ */
 struct passage {
     unsigned level;
+    uint64_t moving[MESSAGE_PRIORITY_LEVELS / 64]; /* A bit for `level` and for each of those others. */
     int64_t offset, count;
     int64_t ignored, unreadable, compacted; /* Parts of `count`. */
     struct deferred_records deferred;
     int64_t skipped_first, skipped_end;
 };
 
-/* The levels that occur in a range of offsets. One cursor finds them, so that the cursors of the absent
- * levels need not read the newest records, which the side index does not have yet. A zeroed struct is empty.
- */
-struct survey {
-    int64_t first, end;
-    uint64_t levels[MESSAGE_PRIORITY_LEVELS / 64];
-};
-
-/* Records that [offset, end) concerns only one level. */
-static void survey_add(struct survey *s, int64_t offset, int64_t end, unsigned level)
+static bool is_moving(const struct passage *p, unsigned level)
 {
-    if (offset < s->first || offset > s->end)
-        *s = (struct survey){.first = offset, .end = offset};
-    s->end = max_i64(s->end, end);
-    s->levels[level / 64] |= UINT64_C(1) << level % 64;
+    return (p->moving[level / 64] >> level % 64 & 1) != 0;
 }
 
-static int64_t survey_skip(const struct survey *s, int64_t offset, unsigned level)
+/* Returns the first level from `level` on that is moving, or that is not, or MESSAGE_PRIORITY_LEVELS. */
+static unsigned find_level(const struct passage *p, unsigned level, bool moves)
 {
-    bool is_absent = (s->levels[level / 64] >> level % 64 & 1) == 0;
-    return is_absent && offset >= s->first && offset < s->end ? s->end : offset;
+    for (; level < MESSAGE_PRIORITY_LEVELS; level = (level / 64 + 1) * 64) {
+        const uint64_t bits = (moves ? p->moving[level / 64] : ~p->moving[level / 64]) >> level % 64;
+        if (bits != 0)
+            return level + (unsigned)__builtin_ctzll(bits);
+    }
+    return MESSAGE_PRIORITY_LEVELS;
 }
 
 /* Returns true if the timer will visit the record at the cursor, so that taking it needs a mark. */
@@ -166,16 +162,17 @@ static uint64_t cursor_capacity(const struct served_queue *q)
     return capacity > 0 ? capacity : awaits_cursor(q, range_set_from(&q->state->open, 0));
 }
 
-/* Moves a cursor that has passed `count` offsets of its level, of which `ignored` are no messages. Compaction
- * can remove a record that only some cursors have passed, which is then counted twice or never, so the sum is
- * kept between the cursors. */
-static void advance(struct served_queue *q, unsigned level, int64_t next, int64_t count, int64_t ignored)
+/* Moves the cursors of the levels from `first` to `last`, which have passed `count` offsets of their own, of
+ * which `ignored` are no messages. Compaction can remove a record that only some cursors have passed, which
+ * is then counted twice or never, so the sum is kept between the cursors. */
+static void advance(struct served_queue *q, unsigned first, unsigned last, int64_t next, int64_t count,
+                    int64_t ignored)
 {
     const struct queue_state *s = q->state;
     if (s->levels > 1 && q->leader->log->has_holes) {
         int64_t lowest = next, highest = max_i64(next, queue_state_highest_cursor(s));
         for (unsigned other = 0; other < s->levels; other++)
-            if (other != level)
+            if (other < first || other > last)
                 lowest = min_i64(lowest, s->next[other]);
         int64_t limited = max_i64(0, min_i64(max_i64(count, lowest - s->passed), highest - s->passed));
         ignored += limited - count;
@@ -183,7 +180,7 @@ static void advance(struct served_queue *q, unsigned level, int64_t next, int64_
     }
     totals_ignore(q, ignored);
     const int64_t cursor = queue_state_lowest_cursor(s);
-    PLAN(q, OPERATION_ADVANCE, .advance = {level, next, count});
+    PLAN(q, first < last ? OPERATION_ADVANCE_ALL : OPERATION_ADVANCE, .advance = {first, next, count, last});
     removals_note_advance(q, cursor);
 }
 
@@ -237,25 +234,69 @@ static bool pass(struct served_queue *q, struct passage *p, enum record_kind kin
     return true;
 }
 
-int64_t backlog_skip_other_levels(struct served_queue *q, unsigned level, int64_t offset)
+/* Returns the side index if it can skip records from `offset` on, and otherwise NULL. */
+static struct side_index *index_at(struct served_queue *q, int64_t offset)
 {
     /* The index lacks the priorities of aborted records. */
     struct side_index *index =
         q->state->levels > 1 && !q->settings.reads_uncommitted ? served_queue_index(q) : NULL;
     if (index != NULL) /* The cursors of the other levels will follow. */
         side_index_demand(index, offset);
-    if (index == NULL || offset >= side_index_end(index))
-        return offset;
-    uint64_t priorities =
-        level == q->state->levels - 1 ? priority_bits_from((int16_t)level) : priority_bit((int16_t)level);
-    if (served_queue_level(q, MESSAGE_NO_PRIORITY) == level)
-        priorities |= priority_bit(MESSAGE_NO_PRIORITY);
-    return side_index_skip(index, offset, priorities);
+    return index != NULL && offset < side_index_end(index) ? index : NULL;
+}
+
+static uint64_t priorities_of(const struct served_queue *q, unsigned level)
+{
+    return (level == q->state->levels - 1 ? priority_bits_from((int16_t)level)
+                                          : priority_bit((int16_t)level)) |
+           (served_queue_level(q, MESSAGE_NO_PRIORITY) == level ? priority_bit(MESSAGE_NO_PRIORITY) : 0);
+}
+
+int64_t backlog_skip_other_levels(struct served_queue *q, unsigned level, int64_t offset)
+{
+    struct side_index *index = index_at(q, offset);
+    return index != NULL ? side_index_skip(index, offset, priorities_of(q, level)) : offset;
+}
+
+static int64_t skip_other_levels(struct served_queue *q, const struct passage *p)
+{
+    struct side_index *index = index_at(q, p->offset);
+    if (index == NULL)
+        return p->offset;
+    uint64_t priorities = 0;
+    for (unsigned level = 0; level < q->state->levels; level++)
+        priorities |= is_moving(p, level) ? priorities_of(q, level) : 0;
+    return side_index_skip(index, p->offset, priorities);
+}
+
+/* Stops the cursor of `level` if it only moves along, because the passage has reached one of its offsets. */
+static void leave_behind(struct served_queue *q, struct passage *p, unsigned level)
+{
+    if (level == p->level || !is_moving(p, level))
+        return;
+    p->moving[level / 64] &= ~(UINT64_C(1) << level % 64);
+    if (p->offset > q->state->next[level])
+        advance(q, level, level, p->offset, 0, 0);
+}
+
+static void end_passage(struct served_queue *q, const struct passage *p)
+{
+    unskip(q, p);
+    timer_defer(q, &p->deferred);
+    searches_note_deferred(q, p->level, p->deferred.first, p->deferred.end);
+    totals_count_removed(q, QUEUE_RULE_UNREADABLE, (uint64_t)p->unreadable);
+    totals_count_removed(q, QUEUE_RULE_COMPACTION, (uint64_t)p->compacted);
+    for (unsigned first, end = 0; (first = find_level(p, end, true)) < MESSAGE_PRIORITY_LEVELS;) {
+        end = find_level(p, first, false);
+        const bool is_own = first <= p->level && p->level < end;
+        advance(q, first, end - 1, p->offset, is_own ? p->count : 0, is_own ? p->ignored : 0);
+    }
 }
 
 /* The lowest level counts a hole, as the side index expects. */
 static void pass_hole(struct served_queue *q, struct passage *p, int64_t end)
 {
+    leave_behind(q, p, 0);
     if (p->level == 0) {
         int64_t compacted = (int64_t)totals_compacted_in(q, p->offset, end);
         p->count += end - p->offset;
@@ -267,25 +308,27 @@ static void pass_hole(struct served_queue *q, struct passage *p, int64_t end)
 }
 
 /* Moves the cursor to the next ready record of its level. Returns false if it has not reached one. */
-static bool move_cursor(struct served_queue *q, unsigned level, struct survey *survey,
-                        struct cached_record *record)
+static bool move_cursor(struct served_queue *q, unsigned level, struct cached_record *record)
 {
     struct passage p = {.level = level, .offset = q->state->next[level]};
+    if (p.offset >= served_queue_end(q))
+        return false;
+    for (unsigned other = 0; other < q->state->levels; other++)
+        p.moving[other / 64] |= (uint64_t)(q->state->next[other] == p.offset) << other % 64;
     bool is_found = false;
     for (unsigned visited = 0; p.offset < served_queue_end(q); visited++) {
         if (visited % INDEX_SKIP_INTERVAL == 0 &&
-            (p.offset = survey_skip(survey, backlog_skip_other_levels(q, level, p.offset), level)) >=
-                served_queue_end(q))
+            (p.offset = skip_other_levels(q, &p)) >= served_queue_end(q))
             break;
         enum read_result result = served_queue_examine(q, p.offset, NULL, record);
         if (result == READ_UNPARSABLE) {
+            leave_behind(q, &p, 0);
             p.count += level == 0;
             p.unreadable += level == 0;
             p.offset++;
             continue;
         }
         if (result == READ_HOLE) {
-            survey_add(survey, p.offset, record->hole_end, 0);
             pass_hole(q, &p, record->hole_end);
             continue;
         }
@@ -295,21 +338,14 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct survey *s
         }
         if (result != READ_DONE)
             break;
-        if (q->state->levels > 1)
-            survey_add(survey, p.offset, p.offset + 1, served_queue_level(q, record->facts.priority));
+        leave_behind(q, &p, served_queue_level(q, record->facts.priority));
         enum record_kind kind = classify(q, level, record);
         is_found = kind == READY;
         if (is_found || !pass(q, &p, kind, &record->facts))
             break;
     }
-    if (p.offset > q->state->next[level]) {
-        unskip(q, &p);
-        timer_defer(q, &p.deferred);
-        searches_note_deferred(q, level, p.deferred.first, p.deferred.end);
-        totals_count_removed(q, QUEUE_RULE_UNREADABLE, (uint64_t)p.unreadable);
-        totals_count_removed(q, QUEUE_RULE_COMPACTION, (uint64_t)p.compacted);
-        advance(q, level, p.offset, p.count, p.ignored);
-    }
+    if (p.offset > q->state->next[level])
+        end_passage(q, &p);
     return is_found;
 }
 
@@ -381,10 +417,9 @@ static uint64_t capacity_for(const struct served_queue *q, enum purpose purpose)
     return drops ? UINT32_MAX : cursor_capacity(q);
 }
 
-static bool find_at_cursor(struct served_queue *q, unsigned level, enum purpose purpose,
-                           struct survey *survey, struct run *run)
+static bool find_at_cursor(struct served_queue *q, unsigned level, enum purpose purpose, struct run *run)
 {
-    if (!move_cursor(q, level, survey, &run->record))
+    if (!move_cursor(q, level, &run->record))
         return false;
     uint64_t capacity = capacity_for(q, purpose); /* The cursor may have opened ranges on its way. */
     if (capacity == 0)
@@ -438,6 +473,26 @@ static const struct range *first_ready(const struct served_queue *q, unsigned le
     return r != NULL && r->level == level ? r : NULL;
 }
 
+unsigned backlog_level_below(const struct served_queue *q, unsigned level)
+{
+    const struct queue_state *s = q->state;
+    if (level == 0 || q->timer.is_behind) /* A due message can have any level. */
+        return level - 1;
+    const struct range *r =
+        s->open.messages_in[MESSAGE_READY] == 0
+            ? NULL
+            : range_set_previous(
+                  &s->open, RANGES_READY,
+                  &(struct range){.first = INT64_MAX, .level = (uint8_t)(level - 1), .time_ms = INT64_MAX});
+    const unsigned ready_end = r != NULL ? r->level + 1u : 0;
+    const int64_t end = served_queue_end(q);
+    if (queue_state_lowest_cursor(s) < end)
+        while (level-- > ready_end)
+            if (s->next[level] < end)
+                return level;
+    return ready_end - 1;
+}
+
 /* Returns the next ready range that may be leased, or NULL. The oldest range replaces one that awaits the
  * cursor, because the cursor may need the capacity. */
 static const struct range *first_leasable(const struct served_queue *q, unsigned level)
@@ -469,7 +524,7 @@ static bool find_by_offset(struct served_queue *q, struct run *run)
     const unsigned states = 1u << MESSAGE_READY | 1u << MESSAGE_DELAYED;
     const struct range *r = range_set_first_in(&s->open, states, false);
     if (s->span_count == 0 && (r == NULL || r->first >= s->next[0])) {
-        bool is_found = find_at_cursor(q, 0, TO_LEASE, &(struct survey){0}, run);
+        bool is_found = find_at_cursor(q, 0, TO_LEASE, run);
         if (r == NULL || r->first >= s->next[0]) /* Otherwise the cursor has just passed the range. */
             return is_found;
     }
@@ -493,11 +548,12 @@ static int64_t preceding_end(const struct served_queue *q, const struct range *r
 
 static bool find_by_priority(struct served_queue *q, enum purpose purpose, struct run *run)
 {
-    struct survey survey = {0};
     if (purpose == TO_LEASE && timer_is_bypassed(q) &&
         !env_sabotaged(q->leader->log->env, SABOTAGE_IGNORED_DELAY_REORDERS))
         return !q->is_waiting && find_by_offset(q, run) && may_take(q, purpose, run);
-    for (unsigned level = q->state->levels; level-- > 0 && !q->is_waiting;) {
+    BACKLOG_FOR_EACH_LEVEL (level, q) {
+        if (q->is_waiting)
+            break;
         const struct range *ready = first_leasable(q, level);
         const int64_t end = ready != NULL ? preceding_end(q, ready) : INT64_MAX;
         if (q->state->next[level] < end && capacity_for(q, purpose) > 0) {
@@ -506,7 +562,7 @@ static bool find_by_priority(struct served_queue *q, enum purpose purpose, struc
                 return false;
             }
             /* The first key has no assignment yet, but a ready range may have an earlier message of it. */
-            if (find_at_cursor(q, level, purpose, &survey, run) && run->range.first < end &&
+            if (find_at_cursor(q, level, purpose, run) && run->range.first < end &&
                 (ready == NULL || affinity_key(q, &run->record) == 0)) {
                 run->limit = min_i64(run->limit, end);
                 return may_take(q, purpose, run);
@@ -549,7 +605,7 @@ bool run_find_more(struct served_queue *q, struct run *run)
 void run_take(struct served_queue *q, const struct run *run)
 {
     if (!run->is_open && !run->is_ahead)
-        advance(q, run->range.level, run->range.end, (int64_t)range_count(&run->range), 0);
+        advance(q, run->range.level, run->range.level, run->range.end, (int64_t)range_count(&run->range), 0);
 }
 
 /* ---- expiry ---- */
@@ -632,18 +688,18 @@ static void expire_ready(struct served_queue *q, unsigned level)
     }
 }
 
-static void expire_at_cursor(struct served_queue *q, unsigned level, struct survey *survey)
+static void expire_at_cursor(struct served_queue *q, unsigned level)
 {
     const struct queue_state *s = q->state;
     struct head *head = &q->heads[level].cursor;
     if (range_set_at(&s->skipped, head->offset) != NULL)
         head->offset = -1;
     struct run run;
-    while (!is_known_alive(q, head, s->next[level]) && move_cursor(q, level, survey, &run.record)) {
+    while (!is_known_alive(q, head, s->next[level]) && move_cursor(q, level, &run.record)) {
         *head = head_of(&run.record);
         if (!has_expired(q, head))
             continue;
-        if (!find_at_cursor(q, level, TO_DEAD_LETTER, survey, &run))
+        if (!find_at_cursor(q, level, TO_DEAD_LETTER, &run))
             return;
         expire_run(q, &run, record_has_expired);
     }
@@ -651,10 +707,9 @@ static void expire_at_cursor(struct served_queue *q, unsigned level, struct surv
 
 void backlog_expire(struct served_queue *q)
 {
-    struct survey survey = {0};
-    for (unsigned level = q->state->levels; level-- > 0;) {
+    BACKLOG_FOR_EACH_LEVEL (level, q) {
         expire_ready(q, level);
-        expire_at_cursor(q, level, &survey);
+        expire_at_cursor(q, level);
     }
 }
 
@@ -697,20 +752,18 @@ bool backlog_may_open(const struct served_queue *q, unsigned level, int64_t offs
 
 void backlog_move_cursors(struct served_queue *q)
 {
-    struct survey survey = {0};
     struct cached_record record;
-    for (unsigned level = q->state->levels; level-- > 0;)
+    BACKLOG_FOR_EACH_LEVEL (level, q)
         if (q->heads[level].cursor.offset != q->state->next[level])
-            move_cursor(q, level, &survey, &record);
+            move_cursor(q, level, &record);
 }
 
 void backlog_open_until(struct served_queue *q, unsigned level, int64_t end, uint64_t open_max)
 {
     const uint64_t *ready = &q->state->open.messages_in[MESSAGE_READY];
-    struct survey survey = {0};
     struct run run;
-    while (q->state->next[level] < end && *ready < open_max &&
-           find_at_cursor(q, level, TO_LEASE, &survey, &run) && run.range.first < end) {
+    while (q->state->next[level] < end && *ready < open_max && find_at_cursor(q, level, TO_LEASE, &run) &&
+           run.range.first < end) {
         run.limit = min_i64(min_i64(run.limit, end), run.range.first + (int64_t)(open_max - *ready));
         do
             run_add(q, &run);

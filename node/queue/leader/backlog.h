@@ -5,6 +5,7 @@
 #define QUEUE_LEADER_BACKLOG_H
 
 #include "node/queue/leader/served_queue.h"
+#include <limits.h>
 
 /* Consecutive ready messages with the same state, which the caller collects and then takes:
  *
@@ -22,6 +23,14 @@ struct run {
     bool is_ahead; /* Private: the run is one record that its cursor or the timer has not reached. */
     int64_t limit; /* Private: the run must end here. */
 };
+
+/* Returns the highest priority level below `level` that may have a ready message, or UINT_MAX. That includes
+ * an idle level until its cursor has passed the newest records. One search at a cursor, or
+ * backlog_move_cursors, moves all idle ones. */
+unsigned backlog_level_below(const struct served_queue *q, unsigned level);
+/* Visits those levels, from the highest. The body may change the queue. */
+#define BACKLOG_FOR_EACH_LEVEL(level, q)                                                                     \
+    for (unsigned level = (q)->state->levels; (level = backlog_level_below(q, level)) != UINT_MAX;)
 
 /* Finds the message that is to be leased next. Returns false if there is none, or the step must wait.
  * `after` is NULL, or the lease that a take has just got. That take's leases then do not block their keys,

@@ -67,7 +67,7 @@ void retention_note_operation(void *data, const struct operation *op)
     if (op->type == OPERATION_DROP || op->type == OPERATION_PURGE || op->type == OPERATION_SEEK)
         retention_check_all(l);
     const struct queue_state *s = queue_table_find(&l->plan.ahead, op->queue_id);
-    if (op->type == OPERATION_ADVANCE && policy_of(l) == TOPIC_RETAIN_INTEREST) /* It may pass holes. */
+    if (operation_advances(op) && policy_of(l) == TOPIC_RETAIN_INTEREST) /* It may pass holes. */
         offset_set_add(&l->unchecked, s->next[op->advance.level], op->advance.next);
     if (op->type != OPERATION_SETTLE)
         return;

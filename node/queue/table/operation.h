@@ -32,6 +32,8 @@ enum operation_type {
     OPERATION_BACKLOG = 23,    /* Replaces the stored count of the backlog. */
     OPERATION_UNDEFER = 24,    /* Takes the `count` deferred records below an offset from the timer. */
     OPERATION_READER = 25,     /* Names the router whose takes need no commit. */
+    OPERATION_ADVANCE_ALL =
+        26, /* Works like OPERATION_ADVANCE for the levels from `level` to `last_level`. */
     OPERATION_TYPES,
 };
 
@@ -75,7 +77,7 @@ struct operation {
         } create;
         int64_t flags;
         struct {
-            int64_t level, next, count;
+            int64_t level, next, count, last_level;
         } advance;
         struct {
             int64_t first, due_ms, due_offset, count;
@@ -122,6 +124,11 @@ struct operation {
         struct range range;   /* PUT, SKIP and ASSIGN. */
     };
 };
+
+static inline bool operation_advances(const struct operation *op)
+{
+    return op->type == OPERATION_ADVANCE || op->type == OPERATION_ADVANCE_ALL;
+}
 
 void operation_encode(const struct operation *op, struct bytes *out);
 /* Reads one operation. An error text points into the reader's bytes. Returns 0, ERR_CORRUPT or

@@ -1,6 +1,7 @@
 #include "node/queue/table/table.h"
 #include "node/base/assert.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum { RANGE_BYTES = 48 /* The encoded size of a typical lease, which has the most fields. */ };
@@ -78,20 +79,19 @@ uint64_t queue_state_ranges(const struct queue_state *q)
 
 int64_t queue_state_lowest_cursor(const struct queue_state *q)
 {
-    int64_t lowest = q->next[0];
-    for (unsigned level = 1; level < q->levels; level++)
-        if (q->next[level] < lowest)
-            lowest = q->next[level];
-    return lowest;
+    return q->lowest_next;
 }
 
 int64_t queue_state_highest_cursor(const struct queue_state *q)
 {
-    int64_t highest = q->next[0];
-    for (unsigned level = 1; level < q->levels; level++)
-        if (q->next[level] > highest)
-            highest = q->next[level];
-    return highest;
+    return q->highest_next;
+}
+
+static void set_cursors(struct queue_state *q, int64_t offset)
+{
+    for (unsigned level = 0; level < q->levels; level++)
+        q->next[level] = offset;
+    q->lowest_next = q->highest_next = offset;
 }
 
 int64_t queue_state_backlog_offset(const struct queue_state *q)
@@ -247,21 +247,29 @@ static int create(struct queue_table *t, const struct operation *op)
     q->flags = QUEUE_HOLDS_LOG;
     q->floor = q->passed = op->create.offset;
     q->levels = (unsigned)op->create.levels;
-    for (unsigned level = 0; level < q->levels; level++)
-        q->next[level] = op->create.offset;
+    set_cursors(q, op->create.offset);
     sorted_set_insert(&t->queues, &q->id, compare_id, q);
     return 0;
 }
 
 static int advance(struct queue_state *q, const struct operation *op)
 {
-    if (op->advance.level >= q->levels || op->advance.next < q->next[op->advance.level] ||
-        op->advance.count > INT64_MAX - q->passed)
+    const int64_t first = op->advance.level, next = op->advance.next;
+    const int64_t last = op->type == OPERATION_ADVANCE_ALL ? op->advance.last_level : first;
+    if (first > last || last >= q->levels || op->advance.count > INT64_MAX - q->passed)
         return ERR_CORRUPT;
-    q->next[op->advance.level] = op->advance.next;
+    for (int64_t level = first; next < q->highest_next && level <= last; level++)
+        if (next < q->next[level])
+            return ERR_CORRUPT;
+    for (int64_t level = first; level <= last; level++)
+        q->next[level] = next;
     q->passed += op->advance.count;
+    int64_t lowest = next;
+    for (unsigned level = 0; level < q->levels && lowest > q->lowest_next; level++)
+        lowest = min_i64(lowest, q->next[level]);
+    q->lowest_next = lowest;
+    q->highest_next = max_i64(q->highest_next, next);
     /* A record that is below all cursors, and that none of them has counted, was deleted by retention. */
-    int64_t lowest = queue_state_lowest_cursor(q);
     if (q->passed < lowest) {
         q->totals[TOTAL_REMOVED + QUEUE_RULE_RETENTION] += (uint64_t)(lowest - q->passed);
         q->passed = lowest;
@@ -283,8 +291,7 @@ static void restart_backlog(struct queue_state *q, int64_t offset, uint64_t arri
     remove_spans(q, 0, q->span_count);
     q->deferred = 0;
     q->floor = q->passed = offset;
-    for (unsigned level = 0; level < q->levels; level++)
-        q->next[level] = offset;
+    set_cursors(q, offset);
     set_arrivals(q, arrivals);
 }
 
@@ -398,6 +405,7 @@ static int change(struct queue_state *q, const struct operation *op)
         q->flags = (unsigned)op->flags;
         return 0;
     case OPERATION_ADVANCE:
+    case OPERATION_ADVANCE_ALL:
         return advance(q, op);
     case OPERATION_DEFER:
         return defer(q, op);
@@ -444,7 +452,8 @@ static int change(struct queue_state *q, const struct operation *op)
         if (!queue_state_may_rewind(q, op->offset))
             return ERR_CORRUPT;
         q->totals[TOTAL_REPEATED] += (uint64_t)(q->passed - op->offset);
-        q->next[0] = q->passed = op->offset;
+        q->passed = op->offset;
+        set_cursors(q, op->offset);
         return 0;
     case OPERATION_RELOCATION:
         return relocate(q, op->relocation.end, (uint64_t)op->relocation.count, op->relocation.renumbered);
@@ -465,10 +474,10 @@ static int change(struct queue_state *q, const struct operation *op)
     }
 }
 
-static bool changes_backlog(enum operation_type type)
+static bool changes_backlog(const struct operation *op)
 {
-    return type == OPERATION_ADVANCE || type == OPERATION_SKIP || type == OPERATION_PURGE ||
-           type == OPERATION_SEEK || type == OPERATION_REWIND;
+    return operation_advances(op) || op->type == OPERATION_SKIP || op->type == OPERATION_PURGE ||
+           op->type == OPERATION_SEEK || op->type == OPERATION_REWIND;
 }
 
 int queue_table_execute(struct queue_table *t, const struct operation *op)
@@ -488,7 +497,7 @@ int queue_table_execute(struct queue_table *t, const struct operation *op)
         return 0;
     }
     int status = change(q, op);
-    if (status == 0 && changes_backlog(op->type))
+    if (status == 0 && changes_backlog(op))
         q->backlog = (struct backlog_count){0};
     t->size_bytes += state_size_bytes(q);
     return status;

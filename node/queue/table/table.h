@@ -89,7 +89,8 @@ struct queue_state {
     struct range_set assignments; /* The consumers of keys. leader/delivery/affinity.c defines the entries. */
 
     unsigned levels;
-    int64_t next[]; /* The cursor of each priority level. */
+    int64_t lowest_next, highest_next; /* Private: the extremes of `next`. */
+    int64_t next[];                    /* The cursor of each priority level. */
 };
 
 /* A zeroed struct is an empty table. */

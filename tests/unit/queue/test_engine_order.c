@@ -2,7 +2,8 @@
 #include "node/env/env_ops.h"
 #include "node/env/limit_usage.h"
 #include "node/env/thresholds.h"
-#include "node/queue/leader/served_queue.h"
+#include "node/queue/leader/backlog.h"
+#include "node/queue/table/state_entry.h"
 #include "tests/unit/queue/helper_engine.h"
 
 static const struct rig_message PLAIN = {0};
@@ -269,6 +270,57 @@ static void test_attached_queues_start_at_either_end_and_are_independent(void **
     assert_received(r, 1, "2");
     assert_received(r, 2, "2 0-1");
     assert_received(r, 3, "2");
+    rig_stop(r);
+}
+
+static unsigned count_advances(const struct rig *r)
+{
+    unsigned count = 0;
+    for (const struct rig_entry *e = r->entries; e < r->entries + r->entry_count; e++) {
+        struct state_entry entry;
+        struct operation op;
+        struct reader in;
+        if (e->kind != RIG_STATE)
+            continue;
+        assert_int_equal(state_entry_decode(e->bytes.data, e->bytes.size, &entry), 0);
+        reader_init(&in, entry.table_operations, entry.table_size);
+        while (reader_left(&in) > 0 && operation_decode(&in, &op) == 0)
+            count += operation_advances(&op);
+    }
+    return count;
+}
+
+static void test_lone_message_of_any_level_moves_the_idle_cursors_together(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("priorities=256");
+    rig_consume(r, 1, MESSAGE_PRIORITY_LEVELS);
+    for (int level = 0; level < MESSAGE_PRIORITY_LEVELS; level++) {
+        char text[12];
+        snprintf(text, sizeof text, "%d", level);
+        const unsigned before = count_advances(r);
+        rig_publish(r, 1, MESSAGE(.priority = text));
+        assert_received(r, 1, text);
+        assert_in_range(count_advances(r) - before, 2, 3);
+        assert_int_equal(queue_state_lowest_cursor(rig_committed_state(r)), level + 1);
+    }
+    rig_stop(r);
+}
+
+static void test_pass_visits_only_the_levels_with_a_ready_message(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("priorities=256");
+    rig_publish(r, 1, MESSAGE(.priority = "255"));
+    rig_publish(r, 1, MESSAGE(.priority = "64", .due_in_ms = 10));
+    rig_publish(r, 1, MESSAGE(.priority = "3"));
+    rig_publish(r, 1, MESSAGE(.priority = "0", .due_in_ms = 10));
+    rig_run(r, 100);
+    const struct served_queue *q = queue_engine_probe(r->leader->engine).served->items[0];
+    char text[2048] = "";
+    BACKLOG_FOR_EACH_LEVEL (level, q)
+        sprintf(text + strlen(text), "%u ", level);
+    assert_string_equal(text, "255 64 3 0 ");
     rig_stop(r);
 }
 
@@ -621,6 +673,8 @@ int main(void)
         cmocka_unit_test(test_hot_key_fills_the_state_and_is_named),
         cmocka_unit_test(test_filter_passes_other_records_without_consumers),
         cmocka_unit_test(test_attached_queues_start_at_either_end_and_are_independent),
+        cmocka_unit_test(test_lone_message_of_any_level_moves_the_idle_cursors_together),
+        cmocka_unit_test(test_pass_visits_only_the_levels_with_a_ready_message),
         cmocka_unit_test(test_rate_is_split_over_partitions_and_can_change),
         cmocka_unit_test(test_paused_queue_leases_nothing),
         cmocka_unit_test(test_tripped_breaker_returns_messages_in_flight_until_the_resume),

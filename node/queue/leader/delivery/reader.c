@@ -136,7 +136,7 @@ void queue_reader_resume(struct served_queue *q)
 /* A successor could not derive any other change from a position. A return, for example, frees sequences. */
 bool queue_reader_note_operation(struct served_queue *q, const struct operation *op)
 {
-    if (op->type == OPERATION_ADVANCE || op->type == OPERATION_SETTLE || op->type == OPERATION_COUNT ||
+    if (operation_advances(op) || op->type == OPERATION_SETTLE || op->type == OPERATION_COUNT ||
         op->type == OPERATION_MARK || op->type == OPERATION_BACKLOG ||
         (op->type == OPERATION_PUT && op->range.state == MESSAGE_LEASED))
         return has_reader(q);
