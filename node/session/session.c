@@ -74,6 +74,12 @@ const char *session_owner(const struct session *session)
                : session->user;
 }
 
+bool session_is_connected(const struct session *session)
+{
+    return !session->is_leaving &&
+           (session->has_hung_up == NULL || !session->has_hung_up(session->transport));
+}
+
 void session_set_user(struct session *session, const char *user)
 {
     snprintf(session->user, sizeof(session->user), "%s", user);

@@ -36,6 +36,12 @@ struct session {
     bool is_internal;             /* See session_init_internal. */
     bool is_lost;    /* Set by the frontend if the connection ends without the client's request. */
     bool is_leaving; /* Set by the frontend if the client has disconnected, while its requests still run. */
+    /* Set by a frontend that does not read its socket while a request waits; see session_is_connected. */
+    bool (*has_hung_up)(const void *transport);
+    const void *transport; /* Valid until the request ends. */
+    /* The output that the connection has queued in total, and the part that it has passed to its socket. */
+    uint64_t queued_bytes, written_bytes;
+    bool is_output_dropped; /* The rest of that output will never be written. */
     const char *frontend;          /* Name of the client's protocol, such as "kafka". */
     const char *listener;          /* Name of the listener that accepted the connection. */
     const char *listener_protocol; /* Differs from `frontend` on a shared port. NULL without a listener. */
@@ -61,6 +67,9 @@ void session_init_charged(struct session *session, const struct session *client)
  * empty if the client had not logged in. */
 void session_init_delegated(struct session *session, struct sessions *sessions, const char *user,
                             const char *roles, const char *peer);
+/* Returns false if the client has disconnected, so that a delivery would be lost. It may need a system call.
+ * The session's request must not have ended. */
+bool session_is_connected(const struct session *session);
 /* Marks the session as authenticated. Only login/login.h and tests call this. */
 void session_set_user(struct session *session, const char *user);
 /* Replaces the roles of the token, which invalidates the session's cached decisions. */

@@ -64,7 +64,8 @@ void output_add_lost(struct output *o, int64_t first, int64_t end, uint32_t deli
 static bool continues_run(const Flotilla__RecordRun *last, const Flotilla__RecordRun *next)
 {
     return last->first + last->count == next->first && last->deliveries == next->deliveries &&
-           last->failures == next->failures && last->state == next->state && last->due_ms == next->due_ms;
+           last->failures == next->failures && last->is_failure_reported == next->is_failure_reported &&
+           last->state == next->state && last->due_ms == next->due_ms;
 }
 
 void output_add_record(struct output *o, const struct cached_record *record, const struct range *range)
@@ -78,6 +79,7 @@ void output_add_record(struct output *o, const struct cached_record *record, con
     run.time_fraction = record->run.time_fraction;
     run.deliveries = range->deliveries;
     run.failures = range->failures;
+    run.is_failure_reported = range->is_failure_reported;
     if (o->kind == FLOTILLA__QUEUE_FRAME__BODY_RESULT) {
         run.state = range->state;
         run.due_ms = range->state == MESSAGE_DELAYED || range->state == MESSAGE_READY ? range->time_ms : 0;

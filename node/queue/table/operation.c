@@ -33,8 +33,11 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     X(16, is_acknowledged, bool, 1)                                                                          \
     X(17, prepared_by, uint64_t, INT64_MAX)                                                                  \
     X(18, prepared_epoch, uint16_t, INT16_MAX)                                                               \
-    X(19, affinity_hash, uint64_t, UINT64_MAX)
-enum { RANGE_FIELD_COUNT = 20 };
+    X(19, affinity_hash, uint64_t, UINT64_MAX)                                                               \
+    X(20, is_failure_reported, bool, 1)                                                                      \
+    X(21, worker, uint64_t, UINT64_MAX)                                                                      \
+    X(22, overdue_s, uint32_t, UINT32_MAX)
+enum { RANGE_FIELD_COUNT = 23 };
 
 static bool has_range(enum operation_type type)
 {

@@ -38,6 +38,8 @@ static int compare(enum range_order order, const struct range *a, const struct r
         result = COMPARE(a->affinity_hash, b->affinity_hash);
     else if (order == RANGES_BY_AFFINITY)
         result = COMPARE(a->state, b->state);
+    else if (order == RANGES_BY_WORKER)
+        result = COMPARE(a->worker, b->worker);
     else if (order == RANGES_BY_HOLDER)
         result = holder_id_compare(&a->holder, &b->holder);
     else if (order == RANGES_READY && a->level != b->level)
@@ -302,6 +304,8 @@ static bool belongs(const struct range_set *set, enum range_order order, const s
         return r->relocated_by != 0;
     case RANGES_BY_AFFINITY:
         return r->affinity_hash != 0 && (r->state == MESSAGE_LEASED || r->state == MESSAGE_DELAYED);
+    case RANGES_BY_WORKER:
+        return r->worker != 0;
     case RANGES_BY_HOLDER:
         return r->state == MESSAGE_LEASED;
     case RANGES_READY:
@@ -451,7 +455,8 @@ static bool can_merge(const struct range *a, const struct range *b)
            b->key_hash == 0 && a->time_ms == b->time_ms && a->duration_ms == b->duration_ms &&
            holder_id_compare(&a->holder, &b->holder) == 0 && a->target_queue_id == b->target_queue_id &&
            a->prepared_by == b->prepared_by && a->prepared_epoch == b->prepared_epoch &&
-           a->detail_size == b->detail_size &&
+           a->is_failure_reported == b->is_failure_reported && a->worker == b->worker &&
+           a->overdue_s == b->overdue_s && a->detail_size == b->detail_size &&
            (a->detail_size == 0 || memcmp(a->detail, b->detail, a->detail_size) == 0);
 }
 

@@ -35,7 +35,6 @@ struct range {
     /* After a relocation, the records are this many offsets later in the log. The messages keep their
      * offsets. */
     int64_t relocated_by;
-    uint32_t body_size;     /* Of each message. Only queues with `max-bytes` record it. */
     uint64_t key_hash;      /* Only queues with order by key record it. */
     uint64_t affinity_hash; /* The key hash of messages that were last leased under key affinity. */
     /* Leased: the deadline. Delayed: the end of the wait. Moving: the time of the departure. Ready: the due
@@ -52,11 +51,17 @@ struct range {
      * producer id plus 1, and its epoch. `time_ms` is then INT64_MAX. */
     uint64_t prepared_by;
     uint16_t prepared_epoch;
+    bool is_failure_reported; /* A consumer has reported the latest failure (proto/queue/attempts.h). */
+    uint32_t body_size;       /* Of each message. Only queues with `max-bytes` record it. */
     uint64_t target_queue_id; /* Moving: the target of a redrive. */
     /* Moving: the consumer's error text of a dead letter, or for a redrive the result of edited_encode, or
      * NULL. Not zero-terminated in operations. */
     const char *detail;
     uint32_t detail_size;
+    /* Leased by a take that names its worker: the cluster time in seconds at which the lease becomes overdue,
+     * and the worker's id (proto/queue/attempts.h). */
+    uint32_t overdue_s;
+    uint64_t worker;
 };
 
 static inline uint64_t range_count(const struct range *r)
@@ -78,6 +83,7 @@ enum range_order {
     RANGES_BY_TIME,       /* Delayed ones, leases with a deadline, and ready ones that will depart. */
     RANGES_RELOCATED,     /* Relocated ones, by the offset of their records. */
     RANGES_BY_AFFINITY,   /* Leased and delayed ones with an affinity hash, by that hash and their state. */
+    RANGES_BY_WORKER,     /* Those with a worker. */
     RANGES_BY_HOLDER,     /* Leased ones. */
     RANGES_READY,    /* Ready ones that no earlier or leased range of their key blocks, by level and time. */
     RANGES_RETURNED, /* Ready ones that only the visibility timeouts of later ranges of their key block. */

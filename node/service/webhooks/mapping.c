@@ -136,9 +136,10 @@ struct webhook_settlement webhook_settlement_of(const struct http_outcome *respo
 {
     unsigned status = response->status;
     if (status / 100 == 2)
-        return (struct webhook_settlement){OUTCOME_DONE, -1, ""};
+        return (struct webhook_settlement){OUTCOME_DONE, -1, "", false};
     bool is_temporary = status == 0 || status == 408 || status == 429 || status / 100 == 5;
-    struct webhook_settlement s = {is_temporary ? OUTCOME_RETRY : OUTCOME_DEAD, -1, ""};
+    struct webhook_settlement s = {is_temporary ? OUTCOME_RETRY : OUTCOME_DEAD, -1, "", false};
+    s.is_unresponsive = status == 0 || status == 502 || status == 504;
     int64_t delay_s = response->retry_after_s;
     if (is_temporary && delay_s > 0)
         s.delay_ms = 1000 * (delay_s < WEBHOOK_RETRY_AFTER_MAX_S ? delay_s : WEBHOOK_RETRY_AFTER_MAX_S);

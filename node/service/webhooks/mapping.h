@@ -42,6 +42,7 @@ struct webhook_settlement {
     enum message_outcome outcome;
     int64_t delay_ms;
     char error[384];
+    bool is_unresponsive; /* No response has come from the endpoint itself, so it may have crashed. */
 };
 struct webhook_settlement webhook_settlement_of(const struct http_outcome *response);
 

@@ -17,6 +17,7 @@
 #include "node/service/webhooks/mapping.h"
 #include "node/session/access.h"
 #include "node/session/pools.h"
+#include "proto/queue/attempts.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -137,7 +138,9 @@ static void settle(struct hook *h, struct message_ref ref, struct webhook_settle
     if (retry.is_confirmation && s->outcome == OUTCOME_DEAD)
         receiver_settle(h->receiver, ref, OUTCOME_DONE, -1, NULL);
     else
-        receiver_settle(h->receiver, ref, s->outcome, s->delay_ms, s->error);
+        receiver_settle(h->receiver, ref,
+                        s->is_unresponsive && s->outcome == OUTCOME_RETRY ? OUTCOME_UNRESPONSIVE : s->outcome,
+                        s->delay_ms, s->error);
     LOG_LIMITED(&w->failure_log, env_now_ms(w->service->env), h->queue, w->service->logger, LOG_WARN,
                 "a webhook has failed", "queue=%s reason=%s", logger_quote(queue, sizeof(queue), h->queue),
                 logger_quote(reason, sizeof(reason), s->error));
@@ -145,7 +148,7 @@ static void settle(struct hook *h, struct message_ref ref, struct webhook_settle
 
 static void fail(struct hook *h, struct message_ref ref, enum message_outcome outcome, const char *reason)
 {
-    struct webhook_settlement s = {outcome, -1, ""};
+    struct webhook_settlement s = {outcome, -1, "", false};
     snprintf(s.error, sizeof(s.error), "%s", reason);
     settle(h, ref, &s, (struct retry_rule){0});
 }
@@ -213,7 +216,7 @@ static void post(struct hook *h, struct message_ref ref, const char *url, struct
     struct url_verdict verdict;
     /* The node that accepted the URL may have had another list. */
     if (!webhook_hosts_allow(s->config->webhook_hosts, url, &verdict)) {
-        struct webhook_settlement rejection = {OUTCOME_RETRY, -1, ""};
+        struct webhook_settlement rejection = {OUTCOME_RETRY, -1, "", false};
         snprintf(rejection.error, sizeof(rejection.error), "%s", verdict.reason);
         settle(h, ref, &rejection, retry);
         return;

@@ -60,15 +60,16 @@ static void test_status_selects_outcome_and_delay(void **state)
         int64_t retry_after_s;
         enum message_outcome outcome;
         int64_t delay_ms;
-    } cases[] = {{200, 5, OUTCOME_DONE, -1},    {299, 0, OUTCOME_DONE, -1},
-                 {0, 0, OUTCOME_RETRY, -1},     {408, -9, OUTCOME_RETRY, -1},
-                 {429, 5, OUTCOME_RETRY, 5000}, {503, INT64_MAX, OUTCOME_RETRY, 3600000},
-                 {301, 0, OUTCOME_DEAD, -1},    {404, 5, OUTCOME_DEAD, -1}};
+    } cases[] = {
+        {200, 5, OUTCOME_DONE, -1},   {299, 0, OUTCOME_DONE, -1},    {0, 0, OUTCOME_RETRY, -1},
+        {408, -9, OUTCOME_RETRY, -1}, {429, 5, OUTCOME_RETRY, 5000}, {503, INT64_MAX, OUTCOME_RETRY, 3600000},
+        {502, 0, OUTCOME_RETRY, -1},  {301, 0, OUTCOME_DEAD, -1},    {404, 5, OUTCOME_DEAD, -1}};
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct webhook_settlement s = webhook_settlement_of(
             &(struct http_outcome){.status = cases[i].status, .retry_after_s = cases[i].retry_after_s});
         assert_int_equal(s.outcome, cases[i].outcome);
         assert_int_equal(s.delay_ms, cases[i].delay_ms);
+        assert_int_equal(s.is_unresponsive, cases[i].status == 0 || cases[i].status == 502);
     }
 }
 

@@ -309,6 +309,7 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     call->request.headers = call->headers;
     MHD_get_connection_values(connection, MHD_HEADER_KIND, add_header, &call->request);
     call->response.resume = http_call_resume;
+    call->response.has_hung_up = http_call_has_hung_up;
     call->request.connection = &client_of(connection)->connection;
     call->request.method = method;
     call->http = h;

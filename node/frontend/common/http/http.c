@@ -157,6 +157,12 @@ static struct list *cancel_abandoned_batch(struct http *h, struct list *node)
     return node;
 }
 
+bool http_call_has_hung_up(const void *response)
+{
+    const struct http_call *call = container_of(response, struct http_call, response);
+    return poll(&(struct pollfd){.fd = call->fd, .events = POLLRDHUP}, 1, 0) > 0;
+}
+
 /* libmicrohttpd neither watches nor closes the socket of a suspended connection. */
 static void cancel_abandoned_calls(struct env_timer *timer)
 {

@@ -85,6 +85,9 @@ struct http_response {
      * listener stops. The handler must still complete the response, and should do so soon. */
     void (*cancel)(struct http_response *response);
     void (*resume)(struct http_response *response); /* Set by the handler's caller. */
+    /* May be set by the handler's caller. It gets this response, and returns true if the client has closed
+     * its side of the connection, which `cancel` reports only later. */
+    bool (*has_hung_up)(const void *response);
 };
 
 struct http_options {

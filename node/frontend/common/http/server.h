@@ -121,6 +121,7 @@ void http_call_run(struct env_post *post);
 void http_notice_run(struct env_post *post);
 /* Implements http_response.resume. */
 void http_call_resume(struct http_response *response);
+bool http_call_has_hung_up(const void *response);
 /* Charges the time of a handler to the call's user. */
 void http_turns_charge(const struct http_call *call, uint64_t spent_ns);
 /* Drops the charges of the users without a waiting call. */

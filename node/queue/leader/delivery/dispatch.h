@@ -19,6 +19,7 @@ struct lease_terms {
     bool has_deadline;
     int64_t duration_ms;
     bool is_visibility;
+    uint64_t worker; /* 0 unless a take names it. */
 };
 
 /* Returns false, and schedules another pass, if too many messages are in transit to add one for the node. */

@@ -206,9 +206,11 @@ static void note_failure(struct served_queue *q, const char *error)
     snprintf(f->error, sizeof f->error, "%.*s ... %s", (int)utf8_span(error, half), error, tail);
 }
 
-static void fail(struct served_queue *q, struct range range, int64_t delay_ms, const char *error)
+static void fail(struct served_queue *q, struct range range, int64_t delay_ms, const char *error,
+                 bool is_reported)
 {
     note_failure(q, error != NULL ? error : "");
+    range.is_failure_reported = is_reported;
     range.failures += range.failures < UINT32_MAX;
     if (is_exhausted(q, range.failures)) {
         give_up(q, range, DEATH_DELIVERY_LIMIT, error);
@@ -227,7 +229,7 @@ const struct range *leases_of(const struct served_queue *q, const struct holder_
 
 static void fail_lease(struct served_queue *q, const struct range *lease, const char *error)
 {
-    fail(q, range_in_state(lease, lease->first, lease->end, MESSAGE_READY), 0, error);
+    fail(q, range_in_state(lease, lease->first, lease->end, MESSAGE_READY), 0, error, false);
 }
 
 void leases_abort(struct served_queue *q, const struct range *lease)
@@ -305,6 +307,7 @@ void leases_limit_waits(struct served_queue *q)
 static void begin_grace(struct served_queue *q, struct range ready)
 {
     ready.failures += ready.failures < UINT32_MAX;
+    ready.is_failure_reported = false;
     ready.duration_ms = GRACE_MS;
     ready.time_ms = time_after(q->leader->now_ms, GRACE_MS);
     PLAN(q, OPERATION_PUT, .range = ready);
@@ -362,7 +365,7 @@ void leases_expire(struct served_queue *q)
         } else if (is_detached(r) && r->is_visibility && is_exhausted(q, (int64_t)r->failures + 1)) {
             begin_grace(q, ready);
         } else if (r->state == MESSAGE_LEASED) {
-            fail(q, ready, DELAY_FROM_SETTINGS, "the lease expired");
+            fail(q, ready, DELAY_FROM_SETTINGS, "the lease expired", false);
             holders_report_expiry(q, &holder, &ready);
         } else {
             ready.holder = holder;
@@ -389,7 +392,7 @@ bool settlements_are_valid(Flotilla__QueueSettlement *const *settlements, size_t
 {
     for (size_t i = 0; i < count; i++) {
         const Flotilla__QueueSettlement *s = settlements[i];
-        if (s->outcome < OUTCOME_DONE || s->outcome > OUTCOME_UNSENT ||
+        if (s->outcome < OUTCOME_DONE || s->outcome > OUTCOME_UNRESPONSIVE ||
             !lease_ranges_are_valid(s->ranges, s->n_ranges))
             return false;
     }
@@ -420,7 +423,8 @@ static void extend(struct served_queue *q, const struct settling *s, struct rang
 static bool requeues_at_back(const struct served_queue *q, const Flotilla__QueueSettlement *s,
                              const struct range *lease)
 {
-    return (s->outcome == OUTCOME_RETRY || (s->outcome == OUTCOME_RELEASE && s->delay_ms < 0)) &&
+    return (s->outcome == OUTCOME_RETRY || s->outcome == OUTCOME_UNRESPONSIVE ||
+            (s->outcome == OUTCOME_RELEASE && s->delay_ms < 0)) &&
            q->settings.amqp_type == AMQP_TYPE_QUORUM && q->settings.max_attempts == QUEUE_NO_LIMIT &&
            !served_queue_has(q, RULE_NUMBERS_DELIVERIES) && !lease->is_visibility &&
            !q->settings.ordered_by_key && lease->affinity_hash == 0;
@@ -436,8 +440,10 @@ static void end_lease(struct served_queue *q, const struct settling *s, const st
     }
     switch (s->settlement->outcome) {
     case OUTCOME_RETRY:
+    case OUTCOME_UNRESPONSIVE:
         range.is_visibility = lease->is_visibility;
-        fail(q, range, s->settlement->delay_ms, s->settlement->error);
+        fail(q, range, s->settlement->delay_ms, s->settlement->error,
+             s->settlement->outcome == OUTCOME_RETRY);
         break;
     case OUTCOME_RELEASE:
         requeue(q, range, s->settlement->delay_ms, BACKOFF_ON_RELEASED);

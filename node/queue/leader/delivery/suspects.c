@@ -10,7 +10,7 @@ static uint32_t group_limit(const struct served_queue *q, const struct range *ra
 {
     if (range->failures == 0 || env_sabotaged(q->leader->log->env, SABOTAGE_LAST_ATTEMPT_SHARED))
         return UINT32_MAX;
-    return attempt_group_limit(q->settings.max_attempts, range->failures);
+    return attempt_group_limit(q->settings.max_attempts, range->failures, range->is_failure_reported);
 }
 
 bool suspects_is_alone(const struct served_queue *q, const struct range *range)

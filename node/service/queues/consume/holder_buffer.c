@@ -73,7 +73,8 @@ void holder_buffer_run(struct receiver_holder *h, const Flotilla__RecordRun *wir
                 (uint8_t)wire->time_fraction},
         .delivery = range.delivery,
         .failures = wire->failures,
-        .is_alone = h->owner->isolates_attempts && attempt_is_alone(h->owner->max_attempts, wire->failures) &&
+        .is_alone = h->owner->isolates_attempts &&
+                    attempt_is_alone(h->owner->max_attempts, wire->failures, wire->is_failure_reported) &&
                     !env_sabotaged(h->owner->router->env, SABOTAGE_LAST_ATTEMPT_SHARED),
         .bytes = bytes};
     h->last_attempt_runs += run->is_alone;

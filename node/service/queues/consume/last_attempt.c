@@ -3,16 +3,11 @@
  * The leader leases it like any message, and then pauses that holder. The receiver asks no partition for
  * more, and keeps the lease running until the client has settled its other messages. */
 #include "node/service/queues/consume/receiver_internal.h"
+#include "proto/queue/attempts.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 
-enum {
-    /* If the client settles nothing for the duration of a lease, within these limits, its messages become
-     * overdue. One long job thus does not stop a consumer. */
-    PATIENCE_MIN_MS = 30 * 1000,
-    PATIENCE_MAX_MS = 5 * 60 * 1000,
-    CHECK_MAX_MS = 10 * 1000,
-};
+enum { CHECK_MAX_MS = 10 * 1000 };
 
 static struct env *env_of(const struct receiver *r)
 {
@@ -61,14 +56,6 @@ void last_attempt_begin(struct receiver *r, struct receiver_holder *h, struct me
         holder_settle(h, ref, OUTCOME_EXTEND, -1, NULL);
 }
 
-static uint64_t patience_ns(const struct receiver *r)
-{
-    uint64_t lease_ms = r->owner.lease_ms;
-    if (lease_ms == 0 || lease_ms > PATIENCE_MAX_MS)
-        return PATIENCE_MAX_MS * NS_PER_MS;
-    return (lease_ms < PATIENCE_MIN_MS ? PATIENCE_MIN_MS : lease_ms) * NS_PER_MS;
-}
-
 static void mark_overdue(struct receiver *r)
 {
     if (last_attempt_is_running(r))
@@ -87,7 +74,7 @@ static void on_check(struct env_timer *timer)
     uint64_t now_ns = env_now_ns(env_of(r));
     if (awaited_messages(r) < r->last_attempt.awaited)
         r->last_attempt.progress_ns = now_ns;
-    if (now_ns - r->last_attempt.progress_ns >= patience_ns(r))
+    if (now_ns - r->last_attempt.progress_ns >= attempt_patience_ms(r->owner.lease_ms) * NS_PER_MS)
         mark_overdue(r);
     for (uint32_t i = 0; i < r->logs.count && r->owner.lease_ms > 0; i++)
         holder_extend_buffered(r->holders[i]);

@@ -56,6 +56,9 @@ struct lease_receive {
      * delivers the attempt's unchanged leases again, if it has any. These leases never return uncounted,
      * because a retry may have delivered them. */
     uint64_t attempt;
+    /* If not NULL, the client's name for itself. Among the user's receives with this name, at any node, a
+     * last attempt is then alone with `isolates_attempts` (workers.h). */
+    const char *worker;
     const char *client_id; /* If not NULL, operators see it instead of the session's. */
 
     void *data;

@@ -221,12 +221,13 @@ static void fail_soon(struct lease_poll *poll, int status)
 
 /* ---- takes ---- */
 
-static bool is_alone(const struct lease_poll *poll, uint32_t failures)
+static bool is_alone(const struct lease_poll *poll, const Flotilla__RecordRun *run)
 {
     const struct queue_meta *q =
-        failures > 0 ? metadata_queue_by_id(router_metadata(poll->client->router), poll->client->queue_id)
-                     : NULL;
-    return q != NULL && attempt_is_alone(q->settings.max_attempts, failures) &&
+        run->failures > 0
+            ? metadata_queue_by_id(router_metadata(poll->client->router), poll->client->queue_id)
+            : NULL;
+    return q != NULL && attempt_is_alone(q->settings.max_attempts, run->failures, run->is_failure_reported) &&
            !env_sabotaged(env_of(poll), SABOTAGE_LAST_ATTEMPT_SHARED);
 }
 
@@ -259,8 +260,7 @@ static int keep_runs(struct lease_poll *poll, const Flotilla__QueueResult *resul
         poll->messages += wire->count;
         poll->bytes += wire->size;
         fair_hold_set(&poll->read_ahead, poll->bytes);
-        poll->is_alone =
-            poll->req->isolates_attempts && poll->messages == 1 && is_alone(poll, wire->failures);
+        poll->is_alone = poll->req->isolates_attempts && poll->messages == 1 && is_alone(poll, wire);
         poll->client->router->buffered_bytes += wire->size;
     }
     return 0;

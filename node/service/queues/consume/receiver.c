@@ -9,6 +9,7 @@
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/pauses.h"
 #include "node/service/queues/consume/receiver_internal.h"
+#include "proto/queue/attempts.h"
 #include "proto/queue/policy.h"
 #include "proto/util/memory.h"
 #include <stdarg.h>
@@ -720,7 +721,7 @@ int receiver_settle(struct receiver *r, struct message_ref ref, enum message_out
     if (r->goal == HOLDER_LEAVE)
         return 0;
     struct receiver_holder *h = holder_of(r, ref.partition, ref.offset);
-    if (h == NULL || outcome < OUTCOME_DONE || outcome > OUTCOME_UNSENT || delay_ms < -1 ||
+    if (h == NULL || outcome < OUTCOME_DONE || outcome > OUTCOME_UNRESPONSIVE || delay_ms < -1 ||
         r->options.settles_on_delivery)
         return ERR_INVALID_ARGUMENT;
     int status = holder_settle(h, ref, outcome, delay_ms, error);

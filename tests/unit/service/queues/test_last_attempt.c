@@ -1,6 +1,7 @@
 /* Tests that a message's last attempt is made alone, for consumers and for detached leases. */
 #include "node/monitor/monitor.h"
 #include "node/service/queues/consume/leases.h"
+#include "proto/queue/attempts.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/router_fixture.h"
@@ -111,15 +112,64 @@ static void test_consumers_that_are_lost_after_one_message_cause_no_dead_letter(
     assert_int_equal(stats().acknowledged, COUNT);
 }
 
-/* Leaves the consumer with message 1, while message 0 waits for its last attempt. */
-static void fail_first_of_two(const char *settings)
+/* Leaves the consumer with message 1, while message 0 is ready for its last attempt. */
+static void fail_first_of_two(const char *settings, enum message_outcome outcome)
 {
     router_fixture_declare(&f, settings);
     publish(2);
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
     test_receiver_expect(r, 2);
-    test_settle(r, 1, OUTCOME_RETRY);
+    test_settle(r, 1, outcome);
     router_fixture_run(&f, SETTLE_MS);
+}
+
+static void test_last_attempt_after_a_reported_failure_stops_nothing(void **state)
+{
+    (void)state;
+    fail_first_of_two("max-attempts=2 backoff-on=none lease=1h", OUTCOME_RETRY);
+    publish(5);
+    test_receiver_expect(r, 8);
+}
+
+static void fail_three(bool crashes)
+{
+    test_receiver_expect(r, r->settled + 3);
+    if (crashes) {
+        test_receiver_close(r);
+        test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    } else {
+        test_settle(r, 3, OUTCOME_RETRY);
+    }
+}
+
+/* The last attempts begin under a new leader. */
+static void check_latest_failure_decides(bool crashes_last)
+{
+    router_fixture_declare(&f, "max-attempts=3 backoff-on=none lease=1h");
+    publish(3);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    fail_three(!crashes_last);
+    test_receiver_expect(r, r->settled + 3);
+    if (!crashes_last)
+        test_settle(r, 3, OUTCOME_RETRY);
+    test_receiver_close(r);
+    router_fixture_run(&f, SETTLE_MS);
+    local_nodes_stop_node(cluster, f.leader, false);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_receiver_expect(r, crashes_last ? 1 : 3);
+    assert_int_equal(r->messages[0].failures, 2);
+}
+
+static void test_crash_after_a_reported_failure_isolates_across_an_election(void **state)
+{
+    (void)state;
+    check_latest_failure_decides(true);
+}
+
+static void test_reported_failure_after_a_crash_isolates_nothing_across_an_election(void **state)
+{
+    (void)state;
+    check_latest_failure_decides(false);
 }
 
 static void extend_for(unsigned index, unsigned seconds)
@@ -133,7 +183,7 @@ static void extend_for(unsigned index, unsigned seconds)
 static void test_last_attempt_outwaits_its_lease_and_stops_no_other_consumer(void **state)
 {
     (void)state;
-    fail_first_of_two("max-attempts=2 backoff-on=none lease=3s");
+    fail_first_of_two("max-attempts=2 backoff-on=none lease=3s", OUTCOME_UNRESPONSIVE);
     test_receiver_open(
         second, &f.at[f.leader],
         (struct receiver_options){.queue_id = f.queue_id, .is_consumer = true, .isolates_attempts = true});
@@ -150,7 +200,7 @@ static void test_last_attempt_outwaits_its_lease_and_stops_no_other_consumer(voi
 static void test_long_jobs_stop_a_consumer_only_for_a_while(void **state)
 {
     (void)state;
-    fail_first_of_two("max-attempts=2 backoff-on=none lease=1h");
+    fail_first_of_two("max-attempts=2 backoff-on=none lease=1h", OUTCOME_UNRESPONSIVE);
     publish(1);
     test_receiver_expect(r, 2);
     router_fixture_run(&f, 320 * 1000);
@@ -268,6 +318,14 @@ static void test_drop_alert_outlives_its_queue(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_last_attempt_after_a_reported_failure_stops_nothing, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_crash_after_a_reported_failure_isolates_across_an_election,
+                                        set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(
+            test_reported_failure_after_a_crash_isolates_nothing_across_an_election, set_up,
+            router_fixture_tear_down),
+
         cmocka_unit_test_setup_teardown(test_crashing_consumer_loses_only_the_poison, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_crashing_consumer_of_partitions_loses_only_the_poison, set_up,
