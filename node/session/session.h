@@ -41,7 +41,7 @@ struct session {
     const void *transport; /* Valid until the request ends. */
     /* The output that the connection has queued in total, and the part that it has passed to its socket. */
     uint64_t queued_bytes, written_bytes;
-    bool is_output_dropped; /* The rest of that output will never be written. */
+    bool is_output_dropped;        /* The rest of that output will never be written. */
     const char *frontend;          /* Name of the client's protocol, such as "kafka". */
     const char *listener;          /* Name of the listener that accepted the connection. */
     const char *listener_protocol; /* Differs from `frontend` on a shared port. NULL without a listener. */

@@ -177,6 +177,7 @@ void connection_close(struct connection *c)
     login_close(&c->login);
     prelogin_remove(c);
     c->session.is_lost = true; /* An orderly end has released the queues before. */
+    c->session.is_output_dropped = true;
     c->protocol->detach(c);
     connection_drop_output(c);
     if (!c->parsing)
@@ -306,7 +307,7 @@ void connection_output_failed(struct connection *c)
     if (c->state == CONNECTION_FINISHING) {
         connection_close(c);
     } else if (!c->output_failed) {
-        c->output_failed = true;
+        c->output_failed = c->session.is_output_dropped = true;
         begin_leaving(c);
     }
 }

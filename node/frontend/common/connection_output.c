@@ -29,6 +29,8 @@ static void count_unsent(struct connection *c, ssize_t change)
         c->output_progress_ms = env_now_ms(c->server->env);
     if (change < 0)
         read_queue_wake(c->server);
+    else
+        c->session.queued_bytes += (size_t)change;
     c->unsent_bytes += (size_t)change;
     c->server->unsent_bytes += (size_t)change;
     fair_hold_set(&c->output_hold, c->pinned_bytes + c->unsent_bytes + c->withheld_bytes);
@@ -135,6 +137,7 @@ static void write_output(struct connection *c)
     list_push(&c->writes, &w->node);
     c->server->counters.sent_bytes += size;
     c->entry.bytes_out += size;
+    c->session.written_bytes += size;
     if (c->server->spread != NULL)
         spread_note_response(c->server->spread);
     int rv = env_stream_write(c->stream, &w->req, w->slices, n, on_written);

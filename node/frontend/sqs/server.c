@@ -479,7 +479,7 @@ static void request_start(struct sqs_server *server, const struct http_request *
     r->response = response;
     response->state = r;
     response->cancel = on_abandoned;
-    session_init(&r->session, &server->service->sessions, request->listener, request->peer);
+    http_session_init(&r->session, &server->service->sessions, request, response);
     login_init(&r->login, &r->session, &callbacks);
     add_request_id(r);
     if (!check_headers(r, target))

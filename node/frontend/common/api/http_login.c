@@ -245,7 +245,7 @@ static struct http_login *create(struct http_logins *logins, struct service *s,
     list_init(&h->node);
     h->logins = logins;
     h->response = response;
-    session_init(&h->session, &s->sessions, request->listener, request->peer);
+    http_session_init(&h->session, &s->sessions, request, response);
     login_init(&h->login, &h->session, &callbacks);
     h->status = login_set_channel(&h->login, &channel);
     return h;

@@ -3,6 +3,7 @@
 #include "node/env/activity.h"
 #include "node/frontend/common/http/server.h"
 #include "node/frontend/common/listener_metric.h"
+#include "node/session/session.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -243,6 +244,14 @@ static void hold_response(struct http_call *call)
     call->response.max_body_bytes = (size_t)fair_pool_room(pool, call->user, call->is_admin);
     fair_hold_open(hold, pool, call->user);
     fair_hold_set(hold, call->response.body.capacity);
+}
+
+void http_session_init(struct session *session, struct sessions *sessions, const struct http_request *request,
+                       const struct http_response *response)
+{
+    session_init(session, sessions, request->listener, request->peer);
+    session->has_hung_up = response->has_hung_up;
+    session->transport = response;
 }
 
 void http_set_user(const struct http_request *request, struct http_response *response, const char *user,

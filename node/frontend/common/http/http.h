@@ -154,6 +154,11 @@ void http_set_user(const struct http_request *request, struct http_response *res
 /* Returns true if the user of http_set_user may begin the request's work. Otherwise the handler must return
  * false after http_wait, and calls this again when it runs in the user's turn. */
 bool http_take_turn(const struct http_request *request, struct http_response *response);
+struct session;
+struct sessions;
+/* Starts the anonymous session of a request, which detects a closed connection until the response ends. */
+void http_session_init(struct session *session, struct sessions *sessions, const struct http_request *request,
+                       const struct http_response *response);
 /* Closes the connection, unless it is closed already, and so cancels its request. */
 void http_disconnect(struct http_connection *connection);
 /* Adds a copy of a header. All headers together must fit into HTTP_HEADERS_SIZE, so the caller must limit a

@@ -259,7 +259,7 @@ static void advance(struct share_call *call)
         schedule_check(call, give_up_ns);
     } else {
         resolve(call);
-        finish(call, call->max_bytes);
+        finish(call, session_is_connected(call->client) ? call->max_bytes : 0);
     }
 }
 

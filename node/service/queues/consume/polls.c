@@ -199,6 +199,8 @@ static void deliver(struct lease_poll *poll)
 static void finish(struct lease_poll *poll, int status)
 {
     struct lease_receive *req = poll->req;
+    if (poll->messages > 0 && !session_is_connected(&poll->session))
+        return_messages(poll);
     if (status == 0 && !session_may_output(&poll->session, poll->bytes)) {
         status = ERR_OVERLOADED;
         poll->overload = limit_message(env_of(poll), LIMIT_OUTPUT_BYTES);
@@ -349,6 +351,10 @@ static void on_take_timeout(struct env_timer *timer)
 
 static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64_t timeout_ns)
 {
+    if (poll->req->attempt != 0 && !session_is_connected(&poll->session)) { /* Its leases could not return. */
+        fail_soon(poll, ERR_CANCELED);
+        return;
+    }
     Flotilla__QueueTake take = FLOTILLA__QUEUE_TAKE__INIT;
     take.messages = poll->req->max_messages - poll->messages;
     take.bytes = poll->max_bytes - poll->bytes;

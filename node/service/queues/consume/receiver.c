@@ -121,6 +121,7 @@ static void free_receiver(struct receiver *r)
     pauses_remove_receiver(r);
     router->receiver_count--;
     source_release(&r->source);
+    bytes_close(&r->unwritten.entries);
     free(r->holders);
     free(r->owner.selector);
     free(r->owner.spread_name);
@@ -153,7 +154,7 @@ static void on_holder_failed(struct holder_owner *owner, int status, const char 
 static bool wants_delivery(const struct receiver *r)
 {
     if (r->goal != HOLDER_STAY || !r->is_opened || env_timer_running(&r->quota_delay) ||
-        !credit_allows_delivery(r) || last_attempt_is_running(r))
+        !credit_allows_delivery(r) || last_attempt_is_running(r) || !session_is_connected(r->session))
         return false;
     return r->poll != NULL ? r->poll->delivered < r->poll->position
                            : r->options.is_consumer && !r->source.is_paused;
@@ -182,6 +183,7 @@ static size_t deliver_runs(struct receiver *r, struct receiver_holder *h)
         r->owner.router->counters.delivered += run.run.count;
         r->poll->delivered += run.run.count;
         credit_delivered(r, run.run.count);
+        unwritten_add(r, h, (struct lease_range){run.run.first_offset, run.run.count, run.delivery});
         r->options.deliver_run(r->options.data, &run);
     }
     return bytes;
@@ -201,6 +203,7 @@ static size_t deliver_messages(struct receiver *r, struct receiver_holder *h, en
         credit_delivered(r, 1);
         if (delivery.is_alone && isolates(r))
             last_attempt_begin(r, h, delivery.ref);
+        unwritten_add(r, h, (struct lease_range){delivery.ref.offset, 1, delivery.ref.delivery});
         r->options.deliver(r->options.data, &delivery);
         if (r->options.settles_on_delivery)
             holder_settle(h, delivery.ref, OUTCOME_DONE, -1, NULL);
@@ -249,6 +252,8 @@ static void await_output(struct receiver *r)
 
 static void deliver(struct receiver *r)
 {
+    if (!r->is_closed)
+        unwritten_trim(r);
     credit_charge_unsettled(r);
     await_output(r);
     await_quota(r);
@@ -287,7 +292,7 @@ static void complete_poll(struct receiver *r, int status)
 /* Polls one partition at a time, so that no more messages are leased than the client has asked for. */
 static void advance_poll(struct receiver *r)
 {
-    if (r->goal != HOLDER_STAY) {
+    if (r->goal != HOLDER_STAY || !session_is_connected(r->session)) {
         complete_poll(r, r->end_status != 0 ? r->end_status : ERR_CANCELED);
         return;
     }
@@ -832,6 +837,8 @@ void receiver_return_after(struct receiver *r, struct receiver *earlier)
 
 void receiver_close(struct receiver *r, struct source_req *req, source_cb cb)
 {
+    if (r->goal != HOLDER_LEAVE)
+        unwritten_return(r);
     /* The messages did not cause the node's stop, so it must not count against their attempts. */
     if (r->goal != HOLDER_LEAVE && r->owner.router->service->draining)
         for (uint32_t i = 0; i < r->logs.count; i++)

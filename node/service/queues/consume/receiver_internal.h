@@ -1,4 +1,4 @@
-/* The state of a receiver, which receiver.c, credit.c and last_attempt.c share. */
+/* The state of a receiver, which receiver.c, credit.c, last_attempt.c and unwritten.c share. */
 #ifndef SERVICE_QUEUES_CONSUME_RECEIVER_INTERNAL_H
 #define SERVICE_QUEUES_CONSUME_RECEIVER_INTERNAL_H
 
@@ -71,6 +71,11 @@ struct receiver {
         uint64_t progress_ns; /* The start of the wait, or the last check that followed a settlement. */
         size_t awaited;       /* The messages that it waited for at the last check. */
     } last_attempt; /* Belongs to last_attempt.c. */
+
+    struct {
+        struct bytes entries;
+        size_t first; /* The earlier entries are obsolete. */
+    } unwritten;      /* Belongs to unwritten.c. */
 };
 
 /* Makes the receiver deliver, send and complete whatever is due, later in this loop iteration. */
@@ -108,5 +113,13 @@ bool last_attempt_may_begin(const struct receiver *r);
 void last_attempt_begin(struct receiver *r, struct receiver_holder *h, struct message_ref ref);
 /* Starts or stops the timer. Call it after each change. */
 void last_attempt_advance(struct receiver *r);
+
+/* ---- unwritten.c, for receivers that are not closed ---- */
+
+/* Records a delivery. It must be counted as unsettled, and the frontend must not have it yet. */
+void unwritten_add(struct receiver *r, struct receiver_holder *h, struct lease_range range);
+void unwritten_trim(struct receiver *r); /* Frees the memory of the written deliveries. */
+/* Returns the deliveries uncounted that the connection has dropped. The receiver must close next. */
+void unwritten_return(struct receiver *r);
 
 #endif

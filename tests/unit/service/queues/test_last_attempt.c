@@ -1,4 +1,5 @@
-/* Tests that a message's last attempt is made alone, for consumers and for detached leases. */
+/* Tests that a message's last attempt is made alone, for consumers and for detached leases, and that an
+ * unwritten delivery uses no attempt. */
 #include "node/monitor/monitor.h"
 #include "node/service/queues/consume/leases.h"
 #include "proto/queue/attempts.h"
@@ -237,6 +238,12 @@ static void on_received(void *data, int status)
     is_received = true;
 }
 
+static void on_ended(void *data, int status)
+{
+    (void)data, (void)status;
+    is_received = true;
+}
+
 static unsigned receive(int64_t lease_ms)
 {
     struct lease_receive req = {
@@ -259,6 +266,62 @@ static void test_receive_has_one_last_attempt_or_none(void **state)
     for (unsigned i = 0; i < 12; i++)
         assert_int_equal(receive(LEASE_MAX_MS), 1);
 }
+
+/* ---- unwritten deliveries ---- */
+
+static bool is_true(const void *flag)
+{
+    return *(const bool *)flag;
+}
+
+static void test_receive_of_a_closed_connection_uses_no_attempt(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "max-attempts=1");
+    for (uint64_t attempt = 0; attempt < 2; attempt++) {
+        bool has_hung_up = false;
+        struct session session = f.at[f.follower].session;
+        session.has_hung_up = is_true;
+        session.transport = &has_hung_up;
+        struct lease_receive req = {
+            f.queue_id, 1, SIZE_MAX, 10000, 100, .attempt = attempt, .deliver = on_deliver, .done = on_ended};
+        received = 0;
+        is_received = false;
+        assert_int_equal(lease_receive(&session, &req), 0);
+        router_fixture_run(&f, SETTLE_MS);
+        has_hung_up = true;
+        publish(1);
+        router_fixture_run(&f, 1000);
+        assert_true(is_received && received == 0);
+        assert_int_equal(receive(LEASE_MAX_MS), 1);
+    }
+}
+
+static void test_dropped_output_uses_no_attempt(void **state)
+{
+    (void)state;
+    struct visitor client = f.at[0];
+    router_fixture_declare(&f, "max-attempts=1");
+    test_consume(r, &client, f.queue_id, 0);
+    for (unsigned i = 1; i <= 5; i++) {
+        publish(1);
+        test_receiver_expect(r, i);
+        client.session.queued_bytes += 100;
+    }
+    client.session.written_bytes = 101; /* A part of the second message. */
+    client.session.is_leaving = true;
+    publish(1);
+    test_receiver_expect(r, 5);
+    client.session.is_output_dropped = true;
+    test_receiver_close(r);
+    test_consume(r, &f.at[0], f.queue_id, 0);
+    test_receiver_expect(r, 4);
+    for (unsigned i = 0; i < 4; i++)
+        assert_true(r->messages[i].number == i + 2 && r->messages[i].ref.delivery == 1);
+    assert_int_equal(stats().dead_lettered, 2);
+}
+
+/* ---- alerts ---- */
 
 static void count_alert(void *data, const struct alert *alert)
 {
@@ -347,6 +410,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_drop_at_the_limit_or_without_a_route_fires_an_alert, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_drop_alert_outlives_its_queue, set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_receive_of_a_closed_connection_uses_no_attempt, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_dropped_output_uses_no_attempt, set_up,
+                                        router_fixture_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
