@@ -51,6 +51,7 @@ static void on_found_for_receive(struct definition_req *req, int status)
         return;
     struct receiving *r = call->state = api_allocate(call, sizeof(*r));
     r->messages = api_keep(call, json_array());
+    const char *worker = api_string(call, "worker", NULL);
     r->req = (struct lease_receive){.queue_id = req->queue_id,
                                     .max_messages = (uint32_t)api_integer(call, "limit", 1),
                                     .max_bytes = RESPONSE_BYTES,
@@ -58,6 +59,8 @@ static void on_found_for_receive(struct definition_req *req, int status)
                                     .lease_ms = api_integer(call, "lease_ms", LEASE_FROM_SETTINGS),
                                     .isolates_attempts = true,
                                     .takes_key_runs = api_boolean(call, "key_runs"),
+                                    .worker = worker,
+                                    .client_id = worker,
                                     .data = call,
                                     .deliver = on_deliver,
                                     .done = on_received};
@@ -126,6 +129,8 @@ static const struct field receive_body[] = {
     INTEGER_IN("lease_ms", OPTIONAL, 1, LEASE_MAX_MS,
                "The time to settle each message, instead of the queue's lease."),
     BOOLEAN("key_runs", OPTIONAL, "With order by key, allows several consecutive messages of one key."),
+    STRING_IN("worker", OPTIONAL, 1, 128,
+              "A unique name of the worker's process. After a crash, a last attempt is then its only job."),
     {0},
 };
 

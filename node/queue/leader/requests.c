@@ -7,6 +7,7 @@
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/offset_acks.h"
 #include "node/queue/leader/delivery/reader.h"
+#include "node/queue/leader/delivery/suspects.h"
 #include "node/queue/leader/fence.h"
 #include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/limits.h"
@@ -90,6 +91,10 @@ static int note_use(struct served_queue *q, const Flotilla__QueueDescribe *descr
 
 void requests_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame)
 {
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE && frame->describe->worker != 0) {
+        suspects_describe_worker(q, from, frame->describe->worker);
+        return;
+    }
     struct leader *l = q->leader;
     struct leader_scan *scan = NULL;
     char message[160] = "";

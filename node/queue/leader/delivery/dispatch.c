@@ -222,6 +222,7 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
     lease.affinity_hash = affinity_key(q, &run->record);
     lease.is_visibility = terms->is_visibility;
     lease.duration_ms = terms->duration_ms;
+    suspects_set_worker(q, &lease, terms->worker);
     lease.time_ms = terms->has_deadline ? time_after(q->leader->now_ms, terms->duration_ms) : 0;
     if (served_queue_has(q, RULE_NUMBERS_DELIVERIES) ? lease.deliveries == 1
                                                      : served_queue_has(q, RULE_REDELIVERS_IN_ORDER))

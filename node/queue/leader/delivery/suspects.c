@@ -5,6 +5,8 @@
 
 /* A long job must not pause its holder for longer. Only the router limits the pause after a last attempt. */
 enum { SUSPECTS_COUNT_MS = 30000 };
+/* A describe of a worker counts only its oldest leases. */
+enum { WORKER_RANGES_MAX = 4096 };
 
 static uint32_t group_limit(const struct served_queue *q, const struct range *range)
 {
@@ -104,4 +106,39 @@ void suspects_resume_holders(struct served_queue *q)
         list_remove(node);
         holder_update(q, h);
     }
+}
+
+/* ---- named workers ---- */
+
+void suspects_set_worker(const struct served_queue *q, struct range *lease, uint64_t worker)
+{
+    if (worker == 0)
+        return;
+    lease->worker = worker;
+    lease->overdue_s =
+        (uint32_t)(((uint64_t)q->leader->now_ms + attempt_patience_ms((uint64_t)lease->duration_ms)) / 1000 +
+                   1);
+}
+
+/* A time beyond the longest patience shows that the cluster time has been set back. */
+static bool is_overdue(const struct served_queue *q, const struct range *lease)
+{
+    uint32_t left_s = lease->overdue_s - (uint32_t)(q->leader->now_ms / 1000);
+    return left_s == 0 || left_s > 2 * attempt_patience_ms(0) / 1000;
+}
+
+/* The response needs no commit. A lease that is not committed yet can only delay the worker. */
+void suspects_describe_worker(struct served_queue *q, const struct recipient *from, uint64_t worker)
+{
+    const struct range_set *open = &q->state->open;
+    struct output *o = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    const struct range *r = range_set_seek(open, RANGES_BY_WORKER, &(struct range){.worker = worker});
+    for (unsigned i = 0; i < WORKER_RANGES_MAX && r != NULL && r->worker == worker; i++) {
+        if (!is_overdue(q, r)) {
+            o->result.count += range_count(r);
+            o->result.last_attempts += suspects_is_alone(q, r) ? range_count(r) : 0;
+        }
+        r = range_set_next(open, RANGES_BY_WORKER, r);
+    }
+    outputs_send_now(&q->leader->outputs, o);
 }

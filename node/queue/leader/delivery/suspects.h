@@ -22,4 +22,9 @@ void suspects_add_to_holder(struct served_queue *q, struct holder *h, const stru
 /* Resumes the paused holders whose suspects no longer count. */
 void suspects_resume_holders(struct served_queue *q);
 
+/* Records a take's worker, which may be 0, in a new lease that has its duration. */
+void suspects_set_worker(const struct served_queue *q, struct range *lease, uint64_t worker);
+/* Responds to a describe of a worker. */
+void suspects_describe_worker(struct served_queue *q, const struct recipient *from, uint64_t worker);
+
 #endif

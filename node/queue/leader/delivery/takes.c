@@ -108,7 +108,8 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
     t->terms = (struct lease_terms){{0, from->peer.boot, from->request_id},
                                     true,
                                     (int64_t)request->lease_ms,
-                                    .is_visibility = request->is_visibility};
+                                    .is_visibility = request->is_visibility,
+                                    .worker = request->worker};
     t->credit = (struct credit){.messages = request->messages,
                                 .bytes = request->bytes < INT64_MAX ? (int64_t)request->bytes : INT64_MAX,
                                 .is_used = request->has_others};

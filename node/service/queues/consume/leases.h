@@ -57,7 +57,7 @@ struct lease_receive {
      * because a retry may have delivered them. */
     uint64_t attempt;
     /* If not NULL, the client's name for itself. Among the user's receives with this name, at any node, a
-     * last attempt is then alone with `isolates_attempts` (workers.h). */
+     * last attempt is then alone with `isolates_attempts` (worker_gate.h). */
     const char *worker;
     const char *client_id; /* If not NULL, operators see it instead of the session's. */
 

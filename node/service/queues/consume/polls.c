@@ -6,6 +6,7 @@
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/service/queues/consume/lease_client.h"
+#include "node/service/queues/consume/worker_gate.h"
 #include "node/session/pools.h"
 #include "proto/queue/attempts.h"
 #include "proto/util/memory.h"
@@ -52,6 +53,7 @@ struct lease_poll {
     uint64_t take;
     bool lists_takes;
 
+    struct worker_gate *gate; /* NULL unless the client names its worker. */
     struct list runs;
     uint32_t messages;
     size_t bytes;
@@ -119,6 +121,7 @@ static void destroy_poll(struct lease_poll *poll)
 {
     withdraw_take(poll);
     return_messages(poll);
+    worker_gate_destroy(poll->gate);
     fair_hold_close(&poll->slot);
     fair_hold_close(&poll->read_ahead);
     env_task_stop(env_of(poll), &poll->advance);
@@ -192,11 +195,13 @@ static void deliver(struct lease_poll *poll)
         bytes += deliver_run(poll, run, &is_wanted);
         destroy_run(run);
     }
+    if (bytes > 0)
+        worker_gate_note_delivery(poll->gate);
     c->router->counters.delivered_bytes += bytes;
     session_charge(&poll->session, QUOTA_FETCH, bytes);
 }
 
-static void finish(struct lease_poll *poll, int status)
+static void complete(struct lease_poll *poll, int status)
 {
     struct lease_receive *req = poll->req;
     if (poll->messages > 0 && !session_is_connected(&poll->session))
@@ -212,6 +217,33 @@ static void finish(struct lease_poll *poll, int status)
             status == ERR_OVERLOADED ? poll->overload : lease_error_text(poll->session.service, status);
     destroy_poll(poll);
     req->done(req->data, status);
+}
+
+static void on_gate(void *data, enum gate_verdict verdict)
+{
+    struct lease_poll *poll = data;
+    if (verdict != GATE_DELIVER)
+        return_messages(poll);
+    if (verdict == GATE_RESTART) {
+        memset(poll->has_visited, 0, poll->partition_count * sizeof poll->has_visited[0]);
+        wake(poll);
+    } else if (verdict != GATE_RETURN) {
+        complete(poll, poll->status);
+    }
+}
+
+/* A poll at its gate has no timer and is in no list, so only a failure wakes it. */
+static void finish(struct lease_poll *poll, int status)
+{
+    if (status != 0 || poll->messages == 0 || poll->gate == NULL) {
+        complete(poll, status);
+        return;
+    }
+    withdraw_take(poll);
+    list_remove(&poll->place);
+    const struct taken_run *run = LIST_ITEM(list_first(&poll->runs), struct taken_run, node);
+    const struct message_ref first = {run->partition->ref.partition, run->delivery, run->run.first_offset};
+    worker_gate_check(poll->gate, run->partition, first, poll->messages, poll->is_alone);
 }
 
 static void fail_soon(struct lease_poll *poll, int status)
@@ -364,6 +396,7 @@ static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64
     take.is_visibility = poll->req->is_visibility;
     take.attempt = poll->req->attempt;
     take.isolates_attempts = poll->req->isolates_attempts;
+    take.worker = worker_gate_id(poll->gate);
     take.has_others = poll->messages > 0;
     /* With several logs, a poll could keep a result through an election, and deliver it after the report. */
     if (poll->req->settles_on_delivery && p->client->logs.count == 1 && p->client->router->saving == NULL) {
@@ -639,6 +672,8 @@ static int start_poll(const struct session *session, struct lease_receive *req)
     poll->quota_deadline_ns = max_u64(poll->wait_until_ns, now_ns + QUOTA_WAIT_MAX_MS * NS_PER_MS);
     poll->lease_ms = lease_ms_of(r, req);
     poll->max_bytes = max_bytes_of(session, req);
+    poll->gate =
+        worker_gate_create(c, &poll->session, req, poll->lease_ms, poll->wait_until_ns, on_gate, poll);
     poll->first_partition = c->next_partition++;
     poll->partition_count = c->logs.count;
     list_init(&poll->place);

@@ -267,6 +267,140 @@ static void test_receive_has_one_last_attempt_or_none(void **state)
         assert_int_equal(receive(LEASE_MAX_MS), 1);
 }
 
+/* ---- named workers ---- */
+
+struct worker_receive {
+    struct lease_receive req;
+    unsigned count;
+    struct message_ref refs[MESSAGES];
+    bool has_poison, is_done;
+};
+
+static bool on_worker_delivery(void *data, const struct delivery *d)
+{
+    struct worker_receive *w = data;
+    w->refs[w->count++] = d->ref;
+    w->has_poison |= message_number(&d->record) == 0;
+    return true;
+}
+
+static void on_worker_received(void *data, int status)
+{
+    assert_int_equal(status, 0);
+    ((struct worker_receive *)data)->is_done = true;
+}
+
+static void start_as(struct worker_receive *w, const struct session *session, const char *worker,
+                     uint32_t limit, uint64_t wait_ms)
+{
+    *w = (struct worker_receive){{f.queue_id, limit, SIZE_MAX, wait_ms, LEASE_FROM_SETTINGS,
+                                  .isolates_attempts = true, .worker = worker, .data = w,
+                                  .deliver = on_worker_delivery, .done = on_worker_received}};
+    assert_int_equal(lease_receive(session, &w->req), 0);
+}
+
+static struct worker_receive receive_as(const struct session *session, const char *worker, uint32_t limit)
+{
+    struct worker_receive w;
+    start_as(&w, session, worker, limit, 500);
+    AWAIT(w.is_done);
+    return w;
+}
+
+static void settle_detached(struct message_ref ref, enum message_outcome outcome)
+{
+    const struct lease_settlement s = {{f.queue_id, ref}, outcome, .delay_ms = LEASE_FROM_SETTINGS};
+    assert_int_equal(lease_settle(&f.at[f.follower].session, &s, NULL, NULL), 0);
+}
+
+/* Makes `count` messages ready for their second attempt. */
+static void publish_suspects(unsigned count)
+{
+    publish(count);
+    assert_int_equal(receive(10), count);
+    router_fixture_run(&f, SETTLE_MS);
+}
+
+/* The worker polls at all nodes concurrently, and forgets its messages if one of them is the poison. */
+static void test_crashing_named_worker_loses_only_the_poison(void **state)
+{
+    (void)state;
+    enum { COUNT = 8, NODES = 3 };
+    static struct worker_receive polls[NODES];
+    router_fixture_declare(&f, "max-attempts=3 backoff-on=none lease=3s partitions=3");
+    publish(COUNT);
+    for (unsigned round = 0; round < 100 && stats().acknowledged + stats().dead_lettered < COUNT; round++) {
+        for (unsigned n = 0; n < NODES; n++)
+            start_as(&polls[n], &f.at[n].session, "w", COUNT, 1000);
+        AWAIT(polls[0].is_done && polls[1].is_done && polls[2].is_done);
+        bool crashes = polls[0].has_poison || polls[1].has_poison || polls[2].has_poison;
+        for (unsigned n = 0; n < NODES && !crashes; n++)
+            for (unsigned i = 0; i < polls[n].count; i++)
+                settle_detached(polls[n].refs[i], OUTCOME_DONE);
+        router_fixture_run(&f, crashes ? 4000 : SETTLE_MS);
+    }
+    assert_int_equal(stats().acknowledged, COUNT - 1);
+    assert_int_equal(stats().dead_lettered, 1);
+}
+
+static void test_last_attempt_blocks_only_its_worker_across_an_election_until_it_is_overdue(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "max-attempts=2 backoff-on=none lease=1h");
+    const struct session *session = &f.at[f.follower].session;
+    struct session other_user = *session;
+    session_set_user(&other_user, "bob");
+    publish_suspects(1);
+    assert_int_equal(receive_as(&f.at[f.leader].session, "w", 9).count, 1);
+    local_nodes_stop_node(cluster, f.leader, false);
+    publish(3);
+    assert_int_equal(receive_as(session, "w", 9).count, 0);
+    assert_int_equal(receive_as(session, "v", 1).count, 1);
+    assert_int_equal(receive_as(&other_user, "w", 1).count, 1);
+    router_fixture_run(&f, 305 * 1000);
+    const struct worker_receive late = receive_as(session, "w", 9);
+    assert_true(late.count == 1 && late.refs[0].delivery == 1);
+}
+
+static void test_last_attempt_waits_for_its_named_worker_and_keeps_its_full_lease(void **state)
+{
+    (void)state;
+    struct worker_receive waiting;
+    router_fixture_declare(&f, "max-attempts=2 backoff-on=none lease=10s");
+    const struct session *session = &f.at[f.follower].session;
+    publish(1);
+    const struct worker_receive job = receive_as(session, "w", 1);
+    publish_suspects(1);
+    start_as(&waiting, session, "w", 9, 20000);
+    router_fixture_run(&f, 4000);
+    publish(1);
+    const struct worker_receive other = receive_as(session, "v", 9);
+    assert_true(!waiting.is_done && other.count == 1 && other.refs[0].delivery == 1);
+    settle_detached(other.refs[0], OUTCOME_DONE);
+    settle_detached(job.refs[0], OUTCOME_DONE);
+    AWAIT(waiting.is_done);
+    assert_true(waiting.count == 1 && waiting.refs[0].delivery == 2);
+    router_fixture_run(&f, 9000);
+    assert_int_equal(stats().dead_lettered, 0);
+}
+
+static void test_last_attempt_does_not_expire_while_it_waits_for_its_named_worker(void **state)
+{
+    (void)state;
+    struct worker_receive waiting;
+    router_fixture_declare(&f, "max-attempts=2 backoff-on=none lease=1s");
+    const struct session *session = &f.at[f.follower].session;
+    publish(1);
+    const struct worker_receive job = receive_as(session, "w", 1);
+    publish_suspects(1);
+    start_as(&waiting, session, "w", 9, 5000);
+    for (; !waiting.is_done; router_fixture_run(&f, 300))
+        settle_detached(job.refs[0], OUTCOME_EXTEND);
+    assert_int_equal(waiting.count, 0);
+    const struct worker_receive other = receive_as(session, "v", 9);
+    assert_true(other.count == 1 && other.refs[0].delivery == 2);
+}
+
 /* ---- unwritten deliveries ---- */
 
 static bool is_true(const void *flag)
@@ -414,6 +548,15 @@ int main(void)
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_dropped_output_uses_no_attempt, set_up,
                                         router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_crashing_named_worker_loses_only_the_poison, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(
+            test_last_attempt_blocks_only_its_worker_across_an_election_until_it_is_overdue, set_up,
+            router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_last_attempt_waits_for_its_named_worker_and_keeps_its_full_lease,
+                                        set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_last_attempt_does_not_expire_while_it_waits_for_its_named_worker,
+                                        set_up, router_fixture_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
