@@ -512,6 +512,27 @@ def check_receive_and_settle(c, nodes):
     nodes[0]("DELETE", "/queues/jobs")
 
 
+def check_attempts(c, nodes):
+    def receive(node, **body):
+        return nodes[node]("POST", "/queues/attempts/receive", body)["messages"]
+
+    nodes[0]("PUT", "/queues/attempts", {"settings": {"max-attempts": "2", "backoff-on": "none"}})
+    for value in "ab":
+        with contextlib.closing(nodes[0].connect()) as closed:
+            closed.request("POST", "/v1/queues/attempts/receive", json.dumps({"wait_ms": 10000}))
+            eventually(lambda: nodes[0]("GET", "/queues/attempts/consumers")["items"])
+        nodes[0]("POST", "/queues/attempts/messages", {"value": value})
+        [message] = receive(1, wait_ms=10000)
+        assert message["deliveries"] == 1
+        nodes[1]("POST", "/queues/attempts/settle", {"receipt": message["receipt"]})
+
+    nodes[0]("POST", "/queues/attempts/messages", {"value": "suspect"})
+    assert receive(0, lease_ms=1) and receive(1, worker="w", wait_ms=10000)[0]["failures"] == 1
+    nodes[0]("POST", "/queues/attempts/messages", {"value": "next"})
+    assert receive(2, worker="w") == [] and receive(2, worker="v", wait_ms=10000)[0]["deliveries"] == 1
+    nodes[0]("DELETE", "/queues/attempts")
+
+
 def check_defaults_and_upgrade(c, nodes):
     api = nodes[1]
     api("PATCH", "/cluster/defaults", {"settings": {"log.retention.ms": "7000000"}})
@@ -669,7 +690,7 @@ def test_open_cluster():
                       check_groups, check_transactions, check_defaults_and_upgrade, check_quotas, check_schemas,
                       check_tool_runs_any_operation, check_throttle_of_another_node, check_stop_of_another_node,
                       check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
-                      check_receive_and_settle, check_monitoring, check_survivors_serve_after_a_kill):
+                      check_receive_and_settle, check_attempts, check_monitoring, check_survivors_serve_after_a_kill):
             print(" ", check.__name__, flush=True)
             check(c, nodes)
 

@@ -106,6 +106,16 @@ def test_connection_is_listed_and_can_be_closed(queue):
     wait_for(lambda: not listed())
 
 
+def test_closed_poll_takes_no_message(queue):
+    for _ in range(3):
+        waiting = poll(queue)
+        wait_for_polls(1)
+        waiting.close()
+        call("SendMessage", QueueUrl=queue, MessageBody="a")
+        [message] = result(poll(queue, AttributeNames=["ApproximateReceiveCount"]))[1]["Messages"]
+        assert message["Attributes"]["ApproximateReceiveCount"] == "1"
+
+
 def test_connections_are_counted(queue):
     def counts():
         return metric("flotilla_connections"), metric('flotilla_listener_connections{.*protocol="sqs"}')

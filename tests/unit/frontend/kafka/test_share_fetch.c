@@ -348,6 +348,19 @@ static void test_close_and_disconnect_return_records(void **state)
     assert_string_equal(fetch(b, 4), "[1-3#3]");
 }
 
+static void test_disconnect_during_a_fetch_returns_its_records_uncounted(void **state)
+{
+    (void)state;
+    start("", 2);
+    a->request.min_bytes = 1 << 20;
+    send_fetch(a, 4, LONG_WAIT_MS);
+    run_ms(SETTLE_MS);
+    assert_int_equal(visitor_describe(&admin, queue_id).in_flight, 2);
+    disconnect(a);
+    run_ms(SETTLE_MS);
+    assert_string_equal(fetch(b, 4), "[0-1#1]");
+}
+
 static void test_second_connection_ends_waiting_fetch(void **state)
 {
     (void)state;
@@ -683,6 +696,7 @@ int main(void)
         cmocka_unit_test_teardown(test_invalid_acks_change_nothing, tear_down),
         cmocka_unit_test_teardown(test_sessions_check_epochs_and_limits, tear_down),
         cmocka_unit_test_teardown(test_close_and_disconnect_return_records, tear_down),
+        cmocka_unit_test_teardown(test_disconnect_during_a_fetch_returns_its_records_uncounted, tear_down),
         cmocka_unit_test_teardown(test_second_connection_ends_waiting_fetch, tear_down),
         cmocka_unit_test_teardown(test_forgotten_partition_takes_only_acks, tear_down),
         cmocka_unit_test_teardown(test_lease_expires_unless_renewed, tear_down),

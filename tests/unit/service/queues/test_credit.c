@@ -1,4 +1,5 @@
 /* Tests consumers whose client grants credit, and their drains, on three simulated nodes. */
+#include "proto/queue/attempts.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -187,7 +188,7 @@ static void test_last_attempt_is_not_isolated_by_default(void **state)
     (void)state;
     publish(2);
     assert_int_equal(drain(2), 2);
-    receiver_settle(r->receiver, r->messages[1].ref, OUTCOME_RETRY, 0, NULL);
+    receiver_settle(r->receiver, r->messages[1].ref, OUTCOME_UNRESPONSIVE, 0, NULL);
     assert_int_equal(drain(1), 1);
     assert_int_equal(r->messages[2].failures, 1);
 }
