@@ -1,8 +1,9 @@
 /* Parses and checks queue settings; see settings.h. Applying a metadata command depends on these rules, so a
  * new setting or a different range changes the format. */
+#include "proto/queue/settings.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
-#include "proto/queue/settings.h"
+#include "proto/queue/setting_extent.h"
 #include "proto/queue/subjects.h"
 #include "proto/security/encrypted_text.h"
 #include "proto/security/webhook_signature.h"
@@ -26,6 +27,7 @@ struct key {
     enum syntax syntax;
     size_t offset, size; /* Of the field in struct queue_settings. */
     int64_t min, max;    /* The range of the value, or of a text's length. */
+    enum setting_extent extent;
     bool allows_none;
     bool is_secret, lists_offsets, lists_subjects;
     enum { FOR_QUEUES, FOR_STREAMS, FOR_BOTH } scope;
@@ -37,133 +39,135 @@ struct key {
 #define RANGE(low, high) .min = (low), .max = (high)
 #define LIMIT(low, high) RANGE(low, high), .allows_none = true
 #define BOOLEAN          .choices = {"false", "true"}
+#define WHOLE_QUEUE      .extent = EXTENT_WHOLE_QUEUE
+#define EACH_PARTITION   .extent = EXTENT_EACH_PARTITION
 #define SECRET           RANGE(1, QUEUE_NAME_MAX), .is_secret = true
 
 /* clang-format off */
 static const struct key keys[] = {
     {{"topic", "", "The topic that the queue reads. Without it, the queue has its own storage.", true},
-     TEXT, FIELD(topic), RANGE(1, QUEUE_NAME_MAX), .scope = FOR_BOTH},
+     TEXT, FIELD(topic), WHOLE_QUEUE, RANGE(1, QUEUE_NAME_MAX), .scope = FOR_BOTH},
     {{"filter", "", "A selector that chooses the topic's records for an attached queue.", true},
-     TEXT, FIELD(filter), RANGE(1, QUEUE_SETTING_VALUE_MAX)},
+     TEXT, FIELD(filter), WHOLE_QUEUE, RANGE(1, QUEUE_SETTING_VALUE_MAX)},
     {{"start", "latest", "The position in the topic at which an attached queue starts.", true},
-     CHOICE, FIELD(start), .choices = {"latest", "earliest"}},
+     CHOICE, FIELD(start), WHOLE_QUEUE, .choices = {"latest", "earliest"}},
     {{"start-time", "none", "Starts an attached queue at the first record from this time on, in ms since the epoch.", true},
-     NUMBER, FIELD(start_time_ms), LIMIT(0, INT64_MAX)},
+     NUMBER, FIELD(start_time_ms), WHOLE_QUEUE, LIMIT(0, INT64_MAX)},
     {{"start-offsets", "", "The offsets at which an attached queue starts in the listed partitions.", true},
-     TEXT, FIELD(start_offsets), RANGE(1, QUEUE_SETTING_VALUE_MAX), .lists_offsets = true},
+     TEXT, FIELD(start_offsets), WHOLE_QUEUE, RANGE(1, QUEUE_SETTING_VALUE_MAX), .lists_offsets = true},
     {{"latest-before", "none", "Below this offset of a topic with subjects, an attached queue takes only the last record of each subject.", true},
-     NUMBER, FIELD(latest_before), LIMIT(0, INT64_MAX)},
+     NUMBER, FIELD(latest_before), WHOLE_QUEUE, LIMIT(0, INT64_MAX)},
     {{"partitions", "1", "The number of partitions of the queue's own storage.", true},
-     NUMBER, FIELD(partitions), RANGE(1, 256)},
+     NUMBER, FIELD(partitions), WHOLE_QUEUE, RANGE(1, 256)},
     {{"replicas", "0", "The initial number of replicas of the queue's own storage; 0 is the cluster's default.", true},
-     NUMBER, FIELD(replicas), RANGE(0, 7), .scope = FOR_BOTH},
+     NUMBER, FIELD(replicas), WHOLE_QUEUE, RANGE(0, 7), .scope = FOR_BOTH},
     {{"priorities", "1", "The number of priority levels.", true},
-     NUMBER, FIELD(priorities), RANGE(1, MESSAGE_PRIORITY_LEVELS)},
+     NUMBER, FIELD(priorities), WHOLE_QUEUE, RANGE(1, MESSAGE_PRIORITY_LEVELS)},
     {{"default-priority", "0", "The priority of a message that has none.", true},
-     NUMBER, FIELD(default_priority), RANGE(0, MESSAGE_PRIORITY_LEVELS - 1)},
+     NUMBER, FIELD(default_priority), WHOLE_QUEUE, RANGE(0, MESSAGE_PRIORITY_LEVELS - 1)},
     {{"order", "none", "With key, only the oldest unsettled message of each key is delivered.", true},
-     CHOICE, FIELD(ordered_by_key), .choices = {"none", "key"}},
+     CHOICE, FIELD(ordered_by_key), WHOLE_QUEUE, .choices = {"none", "key"}},
     {{"auto-delete", "false", "Deletes the queue when its last consumer leaves.", true},
-     CHOICE, FIELD(auto_delete), BOOLEAN},
+     CHOICE, FIELD(auto_delete), WHOLE_QUEUE, BOOLEAN},
     {{"stream", "false", "Makes the queue a stream: a topic to which exchanges route, and which consumers read from any offset.", true},
-     CHOICE, FIELD(is_stream), BOOLEAN, .scope = FOR_BOTH},
+     CHOICE, FIELD(is_stream), WHOLE_QUEUE, BOOLEAN, .scope = FOR_BOTH},
     {{"subscription-of", "", "The exchange whose HTTP subscription the queue's webhook serves. The queue is deleted with that subscription.", true},
-     TEXT, FIELD(subscription_of), RANGE(1, QUEUE_NAME_MAX)},
+     TEXT, FIELD(subscription_of), WHOLE_QUEUE, RANGE(1, QUEUE_NAME_MAX)},
 
     {{"subjects", "", "Limits an attached queue to the records with these subjects. A change applies from the last delivery on.", false},
-     TEXT, FIELD(subjects), RANGE(1, QUEUE_SUBJECTS_BYTES_MAX), .lists_subjects = true},
+     TEXT, FIELD(subjects), WHOLE_QUEUE, RANGE(1, QUEUE_SUBJECTS_BYTES_MAX), .lists_subjects = true},
     {{"deliver-subject", "", "The subject to which the queue of a push consumer sends its messages.", false},
-     TEXT, FIELD(deliver_subject), RANGE(1, SUBJECT_MAX)},
+     TEXT, FIELD(deliver_subject), WHOLE_QUEUE, RANGE(1, SUBJECT_MAX)},
     {{"hold", "true", "Unsettled messages of an attached queue suspend the topic's retention by age and its compaction.", false},
-     CHOICE, FIELD(hold), BOOLEAN},
+     CHOICE, FIELD(hold), WHOLE_QUEUE, BOOLEAN},
     {{"read-uncommitted", "false", "An attached queue also delivers the records of open and aborted transactions.", false},
-     CHOICE, FIELD(reads_uncommitted), BOOLEAN},
+     CHOICE, FIELD(reads_uncommitted), WHOLE_QUEUE, BOOLEAN},
     {{"lease", "30s", "The time that a consumer has to settle a message or to extend its lease.", false},
-     DURATION, FIELD(lease_ms), RANGE(1, DURATION_MAX_MS)},
+     DURATION, FIELD(lease_ms), WHOLE_QUEUE, RANGE(1, DURATION_MAX_MS)},
     {{"consumer-timeout", "none", "The lease for protocols that cannot extend one, such as AMQP.", false},
-     DURATION, FIELD(consumer_timeout_ms), LIMIT(1, DURATION_MAX_MS)},
+     DURATION, FIELD(consumer_timeout_ms), WHOLE_QUEUE, LIMIT(1, DURATION_MAX_MS)},
     {{"max-attempts", "10", "The number of failures after which a message becomes a dead letter.", false},
-     NUMBER, FIELD(max_attempts), LIMIT(1, INT64_MAX)},
+     NUMBER, FIELD(max_attempts), WHOLE_QUEUE, LIMIT(1, INT64_MAX)},
     {{"backoff", "exponential", "The growth of the wait before each further attempt.", false},
-     CHOICE, FIELD(backoff), .choices = {"exponential", "linear"}},
+     CHOICE, FIELD(backoff), WHOLE_QUEUE, .choices = {"exponential", "linear"}},
     {{"backoff-on", "failed", "The outcomes after which a message waits.", false},
-     CHOICE, FIELD(backoff_on), .choices = {"failed", "released", "all", "none"}},
+     CHOICE, FIELD(backoff_on), WHOLE_QUEUE, .choices = {"failed", "released", "all", "none"}},
     {{"backoff-min", "1s", "The wait before the second attempt.", false},
-     DURATION, FIELD(backoff_min_ms), RANGE(0, DURATION_MAX_MS)},
+     DURATION, FIELD(backoff_min_ms), WHOLE_QUEUE, RANGE(0, DURATION_MAX_MS)},
     {{"backoff-max", "5m", "The longest wait between two attempts.", false},
-     DURATION, FIELD(backoff_max_ms), RANGE(0, DURATION_MAX_MS)},
+     DURATION, FIELD(backoff_max_ms), WHOLE_QUEUE, RANGE(0, DURATION_MAX_MS)},
     {{"jitter", "20", "Shortens each wait by a random share of up to this percentage.", false},
-     NUMBER, FIELD(jitter_percent), RANGE(0, 100)},
+     NUMBER, FIELD(jitter_percent), WHOLE_QUEUE, RANGE(0, 100)},
     {{"delay", "0s", "The delay of a message that is published without its own.", false},
-     DURATION, FIELD(delay_ms), RANGE(0, DURATION_MAX_MS)},
+     DURATION, FIELD(delay_ms), WHOLE_QUEUE, RANGE(0, DURATION_MAX_MS)},
     {{"ttl", "none", "The time after which a message that was not delivered expires.", false},
-     DURATION, FIELD(ttl_ms), LIMIT(0, DURATION_MAX_MS)},
+     DURATION, FIELD(ttl_ms), WHOLE_QUEUE, LIMIT(0, DURATION_MAX_MS)},
     {{"expires", "none", "Deletes the queue after it was unused for this long.", false},
-     DURATION, FIELD(expires_ms), LIMIT(1, DURATION_MAX_MS)},
+     DURATION, FIELD(expires_ms), WHOLE_QUEUE, LIMIT(1, DURATION_MAX_MS)},
     {{"max-length", "none", "The limit on ready messages in each partition.", false},
-     NUMBER, FIELD(max_length), LIMIT(0, INT64_MAX)},
+     NUMBER, FIELD(max_length), EACH_PARTITION, LIMIT(0, INT64_MAX)},
     {{"max-bytes", "none", "The limit on the bodies of the ready messages in each partition, or on the size of a stream.", false},
-     SIZE, FIELD(max_bytes), LIMIT(0, INT64_MAX), .scope = FOR_BOTH},
+     SIZE, FIELD(max_bytes), EACH_PARTITION, LIMIT(0, INT64_MAX), .scope = FOR_BOTH},
     {{"max-age", "none", "The time for which a stream keeps its messages.", false},
-     DURATION, FIELD(max_age_ms), LIMIT(1, DURATION_MAX_MS), .scope = FOR_STREAMS},
+     DURATION, FIELD(max_age_ms), WHOLE_QUEUE, LIMIT(1, DURATION_MAX_MS), .scope = FOR_STREAMS},
     {{"segment-bytes", "none", "The size of the files in which a stream stores and deletes its messages.", false},
-     SIZE, FIELD(segment_bytes), LIMIT(1, INT64_MAX), .scope = FOR_STREAMS},
-    {{"overflow", "drop-head", "The action when a message exceeds max-length or max-bytes.", false},
-     CHOICE, FIELD(overflow), .choices = {"drop-head", "reject-publish", "reject-publish-dlx"}},
+     SIZE, FIELD(segment_bytes), WHOLE_QUEUE, LIMIT(1, INT64_MAX), .scope = FOR_STREAMS},
+    {{"overflow", "drop-head", "The action when a message exceeds max-length or max-bytes, which hold in each partition.", false},
+     CHOICE, FIELD(overflow), EACH_PARTITION, .choices = {"drop-head", "reject-publish", "reject-publish-dlx"}},
     {{"max-message-bytes", "none", "The limit on the body of a published message.", false},
-     SIZE, FIELD(max_message_bytes), LIMIT(0, INT64_MAX)},
+     SIZE, FIELD(max_message_bytes), WHOLE_QUEUE, LIMIT(0, INT64_MAX)},
     {{"schema-validation", "none", "Rejects a message whose schema id, or whose payload, does not match schema-subject.", false},
-     CHOICE, FIELD(schema_validation), .choices = {"none", "id", "payload"}},
+     CHOICE, FIELD(schema_validation), WHOLE_QUEUE, .choices = {"none", "id", "payload"}},
     {{"schema-subject", "", "The subject of the schema registry for schema-validation, instead of NAME-value.", false},
-     TEXT, FIELD(schema_subject), RANGE(1, QUEUE_NAME_MAX)},
+     TEXT, FIELD(schema_subject), WHOLE_QUEUE, RANGE(1, QUEUE_NAME_MAX)},
     {{"max-in-flight", "none", "The limit on leased messages in each partition.", false},
-     NUMBER, FIELD(max_in_flight), LIMIT(1, INT64_MAX)},
+     NUMBER, FIELD(max_in_flight), EACH_PARTITION, LIMIT(1, INT64_MAX)},
     {{"count-backlog", "false", "Makes the leader read the backlog ahead, so that a queue with a filter counts its ready messages exactly.", false},
-     CHOICE, FIELD(counts_backlog), BOOLEAN},
-    {{"single-active-consumer", "false", "Delivers to one consumer at a time.", false},
-     CHOICE, FIELD(single_active_consumer), BOOLEAN},
+     CHOICE, FIELD(counts_backlog), WHOLE_QUEUE, BOOLEAN},
+    {{"single-active-consumer", "false", "Delivers to one consumer at a time in each partition.", false},
+     CHOICE, FIELD(single_active_consumer), EACH_PARTITION, BOOLEAN},
     {{"key-affinity", "none", "Keeps the messages of a key with one consumer: until it leaves (sticky), or until consumers join or leave (balanced).", false},
-     CHOICE, FIELD(key_affinity), .choices = {"none", "sticky", "balanced"}},
+     CHOICE, FIELD(key_affinity), WHOLE_QUEUE, .choices = {"none", "sticky", "balanced"}},
     {{"rate", "none", "The limit on deliveries per second, over all partitions.", false},
-     NUMBER, FIELD(rate), LIMIT(1, 1000000000)},
-    {{"dedup-window", "none", "Drops a message whose id was already published within this time.", false},
-     DURATION, FIELD(dedup_window_ms), LIMIT(1, DURATION_MAX_MS)},
+     NUMBER, FIELD(rate), WHOLE_QUEUE, LIMIT(1, 1000000000)},
+    {{"dedup-window", "none", "Drops a message whose id was already published within this time. The ids are compared in each partition.", false},
+     DURATION, FIELD(dedup_window_ms), EACH_PARTITION, LIMIT(1, DURATION_MAX_MS)},
     {{"dead-letter", "queue", "The destination of dead letters.", false},
-     CHOICE, FIELD(dead_letter), .choices = {"queue", "exchange", "drop"}},
+     CHOICE, FIELD(dead_letter), WHOLE_QUEUE, .choices = {"queue", "exchange", "drop"}},
     {{"dead-letter-on", "all", "With failed, messages that expire or exceed a length limit are dropped instead. With exhausted, rejected ones are too.", false},
-     CHOICE, FIELD(dead_letter_on), .choices = {"all", "failed", "exhausted"}},
+     CHOICE, FIELD(dead_letter_on), WHOLE_QUEUE, .choices = {"all", "failed", "exhausted"}},
     {{"dead-letter-queue", "", "The queue for dead letters, instead of NAME.dead. It is created on demand.", false},
-     TEXT, FIELD(dead_letter_queue), RANGE(1, QUEUE_NAME_MAX)},
+     TEXT, FIELD(dead_letter_queue), WHOLE_QUEUE, RANGE(1, QUEUE_NAME_MAX)},
     {{"dead-letter-exchange", "", "The exchange for dead letters. An empty name is the default exchange.", false},
-     TEXT, FIELD(dead_letter_exchange), RANGE(0, QUEUE_NAME_MAX)},
+     TEXT, FIELD(dead_letter_exchange), WHOLE_QUEUE, RANGE(0, QUEUE_NAME_MAX)},
     {{"dead-letter-routing-key", "", "Replaces the routing keys of a dead letter in that exchange.", false},
-     TEXT, FIELD(dead_letter_routing_key), RANGE(0, QUEUE_NAME_MAX)},
-    {{"breaker", "none", "Pauses the queue if dead letters exceed this percentage of breaker-window.", false},
-     NUMBER, FIELD(breaker_percent), LIMIT(0, 99)},
-    {{"breaker-window", "100", "The number of recently settled messages that the breaker evaluates.", false},
-     NUMBER, FIELD(breaker_window), RANGE(1, 10000)},
+     TEXT, FIELD(dead_letter_routing_key), WHOLE_QUEUE, RANGE(0, QUEUE_NAME_MAX)},
+    {{"breaker", "none", "Pauses the queue if dead letters exceed this percentage of breaker-window, which is checked in each partition.", false},
+     NUMBER, FIELD(breaker_percent), EACH_PARTITION, LIMIT(0, 99)},
+    {{"breaker-window", "100", "The number of recently settled messages that the breaker evaluates in each partition.", false},
+     NUMBER, FIELD(breaker_window), EACH_PARTITION, RANGE(1, 10000)},
     {{"paused", "false", "Stops deliveries. The breaker sets the value breaker.", false},
-     CHOICE, FIELD(paused), .choices = {"false", "true", "breaker"}},
+     CHOICE, FIELD(paused), WHOLE_QUEUE, .choices = {"false", "true", "breaker"}},
     {{"amqp-type", "none", "The type that an AMQP client declared. Policies select by it, and replace the defaults of that declaration.", false},
-     CHOICE, FIELD(amqp_type), .choices = {"none", "classic", "quorum"}},
+     CHOICE, FIELD(amqp_type), WHOLE_QUEUE, .choices = {"none", "classic", "quorum"}},
 
     {{SETTING_ACCESS_POLICY, "", "A policy document in JSON, whose Deny statements restrict every protocol.", false},
-     TEXT, FIELD(access_policy), RANGE(1, POLICY_DOCUMENT_MAX), .scope = FOR_BOTH},
+     TEXT, FIELD(access_policy), WHOLE_QUEUE, RANGE(1, POLICY_DOCUMENT_MAX), .scope = FOR_BOTH},
     {{SETTING_REDRIVE_ALLOW, "", "A document in JSON that names the queues whose dead letters this one accepts.", false},
-     TEXT, FIELD(redrive_allow_policy), RANGE(1, 4096), .scope = FOR_BOTH},
+     TEXT, FIELD(redrive_allow_policy), WHOLE_QUEUE, RANGE(1, 4096), .scope = FOR_BOTH},
     {{SETTING_ENCRYPTION, "false", "Requires the setting disks-encrypted on every node.", false},
-     CHOICE, FIELD(requires_encryption), BOOLEAN, .scope = FOR_BOTH},
+     CHOICE, FIELD(requires_encryption), WHOLE_QUEUE, BOOLEAN, .scope = FOR_BOTH},
 
     {{"webhook-url", "", "The URL to which the cluster posts each message. The nodes' webhook-hosts must allow it.", false},
-     TEXT, FIELD(webhook_url), RANGE(1, QUEUE_SETTING_VALUE_MAX)},
+     TEXT, FIELD(webhook_url), WHOLE_QUEUE, RANGE(1, QUEUE_SETTING_VALUE_MAX)},
     {{"webhook-secret", "", "Signs the webhook's requests. It is never shown.", false},
-     TEXT, FIELD(webhook_secret), SECRET},
+     TEXT, FIELD(webhook_secret), WHOLE_QUEUE, SECRET},
     {{"webhook-timeout", "15s", "The time that the webhook has to respond.", false},
-     DURATION, FIELD(webhook_timeout_ms), RANGE(1, 15 * MS_PER_MINUTE)},
+     DURATION, FIELD(webhook_timeout_ms), WHOLE_QUEUE, RANGE(1, 15 * MS_PER_MINUTE)},
     {{"webhook-concurrency", "8", "The limit on the webhook's requests in flight.", false},
-     NUMBER, FIELD(webhook_concurrency), RANGE(1, 64)},
+     NUMBER, FIELD(webhook_concurrency), WHOLE_QUEUE, RANGE(1, 64)},
     {{"callback-secret", "", "Lets HTTP requests name a callback URL, and signs the callbacks. It is never shown.", false},
-     TEXT, FIELD(callback_secret), SECRET},
+     TEXT, FIELD(callback_secret), WHOLE_QUEUE, SECRET},
 };
 /* clang-format on */
 
@@ -187,6 +191,11 @@ const struct queue_setting_key *queue_setting_find(const char *name)
 {
     const struct key *key = find_key(name);
     return key != NULL ? &key->public : NULL;
+}
+
+enum setting_extent queue_setting_extent(const struct queue_setting_key *key)
+{
+    return ((const struct key *)key)->extent;
 }
 
 bool queue_setting_fits(const char *name, bool is_stream)

@@ -1,5 +1,6 @@
 /* Tests the parser of queue settings, their documentation, and the resource names of queues. */
 #include "proto/error.h"
+#include "proto/queue/setting_extent.h"
 #include "proto/queue/settings.h"
 #include "proto/security/acl.h"
 #include "tests/unit/proto/helper_cmocka.h"
@@ -127,6 +128,17 @@ static void test_reference_matches_the_table(void **state)
     assert_null(strstr(at + 1, "\n| `"));
 }
 
+static void test_each_setting_states_its_extent_as_its_help_does(void **state)
+{
+    const struct queue_setting_key *key;
+    (void)state;
+    for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++)
+        if (queue_setting_extent(key) !=
+            (strstr(key->help, "in each partition") != NULL ? EXTENT_EACH_PARTITION : EXTENT_WHOLE_QUEUE))
+            fail_msg("%s needs WHOLE_QUEUE, or EACH_PARTITION and \"in each partition\" in its help",
+                     key->name);
+}
+
 static void test_start_offsets_must_be_a_list_of_pairs(void **state)
 {
     static const char *const invalid[] = {"0", "0:", ":1", "0:1,", "0:-1", "0:1x", "0:9999999999999999999"};
@@ -186,6 +198,7 @@ int main(void)
         cmocka_unit_test(test_settings_that_are_invalid_are_explained),
         cmocka_unit_test(test_dead_letter_name_of_longest_queue_stays_distinct),
         cmocka_unit_test(test_reference_matches_the_table),
+        cmocka_unit_test(test_each_setting_states_its_extent_as_its_help_does),
         cmocka_unit_test(test_start_offsets_must_be_a_list_of_pairs),
         cmocka_unit_test(test_labels_are_limited_after_their_changes),
         cmocka_unit_test(test_resource_names_keep_virtual_hosts_apart),
