@@ -235,17 +235,6 @@ static enum queue_amqp_type amqp_type_of(const struct policy_subject *q)
                                           : AMQP_TYPE_NONE;
 }
 
-uint32_t policy_implied_rules(const struct queue_settings *s)
-{
-    return s->amqp_type == AMQP_TYPE_QUORUM && s->key_affinity == KEY_AFFINITY_NONE ? RULE_REDELIVERS_IN_ORDER
-                                                                                    : 0;
-}
-
-bool policy_readmits_exhausted(const struct queue_settings *s)
-{
-    return s->amqp_type == AMQP_TYPE_NONE;
-}
-
 enum policy_target policy_target_of(const struct policy_subject *q)
 {
     if (is(own_value(q, "stream"), "true"))

@@ -1,7 +1,8 @@
 /* The operations that receive messages from a queue and settle them. */
+#include "node/service/queues/consume/leases.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
-#include "node/service/queues/consume/leases.h"
+#include "proto/queue/profile.h"
 #include <string.h>
 
 enum { RESPONSE_BYTES = 1024 * 1024 }; /* A response ends with the message that exceeds this size. */
@@ -106,6 +107,8 @@ static void on_found_for_settle(struct definition_req *req, int status)
     struct lease_settlement settlement = {.outcome = parse_outcome(api_string(call, "outcome", "done")),
                                           .delay_ms = api_integer(call, "delay_ms", LEASE_FROM_SETTINGS),
                                           .error = api_string(call, "error", NULL)};
+    if (settlement.outcome == OUTCOME_RELEASE && settlement.delay_ms == 0)
+        settlement.delay_ms = RELEASE_WITHOUT_DELAY;
     if (settlement.outcome == 0)
         api_fail(call, ERR_INVALID_ARGUMENT, "outcome must be done, retry, release, dead or extend");
     else if (!lease_receipt_parse(api_string(call, "receipt", NULL), &settlement.ref))

@@ -434,6 +434,8 @@ static void apply_state(struct amqp1_delivery *d, uint64_t transaction_id, enum 
     } else if (transaction_id == 0) {
         if (outcome == OUTCOME_RELEASE && is_listener_failure(d))
             settle(d, OUTCOME_RETRY, -1, "the JMS listener has thrown an exception");
+        else if (outcome == OUTCOME_RELEASE && l->connection->is_qpid_jms) /* It had only prefetched it. */
+            take_back(d, OUTCOME_RELEASE);
         else if (outcome != 0 || is_settled)
             settle(d, outcome != 0 ? outcome : l->consumer->default_outcome, -1, error);
     } else if (outcome != 0 || is_settled) {

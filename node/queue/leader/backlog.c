@@ -1,6 +1,5 @@
 #include "node/queue/leader/backlog.h"
 #include "node/env/sabotage.h"
-#include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/filter.h"
@@ -498,6 +497,11 @@ unsigned backlog_level_below(const struct served_queue *q, unsigned level)
 static const struct range *first_leasable(const struct served_queue *q, unsigned level)
 {
     const struct range *r = first_ready(q, level);
+    /* New messages that a search or the timer has opened sort before the back, however late they came. */
+    const struct range *back = r != NULL && r->deliveries == 0 && q->state->open.returned > 0
+                                   ? ranks_first_at_back(&q->state->open, level)
+                                   : NULL;
+    r = back != NULL && ranks_precedes(q, back, r) ? back : r;
     if (r == NULL || !awaits_cursor(q, r))
         return r;
     r = range_set_from(&q->state->open, 0);
@@ -537,13 +541,25 @@ static bool find_by_offset(struct served_queue *q, struct run *run)
     return false;
 }
 
-/* Returns the offset below which the backlog precedes a ready range. Key affinity needs the order by offset.
- */
-static int64_t preceding_end(const struct served_queue *q, const struct range *r)
+static bool find_in_level(struct served_queue *q, unsigned level, enum purpose purpose, struct run *run)
 {
-    return r->time_ms >= RANK_BACK && r->deliveries > 0 && q->state->assignments.count == 0
-               ? (int64_t)r->sequence_base
-               : 0;
+    const struct range *ready = first_leasable(q, level);
+    /* The backlog below this offset comes first. */
+    const int64_t end = ready == NULL ? INT64_MAX : rank_is_back(ready) ? (int64_t)ready->sequence_base : 0;
+    if (q->state->next[level] < end && capacity_for(q, purpose) > 0) {
+        if (ready == NULL && purpose == TO_LEASE && q->timer.is_behind) {
+            await_timer(q);
+            return false;
+        }
+        if (find_at_cursor(q, level, purpose, run) && run->range.first < end) {
+            run->limit = min_i64(run->limit, end);
+            return true;
+        }
+        if (end < INT64_MAX && q->is_waiting)
+            return false;
+        ready = first_leasable(q, level); /* The cursor may have passed a range that awaited it. */
+    }
+    return ready != NULL && find_in_range(q, ready, run);
 }
 
 static bool find_by_priority(struct served_queue *q, enum purpose purpose, struct run *run)
@@ -551,30 +567,15 @@ static bool find_by_priority(struct served_queue *q, enum purpose purpose, struc
     if (purpose == TO_LEASE && timer_is_bypassed(q) &&
         !env_sabotaged(q->leader->log->env, SABOTAGE_IGNORED_DELAY_REORDERS))
         return !q->is_waiting && find_by_offset(q, run) && may_take(q, purpose, run);
-    BACKLOG_FOR_EACH_LEVEL (level, q) {
-        if (q->is_waiting)
+    struct range held = {0};
+    enum rank_verdict verdict = RANK_UNDECIDED;
+    BACKLOG_FOR_EACH_LEVEL (level, q)
+        if (q->is_waiting || (find_in_level(q, level, purpose, run) &&
+                              (verdict = ranks_judge(q, &run->range, &held)) != RANK_UNDECIDED))
             break;
-        const struct range *ready = first_leasable(q, level);
-        const int64_t end = ready != NULL ? preceding_end(q, ready) : INT64_MAX;
-        if (q->state->next[level] < end && capacity_for(q, purpose) > 0) {
-            if (ready == NULL && purpose == TO_LEASE && q->timer.is_behind) {
-                await_timer(q);
-                return false;
-            }
-            /* The first key has no assignment yet, but a ready range may have an earlier message of it. */
-            if (find_at_cursor(q, level, purpose, run) && run->range.first < end &&
-                (ready == NULL || affinity_key(q, &run->record) == 0)) {
-                run->limit = min_i64(run->limit, end);
-                return may_take(q, purpose, run);
-            }
-            if (end < INT64_MAX && q->is_waiting)
-                return false;
-            ready = first_leasable(q, level); /* The cursor may have passed a range that awaited it. */
-        }
-        if (ready != NULL)
-            return find_in_range(q, ready, run) && may_take(q, purpose, run);
-    }
-    return false;
+    return (verdict == RANK_HEAD_WINS ||
+            (held.deliveries > 0 && !q->is_waiting && find_in_level(q, held.level, purpose, run))) &&
+           may_take(q, purpose, run);
 }
 
 void run_add(struct served_queue *q, struct run *run)
@@ -826,10 +827,11 @@ bool backlog_find(struct served_queue *q, const struct range *after, struct run 
     return false;
 }
 
-bool backlog_find_returned(struct served_queue *q, struct run *run)
+bool backlog_find_returned(struct served_queue *q, bool includes_back, struct run *run)
 {
     const struct range *r;
-    while ((r = range_set_first(&q->state->open, RANGES_RETURNED)) != NULL && find_in_range(q, r, run)) {
+    while ((r = range_set_first(&q->state->open, RANGES_RETURNED)) != NULL &&
+           (includes_back || !rank_is_back(r)) && find_in_range(q, r, run)) {
         if (!backlog_is_stale(q, &run->record))
             return true;
         expire_run(q, run, backlog_is_stale);

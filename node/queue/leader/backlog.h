@@ -37,7 +37,7 @@ unsigned backlog_level_below(const struct served_queue *q, unsigned level);
  * and the key of `after` comes first. */
 bool backlog_find(struct served_queue *q, const struct range *after, struct run *run);
 /* Works like backlog_find for the messages that only later visibility timeouts of their key block. */
-bool backlog_find_returned(struct served_queue *q, struct run *run);
+bool backlog_find_returned(struct served_queue *q, bool includes_back, struct run *run);
 /* Finds the message that `drop-head` removes next. */
 bool backlog_find_oldest(struct served_queue *q, struct run *run);
 void run_add(struct served_queue *q, struct run *run);

@@ -147,9 +147,7 @@ static bool is_in_use(const struct served_queue *q)
 {
     bool has_poll =
         q->take_count > 0 || !list_empty(&q->holders->polling) || !list_empty(&q->holders->awaiting);
-    /* In RabbitMQ, an unacknowledged message keeps only a quorum queue. */
-    bool has_lease =
-        q->state->open.messages_in[MESSAGE_LEASED] > 0 && q->settings.amqp_type != AMQP_TYPE_CLASSIC;
+    bool has_lease = q->state->open.messages_in[MESSAGE_LEASED] > 0 && !q->profile.expires_with_leases;
     return q->state->consumers.count > 0 ||
            ((has_poll || has_lease) && !is_sabotaged(q, SABOTAGE_ONLY_REQUESTS_ARE_USE));
 }

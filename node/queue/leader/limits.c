@@ -435,8 +435,8 @@ static void drop_head(struct served_queue *q)
  * overflow in every order is dropped. */
 void limits_drop_requeued(struct served_queue *q)
 {
-    if (q->settings.amqp_type != AMQP_TYPE_CLASSIC || q->settings.overflow != OVERFLOW_DROP_HEAD ||
-        !limits_are_set(q) || q->state->open.returned == 0)
+    if (!q->profile.drops_returned || q->settings.overflow != OVERFLOW_DROP_HEAD || !limits_are_set(q) ||
+        q->state->open.returned == 0)
         return;
     const int64_t demand = (int64_t)dispatch_demand(q);
     const int64_t others = demand - 1 + max_i64(0, limits_counted_end(q) - q->leader->fresh_end);
@@ -454,7 +454,7 @@ void limits_drop_requeued(struct served_queue *q)
  */
 static bool ends_with_returned(const struct served_queue *q)
 {
-    return q->settings.amqp_type == AMQP_TYPE_CLASSIC && q->settings.auto_delete && q->partitions <= 1 &&
+    return q->profile.drops_returned && q->settings.auto_delete && q->partitions <= 1 &&
            q->state->open.returned > 0 &&
            (q->state->flags & (QUEUE_HAD_CONSUMER | QUEUE_REDECLARED)) == QUEUE_HAD_CONSUMER &&
            !inactivity_has_consumers(q);

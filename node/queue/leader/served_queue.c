@@ -28,7 +28,6 @@
 #include "node/queue/leader/unused.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
-#include "proto/queue/policy.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -71,7 +70,7 @@ static const struct queue_state *create_state(struct leader *l, const struct que
 static void apply_settings(struct served_queue *q, const struct queue_meta *meta)
 {
     q->changed = meta->changed;
-    q->rules = meta->management.rules | policy_implied_rules(&meta->settings);
+    q->profile = queue_profile_of(&meta->management, &meta->settings);
     q->created_ms = meta->created_ms;
     const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
     q->pace.owner = turn_owner_of(metadata_account(runtime->metadata(runtime->data), meta->user));

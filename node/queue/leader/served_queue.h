@@ -8,6 +8,7 @@
 #include "node/env/work/pace.h"
 #include "node/queue/leader/leader.h"
 #include "node/security/fair_pool.h"
+#include "proto/queue/profile.h"
 #include "proto/util/minmax.h"
 
 enum {
@@ -90,7 +91,7 @@ struct served_queue {
     int64_t created_ms;             /* Likewise. */
     uint32_t partitions;            /* The number of the queue's logs. */
     bool is_inbox;
-    uint32_t rules;               /* Bits of enum rule. */
+    struct queue_profile profile;
     struct record_cache *records; /* One of the leader's. */
     /* The highest cursor when the settings were applied. It can be beyond the stable offset if the queue has
      * read uncommitted records, or if retention has deleted the start of an open transaction. */
@@ -160,7 +161,7 @@ struct served_queue {
 
 static inline bool served_queue_has(const struct served_queue *q, enum rule rule)
 {
-    return (q->rules & (uint32_t)rule) != 0;
+    return (q->profile.rules & (uint32_t)rule) != 0;
 }
 
 static inline bool served_queue_is_subscribed(const struct served_queue *q)

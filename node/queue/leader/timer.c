@@ -3,6 +3,7 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/ranks.h"
 #include "node/queue/leader/totals.h"
 
 /* The timer stops while a queue has this many ready messages in open ranges. */
@@ -158,7 +159,13 @@ static bool needs_more(const struct served_queue *q)
     bool needs_all = limits_are_set(q) || q->state->levels > 1 ||
                      range_set_first(&q->state->open, RANGES_RELOCATED) != NULL;
     uint64_t window = needs_all ? WIDE_READY_WINDOW : READY_WINDOW;
-    return q->state->open.messages_in[MESSAGE_READY] < window && served_queue_capacity(q) > 0;
+    if (served_queue_capacity(q) == 0)
+        return false;
+    if (q->state->open.messages_in[MESSAGE_READY] < window)
+        return true;
+    /* Messages that keep failing may fill the window. */
+    const struct range *first = range_set_first(&q->state->open, RANGES_READY);
+    return first != NULL && rank_is_back(first) && q->state->levels == 1;
 }
 
 /* Returns the number of deferred records that end with a step that has found `count` of them, and accounts

@@ -17,6 +17,7 @@
 #include "proto/amqp/policy.h"
 #include "proto/partitioner.h"
 #include "proto/queue/policy.h"
+#include "proto/queue/profile.h"
 #include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -270,7 +271,7 @@ static bool readmits_exhausted(const void *data, const char *queue)
 {
     const struct vhost_view *view = data;
     const struct queue_meta *q = metadata_queue(view->metadata, view->vhost, queue);
-    return q == NULL || policy_readmits_exhausted(&q->settings);
+    return q == NULL || !queue_profile_of(&q->management, &q->settings).bars_exhausted;
 }
 
 /* Returns VISIT_ROUTED, unless the queue cannot take the message yet. */

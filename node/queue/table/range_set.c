@@ -44,7 +44,7 @@ static int compare(enum range_order order, const struct range *a, const struct r
         result = holder_id_compare(&a->holder, &b->holder);
     else if (order == RANGES_READY && a->level != b->level)
         result = COMPARE(a->level, b->level);
-    else if (order == RANGES_READY || order == RANGES_BY_TIME)
+    else if (order == RANGES_READY || order == RANGES_RETURNED || order == RANGES_BY_TIME)
         result = COMPARE(a->time_ms, b->time_ms);
     return result != 0 ? result : COMPARE(a->first, b->first);
 }

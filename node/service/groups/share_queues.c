@@ -1,11 +1,12 @@
 /* Finds and creates the queues of share groups; see share_queues.h. */
-#include "node/partition/partition.h"
 #include "node/service/groups/share_queues.h"
+#include "node/partition/partition.h"
 #include "node/service/groups/share_settings.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/router.h"
 #include "proto/error.h"
+#include "proto/queue/profile.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -113,7 +114,7 @@ static int create_queue(struct definition_op *op, const char *group, const char 
                                            .name = op->name,
                                            .settings = settings.items,
                                            .setting_count = settings.count,
-                                           .management = {.manager = "share-group"}};
+                                           .management = {.manager = SHARE_GROUP_MANAGER}};
     return op_create_queue(op);
 }
 

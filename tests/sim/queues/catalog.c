@@ -2,6 +2,7 @@
 #include "tests/sim/queues/catalog.h"
 #include "node/cluster/cluster.h"
 #include "proto/queue/policy.h"
+#include "proto/queue/profile.h"
 #include "proto/util/memory.h"
 #include "tests/sim/api/lease_clients.h"
 #include "tests/sim/api/liveness.h"
@@ -69,7 +70,7 @@ static struct definition *add_definition(struct catalog *c, const struct queue_m
     *d = (struct definition){.id = q->id,
                              .storage = q->storage,
                              .settings = q->settings,
-                             .rules = q->management.rules | policy_implied_rules(&q->settings),
+                             .rules = queue_profile_of(&q->management, &q->settings).rules,
                              .color = digit != NULL ? *digit - '0' : -1};
     snprintf(d->name, sizeof(d->name), "%s", q->name);
     snprintf(d->dead_letter_queue, sizeof(d->dead_letter_queue), "%.*s", SIM_QUEUE_NAME_SIZE - 1, target);

@@ -482,6 +482,8 @@ void rig_define(struct rig *r, uint64_t queue_id, const char *settings)
         *value = '\0';
         if (strcmp(item, "rules") == 0)
             assert_true(rules_parse(value + 1, &q->meta.management.rules));
+        else if (strcmp(item, "manager") == 0)
+            q->meta.management.manager = value + 1;
         else
             set[count++] = (struct queue_setting){item, value + 1};
     }

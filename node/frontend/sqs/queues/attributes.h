@@ -4,8 +4,8 @@
 #define FRONTEND_SQS_QUEUES_ATTRIBUTES_H
 
 #include "node/service/queues/definitions/definitions.h"
+#include "proto/queue/profile.h"
 
-#define SQS_MANAGER                         "sqs"
 #define SQS_ATTRIBUTE_CONTENT_DEDUPLICATION SQS_MANAGER ".ContentBasedDeduplication"
 #define SQS_ATTRIBUTE_DEDUPLICATION_SCOPE   SQS_MANAGER ".DeduplicationScope"
 #define SQS_ATTRIBUTE_RECEIVE_WAIT          SQS_MANAGER ".ReceiveMessageWaitTimeSeconds"

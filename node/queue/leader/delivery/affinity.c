@@ -12,6 +12,7 @@
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/queue/leader/delivery/search.h"
+#include "node/queue/leader/ranks.h"
 #include <inttypes.h>
 
 /* Limits on the entries of sticky keys. The second applies while the table is full. */
@@ -169,8 +170,9 @@ struct holder *affinity_target(const struct served_queue *q, struct holder *h,
 
 bool affinity_may_overtake(const struct served_queue *q, const struct run *head)
 {
-    return head->is_open && affinity_key(q, &head->record) != 0 && !q->settings.ordered_by_key &&
-           served_queue_has(q, RULE_REDELIVERS_IN_ORDER);
+    return affinity_key(q, &head->record) != 0 && !q->settings.ordered_by_key &&
+           ((head->is_open && served_queue_has(q, RULE_REDELIVERS_IN_ORDER)) ||
+            ranks_first_at_back(&q->state->open, head->range.level) != NULL);
 }
 
 bool affinity_allows_take(const struct served_queue *q, const struct run *run)

@@ -128,11 +128,11 @@ bool dispatch_may_add_lease(const struct served_queue *q)
     return in_flight_allowance(q) > 0;
 }
 
-/* Returned messages precede the backlog, but do not interrupt the run of a key. */
+/* Returned messages precede the backlog unless they are at the back, but do not interrupt a key's run. */
 static bool find_run(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
 {
-    return (is_visibility && after == NULL && backlog_find_returned(q, run)) || backlog_find(q, after, run) ||
-           (is_visibility && after != NULL && backlog_find_returned(q, run));
+    return (is_visibility && after == NULL && backlog_find_returned(q, false, run)) ||
+           backlog_find(q, after, run) || (is_visibility && backlog_find_returned(q, true, run));
 }
 
 static bool may_lease(struct served_queue *q)

@@ -37,7 +37,7 @@ static uint32_t error_size(const char *error)
 bool leases_drops_dead(const struct served_queue *q, enum death_reason reason)
 {
     return q->leader->has_current_settings && queue_drops_dead(&q->settings, reason) &&
-           !queue_advises_dead(q->rules, reason);
+           !queue_advises_dead(q->profile.rules, reason);
 }
 
 void leases_dead_letter(struct served_queue *q, const struct range *range, enum death_reason reason,
@@ -73,23 +73,6 @@ static int64_t backoff_ms(const struct queue_settings *s, uint32_t attempt)
     return min_i64(delay_ms, s->backoff_max_ms);
 }
 
-/* RULE_REDELIVERS_IN_ORDER follows the order in which the messages have become ready again. Ready ranges
- * sort by time and then by offset, so the rank takes the place of the time, and rises only if it must. */
-static int64_t ready_rank(const struct served_queue *q, const struct range *range)
-{
-    if (!served_queue_has(q, RULE_REDELIVERS_IN_ORDER) || range->deliveries == 0 ||
-        env_sabotaged(q->leader->log->env, SABOTAGE_REDELIVERED_BY_OFFSET))
-        return 0;
-    const bool is_back = range->time_ms == RANK_BACK;
-    const int64_t lowest = is_back ? RANK_BACK : 1;
-    const struct range *last = range_set_previous(
-        &q->state->open, RANGES_READY,
-        &(struct range){.level = range->level, .time_ms = is_back ? INT64_MAX : RANK_UNSENT});
-    if (last == NULL || last->level != range->level || (is_back && last->time_ms < lowest))
-        return lowest;
-    return last->time_ms + (range->first < last->first);
-}
-
 /* Takes back the delivery of a ready range. It keeps its turn, which for a new message follows the
  * redeliveries. */
 static void put_back_unsent(struct served_queue *q, struct range range)
@@ -117,7 +100,7 @@ static void make_delayed(struct served_queue *q, struct range *range, int64_t de
 static void put_back(struct served_queue *q, struct range range, int64_t delay_ms)
 {
     if (delay_ms <= 0)
-        range.time_ms = ready_rank(q, &range);
+        range.time_ms = ranks_next(q, &range);
     else
         make_delayed(q, &range, delay_ms);
     if (env_sabotaged(q->leader->log->env, SABOTAGE_KEY_FREED_ON_RETRY))
@@ -162,7 +145,7 @@ static void back_off(struct served_queue *q, struct range range, uint32_t attemp
 static void requeue(struct served_queue *q, struct range range, int64_t delay_ms, enum queue_backoff_on event)
 {
     enum queue_backoff_on on = q->settings.backoff_on;
-    if (delay_ms < 0 && (on == event || on == BACKOFF_ON_ALL))
+    if (delay_ms < 0 && delay_ms != RELEASE_WITHOUT_DELAY && (on == event || on == BACKOFF_ON_ALL))
         back_off(q, range, event == BACKOFF_ON_FAILED ? range.failures : range.deliveries);
     else
         put_back(q, range, delay_ms);
@@ -220,6 +203,18 @@ static void fail(struct served_queue *q, struct range range, int64_t delay_ms, c
     requeue(q, range, delay_ms, BACKOFF_ON_FAILED);
 }
 
+/* Returns a ready range from its lease, with the consequences that the profile has for this way. */
+static void give_back(struct served_queue *q, struct range range, enum return_way way, int64_t delay_ms,
+                      const char *error)
+{
+    if (way != RETURN_RELEASE || delay_ms != 0)
+        ranks_choose_end(q, &range, way);
+    if (way == RETURN_RELEASE || (way == RETURN_LOSS && q->profile.forgives_loss))
+        requeue(q, range, delay_ms, BACKOFF_ON_RELEASED);
+    else
+        fail(q, range, delay_ms, error, way == RETURN_RETRY);
+}
+
 const struct range *leases_of(const struct served_queue *q, const struct holder_id *holder, int64_t offset)
 {
     const struct range *r = range_set_seek(&q->state->open, RANGES_BY_HOLDER,
@@ -227,17 +222,11 @@ const struct range *leases_of(const struct served_queue *q, const struct holder_
     return r != NULL && holder_id_compare(&r->holder, holder) == 0 ? r : NULL;
 }
 
-static void fail_lease(struct served_queue *q, const struct range *lease, const char *error)
-{
-    fail(q, range_in_state(lease, lease->first, lease->end, MESSAGE_READY), 0, error, false);
-}
-
 void leases_abort(struct served_queue *q, const struct range *lease)
 {
-    if (attempt_is_excusable(q->settings.max_attempts, lease->failures))
-        put_back(q, range_in_state(lease, lease->first, lease->end, MESSAGE_READY), 0);
-    else
-        fail_lease(q, lease, "the transaction was aborted");
+    const bool is_excused = attempt_is_excusable(q->settings.max_attempts, lease->failures);
+    give_back(q, range_in_state(lease, lease->first, lease->end, MESSAGE_READY),
+              is_excused ? RETURN_RELEASE : RETURN_EXPIRY, 0, "the transaction was aborted");
 }
 
 /* A prepared lease stays until its marker, which then returns it to the queue instead of its holder. */
@@ -275,10 +264,9 @@ void leases_revoke(struct served_queue *q, const struct holder_id *holder)
     for (size_t i = 0; i < count && (r = leases_of(q, holder, revoked[i].offset)) != NULL; i++) {
         if (r->prepared_by != 0)
             disown(q, *r);
-        else if (served_queue_has(q, RULE_FORGIVES_DISCONNECTS))
-            put_back(q, range_in_state(r, r->first, r->end, MESSAGE_READY), 0);
         else
-            fail_lease(q, r, "the consumer disconnected");
+            give_back(q, range_in_state(r, r->first, r->end, MESSAGE_READY), RETURN_LOSS, 0,
+                      "the consumer disconnected");
         plan_checkpoint(&q->leader->plan);
     }
     bytes_close(&list);
@@ -365,13 +353,14 @@ void leases_expire(struct served_queue *q)
         } else if (is_detached(r) && r->is_visibility && is_exhausted(q, (int64_t)r->failures + 1)) {
             begin_grace(q, ready);
         } else if (r->state == MESSAGE_LEASED) {
-            fail(q, ready, DELAY_FROM_SETTINGS, "the lease expired", false);
+            give_back(q, ready, RETURN_EXPIRY, DELAY_FROM_SETTINGS, "the lease expired");
             holders_report_expiry(q, &holder, &ready);
         } else {
             ready.holder = holder;
             /* A delayed message that a relocation has opened keeps its place among those of the timer. */
             bool is_in_due_order = r->relocated_by != 0 && r->deliveries == 0 && !q->settings.ordered_by_key;
-            ready.time_ms = is_in_due_order ? r->time_ms : ready_rank(q, &ready);
+            ranks_choose_end(q, &ready, RETURN_WAIT);
+            ready.time_ms = is_in_due_order ? r->time_ms : ranks_next(q, &ready);
             PLAN(q, OPERATION_PUT, .range = ready);
         }
         plan_checkpoint(&q->leader->plan);
@@ -417,36 +406,19 @@ static void extend(struct served_queue *q, const struct settling *s, struct rang
     PLAN(q, OPERATION_PUT, .range = lease);
 }
 
-/* As in RabbitMQ, a quorum queue without a delivery limit puts a requeued message last, because a poison
- * message would block it forever. The order of a key takes precedence. A router that gives up its leases
- * releases them with a delay of 0. */
-static bool requeues_at_back(const struct served_queue *q, const Flotilla__QueueSettlement *s,
-                             const struct range *lease)
-{
-    return (s->outcome == OUTCOME_RETRY || s->outcome == OUTCOME_UNRESPONSIVE ||
-            (s->outcome == OUTCOME_RELEASE && s->delay_ms < 0)) &&
-           q->settings.amqp_type == AMQP_TYPE_QUORUM && q->settings.max_attempts == QUEUE_NO_LIMIT &&
-           !served_queue_has(q, RULE_NUMBERS_DELIVERIES) && !lease->is_visibility &&
-           !q->settings.ordered_by_key && lease->affinity_hash == 0;
-}
-
 static void end_lease(struct served_queue *q, const struct settling *s, const struct range *lease)
 {
     struct range range = range_in_state(lease, lease->first, lease->end, MESSAGE_READY);
     range.holder = *s->holder;
-    if (requeues_at_back(q, s->settlement, lease)) {
-        range.time_ms = RANK_BACK;
-        range.sequence_base = (uint64_t)served_queue_end(q);
-    }
     switch (s->settlement->outcome) {
     case OUTCOME_RETRY:
     case OUTCOME_UNRESPONSIVE:
         range.is_visibility = lease->is_visibility;
-        fail(q, range, s->settlement->delay_ms, s->settlement->error,
-             s->settlement->outcome == OUTCOME_RETRY);
+        give_back(q, range, s->settlement->outcome == OUTCOME_RETRY ? RETURN_RETRY : RETURN_EXPIRY,
+                  s->settlement->delay_ms, s->settlement->error);
         break;
     case OUTCOME_RELEASE:
-        requeue(q, range, s->settlement->delay_ms, BACKOFF_ON_RELEASED);
+        give_back(q, range, RETURN_RELEASE, s->settlement->delay_ms, NULL);
         break;
     case OUTCOME_DEAD:
         give_up(q, range, DEATH_REJECTED, s->settlement->error);

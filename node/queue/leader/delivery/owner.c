@@ -128,10 +128,10 @@ int owner_check_attach(const struct served_queue *q, const struct holder *h,
 /* Prefers the recorded owner, so that an election does not change the active consumer. */
 static bool takes_precedence(const struct served_queue *q, const struct holder *a, const struct holder *b)
 {
-    if (a->priority != b->priority)
+    const bool has_owner = is_recorded(q, a) || is_recorded(q, b);
+    if (a->priority != b->priority && !(has_owner && q->profile.keeps_active_consumer))
         return a->priority > b->priority;
-    return is_recorded(q, a) != is_recorded(q, b) ? is_recorded(q, a)
-                                                  : a->candidate.arrival < b->candidate.arrival;
+    return has_owner ? is_recorded(q, a) : a->candidate.arrival < b->candidate.arrival;
 }
 
 static int compare_spread(const void *left, const void *right)

@@ -1,11 +1,13 @@
 /* A search has a lane for each priority level, with three sources of candidates:
  *
- *      offered    offsets to examine: ready ranges, records that have become due, and parked ones whose key
- * has changed parked     matching messages whose key keeps them from the holders that have asked position the
- * rest of the backlog
+ * - offered: offsets to examine, which are ready ranges, records that have become due, and parked ones whose
+ *   key has changed;
+ * - parked: matching messages that are at the back, or whose key keeps them from the holders that have asked;
+ * - position: the rest of the backlog.
  *
- * The first two are served in offset order, and before the third. A candidate is only a hint, which is
- * checked against the queue's state, and dropped when its message has been taken. */
+ * The first two are served in offset order, and before the third, but those at the back only in their turn. A
+ * candidate is only a hint, which is checked against the queue's state, and dropped when its message has been
+ * taken. */
 #include "node/queue/leader/delivery/search.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
@@ -13,6 +15,7 @@
 #include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/correlations.h"
 #include "node/queue/leader/filter.h"
+#include "node/queue/leader/ranks.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/timer.h"
 #include "node/selector/selector.h"
@@ -42,7 +45,8 @@ struct lane {
     bool lacks_capacity; /* It has stopped at a match that the queue could not open. */
     struct offset_set offered;
     /* Ranges of one message, with its key hash. The first of a key is leased to the holder that it waits for.
-     * It is ready if it waits for a lease or a back-off to end, as are the later ones. */
+     * It is ready if it waits for a lease or a back-off to end, as are the later ones. One at the back is
+     * ready too, and has its rank. */
     struct range_set parked;
 };
 
@@ -92,6 +96,8 @@ struct quest {
     bool may_redirect;
     struct run *run;
     unsigned level;
+    int64_t examined_end; /* The lane has no open candidate below this offset that it has not examined. */
+    bool is_turn;         /* The message at the back that is being examined comes next. */
 };
 
 enum verdict {
@@ -303,16 +309,18 @@ static void drop(struct served_queue *q, struct search *s, unsigned level, int64
     struct lane *lane = s->lanes[level];
     offset_set_remove(&lane->offered, first, end);
     for (const struct range *r; (r = range_set_from(&lane->parked, first)) != NULL && r->first < end;) {
-        uint64_t key = r->key_hash;
-        range_set_remove(&lane->parked, r->first, r->end);
-        s->parked--;
-        q->searches->parked--;
+        const uint64_t key = r->key_hash;
+        const int64_t from = max_i64(r->first, first), to = min_i64(r->end, end);
+        range_set_remove(&lane->parked, from, to);
+        s->parked -= (uint64_t)(to - from);
+        q->searches->parked -= (uint64_t)(to - from);
         offer_key(q, s, level, key);
     }
 }
 
-/* `target` may be NULL. */
-static enum verdict park(struct quest *u, uint64_t key, int64_t offset, const struct holder *target)
+/* `target` may be NULL, and so may `back`, which is the message's open range. */
+static enum verdict park(struct quest *u, uint64_t key, int64_t offset, const struct holder *target,
+                         const struct range *back)
 {
     struct searches *all = u->q->searches;
     struct range_set *parked = &lane_of(u->q, u->s, u->level)->parked;
@@ -331,6 +339,11 @@ static enum verdict park(struct quest *u, uint64_t key, int64_t offset, const st
                           .key_hash = key};
     if (target != NULL)
         range.holder = target->id;
+    if (back != NULL) {
+        range.time_ms = back->time_ms;
+        range.sequence_base = back->sequence_base;
+        range.deliveries = back->deliveries;
+    }
     range_set_put(parked, &range);
     return PARKED;
 }
@@ -524,10 +537,14 @@ static enum verdict claim(struct quest *u, int64_t offset, const struct range *o
     bool is_stale = backlog_is_stale(q, record);
     const struct range *earlier = key != 0 ? first_of_key(&lane->parked, key) : NULL;
     if (!is_stale && earlier != NULL && earlier->first < offset)
-        return park(u, key, offset, NULL);
+        return park(u, key, offset, NULL, NULL);
+    /* Beyond the limit on parked messages, it is served in its place by offset. */
+    if (!is_stale && open != NULL && rank_is_back(open) && !u->is_turn &&
+        park(u, key, offset, NULL, open) == PARKED)
+        return PARKED;
     u->target = affinity_target(q, u->holder, record, offset);
     if (!is_stale && (!accepts(u, u->target) || overtakes_parked(u, lane, offset)))
-        return park(u, key, offset, u->target);
+        return park(u, key, offset, u->target, NULL);
     /* Parked messages may have all the capacity, and wait for this one or a later one. It may therefore
      * exceed the limit by one. */
     bool unblocks = u->s->parked > 0 && q->state->open.messages_in[MESSAGE_LEASED] == 0 &&
@@ -614,6 +631,7 @@ static enum verdict find_among_candidates(struct quest *u, struct lane *lane)
         const struct range *parked = parked_for(lane, u->holder, from);
         int64_t offset = max_i64(offset_set_from(&lane->offered, from).first, from);
         offset = parked != NULL ? min_i64(offset, parked->first) : offset;
+        u->examined_end = offset;
         if (offset == INT64_MAX)
             return has_stopped ? STOPPED : PASSED;
         enum verdict verdict = examine(u, offset, &end);
@@ -670,6 +688,34 @@ static enum verdict find_in_lane(struct quest *u)
     return verdict;
 }
 
+/* Returns the first parked message at the back that cannot overtake an earlier one of its key, or NULL. */
+static const struct range *first_at_back(const struct quest *u, const struct lane *lane)
+{
+    const struct range *r = lane != NULL ? ranks_first_at_back(&lane->parked, 0) : NULL;
+    while (r != NULL && r->key_hash != 0 && r->first > u->examined_end)
+        r = range_set_next(&lane->parked, RANGES_READY, r);
+    return r;
+}
+
+static bool find_in_level(struct quest *u, unsigned level)
+{
+    struct served_queue *q = u->q;
+    for (u->level = level;;) {
+        const bool is_found = find_in_lane(u) == FOUND;
+        const struct range *back = first_at_back(u, u->s->lanes[level]);
+        if (back == NULL || q->is_waiting || (is_found && !ranks_precedes(q, back, &u->run->range)))
+            return is_found;
+        int64_t offset = back->first, end;
+        u->is_turn = true;
+        const enum verdict verdict = examine(u, offset, &end);
+        u->is_turn = false;
+        if (verdict == FOUND || verdict == STOPPED)
+            return verdict == FOUND;
+        if (verdict == PASSED)
+            drop(q, u->s, level, offset, end);
+    }
+}
+
 static struct holder *find_behind_head(struct quest *u)
 {
     struct served_queue *q = u->q;
@@ -678,9 +724,13 @@ static struct holder *find_behind_head(struct quest *u)
     if (!q->searches->has_moved_cursors && q->state->levels > 1)
         backlog_move_cursors(q);
     q->searches->has_moved_cursors = true;
-    for (u->level = q->state->levels; u->level-- > 0 && !q->is_waiting;)
-        if (find_in_lane(u) == FOUND)
-            return u->target;
+    struct range held = {0};
+    enum rank_verdict verdict = RANK_UNDECIDED;
+    for (unsigned level = q->state->levels; level-- > 0 && !q->is_waiting && verdict == RANK_UNDECIDED;)
+        if (find_in_level(u, level))
+            verdict = ranks_judge(q, &u->run->range, &held);
+    if (verdict == RANK_HEAD_WINS || (held.deliveries > 0 && !q->is_waiting && find_in_level(u, held.level)))
+        return u->target;
     s->is_exhausted = true;
     if (s->full != NULL && s->full->offered.runs < offered_runs_limit(q))
         return_soon(q, s);

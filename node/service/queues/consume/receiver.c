@@ -11,6 +11,7 @@
 #include "node/service/queues/consume/receiver_internal.h"
 #include "proto/queue/attempts.h"
 #include "proto/queue/policy.h"
+#include "proto/queue/profile.h"
 #include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdio.h>
@@ -483,7 +484,7 @@ static void follow_queue(struct receiver *r, const struct queue_meta *q)
     r->owner.lease_ms = lease_ms;
     r->owner.max_attempts = q->settings.max_attempts;
     r->owner.redelivers_in_order =
-        ((q->management.rules | policy_implied_rules(&q->settings)) & RULE_REDELIVERS_IN_ORDER) != 0;
+        (queue_profile_of(&q->management, &q->settings).rules & RULE_REDELIVERS_IN_ORDER) != 0;
 
     for (struct queue_log_ref log; queue_logs_add(&r->logs, router_metadata(r->owner.router), q, &log);) {
         r->holders = memory_realloc(r->holders, r->logs.count * sizeof *r->holders);

@@ -3,6 +3,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queues/consume/lease_client.h"
 #include "node/session/pools.h"
+#include "proto/queue/profile.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -231,9 +232,9 @@ static bool is_valid(const struct queue_router *r, const struct lease_settlement
                                      : NULL;
     bool is_too_long =
         s->delay_ms > LEASE_MAX_MS && (q == NULL || (q->management.rules & RULE_ALLOWS_LONG_LEASES) == 0);
-    return s->outcome >= OUTCOME_DONE && s->outcome < OUTCOME_UNSENT && s->delay_ms >= LEASE_FROM_SETTINGS &&
-           (s->outcome != OUTCOME_EXTEND || !is_too_long) && s->ref.message.offset >= 0 &&
-           s->ref.message.delivery > 0;
+    return s->outcome >= OUTCOME_DONE && s->outcome < OUTCOME_UNSENT &&
+           s->delay_ms >= RELEASE_WITHOUT_DELAY && (s->outcome != OUTCOME_EXTEND || !is_too_long) &&
+           s->ref.message.offset >= 0 && s->ref.message.delivery > 0;
 }
 
 int lease_settle(const struct session *session, const struct lease_settlement *settlement, lease_cb done,
