@@ -532,7 +532,8 @@ static void reject(struct queue_engine *e, struct queue_peer from, const Flotill
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVED;
         frame.moved = &moved;
         recipient_send(&to, e->replica.runtime, request->move->source_log_id, &frame, NULL, 0);
-    } else if (request->body_case == FLOTILLA__QUEUE_FRAME__BODY_CREDIT) {
+    } else if (request->body_case == FLOTILLA__QUEUE_FRAME__BODY_CREDIT ||
+               request->body_case == FLOTILLA__QUEUE_FRAME__BODY_WAIT) {
         Flotilla__QueueDetached detached = FLOTILLA__QUEUE_DETACHED__INIT;
         detached.error = error == ERR_UNKNOWN_QUEUE ? error : ERR_NOT_LEADER;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_DETACHED;

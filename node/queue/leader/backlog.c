@@ -641,19 +641,28 @@ static bool has_expired(const struct served_queue *q, const struct head *head)
     return is_own || leader_may_discard(q->leader);
 }
 
-static bool record_has_expired(const struct served_queue *q, const struct cached_record *record)
+static bool is_instant(const struct served_queue *q, int64_t ttl_ms)
 {
-    struct head head = head_of(record);
-    return has_expired(q, &head);
+    return ttl_ms == 0 || q->settings.ttl_ms == 0;
 }
 
+static bool must_expire(const struct served_queue *q, const struct head *head)
+{
+    return !((q->awaits_claims || q->is_dispatching) && is_instant(q, head->ttl_ms)) && has_expired(q, head);
+}
+
+static bool record_must_expire(const struct served_queue *q, const struct cached_record *record)
+{
+    struct head head = head_of(record);
+    return must_expire(q, &head);
+}
+
+/* A lifetime of 0 allows a delivery to the consumers that wait when the message becomes ready. */
 bool backlog_is_stale(const struct served_queue *q, const struct cached_record *record)
 {
-    /* A lifetime of 0 allows a delivery in the pass in which the message becomes ready. */
-    bool is_fresh =
-        record->run.first_offset >= q->leader->fresh_end || record->facts.due_ms > q->last_pass_ms;
-    bool is_instant = record->facts.ttl_ms == 0 || q->settings.ttl_ms == 0;
-    return !(is_fresh && is_instant) && record_has_expired(q, record);
+    const struct head head = head_of(record);
+    bool is_fresh = head.offset >= q->fresh_end || record->facts.due_ms > q->last_pass_ms;
+    return !(is_fresh && is_instant(q, head.ttl_ms)) && has_expired(q, &head);
 }
 
 static void expire_run(struct served_queue *q, struct run *run,
@@ -670,7 +679,7 @@ static void expire_run(struct served_queue *q, struct run *run,
 /* Returns true if the message at `offset` is known to be alive, and then schedules its expiry. */
 static bool is_known_alive(struct served_queue *q, const struct head *head, int64_t offset)
 {
-    if (head->offset != offset || has_expired(q, head))
+    if (head->offset != offset || must_expire(q, head))
         return false;
     leader_wake_at(q->leader, expiry_ms(q, head));
     return true;
@@ -684,8 +693,8 @@ static void expire_ready(struct served_queue *q, unsigned level)
     while ((r = first_ready(q, level)) != NULL && !is_known_alive(q, head, r->first) &&
            find_in_range(q, r, &run)) {
         *head = head_of(&run.record);
-        if (has_expired(q, head))
-            expire_run(q, &run, record_has_expired);
+        if (must_expire(q, head))
+            expire_run(q, &run, record_must_expire);
     }
 }
 
@@ -698,11 +707,11 @@ static void expire_at_cursor(struct served_queue *q, unsigned level)
     struct run run;
     while (!is_known_alive(q, head, s->next[level]) && move_cursor(q, level, &run.record)) {
         *head = head_of(&run.record);
-        if (!has_expired(q, head))
+        if (!must_expire(q, head))
             continue;
         if (!find_at_cursor(q, level, TO_DEAD_LETTER, &run))
             return;
-        expire_run(q, &run, record_has_expired);
+        expire_run(q, &run, record_must_expire);
     }
 }
 

@@ -115,12 +115,11 @@ static bool is_use(const Flotilla__QueueFrame *frame)
     switch (frame->body_case) {
     case FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE:
         return frame->describe->counts_as_use || frame->describe->is_declaration;
-    case FLOTILLA__QUEUE_FRAME__BODY_WATCH:
-        return !frame->watch->withdraws;
     case FLOTILLA__QUEUE_FRAME__BODY_SETTLE_DETACHED:
         return frame->settle_detached->position == NULL;
     case FLOTILLA__QUEUE_FRAME__BODY_CHECK:
     case FLOTILLA__QUEUE_FRAME__BODY_CREDIT:
+    case FLOTILLA__QUEUE_FRAME__BODY_WAIT:
     case FLOTILLA__QUEUE_FRAME__BODY_DECLINE:
     case FLOTILLA__QUEUE_FRAME__BODY_SETTLE:
     case FLOTILLA__QUEUE_FRAME__BODY_CANCEL:

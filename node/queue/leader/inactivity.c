@@ -81,6 +81,15 @@ const struct holder_id *inactivity_awaited_consumer(const struct served_queue *q
     return NULL;
 }
 
+uint32_t inactivity_count_consumers(const struct served_queue *q)
+{
+    uint32_t count = q->holders->consumers;
+    for (size_t i = 0; q->state->consumers.count > q->holders->consumers && i < q->state->consumers.count;
+         i++)
+        count += is_absent(q, q->state->consumers.items[i]) && !has_exited(q, q->state->consumers.items[i]);
+    return count;
+}
+
 bool inactivity_has_consumers(const struct served_queue *q)
 {
     return q->holders->consumers > 0 || inactivity_awaited_consumer(q) != NULL;
@@ -146,7 +155,7 @@ void inactivity_note_declaration(struct served_queue *q)
 static bool is_in_use(const struct served_queue *q)
 {
     bool has_poll =
-        q->take_count > 0 || !list_empty(&q->holders->polling) || !list_empty(&q->holders->awaiting);
+        !list_empty(&q->line->claiming) || q->line->holders_with_room + q->line->receives_with_room > 0;
     bool has_lease = q->state->open.messages_in[MESSAGE_LEASED] > 0 && !q->profile.expires_with_leases;
     return q->state->consumers.count > 0 ||
            ((has_poll || has_lease) && !is_sabotaged(q, SABOTAGE_ONLY_REQUESTS_ARE_USE));

@@ -178,6 +178,7 @@ static struct served_queue *awaken(struct served_queue *q)
     if (!q->is_dormant)
         return q;
     q->is_dormant = false;
+    q->fresh_end = q->leader->end;
     sorted_set_insert(&q->leader->awake, &q->id, compare_id, q);
     if (q->seen_removals != q->leader->planned_removals) {
         removals_count_missed(q);
@@ -265,7 +266,6 @@ static unsigned records_per_step(const struct leader *l)
 static void plan_queues(struct leader *l, const struct served_queue *only)
 {
     int64_t needed = l->end;
-    bool is_complete = true;
     if (only == NULL)
         check_dormancy(l);
     removals_plan(l);
@@ -275,7 +275,6 @@ static void plan_queues(struct leader *l, const struct served_queue *only)
             served_queue_plan(q, records_per_step(l));
         removals_plan(l); /* The queue may have removed records. */
         limits_store_count(q);
-        is_complete &= !q->is_dispatching;
         const struct range *oldest = range_set_from_record(&q->state->open, 0);
         needed = min_i64(needed, queue_state_lowest_cursor(q->state));
         needed = min_i64(needed, relocation_next_offset(q));
@@ -284,10 +283,6 @@ static void plan_queues(struct leader *l, const struct served_queue *only)
         if (oldest != NULL)
             needed = min_i64(needed, range_first_record(oldest));
     }
-    if (only == NULL)
-        l->planned_end = l->end;
-    if (is_complete && l->planned_end == l->end)
-        l->fresh_end = l->end;
     record_cache_release_below(l->records, needed);
     if (l->uncommitted != NULL)
         record_cache_release_below(l->uncommitted, needed);
@@ -436,7 +431,6 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, const
         l->end = max_i64(l->end, queue_state_highest_cursor(table->queues.items[i]));
     for (size_t i = 0; i < table->queues.count; i++)
         l->has_prepared |= prepared_exist(table->queues.items[i]);
-    l->fresh_end = l->end;
     l->may_have_fences = true;
     retention_inherit(l);
     plan_init(&l->plan, l->log, table);
@@ -566,9 +560,11 @@ void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__Qu
         outputs_push_result(&l->outputs, &sender, l->is_primary ? 0 : ERR_NOT_PRIMARY, NULL);
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_TAKE:
-    case FLOTILLA__QUEUE_FRAME__BODY_WATCH:
     case FLOTILLA__QUEUE_FRAME__BODY_SETTLE_DETACHED:
         takes_receive(q, &sender, frame);
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_WAIT:
+        (frame->wait->is_receive ? takes_receive : holders_receive)(q, &sender, frame);
         break;
     default:
         holders_receive(q, &sender, frame);
@@ -616,8 +612,7 @@ static bool has_clients(const struct leader *l)
 {
     for (size_t i = 0; i < l->queues.count; i++) {
         const struct served_queue *q = l->queues.items[i];
-        if (q->holders->all.count > 0 || !list_empty(&q->takes) || !list_empty(&q->watches) ||
-            !list_empty(&q->requests))
+        if (q->holders->all.count > 0 || q->receives.count > 0 || !list_empty(&q->requests))
             return true;
     }
     return false;

@@ -19,8 +19,6 @@ struct leader {
     struct queue_log *log;
     uint64_t term;
     int64_t end;         /* The queues end here: after the last proposed record, or at an open transaction. */
-    int64_t fresh_end;   /* The records from here on have not been offered to the consumers yet. */
-    int64_t planned_end; /* `end` in the last pass that planned all queues. */
     int64_t now_ms;      /* The log's time in the current pass or request. */
     int64_t age_margin_ms;      /* See partition_age_margin_ms. */
     struct env_timer time_wait; /* Runs until the node knows the cluster time. */

@@ -415,11 +415,22 @@ static bool exceeds(const struct served_queue *q, struct length length)
 
 /* ---- enforcing ---- */
 
+/* Leaves out the messages that are set aside for offers, with the average size. */
+static struct length unclaimed_length(const struct served_queue *q)
+{
+    const struct length ready = ready_length(q);
+    const int64_t rest = max_i64(ready.messages - (int64_t)q->line->set_aside, 0);
+    return q->line->set_aside == 0
+               ? ready
+               : (struct length){rest, rest > 0 ? ready.bytes / ready.messages * rest : 0};
+}
+
 static void drop_head(struct served_queue *q)
 {
     struct run run;
-    while (exceeds(q, ready_length(q)) && leader_may_discard(q->leader) && backlog_find_oldest(q, &run)) {
-        struct length rest = ready_length(q);
+    while (exceeds(q, unclaimed_length(q)) && !line_is_in_grace(q) && leader_may_discard(q->leader) &&
+           backlog_find_oldest(q, &run)) {
+        struct length rest = unclaimed_length(q);
         do {
             rest.messages--;
             rest.bytes -= run.range.body_size;
@@ -439,8 +450,8 @@ void limits_drop_requeued(struct served_queue *q)
         q->state->open.returned == 0)
         return;
     const int64_t demand = (int64_t)dispatch_demand(q);
-    const int64_t others = demand - 1 + max_i64(0, limits_counted_end(q) - q->leader->fresh_end);
-    const struct length ready = ready_length(q);
+    const int64_t others = demand - 1 + max_i64(0, limits_counted_end(q) - q->fresh_end);
+    const struct length ready = unclaimed_length(q);
     struct run run;
     if (demand == 0 || !exceeds(q, (struct length){ready.messages - others, others == 0 ? ready.bytes : 0}) ||
         !leader_may_discard(q->leader) || !backlog_find_oldest(q, &run))
@@ -510,7 +521,7 @@ static int64_t find_overflow(struct served_queue *q, const struct batch_header *
     if (facts == NULL)
         return ERR_INVALID_ARGUMENT;
     release_stable(q);
-    struct length length = ready_length(q);
+    struct length length = unclaimed_length(q);
     length.messages += q->limits->reserved.messages;
     length.bytes += q->limits->reserved.bytes;
     /* A message that a waiting consumer takes immediately is never ready. */
@@ -534,7 +545,7 @@ static int64_t find_overflow(struct served_queue *q, const struct batch_header *
         }
     }
     free(facts);
-    return count;
+    return count > 0 && line_is_in_grace(q) ? ERR_QUEUE_LOADING : count;
 }
 
 int32_t limits_count_fitting(struct served_queue *q, const struct batch_header *header,

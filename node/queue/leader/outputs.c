@@ -199,7 +199,7 @@ void outputs_send_now(struct outputs *outputs, struct output *o)
     Flotilla__QueueStats stats = FLOTILLA__QUEUE_STATS__INIT;
     Flotilla__QueueDeliver deliver = FLOTILLA__QUEUE_DELIVER__INIT;
     Flotilla__QueueLeasesLost lost = FLOTILLA__QUEUE_LEASES_LOST__INIT;
-    Flotilla__QueueAvailable available = FLOTILLA__QUEUE_AVAILABLE__INIT;
+    Flotilla__QueueOffer offer = FLOTILLA__QUEUE_OFFER__INIT;
     Flotilla__QueueDetached detached = FLOTILLA__QUEUE_DETACHED__INIT;
     Flotilla__QueueAdvisory advisory = FLOTILLA__QUEUE_ADVISORY__INIT;
     Flotilla__QueueActive active = FLOTILLA__QUEUE_ACTIVE__INIT;
@@ -216,8 +216,9 @@ void outputs_send_now(struct outputs *outputs, struct output *o)
         lost.ranges = result->lost;
         frame.leases_lost = &lost;
         break;
-    case FLOTILLA__QUEUE_FRAME__BODY_AVAILABLE:
-        frame.available = &available;
+    case FLOTILLA__QUEUE_FRAME__BODY_OFFER:
+        offer.rank = result->rank;
+        frame.offer = &offer;
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_ACTIVE:
         active.is_active = o->is_active;

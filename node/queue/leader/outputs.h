@@ -1,6 +1,6 @@
 /* The frames that the leader sends to routers. Each waits for the commit of the operations that preceded it,
  * so a router never learns of a state that an election can undo. The frames leave in order. Only the
- * results for a reader (delivery/reader.h) leave early. */
+ * results for a reader (delivery/reader.h) and offers leave early. */
 #ifndef QUEUE_LEADER_OUTPUTS_H
 #define QUEUE_LEADER_OUTPUTS_H
 
@@ -27,7 +27,7 @@ void recipient_send(const struct recipient *to, const struct queue_engine_runtim
 struct output {
     struct recipient to;
     Flotilla__QueueFrame__BodyCase kind;
-    Flotilla__QueueResult result; /* Its scalar fields. `result.error` also serves a `detached` frame. */
+    Flotilla__QueueResult result; /* Its scalar fields. They also serve `detached` and `offer`. */
     char *message;                /* Owned; may be NULL. The subject of an advisory. */
     struct queue_stats *stats;    /* Owned; may be NULL. */
     struct bytes verdicts;        /* Or the body of an advisory. */

@@ -164,9 +164,12 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     q->is_inbox = l->log->is_private && meta->storage == QUEUE_ATTACHED;
     q->partitions = partitions > 0 ? partitions : 1;
     q->last_pass_ms = l->now_ms;
+    q->fresh_end =
+        is_new ? l->end : queue_state_lowest_cursor(state); /* An election may have undone leases. */
     list_init(&q->requests);
     list_init(&q->takes);
-    list_init(&q->watches);
+    list_init(&q->responded_takes);
+    q->line = line_create(q);
     q->limits = limits_create();
     q->searches = searches_create();
     q->rate = rate_create(q);
@@ -218,6 +221,7 @@ void served_queue_destroy(struct served_queue *q, int error)
     takes_fail(q, error);
     offset_acks_end(q, error);
     holders_destroy(q, error);
+    line_destroy(q->line);
     searches_destroy(q);
     rate_destroy(q->rate);
     relocation_close(q);
@@ -239,7 +243,7 @@ void served_queue_set_flag(struct served_queue *q, enum queue_flag flag, bool va
 void served_queue_count_deliveries(struct served_queue *q, enum queue_total total, uint64_t count)
 {
     PLAN(q, OPERATION_COUNT, .count = {total, (int64_t)count});
-    q->stall.since_ns = 0;
+    q->stalled_since_ns = 0;
 }
 
 void served_queue_begin_step(struct served_queue *q, unsigned records)
@@ -270,22 +274,23 @@ static bool is_stalled(struct served_queue *q, bool is_waiting)
 {
     enum { PATIENCE_MS = 200 };
     const struct queue_log *log = q->leader->log;
-    if (!is_waiting && (q->take_count > 0 || !list_empty(&q->holders->polling)))
-        q->stall.since_ns = 0;
+    if (!is_waiting && !list_empty(&q->line->claiming))
+        q->stalled_since_ns = 0;
     if (!is_waiting || !served_queue_may_await_bucket(q))
         return false;
-    if (q->stall.since_ns == 0)
-        q->stall.since_ns = env_now_ns(log->env);
-    return env_now_ns(log->env) - q->stall.since_ns >= PATIENCE_MS * NS_PER_MS;
+    if (q->stalled_since_ns == 0)
+        q->stalled_since_ns = env_now_ns(log->env);
+    return env_now_ns(log->env) - q->stalled_since_ns >= PATIENCE_MS * NS_PER_MS;
 }
 
-/* Consumers come before expiry and the length limit, so that a new message which can be delivered immediately
- * is never subject to them. */
+/* Consumers come before expiry and the length limit, so that a new message which a waiter can take
+ * immediately is never subject to them. */
 void served_queue_plan(struct served_queue *q, unsigned records)
 {
     limits_note_markers(q);
     prepared_release_orphans(q);
     holders_end_grace(q);
+    line_advance(q);
     listing_finish(q);
     bool is_waiting = run_step(q, records, backlog_note_losses);
     is_waiting |= run_step(q, records, timer_reapply_delay);
@@ -296,6 +301,12 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     is_waiting |= run_step(q, records, limits_drop_requeued);
     q->is_dispatching = offset_acks_block_deliveries(q) || run_step(q, records, queue_reader_resume) ||
                         run_step(q, records, dispatch_messages);
+    const bool has_messages = served_queue_backlog(q) + q->state->open.messages_in[MESSAGE_READY] > 0;
+    q->awaits_claims = q->line->set_aside > 0 || (has_messages && line_is_in_grace(q));
+    if (!q->is_dispatching && !q->awaits_claims) {
+        q->fresh_end = served_queue_end(q);
+        q->last_pass_ms = q->leader->now_ms;
+    }
     if (!unused_is_awaited(q)) {
         is_waiting |= run_step(q, records, backlog_expire);
         is_waiting |= run_step(q, records, limits_enforce);
@@ -319,6 +330,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
         takes_reject_stalled(q);
     dispatch_finish_polls(q, is_waiting || q->is_dispatching, stalls);
     takes_finish(q, is_waiting || q->is_dispatching);
+    line_send_offers(q);
     run_step(q, records,
              relocation_plan); /* Before the scans, which could take all reads of the record cache. */
     requests_plan(q, is_waiting, records);
@@ -327,8 +339,6 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     replay_check_end(q);
     inactivity_plan(q);
     unused_check(q);
-    if (!q->is_dispatching)
-        q->last_pass_ms = q->leader->now_ms;
 }
 
 /* ---- records ---- */

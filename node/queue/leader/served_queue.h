@@ -106,7 +106,10 @@ struct served_queue {
     uint64_t seen_removals; /* The leader's `planned_removals` when that began. */
     bool has_moves;         /* The last pass had moving messages, or was still reading those behind them. */
     bool is_dispatching;    /* The last pass may have left messages that a holder has credit for. */
-    int64_t last_pass_ms;   /* The log's time in the last pass that did not. */
+    bool awaits_claims; /* Ready messages may be for waiters that have not claimed them, or not returned yet.
+                         */
+    /* The queue's end and the log's time in the last pass that had neither. Later messages are *fresh*. */
+    int64_t fresh_end, last_pass_ms;
     int64_t unparsable_end; /* The offset after the last unparsable record, or -1. */
 
     struct {
@@ -127,10 +130,7 @@ struct served_queue {
         int64_t timestamp_ms; /* Of the last message that was leased for the first time, or 0. */
         uint64_t leased_ns;
     } replay; /* See delivery/replay.h. */
-    struct {
-        uint64_t since_ns;       /* See is_stalled. 0 if the queue has made progress. */
-        uint64_t quiet_until_ns; /* No watch gets a response before this time. */
-    } stall;
+    uint64_t stalled_since_ns; /* See is_stalled. 0 if the queue has made progress. */
     struct {
         unsigned rules; /* A bit for each rule that is not reported again before this time. */
         uint64_t until_ns;
@@ -140,6 +140,7 @@ struct served_queue {
     struct reader_state reader;
     struct relocation relocation;
     struct relocation_waits relocation_waits;
+    struct line *line;
     struct holders *holders;
     struct searches *searches;
     struct limits *limits;
@@ -148,8 +149,9 @@ struct served_queue {
     struct listing *listing;            /* Private to delivery/listing.c. */
     struct list requests;
     size_t request_count;
-    struct list takes, watches;
-    size_t take_count;        /* In both lists. */
+    struct sorted_set receives;         /* Private to takes.c. */
+    struct list takes, responded_takes; /* Likewise. The second is empty between passes. */
+    size_t take_count;
     int64_t acknowledged_end; /* A cumulative acknowledgement would find nothing below this offset. */
 
     struct fair_hold core_ranges, log_ranges; /* Its ranges, in the shares of its owner (capacity.c). */

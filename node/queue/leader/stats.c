@@ -4,6 +4,7 @@
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/search.h"
+#include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
@@ -162,7 +163,7 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
         .moving = s->open.messages_in[MESSAGE_MOVING],
         .is_estimate = backlog.is_estimate || omits_removals || timer_count_is_partial(q),
         .oldest_age_ms = age_ms,
-        .consumers = q->holders->consumers,
+        .consumers = inactivity_count_consumers(q) + (uint32_t)q->line->receives_with_room,
         .published = queue_state_arrivals(s) + backlog.messages,
         .has_estimated_totals = s->totals[TOTAL_ESTIMATED] > 0 || omits_compacted || omits_removals,
         .acknowledged = s->totals[TOTAL_ACKNOWLEDGED],

@@ -29,8 +29,11 @@ enum queue_flag {
     /* The queue needs no side index: it is unsubscribed, or has met no delay in a long or counted backlog. */
     QUEUE_UNINDEXED = 256,
     QUEUE_IGNORED_DELAYS = 512, /* A consumer has ignored delays, so a ready message may not be due. */
+    QUEUE_RANKS_CONSUMERS =
+        1024, /* A consumer has a priority, so a new leader lets all of them return first. */
+    QUEUE_HAD_LONG_POLL = 2048, /* Receives may be waiting, which `consumers` does not record. */
 };
-enum { QUEUE_FLAGS_ALL = 1023 };
+enum { QUEUE_FLAGS_ALL = 4095 };
 enum queue_total {
     TOTAL_ACKNOWLEDGED = 0,
     TOTAL_RETRIED = 1,

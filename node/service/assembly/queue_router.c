@@ -47,7 +47,8 @@ static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFr
         name_claims_receive(r, from, frame);
         break;
     default:
-        holders_dispatch(r, frame, payload);
+        if (!holders_dispatch(r, frame, payload))
+            lease_clients_dispatch(r, frame);
     }
 }
 

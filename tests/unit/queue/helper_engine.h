@@ -87,7 +87,7 @@ struct rig {
     struct bytes deliveries;      /* Of struct rig_delivery. */
     Flotilla__QueueFrame *result; /* The last result, or NULL. */
     Flotilla__QueueMoved moved;   /* The last of these frames. */
-    unsigned available, leases_lost, breaker_trips, deletions;
+    unsigned offers, leases_lost, breaker_trips, deletions;
     uint64_t reported[QUEUE_RULES]; /* The removed messages that the leaders have reported. */
     unsigned log_reads, background_reads;
     int detached_error;
@@ -149,7 +149,7 @@ void rig_attach(struct rig *r, uint64_t holder, Flotilla__QueueAttach attach);
 void rig_credit(struct rig *r, uint64_t holder, uint32_t messages);
 /* Attaches a consumer without a lease deadline, and gives it credit. */
 void rig_consume(struct rig *r, uint64_t holder, uint32_t messages);
-void rig_poll(struct rig *r, uint64_t holder, uint32_t messages, bool notify);
+void rig_poll(struct rig *r, uint64_t holder, uint32_t messages, bool waits);
 void rig_settle_with(struct rig *r, uint64_t holder, Flotilla__LeaseRange range,
                      Flotilla__QueueSettlement settlement, bool is_awaited);
 void rig_settle(struct rig *r, uint64_t holder, enum message_outcome outcome, int64_t first, uint32_t count,

@@ -62,7 +62,7 @@ void rig_record_frame(void *data, struct queue_peer to, const Flotilla__QueueFra
         r->detached_error = frame->detached->error;
     if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVED)
         r->moved = *frame->moved;
-    r->available += frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_AVAILABLE;
+    r->offers += frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_OFFER;
     r->leases_lost += frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_LEASES_LOST;
     if (r->on_frame != NULL)
         r->on_frame(r, frame);
@@ -186,12 +186,12 @@ void rig_consume(struct rig *r, uint64_t holder, uint32_t messages)
     rig_credit(r, holder, messages);
 }
 
-void rig_poll(struct rig *r, uint64_t holder, uint32_t messages, bool notify)
+void rig_poll(struct rig *r, uint64_t holder, uint32_t messages, bool waits)
 {
     Flotilla__QueuePoll poll = FLOTILLA__QUEUE_POLL__INIT;
     poll.messages = messages;
     poll.bytes = UINT64_MAX;
-    poll.notify = notify;
+    poll.room = waits ? messages : 0;
     rig_send(r, holder, &FRAME(POLL, poll, &poll), NULL);
 }
 

@@ -385,12 +385,12 @@ static void test_poll_reads_the_disk_and_reports_the_rest(void **state)
     rig_poll(r, 1, 10, true);
     assert_int_equal(rig_await(r)->count, 0);
     assert_received(r, 1, "2-4");
-    assert_int_equal(r->available, 0);
+    assert_int_equal(r->offers, 0);
     for (int i = 0; i < 2; i++) {
         rig_publish(r, 1, PLAIN);
         assert_received(r, 1, "");
     }
-    assert_int_equal(r->available, 1);
+    assert_int_equal(r->offers, 1);
     rig_stop(r);
 }
 

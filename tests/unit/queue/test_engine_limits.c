@@ -6,6 +6,8 @@
 
 static const struct rig_message PLAIN = {0};
 
+enum { GRACE_MS = 1100 }; /* Exceeds a new leader's wait for the consumers. */
+
 /* Compares the verdicts of the last append with letters: accepted, full, duplicate. */
 static void assert_verdicts(struct rig *r, int error, const char *expected)
 {
@@ -93,7 +95,8 @@ static void test_drop_head_counts_only_ready_messages(void **state)
     assert_int_equal(rig_describe(r)->dropped, 2);
     rig_elect(r, 1);
     rig_publish(r, 1, PLAIN);
-    rig_run(r, 5);
+    assert_int_equal(rig_describe(r)->dropped, 2); /* The consumer may be about to return. */
+    rig_run(r, GRACE_MS);
     rig_consume(r, 2, 10);
     assert_received(r, 2, "5-6");
     rig_stop(r);
@@ -110,6 +113,7 @@ static void test_max_bytes_counts_bodies_of_returned_messages_too(void **state)
     rig_run(r, 5);
     rig_elect(r, 1);
     rig_detach(r, 1);
+    rig_run(r, GRACE_MS);
     assert_int_equal(rig_describe(r)->ready, 6);
     assert_int_equal(range_set_at(&rig_committed_state(r)->open, 0)->reason, DEATH_MAXLEN);
     rig_stop(r);
@@ -435,7 +439,7 @@ static void test_count_of_backlog_survives_elections_and_other_settings(void **s
     rig_run(r, 1000);
     r->log_reads = 0;
     rig_elect(r, 1);
-    rig_run(r, 5);
+    rig_run(r, GRACE_MS);
     rig_define(r, 1, "max-bytes=20100000;overflow=reject-publish");
     rig_publish(r, 3, MESSAGE(.body_size = 100000));
     assert_verdicts(r, ERR_QUEUE_FULL, "aaf");

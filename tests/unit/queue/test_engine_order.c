@@ -583,7 +583,7 @@ static void test_poll_awaits_a_turn_while_another_queue_waits_for_the_bucket(voi
         rig_run(r, 5);
         pace_stop(r->env, &competitor.pace);
         rig_run(r, 300);
-        assert_int_equal(r->available, 1);
+        assert_int_equal(r->offers, 1);
         compete(&competitor.pace);
         rig_poll(r, 1, 1, true);
         assert_received(r, 1, "0");

@@ -350,19 +350,21 @@ static void test_adjacent_acknowledgements_share_an_operation_and_keep_their_ver
     rig_stop(r);
 }
 
-static void test_empty_take_and_watch_write_nothing(void **state)
+static void test_empty_take_after_the_first_writes_nothing(void **state)
 {
     (void)state;
     struct rig *r = rig_start("");
+    Flotilla__QueueTake take = TAKE(.messages = 1, .wait = FLOTILLA__QUEUE_TAKE__WAIT__IF_EMPTY);
+    rig_send(r, 2, &FRAME(TAKE, take, &take), NULL);
     rig_run(r, 10);
     size_t entries = r->entry_count;
-    assert_int_equal(count_taken(r, TAKE(.messages = 1)), 0);
-    rig_send(r, 0, &FRAME(WATCH, watch, &(Flotilla__QueueWatch)FLOTILLA__QUEUE_WATCH__INIT), NULL);
+    rig_send(r, 1, &FRAME(TAKE, take, &take), NULL);
+    assert_int_equal(rig_await(r)->room, 1);
     rig_run(r, 100);
-    assert_null(r->result);
     assert_int_equal(r->entry_count, entries);
     rig_delete(r, 1);
-    assert_int_equal(rig_await(r)->error, ERR_UNKNOWN_QUEUE);
+    rig_run(r, 10);
+    assert_int_equal(r->detached_error, ERR_UNKNOWN_QUEUE);
     rig_stop(r);
 }
 
@@ -444,7 +446,7 @@ int main(void)
         cmocka_unit_test(test_takes_with_random_faults_match_the_model),
         cmocka_unit_test(test_key_run_blocks_its_key_until_the_last_lease_ends),
         cmocka_unit_test(test_adjacent_acknowledgements_share_an_operation_and_keep_their_verdicts),
-        cmocka_unit_test(test_empty_take_and_watch_write_nothing),
+        cmocka_unit_test(test_empty_take_after_the_first_writes_nothing),
         cmocka_unit_test(test_done_for_message_in_backlog_is_lost),
         cmocka_unit_test(test_settlement_without_an_effect_waits_for_a_commit),
         cmocka_unit_test(test_take_with_counted_backlog_reports_zero_only_after_the_last_message),

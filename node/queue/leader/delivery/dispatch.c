@@ -9,6 +9,7 @@
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/suspects.h"
 #include "node/queue/leader/delivery/takes.h"
+#include "node/queue/leader/limits.h"
 #include "node/queue/leader/marks.h"
 #include "node/queue/leader/stats.h"
 #include "node/queue/leader/timer.h"
@@ -20,6 +21,7 @@ enum {
     RUN_MIN = 16,
     RUN_MAX = 256,
     IDLE_SEARCH_MAX = 64,
+    COUNTED_MAX = 256,         /* Offers use an estimate beyond this many records or ranges. */
     CONGESTION_WAIT_MS = 5000, /* A consumer that has stopped reading must not stop the others for longer. */
 };
 
@@ -137,8 +139,8 @@ static bool find_run(struct served_queue *q, const struct range *after, bool is_
 
 static bool may_lease(struct served_queue *q)
 {
-    return !is_paused(q) && !owner_awaits_predecessor(q) && !timer_is_reapplying(q) &&
-           in_flight_allowance(q) > 0;
+    return !is_paused(q) && !owner_awaits_predecessor(q) && !holders_await_priorities(q) &&
+           !timer_is_reapplying(q) && in_flight_allowance(q) > 0;
 }
 
 static bool may_lease_run(struct served_queue *q, const struct run *run)
@@ -172,7 +174,7 @@ static bool ends_instead(struct served_queue *q, const struct run *run)
                             leases_end_exhausted(q, run->range.first) || restore_delay(q, run));
 }
 
-bool dispatch_peek(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
+static bool peek(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
 {
     return may_lease(q) && find_run(q, after, is_visibility, run) &&
            (affinity_allows_take(q, run) || search_find_for_take(q, run)) && may_lease_run(q, run);
@@ -180,7 +182,7 @@ bool dispatch_peek(struct served_queue *q, const struct range *after, bool is_vi
 
 bool dispatch_find(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
 {
-    while (dispatch_peek(q, after, is_visibility, run)) {
+    while (peek(q, after, is_visibility, run)) {
         if (affinity_lacks_keys(q, run)) {
             if (!affinity_record_keys(q))
                 break;
@@ -208,7 +210,7 @@ static struct holder *find_for(struct served_queue *q, struct holder *h, bool ma
 
 static struct credit *usable_credit(struct holder *h)
 {
-    if (h->poll.is_pending && credit_is_left(&h->poll.credit))
+    if (holder_is_polling(h) && credit_is_left(&h->poll.credit))
         return &h->poll.credit;
     return credit_is_left(&h->credit) ? &h->credit : NULL;
 }
@@ -251,11 +253,28 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
     return lease;
 }
 
+static unsigned rank_of(const struct run *run)
+{
+    return run->range.level + 1u;
+}
+
+bool dispatch_check_rank(struct served_queue *q, struct line_waiter *w, struct credit *credit,
+                         const struct run *run)
+{
+    if (rank_of(run) >= credit->min_rank)
+        return true;
+    credit->messages = 0;
+    waiter_set_room(q, w, 0);
+    return false;
+}
+
 /* Leases at most `limit` messages of the run, and returns their number. */
 static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *run, uint64_t limit)
 {
     const struct lease_terms terms = {h->id, h->lease_ms > 0, .duration_ms = h->lease_ms};
     struct credit *credit = usable_credit(h);
+    if (!dispatch_check_rank(q, &h->waiter, credit, run))
+        return 0;
     bool is_pull = credit == &h->poll.credit && !h->poll.is_prefetch;
     uint64_t allowed = !h->isolates_attempts ? UINT64_MAX
                        : is_pull             ? suspects_pull_allowance(q, credit, &run->range)
@@ -270,6 +289,7 @@ static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *
     else if (h->isolates_attempts)
         suspects_add_to_holder(q, h, &lease);
     h->awaited_until_ns = env_now_ns(q->leader->log->env) + CONGESTION_WAIT_MS * NS_PER_MS;
+    waiter_note_leases(q, &h->waiter, range_count(&lease));
     affinity_note_lease(q, h, &lease);
     search_note_lease(q, h->search, &lease);
     if (ends_key)
@@ -279,32 +299,95 @@ static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *
     return range_count(&lease);
 }
 
-/* Returns the number of messages that a holder gets in one turn. */
+/* ---- the deal ---- */
+
+/* The state of one pass along the line. */
+struct deal {
+    /* The holders with credit take `share` messages in a turn, of which `served` has had `taken`. */
+    uint64_t share, taken;
+    struct line_waiter *served;
+    /* Offers grow by `offer_share` for `offer_turns` more turns, which is one round of the line. */
+    uint64_t offer_share, offer_turns;
+    struct holder *congested; /* From find_congested, for the priority `congested_above`. */
+    int32_t congested_above;
+    uint64_t counted;    /* From count_leasable, less the later leases. It is 0 until it is needed. */
+    uint64_t counted_at; /* TOTAL_LEASED at that time. */
+    bool takes_must_wait;
+};
+
+enum turn_outcome { TURN_USED, TURN_PASSED, TURN_LAST /* No later waiter can get a message either. */ };
+
+/* Estimates how many messages could be leased now. Too high a number would let later waiters take the
+ * message of an offer, so it is exact for a short backlog, in which single messages matter. */
+static uint64_t count_leasable(struct served_queue *q)
+{
+    const struct range_set *open = &q->state->open;
+    const uint64_t ready = open->messages_in[MESSAGE_READY];
+    uint64_t backlog = served_queue_backlog(q), count = q->settings.ordered_by_key ? 0 : ready;
+    const bool was_waiting = q->is_waiting;
+    if (backlog > 1 && served_queue_end(q) - limits_counted_end(q) <= COUNTED_MAX && limits_count_backlog(q))
+        backlog = limits_counted_ready(q) - ready;
+    q->is_waiting = was_waiting;
+    const struct range *r = q->settings.ordered_by_key ? range_set_first(open, RANGES_READY) : NULL;
+    for (; r != NULL && count < q->line->set_aside + COUNTED_MAX; r = range_set_next(open, RANGES_READY, r))
+        count++; /* A range has one key. */
+    return count + min_u64(backlog, pending_allowance(q, &(struct run){0}));
+}
+
+/* Returns the number of messages from `run` on that are set aside for nobody. `h` is NULL for a receive. */
+static uint64_t count_spare(struct served_queue *q, struct deal *d, const struct holder *h,
+                            const struct run *run)
+{
+    const uint64_t leased = q->state->totals[TOTAL_LEASED];
+    if (d->counted == 0) {
+        d->counted = max_u64(count_leasable(q), 1);
+        d->counted_at = leased;
+    }
+    uint64_t count = min_u64(d->counted - min_u64(d->counted - 1, leased - d->counted_at), allowance(q));
+    if (h != NULL && !search_is_at_head(h->search)) /* The earlier messages do not match its selector. */
+        count = min_u64(count, (uint64_t)max_i64(served_queue_end(q) - run->range.first, 1));
+    return count - min_u64(count, q->line->set_aside);
+}
+
+/* A take has only one turn, in which it gets an even part of the messages. */
+static uint64_t even_part(const struct served_queue *q, const struct line_waiter *w, uint64_t spare)
+{
+    const size_t peers = line_count_peers(q, w->priority);
+    return (spare + peers - 1) / peers;
+}
+
+static uint64_t run_length(uint64_t messages, size_t waiters)
+{
+    if (waiters <= 1)
+        return UINT64_MAX;
+    return messages / waiters < RUN_MIN ? 1 : min_u64(messages / waiters, RUN_MAX);
+}
+
+/* Returns the number of messages that a holder with credit gets in one turn. */
 static uint64_t share_per_turn(const struct served_queue *q)
 {
     const struct queue_state *s = q->state;
-    size_t holders = q->holders->eligible.count;
+    size_t holders = q->line->ready.count;
     if (holders <= 1)
         return UINT64_MAX;
     const int64_t end = served_queue_end(q);
     uint64_t available =
         (uint64_t)(end - s->passed - served_queue_skips_ahead(q, end)) + s->open.messages_in[MESSAGE_READY];
-    uint64_t share = (available < allowance(q) ? available : allowance(q)) / holders;
-    if (share < RUN_MIN || q->filter != NULL ||
-        q->settings.ordered_by_key) /* `available` may be far too high. */
-        return 1;
-    return share < RUN_MAX ? share : RUN_MAX;
+    const bool is_inexact = q->filter != NULL || q->settings.ordered_by_key; /* It may be far too high. */
+    return is_inexact ? 1 : run_length(min_u64(available, allowance(q)), holders);
 }
 
 /* A last attempt waits for its consumer's other messages, so it prefers a holder without any. */
 static struct holder *prefer_idle(const struct served_queue *q, struct holder *first, const struct run *run)
 {
-    const struct sorted_set *eligible = &q->holders->eligible;
+    const struct sorted_set *ready = &q->line->ready;
     if (!first->isolates_attempts || !suspects_is_alone(q, &run->range) || affinity_key(q, &run->record) != 0)
         return first;
-    for (size_t i = 0; i < eligible->count && i < IDLE_SEARCH_MAX; i++) {
-        struct holder *h = eligible->items[i];
-        if (h->priority == first->priority && h->search == first->search && leases_of(q, &h->id, 0) == NULL)
+    for (size_t i = 0; i < ready->count && i < IDLE_SEARCH_MAX; i++) {
+        const struct line_waiter *w = ready->items[i];
+        struct holder *h = w->is_holder ? holder_of_waiter(w) : NULL;
+        if (h != NULL && h->priority == first->priority && h->search == first->search &&
+            leases_of(q, &h->id, 0) == NULL)
             return h;
     }
     return first;
@@ -330,119 +413,208 @@ static struct holder *find_congested(struct served_queue *q, int32_t priority)
     return NULL;
 }
 
-static void lease_messages(struct served_queue *q)
+static void end_partial_turn(struct served_queue *q, struct deal *d)
 {
-    struct holders *hs = q->holders;
-    uint64_t share = share_per_turn(q), taken = 0;
-    struct holder *next, *served = NULL;
-    int32_t priority = INT32_MAX; /* The holders up to this priority and turn have found no message. */
+    if (d->taken > 0)
+        waiter_end_turn(q, d->served);
+    d->taken = 0;
+}
+
+static bool has_returned_messages(const struct served_queue *q)
+{
+    return range_set_first(&q->state->open, RANGES_RETURNED) != NULL;
+}
+
+static enum turn_outcome without_message(const struct served_queue *q)
+{
+    const bool has_receives = q->take_count + q->line->receives_with_room > 0;
+    return searches_are_alike(q) && !(has_receives && has_returned_messages(q)) ? TURN_LAST : TURN_PASSED;
+}
+
+static void offer(struct served_queue *q, struct deal *d, struct line_waiter *w, const struct run *run,
+                  uint64_t spare)
+{
+    /* The next search would find a message with a key again, unless its holder leaves the line. */
+    const bool has_key = w->is_holder && affinity_key(q, &run->record) != 0;
+    const size_t peers = line_count_peers(q, w->priority);
+    if (d->offer_turns == 0 || d->offer_turns > peers) {
+        d->offer_turns = peers;
+        d->offer_share = run_length(spare, peers);
+    }
+    d->offer_turns--;
+    waiter_offer(q, w, has_key ? 1 : min_u64(d->offer_share, spare), rank_of(run));
+    if (has_key)
+        waiter_set_room(q, w, w->set_aside);
+}
+
+static void lease_in_turn(struct served_queue *q, struct deal *d, struct holder *h, struct run *run,
+                          uint64_t spare)
+{
+    bool has_key = affinity_key(q, &run->record) != 0; /* New keys go to the holders in turn. */
+    d->served = &h->waiter;
+    d->taken += lease_run(q, h, run, min_u64(d->share - d->taken, spare));
+    plan_checkpoint(&q->leader->plan);
+    holder_update(q, h);
+    if (d->taken == d->share || has_key || !h->waiter.has_credit || !h->waiter.may_lease)
+        end_partial_turn(q, d);
+}
+
+static enum turn_outcome deal_to_holder(struct served_queue *q, struct deal *d, struct holder *next)
+{
+    struct run run;
+    bool was_waiting = search_is_waiting(q, next->search);
+    struct holder *h = find_for(q, next, true, &run);
+    if (h == NULL) {
+        /* A long search must not be the first to use the event loop's time in every pass. */
+        if (!was_waiting && !searches_are_alike(q) && search_is_waiting(q, next->search))
+            waiter_end_turn(q, &next->waiter);
+        return without_message(q);
+    }
+    if (next->priority != d->congested_above)
+        d->congested = find_congested(q, d->congested_above = next->priority);
+    if (d->congested != NULL && d->congested->search == h->search &&
+        affinity_target(q, d->congested, &run.record, run.range.first) == d->congested)
+        return TURN_PASSED;
+    h = prefer_idle(q, h, &run);
+    struct line_waiter *w = &h->waiter;
+    const uint64_t spare = w->has_credit && q->line->set_aside == 0 ? UINT64_MAX : count_spare(q, d, h, &run);
+    if (spare == 0)
+        return searches_are_alike(q) ? TURN_LAST : TURN_PASSED;
+    if (w != d->served)
+        end_partial_turn(q, d);
+    if (w->has_credit)
+        lease_in_turn(q, d, h, &run, spare);
+    else
+        offer(q, d, w, &run, spare);
+    return TURN_USED;
+}
+
+static enum turn_outcome deal_to_receive(struct served_queue *q, struct deal *d, struct line_waiter *w)
+{
+    struct run run;
+    if (owner_excludes_takes(q) || (w->has_credit && (d->takes_must_wait |= !takes_may_serve(q, w))))
+        return TURN_PASSED;
+    if (!dispatch_find(q, NULL, takes_is_visibility(w), &run))
+        return without_message(q);
+    const bool is_alone =
+        w->has_credit && q->line->set_aside == w->set_aside && line_count_peers(q, w->priority) == 1;
+    const uint64_t spare = is_alone ? UINT32_MAX : count_spare(q, d, NULL, &run);
+    if (spare + (w->has_credit ? w->set_aside : 0) == 0)
+        return searches_are_alike(q) ? TURN_LAST : TURN_PASSED;
+    end_partial_turn(q, d);
+    if (!w->has_credit)
+        offer(q, d, w, &run, spare);
+    else if ((d->takes_must_wait = !takes_serve(q, w, &run, w->set_aside + even_part(q, w, spare))))
+        return TURN_PASSED;
+    return TURN_USED;
+}
+
+/* A claim gets what its offer has set aside, wherever its waiter stands by now. */
+static void serve_claim(struct served_queue *q, struct deal *d, struct line_waiter *w)
+{
+    struct holder *h = w->is_holder ? holder_of_waiter(w) : NULL;
+    struct run run;
+    if (h == NULL && w->has_credit)
+        deal_to_receive(q, d, w);
+    while (h != NULL && w->set_aside > 0 && w->has_credit && w->may_lease &&
+           find_for(q, h, false, &run) != NULL) {
+        lease_run(q, h, &run, w->set_aside);
+        plan_checkpoint(&q->leader->plan);
+        holder_update(q, h);
+    }
+    if (!w->may_lease || (w->has_credit && !q->is_waiting))
+        waiter_release(q, w);
+}
+
+static void deal_messages(struct served_queue *q, struct deal *d)
+{
+    LIST_FOR_EACH (node, &q->line->claiming) {
+        struct line_waiter *w = LIST_ITEM(node, struct line_waiter, node);
+        if (w->set_aside > 0 && dispatch_has_capacity(q, w->to.peer.node_id))
+            serve_claim(q, d, w);
+    }
+    d->share = share_per_turn(q);
+    int32_t priority = INT32_MAX; /* The waiters up to this priority and turn have found no message. */
     uint64_t turn = 0;
     bool lacks_capacity = false;
-    struct holder *congested = NULL;
-    int32_t congested_above = INT32_MAX;
-    while ((next = holders_next_eligible(q, priority, turn)) != NULL) {
-        if (!outputs_may_reach(&q->leader->outputs, next->id.node_id)) { /* Other nodes do not wait for it. */
+    for (struct line_waiter *w; (w = line_next(q, priority, turn)) != NULL;) {
+        const uint64_t own_turn = w->turn;
+        enum turn_outcome outcome;
+        if (!outputs_may_reach(&q->leader->outputs,
+                               w->to.peer.node_id)) { /* Other nodes do not wait for it. */
             lacks_capacity = true;
-            priority = next->priority;
-            turn = next->turn;
-            continue;
-        }
-        if (!outputs_have_room(&q->leader->outputs)) {
+            outcome = TURN_PASSED;
+        } else if (!outputs_have_room(&q->leader->outputs)) {
             lacks_capacity = true;
+            outcome = TURN_LAST;
+        } else {
+            outcome = w->is_holder ? deal_to_holder(q, d, holder_of_waiter(w)) : deal_to_receive(q, d, w);
+        }
+        if (outcome == TURN_LAST)
             break;
-        }
-        struct run run;
-        bool was_waiting = search_is_waiting(q, next->search);
-        struct holder *h = find_for(q, next, true, &run);
-        if (h == NULL && searches_are_alike(q))
-            break;
-        if (h != NULL && next->priority != congested_above)
-            congested = find_congested(q, congested_above = next->priority);
-        if (h == NULL || (congested != NULL && congested->search == h->search &&
-                          affinity_target(q, congested, &run.record, run.range.first) == congested)) {
-            priority = next->priority;
-            turn = next->turn;
-            /* A long search must not be the first to use the event loop's time in every pass. */
-            if (!was_waiting && search_is_waiting(q, next->search))
-                holder_end_turn(q, next);
-            continue;
-        }
-        h = prefer_idle(q, h, &run);
-        if (h != served && taken > 0) {
-            holder_end_turn(q, served);
-            taken = 0;
-        }
-        served = h;
-        bool has_key = affinity_key(q, &run.record) != 0; /* New keys go to the holders in turn. */
-        taken += lease_run(q, h, &run, share - taken);
-        plan_checkpoint(&q->leader->plan);
-        if (taken == share || has_key || usable_credit(h) == NULL || !holder_may_lease(q, h)) {
-            holder_end_turn(q, h);
-            taken = 0;
+        if (outcome == TURN_PASSED) {
+            priority = w->priority;
+            turn = own_turn;
         }
     }
     if (lacks_capacity)
         await_capacity(q);
-    if (taken > 0)
-        holder_end_turn(q, served);
-    while (!list_empty(&hs->delivering))
-        end_delivery(q, LIST_ITEM(list_first(&hs->delivering), struct holder, delivering));
+    end_partial_turn(q, d);
 }
 
-static void announce_messages(struct served_queue *q)
+/* Finds the rank that the result of a complete claim reports. A read for it does not delay that result. */
+static unsigned find_next_rank(struct served_queue *q, struct deal *d, struct line_waiter *w)
 {
-    struct list *awaiting = &q->holders->awaiting;
-    const struct search *found = NULL; /* It has a message that any of its holders may take. */
-    for (struct list *node = list_first(awaiting), *next; node != awaiting; node = next) {
-        next = node->next;
-        struct holder *h = LIST_ITEM(node, struct holder, awaiting);
-        struct run run;
-        if (!holder_may_lease(q, h))
-            continue;
-        if (h->search != found) {
-            if (find_for(q, h, false, &run) == NULL) {
-                if (searches_are_alike(q))
-                    return;
-                continue;
-            }
-            found = affinity_key(q, &run.record) == 0 ? h->search : NULL;
-        }
-        struct recipient to = holder_recipient(q, h);
-        outputs_push(&q->leader->outputs, output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_AVAILABLE));
-        list_remove(node);
-    }
+    struct holder *h = w->is_holder ? holder_of_waiter(w) : NULL;
+    const bool was_waiting = q->is_waiting;
+    struct run run;
+    unsigned rank = 0;
+    if (h != NULL ? find_for(q, h, false, &run) != NULL
+                  : dispatch_find(q, NULL, takes_is_visibility(w), &run))
+        rank = q->line->set_aside == w->set_aside || count_spare(q, d, h, &run) > 0 ? rank_of(&run) : 0;
+    else if (q->is_waiting && !served_queue_may_await_bucket(q))
+        rank = q->state->levels;
+    q->is_waiting = was_waiting;
+    return rank;
 }
 
 void dispatch_messages(struct served_queue *q)
 {
-    struct list *resending = &q->holders->resending;
+    struct holders *hs = q->holders;
+    struct deal d = {.congested_above = INT32_MAX};
     searches_begin_pass(q);
-    while (!list_empty(resending) && !q->is_waiting)
-        resend(q, LIST_ITEM(list_first(resending), struct holder, resending));
+    while (!list_empty(&hs->resending) && !q->is_waiting)
+        resend(q, LIST_ITEM(list_first(&hs->resending), struct holder, resending));
     rate_refill(q);
     suspects_resume_holders(q);
-    takes_serve(q); /* Consumers with standing credit would leave nothing. */
-    lease_messages(q);
-    announce_messages(q);
-    takes_announce(q);
+    d.takes_must_wait = !takes_serve_retries(q);
+    deal_messages(q, &d);
+    while (!list_empty(&hs->delivering))
+        end_delivery(q, LIST_ITEM(list_first(&hs->delivering), struct holder, delivering));
+    LIST_FOR_EACH (node, &q->line->claiming) {
+        struct line_waiter *w = LIST_ITEM(node, struct line_waiter, node);
+        if (!w->has_credit && w->may_lease && (w->is_holder || q->partitions > 1))
+            w->rank = find_next_rank(q, &d, w);
+    }
     if (searches_find_stalled(q, may_lease(q)))
         holders_end_stalled(q);
 }
 
 void dispatch_finish_polls(struct served_queue *q, bool is_waiting, bool is_stalled)
 {
-    struct list *polling = &q->holders->polling;
-    for (struct list *node = list_first(polling), *next; node != polling; node = next) {
+    struct list *claiming = &q->line->claiming;
+    for (struct list *node = list_first(claiming), *next; node != claiming; node = next) {
         next = node->next;
-        struct holder *h = LIST_ITEM(node, struct holder, polling);
+        const struct line_waiter *w = LIST_ITEM(node, struct line_waiter, node);
+        if (!w->is_holder)
+            continue;
+        struct holder *h = holder_of_waiter(w);
         bool is_searching =
-            search_is_waiting(q, h->search) && !(h->poll.notify && served_queue_may_await_bucket(q));
-        bool may_get_more = (is_waiting && !(is_stalled && h->poll.notify)) || is_searching ||
+            search_is_waiting(q, h->search) && !(w->room > 0 && served_queue_may_await_bucket(q));
+        bool may_get_more = (is_waiting && !(is_stalled && w->room > 0)) || is_searching ||
                             h->poll.after_append > q->leader->replica->appends_completed;
         if (h->unsent.count > 0 || (may_get_more && credit_is_left(&h->poll.credit)))
             continue;
-        if (h->poll.notify)
-            leader_wake(q->leader); /* A message may be available already. */
         /* A client that saw ready messages would poll again, although they are all for other holders. */
         bool is_exhausted = !search_is_at_head(h->search) && credit_is_left(&h->poll.credit);
         holder_end_poll(q, h, 0, is_exhausted ? 0 : stats_ready(q));
@@ -451,13 +623,16 @@ void dispatch_finish_polls(struct served_queue *q, bool is_waiting, bool is_stal
 
 uint64_t dispatch_demand(const struct served_queue *q)
 {
-    const struct holders *hs = q->holders;
     if (is_paused(q) || owner_is_changing(q) || q->settings.ordered_by_key || q->state->assignments.count > 0)
         return 0;
+    const uint64_t limit = allowance(q) - min_u64(allowance(q), q->line->set_aside);
     uint64_t demand = 0;
-    for (size_t i = 0; i < hs->eligible.count && demand < allowance(q); i++) {
-        struct holder *h = hs->eligible.items[i];
-        demand += search_is_at_head(h->search) ? (uint64_t)usable_credit(h)->messages : 0;
+    for (size_t i = 0; i < q->line->ready.count && demand < limit; i++) {
+        const struct line_waiter *w = q->line->ready.items[i];
+        struct holder *h = w->is_holder ? holder_of_waiter(w) : NULL;
+        if (h != NULL ? !search_is_at_head(h->search) : owner_excludes_takes(q))
+            continue;
+        demand += w->room > 0 ? w->room - w->set_aside : (uint64_t)usable_credit(h)->messages;
     }
-    return demand < allowance(q) ? demand : allowance(q);
+    return min_u64(demand, limit);
 }

@@ -1,4 +1,4 @@
-/* Leases messages to the holders that have credit, and builds their deliveries. */
+/* Deals the ready messages along the line (line.h), as leases or offers, and builds the deliveries. */
 #ifndef QUEUE_LEADER_DELIVERY_DISPATCH_H
 #define QUEUE_LEADER_DELIVERY_DISPATCH_H
 
@@ -7,9 +7,9 @@
 
 void dispatch_messages(struct served_queue *q);
 /* Responds to the polls that can get nothing more. `is_waiting` is true if this pass may have missed
- * messages. With `is_stalled`, a poll that asks to be notified does not wait for them. */
+ * messages. With `is_stalled`, a poll with room waits for an offer instead. */
 void dispatch_finish_polls(struct served_queue *q, bool is_waiting, bool is_stalled);
-/* Returns the number of messages for which holders have credit that they may use immediately. */
+/* Returns the number of messages that the waiters would take now, besides those set aside for them. */
 uint64_t dispatch_demand(const struct served_queue *q);
 
 /* ---- the steps of a lease, for holders and takes ---- */
@@ -26,8 +26,9 @@ struct lease_terms {
 bool dispatch_has_capacity(struct served_queue *q, uint32_t node_id);
 /* Works like backlog_find, but returns false unless the queue may lease that message to a take now. */
 bool dispatch_find(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run);
-/* Works like dispatch_find, but may also find a message that the next consumer would make a dead letter. */
-bool dispatch_peek(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run);
+/* Returns false, and ends the claim and its wait, if the run is below the claim's `min_rank`. */
+bool dispatch_check_rank(struct served_queue *q, struct line_waiter *w, struct credit *credit,
+                         const struct run *run);
 /* Returns true if max-in-flight allows another lease. */
 bool dispatch_may_add_lease(const struct served_queue *q);
 /* Leases 1 to `limit` messages of the run, charges the credit, and adds them to `delivery`. Returns the

@@ -21,27 +21,17 @@ static int compare_id(const void *key, const void *item)
     return holder_id_compare(key, &((const struct holder *)item)->id);
 }
 
-static int compare_turn(const void *key, const void *item)
-{
-    const struct holder *a = key, *b = item;
-    if (a->priority != b->priority)
-        return a->priority > b->priority ? -1 : 1;
-    return (a->turn > b->turn) - (a->turn < b->turn);
-}
-
 struct holder *holders_find(const struct served_queue *q, const struct holder_id *id)
 {
     return sorted_set_find(&q->holders->all, id, compare_id);
 }
 
-static struct holder *add_holder(const struct served_queue *q, struct holders *hs, const struct holder_id *id)
+static struct holder *add_holder(struct served_queue *q, struct holders *hs, const struct holder_id *id)
 {
     struct holder *h = memory_zalloc(sizeof(*h));
     h->id = *id;
-    h->turn = ++hs->sequence;
+    waiter_join(q, &h->waiter, true);
     list_init(&h->in_grace);
-    list_init(&h->polling);
-    list_init(&h->awaiting);
     list_init(&h->resending);
     list_init(&h->delivering);
     list_init(&h->paused);
@@ -63,54 +53,45 @@ bool holder_may_lease(const struct served_queue *q, const struct holder *h)
     return list_empty(&h->paused) && owner_admits(q, h);
 }
 
-struct holder *holders_next_eligible(const struct served_queue *q, int32_t priority, uint64_t turn)
-{
-    const struct sorted_set *eligible = &q->holders->eligible;
-    struct holder probe; /* The comparison reads only these fields, and the struct is large. */
-    probe.priority = priority;
-    probe.turn = turn + 1;
-    size_t index = sorted_set_position(eligible, &probe, compare_turn);
-    return index < eligible->count ? eligible->items[index] : NULL;
-}
-
-bool holder_is_eligible(const struct served_queue *q, const struct holder *h)
-{
-    return sorted_set_find(&q->holders->eligible, h, compare_turn) != NULL;
-}
-
 void holder_update(struct served_queue *q, struct holder *h)
 {
-    struct sorted_set *eligible = &q->holders->eligible;
-    bool has_credit = credit_is_left(&h->credit) || (h->poll.is_pending && credit_is_left(&h->poll.credit));
-    if (!has_credit || !h->is_attached || h->unsent.count > 0 || !holder_may_lease(q, h))
-        sorted_set_remove(eligible, h, compare_turn);
-    else if (sorted_set_find(eligible, h, compare_turn) == NULL)
-        sorted_set_insert(eligible, h, compare_turn, h);
+    struct line_waiter *w = &h->waiter;
+    waiter_update(q, w,
+                  credit_is_left(&h->credit) || (holder_is_polling(h) && credit_is_left(&h->poll.credit)),
+                  h->is_attached && h->unsent.count == 0 && holder_may_lease(q, h));
+    if (!h->has_waited && h->is_consumer && q->partitions > 1 && waiter_is_ready(q, w)) {
+        waiter_stagger(q, w);
+        h->has_waited = true;
+    }
 }
 
-void holder_end_turn(struct served_queue *q, struct holder *h)
+/* A consumer asks for messages two round trips after its attach. */
+bool holders_await_priorities(struct served_queue *q)
 {
-    sorted_set_remove(&q->holders->eligible, h, compare_turn);
-    h->turn = ++q->holders->sequence;
-    holder_update(q, h);
+    enum { ASKING_MS = 100 };
+    if ((q->state->flags & QUEUE_RANKS_CONSUMERS) == 0 || !line_is_in_grace(q))
+        return false;
+    const uint64_t until_ns = q->holders->attached_ns + ASKING_MS * NS_PER_MS;
+    if (now_ns(q) < until_ns)
+        leader_wake_in(q->leader, until_ns - now_ns(q));
+    return now_ns(q) < until_ns || inactivity_count_consumers(q) > q->holders->consumers;
 }
 
 /* ---- life cycle ---- */
 
 void holder_end_poll(struct served_queue *q, struct holder *h, int error, uint64_t remaining)
 {
-    if (!h->poll.is_pending)
+    if (!holder_is_polling(h))
         return;
     struct recipient to = holder_recipient(q, h);
     to.request_id = h->poll.request_id;
     struct output *o = output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->result.error = error;
     o->result.count = remaining;
+    if (h->waiter.has_credit) /* It has not found what was set aside. */
+        waiter_release(q, &h->waiter);
+    waiter_end_claim(q, &h->waiter, &o->result);
     outputs_push(&q->leader->outputs, o);
-    h->poll.is_pending = false;
-    list_remove(&h->polling);
-    if (error == 0 && h->poll.notify && list_empty(&h->awaiting))
-        list_push(&q->holders->awaiting, &h->awaiting);
     holder_update(q, h);
 }
 
@@ -119,7 +100,7 @@ static void stop_serving(struct served_queue *q, struct holder *h, int poll_erro
 {
     struct holders *hs = q->holders;
     holder_end_poll(q, h, poll_error, 0);
-    list_remove(&h->awaiting);
+    waiter_reset(q, &h->waiter, h->priority);
     list_remove(&h->paused);
     h->suspects.count = 0;
     h->credit = (struct credit){0};
@@ -141,6 +122,14 @@ static void disconnect(struct served_queue *q, struct holder *h, int poll_error)
     list_remove(&h->resending);
     list_remove(&h->in_grace);
     owner_note_disconnect(q, h);
+}
+
+/* Disconnects a holder that will probably ask again. */
+static void interrupt(struct served_queue *q, struct holder *h)
+{
+    if (h->waiter.has_credit || h->waiter.room > 0)
+        line_begin_grace(q);
+    disconnect(q, h, ERR_NOT_LEADER);
 }
 
 static bool has_ended(const struct served_queue *q, const struct holder *h)
@@ -187,8 +176,6 @@ struct holders *holders_create(struct served_queue *q)
     struct holders *hs = q->holders = memory_zalloc(sizeof(*hs));
     hs->owner = owner_create();
     list_init(&hs->in_grace);
-    list_init(&hs->polling);
-    list_init(&hs->awaiting);
     list_init(&hs->resending);
     list_init(&hs->delivering);
     list_init(&hs->paused);
@@ -233,7 +220,6 @@ void holders_destroy(struct served_queue *q, int error)
         if (was_attached)
             send_detached(q, &to, error);
     }
-    sorted_set_clear(&hs->eligible, free); /* It is empty, because no holder is attached. */
     sorted_set_clear(&hs->all, free);
     limit_report(q->leader->log->env, LIMIT_QUEUE_CONSUMERS, q, 0);
     breaker_reset(&hs->breaker);
@@ -257,7 +243,7 @@ void holders_link_reset(struct served_queue *q, uint32_t node_id)
         struct holder *h = hs->all.items[i];
         if (h->id.node_id != node_id || !h->is_attached)
             continue;
-        disconnect(q, h, ERR_NOT_LEADER);
+        interrupt(q, h);
         begin_grace(q, hs, h);
     }
     owner_choose(q);
@@ -327,7 +313,7 @@ void holders_end_stalled(struct served_queue *q)
     for (size_t i = q->holders->all.count; i-- > 0;) {
         struct holder *h = q->holders->all.items[i];
         if (!h->is_attached || !search_is_stalled(h->search) || leases_of(q, &h->id, 0) != NULL ||
-            (!holder_is_eligible(q, h) && list_empty(&h->awaiting)))
+            (!h->waiter.has_credit && h->waiter.room == 0))
             continue;
         struct recipient to = holder_recipient(q, h);
         send_detached(q, &to, ERR_QUEUE_STATE_FULL);
@@ -433,6 +419,9 @@ static void become_consumer(struct served_queue *q, struct holder *h)
 {
     h->is_consumer = true;
     q->holders->consumers++;
+    q->holders->attached_ns = now_ns(q);
+    if (h->priority != 0 || q->state->consumers.count == 0)
+        served_queue_set_flag(q, QUEUE_RANKS_CONSUMERS, h->priority != 0);
     served_queue_set_flag(q, QUEUE_UNSUBSCRIBED, false);
     inactivity_note_consumer(q, &h->id);
 }
@@ -554,11 +543,12 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
         h = add_holder(q, hs, id);
     fair_table_open(&h->share, q->leader->log->env, LIMIT_QUEUE_CONSUMERS, q, attach->user);
     fair_hold_set(&h->share, 1);
-    disconnect(q, h, ERR_NOT_LEADER);
+    h->priority = attach->priority;
+    interrupt(q, h);
     offset_acks_drop(q, id);
     h->is_attached = true;
     h->attachment = from->attachment;
-    h->priority = attach->priority;
+    h->waiter.to = holder_recipient(q, h);
     hs->best_priority = (int32_t)max_i64(hs->best_priority, h->priority);
     h->is_evictable = attach->is_evictable;
     h->isolates_attempts = attach->isolates_attempts;
@@ -601,16 +591,14 @@ static void on_poll(struct served_queue *q, struct holder *h, const struct recip
                     const Flotilla__QueuePoll *poll)
 {
     holder_end_poll(q, h, 0, 0);
-    list_remove(&h->awaiting);
     if (poll->withdraws_credit)
         h->credit = (struct credit){0};
-    h->poll.is_pending = true;
-    h->poll.notify = poll->notify;
+    waiter_begin_claim(q, &h->waiter, poll->room);
     h->poll.is_prefetch = poll->is_prefetch;
-    h->poll.credit = (struct credit){.messages = poll->messages, .bytes = add_credit(0, poll->bytes)};
+    h->poll.credit = (struct credit){
+        .messages = poll->messages, .bytes = add_credit(0, poll->bytes), .min_rank = poll->min_rank};
     h->poll.request_id = from->request_id;
     h->poll.after_append = q->leader->replica->appends_received;
-    list_push(&q->holders->polling, &h->polling);
     inactivity_note_use(q);
     holder_update(q, h);
 }
@@ -677,6 +665,12 @@ void holders_receive(struct served_queue *q, const struct recipient *from, const
     case FLOTILLA__QUEUE_FRAME__BODY_CREDIT:
         if (is_attached)
             on_credit(q, h, frame->credit);
+        else
+            send_detached(q, from, ERR_NOT_LEADER);
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_WAIT:
+        if (is_attached)
+            waiter_set_room(q, &h->waiter, frame->wait->room);
         else
             send_detached(q, from, ERR_NOT_LEADER);
         break;

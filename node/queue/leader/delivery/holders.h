@@ -5,6 +5,7 @@
 #define QUEUE_LEADER_DELIVERY_HOLDERS_H
 
 #include "node/queue/leader/delivery/breaker.h"
+#include "node/queue/leader/delivery/line.h"
 #include "node/queue/leader/delivery/owner.h"
 #include "node/queue/leader/served_queue.h"
 #include "node/security/fair_pool.h"
@@ -14,6 +15,7 @@ struct credit {
     /* Of a poll or a take: whether it has leased a message, and how many of them are near their limit. */
     bool is_used;
     uint32_t suspects;
+    unsigned min_rank; /* As in QueuePoll. */
 };
 static inline bool credit_is_left(const struct credit *c)
 {
@@ -34,18 +36,19 @@ struct holder {
     bool is_evictable, ignores_delays;
     bool isolates_attempts;
     int64_t lease_ms;
-    uint64_t turn; /* Orders the holders with credit by the time at which they were last served. */
+    struct line_waiter waiter;
+    bool has_waited;
     uint64_t awaited_until_ns; /* For RULE_AWAITS_BEST_CONSUMER. Each lease extends it. */
     uint64_t grace_until_ns;   /* Only while the holder is not attached. */
 
     struct credit credit;
     Flotilla__TransactionPause transaction_pause;
     struct {
-        bool is_pending, notify, is_prefetch;
+        bool is_prefetch;
         struct credit credit;
         uint64_t request_id;
         uint64_t after_append; /* The poll sees the appends up to this one. */
-    } poll;
+    } poll;                    /* Only while the waiter is claiming. */
     /* A suspect is a message to which attempt_group_limit applies. These are the holder's latest ones. */
     struct {
         uint32_t count;
@@ -55,17 +58,16 @@ struct holder {
     struct range_set unsent; /* Leases that the router has not received. */
     struct output *delivery; /* The frame that the current pass is filling, or NULL. */
 
-    struct list in_grace, polling, awaiting, resending, delivering, paused; /* Nodes of the lists below. */
+    struct list in_grace, resending, delivering, paused; /* Nodes of the lists below. */
     struct fair_hold share; /* Closed until it has attached to this leader. */
 };
 
 struct holders {
     struct sorted_set all;      /* By id. */
-    struct sorted_set eligible; /* Those that can take a message, in the order in which they are served. */
-    struct list in_grace, polling, awaiting, resending, delivering;
+    struct list in_grace, resending, delivering;
     struct list paused;      /* Those that wait for the end of their suspects' leases. */
     struct list offset_acks; /* Those that wait for records. They outlast their holders. */
-    uint64_t sequence;
+    uint64_t attached_ns;    /* When the latest consumer attached. */
     uint32_t consumers;                          /* Number of attached consumers. */
     uint32_t members[KEY_AFFINITY_BALANCED + 1]; /* Their number, by their affinity. */
     uint64_t retried_at_reset;  /* TOTAL_RETRIED when this leader last applied RULE_RESETS_FAILURES. */
@@ -81,13 +83,23 @@ struct holders {
     bool had_transaction_pause; /* Spares the other queues the visit of all holders. */
 };
 
+static inline struct holder *holder_of_waiter(const struct line_waiter *w)
+{
+    return LIST_ITEM(w, struct holder, waiter);
+}
+
+static inline bool holder_is_polling(const struct holder *h)
+{
+    return sm_is(&h->waiter.state, WAITER_CLAIMING);
+}
+
 /* Starts the grace period of the holders that have leases. */
 struct holders *holders_create(struct served_queue *q);
 /* Reports `error` to the attached holders. */
 void holders_destroy(struct served_queue *q, int error);
 void holders_configure(struct served_queue *q);
 
-/* Executes an attach, credit, poll, settle, cancel or detach. */
+/* Executes an attach, credit, wait, poll, settle, cancel or detach. */
 void holders_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame);
 void holders_link_reset(struct served_queue *q, uint32_t node_id);
 void holders_node_died(struct served_queue *q, uint32_t node_id);
@@ -107,16 +119,13 @@ void holders_inherit_trip(struct served_queue *q);
 void holders_report_expiry(struct served_queue *q, const struct holder_id *id, const struct range *range);
 
 struct holder *holders_find(const struct served_queue *q, const struct holder_id *id); /* May return NULL. */
-/* Returns the first eligible holder that is served after one with this priority and turn, or NULL. */
-struct holder *holders_next_eligible(const struct served_queue *q, int32_t priority, uint64_t turn);
-bool holder_is_eligible(const struct served_queue *q, const struct holder *h);
+/* Returns true while a consumer with a higher priority than the attached ones may be about to return. */
+bool holders_await_priorities(struct served_queue *q);
 struct recipient holder_recipient(const struct served_queue *q, const struct holder *h);
 /* Returns false if the holder is paused, or `single-active-consumer` keeps messages from it. */
 bool holder_may_lease(const struct served_queue *q, const struct holder *h);
-/* Adds the holder to the eligible ones or removes it, after a change of its credit or its state. */
+/* Updates the holder's waiter after a change of its credit or its state. */
 void holder_update(struct served_queue *q, struct holder *h);
-/* Moves the holder behind the others of its priority. */
-void holder_end_turn(struct served_queue *q, struct holder *h);
 /* Responds to the holder's poll, if there is one. */
 void holder_end_poll(struct served_queue *q, struct holder *h, int error, uint64_t remaining);
 

@@ -490,8 +490,8 @@ static int64_t next_open(const struct served_queue *q, int64_t offset)
 
 static bool accepts(const struct quest *u, const struct holder *target)
 {
-    return target == u->holder ||
-           (target != NULL && u->may_redirect && target->search == u->s && holder_is_eligible(u->q, target));
+    return target == u->holder || (target != NULL && u->may_redirect && target->search == u->s &&
+                                   waiter_is_ready(u->q, &target->waiter));
 }
 
 /* A consumer of batches takes a later message for the end of a batch, so another holder's search must not

@@ -26,7 +26,7 @@ uint64_t search_scope(const struct search *s);
 /* Must precede the calls of search_find in a step. */
 void searches_begin_pass(struct served_queue *q);
 /* Finds the next message for the holder, without taking it. Returns the holder that must get it, or NULL if
- * there is none or the search must wait. Only with `may_redirect` can that be another, eligible holder. */
+ * there is none or the search must wait. Only with `may_redirect` can that be another, ready holder. */
 struct holder *search_find(struct served_queue *q, struct holder *h, bool may_redirect, struct run *run);
 /* Finds a message whose key has neither a consumer nor a lease, when affinity keeps the head from takes. */
 bool search_find_for_take(struct served_queue *q, struct run *run);

@@ -15,18 +15,17 @@
 #include <stdlib.h>
 
 enum {
-    /* A message can be readable while takes are stalled. A watch and a take must then not alternate rapidly.
-     */
-    STALL_QUIET_MS = 100,
     /* Limits on the search for further messages of a key, and on the passes for which it delays a take. */
     LOOKAHEAD_MESSAGES = 1024,
     LOOKAHEAD_BYTES = 8 << 20,
     LOOKAHEAD_PASSES = 16,
 };
 
-/* A take, or a watch, which uses only the first three fields and `terms.is_visibility`. */
+/* A receive, and its latest take. */
 struct take {
-    struct list node;
+    struct line_waiter waiter;
+    Flotilla__QueueTake__Wait wait;
+    struct list node; /* In the queue's `takes` while the take is pending. */
     struct recipient from;
     struct output *result; /* Set in the pass that responds. The outputs send it after takes_finish. */
     struct lease_terms terms;
@@ -47,56 +46,91 @@ static struct take *take_of(struct list *node)
     return LIST_ITEM(node, struct take, node);
 }
 
-static struct take *add_take(struct served_queue *q, struct list *list, const struct recipient *from)
+static struct take *take_of_waiter(const struct line_waiter *w)
 {
-    struct take *t = memory_zalloc(sizeof(*t));
-    t->from = *from;
-    list_push(list, &t->node);
+    return container_of(w, struct take, waiter);
+}
+
+/* A take without the name of a receive has its own. */
+static int compare_receive(const void *key, const void *item)
+{
+    const struct recipient *a = key, *b = &((const struct take *)item)->from;
+    const struct holder_id left = {a->peer.node_id, a->peer.boot, a->holder != 0 ? a->holder : a->request_id},
+                           right = {b->peer.node_id, b->peer.boot,
+                                    b->holder != 0 ? b->holder : b->request_id};
+    return holder_id_compare(&left, &right);
+}
+
+static void end_take(struct served_queue *q, struct take *t)
+{
+    q->take_count -= !list_empty(&t->node);
+    list_remove(&t->node);
+    output_destroy(t->repeated);
+    t->repeated = NULL;
+}
+
+static void destroy_receive(struct served_queue *q, struct take *t)
+{
+    end_take(q, t);
+    waiter_reset(q, &t->waiter, 0);
+    free(sorted_set_remove(&q->receives, &t->from, compare_receive));
+}
+
+/* Returns the receive with the fields of its take zeroed. */
+static struct take *begin_take(struct served_queue *q, const struct recipient *from)
+{
+    struct take *t = sorted_set_find(&q->receives, from, compare_receive);
+    if (t == NULL) {
+        t = memory_zalloc(sizeof(*t));
+        waiter_join(q, &t->waiter, false);
+        t->waiter.to = *from;
+        t->waiter.to.request_id = 0;
+        sorted_set_insert(&q->receives, from, compare_receive, t);
+    }
+    *t = (struct take){t->waiter, .from = *from};
+    list_push(&q->takes, &t->node);
     q->take_count++;
     return t;
 }
 
-static void destroy_take(struct served_queue *q, struct take *t)
+/* Returns true if the node had a receive that waited. */
+static bool drop_node(struct served_queue *q, uint32_t node_id)
 {
-    list_remove(&t->node);
-    q->take_count--;
-    output_destroy(t->repeated);
-    free(t);
-}
-
-static void drop_from_node(struct served_queue *q, struct list *list, uint32_t node_id)
-{
-    for (struct list *node = list_first(list), *next; node != list; node = next) {
-        next = node->next;
-        if (take_of(node)->from.peer.node_id == node_id)
-            destroy_take(q, take_of(node));
+    const size_t waiting = q->line->receives_with_room;
+    for (size_t i = q->receives.count; i-- > 0;) {
+        struct take *t = q->receives.items[i];
+        if (t->from.peer.node_id == node_id)
+            destroy_receive(q, t);
     }
+    return q->line->receives_with_room < waiting;
 }
 
 void takes_link_reset(struct served_queue *q, uint32_t node_id)
 {
-    drop_from_node(q, &q->takes, node_id);
-    drop_from_node(q, &q->watches, node_id);
-}
-
-static void fail_all(struct served_queue *q, struct list *list, int error)
-{
-    while (!list_empty(list)) {
-        outputs_push_result(&q->leader->outputs, &take_of(list_first(list))->from, error, NULL);
-        destroy_take(q, take_of(list_first(list)));
-    }
+    if (drop_node(q, node_id))
+        line_begin_grace(q);
 }
 
 void takes_fail(struct served_queue *q, int error)
 {
-    fail_all(q, &q->takes, error);
-    fail_all(q, &q->watches, error);
+    while (q->receives.count > 0) {
+        struct take *t = q->receives.items[q->receives.count - 1];
+        struct output *o = output_create(&t->from, list_empty(&t->node) ? FLOTILLA__QUEUE_FRAME__BODY_DETACHED
+                                                                        : FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+        o->result.error = error;
+        outputs_push(&q->leader->outputs, o);
+        destroy_receive(q, t);
+    }
+    sorted_set_clear(&q->receives, NULL);
 }
 
 /* ---- requests. Each returns 0, or the error with which the request fails. ---- */
 
 static int on_take(struct served_queue *q, const struct recipient *from, const Flotilla__QueueTake *request)
 {
+    struct take *t = sorted_set_find(&q->receives, from, compare_receive);
+    if (t != NULL && !list_empty(&t->node))
+        destroy_receive(q, t);
     if (request->messages == 0 || request->bytes == 0 || request->lease_ms > INT64_MAX)
         return ERR_INVALID_ARGUMENT;
     if (q->settings.key_affinity !=
@@ -104,7 +138,12 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
         return ERR_UNSUPPORTED;
     if (!limit_admits(q->leader->log->env, LIMIT_QUEUE_RECEIVES, q->take_count + 1))
         return ERR_OVERLOADED;
-    struct take *t = add_take(q, &q->takes, from);
+    t = begin_take(q, from);
+    t->wait = from->holder != 0 ? request->wait : FLOTILLA__QUEUE_TAKE__WAIT__NEVER;
+    if (t->wait != FLOTILLA__QUEUE_TAKE__WAIT__NEVER)
+        served_queue_set_flag(q, QUEUE_HAD_LONG_POLL, true);
+    waiter_begin_claim(q, &t->waiter, request->messages);
+    waiter_update(q, &t->waiter, true, true);
     t->terms = (struct lease_terms){{0, from->peer.boot, from->request_id},
                                     true,
                                     (int64_t)request->lease_ms,
@@ -112,7 +151,8 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
                                     .worker = request->worker};
     t->credit = (struct credit){.messages = request->messages,
                                 .bytes = request->bytes < INT64_MAX ? (int64_t)request->bytes : INT64_MAX,
-                                .is_used = request->has_others};
+                                .is_used = request->has_others,
+                                .min_rank = request->min_rank};
     t->reader = queue_reader_of(q, from->peer, request->position);
     if (request->position != NULL)
         queue_reader_report(q, from->peer, request->position);
@@ -128,12 +168,14 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
     return 0;
 }
 
-static int on_watch(struct served_queue *q, const struct recipient *from, const Flotilla__QueueWatch *request)
+static void on_withdrawal(struct served_queue *q, const struct recipient *from)
 {
-    drop_from_node(q, &q->watches, from->peer.node_id);
-    if (!request->withdraws)
-        add_take(q, &q->watches, from)->terms.is_visibility = request->is_visibility;
-    return 0;
+    struct take *t = sorted_set_find(&q->receives, from, compare_receive);
+    if (from->holder == 0)
+        drop_node(q, from->peer.node_id);
+    else if (t != NULL)
+        destroy_receive(q, t);
+    line_note_request(q, from->peer.node_id);
 }
 
 static void return_take(struct served_queue *q, const struct holder_id *id)
@@ -141,7 +183,7 @@ static void return_take(struct served_queue *q, const struct holder_id *id)
     LIST_FOR_EACH (node, &q->takes) {
         const struct recipient *from = &take_of(node)->from;
         if (from->peer.boot == id->boot && from->request_id == id->number) {
-            destroy_take(q, take_of(node));
+            destroy_receive(q, take_of(node));
             return;
         }
     }
@@ -213,8 +255,8 @@ void takes_receive(struct served_queue *q, const struct recipient *from, const F
     int status = 0;
     if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_TAKE)
         status = on_take(q, from, frame->take);
-    else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_WATCH)
-        status = on_watch(q, from, frame->watch);
+    else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_WAIT)
+        on_withdrawal(q, from);
     else if (frame->settle_detached->position != NULL)
         on_position(q, from, frame->settle_detached->position);
     else
@@ -234,11 +276,6 @@ static bool awaits_count(const struct served_queue *q, const struct take *t)
            limits_counted_ready(q) <= (uint64_t)t->credit.messages;
 }
 
-static bool has_returned_messages(const struct served_queue *q)
-{
-    return range_set_first(&q->state->open, RANGES_RETURNED) != NULL;
-}
-
 /* A take blocks each key that it touches, so it fills up from one key first. Only open messages are indexed
  * by key, so this opens those that follow the run, and then finds the run again. Returns false if the take
  * must wait. */
@@ -254,25 +291,53 @@ static bool look_ahead(struct served_queue *q, struct take *t, struct run *run)
     return !q->is_waiting && dispatch_find(q, NULL, t->terms.is_visibility, run);
 }
 
-/* Returns false if no message can be leased. */
-static bool serve(struct served_queue *q, struct take *t)
+bool takes_is_visibility(const struct line_waiter *w)
 {
-    struct run run;
-    if (!queue_reader_admit(q, t->reader) || awaits_count(q, t) ||
-        !dispatch_has_capacity(q, t->from.peer.node_id) ||
-        !dispatch_find(q, NULL, t->terms.is_visibility, &run) || !look_ahead(q, t, &run))
+    return take_of_waiter(w)->terms.is_visibility;
+}
+
+bool takes_may_serve(struct served_queue *q, const struct line_waiter *w)
+{
+    return queue_reader_admit(q, take_of_waiter(w)->reader) && !awaits_count(q, take_of_waiter(w));
+}
+
+/* Takes the take out of the deal, in which its receive may still get an offer. */
+static void note_response(struct served_queue *q, struct take *t, bool has_messages)
+{
+    if (t->wait == FLOTILLA__QUEUE_TAKE__WAIT__NEVER ||
+        (t->wait == FLOTILLA__QUEUE_TAKE__WAIT__IF_EMPTY && has_messages))
+        waiter_set_room(q, &t->waiter, 0);
+    waiter_release(q, &t->waiter);
+    waiter_update(q, &t->waiter, false, true);
+    if (has_messages)
+        waiter_end_turn(q, &t->waiter);
+    list_remove(&t->node);
+    list_push(&q->responded_takes, &t->node);
+}
+
+bool takes_serve(struct served_queue *q, struct line_waiter *w, struct run *run, uint64_t limit)
+{
+    struct take *t = take_of_waiter(w);
+    if (!look_ahead(q, t, run))
         return false;
     t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     queue_reader_set(q, t->reader);
     struct range lease = {0};
     bool is_in_order = true;
     do {
+        const bool continues_key =
+            t->takes_key_runs && lease.key_hash != 0 && run->range.key_hash == lease.key_hash;
+        if ((limit == 0 && !continues_key) || !dispatch_check_rank(q, w, &t->credit, run))
+            break;
         uint64_t allowed =
-            t->isolates_attempts ? suspects_pull_allowance(q, &t->credit, &run.range) : UINT64_MAX;
+            t->isolates_attempts ? suspects_pull_allowance(q, &t->credit, &run->range) : UINT64_MAX;
         if (allowed == 0)
             break;
-        is_in_order &= run.range.first >= lease.end;
-        lease = dispatch_lease(q, &t->terms, &t->credit, t->result, &run, allowed);
+        is_in_order &= run->range.first >= lease.end;
+        const bool is_key_run = t->takes_key_runs && run->range.key_hash != 0;
+        lease = dispatch_lease(q, &t->terms, &t->credit, t->result, run,
+                               is_key_run ? allowed : min_u64(allowed, limit));
+        limit -= continues_key ? 0 : is_key_run ? 1 : range_count(&lease);
         if (t->isolates_attempts)
             suspects_add_to_pull(q, &t->credit, &lease);
         search_note_lease(q, NULL, &lease);
@@ -280,7 +345,9 @@ static bool serve(struct served_queue *q, struct take *t)
         t->leased_first += lease.deliveries == 1 ? range_count(&lease) : 0;
         plan_checkpoint(&q->leader->plan);
     } while (credit_is_left(&t->credit) && !output_is_full(t->result) &&
-             dispatch_find(q, t->takes_key_runs ? &lease : NULL, t->terms.is_visibility, &run));
+             dispatch_find(q, t->takes_key_runs ? &lease : NULL, t->terms.is_visibility, run));
+    waiter_note_leases(q, w, t->leased);
+    note_response(q, t, t->leased > 0);
     t->result->result.delivered = stats_delivered(q);
     if (is_in_order)
         queue_reader_push(q, t->result, t->leased, lease.end);
@@ -329,8 +396,7 @@ static bool repeat_leases(struct served_queue *q, struct take *t)
     return true;
 }
 
-/* Responds to the retries, which need no ready message. Returns false if a later pass must continue. */
-static bool serve_retries(struct served_queue *q)
+bool takes_serve_retries(struct served_queue *q)
 {
     for (struct list *node = list_first(&q->takes), *next; node != &q->takes; node = next) {
         next = node->next;
@@ -342,95 +408,21 @@ static bool serve_retries(struct served_queue *q)
         t->result = t->repeated;
         t->repeated = NULL;
         outputs_push(&q->leader->outputs, t->result);
-        list_remove(node);
-        list_push_front(&q->takes, node); /* See has_response. */
+        note_response(q, t, true);
     }
     return true;
 }
 
-/* Serves the visibility timeouts that wait behind a take for which there is no message. */
-static void serve_returned(struct served_queue *q)
-{
-    for (struct list *node = list_first(&q->takes), *next; node != &q->takes && has_returned_messages(q);
-         node = next) {
-        next = node->next;
-        if (take_of(node)->result != NULL || !take_of(node)->terms.is_visibility)
-            continue;
-        if (!serve(q, take_of(node)))
-            return;
-        list_remove(node);
-        list_push_front(&q->takes, node); /* See has_response. */
-    }
-}
-
-void takes_serve(struct served_queue *q)
-{
-    if (!serve_retries(q))
-        return;
-    LIST_FOR_EACH (node, &q->takes)
-        if (take_of(node)->result == NULL && (owner_excludes_takes(q) || !serve(q, take_of(node))))
-            break;
-    if (!owner_excludes_takes(q))
-        serve_returned(q);
-}
-
-static void respond_without_messages(struct served_queue *q, struct list *list)
-{
-    LIST_FOR_EACH (node, list) {
-        struct take *t = take_of(node);
-        if (t->result == NULL) {
-            t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
-            queue_reader_push_empty(q, t->result);
-        }
-    }
-}
-
-static void announce_returned(struct served_queue *q)
-{
-    for (struct list *node = list_first(&q->watches), *next; node != &q->watches; node = next) {
-        next = node->next;
-        struct take *t = take_of(node);
-        if (t->result != NULL || !t->terms.is_visibility)
-            continue;
-        t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
-        outputs_push(&q->leader->outputs, t->result);
-        list_remove(node);
-        list_push_front(&q->watches, node);
-    }
-}
-
-void takes_announce(struct served_queue *q)
-{
-    struct run run;
-    if (list_empty(&q->watches) || owner_excludes_takes(q))
-        return;
-    const uint64_t now_ns = env_now_ns(q->leader->log->env);
-    if (now_ns < q->stall.quiet_until_ns) {
-        q->is_waiting |= q->stall.since_ns != 0;
-        leader_wake_in(q->leader, q->stall.quiet_until_ns - now_ns);
-    } else if (dispatch_peek(q, NULL, false, &run)) {
-        respond_without_messages(q, &q->watches);
-    } else if (has_returned_messages(q) && dispatch_peek(q, NULL, true, &run)) {
-        announce_returned(q);
-    }
-}
-
+/* A message can be readable while takes are stalled. Offers and takes must then not alternate rapidly. */
 void takes_reject_stalled(struct served_queue *q)
 {
-    for (struct list *node = list_first(&q->takes), *next; node != &q->takes; node = next) {
-        next = node->next;
-        if (take_of(node)->result != NULL)
-            continue;
-        outputs_push_result(&q->leader->outputs, &take_of(node)->from, ERR_REMOTE_UNAVAILABLE, NULL);
-        destroy_take(q, take_of(node));
-        q->stall.quiet_until_ns = env_now_ns(q->leader->log->env) + STALL_QUIET_MS * NS_PER_MS;
+    while (!list_empty(&q->takes)) {
+        struct take *t = take_of(list_first(&q->takes));
+        t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+        t->result->result.error = ERR_REMOTE_UNAVAILABLE;
+        outputs_push(&q->leader->outputs, t->result);
+        note_response(q, t, false);
     }
-}
-
-/* The requests with a response are at the start of their list. */
-static bool has_response(const struct list *list)
-{
-    return !list_empty(list) && take_of(list_first(list))->result != NULL;
 }
 
 /* Lists the takes of one process that have leases. Attempts have the boot id 0. */
@@ -441,38 +433,50 @@ static void list_takes(const struct range_set *open, uint64_t boot, struct outpu
         r = range_set_next(open, RANGES_BY_HOLDER, r);
 }
 
-static void complete_responses(struct served_queue *q, struct list *list)
+static void end_response(struct served_queue *q, struct take *t)
 {
-    if (!has_response(list))
-        return;
+    end_take(q, t);
+    waiter_end_claim(q, &t->waiter, &t->result->result);
+    if (t->waiter.room == 0)
+        destroy_receive(q, t);
+    else if (t->result->result.error != 0)
+        waiter_rest(q, &t->waiter);
+}
+
+static void complete_responses(struct served_queue *q)
+{
+    struct list *list = &q->responded_takes;
     uint64_t ready = q->settings.counts_backlog ? limits_counted_ready(q) : stats_ready(q);
     uint64_t undelivered = ready - min_u64(ready, q->state->open.returned);
     /* Only the last take of a pass may report that nothing remains. */
-    for (struct list *node = list_first(list); node != list && take_of(node)->result != NULL;
-         node = node->next) {
+    LIST_FOR_EACH (node, list) {
         ready += take_of(node)->leased;
         undelivered += take_of(node)->leased_first;
     }
-    while (has_response(list)) {
+    while (!list_empty(list)) {
         struct take *t = take_of(list_first(list));
         ready -= t->leased;
         undelivered -= t->leased_first;
         t->result->result.count = ready;
         t->result->result.undelivered = undelivered;
-        if (credit_is_left(&t->credit) && (t->leased > 0 || !t->is_immediate))
+        if (credit_is_left(&t->credit) && (t->leased > 0 || !t->is_immediate) && t->result->result.error == 0)
             marks_note_short_take(q);
         if (t->lists_takes) {
             list_takes(&q->state->open, 0, t->result);
             list_takes(&q->state->open, t->from.peer.boot, t->result);
         }
-        destroy_take(q, t);
+        end_response(q, t);
     }
 }
 
 void takes_finish(struct served_queue *q, bool is_waiting)
 {
-    if (!is_waiting || owner_excludes_takes(q))
-        respond_without_messages(q, &q->takes);
-    complete_responses(q, &q->takes);
-    complete_responses(q, &q->watches);
+    while (!list_empty(&q->takes) && (!is_waiting || owner_excludes_takes(q))) {
+        struct take *t = take_of(list_first(&q->takes));
+        t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+        queue_reader_push_empty(q, t->result);
+        note_response(q, t, false);
+    }
+    if (!list_empty(&q->responded_takes))
+        complete_responses(q);
 }

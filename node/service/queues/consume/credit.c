@@ -1,9 +1,9 @@
-/* Decides how many messages a consumer asks for, and from which partition.
+/* Decides how many messages a consumer asks for, and in which way.
  *
  * Standing credit is the fast way: the leader leases a message in the same commit that stores it, or that
  * settles an earlier one. But credit at an idle partition would be missing at a busy one. So a consumer whose
- * prefetch covers several partitions, or several queues through a pool, instead polls the partitions that
- * have reported work, and a poll leaves no credit behind.
+ * prefetch covers several partitions, or several queues through a pool, instead waits for offers, and
+ * claims them with polls, which leave no credit behind (claims.c).
  *
  * A client's own credit (source_set_credit) is one more limit. A drain withdraws the standing credit, and
  * then polls each partition until a poll finds nothing, because a poll may also end at its limit on bytes. */
@@ -69,10 +69,12 @@ static bool has_limited_pool(const struct receiver *r)
     return r->pool != NULL && r->pool->limit > 0;
 }
 
-static void set_reserved(struct receiver *r, size_t reserved)
+static void set_reserved(struct receiver *r, size_t reserved, size_t polled)
 {
     if (r->pool == NULL)
         return;
+    r->pool->polled = r->pool->polled - r->pool_polled + polled;
+    r->pool_polled = polled;
     r->pool->reserved = r->pool->reserved - r->pool_reserved + reserved;
     r->pool_reserved = reserved;
     fair_hold_set(&r->pool_share, r->unsettled + reserved);
@@ -98,7 +100,7 @@ void credit_close(struct receiver *r)
     limit_report(r->owner.router->env, LIMIT_UNACKNOWLEDGED_MESSAGES, r, 0);
     if (r->pool == NULL)
         return;
-    set_reserved(r, 0);
+    set_reserved(r, 0, 0);
     fair_hold_close(&r->pool_share);
     r->pool->unsettled -= r->unsettled;
     list_remove(&r->pool_node);
@@ -128,6 +130,7 @@ bool credit_allows_delivery(const struct receiver *r)
 
 void credit_delivered(struct receiver *r, uint32_t count)
 {
+    r->claims.since_ns = 0;
     if (r->options.has_credit)
         r->source.credit -= count;
     if (r->options.settles_on_delivery)
@@ -144,7 +147,7 @@ void credit_settled(struct receiver *r, uint32_t count)
     pauses_note_progress(r);
     if (r->pool != NULL) {
         r->pool->unsettled -= count;
-        set_reserved(r, r->pool_reserved);
+        set_reserved(r, r->pool_reserved, r->pool_polled);
         r->pool->has_more_room = true;
     }
 }
@@ -224,51 +227,32 @@ static void top_up(struct receiver_holder *h, size_t messages, size_t bytes)
                           more_bytes > 0 ? (uint64_t)more_bytes : 0);
 }
 
-static bool can_poll(const struct receiver *r, const struct receiver_holder *h)
-{
-    return holder_may_ask(h) && (r->source.drained != NULL ? !h->is_drained : h->has_work);
-}
-
-/* Divides the amounts among the partitions with work. Returns the number of messages that it asked for. */
-static size_t poll_partitions(struct receiver *r, size_t messages, size_t bytes)
-{
-    size_t candidates = 0, asked = 0;
-    for (uint32_t i = 0; i < r->logs.count; i++)
-        candidates += can_poll(r, r->holders[i]);
-    if (candidates == 0 || bytes == 0)
-        return 0;
-    size_t bytes_each = bytes / r->logs.count + 1;
-    while (candidates > 0 && asked < messages) {
-        struct receiver_holder *h = r->holders[r->next_poll++ % r->logs.count];
-        if (!can_poll(r, h))
-            continue;
-        size_t share = (messages - asked + candidates - 1) / candidates;
-        holder_poll(h, (uint32_t)share, bytes_each, r->source.drained == NULL);
-        asked += share;
-        candidates--;
-    }
-    return asked;
-}
-
-/* Attaching again withdraws standing credit, and drops a pending poll. */
+/* Attaching again withdraws standing credit, and ends a wait or a pending poll. */
 static void select_mode(struct receiver *r)
 {
     bool is_standing = r->logs.count == 1 && !has_limited_pool(r);
     if (is_standing == r->has_standing_credit)
         return;
     struct receiver_holder *h = r->holders[0];
-    if (r->has_standing_credit || log_request_is_pending(&h->poll))
+    if (r->has_standing_credit || h->room > 0 || log_request_is_pending(&h->poll))
         holder_reattach(h);
     r->has_standing_credit = is_standing;
 }
 
-/* Returns the number of messages that the receiver has buffered or polled for. */
-static size_t count_reserved(const struct receiver *r)
+static size_t count_buffered(const struct receiver *r)
 {
-    size_t reserved = 0;
+    size_t count = 0;
     for (uint32_t i = 0; i < r->logs.count; i++)
-        reserved += r->holders[i]->buffered.size + r->holders[i]->polled_messages;
-    return reserved;
+        count += r->holders[i]->buffered.size;
+    return count;
+}
+
+static size_t count_polled(const struct receiver *r)
+{
+    size_t count = 0;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        count += r->holders[i]->polled_messages;
+    return count;
 }
 
 /* Takes back what the leaders could lease beyond the client's credit. */
@@ -283,7 +267,7 @@ static void withdraw_excess(struct receiver *r)
         size_t allowed = r->source.drained != NULL ? 0 : room(credit_of(r), h->buffered.size);
         bool awaits_return =
             (r->is_rewinding || (r->source.credit == 0 && h->buffered.size > 0)) && !h->is_idle;
-        if (h->is_attached && !log_request_is_pending(&h->poll) &&
+        if (holder_is_attached(h) && !log_request_is_pending(&h->poll) &&
             (h->credit_messages > (int64_t)allowed || awaits_return))
             holder_withdraw_credit(h);
     }
@@ -304,30 +288,38 @@ bool credit_is_drained(const struct receiver *r)
     return is_empty;
 }
 
-/* Asks for at most `limit` messages. Returns the number that it polled for. */
-static size_t ask(struct receiver *r, size_t limit)
+/* Asks for at most `limit` messages now, which would be `later_limit` without the pending polls. Returns the
+ * number that it polled for. */
+static size_t ask(struct receiver *r, size_t limit, size_t later_limit)
 {
     if (!r->options.is_consumer || !r->is_opened || r->goal != HOLDER_STAY)
         return 0;
     select_mode(r);
-    if (r->source.is_paused || env_timer_running(&r->quota_delay) || last_attempt_is_pending(r))
-        return 0;
-    size_t wanted = min_size(room(prefetch_of(r), r->unsettled), credit_of(r));
-    size_t messages = min_size(room(wanted, count_reserved(r)), limit);
     size_t bytes = credit_window_bytes(r);
     for (uint32_t i = 0; i < r->logs.count; i++)
         bytes = room(bytes, r->holders[i]->buffered_bytes);
-    if (!r->has_standing_credit || r->source.drained != NULL)
-        return poll_partitions(r, messages, bytes);
-    top_up(r->holders[0], messages, bytes);
-    return 0;
+    const bool is_paused =
+        r->source.is_paused || env_timer_running(&r->quota_delay) || last_attempt_is_pending(r);
+    const size_t wanted = room(min_size(room(prefetch_of(r), r->unsettled), credit_of(r)), count_buffered(r));
+    const size_t messages = min_size(room(wanted, count_polled(r)), limit);
+    if (r->has_standing_credit && r->source.drained == NULL) {
+        if (!is_paused)
+            top_up(r->holders[0], messages, bytes);
+        return 0;
+    }
+    const bool may_claim = !is_paused && bytes > 0;
+    const size_t waiting = may_claim && r->source.drained == NULL ? min_size(wanted, later_limit) : 0;
+    const size_t asked = may_claim ? claims_send(r, messages, bytes / r->logs.count + 1, waiting) : 0;
+    claims_wait(r, waiting);
+    return asked;
 }
 
-static size_t pool_room_for(const struct receiver *r)
+/* Returns the pool's room for the member if `released` of the reserved messages do not arrive. */
+static size_t pool_room_for(const struct receiver *r, size_t released)
 {
-    size_t unused = room(r->pool->limit, r->pool->unsettled + r->pool->reserved);
+    size_t unused = room(r->pool->limit + released, r->pool->unsettled + r->pool->reserved);
     if (r->pool_share.account != NULL)
-        unused = min_size(unused, (size_t)fair_hold_room(&r->pool_share));
+        unused = min_size(unused, (size_t)fair_hold_room(&r->pool_share) + released);
     if (unused > r->pool->spare)
         return unused - r->pool->spare;
     return r->unsettled + r->pool_reserved == 0 ? min_size(unused, 1) : 0;
@@ -345,9 +337,9 @@ static void on_pool_task(struct env_task *task)
         struct receiver *r = LIST_ITEM(node, struct receiver, pool_node);
         if (pool->has_more_room && r->pool_reserved > 0)
             receiver_wake(r);
-        size_t asked = pool->limit > 0 ? ask(r, pool_room_for(r)) : 0;
+        size_t asked = pool->limit > 0 ? ask(r, pool_room_for(r, 0), pool_room_for(r, pool->polled)) : 0;
         if (asked > 0) {
-            set_reserved(r, r->pool_reserved + asked);
+            set_reserved(r, r->pool_reserved + asked, r->pool_polled + asked);
             list_remove(node);
             list_push(&served, node);
         }
@@ -367,6 +359,6 @@ void credit_replenish(struct receiver *r)
     if (has_limited_pool(r))
         env_defer(r->pool->env, &r->pool->task, on_pool_task);
     else
-        ask(r, PREFETCH_MAX);
-    set_reserved(r, count_reserved(r));
+        ask(r, PREFETCH_MAX, PREFETCH_MAX);
+    set_reserved(r, count_buffered(r) + count_polled(r), count_polled(r));
 }

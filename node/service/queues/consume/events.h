@@ -4,6 +4,7 @@
 
 #include <stdint.h>
 
+struct Flotilla__QueueFrame;
 struct queue_router;
 
 void receivers_check_queue(struct queue_router *r, uint64_t queue_id);
@@ -12,6 +13,8 @@ void receivers_check_access(struct queue_router *r);
 void receivers_stop(struct queue_router *r);
 void receivers_destroy(struct queue_router *r);
 
+/* Passes an offer or a `detached` from an engine to its receive, if that still waits. */
+void lease_clients_dispatch(struct queue_router *r, const struct Flotilla__QueueFrame *frame);
 void lease_clients_check_queue(struct queue_router *r, uint64_t queue_id);
 void lease_clients_check_queues(struct queue_router *r);
 void lease_clients_check_access(struct queue_router *r);

@@ -40,6 +40,36 @@ static struct settle_request *settle_request_of(struct list *node)
     return LIST_ITEM(node, struct settle_request, node);
 }
 
+static void check_holder(const struct state_machine *m)
+{
+    const struct receiver_holder *h = container_of(m, struct receiver_holder, state);
+    ASSERT(log_request_is_pending(&h->leave) ==
+           sm_is_any(m, SM_BIT(HOLDER_CANCELING) | SM_BIT(HOLDER_DETACHING)));
+    if (holder_is_attached(h))
+        ASSERT(h->was_attached && log_client_is_connected(&h->client));
+    else
+        ASSERT(!log_request_is_pending(&h->poll) && h->polled_messages == 0 && h->room == 0);
+    ASSERT(!holder_has_ended(h) || list_empty(&h->settlements));
+}
+
+#define INTERRUPTED (SM_BIT(HOLDER_ATTACHING) | SM_BIT(HOLDER_ENDED))
+static const struct sm_state holder_states[] = {
+    [HOLDER_ATTACHING] = {"attaching", SM_BIT(HOLDER_ATTACHED) | INTERRUPTED},
+    [HOLDER_ATTACHED] = {"attached", SM_BIT(HOLDER_CANCELING) | INTERRUPTED},
+    [HOLDER_CANCELING] = {"canceling", SM_BIT(HOLDER_CANCELED) | INTERRUPTED},
+    [HOLDER_CANCELED] = {"canceled", SM_BIT(HOLDER_HANDED_OVER) | SM_BIT(HOLDER_DETACHING) | INTERRUPTED},
+    [HOLDER_HANDED_OVER] = {"handed over", SM_BIT(HOLDER_DETACHING) | INTERRUPTED},
+    [HOLDER_DETACHING] = {"detaching", SM_BIT(HOLDER_DETACHED) | INTERRUPTED},
+    [HOLDER_DETACHED] = {"detached", INTERRUPTED},
+    [HOLDER_ENDED] = {"ended", 0},
+};
+static const struct sm_type holder_type = SM_TYPE("holder", holder_states, check_holder);
+
+static uint64_t now_ns(const struct receiver_holder *h)
+{
+    return env_now_ns(h->owner->router->env);
+}
+
 static Flotilla__QueueFrame frame_of(const struct receiver_holder *h, Flotilla__QueueFrame__BodyCase body)
 {
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
@@ -162,7 +192,7 @@ static bool would_overtake(const struct receiver_holder *h, const struct settlem
 static void add_settlement(struct receiver_holder *h, struct lease_range range, enum message_outcome outcome,
                            int64_t delay_ms, const char *error, bool spares_undelivered)
 {
-    if (h->has_ended)
+    if (holder_has_ended(h))
         return;
     struct settle_request *r =
         list_empty(&h->settlements) ? NULL : settle_request_of(list_last(&h->settlements));
@@ -326,7 +356,7 @@ int holder_settle_range(struct receiver_holder *h, struct lease_range range, enu
 
 int holder_acknowledge_any(struct receiver_holder *h, int64_t offset, uint32_t count, enum ack_scope scope)
 {
-    if (h->has_ended)
+    if (holder_has_ended(h))
         return 0;
     if (h->foreign_acks >= PREFETCH_MAX || !may_settle(h))
         return ERR_OVERLOADED;
@@ -396,7 +426,7 @@ void holder_release_excusable(struct receiver_holder *h)
  * messages. */
 bool holder_may_ask(const struct receiver_holder *h)
 {
-    return h->is_attached && !h->is_shedding && !log_request_is_pending(&h->poll) &&
+    return holder_is_attached(h) && !h->is_shedding && !log_request_is_pending(&h->poll) &&
            holder_has_settled(h, h->unsent_position);
 }
 
@@ -431,9 +461,14 @@ static void on_polled(struct log_request *req, const Flotilla__QueueResult *resu
     h->polled_messages = 0;
     if (!check_result(h, result))
         return;
-    h->was_polled = true;
+    h->room = result->room;
+    if (h->offered_ns == 0) /* The offer may be newer. */
+        h->head = log_head_reported(result->rank, now_ns(h));
     h->remaining = result->count;
     h->is_idle = h->credit_messages <= 0;
+    if (log_head_is_outranked(&h->head, h->polled_min_rank))
+        return;
+    h->was_polled = true;
     h->is_drained |= h->poll_is_empty;
 }
 
@@ -443,20 +478,35 @@ static void send_poll(struct receiver_holder *h, Flotilla__QueuePoll *poll)
     poll->is_prefetch = h->owner->prefetches;
     frame.poll = poll;
     h->polled_messages = poll->messages;
-    h->has_work = !poll->notify;
+    h->polled_min_rank = poll->min_rank;
+    h->polled_ns = now_ns(h);
+    h->offered_ns = h->room = 0;
     h->is_idle = false;
-    h->poll_is_empty = poll->messages > 0 && !poll->notify;
+    h->poll_is_empty = poll->messages > 0 && poll->room == 0;
     log_client_request(&h->client, &h->poll, &frame, NULL, on_polled);
 }
 
-void holder_poll(struct receiver_holder *h, uint32_t messages, uint64_t bytes, bool notify)
+void holder_poll(struct receiver_holder *h, uint32_t messages, uint64_t bytes, uint32_t room,
+                 unsigned min_rank)
 {
     ASSERT(holder_may_ask(h));
     Flotilla__QueuePoll poll = FLOTILLA__QUEUE_POLL__INIT;
     poll.messages = messages;
     poll.bytes = bytes;
-    poll.notify = notify;
+    poll.room = room;
+    poll.min_rank = min_rank;
     send_poll(h, &poll);
+}
+
+void holder_wait(struct receiver_holder *h, uint32_t room)
+{
+    ASSERT(!log_request_is_pending(&h->poll));
+    Flotilla__QueueWait wait = FLOTILLA__QUEUE_WAIT__INIT;
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_WAIT);
+    wait.room = h->room = room;
+    frame.wait = &wait;
+    h->offered_ns = 0;
+    log_client_send(&h->client, &frame, NULL);
 }
 
 void holder_withdraw_credit(struct receiver_holder *h)
@@ -520,7 +570,8 @@ static void on_attached(struct log_request *req, const Flotilla__QueueResult *re
          * the result of this poll. */
         if (h->was_attached && h->owner->is_consumer)
             holder_withdraw_credit(h);
-        h->is_attached = h->was_attached = h->has_work = true;
+        h->was_attached = true;
+        sm_move(&h->state, HOLDER_ATTACHED);
         h->seek_epoch = result->count;
         lose_leases(h, result->lost, result->n_lost, ERR_LEASE_LOST);
     }
@@ -580,34 +631,48 @@ static void on_connected(struct log_client *c)
     lease_set_clear(&known);
 }
 
+/* The leader's credit, turn and offer belong to one attachment. */
+static void leave_attachment(struct receiver_holder *h, enum holder_state state)
+{
+    h->is_idle = false;
+    h->credit_messages = h->credit_bytes = 0;
+    h->offered_ns = h->room = h->polled_messages = 0;
+    h->head = (struct log_head){0};
+    sm_move(&h->state, state);
+}
+
+static bool has_left(const struct receiver_holder *h)
+{
+    return sm_is(&h->state, HOLDER_DETACHED) && list_empty(&h->settlements);
+}
+
 static void on_disconnected(struct log_client *c)
 {
     struct receiver_holder *h = container_of(c, struct receiver_holder, client);
-    h->is_attached = h->is_canceled = h->has_handed_over = h->is_idle = false;
-    h->credit_messages = h->credit_bytes = 0;
-    h->polled_messages = 0;
+    leave_attachment(h, HOLDER_ATTACHING);
     h->owner->changed(h->owner);
 }
 
 void holder_reattach(struct receiver_holder *h)
 {
-    if (!h->has_ended)
+    if (!holder_has_ended(h))
         log_client_reconnect(&h->client);
 }
 
-void holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame, const struct slice *payload)
+bool holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame, const struct slice *payload)
 {
     struct receiver_holder *h;
     HASH_FIND(hh, r->holders, &frame->holder, sizeof frame->holder, h);
     if (h == NULL || frame->attachment != h->attachment || !log_client_is_connected(&h->client))
-        return;
+        return h != NULL;
     h->owner->changed(h->owner);
     switch (frame->body_case) {
     case FLOTILLA__QUEUE_FRAME__BODY_DELIVER:
         receive_messages(h, frame->deliver, payload);
         break;
-    case FLOTILLA__QUEUE_FRAME__BODY_AVAILABLE:
-        h->has_work = true;
+    case FLOTILLA__QUEUE_FRAME__BODY_OFFER:
+        h->offered_ns = max_u64(now_ns(h), 1);
+        h->head = log_head_reported(frame->offer->rank, now_ns(h));
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_ACTIVE:
         h->role = frame->active->is_active ? HOLDER_ACTIVE : HOLDER_STANDBY;
@@ -630,24 +695,17 @@ void holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame,
     default:
         break;
     }
+    return true;
 }
 
 /* ---- leaving ---- */
 
-static void on_canceled(struct log_request *req, const Flotilla__QueueResult *result,
-                        const struct slice *payload)
+static void on_left(struct log_request *req, const Flotilla__QueueResult *result, const struct slice *payload)
 {
     (void)payload;
-    struct receiver_holder *h = container_of(req, struct receiver_holder, cancel);
-    h->is_canceled = check_result(h, result);
-}
-
-static void on_detached(struct log_request *req, const Flotilla__QueueResult *result,
-                        const struct slice *payload)
-{
-    (void)payload;
-    struct receiver_holder *h = container_of(req, struct receiver_holder, detach);
-    h->is_detached = check_result(h, result);
+    struct receiver_holder *h = container_of(req, struct receiver_holder, leave);
+    if (check_result(h, result))
+        sm_move(&h->state, sm_is(&h->state, HOLDER_CANCELING) ? HOLDER_CANCELED : HOLDER_DETACHED);
 }
 
 static void send_cancel(struct receiver_holder *h)
@@ -657,7 +715,8 @@ static void send_cancel(struct receiver_holder *h)
     cancel.is_lost = h->owner->is_lost;
     cancel.metadata_version = h->owner->cancel_version;
     frame.cancel = &cancel;
-    log_client_request(&h->client, &h->cancel, &frame, NULL, on_canceled);
+    log_client_request(&h->client, &h->leave, &frame, NULL, on_left);
+    sm_move(&h->state, HOLDER_CANCELING);
 }
 
 /* It needs no result, because a new connection repeats it. */
@@ -665,9 +724,10 @@ static void send_handover(struct receiver_holder *h)
 {
     Flotilla__QueueCancel cancel = FLOTILLA__QUEUE_CANCEL__INIT;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_CANCEL);
-    cancel.hands_over = h->has_handed_over = true;
+    cancel.hands_over = true;
     frame.cancel = &cancel;
     log_client_send(&h->client, &frame, NULL);
+    sm_move(&h->state, HOLDER_HANDED_OVER);
 }
 
 static void send_detach(struct receiver_holder *h)
@@ -675,7 +735,8 @@ static void send_detach(struct receiver_holder *h)
     Flotilla__QueueDetach detach = FLOTILLA__QUEUE_DETACH__INIT;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_DETACH);
     frame.detach = &detach;
-    log_client_request(&h->client, &h->detach, &frame, NULL, on_detached);
+    log_request_stop(&h->client, &h->leave);
+    log_client_request(&h->client, &h->leave, &frame, NULL, on_left);
 }
 
 /* The cancel precedes the settlements, so that leftover credit does not lease the returned messages again.
@@ -683,38 +744,40 @@ static void send_detach(struct receiver_holder *h)
  * flight. So does the handover, so that the successor receives such a message before the later ones. */
 void holder_advance(struct receiver_holder *h, enum holder_goal goal, bool is_awaited)
 {
-    if (goal != HOLDER_STAY && (h->attachment == 0 || (h->is_detached && list_empty(&h->settlements))))
+    if (goal != HOLDER_STAY && (h->attachment == 0 || has_left(h)))
         holder_end(h);
-    if (!h->is_attached)
+    if (!holder_is_attached(h))
         return;
     if (h->is_shedding && h->is_idle)
         holder_return_buffered(h);
     else if (h->is_shedding && !log_request_is_pending(&h->poll))
         holder_withdraw_credit(h);
-    if (goal != HOLDER_STAY && !h->is_canceled && !log_request_is_pending(&h->cancel))
+    if (goal != HOLDER_STAY && sm_is(&h->state, HOLDER_ATTACHED))
         send_cancel(h);
     send_settlements(h, is_awaited);
-    if (goal == HOLDER_CANCEL && h->is_canceled && h->owner->hands_over_on_cancel && !h->has_handed_over)
+    if (goal == HOLDER_CANCEL && sm_is(&h->state, HOLDER_CANCELED) && h->owner->hands_over_on_cancel)
         send_handover(h);
-    if (goal == HOLDER_LEAVE && h->is_canceled && !h->is_detached && !log_request_is_pending(&h->poll) &&
-        !log_request_is_pending(&h->detach) && !h->owner->delays_detach)
+    if (goal == HOLDER_LEAVE && sm_is_any(&h->state, SM_BIT(HOLDER_CANCELED) | SM_BIT(HOLDER_HANDED_OVER)) &&
+        !log_request_is_pending(&h->poll) && !h->owner->delays_detach) {
         send_detach(h);
+        sm_move(&h->state, HOLDER_DETACHING);
+    }
 }
 
 void holder_end(struct receiver_holder *h)
 {
+    if (holder_has_ended(h))
+        return;
     /* While the link is up, the leader would keep the holder and its leases. */
-    if (log_client_is_connected(&h->client) && !h->is_detached && !log_request_is_pending(&h->detach))
+    if (log_client_is_connected(&h->client) && h->state.state < HOLDER_DETACHING)
         send_detach(h);
     log_client_close(&h->client);
-    h->has_ended = true;
-    h->is_attached = false;
-    h->polled_messages = 0;
     while (!list_empty(&h->settlements)) {
         struct settle_request *r = settle_request_of(list_first(&h->settlements));
         remove_settle_request(h, r);
         free_settle_request(r);
     }
+    leave_attachment(h, HOLDER_ENDED);
 }
 
 struct receiver_holder *holder_create(struct holder_owner *owner, struct queue_log_ref log)
@@ -727,6 +790,7 @@ struct receiver_holder *holder_create(struct holder_owner *owner, struct queue_l
     h->partition = log.partition;
     h->first_offset = log.first_offset;
     h->id = ++r->last_id | (owner->redelivers_in_order && !owner->is_consumer ? POLLER_ID_BIT : 0);
+    sm_init(&h->state, &holder_type);
     list_init(&h->runs);
     list_init(&h->settlements);
     HASH_ADD(hh, r->holders, id, sizeof h->id, h);

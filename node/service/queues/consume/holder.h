@@ -10,12 +10,14 @@
 #ifndef SERVICE_QUEUES_CONSUME_HOLDER_H
 #define SERVICE_QUEUES_CONSUME_HOLDER_H
 
+#include "node/base/state_machine.h"
 #include "node/security/fair_pool.h"
 #include "node/selector/selector.h"
 #include "node/service/queue_router/log_client.h"
 #include "node/service/queue_router/queue_logs.h"
 #include "node/service/queues/consume/delivery_times.h"
 #include "node/service/queues/consume/lease_set.h"
+#include "node/service/queues/consume/log_head.h"
 #include "node/service/queues/consume/receiver.h"
 
 /* The state that the holders of one receiver share. The callbacks must not destroy a holder. */
@@ -48,6 +50,18 @@ struct holder_owner {
     const struct fair_hold *slot; /* The receiver's place among the consumers, which has its user. */
 };
 
+/* The end of a connection returns a holder to the first state. */
+enum holder_state {
+    HOLDER_ATTACHING,
+    HOLDER_ATTACHED,
+    HOLDER_CANCELING,
+    HOLDER_CANCELED, /* The leader sends no more messages. */
+    HOLDER_HANDED_OVER,
+    HOLDER_DETACHING,
+    HOLDER_DETACHED, /* Only its settlements may be pending. */
+    HOLDER_ENDED,
+};
+
 /* The fields are read-only for the receiver, except `was_polled` and `reported_role`. */
 struct receiver_holder {
     struct holder_owner *owner;
@@ -59,13 +73,10 @@ struct receiver_holder {
 
     uint32_t attachment;
     uint64_t seek_epoch; /* As in QueueAttach. */
-    struct log_request attach, poll, cancel, detach;
-    bool is_attached;
+    struct state_machine state;
+    struct log_request attach, poll;
+    struct log_request leave; /* The cancel or the detach. */
     bool was_attached;
-    bool is_canceled; /* The leader has confirmed the cancel, and sends no more messages. */
-    bool has_handed_over;
-    bool is_detached;
-    bool has_ended;
     enum holder_role {
         HOLDER_ROLE_UNKNOWN,
         HOLDER_ACTIVE,
@@ -75,12 +86,16 @@ struct receiver_holder {
 
     int64_t credit_messages, credit_bytes; /* Standing credit that is not known to be used. */
     uint32_t polled_messages;              /* The part of the pending poll that has not arrived. */
-    bool has_work;                         /* A poll may find messages. */
+    unsigned polled_min_rank;              /* Of the latest poll. */
+    uint64_t polled_ns;                    /* Likewise. */
+    uint32_t room;                         /* The leader offers messages up to this number. */
+    uint64_t offered_ns;                   /* When an offer arrived that awaits a response, or 0. */
+    struct log_head head;
     bool was_polled;                       /* Set by the result of a poll. */
     uint64_t remaining;                    /* The ready messages that the last poll left. */
     bool is_idle;                          /* The leader has no credit, and no message is on its way. */
     bool poll_is_empty; /* The pending poll belongs to the drain, and has found nothing so far. */
-    bool is_drained;    /* A poll without `notify` has found nothing since holder_begin_drain. */
+    bool is_drained;    /* A poll without room has found nothing since holder_begin_drain. */
 
     struct list runs; /* The bytes of the buffered messages. */
     struct run_reader reader;
@@ -103,6 +118,28 @@ struct receiver_holder {
     bool is_awaited;     /* True if the leader knows that the last settlement is awaited. */
 };
 
+static inline bool holder_is_attached(const struct receiver_holder *h)
+{
+    return !sm_is_any(&h->state, SM_BIT(HOLDER_ATTACHING) | SM_BIT(HOLDER_ENDED));
+}
+
+static inline bool holder_has_ended(const struct receiver_holder *h)
+{
+    return sm_is(&h->state, HOLDER_ENDED);
+}
+
+/* Returns true if the leader sends no more messages. */
+static inline bool holder_is_canceled(const struct receiver_holder *h)
+{
+    return h->state.state >= HOLDER_CANCELED;
+}
+
+/* Returns true if the leader has no message for the holder, and will offer the next one in its turn. */
+static inline bool holder_awaits_offer(const struct receiver_holder *h)
+{
+    return h->room > 0 && h->offered_ns == 0;
+}
+
 struct receiver_holder *holder_create(struct holder_owner *owner, struct queue_log_ref log);
 void holder_destroy(struct receiver_holder *h);
 /* Drops the settlements, and sends a last detach without waiting for its result. */
@@ -114,10 +151,13 @@ void holder_reattach(struct receiver_holder *h);
  * result of neither a poll nor an OUTCOME_UNSENT. */
 bool holder_may_ask(const struct receiver_holder *h);
 
-/* These three need an attachment. Only one poll may be pending. */
+/* These four need an attachment. Only one poll may be pending. */
 void holder_add_credit(struct receiver_holder *h, uint32_t messages, uint64_t bytes);
 void holder_report_pause(struct receiver_holder *h, Flotilla__TransactionPause pause);
-void holder_poll(struct receiver_holder *h, uint32_t messages, uint64_t bytes, bool notify);
+/* The arguments are as in QueuePoll and QueueWait. A wait is not allowed while a poll is pending. */
+void holder_poll(struct receiver_holder *h, uint32_t messages, uint64_t bytes, uint32_t room,
+                 unsigned min_rank);
+void holder_wait(struct receiver_holder *h, uint32_t room);
 /* Removes the standing credit with a poll, whose result follows the last message that the credit leased. */
 void holder_withdraw_credit(struct receiver_holder *h);
 void holder_begin_drain(struct receiver_holder *h);
@@ -163,7 +203,7 @@ void holder_advance(struct receiver_holder *h, enum holder_goal goal, bool is_aw
 /* Returns the set's ranges, relative to `first_offset`, in a single allocation, or NULL if it is empty. */
 Flotilla__LeaseRange **lease_set_encode(const struct lease_set *set, int64_t first_offset);
 
-/* Passes a frame from an engine to its holder. */
-void holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame, const struct slice *payload);
+/* Passes a frame from an engine to its holder. Returns false if the router has no holder with that id. */
+bool holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame, const struct slice *payload);
 
 #endif

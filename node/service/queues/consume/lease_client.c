@@ -1,6 +1,7 @@
 #include "node/service/queues/consume/lease_client.h"
 #include "node/env/limit_usage.h"
 #include "node/service/queues/consume/events.h"
+#include "node/service/queues/consume/waits.h"
 
 #include "node/cluster/role.h"
 #include "node/service/metadata_view.h"
@@ -58,7 +59,6 @@ static void on_flush(struct env_task *task)
         if (log_client_is_connected(&c->partitions[i]->log)) {
             settlements_send(c->partitions[i]);
             settlements_report(c->partitions[i]);
-            polls_watch(c->partitions[i]);
         }
     }
 }
@@ -71,6 +71,7 @@ void lease_client_wake(struct lease_client *c)
 static void on_connected(struct log_client *log)
 {
     struct lease_partition *p = container_of(log, struct lease_partition, log);
+    waits_connected(p);
     polls_connected(p);
     lease_client_wake(p->client);
 }
@@ -79,6 +80,7 @@ static void on_disconnected(struct log_client *log)
 {
     struct lease_partition *p = container_of(log, struct lease_partition, log);
     p->must_report = p->position.reader != 0;
+    waits_disconnected(p);
     polls_disconnected(p);
 }
 
@@ -95,7 +97,6 @@ static void add_new_partitions(struct lease_client *c)
         p->index = c->logs.count - 1;
         p->ref = log;
         flotilla__reader_position__init(&p->position);
-        list_init(&p->takers);
         list_init(&p->batches);
         log_client_open(&p->log, c->router, log.id, &callbacks);
     }
@@ -118,7 +119,6 @@ static void destroy_client(struct lease_client *c, int status)
     polls_fail(c, status);
     end_reading(c);
     for (uint32_t i = 0; i < c->logs.count; i++) {
-        polls_withdraw_watch(c->partitions[i]);
         log_client_close(&c->partitions[i]->log);
         settlements_fail(c->partitions[i], status == ERR_SHUTTING_DOWN ? ERR_OUTCOME_UNKNOWN : status);
         free(c->partitions[i]);
@@ -126,6 +126,7 @@ static void destroy_client(struct lease_client *c, int status)
     env_task_stop(c->router->env, &c->flush);
     env_timer_stop(c->router->env, &c->idle_check);
     HASH_DEL(c->router->lease_clients, c);
+    id_map_close(&c->waits);
     free(c->partitions);
     free(c);
 }
@@ -136,7 +137,7 @@ static void on_idle_check(struct env_timer *timer)
     bool is_idle = list_empty(&c->polls);
     for (uint32_t i = 0; i < c->logs.count; i++) {
         const struct lease_partition *p = c->partitions[i];
-        is_idle &= list_empty(&p->batches) && !p->must_report;
+        is_idle &= list_empty(&p->batches) && !p->must_report && !p->has_lost_waits;
     }
     if (is_idle)
         destroy_client(c, 0);
@@ -154,7 +155,6 @@ struct lease_client *lease_client_of(struct queue_router *r, uint64_t queue_id)
         c->queue_id = queue_id;
         c->next_partition = (uint32_t)env_random(r->env); /* Infrequent polls must not favor a partition. */
         list_init(&c->polls);
-        list_init(&c->waiters);
         HASH_ADD(hh, r->lease_clients, queue_id, sizeof c->queue_id, c);
     }
     env_timer_start(r->env, &c->idle_check, IDLE_MS * NS_PER_MS, on_idle_check);

@@ -6,9 +6,11 @@
 #ifndef SERVICE_QUEUES_CONSUME_LEASE_CLIENT_H
 #define SERVICE_QUEUES_CONSUME_LEASE_CLIENT_H
 
+#include "node/base/id_map.h"
 #include "node/service/queue_router/log_client.h"
 #include "node/service/queue_router/queue_logs.h"
 #include "node/service/queues/consume/leases.h"
+#include "node/service/queues/consume/log_head.h"
 #include "node/service/queues/consume/takers.h"
 
 enum { LEASE_LEADER_TIMEOUT_MS = 10000 };
@@ -18,12 +20,10 @@ struct lease_partition {
     uint32_t index; /* In the client's `partitions`. */
     struct queue_log_ref ref;
     struct log_client log;
-    struct log_request watch;
-    bool has_watched;        /* The leader may have a watch, even if the request has been dropped. */
-    bool watches_visibility; /* The flag of the latest watch. */
+    struct log_head head;
+    bool has_lost_waits;     /* Private to waits.c. */
     bool is_stalled;         /* The last take has failed with ERR_REMOTE_UNAVAILABLE. */
     uint64_t ready, undelivered, delivered; /* According to the last response. */
-    struct list takers;                     /* The polls with a pending take. */
     struct list batches;                    /* Of uncommitted settlements, oldest first. */
     Flotilla__ReaderPosition position;      /* Its `reader` is 0 until a take has carried it. */
     struct log_request final_report;
@@ -36,10 +36,10 @@ struct lease_client {
     UT_hash_handle hh;
     struct queue_logs logs;
     struct lease_partition **partitions; /* One for each log. */
-    uint32_t next_partition;             /* The partitions take turns in being polled first. */
+    uint32_t next_partition;             /* The partitions take turns in being asked. */
     struct list polls;
-    size_t visibility_polls; /* Those with lease_receive.is_visibility. */
-    struct list waiters;     /* The polls that wait for a message or a leader, oldest first. */
+    struct id_map waits;    /* Of struct waits. */
+    struct waits *repeated; /* Those of the receive whose `done` is running, if it may repeat. */
     struct env_task flush;
     struct env_timer idle_check;
 };
@@ -48,17 +48,14 @@ struct lease_client {
 int lease_check_access(const struct session *session, uint64_t queue_id);
 /* Finds or creates the client of a queue that has passed that check. */
 struct lease_client *lease_client_of(struct queue_router *r, uint64_t queue_id);
-/* Sends the settlements and the watches that are due, later in this loop iteration. */
+/* Sends the settlements that are due, later in this loop iteration. */
 void lease_client_wake(struct lease_client *c);
 
 /* ---- polls.c ---- */
 
 void polls_connected(struct lease_partition *p);
 void polls_disconnected(struct lease_partition *p);
-/* Sends or withdraws a watch as needed. The partition must be connected. */
-void polls_watch(struct lease_partition *p);
-/* Ends the watch at the leader, where it keeps the queue from expiring. */
-void polls_withdraw_watch(struct lease_partition *p);
+void polls_offered(struct lease_poll *poll);
 void polls_check_access(struct lease_client *c);
 void polls_fail(struct lease_client *c, int status);
 /* Reports the client of each pending poll, with the take number 0. */

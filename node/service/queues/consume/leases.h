@@ -2,8 +2,8 @@
  * only in the queue's replicated state. It ends by a settlement or at its deadline, and not when a node
  * stops. Any node settles it, for any session that may read the queue (docs/internals/queues.md).
  *
- * A waiting receive is not a consumer. A consumer that comes and goes with each request would delete an
- * auto-delete queue, and take the turn of a single active consumer.
+ * A waiting receive takes turns with the queue's consumers, and is counted among them. But it comes and goes
+ * with each request, so it neither deletes an auto-delete queue nor becomes the single active consumer.
  *
  * lease_receive and lease_settle return 0, and then call back exactly once, never from inside a call to this
  * module. Otherwise they return one of these errors, and do not call back: ERR_INVALID_ARGUMENT,
@@ -59,6 +59,9 @@ struct lease_receive {
     /* If not NULL, the client's name for itself. Among the user's receives with this name, at any node, a
      * last attempt is then alone with `isolates_attempts` (worker_gate.h). */
     const char *worker;
+    /* The caller wants `max_messages` in all, and normally starts this request again from `done`. The receive
+     * then keeps its turn, and its share of the messages that arrive while it waits for a commit. */
+    bool repeats;
     const char *client_id; /* If not NULL, operators see it instead of the session's. */
 
     void *data;

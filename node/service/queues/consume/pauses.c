@@ -48,7 +48,7 @@ static void report(struct receiver *r, Flotilla__TransactionPause pause)
 {
     r->pause.is_reported = pause != FLOTILLA__TRANSACTION_PAUSE__PAUSE_NONE;
     for (uint32_t i = 0; i < r->logs.count; i++)
-        if (r->holders[i]->is_attached && r->goal == HOLDER_STAY)
+        if (holder_is_attached(r->holders[i]) && r->goal == HOLDER_STAY)
             holder_report_pause(r->holders[i], pause);
 }
 

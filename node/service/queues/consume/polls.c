@@ -1,11 +1,13 @@
 /* A poll is a pending lease_receive. It sends a take to one partition at a time, so that no more messages are
- * leased than the client has asked for. If it finds none, it becomes a waiter. All waiters of a queue share
- * one watch of each partition, whose response wakes only as many of them as there are messages for.
+ * leased than the client has asked for. It prefers the partitions with the most urgent messages. A take that
+ * finds none leaves the poll in that partition's line (waits.h), and another take claims the leader's offer.
  *
  * A poll keeps its messages until it ends, so an error or an abandonment can return all of them uncounted. */
+#include "node/base/assert.h"
+#include "node/base/state_machine.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
-#include "node/service/queues/consume/lease_client.h"
+#include "node/service/queues/consume/waits.h"
 #include "node/service/queues/consume/worker_gate.h"
 #include "node/session/pools.h"
 #include "proto/queue/attempts.h"
@@ -17,7 +19,6 @@
 enum {
     GATHER_MS = 250,      /* A poll whose first leases are running waits this long for further partitions. */
     STALL_WAIT_MS = 5000, /* A poll without messages waits at least this long for a slow bucket. */
-    WAKES_MAX = 32,       /* Per watch, because keys or the rate may block most of the ready messages. */
 };
 
 struct taken_run {
@@ -30,18 +31,29 @@ struct taken_run {
     struct slice bytes;
 };
 
+enum poll_state {
+    POLL_CHOOSING, /* Its task will choose the next step. */
+    POLL_DELAYED,  /* By the quota. */
+    POLL_TAKING,
+    POLL_WAITING, /* For an offer or a leader. */
+    POLL_AT_GATE, /* For the verdict of its worker_gate. */
+};
+
 struct lease_poll {
+    struct state_machine state;
     struct lease_client *client;
     struct lease_receive *req;
     struct session session;
     struct list node;  /* In the client's polls. */
-    struct list place; /* In the client's waiters, in a partition's takers, or in no list. */
+    struct waits *waits;
     struct env_task advance;
     struct env_timer timer;
     struct fair_hold slot, read_ahead;
     uint64_t start_ns;          /* The end of the quota's delay. */
     uint64_t quota_deadline_ns; /* The poll fails if the quota delays it beyond this. */
-    uint64_t wait_until_ns, gather_until_ns;
+    uint64_t requested_until_ns; /* The end of `wait_ms`. */
+    uint64_t wait_until_ns;      /* That, or later while a partition is unavailable. */
+    uint64_t gather_until_ns;
     uint64_t lease_ms;
     size_t max_bytes;
     bool is_alone; /* The poll's message is at its last attempt. */
@@ -51,6 +63,7 @@ struct lease_poll {
     struct lease_partition *taking_from; /* NULL unless a take is pending. */
     struct log_request request;
     uint64_t take;
+    unsigned min_rank;
     bool lists_takes;
 
     struct worker_gate *gate; /* NULL unless the client names its worker. */
@@ -58,7 +71,8 @@ struct lease_poll {
     uint32_t messages;
     size_t bytes;
 
-    uint32_t first_partition, partition_count; /* Partitions that are added later are only watched. */
+    unsigned levels;          /* The queue's number of priorities. */
+    uint32_t partition_count; /* An empty result does not wait for partitions that are added later. */
     bool has_visited[];
 };
 
@@ -69,17 +83,30 @@ static struct env *env_of(const struct lease_poll *poll)
     return poll->client->router->env;
 }
 
-static struct lease_poll *first_poll(const struct list *places)
+static void check_poll(const struct state_machine *m)
 {
-    return LIST_ITEM(list_first(places), struct lease_poll, place);
+    const struct lease_poll *poll = container_of(m, struct lease_poll, state);
+    ASSERT((poll->taking_from != NULL) == sm_is(m, POLL_TAKING));
+    ASSERT(env_timer_running(&poll->timer) == !sm_is_any(m, SM_BIT(POLL_CHOOSING) | SM_BIT(POLL_AT_GATE)));
+    ASSERT(poll->messages == 0 || !sm_is_any(m, SM_BIT(POLL_DELAYED) | SM_BIT(POLL_WAITING)));
 }
+
+static const struct sm_state poll_states[] = {
+    [POLL_CHOOSING] = {"choosing", SM_BIT(POLL_CHOOSING) | SM_BIT(POLL_DELAYED) | SM_BIT(POLL_TAKING) |
+                                       SM_BIT(POLL_WAITING) | SM_BIT(POLL_AT_GATE)},
+    [POLL_DELAYED] = {"delayed", SM_BIT(POLL_CHOOSING)},
+    [POLL_TAKING] = {"taking", SM_BIT(POLL_CHOOSING) | SM_BIT(POLL_AT_GATE)},
+    [POLL_WAITING] = {"waiting", SM_BIT(POLL_CHOOSING)},
+    [POLL_AT_GATE] = {"at its gate", SM_BIT(POLL_CHOOSING)},
+};
+static const struct sm_type poll_type = SM_TYPE("poll", poll_states, check_poll);
 
 /* Ends the poll's wait, and lets it choose its next step later in this loop iteration. */
 static void wake(struct lease_poll *poll)
 {
-    list_remove(&poll->place);
     env_timer_stop(env_of(poll), &poll->timer);
     env_defer(env_of(poll), &poll->advance, on_advance);
+    sm_move(&poll->state, POLL_CHOOSING);
 }
 
 /* ---- ending ---- */
@@ -126,12 +153,9 @@ static void destroy_poll(struct lease_poll *poll)
     fair_hold_close(&poll->read_ahead);
     env_task_stop(env_of(poll), &poll->advance);
     env_timer_stop(env_of(poll), &poll->timer);
-    list_remove(&poll->place);
+    waits_destroy(poll->waits);
     list_remove(&poll->node);
     poll->client->router->poll_count--;
-    poll->client->visibility_polls -= poll->req->is_visibility;
-    if (list_empty(&poll->client->polls))
-        lease_client_wake(poll->client);
     poll->req->poll = NULL;
     async_watch_end(env_of(poll), poll);
     free(poll);
@@ -215,8 +239,17 @@ static void complete(struct lease_poll *poll, int status)
     else
         req->message =
             status == ERR_OVERLOADED ? poll->overload : lease_error_text(poll->session.service, status);
+    struct lease_client *c = poll->client;
+    /* With several logs, a delivery ends its turn in all of them. */
+    if (status == 0 && req->repeats && poll->taking_from == NULL &&
+        (poll->messages == 0 || c->logs.count == 1)) {
+        c->repeated = poll->waits;
+        poll->waits = NULL;
+    }
     destroy_poll(poll);
     req->done(req->data, status);
+    waits_destroy(c->repeated);
+    c->repeated = NULL;
 }
 
 static void on_gate(void *data, enum gate_verdict verdict)
@@ -232,7 +265,6 @@ static void on_gate(void *data, enum gate_verdict verdict)
     }
 }
 
-/* A poll at its gate has no timer and is in no list, so only a failure wakes it. */
 static void finish(struct lease_poll *poll, int status)
 {
     if (status != 0 || poll->messages == 0 || poll->gate == NULL) {
@@ -240,7 +272,8 @@ static void finish(struct lease_poll *poll, int status)
         return;
     }
     withdraw_take(poll);
-    list_remove(&poll->place);
+    waits_withdraw(poll->waits);
+    sm_move(&poll->state, POLL_AT_GATE);
     const struct taken_run *run = LIST_ITEM(list_first(&poll->runs), struct taken_run, node);
     const struct message_ref first = {run->partition->ref.partition, run->delivery, run->run.first_offset};
     worker_gate_check(poll->gate, run->partition, first, poll->messages, poll->is_alone);
@@ -325,10 +358,12 @@ static void remember_taker(const struct lease_poll *poll, const Flotilla__QueueR
         takers_keep_listed(r->takers, queue_id, log_id, result);
 }
 
-static void end_take(struct lease_poll *poll)
+static void end_take(struct lease_poll *poll, const Flotilla__QueueResult *result)
 {
-    if (poll->taking_from->index < poll->partition_count)
-        poll->has_visited[poll->taking_from->index] = true;
+    struct lease_partition *p = poll->taking_from;
+    waits_note_result(poll->waits, p, result);
+    if (p->index < poll->partition_count)
+        poll->has_visited[p->index] = !log_head_is_outranked(&p->head, poll->min_rank);
     poll->taking_from = NULL;
     wake(poll);
 }
@@ -340,7 +375,7 @@ static void on_taken(struct log_request *request, const Flotilla__QueueResult *r
     struct lease_partition *p = poll->taking_from;
     p->is_stalled = result->error == ERR_REMOTE_UNAVAILABLE;
     if (p->is_stalled) {
-        end_take(poll);
+        end_take(poll, result);
         return;
     }
     /* A leader sends a text with this error, unlike a congested link. */
@@ -372,13 +407,22 @@ static void on_taken(struct log_request *request, const Flotilla__QueueResult *r
         poll->req->undelivered += other->undelivered;
         poll->req->delivered += other != p || result->n_runs == 0 ? other->delivered : 0;
     }
-    end_take(poll);
+    end_take(poll, result);
 }
 
 static void on_take_timeout(struct env_timer *timer)
 {
     struct lease_poll *poll = container_of(timer, struct lease_poll, timer);
     finish(poll, poll->messages > 0 ? 0 : poll->overload != NULL ? ERR_OVERLOADED : ERR_LEADER_NOT_AVAILABLE);
+}
+
+static Flotilla__QueueTake__Wait wait_mode(const struct lease_poll *poll)
+{
+    if (env_now_ns(env_of(poll)) >= poll->wait_until_ns)
+        return FLOTILLA__QUEUE_TAKE__WAIT__NEVER;
+    if (poll->req->repeats)
+        return FLOTILLA__QUEUE_TAKE__WAIT__UNTIL_FULL;
+    return poll->messages == 0 ? FLOTILLA__QUEUE_TAKE__WAIT__IF_EMPTY : FLOTILLA__QUEUE_TAKE__WAIT__NEVER;
 }
 
 static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64_t timeout_ns)
@@ -411,27 +455,50 @@ static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64
     frame.queue_id = p->client->queue_id;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_TAKE;
     frame.take = &take;
+    frame.holder = poll->waits->id;
+    take.min_rank = poll->min_rank;
+    take.wait = wait_mode(poll);
+    waits_note_take(poll->waits, p, take.wait != FLOTILLA__QUEUE_TAKE__WAIT__NEVER);
     settlements_send(p);
     log_client_request(&p->log, &poll->request, &frame, NULL, on_taken);
     poll->take = frame.request_id;
     poll->taking_from = p;
-    list_remove(&poll->place);
-    list_push(&p->takers, &poll->place);
+    poll->client->next_partition = p->index + 1;
     env_timer_start(env_of(poll), &poll->timer, timeout_ns, on_take_timeout);
+    sm_move(&poll->state, POLL_TAKING);
 }
 
 /* ---- the next step ---- */
 
-/* Returns a connected partition that the poll has not visited, or NULL. */
-static struct lease_partition *next_partition(const struct lease_poll *poll)
+/* A poll that has messages asks no partition again, because a steady flow would delay their delivery. */
+static bool is_candidate(const struct lease_poll *poll, const struct lease_partition *p, uint64_t now_ns)
 {
-    for (uint64_t i = 0; i < poll->partition_count; i++) {
-        struct lease_partition *p =
-            poll->client->partitions[(poll->first_partition + i) % poll->partition_count];
-        if (!poll->has_visited[p->index] && log_client_is_connected(&p->log))
-            return p;
+    if (!log_client_is_connected(&p->log))
+        return false;
+    if (p->index < poll->partition_count && !poll->has_visited[p->index])
+        return true;
+    return poll->messages == 0 && now_ns < poll->wait_until_ns && waits_state(poll->waits, p) != WAIT_IN_LINE;
+}
+
+/* Returns the partition to ask next, and sets `min_rank` for it. Returns NULL if there is none. */
+static struct lease_partition *next_partition(struct lease_poll *poll, uint64_t now_ns)
+{
+    const struct lease_client *c = poll->client;
+    struct lease_partition *best = NULL;
+    struct top_ranks top = {0};
+    for (uint64_t i = 0; i < c->logs.count; i++) {
+        struct lease_partition *p = c->partitions[(c->next_partition + i) % c->logs.count];
+        if (!is_candidate(poll, p, now_ns))
+            continue;
+        unsigned rank = log_head_rank(&p->head, poll->levels, poll->start_ns);
+        if (rank > 1 && env_sabotaged(env_of(poll), SABOTAGE_OFFER_PRIORITY_IGNORED))
+            rank = 1;
+        if (best == NULL || rank > top.best)
+            best = p;
+        top_ranks_add(&top, rank);
     }
-    return NULL;
+    poll->min_rank = top.second;
+    return best;
 }
 
 static bool can_gather_more(const struct lease_poll *poll, uint64_t now_ns)
@@ -445,6 +512,12 @@ static void on_wait_over(struct env_timer *timer)
     wake(container_of(timer, struct lease_poll, timer));
 }
 
+static void sleep_until(struct lease_poll *poll, uint64_t until_ns, enum poll_state state)
+{
+    env_timer_start(env_of(poll), &poll->timer, until_ns - env_now_ns(env_of(poll)), on_wait_over);
+    sm_move(&poll->state, state);
+}
+
 /* An empty result means that every partition was empty, so it waits for those without a leader, and for
  * those whose records are delayed in the bucket. */
 static void wait_or_finish(struct lease_poll *poll, uint64_t now_ns)
@@ -454,18 +527,19 @@ static void wait_or_finish(struct lease_poll *poll, uint64_t now_ns)
         has_visited_all &= poll->has_visited[i];
         is_stalled |= poll->client->partitions[i]->is_stalled;
     }
-    uint64_t until_ns = poll->wait_until_ns;
+    uint64_t until_ns = poll->requested_until_ns;
     if (!has_visited_all)
         until_ns = max_u64(until_ns, poll->start_ns + LEASE_LEADER_TIMEOUT_MS * NS_PER_MS);
     else if (is_stalled)
         until_ns = max_u64(until_ns, poll->start_ns + STALL_WAIT_MS * NS_PER_MS);
-    if (now_ns >= until_ns) {
+    const bool is_extended = until_ns > poll->wait_until_ns;
+    poll->wait_until_ns = until_ns;
+    if (now_ns >= until_ns)
         finish(poll, !has_visited_all ? ERR_LEADER_NOT_AVAILABLE : is_stalled ? ERR_REMOTE_UNAVAILABLE : 0);
-        return;
-    }
-    list_push(&poll->client->waiters, &poll->place);
-    env_timer_start(env_of(poll), &poll->timer, until_ns - now_ns, on_wait_over);
-    lease_client_wake(poll->client);
+    else if (is_extended) /* Its takes may not have left it in the lines. */
+        wake(poll);
+    else
+        sleep_until(poll, until_ns, POLL_WAITING);
 }
 
 /* Makes the poll start again when the quota allows it. Returns false if that would be too late. */
@@ -475,6 +549,7 @@ static bool await_quota(struct lease_poll *poll, uint64_t now_ns)
     if (delay_ns == 0)
         return true;
     return_messages(poll);
+    waits_withdraw(poll->waits);
     memset(poll->has_visited, 0, poll->partition_count * sizeof poll->has_visited[0]);
     poll->start_ns = min_u64(now_ns + delay_ns, poll->quota_deadline_ns);
     return now_ns < poll->quota_deadline_ns;
@@ -485,16 +560,16 @@ static void on_advance(struct env_task *task)
     struct lease_poll *poll = container_of(task, struct lease_poll, advance);
     uint64_t now_ns = env_now_ns(env_of(poll));
     bool needs_turn = poll->messages > 0 ? session_is_overdrawn(&poll->session)
-                                         : now_ns >= poll->start_ns && next_partition(poll) != NULL;
+                                         : now_ns >= poll->start_ns && next_partition(poll, now_ns) != NULL;
     if (poll->status == 0 && needs_turn && !await_quota(poll, now_ns)) {
         poll->status = ERR_OVERLOADED;
         poll->overload = "the client has exceeded its fetch quota; receive less, or raise the quota";
     }
-    struct lease_partition *p = next_partition(poll);
+    struct lease_partition *p = next_partition(poll, now_ns);
     if (poll->status != 0 || (poll->messages > 0 && (p == NULL || !can_gather_more(poll, now_ns))))
         finish(poll, poll->status);
     else if (now_ns < poll->start_ns)
-        env_timer_start(env_of(poll), &poll->timer, poll->start_ns - now_ns, on_wait_over);
+        sleep_until(poll, poll->start_ns, POLL_DELAYED);
     else if (p != NULL)
         send_take(poll, p,
                   poll->messages > 0 ? poll->gather_until_ns - now_ns : LEASE_LEADER_TIMEOUT_MS * NS_PER_MS);
@@ -502,92 +577,28 @@ static void on_advance(struct env_task *task)
         wait_or_finish(poll, now_ns);
 }
 
-/* ---- watches ---- */
-
-/* The next watch follows the takes, so the leader responds to it only if they leave a message. */
-static void on_watched(struct log_request *request, const Flotilla__QueueResult *result,
-                       const struct slice *payload)
-{
-    (void)payload;
-    struct lease_partition *p = container_of(request, struct lease_partition, watch);
-    if (result->error != 0) {
-        log_client_retry(&p->log);
-        return;
-    }
-    uint64_t asked = 0;
-    for (unsigned i = 0;
-         i < WAKES_MAX && !list_empty(&p->client->waiters) && (i == 0 || asked < result->count); i++) {
-        struct lease_poll *poll = first_poll(&p->client->waiters);
-        asked += poll->req->max_messages;
-        send_take(poll, p, LEASE_LEADER_TIMEOUT_MS * NS_PER_MS);
-    }
-    polls_watch(p);
-}
-
-static Flotilla__QueueFrame watch_frame(const struct lease_partition *p, Flotilla__QueueWatch *watch)
-{
-    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
-    frame.queue_id = p->client->queue_id;
-    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_WATCH;
-    frame.watch = watch;
-    return frame;
-}
-
-void polls_withdraw_watch(struct lease_partition *p)
-{
-    if (!p->has_watched || !log_client_is_connected(&p->log))
-        return;
-    Flotilla__QueueWatch watch = FLOTILLA__QUEUE_WATCH__INIT;
-    watch.withdraws = true;
-    Flotilla__QueueFrame frame = watch_frame(p, &watch);
-    log_request_stop(&p->log, &p->watch);
-    log_client_send(&p->log, &frame, NULL);
-    p->has_watched = false;
-}
-
-static bool can_expire(const struct lease_client *c)
-{
-    const struct queue_meta *q = metadata_queue_by_id(router_metadata(c->router), c->queue_id);
-    return q != NULL && q->settings.expires_ms != QUEUE_NO_LIMIT;
-}
-
-void polls_watch(struct lease_partition *p)
-{
-    /* The watch of any other queue stays for the next poll. */
-    if (p->has_watched && list_empty(&p->client->polls) && !p->client->router->is_stopped &&
-        can_expire(p->client))
-        polls_withdraw_watch(p);
-    bool wants_visibility = p->client->visibility_polls > 0;
-    if (log_request_is_pending(&p->watch) && wants_visibility && !p->watches_visibility)
-        log_request_stop(&p->log, &p->watch);
-    if (list_empty(&p->client->waiters) || log_request_is_pending(&p->watch))
-        return;
-    Flotilla__QueueWatch watch = FLOTILLA__QUEUE_WATCH__INIT;
-    watch.is_visibility = p->watches_visibility = wants_visibility;
-    Flotilla__QueueFrame frame = watch_frame(p, &watch);
-    p->has_watched = true;
-    log_client_request(&p->log, &p->watch, &frame, NULL, on_watched);
-}
-
 /* ---- events ---- */
+
+void polls_offered(struct lease_poll *poll)
+{
+    if (sm_is(&poll->state, POLL_WAITING))
+        wake(poll);
+}
 
 void polls_connected(struct lease_partition *p)
 {
-    struct list *waiters = &p->client->waiters;
-    for (struct list *node = list_first(waiters), *next; node != waiters; node = next) {
-        next = node->next;
-        struct lease_poll *poll = LIST_ITEM(node, struct lease_poll, place);
-        if (p->index < poll->partition_count && !poll->has_visited[p->index])
-            wake(poll);
-    }
+    LIST_FOR_EACH (node, &p->client->polls)
+        polls_offered(LIST_ITEM(node, struct lease_poll, node));
 }
 
 void polls_disconnected(struct lease_partition *p)
 {
-    while (!list_empty(&p->takers)) {
-        struct lease_poll *poll = first_poll(&p->takers);
-        withdraw_take(poll);
-        wake(poll);
+    LIST_FOR_EACH (node, &p->client->polls) {
+        struct lease_poll *poll = LIST_ITEM(node, struct lease_poll, node);
+        if (poll->taking_from == p) {
+            withdraw_take(poll);
+            wake(poll);
+        }
     }
 }
 
@@ -669,18 +680,24 @@ static int start_poll(const struct session *session, struct lease_receive *req)
                    session_pool_user(session));
     poll->start_ns = now_ns + session_charge(session, QUOTA_FETCH, 0) * NS_PER_MS;
     poll->wait_until_ns = now_ns + (req->wait_ms < UINT32_MAX ? req->wait_ms : UINT32_MAX) * NS_PER_MS;
+    poll->requested_until_ns = poll->wait_until_ns;
     poll->quota_deadline_ns = max_u64(poll->wait_until_ns, now_ns + QUOTA_WAIT_MAX_MS * NS_PER_MS);
     poll->lease_ms = lease_ms_of(r, req);
     poll->max_bytes = max_bytes_of(session, req);
     poll->gate =
         worker_gate_create(c, &poll->session, req, poll->lease_ms, poll->wait_until_ns, on_gate, poll);
-    poll->first_partition = c->next_partition++;
+    poll->levels = q != NULL && q->settings.priorities > 1 ? (unsigned)q->settings.priorities : 1;
+    poll->waits = req->repeats && c->repeated != NULL ? c->repeated : waits_create(c);
+    if (poll->waits == c->repeated)
+        c->repeated = NULL;
+    poll->waits->poll = poll;
+    if (poll->start_ns > now_ns)
+        waits_withdraw(poll->waits);
+    sm_init(&poll->state, &poll_type);
     poll->partition_count = c->logs.count;
-    list_init(&poll->place);
     list_init(&poll->runs);
     list_push(&c->polls, &poll->node);
     r->poll_count++;
-    c->visibility_polls += req->is_visibility;
     req->poll = poll;
     async_watch_begin(r->env, poll);
     req->count = 0;

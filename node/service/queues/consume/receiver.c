@@ -13,6 +13,7 @@
 #include "proto/queue/policy.h"
 #include "proto/queue/profile.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +27,6 @@ enum {
     SEARCH_BYTES = 2048, /* A leader's state for one selector. */
     SHED_PAUSE_MS = 100,
 };
-#define NS_PER_MS UINT64_C(1000000)
 
 enum request_kind { REQUEST_FLUSH, REQUEST_CANCEL, REQUEST_CLOSE };
 
@@ -50,7 +50,7 @@ static struct receiver_holder *holder_of(const struct receiver *r, uint32_t part
 static void end_holders(struct receiver *r, int leave_status)
 {
     for (uint32_t i = 0; i < r->logs.count; i++) {
-        if (!r->holders[i]->has_ended)
+        if (!holder_has_ended(r->holders[i]))
             r->leave_status = leave_status;
         holder_end(r->holders[i]);
     }
@@ -114,6 +114,7 @@ static void free_receiver(struct receiver *r)
     env_task_stop(router->env, &r->run);
     env_timer_stop(router->env, &r->quota_delay);
     env_timer_stop(router->env, &r->leave_timeout);
+    claims_close(r);
     env_timer_stop(router->env, &r->last_attempt.check);
     for (uint32_t i = 0; i < r->logs.count; i++)
         holder_destroy(r->holders[i]);
@@ -309,28 +310,30 @@ static void advance_poll(struct receiver *r)
         complete_poll(r, is_complete || delivered > 0 || r->poll->position == 0 ? 0 : ERR_OVERLOADED);
         return;
     }
-    for (uint32_t i = 0; i < r->logs.count && wants_delivery(r); i++) {
-        struct receiver_holder *h = r->holders[r->next_poll++ % r->logs.count];
-        if (holder_may_ask(h) && !h->was_polled) {
-            size_t bytes = credit_window_bytes(r);
-            holder_poll(h, wanted, bytes < r->poll_max_bytes ? bytes : r->poll_max_bytes,
-                        r->options.available != NULL);
-            return;
-        }
-    }
+    const size_t bytes = min_size(credit_window_bytes(r), r->poll_max_bytes);
+    if (wants_delivery(r) && claims_send(r, wanted, bytes, r->options.available != NULL ? wanted : 0) > 0)
+        return;
     /* Only an empty result has to wait for the quota, or for partitions that cannot be polled yet. */
     if (delivered > 0)
         complete_poll(r, 0);
 }
 
+/* A client that waits for messages polls before the receiver's next run, which otherwise declines. */
 static void report_available(struct receiver *r)
 {
+    bool has_work = false, has_offer = false;
     for (uint32_t i = 0; i < r->logs.count; i++) {
-        if (r->holders[i]->is_attached && r->holders[i]->has_work) {
-            r->options.available(r->options.data);
-            return;
-        }
+        struct receiver_holder *h = r->holders[i];
+        if (h->offered_ns != 0 && r->has_reported_offer && !log_request_is_pending(&h->poll))
+            holder_wait(h, 0);
+        has_work |= holder_is_attached(h) && !holder_awaits_offer(h);
+        has_offer |= h->offered_ns != 0 && !log_request_is_pending(&h->poll);
     }
+    r->has_reported_offer = has_offer;
+    if (has_work)
+        r->options.available(r->options.data);
+    if (has_offer)
+        receiver_wake(r);
 }
 
 /* ---- other requests ---- */
@@ -341,11 +344,11 @@ static bool holder_has_done(const struct receiver_holder *h, const struct source
     case REQUEST_FLUSH:
         return holder_has_settled(h, req->position);
     case REQUEST_CANCEL:
-        return h->is_canceled || h->has_ended;
+        return holder_is_canceled(h);
     case REQUEST_CLOSE:
         break;
     }
-    return h->has_ended;
+    return holder_has_ended(h);
 }
 
 static bool is_done(const struct receiver *r, const struct source_req *req)
@@ -434,7 +437,7 @@ static bool advance_holders(struct receiver *r)
         env_timer_start(r->owner.router->env, &r->quota_delay, SHED_PAUSE_MS * NS_PER_MS, on_quota_delay);
     for (uint32_t i = 0; i < r->logs.count; i++) {
         holder_advance(r->holders[i], r->goal, is_awaited);
-        have_ended &= r->holders[i]->has_ended;
+        have_ended &= holder_has_ended(r->holders[i]);
     }
     return have_ended;
 }
@@ -482,6 +485,7 @@ static void follow_queue(struct receiver *r, const struct queue_meta *q)
     for (uint32_t i = 0; i < r->logs.count && lease_ms != r->owner.lease_ms; i++)
         holder_reattach(r->holders[i]);
     r->owner.lease_ms = lease_ms;
+    claims_configure(r, &q->settings);
     r->owner.max_attempts = q->settings.max_attempts;
     r->owner.redelivers_in_order =
         (queue_profile_of(&q->management, &q->settings).rules & RULE_REDELIVERS_IN_ORDER) != 0;
@@ -811,6 +815,8 @@ void receiver_poll(struct receiver *r, struct source_req *req, uint32_t max, sou
     req->delivered = 0;
     req->remaining = 0;
     r->poll = req;
+    r->has_reported_offer = false;
+    r->claims.since_ns = 0;
     for (uint32_t i = 0; i < r->logs.count; i++)
         r->holders[i]->was_polled = false;
     receiver_wake(r);

@@ -1,4 +1,4 @@
-/* The state of a receiver, which receiver.c, credit.c, last_attempt.c and unwritten.c share. */
+/* The state of a receiver, which the files of this folder share. */
 #ifndef SERVICE_QUEUES_CONSUME_RECEIVER_INTERNAL_H
 #define SERVICE_QUEUES_CONSUME_RECEIVER_INTERNAL_H
 
@@ -14,6 +14,7 @@ struct prefetch_pool {
     uint32_t limit, spare;
     size_t unsettled;
     size_t reserved; /* Messages that the members have buffered or polled for. */
+    size_t polled;   /* The latter. */
 };
 
 struct receiver {
@@ -31,11 +32,12 @@ struct receiver {
     size_t selector_bytes;             /* Its memory in each leader. */
     uint32_t admitted_logs;            /* Those that source_admit has charged. */
     struct receiver_holder **holders;  /* One for each log. */
-    uint32_t next_delivery, next_poll; /* The partitions take turns. */
+    uint32_t next_delivery;            /* The partitions take turns. */
 
     struct list requests;    /* The source_reqs other than the poll. */
     struct source_req *poll; /* Its `position` is the number of messages that it asks for. */
     size_t poll_max_bytes;
+    bool has_reported_offer; /* With options.available. */
 
     struct receiver *earlier, *later; /* See receiver_return_after. */
     enum holder_goal goal;
@@ -61,9 +63,17 @@ struct receiver {
     bool is_rewinding; /* The credit does not count until all leased messages have returned. */
     struct prefetch_pool *pool;
     struct list pool_node;
-    size_t pool_reserved;        /* This receiver's part of the pool's `reserved`. */
-    struct fair_hold pool_share; /* Counts that and `unsettled` for options.webhook_user. */
+    size_t pool_reserved, pool_polled; /* This receiver's parts of the pool's amounts. */
+    struct fair_hold pool_share;       /* Counts `pool_reserved` and `unsettled` for options.webhook_user. */
     bool has_standing_credit;
+
+    struct {
+        unsigned levels;       /* The queue's number of priorities. */
+        bool has_length_limit; /* The queue has one, so its leaders must know the exact room. */
+        uint32_t next_log;
+        uint64_t since_ns; /* For log_head_rank, or 0 after a delivery. */
+        struct env_timer patience;
+    } claims; /* Belongs to claims.c. */
 
     struct {
         struct receiver_holder *holder; /* Of the one that is running, or NULL. */
@@ -102,6 +112,19 @@ void credit_settled(struct receiver *r, uint32_t count);
 void credit_replenish(struct receiver *r);
 /* Returns the number of bytes that the receiver may have in its buffers and in flight. */
 size_t credit_window_bytes(const struct receiver *r);
+
+/* ---- claims.c, for a receiver without standing credit ---- */
+
+void claims_configure(struct receiver *r, const struct queue_settings *settings);
+void claims_close(struct receiver *r);
+/* Divides `messages` among the best logs, or asks only one of them while receiver_poll is pending. Each poll
+ * gets `bytes`, and leaves the holder waiting with the rest of `room`. Returns the messages that it asked
+ * for.
+ */
+size_t claims_send(struct receiver *r, size_t messages, size_t bytes, size_t room);
+/* Waits at the logs without a message, and declines the offers that the receiver cannot claim soon. `room`
+ * includes the messages that pending polls have asked for. */
+void claims_wait(struct receiver *r, size_t room);
 
 /* ---- last_attempt.c, for consumers ---- */
 

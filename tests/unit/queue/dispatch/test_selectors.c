@@ -50,10 +50,10 @@ static void test_poll_waits_for_a_match_behind_a_large_backlog(void **state)
     rig_poll(r, 1, 5, true);
     publish(r, "b");
     rig_run(r, 5);
-    assert_int_equal(r->available, 0);
+    assert_int_equal(r->offers, 0);
     publish(r, "r");
     rig_run(r, 5);
-    assert_int_equal(r->available, 1);
+    assert_int_equal(r->offers, 1);
     rig_stop(r);
 }
 

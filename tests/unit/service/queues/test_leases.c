@@ -110,7 +110,7 @@ static void test_message_wakes_one_of_many_waiters(void **state)
     publish(1);
     router_fixture_run(&f, SETTLE_MS);
     assert_true(completed == 1 && waiters[0].count == 1);
-    assert_in_range(requests_sent(f.follower) - before, 3, 5); /* An append, a take and a watch. */
+    assert_in_range(requests_sent(f.follower) - before, 2, 4); /* An append and a take. */
 
     local_nodes_stop_node(cluster, f.leader, false);
     publish(10 * (WAITERS - 1));

@@ -410,6 +410,7 @@ static void on_found(struct definition_req *req, int status)
     }
     p->receive = (struct lease_receive){.queue_id = req->queue_id,
                                         .lease_ms = LEASE_FROM_SETTINGS,
+                                        .repeats = true,
                                         .data = p,
                                         .deliver = on_delivery,
                                         .done = on_received};
