@@ -266,8 +266,9 @@ static void post_message(struct hook *h, const struct queue_meta *q, const struc
         policy = delivery_policy_in_effect(metadata_exchange(m, q->vhost, exchange), message.subscription);
         message.notifier = h->owner->service->extensions.notifier;
         if (message.notifier == NULL) {
-            struct webhook_settlement wait = {OUTCOME_RELEASE, KEY_WAIT_MS,
-                                              "the queue belongs to a subscription, but " NOTIFIER_MISSING};
+            struct webhook_settlement wait = {
+                OUTCOME_RELEASE, KEY_WAIT_MS,
+                .error = "the queue belongs to a subscription, but " NOTIFIER_MISSING};
             settle(h, d->ref, &wait, retry);
             return;
         }

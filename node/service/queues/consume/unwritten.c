@@ -1,5 +1,6 @@
 /* Remembers the deliveries of a receiver that are still in its connection's output, so that they use no
  * attempt if the connection closes first. A delivery counts as written as soon as any later output is. */
+#include "node/service/queues/consume/holder_internal.h"
 #include "node/service/queues/consume/receiver_internal.h"
 #include <string.h>
 

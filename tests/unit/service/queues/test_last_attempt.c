@@ -293,9 +293,9 @@ static void on_worker_received(void *data, int status)
 static void start_as(struct worker_receive *w, const struct session *session, const char *worker,
                      uint32_t limit, uint64_t wait_ms)
 {
-    *w = (struct worker_receive){{f.queue_id, limit, SIZE_MAX, wait_ms, LEASE_FROM_SETTINGS,
-                                  .isolates_attempts = true, .worker = worker, .data = w,
-                                  .deliver = on_worker_delivery, .done = on_worker_received}};
+    *w = (struct worker_receive){.req = {f.queue_id, limit, SIZE_MAX, wait_ms, LEASE_FROM_SETTINGS,
+                                         .isolates_attempts = true, .worker = worker, .data = w,
+                                         .deliver = on_worker_delivery, .done = on_worker_received}};
     assert_int_equal(lease_receive(session, &w->req), 0);
 }
 
