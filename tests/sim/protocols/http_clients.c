@@ -13,7 +13,7 @@
 
 #define PULL_CONSUMER STREAM ":c"
 
-enum { PATIENCE_MS = 2000, BATCH = 6, SNS_GROUPS = 2 };
+enum { PATIENCE_MS = 2000, BATCH = 6, SNS_GROUPS = 2, NAMED_LEASE_MS = 600 };
 
 struct http_client;
 /* Gets the status 0 and no body if the connection has failed. */
@@ -49,6 +49,8 @@ enum {
     SQS_SENDER,
     SQS_WORKER,
     API_WORKER,
+    NAMED_WORKER,
+    CLOSED_WORKER,
     REDRIVER,
     READER,
     SNS_PUBLISHER,
@@ -65,6 +67,10 @@ struct http_clients {
     struct sequences {
         uint64_t in_topic, in_queue[2];
     } sequences[MESSAGES_MAX];
+    struct {
+        uint64_t held_until_ms;
+        bool has_last_attempt;
+    } named; /* The latest messages of the named worker. */
 };
 
 /* ---- calls ---- */
@@ -203,7 +209,7 @@ static const char *const sns_set_up[] = {
     SUBSCRIBE("filtered.fifo", "FilterPolicy", "{\"rest\":[{\"numeric\":[\">\",0]}]}"),
 };
 
-enum { API_SET_UP_STEPS = 3, SET_UP_STEPS = API_SET_UP_STEPS + sizeof sns_set_up / sizeof sns_set_up[0] };
+enum { API_SET_UP_STEPS = 4, SET_UP_STEPS = API_SET_UP_STEPS + sizeof sns_set_up / sizeof sns_set_up[0] };
 
 static void on_set_up(struct http_client *c, unsigned status, json_t *body)
 {
@@ -220,6 +226,11 @@ static void set_up(struct http_client *c)
     else if (c->position == 0)
         call(c, "PATCH", "/v1/queues/" PULL_CONSUMER,
              json_pack("{s{ss}}", "settings", "dead-letter", "queue"), on_set_up);
+    else if (c->position == 3)
+        call(c, "PUT", "/v1/queues/audit",
+             json_pack("{s{ss ss ss ss ss}}", "settings", "topic", STREAM, "start", "earliest", "backoff-on",
+                       "none", "max-attempts", "2", "dead-letter", "drop"),
+             on_set_up);
     else
         call(c, "PUT", c->position == 1 ? "/v1/queues/billing" : "/v1/queues/shipping",
              json_pack("{s{ss ss ss ss}}", "settings", "topic", STREAM, "start", "earliest", "backoff-on",
@@ -328,6 +339,68 @@ static void on_abandoned(struct http_client *c, unsigned status, json_t *body)
         if (json_array_size(messages) > 1)
             message_history_fail(c->all->history, "a last attempt shares a response of the HTTP API");
     }
+}
+
+/* The worker settles nothing, so it holds each message for at least HELD_MS from its request, with a wide
+ * margin for a cluster time that jumps. */
+static void on_named_received(struct http_client *c, unsigned status, json_t *body)
+{
+    enum { HELD_MS = NAMED_LEASE_MS / 3 };
+    struct http_clients *all = c->all;
+    json_t *messages = is_success(status) ? json_object_get(body, "messages") : NULL;
+    if (json_array_size(messages) == 0)
+        return;
+    const bool is_last = row_integer(json_array_get(messages, 0), "failures") > 0;
+    if (is_last)
+        message_history_count(all->history, "protocol_last_attempts_named");
+    if (message_history_now_ms(all->history) < all->named.held_until_ms &&
+        (is_last || all->named.has_last_attempt))
+        message_history_fail(all->history, "a named worker holds a last attempt and another message");
+    all->named.held_until_ms = (uint64_t)c->position + HELD_MS;
+    all->named.has_last_attempt = is_last;
+}
+
+/* Its position is the time of its request. */
+static void receive_by_name(struct http_client *c)
+{
+    if (c->all->history->has_ended || c->all->history->history->pauses != NULL)
+        return;
+    c->position = (int64_t)message_history_now_ms(c->all->history);
+    call(c, "POST", "/v1/queues/audit/receive",
+         json_pack("{ss si si}", "worker", "w", "wait_ms", (int)message_history_draw(c->all->history, 400),
+                   "lease_ms", NAMED_LEASE_MS),
+         on_named_received);
+}
+
+static bool has_hung_up(const void *response)
+{
+    (void)response;
+    return true;
+}
+
+static void on_hung_up(struct http_client *c, unsigned status, json_t *body)
+{
+    if (!is_success(status))
+        return;
+    message_history_count(c->all->history, "protocol_closed_receives");
+    if (json_array_size(json_object_get(body, "messages")) +
+            json_array_size(json_object_get(body, "Messages")) >
+        0)
+        message_history_fail(c->all->history, "a message is delivered to a closed connection");
+}
+
+/* The node must return what it leases, and the other workers check that it loses nothing. */
+static void receive_and_hang_up(struct http_client *c)
+{
+    if (c->all->history->has_ended || c->all->history->history->pauses != NULL)
+        return;
+    if (c->position++ % 2 == 0)
+        call(c, "POST", "/v1/queues/shipping/receive", json_pack("{si si}", "wait_ms", 200, "lease_ms", 1000),
+             on_hung_up);
+    else
+        call_sqs(c, "ReceiveMessage", json_pack("{si si}", "VisibilityTimeout", 1, "WaitTimeSeconds", 1),
+                 on_hung_up);
+    c->call->response.has_hung_up = has_hung_up;
 }
 
 static void work_through_sqs(struct http_client *c)
@@ -522,6 +595,8 @@ struct http_clients *http_clients_create(struct message_history *h)
                        [SQS_SENDER] = {all, send_to_billing, .pause_max_ms = 300},
                        [SQS_WORKER] = {all, work_through_sqs, .pause_max_ms = 100, .receipts = json_array()},
                        [API_WORKER] = {all, work_through_api, .pause_max_ms = 5, .receipts = json_array()},
+                       [NAMED_WORKER] = {all, receive_by_name, .pause_max_ms = 200},
+                       [CLOSED_WORKER] = {all, receive_and_hang_up, .pause_max_ms = 1500},
                        [REDRIVER] = {all, redrive, .pause_max_ms = 400},
                        [READER] = {all, read_topic, .pause_max_ms = 200},
                        [SNS_PUBLISHER] = {all, publish, .pause_max_ms = 600},

@@ -6,10 +6,11 @@
  * - A push consumer's sequences have no gap on one connection, and its heartbeats have the last one.
  * - Each queue of a FIFO topic has a message group in the order of the topic's sequence numbers.
  * - No publish is rejected, because no queue has a limit.
- * - A last attempt is alone in a response of the HTTP API.
+ * - A last attempt is alone in a response of the HTTP API, and among the leases of a named worker.
+ * - A receive whose connection has closed gets no message.
  * - What a client has declared again stays for that client.
  *
- * The clients report the last six themselves, through message_history_fail. */
+ * The clients report the last seven themselves, through message_history_fail. */
 #ifndef SIM_PROTOCOLS_MESSAGE_HISTORY_H
 #define SIM_PROTOCOLS_MESSAGE_HISTORY_H
 
