@@ -240,7 +240,7 @@ static void test_last_attempt_is_delivered_with_other_messages(void **state)
     amqp_client_publish(c, "", "a", "1");
     amqp_client_publish(c, "", "a", "2");
     amqp_client_get(c, "a", "1");
-    amqp_client_call(c, METHOD(CHANNEL_CLOSE, .reply_code = 200));
+    amqp_client_call(c, METHOD(CHANNEL_CLOSE));
     amqp_client_open_channel(c, 1);
     assert_int_equal(amqp_client_count(c, "a"), 2);
     amqp_client_consume(c, "a", "a");
