@@ -19,6 +19,7 @@
 enum {
     GATHER_MS = 250,      /* A poll whose first leases are running waits this long for further partitions. */
     STALL_WAIT_MS = 5000, /* A poll without messages waits at least this long for a slow bucket. */
+    WAITER_BYTES = 400,   /* A leader's memory for a poll in its line. */
 };
 
 struct taken_run {
@@ -48,7 +49,7 @@ struct lease_poll {
     struct waits *waits;
     struct env_task advance;
     struct env_timer timer;
-    struct fair_hold slot, read_ahead;
+    struct fair_hold slot, memory, read_ahead;
     uint64_t start_ns;          /* The end of the quota's delay. */
     uint64_t quota_deadline_ns; /* The poll fails if the quota delays it beyond this. */
     uint64_t requested_until_ns; /* The end of `wait_ms`. */
@@ -150,6 +151,7 @@ static void destroy_poll(struct lease_poll *poll)
     return_messages(poll);
     worker_gate_destroy(poll->gate);
     fair_hold_close(&poll->slot);
+    fair_hold_close(&poll->memory);
     fair_hold_close(&poll->read_ahead);
     env_task_stop(env_of(poll), &poll->advance);
     env_timer_stop(env_of(poll), &poll->timer);
@@ -666,16 +668,27 @@ static int start_poll(const struct session *session, struct lease_receive *req)
     if (q != NULL && q->settings.key_affinity != KEY_AFFINITY_NONE)
         return ERR_UNSUPPORTED;
     struct fair_hold slot = {0};
-    if (!session_take(session, POOL_RECEIVES, 1, &slot))
+    if (!session_take(session, POOL_RECEIVES, 1, &slot)) {
+        req->message = session_pool_message(session, POOL_RECEIVES);
         return ERR_OVERLOADED;
-
+    }
     struct lease_client *c = lease_client_of(r, req->queue_id);
+    struct fair_hold memory = {0}; /* The slot covers the first partition. */
+    if (req->wait_ms > 0 && c->logs.count > 1 &&
+        !session_take(session, POOL_CLIENT_STATE_BYTES, (uint64_t)(c->logs.count - 1) * WAITER_BYTES,
+                      &memory)) {
+        fair_hold_close(&slot);
+        req->message = session_pool_message(session, POOL_CLIENT_STATE_BYTES);
+        return ERR_OVERLOADED;
+    }
+
     struct lease_poll *poll = memory_zalloc(sizeof *poll + c->logs.count * sizeof poll->has_visited[0]);
     uint64_t now_ns = env_now_ns(r->env);
     poll->client = c;
     poll->req = req;
     poll->session = *session;
     poll->slot = slot;
+    poll->memory = memory;
     fair_hold_open(&poll->read_ahead, sessions_pool(session->sessions, POOL_DELIVERY_BYTES),
                    session_pool_user(session));
     poll->start_ns = now_ns + session_charge(session, QUOTA_FETCH, 0) * NS_PER_MS;
@@ -709,9 +722,8 @@ static int start_poll(const struct session *session, struct lease_receive *req)
 int lease_receive(const struct session *session, struct lease_receive *req)
 {
     int status = start_poll(session, req);
-    if (status != 0)
-        req->message = status == ERR_OVERLOADED ? session_pool_message(session, POOL_RECEIVES)
-                                                : lease_error_text(session->service, status);
+    if (status != 0 && status != ERR_OVERLOADED)
+        req->message = lease_error_text(session->service, status);
     return status;
 }
 

@@ -1,6 +1,7 @@
 /* Tests that who is served depends neither on the transport nor on the node. Each test runs with every
  * transport, on three simulated nodes. */
 #include "node/service/queues/consume/leases.h"
+#include "node/session/pools.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/router_fixture.h"
 #include <stdio.h>
@@ -318,6 +319,18 @@ static void test_partitions_with_a_backlog_take_turns(void **state)
     assert_int_equal(from_second, 6);
 }
 
+static void test_long_poll_is_charged_for_its_partitions(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "partitions=12");
+    const struct fair_pool *pool = sessions_pool(f.at[f.follower].session.sessions, POOL_CLIENT_STATE_BYTES);
+    const uint64_t before = pool->used;
+    struct worker *w = start(f.follower, transport, ROOM, 0);
+    assert_in_range(pool->used - before, 12 * 100, 12 * 1000);
+    stop(w);
+    assert_int_equal(pool->used, before);
+}
+
 #define TEST_WITH(transport, name)                                                                           \
     {                                                                                                        \
 #name " " #transport, name, set_up, tear_down, (void *)transport                                     \
@@ -339,6 +352,7 @@ int main(void)
         TEST(test_waiting_worker_is_counted_as_a_consumer),
         TEST(test_urgent_messages_of_any_partition_come_first),
         TEST_WITH(LONG_POLL, test_partitions_with_a_backlog_take_turns),
+        TEST_WITH(LONG_POLL, test_long_poll_is_charged_for_its_partitions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
