@@ -775,6 +775,8 @@ void backlog_open_until(struct served_queue *q, unsigned level, int64_t end, uin
     while (q->state->next[level] < end && *ready < open_max && find_at_cursor(q, level, TO_LEASE, &run) &&
            run.range.first < end) {
         run.limit = min_i64(min_i64(run.limit, end), run.range.first + (int64_t)(open_max - *ready));
+        if (served_queue_has(q, RULE_REDELIVERS_IN_ORDER)) /* Otherwise the offset decides. */
+            run.range.time_ms = RANK_UNSENT;
         do
             run_add(q, &run);
         while (run_find_more(q, &run));

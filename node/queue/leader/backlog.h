@@ -59,7 +59,8 @@ bool backlog_may_open(const struct served_queue *q, unsigned level, int64_t offs
 bool backlog_may_skip(const struct served_queue *q);
 /* Moves each cursor to a ready message. */
 void backlog_move_cursors(struct served_queue *q);
-/* Moves the cursor to `end` by opening the ready messages before it, until `open_max` of them are open. */
+/* Moves the cursor to `end` by opening the ready messages before it, until `open_max` of them are open. They
+ * keep their place among the returned messages. */
 void backlog_open_until(struct served_queue *q, unsigned level, int64_t end, uint64_t open_max);
 /* Returns an offset from `offset` on, such that no record between the two has this level. */
 int64_t backlog_skip_other_levels(struct served_queue *q, unsigned level, int64_t offset);

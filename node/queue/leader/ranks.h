@@ -12,7 +12,7 @@
 
 struct served_queue;
 
-/* New messages whose delivery was taken back. */
+/* New messages whose delivery was taken back, or that a cursor has opened. */
 #define RANK_UNSENT (INT64_MAX / 2)
 /* The first rank at the back. */
 #define RANK_BACK (RANK_UNSENT + 1)

@@ -1,5 +1,6 @@
 #include "node/queue/leader/relocation.h"
 #include "node/base/assert.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/limits.h"
@@ -22,6 +23,8 @@ enum {
     WATCHES_PER_WAIT = 5, /* Most messages are settled while they are watched, and so are never copied. */
     KEPT_OFFSETS_MAX =
         4096, /* A relocation opens delayed messages until the queue has this many open ones. */
+    /* It opens the backlog until this many messages are ready. The timer stops at twice as many. */
+    OPENED_MAX = 16384,
     WAITS_FOR_SCANS = 3,
     WAITS_FOR_REMOVALS = 60, /* A discard or a redrive that fails leaves its work half done. */
 };
@@ -168,6 +171,26 @@ static int64_t prefix_end(const struct served_queue *q)
     return min_i64(queue_state_lowest_cursor(q->state), log->ops->stable_offset(log));
 }
 
+/* Returns the end of the records that may be settled. Those of a higher priority, and those that were taken
+ * up out of order, can lie behind a message at which a cursor waits. */
+static int64_t settled_end(const struct served_queue *q)
+{
+    const struct queue_log *log = q->leader->log;
+    const struct range *last =
+        range_set_previous(&q->state->skipped, RANGES_BY_OFFSET, &(struct range){.first = INT64_MAX});
+    return min_i64(max_i64(queue_state_highest_cursor(q->state), last != NULL ? last->end : 0),
+                   log->ops->stable_offset(log));
+}
+
+/* Returns the number of ready messages up to which a relocation opens the backlog. Deliveries need the rest
+ * of the capacity. */
+static uint64_t opened_limit(const struct served_queue *q)
+{
+    const struct env *env = q->leader->log->env;
+    return min_u64(served_queue_pool_is_half_full(q) ? assured_messages(env) / 2 : OPENED_MAX,
+                   min_u64(open_messages_limit(env), limit_value(env, LIMIT_BLOCKED_MESSAGES)) / 4);
+}
+
 /* Returns true if a wait is long enough for a relocation. A copy starts behind the backlog, and a cursor
  * should reach it before it is due. */
 static bool ends_late(const struct served_queue *q, int64_t time_ms)
@@ -179,7 +202,13 @@ static bool ends_late(const struct served_queue *q, int64_t time_ms)
     return time_ms - now_ms >= time_after(backlog_age_ms, limits_of(q)->wait_ms);
 }
 
-enum verdict { SETTLED, WAITING, IMMOVABLE, NOT_LOADED };
+enum verdict {
+    SETTLED,
+    WAITING,
+    UNOPENED /* It can move once its cursor has passed it. */,
+    IMMOVABLE,
+    NOT_LOADED
+};
 
 static enum verdict examine(struct served_queue *q, int64_t offset, struct cached_record *record)
 {
@@ -194,7 +223,9 @@ static enum verdict examine(struct served_queue *q, int64_t offset, struct cache
         return WAITING;
     if (!backlog_contains(q, record))
         return SETTLED;
-    return ends_late(q, record->facts.due_ms) ? WAITING : IMMOVABLE;
+    if (ends_late(q, record->facts.due_ms))
+        return WAITING;
+    return offset >= q->state->next[served_queue_level(q, record->facts.priority)] ? UNOPENED : IMMOVABLE;
 }
 
 /* ---- surveys ---- */
@@ -205,19 +236,22 @@ static enum verdict examine(struct served_queue *q, int64_t offset, struct cache
 static int64_t count_freeable(const struct served_queue *q)
 {
     const struct queue_state *s = q->state;
-    if (s->deferred == 0 && (s->open.messages == 0 || q->leader->log->has_gaps))
+    const int64_t taken_ahead = s->passed - queue_state_lowest_cursor(s) +
+                                (int64_t)(s->skipped.messages - s->skipped.messages_in[MESSAGE_DELAYED]);
+    if (s->deferred == 0 && taken_ahead == 0 && (s->open.messages == 0 || q->leader->log->has_gaps))
         return 0;
     /* A deferred record that is also skipped is open or settled. */
     uint64_t deferred = s->deferred - min_u64(s->deferred, s->skipped.messages_in[MESSAGE_DELAYED]);
     int64_t first = oldest_live_offset(s), waiting = (int64_t)(deferred + s->open.messages);
-    int64_t settled = queue_log_distance(q->leader->log, first, prefix_end(q)) - waiting;
+    int64_t settled = queue_log_distance(q->leader->log, first, prefix_end(q)) + taken_ahead - waiting;
     /* A survey reads all waiting messages, so a few more settlements do not justify another. */
     enum { WAITING_PER_SETTLEMENT = 256 };
-    if (settled < waiting ||
+    if (settled < (int64_t)deferred ||
         llabs(settled - q->relocation.futile_settled) <= waiting / WAITING_PER_SETTLEMENT)
         return 0;
-    return range_set_at_record(&s->open, first) != NULL || ends_late(q, s->spans[0].last.due_ms) ? settled
-                                                                                                 : 0;
+    const bool is_deferred =
+        s->span_count > 0 && s->spans[0].first <= first && range_set_at_record(&s->open, first) == NULL;
+    return !is_deferred || ends_late(q, s->spans[0].last.due_ms) ? settled : 0;
 }
 
 /* Starts a survey if a message of the prefix is still unsettled after a watch. */
@@ -235,11 +269,11 @@ static void consider_survey(struct served_queue *q)
     } else if (c->phase == RELOCATION_WATCHING && oldest_live_offset(q->state) < c->end) {
         *c = (struct relocation){.phase = RELOCATION_SURVEYING,
                                  .offset = oldest_live_offset(q->state),
-                                 .end = prefix_end(q),
+                                 .end = settled_end(q),
                                  .settled = settled};
     } else {
         *c = (struct relocation){
-            .phase = RELOCATION_WATCHING, .end = prefix_end(q), .paused_until_ns = now_ns + watch_ns(q)};
+            .phase = RELOCATION_WATCHING, .end = settled_end(q), .paused_until_ns = now_ns + watch_ns(q)};
         leader_wake_in(q->leader, watch_ns(q));
     }
 }
@@ -252,11 +286,13 @@ static void survey(struct served_queue *q)
         enum verdict verdict = examine(q, c->offset, &record);
         if (verdict == NOT_LOADED)
             return;
-        if (verdict == IMMOVABLE)
+        if (verdict == IMMOVABLE ||
+            (verdict == UNOPENED &&
+             q->state->open.messages_in[MESSAGE_READY] + ++c->unopened > opened_limit(q)))
             break;
         c->offset++;
         c->read_bytes += record.encoded.size;
-        if (verdict == WAITING)
+        if (verdict != SETTLED)
             c->waiting_bytes += record.encoded.size;
         else if (c->read_bytes >= limits_of(q)->min_bytes &&
                  c->waiting_bytes * FREED_PER_COPIED < c->read_bytes)
@@ -408,6 +444,11 @@ static void copy(struct served_queue *q)
 {
     struct relocation *c = &q->relocation;
     if (q->leader->plan.committed < c->last_entry)
+        return;
+    /* Only an open message keeps its place in its level when its record moves. */
+    BACKLOG_FOR_EACH_LEVEL (level, q)
+        backlog_open_until(q, level, c->goal, opened_limit(q));
+    if (q->is_waiting)
         return;
     int64_t first = c->offset = oldest_live_offset(q->state);
     c->goal = min_i64(c->goal, prefix_end(q));

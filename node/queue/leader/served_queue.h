@@ -42,6 +42,7 @@ struct relocation {
     int64_t end;  /* Of the survey, or of the watched prefix. */
     int64_t goal; /* The end of the longest prefix that is worth freeing, or 0. */
     uint64_t read_bytes, waiting_bytes;
+    uint64_t unopened;      /* The messages of the survey that are still in the backlog. */
     int64_t settled;        /* The estimated number of settled records in the survey. */
     int64_t futile_settled; /* That number, if the survey has ended without a goal. */
     uint64_t last_entry;    /* The next step waits for its commit. */

@@ -162,6 +162,134 @@ static void test_prefix_with_a_quarter_of_waiting_bytes_is_not_relocated(void **
     rig_stop(r);
 }
 
+/* Publishes and acknowledges as much as add_settled with the priority 1, while lower ones wait. */
+static void add_urgent(struct rig *r)
+{
+    const int64_t first = r->end_offset;
+    rig_publish(r, SETTLED, MESSAGE(.priority = "1", .body_size = BODY));
+    rig_run(r, 5);
+    rig_consume(r, 2, SETTLED);
+    rig_run(r, 50);
+    rig_settle(r, 2, OUTCOME_DONE, first, SETTLED, 1);
+    rig_detach(r, 2);
+    rig_run(r, 5);
+    rig_received(r, 2);
+}
+
+static struct rig *start_idle(const char *settings)
+{
+    struct rig *r = rig_start(settings);
+    r->trims = true;
+    return r;
+}
+
+static void test_waiting_low_priority_frees_the_log_and_keeps_its_order(void **state)
+{
+    (void)state;
+    static const char *const settings[] = {"priorities=2", "priorities=32;max-length=5000;max-bytes=9000000",
+                                           "priorities=2;count-backlog=true",
+                                           "amqp-type=quorum;priorities=32"};
+    for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
+        struct rig *r = start_idle(settings[i]);
+        rig_publish(r, 1000, MESSAGE(.priority = "0"));
+        add_urgent(r);
+        rig_publish(r, 1, MESSAGE(.priority = "0"));
+        rig_run(r, RELOCATION_MS);
+        assert_int_equal(r->start_offset, 1000 + SETTLED);
+        assert_counts(r, 1001, 0, SETTLED);
+        add_urgent(r);
+        rig_publish(r, 1, MESSAGE(.priority = "0"));
+        rig_run(r, 5);
+        rig_elect(r, 1);
+        rig_run(r, RELOCATION_MS);
+        assert_int_equal(r->start_offset, 2001 + 2 * SETTLED);
+        assert_counts(r, 1002, 0, 2 * SETTLED);
+        rig_consume(r, 1, 2000);
+        assert_received_after(r, 100, 1, "0-999 1400 2801");
+        rig_stop(r);
+    }
+}
+
+static void test_relocated_backlog_keeps_its_keys_and_its_ttl(void **state)
+{
+    (void)state;
+    struct rig *r = start_idle("order=key;dead-letter=drop");
+    rig_publish(r, 1, MESSAGE(.ttl = "60000"));
+    rig_publish(r, 2, MESSAGE(.key = "k"));
+    rig_publish(r, SETTLED, MESSAGE(.body_size = BODY));
+    rig_run(r, 5);
+    assert_int_equal(rig_scan(r, SCAN(DISCARD, .from_offset = 3, .max_messages = SETTLED))->count, SETTLED);
+    rig_run(r, RELOCATION_MS);
+    assert_int_equal(r->start_offset, 3 + SETTLED);
+    rig_run(r, 60000 - RELOCATION_MS);
+    assert_int_equal(rig_describe(r)->expired, 1);
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "1");
+    rig_settle(r, 1, OUTCOME_DONE, 1, 1, 1);
+    assert_received(r, 1, "2");
+    rig_stop(r);
+}
+
+static void test_relocated_backlog_keeps_its_place_among_requeued_and_due_messages(void **state)
+{
+    (void)state;
+    struct rig *r = start_idle("amqp-type=quorum;priorities=32;max-attempts=none");
+    rig_publish(r, 1, MESSAGE(.priority = "0", .due_in_ms = 1000));
+    rig_publish(r, 3, MESSAGE(.priority = "0"));
+    rig_consume(r, 1, 2);
+    assert_received(r, 1, "1-2");
+    for (int64_t offset = 1; offset <= 2; offset++) {
+        rig_settle(r, 1, OUTCOME_RELEASE, offset, 1, 1);
+        rig_publish(r, 1, MESSAGE(.priority = "0"));
+        rig_run(r, 5);
+    }
+    add_urgent(r);
+    rig_run(r, RELOCATION_MS);
+    assert_int_equal(r->start_offset, 6 + SETTLED);
+    rig_credit(r, 1, 10);
+    assert_received(r, 1, "0 3 1#2 4 2#2 5");
+    rig_stop(r);
+}
+
+static void test_waiting_head_does_not_keep_the_messages_taken_behind_it(void **state)
+{
+    (void)state;
+    enum { DISCARDED, SELECTED, BLOCKED, WAYS };
+    for (int way = 0; way < WAYS; way++) {
+        struct rig *r = start_idle(way == BLOCKED ? "order=key" : "");
+        rig_publish(r, 2, MESSAGE(.key = "k"));
+        rig_publish(r, SETTLED, MESSAGE(.color = "red", .body_size = BODY));
+        rig_run(r, 5);
+        if (way == DISCARDED) {
+            assert_int_equal(rig_scan(r, SCAN(DISCARD, .from_offset = 2, .max_messages = SETTLED))->count,
+                             SETTLED);
+        } else {
+            rig_attach(r, 1, ATTACH(.is_consumer = true, .selector = way == SELECTED ? "color = 'red'" : ""));
+            rig_credit(r, 1, 1000);
+            rig_run(r, 50);
+            rig_settle(r, 1, OUTCOME_DONE, 2, SETTLED, 1);
+        }
+        rig_run(r, RELOCATION_MS);
+        assert_int_equal(r->start_offset, 2 + SETTLED);
+        assert_int_equal(rig_describe(r)->ready, way == BLOCKED ? 1 : 2);
+        rig_stop(r);
+    }
+}
+
+static void test_relocation_opens_a_limited_part_of_the_backlog(void **state)
+{
+    (void)state;
+    struct rig *r = start_idle("priorities=2");
+    for (int i = 0; i < 17; i++)
+        rig_publish(r, 1000, MESSAGE(.priority = "0"));
+    for (int i = 0; i < 3; i++)
+        add_urgent(r);
+    rig_run(r, RELOCATION_MS);
+    assert_int_equal(rig_committed_state(r)->open.messages, 0);
+    assert_counts(r, 17000, 0, 3 * SETTLED);
+    rig_stop(r);
+}
+
 static void test_shared_log_is_not_relocated(void **state)
 {
     (void)state;
@@ -408,6 +536,11 @@ int main(void)
         cmocka_unit_test(test_scan_fails_instead_of_missing_renumbered_messages),
         cmocka_unit_test(test_relocated_and_other_delayed_messages_stay_in_due_order),
         cmocka_unit_test(test_overlapping_transactions_delay_a_relocation_for_a_limited_time),
+        cmocka_unit_test(test_waiting_low_priority_frees_the_log_and_keeps_its_order),
+        cmocka_unit_test(test_relocated_backlog_keeps_its_keys_and_its_ttl),
+        cmocka_unit_test(test_relocated_backlog_keeps_its_place_among_requeued_and_due_messages),
+        cmocka_unit_test(test_waiting_head_does_not_keep_the_messages_taken_behind_it),
+        cmocka_unit_test(test_relocation_opens_a_limited_part_of_the_backlog),
         cmocka_unit_test(test_shared_log_is_not_relocated),
         cmocka_unit_test(test_leased_messages_free_the_log_and_keep_their_leases),
         cmocka_unit_test(test_relocated_message_stays_ahead_of_a_follower_of_its_key),
