@@ -6,6 +6,7 @@
 #include "node/partition/transactions/transactions.h"
 #include "node/queue/engine_internal.h"
 #include "node/queue/engine_probe.h"
+#include "node/queue/leader/delivery/rate.h"
 #include "node/queue/leader/fence.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
@@ -705,6 +706,11 @@ void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const 
     if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVED) {
         if (e->leader != NULL)
             mover_receive(e->replica.mover, from, frame, payload);
+        return;
+    }
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_TOKENS) {
+        if (queue_engine_serves(e, frame->queue_id))
+            rate_receive(leader_find_queue(e->leader, frame->queue_id), from, frame->tokens);
         return;
     }
     int status = check_request(e, frame);

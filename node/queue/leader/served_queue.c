@@ -307,7 +307,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
         q->fresh_end = served_queue_end(q);
         q->last_pass_ms = q->leader->now_ms;
     }
-    if (!unused_is_awaited(q)) {
+    if (!unused_is_awaited(q) && !rate_is_pending(q)) {
         is_waiting |= run_step(q, records, backlog_expire);
         is_waiting |= run_step(q, records, limits_enforce);
     }

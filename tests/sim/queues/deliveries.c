@@ -6,17 +6,16 @@
 #include <inttypes.h>
 #include <string.h>
 
-/* An engine's bucket holds one token and those of 50 ms. An entry that the log rejects is proposed later,
- * which can take some 100 ms during a change of the members, so the model allows more. */
-enum { BURST_MESSAGES = 2, BURST_MS = 300 };
+/* A bucket holds one token and those of 50 ms, and a log keeps a loan for 250 ms. An entry that the log
+ * rejects is proposed later, which can take some 100 ms during a change of the members, so the model allows
+ * more. */
+enum { BURST_MESSAGES = 2, BURST_MS = 550 };
 
 /* ---- the rate ---- */
 
 static void take_token(struct queue_model *q, int64_t offset, uint64_t term, uint64_t now_ns)
 {
-    /* Topics grow, but the lowest number of partitions is one. */
-    uint32_t partitions = q->log->is_private ? q->definition->partitions : 1;
-    double per_ns = (double)q->definition->settings.rate / partitions / (double)NS_PER_S;
+    double per_ns = (double)q->definition->settings.rate / (double)NS_PER_S;
     double capacity = BURST_MESSAGES + per_ns * (double)(BURST_MS * NS_PER_MS);
     q->tokens = q->bucket_term == term ? q->tokens + per_ns * (double)(now_ns - q->bucket_ns) : capacity;
     q->tokens = (q->tokens < capacity ? q->tokens : capacity) - 1;

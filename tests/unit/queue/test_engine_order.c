@@ -324,17 +324,15 @@ static void test_pass_visits_only_the_levels_with_a_ready_message(void **state)
     rig_stop(r);
 }
 
-static void test_rate_is_split_over_partitions_and_can_change(void **state)
+static void test_rate_limits_the_leases_and_can_change(void **state)
 {
     (void)state;
-    struct rig *r = rig_start("rate=2000");
-    r->partitions = 2;
-    rig_define(r, 1, "rate=2000");
+    struct rig *r = rig_start("rate=1000");
     rig_publish(r, 20000, PLAIN);
     rig_consume(r, 1, 20000);
     rig_run(r, 5000);
     assert_in_range(rig_describe(r)->in_flight, 4950, 5060);
-    rig_define(r, 1, "rate=6");
+    rig_define(r, 1, "rate=3");
     uint64_t before = rig_describe(r)->in_flight;
     rig_run(r, 10000);
     assert_in_range(rig_describe(r)->in_flight - before, 29, 31);
@@ -675,7 +673,7 @@ int main(void)
         cmocka_unit_test(test_attached_queues_start_at_either_end_and_are_independent),
         cmocka_unit_test(test_lone_message_of_any_level_moves_the_idle_cursors_together),
         cmocka_unit_test(test_pass_visits_only_the_levels_with_a_ready_message),
-        cmocka_unit_test(test_rate_is_split_over_partitions_and_can_change),
+        cmocka_unit_test(test_rate_limits_the_leases_and_can_change),
         cmocka_unit_test(test_paused_queue_leases_nothing),
         cmocka_unit_test(test_tripped_breaker_returns_messages_in_flight_until_the_resume),
         cmocka_unit_test(test_breaker_of_another_partition_returns_rejected_messages),
