@@ -492,15 +492,21 @@ unsigned backlog_level_below(const struct served_queue *q, unsigned level)
     return ready_end - 1;
 }
 
+/* New messages that are open sort before the back, however late they came. Returns the first range at the
+ * back of their level if `r` has such messages, and otherwise NULL. */
+static const struct range *back_behind(const struct served_queue *q, const struct range *r)
+{
+    return r != NULL && r->deliveries == 0 && q->state->open.returned > 0
+               ? ranks_first_at_back(&q->state->open, r->level)
+               : NULL;
+}
+
 /* Returns the next ready range that may be leased, or NULL. The oldest range replaces one that awaits the
  * cursor, because the cursor may need the capacity. */
 static const struct range *first_leasable(const struct served_queue *q, unsigned level)
 {
     const struct range *r = first_ready(q, level);
-    /* New messages that a search or the timer has opened sort before the back, however late they came. */
-    const struct range *back = r != NULL && r->deliveries == 0 && q->state->open.returned > 0
-                                   ? ranks_first_at_back(&q->state->open, level)
-                                   : NULL;
+    const struct range *back = back_behind(q, r);
     r = back != NULL && ranks_precedes(q, back, r) ? back : r;
     if (r == NULL || !awaits_cursor(q, r))
         return r;
@@ -559,7 +565,12 @@ static bool find_in_level(struct served_queue *q, unsigned level, enum purpose p
             return false;
         ready = first_leasable(q, level); /* The cursor may have passed a range that awaited it. */
     }
-    return ready != NULL && find_in_range(q, ready, run);
+    if (ready == NULL || !find_in_range(q, ready, run))
+        return false;
+    const struct range *back = back_behind(q, ready);
+    if (back != NULL && (int64_t)back->sequence_base > ready->first)
+        run->limit = min_i64(run->limit, (int64_t)back->sequence_base);
+    return true;
 }
 
 static bool find_by_priority(struct served_queue *q, enum purpose purpose, struct run *run)
