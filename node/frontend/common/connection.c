@@ -160,6 +160,19 @@ static void on_stream_closed(void *data)
     server_connection_closed(s);
 }
 
+/* Counts the writes in flight as written, except for their bytes that have certainly not reached the kernel.
+ * The stream's figure includes the overhead of TLS. */
+static void abandon_output(struct connection *c)
+{
+    enum { TLS_SLACK_BYTES = 4096 };
+    if (c->session.is_output_dropped)
+        return;
+    const uint64_t in_flight = c->entry.bytes_out - c->session.written_bytes;
+    const uint64_t pending = env_stream_pending(c->stream), slack = pending / 8 + TLS_SLACK_BYTES;
+    c->session.written_bytes += in_flight - min_u64(in_flight, pending - min_u64(pending, slack));
+    c->session.is_output_dropped = true;
+}
+
 void connection_close(struct connection *c)
 {
     if (c->state == CONNECTION_CLOSED)
@@ -177,7 +190,7 @@ void connection_close(struct connection *c)
     login_close(&c->login);
     prelogin_remove(c);
     c->session.is_lost = true; /* An orderly end has released the queues before. */
-    c->session.is_output_dropped = true;
+    abandon_output(c);
     c->protocol->detach(c);
     connection_drop_output(c);
     if (!c->parsing)

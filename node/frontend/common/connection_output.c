@@ -79,6 +79,8 @@ static void on_written(struct env_write *req, int status)
     struct connection *c = w->connection;
     c->pinned_bytes = c->unsent_bytes > w->size ? c->pinned_bytes + (size_t)w->pinned_change : 0;
     count_unsent(c, -(ssize_t)w->size);
+    if (!c->session.is_output_dropped) /* A part of the first failed write may have left. */
+        c->session.written_bytes += w->size;
     list_remove(&w->node);
     free(w);
     if (c->state == CONNECTION_CLOSED)
@@ -137,7 +139,6 @@ static void write_output(struct connection *c)
     list_push(&c->writes, &w->node);
     c->server->counters.sent_bytes += size;
     c->entry.bytes_out += size;
-    c->session.written_bytes += size;
     if (c->server->spread != NULL)
         spread_note_response(c->server->spread);
     int rv = env_stream_write(c->stream, &w->req, w->slices, n, on_written);

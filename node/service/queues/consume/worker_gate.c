@@ -93,6 +93,8 @@ static void end_round(struct worker_gate *g)
     const uint64_t next_ns = env_now_ns(env_of(g)) + PAUSE_MS * NS_PER_MS;
     const bool is_blocked = sm_is(&g->life, BLOCKED);
     const bool has_conflict = g->round.last_attempts > 0 && g->round.messages > g->own.count;
+    if (!is_blocked && has_conflict && g->own.is_alone) /* Other partitions must not keep the worker busy. */
+        g->client->next_partition = g->own.source->index;
     if (!is_blocked && g->round.has_source && !has_conflict) {
         open_with(g, GATE_DELIVER);
     } else if (is_blocked && g->round.last_attempts == 0) {

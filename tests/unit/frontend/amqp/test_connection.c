@@ -380,6 +380,24 @@ static void test_unread_large_delivery_stops_neither_publishes_nor_heartbeats(vo
     assert_int_equal(amqp_client_count(other, "q"), 1);
 }
 
+static void test_deliveries_in_the_output_of_a_closed_connection_are_not_redelivered(void **state)
+{
+    (void)state;
+    enum { COUNT = 64 };
+    fill_queue(COUNT, 64 * 1024);
+    env_stream_read_stop(c->wire.stream);
+    amqp_client_send(c, METHOD(BASIC_CONSUME, Q));
+    run_loop_for(node.cluster.env, 2000);
+    const double delivered = local_nodes_metric(&node.cluster, 0, "flotilla_amqp_deliveries_total");
+    amqp_node_reconnect(&node, c, &(struct amqp_client_options){0});
+    run_loop_for(node.cluster.env, 2000);
+    unsigned redelivered = 0;
+    amqp_client_call(c, METHOD(BASIC_CONSUME, Q));
+    for (unsigned i = 0; i < COUNT; i++)
+        redelivered += amqp_client_expect(c, AMQP_BASIC_DELIVER)->redelivered;
+    assert_in_range(redelivered, 1, (unsigned)delivered / 2);
+}
+
 enum { READERS = 48, READER_BYTES = 2 * 1024 * 1024 };
 
 /* Sends the method on READERS channels, for as many large messages, and does not read. */
@@ -526,6 +544,7 @@ int main(void)
         TEST(test_consumers_above_limit_close_connection),
         TEST(test_client_that_does_not_read_holds_few_messages),
         TEST(test_unread_large_delivery_stops_neither_publishes_nor_heartbeats),
+        TEST(test_deliveries_in_the_output_of_a_closed_connection_are_not_redelivered),
         TEST(test_gets_of_client_that_does_not_read_wait_for_output),
         TEST(test_consumers_of_client_that_does_not_read_stay_within_node_memory),
         TEST(test_full_disk_is_reported_although_confirms_were_selected_late),
