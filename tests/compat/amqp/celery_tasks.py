@@ -5,7 +5,10 @@
     retries:    a task that fails twice is retried after a countdown
     countdown:  a task does not run before its time
     urgent:     a task runs although others are scheduled for later
-    overtake:   the same, with more scheduled tasks than the worker's prefetch limit; RabbitMQ 4 fails this"""
+    overtake:   the same, with more scheduled tasks than the worker's prefetch limit; RabbitMQ 4 fails this
+    shares:     three further workers, one on each node, run equal numbers of tasks"""
+import collections
+import contextlib
 import os
 import subprocess
 import sys
@@ -13,7 +16,7 @@ import time
 
 from celery import Celery
 
-from support import TIMEOUT_S, URLS, expect, run_features
+from support import TIMEOUT_S, URLS, expect, new_name, run_features, wait_for
 
 app = Celery("celery_tasks", broker=";".join(URLS), backend="rpc://")
 app.conf.task_default_queue = os.environ["COMPAT_PREFIX"]
@@ -34,6 +37,22 @@ def flaky(self):
     if self.request.retries < 2:
         raise self.retry(countdown=0.2)
     return self.request.retries
+
+
+@app.task(bind=True)
+def worker_name(self):
+    return self.request.hostname
+
+
+@contextlib.contextmanager
+def worker(*options, broker=()):
+    process = subprocess.Popen([sys.executable, "-m", "celery", "--app", "celery_tasks", *broker, "worker", "--concurrency", "1", *options],
+                               cwd=os.path.dirname(os.path.abspath(__file__)), stdout=sys.stderr)
+    try:
+        yield
+    finally:
+        process.terminate()
+        process.wait()
 
 
 def test_results():
@@ -66,11 +85,17 @@ def test_overtake():
     test_urgent(scheduled=12)
 
 
+def test_shares():
+    queue = new_name()
+    with contextlib.ExitStack() as stack:
+        for node in range(3):
+            stack.enter_context(worker("--queues", queue, "--hostname", "%s@%d" % (queue, node), broker=("--broker", URLS[node % len(URLS)])))
+        with app.connection() as connection:
+            wait_for(lambda: app.amqp.queues[queue](connection).queue_declare().consumer_count == 3, "the workers")
+        shares = collections.Counter(worker_name.apply_async(queue=queue).get(TIMEOUT_S) for _ in range(30))
+    assert len(shares) == 3 and min(shares.values()) >= 7, "the workers ran %s of 30 tasks" % list(shares.values())
+
+
 if __name__ == "__main__":
-    worker = subprocess.Popen([sys.executable, "-m", "celery", "--app", "celery_tasks", "worker", "--concurrency", "1"],
-                              cwd=os.path.dirname(os.path.abspath(__file__)), stdout=sys.stderr)
-    try:
+    with worker():
         run_features(globals().get)
-    finally:
-        worker.terminate()
-        worker.wait()

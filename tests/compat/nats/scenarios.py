@@ -193,6 +193,25 @@ def consume(case):
     case.await_counts(js, 0, 0)
 
 
+def shared_consume(case):
+    """Workers on all nodes get equal shares of jobs that arrive one by one."""
+    js, workers = case.stream(), [case.consumer(node=node) for node in NODES]
+    for worker in workers:
+        worker("consume")
+
+    def run(count):
+        before = [len(worker.bodies()) for worker in workers]
+        for body in series(count):
+            js("store", case / "a", "-", body)
+            eventually(lambda: [worker.bodies() for worker in workers], lambda lists: any(body in bodies for bodies in lists))
+        return [len(worker.bodies()) - earlier for worker, earlier in zip(workers, before)]
+
+    # Only a job proves that a worker is waiting.
+    eventually(lambda: run(1) and [len(worker.bodies()) for worker in workers], all)
+    shares = run(30)
+    check(sum(shares) == 30 and min(shares) >= 7, "the workers got %s of 30 jobs" % shares)
+
+
 def metadata(case):
     start_s, js = int(time.time()), case.stream("skipped")
     for body in "a", "b":
@@ -419,7 +438,7 @@ def kill_connected(*cases):
 
 
 CORE = [wildcards, queue_groups, request_reply, no_responders, auto_unsubscribe, drain]
-JETSTREAM = [in_progress, streams, consumers, duplicates, consume, metadata, filters, acknowledgements, max_deliver, max_ack_pending,
-             push, push_group, ordered]
+JETSTREAM = [in_progress, streams, consumers, duplicates, consume, shared_consume, metadata, filters, acknowledgements, max_deliver,
+             max_ack_pending, push, push_group, ordered]
 STORES = [key_value, object_store]
 KILLS = [kill_leader, kill_connected]

@@ -4,5 +4,6 @@
     session.py      the interface that each protocol implements
     faults.py       Flotilla's nodes and their failures
     sequences.py    running, repeating and shrinking a sequence
+    competing.py    fixed scenarios with several waiting consumers
     command.py      the command line
 """

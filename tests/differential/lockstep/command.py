@@ -10,7 +10,7 @@ from pathlib import Path
 
 import install
 from lockstep import faults
-from lockstep.exemptions import is_published
+from lockstep.exemptions import differing, is_published
 from lockstep.sequences import CAREFUL, FAST, WITH_FAULTS, Run, confirm, shrink
 
 SKIPPED = 77
@@ -30,6 +30,7 @@ def parse_options(description, seeds, fault_seeds, steps):
     parser.add_argument("--seeds", type=parse_seeds, default=(), metavar="A..B", help="run sequences with timers and without faults")
     parser.add_argument("--fault-seeds", type=parse_seeds, default=(), metavar="A..B", help="run sequences with faults and backlogs")
     parser.add_argument("--fixed", action="store_true", help="run the known differences and other fixed checks")
+    parser.add_argument("--competing", action="store_true", help="run the scenarios with a waiting consumer on each node")
     parser.add_argument("--replay", type=argparse.FileType(), metavar="FILE", help="run these steps, one in each line")
     parser.add_argument("--steps", type=int, default=steps, help="the length of a sequence (default: %(default)s)")
     parser.add_argument("--jobs", type=int, default=6, help="the number of concurrent sequences (default: %(default)s)")
@@ -37,8 +38,9 @@ def parse_options(description, seeds, fault_seeds, steps):
     parser.add_argument("--original", metavar="ADDRESS", help="use this running broker instead of starting one")
     parser.add_argument("--self-test", action="store_true", help="compare the original with itself, to show that --seeds are deterministic")
     options = parser.parse_args()
-    if not (options.seeds or options.fault_seeds or options.fixed or options.replay):
-        options.seeds, options.fault_seeds, options.fixed = range(1, seeds + 1), range(1, fault_seeds + 1), True
+    if not (options.seeds or options.fault_seeds or options.fixed or options.competing or options.replay):
+        options.seeds, options.fault_seeds = range(1, seeds + 1), range(1, fault_seeds + 1)
+        options.fixed = options.competing = True
     return options
 
 
@@ -56,7 +58,8 @@ def require(options, install_original, *packages):
 
 class Comparison:
     """A subclass names the `original` broker, its reference `page`, the `variable` with Flotilla's addresses, and the classes `generator`
-    and `session`. Its start_original(stack) returns an address."""
+    and `session`. Its start_original(stack) returns an address. `competing` maps names to scenarios (competing.py)."""
+    competing = {}
 
     def __init__(self, options):
         self.options, self.problems = options, []
@@ -88,6 +91,16 @@ class Comparison:
             print("Known difference:", known.notice, flush=True)
 
         self.each(check, self.session.known_differences)
+
+    def check_competing(self):
+        def check(name):
+            nodes = [self.twin] if self.twin else list(self.cluster.addresses.values())
+            expected, actual = (dict(self.competing[name](addresses)) for addresses in ([self.address], nodes))
+            fields = differing(name, expected, actual)
+            self.problems += ["%s: %s %r, Flotilla %r" % (field.path, self.original, field.expected, field.actual) for field in fields]
+            print("Competing consumers %s: %s" % ("differ" if fields else "agree", name), flush=True)
+
+        self.each(check, self.competing)
 
     def run_with_faults(self, seeds):
         """Runs the sequences concurrently, so that each fault hits all of them, during a step or between two."""
@@ -136,6 +149,8 @@ class Comparison:
             self.twin = self.options.self_test and self.start_original(stack)
             if self.options.fixed:
                 self.check_fixed()
+            if self.options.competing:
+                self.check_competing()
             self.check_sequences()
             print("\n\n".join(self.problems) or "Passed", flush=True)
         sys.exit(1 if self.problems else 0)
