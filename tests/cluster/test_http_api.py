@@ -476,6 +476,15 @@ def check_receive_and_settle(c, nodes):
     eventually(lambda: nodes[0]("GET", "/queues/jobs")["dead_lettered"] == 1)
     assert "no such user" in values(nodes[0]("GET", "/queues/jobs.dead/messages")["messages"][0]["headers"])
 
+    nodes[0]("PUT", "/queues/released", {"settings": {"max-attempts": "none", "backoff-on": "all"}})
+    for value in ("poison", "good"):
+        nodes[0]("POST", "/queues/released/messages", {"value": value})
+    for value in ["poison"] * 3 + ["good"]:
+        [message] = nodes[0]("POST", "/queues/released/receive", {})["messages"]
+        assert message["value"] == value
+        settle(0, message, queue="released", outcome="release", delay_ms=0)
+    nodes[0]("DELETE", "/queues/released")
+
     for value in "bcd":
         nodes[0]("POST", "/queues/jobs/messages", {"value": value})
     batch = receive(0, limit=1024, lease_ms=600000)

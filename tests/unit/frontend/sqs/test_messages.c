@@ -60,17 +60,22 @@ static json_t *system_attributes(void)
 }
 
 /* Returns the concatenated bodies. */
-static const char *receive(int wait_s, const char *more_members)
+static const char *receive_up_to(int limit, int wait_s, const char *more_members)
 {
     static char bodies[256];
-    OK("ReceiveMessage", "'MaxNumberOfMessages':10,'AttributeNames':['All'],'WaitTimeSeconds':%d%s", wait_s,
-       more_members);
+    OK("ReceiveMessage", "'MaxNumberOfMessages':%d,'AttributeNames':['All'],'WaitTimeSeconds':%d%s", limit,
+       wait_s, more_members);
     json_decref(received);
     received = json_incref(json_object_get(c.output, "Messages"));
     bodies[0] = '\0';
     for (size_t i = 0; i < json_array_size(received); i++)
         strncat(bodies, text_of(message(i), "Body"), 20);
     return bodies;
+}
+
+static const char *receive(int wait_s, const char *more_members)
+{
+    return receive_up_to(10, wait_s, more_members);
 }
 
 static const char *change_visibility(json_t *m, int seconds)
@@ -247,6 +252,22 @@ static void test_visibility_zero_counts_towards_the_dead_letter_queue(void **sta
     assert_text(message(0), "MessageId", text_of(sent, "MessageId"));
     assert_non_null(strstr(text_of(system_attributes(), "DeadLetterQueueSourceArn"), ":source.fifo"));
     json_decref(sent);
+}
+
+static void test_message_goes_to_the_back_after_three_receives(void **state)
+{
+    (void)state;
+    for (int is_fifo = 0; is_fifo < 2; is_fifo++) {
+        create(is_fifo ? "poisoned.fifo" : "poisoned", is_fifo ? FIFO : "");
+        send_to_group("g", "poison");
+        send_to_group("h", "good");
+        for (int i = 0; i < 3; i++) {
+            assert_string_equal(receive_up_to(1, 0, ""), "poison");
+            assert_string_equal(change_visibility(message(0), 0), "");
+        }
+        assert_string_equal(receive_up_to(1, 0, ""), "good");
+        assert_string_equal(receive_up_to(1, 0, ""), "poison");
+    }
 }
 
 static void test_fifo_queue_drops_duplicates_and_blocks_a_leased_group(void **state)
@@ -518,6 +539,7 @@ int main(void)
         cmocka_unit_test(test_batch_entry_needs_a_visibility_timeout),
         cmocka_unit_test(test_receive_accepts_what_sqs_accepts_without_an_effect),
         cmocka_unit_test(test_visibility_zero_counts_towards_the_dead_letter_queue),
+        cmocka_unit_test(test_message_goes_to_the_back_after_three_receives),
         cmocka_unit_test(test_fifo_queue_drops_duplicates_and_blocks_a_leased_group),
         cmocka_unit_test(test_duplicate_gets_the_id_of_its_original),
         cmocka_unit_test(test_first_message_of_a_group_returns_by_itself),

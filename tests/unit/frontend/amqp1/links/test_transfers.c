@@ -230,6 +230,24 @@ static void test_release_by_a_failed_jms_listener_uses_an_attempt(void **state)
     release(2, "prefetched", false);
 }
 
+static void test_prefetched_jms_message_keeps_its_place_after_many_releases(void **state)
+{
+    (void)state;
+    restart_as_qpid_jms();
+    send_message("first");
+    send_message("second");
+    amqp1_wire_flow(out, RECEIVER, 0, 1, false);
+    EXPECT(TRANSFER, "first");
+    amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
+    EXPECT(ATTACH, "");
+    for (uint32_t id = 0; id < 12; id++) {
+        SEND(DISPOSITION, "[oInoDL[]]", true, id, false, D(RELEASED));
+        EXPECT(DISPOSITION, "");
+        amqp1_wire_flow(out, RECEIVER, id + 1, 1, false);
+        EXPECT(TRANSFER, "first");
+    }
+}
+
 static void test_undeliverable_message_is_dead_lettered_with_an_error(void **state)
 {
     (void)state;
@@ -261,6 +279,7 @@ int main(void)
         ON_ONE_NODE(test_link_with_the_higher_priority_gets_the_messages),
         ON_ONE_NODE(test_quotas_delay_a_sender_and_a_receiver),
         ON_ONE_NODE(test_release_by_a_failed_jms_listener_uses_an_attempt),
+        ON_ONE_NODE(test_prefetched_jms_message_keeps_its_place_after_many_releases),
         ON_ONE_NODE(test_undeliverable_message_is_dead_lettered_with_an_error),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
