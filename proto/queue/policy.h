@@ -95,10 +95,4 @@ void policy_resolve(const struct policy_subject *q, const struct policy *policy,
 /* Returns true if a value of this policy is in conflict. */
 bool policy_is_in_conflict(const struct policy_outcome *outcome, const struct policy *p);
 
-/* Returns the bits of enum rule that follow from the type which a client has declared. */
-uint32_t policy_implied_rules(const struct queue_settings *settings);
-/* Returns true if a dead letter may return to the queue after it has used up its attempts. RabbitMQ allows
- * that only after a rejection. */
-bool policy_readmits_exhausted(const struct queue_settings *settings);
-
 #endif

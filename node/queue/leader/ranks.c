@@ -52,11 +52,25 @@ bool ranks_precedes(const struct served_queue *q, const struct range *back, cons
                                                        : back->deliveries <= rival->deliveries;
 }
 
+/* Works like find_at_back, but only if the message has given up its priority. */
+static const struct range *find_yielding(const struct served_queue *q, const struct range *message)
+{
+    return message->level > 0 && message->deliveries >= DELIVERIES_TO_YIELD_PRIORITY
+               ? find_at_back(q, message)
+               : NULL;
+}
+
+/* A later message may be urgent, and must not wait behind this one for the backlog of other logs. */
+unsigned ranks_level_among_logs(const struct served_queue *q, const struct range *head)
+{
+    const struct range *back = find_yielding(q, head);
+    return back != NULL && (int64_t)back->sequence_base >= served_queue_end(q) ? 0 : head->level;
+}
+
 enum rank_verdict ranks_judge(const struct served_queue *q, const struct range *head, struct range *held)
 {
     const bool follows = held->deliveries > 0 && ranks_precedes(q, held, head);
-    const struct range *back =
-        head->level > 0 && head->deliveries >= DELIVERIES_TO_YIELD_PRIORITY ? find_at_back(q, head) : NULL;
+    const struct range *back = find_yielding(q, head);
     if (back == NULL)
         return follows ? RANK_HELD_WINS : RANK_HEAD_WINS;
     if (!follows)

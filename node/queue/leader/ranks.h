@@ -38,5 +38,7 @@ bool ranks_precedes(const struct served_queue *q, const struct range *back, cons
  */
 enum rank_verdict { RANK_HEAD_WINS, RANK_HELD_WINS, RANK_UNDECIDED };
 enum rank_verdict ranks_judge(const struct served_queue *q, const struct range *head, struct range *held);
+/* Returns the level with which the log's next message competes with those of the queue's other logs. */
+unsigned ranks_level_among_logs(const struct served_queue *q, const struct range *head);
 
 #endif

@@ -11,6 +11,7 @@
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/marks.h"
+#include "node/queue/leader/ranks.h"
 #include "node/queue/leader/stats.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
@@ -149,7 +150,7 @@ static bool may_lease_run(struct served_queue *q, const struct run *run)
         return false;
     if (rate_allowance(q) > 0)
         return true;
-    rate_await(q, run->range.level);
+    rate_await(q, ranks_level_among_logs(q, &run->range));
     return false;
 }
 
@@ -253,15 +254,15 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
     return lease;
 }
 
-static unsigned rank_of(const struct run *run)
+static unsigned rank_of(const struct served_queue *q, const struct run *run)
 {
-    return run->range.level + 1u;
+    return ranks_level_among_logs(q, &run->range) + 1;
 }
 
 bool dispatch_check_rank(struct served_queue *q, struct line_waiter *w, struct credit *credit,
                          const struct run *run)
 {
-    if (rank_of(run) >= credit->min_rank)
+    if (rank_of(q, run) >= credit->min_rank)
         return true;
     credit->messages = 0;
     waiter_set_room(q, w, 0);
@@ -442,7 +443,7 @@ static void offer(struct served_queue *q, struct deal *d, struct line_waiter *w,
         d->offer_share = run_length(spare, peers);
     }
     d->offer_turns--;
-    waiter_offer(q, w, has_key ? 1 : min_u64(d->offer_share, spare), rank_of(run));
+    waiter_offer(q, w, has_key ? 1 : min_u64(d->offer_share, spare), rank_of(q, run));
     if (has_key)
         waiter_set_room(q, w, w->set_aside);
 }
@@ -571,7 +572,7 @@ static unsigned find_next_rank(struct served_queue *q, struct deal *d, struct li
     unsigned rank = 0;
     if (h != NULL ? find_for(q, h, false, &run) != NULL
                   : dispatch_find(q, NULL, takes_is_visibility(w), &run))
-        rank = q->line->set_aside == w->set_aside || count_spare(q, d, h, &run) > 0 ? rank_of(&run) : 0;
+        rank = q->line->set_aside == w->set_aside || count_spare(q, d, h, &run) > 0 ? rank_of(q, &run) : 0;
     else if (q->is_waiting && !served_queue_may_await_bucket(q))
         rank = q->state->levels;
     q->is_waiting = was_waiting;

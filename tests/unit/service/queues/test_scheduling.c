@@ -304,6 +304,21 @@ static void test_urgent_messages_of_any_partition_come_first(void **state)
         assert_in_range(w->numbers[i], i < 3 ? 33 : i < 6 ? 30 : 0, i < 3 ? 35 : i < 6 ? 32 : 29);
 }
 
+static void test_urgent_poison_lets_other_partitions_pass(void **state)
+{
+    (void)state;
+    declare_attached(2, "topic=t priorities=10 max-attempts=none");
+    produce_to(0, "9");
+    produce_to(1, "1");
+    for (unsigned delivery = 1; delivery <= 4; delivery++) {
+        struct worker *w = start(f.follower, transport, 1, 0);
+        AWAIT(w->count == 1);
+        assert_int_equal(w->numbers[0], delivery == 4);
+        stop(w);
+        router_fixture_run(&f, SETTLE_MS);
+    }
+}
+
 static void test_partitions_with_a_backlog_take_turns(void **state)
 {
     (void)state;
@@ -351,6 +366,7 @@ int main(void)
         TEST(test_reject_publish_admits_the_messages_of_a_waiting_worker),
         TEST(test_waiting_worker_is_counted_as_a_consumer),
         TEST(test_urgent_messages_of_any_partition_come_first),
+        TEST_WITH(CREDIT, test_urgent_poison_lets_other_partitions_pass),
         TEST_WITH(LONG_POLL, test_partitions_with_a_backlog_take_turns),
         TEST_WITH(LONG_POLL, test_long_poll_is_charged_for_its_partitions),
     };
