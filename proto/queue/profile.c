@@ -7,20 +7,20 @@ enum { FRONT = 0 };
  * the back where the default limit would have ended the message. The reference for AMQP is RabbitMQ 4.2.5. */
 /* clang-format off */
 static const struct queue_profile profiles[] = {
-    [NATIVE]           = {"native",           .back_after = {10,    10,    10,    10,    10}},
-    [NATIVE_UNLIMITED] = {"native-unlimited", .back_after = {3,     3,     3,     3,     3}},
-    [CLASSIC]          = {"classic",          .back_after = {FRONT, FRONT, FRONT, FRONT, FRONT},
+    [NATIVE]           = {.back_after = {10,    10,    10,    10,    10}},
+    [NATIVE_UNLIMITED] = {.back_after = {3,     3,     3,     3,     3}},
+    [CLASSIC]          = {.back_after = {FRONT, FRONT, FRONT, FRONT, FRONT},
                           .bars_exhausted = true, .keeps_active_consumer = true,
                           .expires_with_leases = true, .drops_returned = true},
-    [QUORUM]           = {"quorum",           .back_after = {FRONT, 21,    FRONT, FRONT, 21},
+    [QUORUM]           = {.back_after = {FRONT, 21,    FRONT, FRONT, 21},
                           .bars_exhausted = true, .rules = RULE_REDELIVERS_IN_ORDER},
-    [QUORUM_UNLIMITED] = {"quorum-unlimited", .back_after = {1,     1,     3,     FRONT, 3},
+    [QUORUM_UNLIMITED] = {.back_after = {1,     1,     3,     FRONT, 3},
                           .bars_exhausted = true, .rules = RULE_REDELIVERS_IN_ORDER},
-    [SQS]              = {"sqs",              .back_after = {3,     3,     3,     3,     3}},
-    [JETSTREAM]        = {"jetstream",        .back_after = {FRONT, FRONT, FRONT, FRONT, FRONT}},
-    [PULSAR]           = {"pulsar",           .back_after = {FRONT, FRONT, FRONT, FRONT, FRONT},
+    [SQS]              = {.back_after = {3,     3,     3,     3,     3}},
+    [JETSTREAM]        = {.back_after = {FRONT, FRONT, FRONT, FRONT, FRONT}},
+    [PULSAR]           = {.back_after = {FRONT, FRONT, FRONT, FRONT, FRONT},
                           .forgives_loss = true},
-    [SHARE_GROUP]      = {"share-group",      .back_after = {FRONT, FRONT, FRONT, FRONT, FRONT}},
+    [SHARE_GROUP]      = {.back_after = {FRONT, FRONT, FRONT, FRONT, FRONT}},
 };
 /* clang-format on */
 

@@ -29,7 +29,6 @@ enum { RELEASE_WITHOUT_DELAY = -2 };
 enum { DELIVERIES_TO_YIELD_PRIORITY = 3 };
 
 struct queue_profile {
-    const char *name;
     /* For each way, the number of deliveries from which the message goes to the back. With 0 it never does.
      */
     uint8_t back_after[RETURN_WAYS];

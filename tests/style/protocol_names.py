@@ -34,6 +34,9 @@ FORMATS = {
     "proto/queue/message.h": {"amqp1"},
     "proto/queue/notification.h": {"sns", "sqs"},
     "proto/queue/obstacle.h": {"sns"},
+    # The one table of what the original brokers disagree on (decision 169).
+    "proto/queue/profile.c": {"jetstream", "pulsar", "sqs"},
+    "proto/queue/profile.h": {"sqs"},
     "proto/queue/stream_record.c": {"nats"},  # The size that a stream counts for a record.
     "proto/queue/stream_record.h": {"nats"},
     "proto/trace_id.c": {"jms"},

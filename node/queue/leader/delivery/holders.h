@@ -30,7 +30,7 @@ struct holder {
     bool is_member;
     enum key_affinity affinity; /* The one that a member has asked for. */
     uint64_t scope;             /* Identifies its selector. */
-    struct candidate candidate;
+    struct owner_candidate candidate;
     struct search *search; /* NULL before its first attach to this leader. */
     int32_t priority;
     bool is_evictable, ignores_delays;

@@ -187,7 +187,7 @@ static void record(struct served_queue *q)
 
 void owner_report_role(struct served_queue *q, struct holder *h)
 {
-    struct candidate *c = &h->candidate;
+    struct owner_candidate *c = &h->candidate;
     const bool is_active = h == owner_active(q);
     if (!c->is_failover || !h->is_attached ||
         c->reported_role == (is_active ? FAILOVER_ACTIVE : FAILOVER_STANDBY))
@@ -223,7 +223,7 @@ void owner_choose(struct served_queue *q)
 
 /* ---- events ---- */
 
-static void set_failover(struct owner *o, struct candidate *c, bool is_failover)
+static void set_failover(struct owner *o, struct owner_candidate *c, bool is_failover)
 {
     o->failovers = o->failovers - c->is_failover + is_failover;
     o->spread.is_due |= c->is_failover && !is_failover;
@@ -234,7 +234,7 @@ static void set_failover(struct owner *o, struct candidate *c, bool is_failover)
 void owner_note_attach(struct served_queue *q, struct holder *h, const Flotilla__QueueAttach *attach)
 {
     struct owner *o = q->holders->owner;
-    struct candidate *c = &h->candidate;
+    struct owner_candidate *c = &h->candidate;
     c->arrival = ++o->arrivals;
     if (attach->is_consumer && attach->is_exclusive)
         o->exclusive = h;

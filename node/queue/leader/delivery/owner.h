@@ -9,7 +9,7 @@
 struct holder;
 
 /* The part of a holder that is private to owner.c. It starts zeroed. */
-struct candidate {
+struct owner_candidate {
     uint64_t arrival;     /* Orders the consumers by the time of their attachment. */
     bool has_handed_over; /* It has canceled, and its leases do not delay the next single active consumer. */
     bool is_failover;     /* Only of a consumer that is attached or in its grace period. */
