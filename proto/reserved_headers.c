@@ -60,6 +60,7 @@ const struct reserved_header reserved_headers[] = {
     {STORED("flotilla-death", SET_BY_ANYONE)},
     {STORED("flotilla-first-death", SET_BY_ANYONE)},
     {STORED("flotilla-dead-chain", SET_BY_BROKER)},
+    {STORED("flotilla-dead-position", SET_BY_BROKER)},
     {STORED("flotilla-dead-queue", SET_BY_WRITER)},
     {STORED("flotilla-dead-reason", SET_BY_REPORTER)},
     {STORED("flotilla-dead-error", SET_BY_REPORTER)},

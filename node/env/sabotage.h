@@ -162,6 +162,7 @@
     X(TOPIC_CHANGE_UNAWAITED, "a change of a topic completes while other nodes may still miss it")           \
     X(ROUTING_UNLEASED, "a node routes messages without a lease on the definitions")                         \
     X(REDRIVEN_TO_TOPIC, "a message for one attached queue is appended to the queue's topic")                \
+    X(REOPENED_WITHOUT_KEY, "a message that a redrive has reopened does not wait for its key")               \
     X(STREAM_SKIPS, "a stream's reader skips a message after a failed read")                                 \
     X(HIGH_PRIORITIES_EQUAL, "a queue treats all priorities above 31 as 31")                                 \
     X(EDIT_IGNORED, "an edited dead letter is redriven in its original form")                                \

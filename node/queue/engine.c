@@ -64,6 +64,12 @@ static int record_tied(void *data, const void *operations, size_t size, const st
     return status != 0 ? status : leader_record_tied(leader_of(data), operations, size, batch);
 }
 
+static int reopen(void *data, uint64_t queue_id, int64_t offset, const struct record *letter,
+                  bool only_checks)
+{
+    return leader_reopen(leader_of(data), queue_id, offset, letter, only_checks);
+}
+
 void engine_wake(void *data)
 {
     if (leader_of(data) != NULL)
@@ -77,7 +83,7 @@ static struct mover *mover_of(struct queue_engine *e)
         r->mover =
             mover_create(r->log, r->runtime,
                          &(struct mover_engine){e, next_departure, finish_move, record_move, count_fitting,
-                                                awaits_moves, record_tied, engine_wake});
+                                                awaits_moves, record_tied, reopen, engine_wake});
     return r->mover;
 }
 
@@ -292,6 +298,11 @@ uint64_t queue_engine_slowest_queue(const struct queue_engine *e, int64_t *held)
         int64_t offset = env_sabotaged(r->log->env, SABOTAGE_OPEN_RANGE_TRIMMED)
                              ? queue_state_backlog_offset(q)
                              : queue_state_next_needed(q, 0);
+        /* A redrive may have reopened a record that the committed state no longer holds. */
+        const struct queue_state *ahead =
+            e->leader != NULL ? queue_table_find(&e->leader->plan.ahead, q->id) : NULL;
+        if (ahead != NULL && !r->log->is_private && queue_state_next_needed(ahead, 0) < offset)
+            offset = queue_state_next_needed(ahead, 0);
         if ((q->flags & (QUEUE_HOLDS_LOG | QUEUE_UNSUBSCRIBED)) == QUEUE_HOLDS_LOG && offset < *held &&
             !hold_yields(r, q->id)) {
             *held = offset;

@@ -16,6 +16,8 @@
 #define HEADER_DEAD_REASON     "flotilla-dead-reason"
 #define HEADER_DEAD_ERROR      "flotilla-dead-error" /* The consumer's error text, if it gave one. */
 #define HEADER_DEAD_DELIVERIES "flotilla-dead-deliveries"
+/* Only if that queue is attached to a topic: the record that a redrive reopens, as PARTITION:OFFSET. */
+#define HEADER_DEAD_POSITION "flotilla-dead-position"
 /* This many entries at the front of the history are deaths since the last publish or redrive. */
 #define HEADER_DEAD_CHAIN "flotilla-dead-chain"
 /* Marks a dead letter that a client has composed, such as a pipe. Without it, a client's message loses the

@@ -33,7 +33,9 @@
     X(ROUTE_TO_SUBSCRIPTION, 14, "the dead-letter exchange leads to an SNS topic",                           \
       "remove that binding, or choose another exchange")                                                     \
     X(NOT_ROUTED, 15, "the leader cannot read or route them yet",                                            \
-      "run flotilla cluster status, and resolve the other alerts")
+      "run flotilla cluster status, and resolve the other alerts")                                           \
+    X(TARGET_ORDERS_KEYS, 20, "the target is attached to a topic and keeps the order of keys",               \
+      "choose a target with its own storage")
 
 #define TRANSACTION_OBSTACLE_TABLE(X)                                                                        \
     X(PREFETCH, 16, "its consumer's prefetch limit", "commit more often, or raise the prefetch")             \

@@ -135,6 +135,10 @@ def check_attached_queue_and_its_inbox(c, api):
     api("POST", "/topics", {"name": "events", "partitions": 2})
     api("PUT", "/queues/reader", {"settings": {"topic": "events"}})
     make_dead_letters(c, api, "first", "first.dead", list("abc"))
+    assert "attached to a topic" in api.redrive("/queues/first.dead", {"to": "reader"})["error"]
+    c.tool("queue", "send", "reader", "creates the inbox")
+    c.tool("queue", "receive", "reader")
+    assert "has an inbox" in str(api("PATCH", "/queues/reader", {"settings": {"key-affinity": "sticky"}}, 400))
     assert api.redrive("/queues/first.dead", {"to": "reader"})["moved"] == 3
     one = api("GET", "/queues/reader/messages")["messages"][1]
     task = api.redrive("/queues/reader", {"to": "first", "messages": [{"partition": one["partition"], "offset": one["offset"]}]})
@@ -150,6 +154,30 @@ def reject_next(c, api, queue):
     run(c, "queue", "receive", queue, "--outcome", "reject")
     eventually(lambda: api.send("GET", f"/v1/queues/{queue}.dead")[0] == 200)
     eventually(lambda: [m["state"] for m in api("GET", f"/queues/{queue}.dead/messages")["messages"]] == ["ready"])
+
+
+def check_attached_queue_reopens_its_records(c, api):
+    api("POST", "/topics", {"name": "accounts", "partitions": 1})
+    api("PUT", "/queues/ledger", {"settings": {"topic": "accounts", "order": "key"}})
+    c.tool("produce", "accounts", "--key", "k", "broken", "second")
+    reject_next(c, api, "ledger")
+    assert "the key cannot change" in str(edit(api, "ledger.dead", 0, 400, key="other"))
+    edit(api, "ledger.dead", 0, value="fixed")
+    assert waiting(api, "ledger") == ["fixed", "second"]
+    reject_next(c, api, "ledger")
+    assert api.redrive("/queues/ledger.dead")["moved"] == 1
+    assert [(m["offset"], m["value"]) for m in api("GET", "/queues/ledger/messages")["messages"]] == [(0, "fixed"), (1, "second")]
+    assert c.tool("consume", "accounts", "--from", "beginning", "--exit-at-end").split() == ["broken", "second"]
+
+    reject_next(c, api, "ledger")
+    api("POST", "/topics/accounts/trim", {"partition": 0, "offset": 1})
+    assert "had no effect" in str(edit(api, "ledger.dead", 2, 400, value="again"))
+    c.tool("queue", "dead", "purge", "ledger", "--all", "--yes")
+    reject_next(c, api, "ledger")
+    api("POST", "/topics/accounts/trim", {"partition": 0, "offset": 2})
+    task = api.redrive("/queues/ledger.dead")
+    assert task["moved"] == 0 and "no longer has the record" in task["error"], task
+    assert waiting(api, "ledger.dead") == ["second"]
 
 
 def check_edit_keeps_the_original(c, api):
@@ -188,8 +216,10 @@ def check_edit_meets_the_limits_of_its_target(c, api):
     api("POST", "/topics", {"name": "shared", "partitions": 1})
     for reader in "one", "two":
         api("PUT", "/queues/" + reader, {"settings": {"topic": "shared"}})
+    edit(api, "raw.dead", 2, 400, value="C", to="one")
+    c.tool("queue", "send", "one", "B")
     edit(api, "raw.dead", 2, value="C", to="one")
-    eventually(lambda: [waiting(api, q) for q in ("typed", "raw", "one", "two", "raw.dead")] == [['{"id": 1}'], ["x" * 500000], ["C"], [], []])
+    eventually(lambda: [waiting(api, q) for q in ("typed", "raw", "one", "two", "raw.dead")] == [['{"id": 1}'], ["x" * 500000], ["B", "C"], [], []])
 
 
 def check_edit_keeps_the_encoding(c, api):

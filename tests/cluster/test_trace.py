@@ -60,7 +60,7 @@ def check_dead_letter_is_followed_to_its_end(c, nodes):
     api("GET", "/traces/m1?hex=true", None, 400)
 
 
-def check_redrive_to_attached_queue_has_readable_id_and_succeeds(c, nodes):
+def check_attached_queue_shows_redrive_and_inbox(c, nodes):
     api = nodes[0]
     api("POST", "/topics", {"name": "sales", "partitions": 1})
     api("PUT", "/queues/ship", {"settings": {"topic": "sales"}})
@@ -69,14 +69,14 @@ def check_redrive_to_attached_queue_has_readable_id_and_succeeds(c, nodes):
     eventually(lambda: story(api, "a1") == [("published", "sales", "dead_lettered"), ("dead_lettered", "ship.dead", "ready")])
     api.redrive("/queues/ship.dead")
     receipt = receive(api, "ship")
-    api("POST", "/queues/ship/messages", {"value": "desk"})
-    for command in "trace a1", "queue peek ship", "queue consumers ship":
-        assert "inbox:0" in (text := c.tool(*command.split())), text
-    assert "desk" in (text := c.tool("queue", "peek", "ship", "--id", "inbox:1")) and "lamp" not in text, text
+    api("POST", "/queues/ship/messages", {"value": "desk", "headers": {"correlation-id": "a2"}})
+    assert "desk" in (text := c.tool("queue", "peek", "ship", "--id", "inbox:0")) and "lamp" not in text, text
+    assert story(api, "a1")[0] == ("published", "sales", "in_flight")
     api("POST", "/queues/ship/settle", {"receipt": receipt})
-    eventually(lambda: story(api, "a1")[1:] == [("dead_lettered", "ship.dead", "redriven"), ("redriven", "ship", "settled")])
-    outcome = c.tool("trace", "a1").split("inbox:0")[1]
-    assert "acknowledged" in outcome and "died" not in outcome, outcome
+    eventually(lambda: story(api, "a1")[1:] == [("dead_lettered", "ship.dead", "settled")])
+    receive(api, "ship")
+    for command in "trace a2", "queue peek ship", "queue consumers ship":
+        assert "inbox:0" in (text := c.tool(*command.split())), text
 
 
 def check_topic_shows_groups_and_attached_queues(c, nodes):
@@ -129,7 +129,7 @@ def test_three_nodes():
     with cluster(STABLE_LEADERS) as c:
         nodes = [Client(address) for address in c.addresses]
         for check in (check_dead_letter_is_followed_to_its_end, check_topic_shows_groups_and_attached_queues,
-                      check_redrive_to_attached_queue_has_readable_id_and_succeeds,
+                      check_attached_queue_shows_redrive_and_inbox,
                       check_transient_queue_is_searched_unless_exclusive, check_result_is_limited,
                       check_dead_node_gives_partial_result):
             check(c, nodes)

@@ -210,7 +210,7 @@ static void consume(struct shop *s, struct flotilla_consumer *consumer, unsigned
     }
 }
 
-/* The offset decides about a failure, so a redriven message almost always succeeds. */
+/* The offset decides about a failure, so a message almost always succeeds if a redrive gives it a new one. */
 static void work(const struct worker *w, struct flotilla_receiver *receiver)
 {
     enum { FAILS = 7, IS_REJECTED = 20, TRANSIENT_PERIOD = 50 };

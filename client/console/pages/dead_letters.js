@@ -69,7 +69,7 @@ function askToRedrive(url, { label, conditions }) {
   // The id stays until the task has been seen to end, so that submitting again after a lost response starts no second one.
   let id = randomId();
   ask({
-    title: `Redrive ${label}?`, action: 'Redrive', text: 'Consumers receive each message again, with a new count of attempts.',
+    title: `Redrive ${label}?`, action: 'Redrive', text: 'Consumers receive each message again, with a new count of attempts. An attached queue needs the record in its topic.',
     fields: [{ name: 'to', label: 'To another queue', hint: 'Leave it empty to return each message to the queue in which it failed.' }],
     async submit({ to }, { signal, progress }) {
       const taskUrl = inVhost(`${url}/redrives/${id}`);

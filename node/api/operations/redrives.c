@@ -1,7 +1,7 @@
 /* The operations that start, describe and cancel redrives, and the edit of a dead letter. */
+#include "node/api/operations/redrives.h"
 #include "node/api/gather.h"
 #include "node/api/operations/browse/selection.h"
-#include "node/api/operations/redrives.h"
 #include "node/api/values.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/move_tasks/edit.h"
@@ -242,7 +242,8 @@ static const struct field task_parameters[] = {
 };
 static const struct field start_body[] = {
     STRING_IN("to", OPTIONAL, 1, QUEUE_NAME_MAX,
-              "The target. By default, each message returns to the queue in which it died."),
+              "The target. By default, each message returns to the queue in which it died. An attached queue "
+              "reopens the record in its topic."),
     INTEGER_IN("rate", OPTIONAL, 1, INT32_MAX, "The most messages per second."),
     SELECTION_FIELDS,
     LISTED_FIELD,

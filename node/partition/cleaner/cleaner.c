@@ -53,6 +53,14 @@ int64_t cleaner_target_offset(const struct partition *p)
     return p->cleaner.state.target_offset;
 }
 
+bool cleaner_may_delete(const struct partition *p, int64_t offset)
+{
+    const int64_t target = cleaner_target_offset(p);
+    return p->start_is_proposed || p->cleaner.is_proposed ||
+           (topic_config_compacts(&p->config) && offset < target &&
+            log_cleaning(raft_group_log(p->group)).cleaned_offset < target);
+}
+
 bool cleaner_describe(const struct partition *p, struct cleaner_view *view)
 {
     if (!topic_config_compacts(&p->config))

@@ -27,6 +27,9 @@ void cleaner_destroy(struct cleaner *c);
 
 /* Returns the committed offset from which no replica has compacted the log. */
 int64_t cleaner_target_offset(const struct partition *p);
+/* Returns true if the leader has begun a step of retention or compaction that may delete the record, whatever
+ * the queues hold from now on. */
+bool cleaner_may_delete(const struct partition *p, int64_t offset);
 /* Describes a running replica. Returns false if its topic is not compacted. */
 bool cleaner_describe(const struct partition *p, struct cleaner_view *view);
 

@@ -672,7 +672,8 @@ static bool record_must_expire(const struct served_queue *q, const struct cached
 bool backlog_is_stale(const struct served_queue *q, const struct cached_record *record)
 {
     const struct head head = head_of(record);
-    bool is_fresh = head.offset >= q->fresh_end || record->facts.due_ms > q->last_pass_ms;
+    bool is_fresh = head.offset >= q->fresh_end || record->facts.due_ms > q->last_pass_ms ||
+                    (record->is_reopened && head.since_ms >= q->last_pass_ms);
     return !(is_fresh && is_instant(q, head.ttl_ms)) && has_expired(q, &head);
 }
 

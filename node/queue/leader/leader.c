@@ -173,7 +173,7 @@ static bool may_be_dormant(const struct served_queue *q)
            q->settings.ttl_ms == QUEUE_NO_LIMIT && limits_counted_backlog(q) < DORMANT_BACKLOG;
 }
 
-static struct served_queue *awaken(struct served_queue *q)
+struct served_queue *served_queue_awaken(struct served_queue *q)
 {
     if (!q->is_dormant)
         return q;
@@ -194,7 +194,7 @@ static void check_dormancy(struct leader *l)
         struct served_queue *q = l->queues.items[i];
         l->dormant_check_ns = now_ns + DORMANT_CHECK_MS * NS_PER_MS;
         if (!may_be_dormant(q)) {
-            awaken(q);
+            served_queue_awaken(q);
             plan_checkpoint(&l->plan);
         } else if (!q->is_dormant) {
             q->is_dormant = true;
@@ -485,7 +485,7 @@ static void define_queue(void *data, const struct queue_meta *meta, uint32_t par
         return;
     struct served_queue *q = leader_find_queue(l, meta->id);
     if (q != NULL) {
-        served_queue_configure(meta->changed != q->changed ? awaken(q) : q, meta, partitions);
+        served_queue_configure(meta->changed != q->changed ? served_queue_awaken(q) : q, meta, partitions);
     } else if ((q = served_queue_create(l, meta, partitions)) != NULL) {
         sorted_set_insert(&l->queues, &meta->id, compare_id, q);
         sorted_set_insert(&l->awake, &meta->id, compare_id, q);
@@ -537,7 +537,7 @@ void leader_define_queue(struct leader *l, const struct queue_meta *meta, uint32
 
 void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__QueueFrame *frame)
 {
-    struct served_queue *q = awaken(leader_find_queue(l, frame->queue_id));
+    struct served_queue *q = served_queue_awaken(leader_find_queue(l, frame->queue_id));
     struct recipient sender = recipient_of(from, frame);
     read_clock(l);
     int status = fence_admit(q, frame);

@@ -128,6 +128,8 @@ int leader_propose_tied(struct leader *l, const struct state_entry *tied, const 
 /* These implement struct mover_engine. */
 bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, struct departure *departure);
 void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enum move_result result);
+int leader_reopen(struct leader *l, uint64_t queue_id, int64_t offset, const struct record *letter,
+                  bool only_checks);
 void leader_record_move(struct leader *l, const void *operations, size_t size);
 int32_t leader_count_fitting(struct leader *l, const struct batch_header *header, const struct slice *batch,
                              bool breaks_cycle);

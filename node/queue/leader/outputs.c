@@ -65,7 +65,9 @@ static bool continues_run(const Flotilla__RecordRun *last, const Flotilla__Recor
 {
     return last->first + last->count == next->first && last->deliveries == next->deliveries &&
            last->failures == next->failures && last->is_failure_reported == next->is_failure_reported &&
-           last->state == next->state && last->due_ms == next->due_ms;
+           last->state == next->state && last->due_ms == next->due_ms &&
+           last->base_timestamp_ms == next->base_timestamp_ms &&
+           last->is_log_append_time == next->is_log_append_time;
 }
 
 void output_add_record(struct output *o, const struct cached_record *record, const struct range *range)

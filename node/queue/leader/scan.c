@@ -6,6 +6,7 @@
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
 #include "proto/queue/edit.h"
+#include "proto/queue/position.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -175,13 +176,45 @@ static int remove_message(struct served_queue *q, const struct leader_scan *scan
     return 0;
 }
 
+/* Returns 0, or ERR_INVALID_ARGUMENT with a text in `result` if the target cannot take the message. */
+static int check_redrive(struct served_queue *q, const struct leader_scan *scan, const struct range *message,
+                         const struct cached_record *cached, struct output *result)
+{
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
+    const struct metadata *m = runtime->metadata(runtime->data);
+    const struct queue_meta *target = metadata_queue_by_id(m, scan->target_queue_id);
+    if (scan->action != FLOTILLA__SCAN_ACTION__SCAN_REDRIVE || target == NULL ||
+        target->storage != QUEUE_ATTACHED)
+        return 0;
+    struct run_reader reader = {0};
+    struct record record;
+    if (scan->edited.size == 0 || !edited_decode(&reader, scan->edited.data, scan->edited.size, &record))
+        record_cache_decode(q->leader->records, cached, &record);
+    struct redrive_route route = redrive_route_of(m, target, &record);
+    run_reader_close(&reader);
+    if (route.reopening_log_id != 0 && message->target_queue_id == target->id)
+        route.rejection = "its topic no longer has the record";
+    if (route.rejection == NULL)
+        return 0;
+    char id[MESSAGE_POSITION_SIZE], text[512];
+    message_position_format(id, q->leader->log->partition,
+                            message->first + (q->is_inbox ? INBOX_FIRST_OFFSET : 0));
+    snprintf(text, sizeof text,
+             "message %s cannot be redriven to queue '%s', because %s; redrive it to a queue with its own "
+             "storage, or publish it again and purge it",
+             id, target->name, route.rejection);
+    if (result->result.count == 0) /* Otherwise the next step reports it. */
+        result->message = memory_strdup(text);
+    return ERR_INVALID_ARGUMENT;
+}
+
 static bool repeats_edit(const struct leader_scan *scan, const struct range *moving)
 {
     return scan->edited.size > 0 && moving->reason == 0 && moving->detail_size == scan->edited.size &&
            memcmp(moving->detail, scan->edited.data, scan->edited.size) == 0;
 }
 
-/* Returns 0, or the error of remove_message. */
+/* Returns 0, or the error of check_redrive or remove_message. */
 static int visit(struct served_queue *q, const struct leader_scan *scan, const struct cached_record *record,
                  struct output *result)
 {
@@ -212,8 +245,8 @@ static int visit(struct served_queue *q, const struct leader_scan *scan, const s
     } else if (scan->action != FLOTILLA__SCAN_ACTION__SCAN_COUNT) {
         if (message.state == MESSAGE_LEASED)
             return 0;
-        int status = remove_message(q, scan, &message, &record->facts, open != NULL);
-        if (status != 0)
+        int status = check_redrive(q, scan, &message, record, result);
+        if (status != 0 || (status = remove_message(q, scan, &message, &record->facts, open != NULL)) != 0)
             return status;
     }
     result->result.count++;
@@ -264,7 +297,9 @@ struct output *scan_step(struct served_queue *q, const struct leader_scan *scan,
     /* A move task derives its progress from this total, so it omits the edits. */
     if (scan->action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE && scan->edited.size == 0 && o->result.count > 0)
         PLAN(q, OPERATION_COUNT, .count = {TOTAL_REDRIVEN, (int64_t)o->result.count});
-    if (offset == first && offset < end) {
+    if (o->message != NULL) {
+        o->result.error = status;
+    } else if (offset == first && offset < end) {
         if (status != ERR_QUEUE_STATE_FULL) {
             output_destroy(o);
             return NULL;

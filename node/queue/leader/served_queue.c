@@ -28,6 +28,7 @@
 #include "node/queue/leader/unused.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
+#include "proto/queue/edit.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -229,6 +230,7 @@ void served_queue_destroy(struct served_queue *q, int error)
     listing_reset(q);
     filter_destroy(q->filter);
     pace_stop(q->leader->log->env, &q->pace);
+    served_queue_release_edits(q);
     free(q->last_failure);
     free(q);
 }
@@ -362,6 +364,46 @@ static struct record_cache *records_at(const struct served_queue *q, int64_t off
     return is_undecided ? leader_records_for(q->leader, &uncommitted) : q->records;
 }
 
+void served_queue_release_edits(struct served_queue *q)
+{
+    size_t cursor = 0;
+    for (struct slice *copy; (copy = id_map_next(&q->edits, &cursor)) != NULL; free(copy))
+        slice_unref(copy);
+    id_map_close(&q->edits);
+    q->edits = (struct id_map){0};
+}
+
+static void apply_edit(struct served_queue *q, int64_t offset, struct cached_record *record)
+{
+    const struct range *edit = range_set_at(&q->state->edits, offset);
+    struct run_reader reader = {0};
+    struct record edited;
+    if (edit != NULL && edited_decode(&reader, edit->detail, edit->detail_size, &edited)) {
+        struct slice *copy = id_map_find(&q->edits, (uint64_t)offset + 1);
+        if (copy == NULL) {
+            copy = memory_alloc(sizeof(*copy));
+            *copy = slice_copy(edit->detail, edit->detail_size);
+            id_map_add(&q->edits, (uint64_t)offset + 1, copy);
+        }
+        record->encoded = *copy;
+        record->facts.body_size = (uint32_t)edited.value_size;
+    }
+    run_reader_close(&reader);
+}
+
+/* Like a redriven copy, a reopened message has the time of its redrive, and no lifetime of its own. */
+static void apply_redrive(struct served_queue *q, int64_t offset, struct cached_record *record)
+{
+    const struct range *open = q->leader->log->is_private ? NULL : range_set_at(&q->state->open, offset);
+    record->is_reopened = open != NULL && open->reopened_ms != 0;
+    if (!record->is_reopened)
+        return;
+    record->run = (struct record_run){offset, 1, open->reopened_ms, .is_log_append_time = true};
+    record->facts.timestamp_ms = open->reopened_ms;
+    record->facts.ttl_ms = MESSAGE_NO_TTL;
+    apply_edit(q, offset, record);
+}
+
 static enum read_result read_record(struct served_queue *q, int64_t offset, struct cached_record *record)
 {
     struct leader *l = q->leader;
@@ -379,6 +421,7 @@ static enum read_result read_record(struct served_queue *q, int64_t offset, stru
     }
     if (status == 0) {
         record->run.first_offset = offset;
+        apply_redrive(q, offset, record);
         return READ_DONE;
     }
     if (status == ERR_NOT_FOUND) {

@@ -5,6 +5,7 @@
 #ifndef QUEUE_LEADER_SERVED_QUEUE_H
 #define QUEUE_LEADER_SERVED_QUEUE_H
 
+#include "node/base/id_map.h"
 #include "node/env/work/pace.h"
 #include "node/queue/leader/leader.h"
 #include "node/security/fair_pool.h"
@@ -156,6 +157,8 @@ struct served_queue {
     int64_t acknowledged_end; /* A cumulative acknowledgement would find nothing below this offset. */
 
     struct fair_hold core_ranges, log_ranges; /* Its ranges, in the shares of its owner (capacity.c). */
+    struct id_map
+        edits; /* Copies of the state's edits that frames can refer to: struct slice, by offset + 1. */
     struct head oldest_open;
     struct level_heads {
         struct head ready, cursor;
@@ -222,6 +225,7 @@ static inline struct range range_in_state(const struct range *r, int64_t first, 
                           .is_failure_reported = r->is_failure_reported,
                           .sequence_base = r->sequence_base,
                           .relocated_by = r->relocated_by,
+                          .reopened_ms = r->reopened_ms,
                           .body_size = r->body_size,
                           .key_hash = r->key_hash,
                           .affinity_hash = r->affinity_hash};
@@ -237,6 +241,8 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
 void served_queue_configure(struct served_queue *q, const struct queue_meta *meta, uint32_t partitions);
 /* Reports `error` to the holders and the pending requests. */
 void served_queue_destroy(struct served_queue *q, int error);
+/* Ends the queue's dormancy (leader.c), and returns it. */
+struct served_queue *served_queue_awaken(struct served_queue *q);
 /* Runs the steps of a pass, each of which may read `records` records. */
 void served_queue_plan(struct served_queue *q, unsigned records);
 void served_queue_begin_step(struct served_queue *q, unsigned records);
@@ -255,6 +261,8 @@ enum read_result served_queue_read(struct served_queue *q, int64_t offset, struc
  * be applied to the record without holding the event loop. */
 enum read_result served_queue_examine(struct served_queue *q, int64_t offset, struct filter *extra,
                                       struct cached_record *record);
+/* Frees `edits`. No record from served_queue_read may be in use. */
+void served_queue_release_edits(struct served_queue *q);
 /* Returns false if the filter excludes an examined record, which is never so in a private log. */
 bool served_queue_matches(struct served_queue *q, const struct cached_record *record);
 unsigned served_queue_level(const struct served_queue *q, int16_t priority);

@@ -413,6 +413,11 @@ static int64_t op_compacted_end(const struct queue_log *log)
     return cleaner_target_offset(partition_of(log));
 }
 
+static bool op_may_delete(const struct queue_log *log, int64_t offset)
+{
+    return cleaner_may_delete(partition_of(log), offset);
+}
+
 static int64_t op_high_watermark(const struct queue_log *log)
 {
     return partition_high_watermark(partition_of(log));
@@ -508,6 +513,7 @@ static const struct queue_log_ops ops = {
     .paused_ms = op_paused_ms,
     .age_margin_ms = op_age_margin_ms,
     .compacted_end = op_compacted_end,
+    .may_delete = op_may_delete,
     .high_watermark = op_high_watermark,
     .offset_before = op_offset_before,
     .is_remote = op_is_remote,

@@ -170,6 +170,7 @@ struct queue_log_ops {
     int64_t (*high_watermark)(const struct queue_log *log);
     /* Returns cleaner_target_offset. Only a log with `is_compacted` needs it. */
     int64_t (*compacted_end)(const struct queue_log *log);
+    bool (*may_delete)(const struct queue_log *log, int64_t offset); /* cleaner_may_delete. May be NULL. */
     /* Returns an offset below which all records are older than `time_ms`. It reads no file, and returns -1
      * if newer records may be in the bucket, where only `search` can find them. */
     int64_t (*offset_before)(const struct queue_log *log, int64_t time_ms);

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { ADDED_HEADERS_MAX = 11 };
+enum { ADDED_HEADERS_MAX = 12 };
 
 /* ---- envelopes ---- */
 
@@ -72,12 +72,13 @@ static void add_text(struct letter *letter, const char *name, const char *text)
 /* Returns true if the letter leaves the header out, or gets a new value for it. */
 static bool is_replaced(const struct record_header *header, const struct letter_input *input)
 {
-    if (!message_header_is_reserved(header))
+    if (!message_header_is_reserved(header) || input->target == LETTER_TO_REOPEN)
         return false;
     if (message_header_has_name(header, HEADER_DEAD_QUEUE) ||
         message_header_has_name(header, HEADER_DEAD_REASON) ||
         message_header_has_name(header, HEADER_DEAD_ERROR) ||
         message_header_has_name(header, HEADER_DEAD_DELIVERIES) ||
+        message_header_has_name(header, HEADER_DEAD_POSITION) ||
         message_header_has_name(header, HEADER_DEAD_CHAIN))
         return true;
     if (input->departure->reason == 0)
@@ -222,6 +223,9 @@ static void add_dead_letter_headers(struct letter *letter, const struct letter_i
     add_text(letter, HEADER_DEAD_DELIVERIES, letter->deliveries);
     snprintf(letter->chain, sizeof(letter->chain), "%u", letter->chain_length);
     add_text(letter, HEADER_DEAD_CHAIN, letter->chain);
+    if (input->is_from_topic)
+        add_text(letter, HEADER_DEAD_POSITION,
+                 message_position_format(letter->position, input->partition, departure->offset));
 }
 
 /* Returns the number of keys in a HEADER_BCC, and stores them unless `keys` is NULL. */

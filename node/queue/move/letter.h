@@ -9,6 +9,7 @@
 #define QUEUE_MOVE_LETTER_H
 
 #include "node/queue/move/mover.h"
+#include "proto/queue/position.h"
 
 enum { ENVELOPE_MAX = 2 * (QUEUE_NAME_MAX + 1) };
 
@@ -22,6 +23,7 @@ enum letter_target {
     /* It also loses the headers that need a right to subjects, because no session could prove that right. */
     LETTER_TO_GUARDED_SUBJECTS,
     LETTER_TO_QUEUE,
+    LETTER_TO_REOPEN,  /* A redriven letter keeps the headers that name its record. */
     LETTER_TO_UNKNOWN, /* This node's metadata lacks the target, so the letter cannot be composed. */
 };
 
@@ -32,6 +34,8 @@ struct letter_input {
     const struct slice *envelope;
     struct record_header bcc; /* The message's HEADER_BCC, or zeros. */
     enum letter_target target;
+    bool is_from_topic; /* The record stays in this partition of a topic. */
+    uint32_t partition;
 };
 
 /* Start with a zeroed struct, and reuse it. The public fields point into the input and into the struct. */
@@ -46,7 +50,7 @@ struct letter {
     size_t capacity;               /* Of `headers` and `routing_keys`. */
     struct bytes keys, newest_death;
     unsigned chain_length; /* The value of HEADER_DEAD_CHAIN. */
-    char deliveries[24], chain[48];
+    char deliveries[24], chain[48], position[MESSAGE_POSITION_SIZE];
 };
 
 void letter_compose(struct letter *letter, const struct letter_input *input);

@@ -5,17 +5,13 @@
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 
-static uint64_t stored_sequence(const struct move_table *t, uint64_t source_log_id)
-{
-    const struct move_source *source = move_table_source(t, source_log_id);
-    return source != NULL ? source->sequence : 0;
-}
-
 static void respond(struct mover *m, struct queue_peer to, uint64_t source_log_id, int error)
 {
     Flotilla__QueueMoved moved = FLOTILLA__QUEUE_MOVED__INIT;
     moved.target_log_id = m->log->id;
-    moved.committed_sequence = stored_sequence(&m->committed, source_log_id);
+    const struct move_source *source = move_table_source(&m->committed, source_log_id);
+    moved.committed_sequence = source != NULL ? source->sequence : 0;
+    moved.is_rejected = source != NULL && source->is_rejected;
     moved.error = error;
     move_waits_report(m, &moved);
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
@@ -61,7 +57,7 @@ static int propose(struct mover *m, uint64_t source_log_id, uint64_t sequence, c
 {
     struct bytes operation;
     bytes_init(&operation);
-    move_put_source(&operation, source_log_id, sequence);
+    move_put_source(&operation, source_log_id, sequence, false);
     int status = m->engine.record_tied(m->engine.data, operation.data, operation.size, batch);
     if (status == 0)
         status = move_table_apply(&m->ahead, operation.data, operation.size);
@@ -72,16 +68,10 @@ static int propose(struct mover *m, uint64_t source_log_id, uint64_t sequence, c
 /* Proposes the records that the log does not have yet, as far as they fit. A new leader of the source, or one
  * that has more to send, repeats records with other batch boundaries. Returns 0 or the error for the source.
  */
-static int store(struct mover *m, const Flotilla__QueueMove *move, const struct slice *batch,
-                 bool *is_partial)
+static int store(struct mover *m, const Flotilla__QueueMove *move, struct batch_header header,
+                 const struct slice *batch, bool *is_partial)
 {
-    struct batch_header header;
-    if (!is_valid(move, batch, &header))
-        return ERR_CORRUPT;
-    if (mover_log_was_deleted(m, move->source_log_id))
-        return ERR_UNKNOWN_QUEUE; /* The source's sequence number may have been removed. */
-
-    uint64_t stored = stored_sequence(&m->ahead, move->source_log_id);
+    uint64_t stored = move_table_source_sequence(&m->ahead, move->source_log_id);
     uint64_t repeated = stored >= move->first_sequence ? stored - move->first_sequence + 1 : 0;
     if (env_sabotaged(m->log->env, SABOTAGE_MOVE_REPEATED))
         repeated = 0;
@@ -111,23 +101,39 @@ static int store(struct mover *m, const Flotilla__QueueMove *move, const struct 
 
 static bool is_committed(const struct mover *m, const struct move_source *source)
 {
-    return stored_sequence(&m->committed, source->log_id) >= source->sequence;
+    return move_table_source_sequence(&m->committed, source->log_id) >= source->sequence;
 }
 
-void move_receive_batch(struct mover *m, struct queue_peer from, const Flotilla__QueueMove *move,
-                        const struct slice *batch)
+void move_receive_respond(struct mover *m, struct queue_peer to, uint64_t source_log_id, int error)
 {
-    bool is_partial = false;
-    int status = store(m, move, batch, &is_partial);
-    struct move_source *source = move_table_source(&m->ahead, move->source_log_id);
-    if (status != 0 || is_committed(m, source)) {
-        respond(m, from, move->source_log_id, status);
+    struct move_source *source = move_table_source(&m->ahead, source_log_id);
+    if (source == NULL || is_committed(m, source)) {
+        respond(m, to, source_log_id, error);
         return;
     }
-    source->sender = from;
-    source->error = is_partial ? ERR_QUEUE_FULL : 0;
+    source->sender = to;
+    source->error = error;
     if (list_empty(&source->node))
         list_push(&m->waiting_sources, &source->node);
+}
+
+void move_receive_batch(struct mover *m, struct queue_peer from, const Flotilla__QueueFrame *frame,
+                        const struct slice *batch)
+{
+    const Flotilla__QueueMove *move = frame->move;
+    struct batch_header header;
+    bool is_partial = false;
+    int status;
+    if (!is_valid(move, batch, &header))
+        respond(m, from, move->source_log_id, ERR_CORRUPT);
+    else if (mover_log_was_deleted(m, move->source_log_id)) /* Its sequence number may have been removed. */
+        respond(m, from, move->source_log_id, ERR_UNKNOWN_QUEUE);
+    else if (frame->queue_id != 0)
+        move_reopen_add(m, from, frame, batch);
+    else if ((status = store(m, move, header, batch, &is_partial)) != 0)
+        respond(m, from, move->source_log_id, status);
+    else
+        move_receive_respond(m, from, move->source_log_id, is_partial ? ERR_QUEUE_FULL : 0);
 }
 
 void move_receive_committed(struct mover *m)

@@ -287,6 +287,8 @@ static enum visit choose_queue(struct mover *m, const struct routed *r, const st
         return VISIT_ROUTED;
     if (r->departure->reason != 0 && is_withheld(m, r->source, q))
         return postpone(m, r, OBSTACLE_SOURCE_DENIES, 0);
+    if (queue_inbox_breaks_order(q, &m->letter.record))
+        return postpone(m, r, OBSTACLE_TARGET_ORDERS_KEYS, q->id);
     if (lacks_key_for(m, r, q))
         return postpone(m, r, OBSTACLE_TARGET_NEEDS_KEY, q->id);
     if (is_too_large_for(m, r, q))
@@ -464,12 +466,35 @@ static enum visit route(struct mover *m, const struct routed *r, const struct qu
     return visit;
 }
 
+static enum visit route_to_attached(struct mover *m, const struct routed *r, const struct queue_meta *target)
+{
+    const struct departure *d = r->departure;
+    int status = mover_compose(m, (struct letter_input){.departure = d,
+                                                        .queue = r->source->name,
+                                                        .envelope = &r->envelope,
+                                                        .target = LETTER_TO_REOPEN});
+    if (status != 0)
+        return status == RECORD_LOADING ? VISIT_WAIT : finish(m, d, MOVE_DROPPED);
+    const struct redrive_route way = redrive_route_of(mover_metadata(m), target, &m->letter.record);
+    if (way.rejection != NULL) /* The scan had older metadata. */
+        return finish(m, d, MOVE_RETURNED);
+    if (way.reopening_log_id == 0)
+        return route(m, r, target);
+    const struct leg_assignment leg = {way.reopening_log_id, .reopens = true};
+    bytes_clear(&m->legs);
+    bytes_append(&m->legs, &leg, sizeof(leg));
+    enum visit visit = check_capacity(m, r);
+    if (visit == VISIT_ROUTED)
+        assign(m, r, (struct move_key){d->queue_id, d->offset});
+    return visit;
+}
+
 static enum visit route_redrive(struct mover *m, const struct routed *r)
 {
     uint64_t id = r->departure->target_queue_id;
     const struct queue_meta *target = metadata_queue_by_id(mover_metadata(m), id);
     if (target != NULL)
-        return route(m, r, target);
+        return target->storage == QUEUE_ATTACHED ? route_to_attached(m, r, target) : route(m, r, target);
     /* Unless the queue was deleted, this node's metadata is behind that of the previous leader or the client.
      */
     return m->runtime->queue_was_deleted(m->runtime->data, id) ? finish(m, r->departure, MOVE_RETURNED)

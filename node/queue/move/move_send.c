@@ -39,7 +39,7 @@ static int compose(struct mover *m, const struct leg *leg)
     struct departure departure;
     if (!mover_find_departure(m, move->key, &departure))
         return ERR_NOT_FOUND;
-    enum letter_target target = mover_target_of(m, leg->target->log_id);
+    enum letter_target target = leg->reopens ? LETTER_TO_REOPEN : mover_target_of(m, leg->target->log_id);
     if (source == NULL || target == LETTER_TO_UNKNOWN)
         return RECORD_LOADING; /* The metadata is behind, or a deletion is about to end the leg. */
     if (leg->is_advisory)
@@ -72,16 +72,41 @@ static void abort_lost(struct mover *m, struct move_target *target)
     }
 }
 
+/* Returns the queue that reopens the leg's record, or 0. */
+static uint64_t reopening_queue_id(const struct mover *m, const struct leg *leg)
+{
+    struct departure departure;
+    return leg->reopens && mover_find_departure(m, leg->move->key, &departure) ? departure.target_queue_id
+                                                                               : 0;
+}
+
+/* The target reports only whether it has rejected its last letters, so a new leader of this log must not have
+ * to ask about earlier ones. */
+static bool awaits_result(const struct move_target *committed, const struct leg *first)
+{
+    LIST_FOR_EACH (node, &committed->unconfirmed) {
+        const struct leg *leg = LIST_ITEM(node, struct leg, node);
+        if (leg->sequence >= first->sequence || leg->reopens)
+            return leg->sequence < first->sequence;
+    }
+    return false;
+}
+
 /* Adds the letters of the target's first legs, as long as they are committed, consecutive and available. */
 static void build_batch(struct mover *m, const struct move_target *target, struct batch_builder *builder)
 {
     const struct move_target *committed = move_table_target(&m->committed, target->log_id);
+    const struct leg *first = first_leg(target);
+    if (committed == NULL || first == NULL || awaits_result(committed, first))
+        return;
+    const uint64_t queue_id = reopening_queue_id(m, first);
     /* A target that has failed twice is probed with one record. */
     size_t limit_bytes = target->progress.attempts >= 2 ? 0 : FRAME_BYTES;
     LIST_FOR_EACH (node, &target->unconfirmed) {
         const struct leg *leg = LIST_ITEM(node, struct leg, node);
-        if (committed == NULL || leg->sequence > committed->last_sequence ||
-            leg->sequence != first_leg(target)->sequence + (uint64_t)builder->count || compose(m, leg) != 0)
+        if (leg->sequence > committed->last_sequence ||
+            leg->sequence != first->sequence + (uint64_t)builder->count ||
+            reopening_queue_id(m, leg) != queue_id || compose(m, leg) != 0)
             return;
         const struct record *r = &m->letter.record;
         batch_builder_add(builder, r->timestamp_ms, r->key, r->key_size, r->value, r->value_size, r->headers,
@@ -100,6 +125,7 @@ static void send_batch(struct mover *m, struct move_target *target, struct queue
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.log_id = target->log_id;
     frame.term = leader.term;
+    frame.queue_id = reopening_queue_id(m, first_leg(target));
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVE;
     frame.move = &move;
 
@@ -168,6 +194,11 @@ void move_send_handle_response(struct mover *m, const Flotilla__QueueMoved *move
     if (target == NULL)
         return;
     struct target_progress *p = &target->progress;
+    for (struct list *node = list_first(&target->unconfirmed);
+         moved->is_rejected && node != &target->unconfirmed; node = node->next) {
+        const struct leg *leg = LIST_ITEM(node, struct leg, node);
+        leg->move->is_rejected |= leg->reopens && leg->sequence <= moved->committed_sequence;
+    }
     move_table_confirm(&m->ahead, target, moved->committed_sequence);
     p->error = moved->error;
     move_waits_note_response(m, moved);

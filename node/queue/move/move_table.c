@@ -8,14 +8,16 @@
 
 /* The values are stored in state entries and snapshots, and must not change. */
 enum move_operation {
-    OP_ASSIGN = 1,        /* queue, offset, envelope, count, and for each leg: log, sequence, is_advisory */
+    OP_ASSIGN = 1,        /* queue, offset, envelope, count, and for each leg: log, sequence, kind */
     OP_REMOVE = 2,        /* queue, offset */
     OP_NEEDS_ROUTE = 3,   /* queue, offset; only in snapshots */
     OP_TARGET = 4,        /* log, last sequence; only in snapshots */
     OP_REMOVE_TARGET = 5, /* log */
     OP_SOURCE = 6,        /* log, sequence */
     OP_REMOVE_SOURCE = 7, /* log */
+    OP_REJECT = 8,        /* log, sequence */
 };
+enum leg_kind { LEG_COPY = 0, LEG_ADVISORY = 1, LEG_REOPENING = 2 };
 
 /* ---- the table ---- */
 
@@ -45,6 +47,12 @@ struct move_source *move_table_source(const struct move_table *t, uint64_t log_i
     struct move_source *source;
     HASH_FIND(hh, t->sources, &log_id, sizeof(log_id), source);
     return source;
+}
+
+uint64_t move_table_source_sequence(const struct move_table *t, uint64_t log_id)
+{
+    const struct move_source *source = move_table_source(t, log_id);
+    return source != NULL ? source->sequence : 0;
 }
 
 static struct move *ensure_move(struct move_table *t, struct move_key key, struct slice envelope)
@@ -100,6 +108,7 @@ static void add_leg(struct move_table *t, struct move *move, const struct leg_as
                         .target = target,
                         .sequence = assignment->sequence,
                         .is_advisory = assignment->is_advisory,
+                        .reopens = assignment->reopens,
                         .next = move->legs};
     move->legs = leg;
     move->unconfirmed++;
@@ -249,7 +258,7 @@ void move_put_assign(struct bytes *out, struct move_key key, const struct slice 
     for (size_t i = 0; i < count; i++) {
         put_log(out, legs[i].log_id);
         put_number(out, legs[i].sequence);
-        put_number(out, legs[i].is_advisory);
+        put_number(out, legs[i].is_advisory ? LEG_ADVISORY : legs[i].reopens ? LEG_REOPENING : LEG_COPY);
     }
 }
 
@@ -263,9 +272,9 @@ void move_put_remove_target(struct bytes *out, uint64_t log_id)
     put_log_operation(out, OP_REMOVE_TARGET, log_id);
 }
 
-void move_put_source(struct bytes *out, uint64_t log_id, uint64_t sequence)
+void move_put_source(struct bytes *out, uint64_t log_id, uint64_t sequence, bool is_rejected)
 {
-    put_log_operation(out, OP_SOURCE, log_id);
+    put_log_operation(out, is_rejected ? OP_REJECT : OP_SOURCE, log_id);
     put_number(out, sequence);
 }
 
@@ -282,7 +291,7 @@ static void snapshot_move(const struct move *move, struct bytes *out)
         count++;
     struct leg_assignment *legs = memory_alloc(count * sizeof(*legs)), *at = legs + count;
     for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
-        *--at = (struct leg_assignment){leg->target->log_id, leg->sequence, leg->is_advisory};
+        *--at = (struct leg_assignment){leg->target->log_id, leg->sequence, leg->is_advisory, leg->reopens};
     const struct move *previous = move->hh.prev;
     bool is_repeated = previous != NULL && envelope_equals(&previous->envelope, &move->envelope);
     move_put_assign(out, move->key, is_repeated ? NULL : &move->envelope, legs, count);
@@ -294,7 +303,7 @@ static void snapshot_move(const struct move *move, struct bytes *out)
 void move_table_snapshot(const struct move_table *t, struct bytes *out)
 {
     for (const struct move_source *source = t->sources; source != NULL; source = source->hh.next)
-        move_put_source(out, source->log_id, source->sequence);
+        move_put_source(out, source->log_id, source->sequence, source->is_rejected);
     for (const struct move_target *target = t->targets; target != NULL; target = target->hh.next) {
         put_log_operation(out, OP_TARGET, target->log_id);
         put_number(out, target->last_sequence);
@@ -347,7 +356,9 @@ static bool apply_assign(struct move_table *t, struct reader *r, struct slice *e
         struct leg_assignment leg;
         leg.log_id = read_log(r);
         leg.sequence = read_number(r);
-        leg.is_advisory = read_number(r) != 0;
+        const uint64_t kind = read_number(r);
+        leg.is_advisory = kind == LEG_ADVISORY;
+        leg.reopens = kind == LEG_REOPENING;
         add_leg(t, move, &leg);
     }
     move->needs_route = false;
@@ -368,13 +379,19 @@ static void apply_move_operation(struct move_table *t, enum move_operation type,
     }
 }
 
+static void set_source(struct move_source *source, uint64_t sequence, bool is_rejected)
+{
+    source->sequence = sequence;
+    source->is_rejected = is_rejected;
+}
+
 static void apply_log_operation(struct move_table *t, enum move_operation type, struct reader *r)
 {
     uint64_t log_id = read_log(r);
     if (type == OP_TARGET)
         ensure_target(t, log_id)->last_sequence = read_number(r);
-    else if (type == OP_SOURCE)
-        ensure_source(t, log_id)->sequence = read_number(r);
+    else if (type == OP_SOURCE || type == OP_REJECT)
+        set_source(ensure_source(t, log_id), read_number(r), type == OP_REJECT);
     else if (type == OP_REMOVE_TARGET)
         remove_target(t, ensure_target(t, log_id));
     else
@@ -394,6 +411,7 @@ static int apply_operation(struct move_table *t, struct reader *r, struct slice 
     case OP_TARGET:
     case OP_REMOVE_TARGET:
     case OP_SOURCE:
+    case OP_REJECT:
     case OP_REMOVE_SOURCE:
         apply_log_operation(t, type, r);
         return 0;

@@ -30,6 +30,7 @@ struct move {
     unsigned unconfirmed; /* The number of legs that are in a target's list. */
     bool needs_route;     /* True if the move has lost a leg, because its target was deleted. */
     bool has_lost_record; /* Not replicated. Only the advisory of the move is left to send. */
+    bool is_rejected;     /* Not replicated. The target has no record to reopen. */
     struct list node;     /* In move_table.ended, or unlinked. */
     UT_hash_handle hh;
 };
@@ -40,6 +41,7 @@ struct leg {
     struct move_target *target;
     uint64_t sequence;
     bool is_advisory; /* The target gets the message's advisory instead of a copy. */
+    bool reopens;     /* The target reopens the record that the letter names. */
     struct list node; /* In target->unconfirmed, or unlinked. */
 };
 
@@ -69,10 +71,11 @@ struct move_target {
 struct move_source {
     uint64_t log_id;
     uint64_t sequence;
+    bool is_rejected; /* The last letters, up to `sequence`, were rejected. See move_reopen.c. */
     /* These fields are the leader's, and are not replicated. */
     struct queue_peer sender; /* The process that waits for a response. */
     struct list node;         /* In the list of sources that wait for a commit, or unlinked. */
-    int error;                /* For that response: ERR_QUEUE_FULL if only a part of the frame fitted. */
+    int error;                /* For that response: why only a part of the frame was stored, or 0. */
     bool was_seen_deleted;
     UT_hash_handle hh;
 };
@@ -92,6 +95,8 @@ void move_table_clear(struct move_table *t); /* Frees everything, and leaves the
 struct move *move_table_move(const struct move_table *t, struct move_key key);
 struct move_target *move_table_target(const struct move_table *t, uint64_t log_id);
 struct move_source *move_table_source(const struct move_table *t, uint64_t log_id);
+/* Returns 0 for an unknown source. */
+uint64_t move_table_source_sequence(const struct move_table *t, uint64_t log_id);
 
 /* Applies a list of operations. Returns 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int move_table_apply(struct move_table *t, const void *operations, size_t size);
@@ -106,7 +111,7 @@ void move_table_confirm(struct move_table *t, struct move_target *target, uint64
 struct leg_assignment {
     uint64_t log_id;
     uint64_t sequence;
-    bool is_advisory;
+    bool is_advisory, reopens;
 };
 
 /* Creates the move if necessary, adds the legs and clears `needs_route`. */
@@ -116,8 +121,8 @@ void move_put_assign(struct bytes *out, struct move_key key, const struct slice 
 void move_put_remove(struct bytes *out, struct move_key key);
 /* Removes the target and its legs. Moves without other legs are removed, and the others need a route. */
 void move_put_remove_target(struct bytes *out, uint64_t log_id);
-/* Sets the highest sequence number that is stored from a source. */
-void move_put_source(struct bytes *out, uint64_t log_id, uint64_t sequence);
+/* Sets the highest sequence number that is stored or rejected from a source. */
+void move_put_source(struct bytes *out, uint64_t log_id, uint64_t sequence, bool is_rejected);
 void move_put_remove_source(struct bytes *out, uint64_t log_id);
 
 #endif

@@ -30,6 +30,7 @@ struct mover *mover_create(struct queue_log *log, const struct queue_engine_runt
     move_table_init(&m->committed);
     move_table_init(&m->ahead);
     list_init(&m->waiting_sources);
+    list_init(&m->reopenings);
     return m;
 }
 
@@ -90,6 +91,8 @@ static void clear_operations(struct mover *m)
 
 static enum move_result result_of(const struct move *move)
 {
+    if (move->is_rejected)
+        return MOVE_REJECTED;
     if (move->has_lost_record)
         return MOVE_DROPPED;
     for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
@@ -118,6 +121,7 @@ void mover_stop(struct mover *m)
     m->records = NULL;
     env_timer_stop(m->log->env, &m->timer);
     move_route_stop(m);
+    move_reopen_stop(m);
     move_table_clear(&m->ahead);
     env_task_stop(m->log->env, &m->release_letter);
     letter_close(&m->letter);
@@ -187,6 +191,8 @@ int mover_compose(struct mover *m, struct letter_input input)
         record = edited;
     record.offset = d->offset;
     input.record = &record;
+    input.is_from_topic = !m->log->is_private;
+    input.partition = m->log->partition;
     letter_compose(&m->letter, &input);
     run_reader_close(&reader);
     if (m->letter.capacity > KEPT_HEADERS_MAX)
@@ -247,6 +253,7 @@ void mover_plan(struct mover *m)
     remove_deleted_busy_targets(m);
     if (mover_now_ms(m) >= m->cleanup_ms)
         remove_deleted_idle_logs(m);
+    move_reopen_plan(m);
     move_send_plan(m);
     move_route_plan(m);
     m->has_lease = false;
@@ -263,7 +270,7 @@ void mover_receive(struct mover *m, struct queue_peer from, const Flotilla__Queu
                    const struct slice *payload)
 {
     if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVE)
-        move_receive_batch(m, from, frame->move, payload);
+        move_receive_batch(m, from, frame, payload);
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVED)
         move_send_handle_response(m, frame->moved);
 }

@@ -46,12 +46,22 @@ static inline bool queue_advises_dead(uint32_t rules, enum death_reason reason)
 bool departure_advisory(const struct departure *d, const struct queue_meta *q, struct advisory *advisory,
                         char subject[ADVISORY_SUBJECT_SIZE]);
 
+/* How a redriven message enters its target. A zeroed struct means as a copy. */
+struct redrive_route {
+    uint64_t reopening_log_id; /* If not 0, the target reopens the message's record in this log. */
+    const char *rejection;     /* If not NULL, why the target cannot take the message. */
+};
+/* `message` still has the headers of a dead letter. A redrive never needs a new log. */
+struct redrive_route redrive_route_of(const struct metadata *m, const struct queue_meta *target,
+                                      const struct record *message);
+
 enum move_result {
     MOVE_COMPLETED,
     MOVE_DROPPED,   /* No route, a cycle without a rejection, or a record that can no longer be read. */
     MOVE_DISCARDED, /* The queue's settings drop such a dead letter. */
     MOVE_RETURNED,  /* The message stays in its queue, because a redrive's target is gone or it has attempts
                        left. */
+    MOVE_REJECTED,  /* It stays too, because the target of its redrive has no record to reopen. */
 };
 
 /* The engine's side. The mover calls these only on the leader, and they refer to the state that includes the
@@ -74,6 +84,11 @@ struct mover_engine {
     /* Proposes the pending entry, and then `operations` tied to `batch`. Returns the errors of propose_tied
      * and stream_index_admit_move. */
     int (*record_tied)(void *data, const void *operations, size_t size, const struct slice *batch);
+    /* Makes the record of a letter a waiting message of an attached queue again, unless `only_checks` is set.
+     * Returns 0, RECORD_LOADING, ERR_NOT_FOUND if the record is gone, or an error after which the source
+     * tries again. */
+    int (*reopen)(void *data, uint64_t queue_id, int64_t offset, const struct record *letter,
+                  bool only_checks);
     /* Schedules a call of mover_plan. */
     void (*wake)(void *data);
 };

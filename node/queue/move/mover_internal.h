@@ -5,6 +5,7 @@
  *      move_advisory.c  the target and the letter of a JetStream advisory
  *      move_send.c      the source sends the committed legs
  *      move_receive.c   the target stores them
+ *      move_reopen.c    an attached queue reopens the records of redriven letters instead
  *      move_waits.c     what a move waits for, and the cycles among those waits
  */
 #ifndef QUEUE_MOVE_MOVER_INTERNAL_H
@@ -69,6 +70,7 @@ struct mover {
     } cycle;
 
     struct list waiting_sources; /* The sources in `ahead` that get a response after a commit. */
+    struct list reopenings;      /* Private to move_reopen.c. */
 };
 
 /* ---- mover.c ---- */
@@ -139,10 +141,20 @@ void move_send_handle_response(struct mover *m, const Flotilla__QueueMoved *move
 
 /* ---- move_receive.c ---- */
 
-void move_receive_batch(struct mover *m, struct queue_peer from, const Flotilla__QueueMove *move,
+void move_receive_batch(struct mover *m, struct queue_peer from, const Flotilla__QueueFrame *frame,
                         const struct slice *batch);
+/* Responds as soon as the source's letters so far are committed. */
+void move_receive_respond(struct mover *m, struct queue_peer to, uint64_t source_log_id, int error);
 /* Responds to the sources whose batches have been committed. */
 void move_receive_committed(struct mover *m);
+
+/* ---- move_reopen.c ---- */
+
+/* Keeps a valid frame for the next plans. It replaces an earlier one of the same source. */
+void move_reopen_add(struct mover *m, struct queue_peer from, const Flotilla__QueueFrame *frame,
+                     const struct slice *batch);
+void move_reopen_plan(struct mover *m);
+void move_reopen_stop(struct mover *m);
 
 /* ---- move_waits.c ---- */
 

@@ -36,12 +36,14 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     X(19, affinity_hash, uint64_t, UINT64_MAX)                                                               \
     X(20, is_failure_reported, bool, 1)                                                                      \
     X(21, worker, uint64_t, UINT64_MAX)                                                                      \
-    X(22, overdue_s, uint32_t, UINT32_MAX)
-enum { RANGE_FIELD_COUNT = 23 };
+    X(22, overdue_s, uint32_t, UINT32_MAX)                                                                   \
+    X(23, reopened_ms, int64_t, INT64_MAX)
+enum { RANGE_FIELD_COUNT = 24 };
 
 static bool has_range(enum operation_type type)
 {
-    return type == OPERATION_PUT || type == OPERATION_SKIP || type == OPERATION_ASSIGN;
+    return type == OPERATION_PUT || type == OPERATION_SKIP || type == OPERATION_ASSIGN ||
+           type == OPERATION_EDIT;
 }
 
 static void put_number(struct bytes *out, int64_t value)

@@ -33,7 +33,8 @@ enum operation_type {
     OPERATION_UNDEFER = 24,    /* Takes the `count` deferred records below an offset from the timer. */
     OPERATION_READER = 25,     /* Names the router whose takes need no commit. */
     OPERATION_ADVANCE_ALL =
-        26, /* Works like OPERATION_ADVANCE for the levels from `level` to `last_level`. */
+        26,              /* Works like OPERATION_ADVANCE for the levels from `level` to `last_level`. */
+    OPERATION_EDIT = 27, /* Adds an entry of the queue's `edits`. */
     OPERATION_TYPES,
 };
 
@@ -121,7 +122,7 @@ struct operation {
         struct backlog_count backlog;
         int64_t offset;       /* PURGE, SEEK, REWIND and UNASSIGN. */
         int64_t arguments[5]; /* Private: the encoding's view of the members above. */
-        struct range range;   /* PUT, SKIP and ASSIGN. */
+        struct range range;   /* PUT, SKIP, ASSIGN and EDIT. */
     };
 };
 

@@ -1,7 +1,7 @@
 /* Each order is a treap (Seidel and Aragon, "Randomized Search Trees", 1996). A node's weight is a keyed
  * hash, so a client cannot unbalance a tree by choosing which messages to settle. */
-#include "node/base/hash.h"
 #include "node/queue/table/range_set.h"
+#include "node/base/hash.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -284,7 +284,8 @@ static bool has_returned(const struct range_set *set, const struct range *r)
 {
     const struct range_node *lease =
         r->key_hash != 0 ? first_of_key(set, RANGES_LEASED_BY_KEY, r->key_hash) : NULL;
-    return lease != NULL && lease->range.is_visibility &&
+    const bool is_redriven = r->reopened_ms != 0 && r->deliveries == 0;
+    return lease != NULL && lease->range.is_visibility && !is_redriven &&
            first_of_key(set, RANGES_BY_KEY, r->key_hash)->range.first >= r->first;
 }
 
@@ -456,7 +457,8 @@ static bool can_merge(const struct range *a, const struct range *b)
            holder_id_compare(&a->holder, &b->holder) == 0 && a->target_queue_id == b->target_queue_id &&
            a->prepared_by == b->prepared_by && a->prepared_epoch == b->prepared_epoch &&
            a->is_failure_reported == b->is_failure_reported && a->worker == b->worker &&
-           a->overdue_s == b->overdue_s && a->detail_size == b->detail_size &&
+           a->overdue_s == b->overdue_s && a->reopened_ms == b->reopened_ms &&
+           a->detail_size == b->detail_size &&
            (a->detail_size == 0 || memcmp(a->detail, b->detail, a->detail_size) == 0);
 }
 

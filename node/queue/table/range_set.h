@@ -35,6 +35,7 @@ struct range {
     /* After a relocation, the records are this many offsets later in the log. The messages keep their
      * offsets. */
     int64_t relocated_by;
+    int64_t reopened_ms;    /* When a redrive has last reopened the messages, or 0. */
     uint64_t key_hash;      /* Only queues with order by key record it. */
     uint64_t affinity_hash; /* The key hash of messages that were last leased under key affinity. */
     /* Leased: the deadline. Delayed: the end of the wait. Moving: the time of the departure. Ready: the due

@@ -19,6 +19,7 @@ static void destroy_queue(void *item)
     struct queue_state *q = item;
     range_set_clear(&q->open);
     range_set_clear(&q->skipped);
+    range_set_clear(&q->edits);
     range_set_clear(&q->assignments);
     sorted_set_clear(&q->consumers, free);
     offset_set_clear(&q->retained);
@@ -64,7 +65,8 @@ static uint64_t state_size_bytes(const struct queue_state *q)
     uint64_t ranges = q->open.messages / MESSAGES_PER_RANGE;
     ranges = q->open.count > ranges ? q->open.count : ranges;
     return (ranges + q->skipped.count + q->assignments.count) * RANGE_BYTES + q->open.detail_bytes +
-           q->retained.runs * RETAINED_RUN_BYTES + q->consumers.count * CONSUMER_BYTES;
+           q->edits.detail_bytes + q->retained.runs * RETAINED_RUN_BYTES +
+           q->consumers.count * CONSUMER_BYTES;
 }
 
 uint64_t queue_table_ranges(const struct queue_table *t)
@@ -305,6 +307,7 @@ static int seek(struct queue_state *q, int64_t offset, uint64_t backlog)
     enum queue_rule rule = q->flags & QUEUE_UNSUBSCRIBED ? QUEUE_RULE_PURGE : QUEUE_RULE_SEEK;
     q->totals[TOTAL_REMOVED + rule] += removed;
     range_set_clear(&q->open);
+    range_set_clear(&q->edits);
     q->timer = (struct due_position){0};
     q->marks.delivered_end = q->marks.polled_end = 0;
     restart_backlog(q, offset, arrivals);
@@ -317,6 +320,13 @@ bool queue_state_may_rewind(const struct queue_state *q, int64_t offset)
            offset < q->next[0] && range_set_from(&q->open, offset) == NULL;
 }
 
+static void remove_open(struct queue_state *q, int64_t first, int64_t end)
+{
+    range_set_remove(&q->open, first, end);
+    if (q->edits.count > 0)
+        range_set_remove(&q->edits, first, end);
+}
+
 static int purge(struct queue_state *q, int64_t end, uint64_t backlog)
 {
     if (end < queue_state_highest_cursor(q))
@@ -325,7 +335,7 @@ static int purge(struct queue_state *q, int64_t end, uint64_t backlog)
     const struct range *r;
     while ((r = range_set_first_in(&q->open, 1u << MESSAGE_READY | 1u << MESSAGE_DELAYED, false)) != NULL) {
         q->totals[TOTAL_REMOVED + QUEUE_RULE_PURGE] += range_count(r);
-        range_set_remove(&q->open, r->first, r->end);
+        remove_open(q, r->first, r->end);
     }
     restart_backlog(q, end, queue_state_arrivals(q) + backlog);
     return 0;
@@ -392,7 +402,7 @@ static int settle(struct queue_state *q, const struct operation *op)
 {
     int status = add_to_total(q, op->settle.total, op->settle.end - op->settle.first);
     if (status == 0)
-        range_set_remove(&q->open, op->settle.first, op->settle.end);
+        remove_open(q, op->settle.first, op->settle.end);
     return status;
 }
 
@@ -424,6 +434,8 @@ static int change(struct queue_state *q, const struct operation *op)
         return 0;
     case OPERATION_ASSIGN:
         return put(q, &q->assignments, &op->range);
+    case OPERATION_EDIT:
+        return put(q, &q->edits, &op->range);
     case OPERATION_UNASSIGN:
         if (op->offset == INT64_MAX)
             return ERR_CORRUPT;
@@ -569,6 +581,7 @@ static void snapshot_queue(const struct queue_state *q, bool has_open, struct by
     if (has_open)
         snapshot_ranges(&q->open, OPERATION_PUT, q->id, out);
     snapshot_ranges(&q->skipped, OPERATION_SKIP, q->id, out);
+    snapshot_ranges(&q->edits, OPERATION_EDIT, q->id, out);
     snapshot_ranges(&q->assignments, OPERATION_ASSIGN, q->id, out);
     if (q->backlog.end > 0)
         operation_encode(&(struct operation){OPERATION_BACKLOG, q->id, .backlog = q->backlog}, out);

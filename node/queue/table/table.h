@@ -79,6 +79,7 @@ struct queue_state {
 
     struct range_set open;    /* The messages that are taken up and not settled. */
     struct range_set skipped; /* Records that were taken up out of order, and that the cursors must skip. */
+    struct range_set edits;   /* Open messages whose record is replaced by the detail, from edited_encode. */
     uint64_t totals[QUEUE_TOTALS];
     struct offset_set retained; /* Settled messages that stay in the topic (leader/retention.h). */
     struct queue_marks marks;

@@ -30,6 +30,15 @@ static void check_key(struct queue_model *q, int64_t offset)
          earlier = replay_next(q->log, earlier))
         if (replay_record(q->log, earlier)->facts.key_hash == key && replay_is_unsettled(q, earlier))
             replay_fail(q, offset, "is leased ahead of offset %" PRId64 ", which has the same key", earlier);
+    /* A redrive reopens a message behind the later ones of its key. */
+    for (int64_t later = offset; key != 0 && (later = replay_next(q->log, later)) < replay_end(q->log);)
+        if (replay_record(q->log, later)->facts.key_hash == key &&
+            replay_copy(q, later)->fate == MESSAGE_LEASED)
+            replay_fail(q, offset, "is leased together with offset %" PRId64 ", which has the same key",
+                        later);
+    if (key != 0 && q->definition->inbox_log_id == q->log->id)
+        replay_fail(q, offset, "is leased from the inbox, which has no order with its key in the topic");
+    count(q, "queue_leases_ordered_after_redrive", key != 0 && replay_copy(q, offset)->reopened_ms != 0);
 }
 
 static void check_single_consumer(const struct queue_model *q, int64_t offset, const struct holder_id *holder)
@@ -313,6 +322,9 @@ static bool may_die(struct queue_model *q, int64_t offset, enum death_reason rea
     const struct queue_settings *s = &q->definition->settings;
     int64_t age_ms =
         q->log->latest_ms - (replay_due_ms(q, offset) > f->timestamp_ms ? f->due_ms : f->timestamp_ms);
+    const int64_t reopened_ms = replay_copy(q, offset)->reopened_ms;
+    if (reopened_ms != 0)
+        age_ms = min_i64(age_ms, q->log->latest_ms - reopened_ms);
     bool is_leased = replay_copy(q, offset)->fate == MESSAGE_LEASED;
     switch (reason) {
     case DEATH_REJECTED:
@@ -323,7 +335,7 @@ static bool may_die(struct queue_model *q, int64_t offset, enum death_reason rea
                s->max_attempts != QUEUE_NO_LIMIT && failures >= s->max_attempts;
     case DEATH_EXPIRED:
         return !is_leased && ((s->ttl_ms != QUEUE_NO_LIMIT && age_ms >= s->ttl_ms) ||
-                              (f->ttl_ms != MESSAGE_NO_TTL && age_ms >= f->ttl_ms));
+                              (f->ttl_ms != MESSAGE_NO_TTL && reopened_ms == 0 && age_ms >= f->ttl_ms));
     case DEATH_MAXLEN:
         return !is_leased && (s->max_length != QUEUE_NO_LIMIT || s->max_bytes != QUEUE_NO_LIMIT);
     }
@@ -339,11 +351,30 @@ static bool is_dropped_for(const struct queue_model *q, enum death_reason reason
             (reason == DEATH_EXPIRED || reason == DEATH_MAXLEN));
 }
 
+static uint64_t version_of(struct queue_model *q, int64_t offset)
+{
+    const uint64_t edited = replay_copy(q, offset)->reopened_version;
+    return edited != 0 ? edited : replay_record(q->log, offset)->version;
+}
+
+void fates_edit(struct queue_model *q, const struct range *edit)
+{
+    struct run_reader reader = {0};
+    struct record edited;
+    if (replay_is_unsettled(q, edit->first) ||
+        !edited_decode(&reader, edit->detail, edit->detail_size, &edited))
+        replay_fail(q, edit->first, "is edited without a redrive");
+    else
+        replay_copy(q, edit->first)->reopened_version = message_version(&edited);
+    run_reader_close(&reader);
+    count(q, "queue_edits_reopened", true);
+}
+
 static uint64_t departing_version(struct queue_model *q, int64_t offset, const struct range *range)
 {
     struct run_reader reader = {0};
     struct record edited;
-    uint64_t version = replay_record(q->log, offset)->version;
+    uint64_t version = version_of(q, offset);
     if (range->reason == 0 && range->detail_size > 0 &&
         edited_decode(&reader, range->detail, range->detail_size, &edited)) {
         if (!replay_record(q->log, offset)->is_dead_letter ||
@@ -408,7 +439,9 @@ static void put_back(struct queue_model *q, int64_t offset, const struct range *
 {
     struct copy *c = replay_copy(q, offset);
     const struct definition *target = catalog_find(&q->log->verifier->catalog, c->move.target_id);
-    if (c->fate == MESSAGE_MOVING && (target == NULL || !target->is_deleted))
+    if (c->fate == MESSAGE_MOVING && range->target_queue_id != 0)
+        messages_redrive_rejected(q->log->verifier, replay_record(q->log, offset)->message, &c->move);
+    else if (c->fate == MESSAGE_MOVING && (target == NULL || !target->is_deleted))
         replay_fail(q, offset, "returns from a move whose target exists");
     if (c->fate == MESSAGE_DELAYED && range->state == MESSAGE_READY && c->time_ms > q->log->latest_ms &&
         !ignores_delays(q))
@@ -439,11 +472,36 @@ static void keep_offset(struct queue_model *q, int64_t offset)
     count(q, "queue_delayed_offsets_kept", true);
 }
 
+/* A redrive begins a new life of the message. Applications may still receive the deliveries of the last. */
+static void reopen(struct queue_model *q, int64_t offset, const struct range *range)
+{
+    const struct record_model *r = replay_record(q->log, offset);
+    struct copy *c = replay_copy(q, offset);
+    if (q->log->is_private || offset < q->log->start_offset)
+        replay_fail(q, offset, "is reopened, but is not in the topic");
+    messages_reopened(q->log->verifier, r->message, q->definition, version_of(q, offset));
+    c->deliveries_before_seek = (uint32_t)max_u64(c->deliveries_before_seek, c->deliveries);
+    c->fate = FATE_BACKLOG;
+    c->deliveries = c->failures = 0;
+    c->received = 0;
+    c->transaction = NULL;
+    c->reopened_ms = range->reopened_ms;
+    /* A seek has skipped the records below `unsettled_from` without settling them. */
+    for (int64_t at = replay_next(q->log, offset); at < q->unsettled_from; at = replay_next(q->log, at))
+        replay_copy(q, at)->fate = FATE_SETTLED;
+    q->unsettled_from = min_i64(q->unsettled_from, offset);
+    q->reopened++;
+}
+
 void fates_open(struct queue_model *q, int64_t offset, const struct range *range)
 {
     struct copy *c = replay_copy(q, offset);
     if (c->fate == FATE_SETTLED && c->relocated_at == q->log->index)
         keep_offset(q, offset);
+    if (!replay_is_unsettled(q, offset) && range->reopened_ms != 0)
+        reopen(q, offset, range);
+    if (range->reopened_ms != c->reopened_ms)
+        replay_fail(q, offset, "changes the time of its redrive");
     bool was_leased = c->fate == MESSAGE_LEASED;
     if (!replay_is_unsettled(q, offset))
         replay_fail(q, offset, "is opened, but is settled or is not a message of the queue");
@@ -518,6 +576,8 @@ void fates_seek(struct queue_model *q, int64_t offset)
         c->deliveries = c->failures = 0;
         c->received = 0;
         c->transaction = NULL;
+        c->reopened_ms = 0;
+        c->reopened_version = 0;
     }
     count(q, "queue_seeks_backward", offset < q->unsettled_from);
     q->pace = (struct pace_model){0};
@@ -583,5 +643,6 @@ void fates_settle(struct queue_model *q, int64_t offset, enum queue_total cause)
         messages_move_ended(q->log->verifier, replay_record(q->log, offset)->message, &c->move,
                             cause == TOTAL_DEAD_LETTERED || cause == TOTAL_REMOVED + QUEUE_RULE_REDRIVE);
     q->settled[cause]++;
+    c->reopened_version = 0;
     c->fate = FATE_SETTLED;
 }

@@ -29,6 +29,7 @@ enum tally_kind {
     VERSION_OWED,     /* Redrives of the version `queue` that have departed and not arrived. */
     REDRIVEN,         /* Departures for `queue`. */
     REDRIVE_ARRIVED,  /* Their arrivals. */
+    REDRIVE_REJECTED, /* Those that have returned, because `queue` has no record to reopen. */
     REDRIVE_COMPLETED /* Those that their sources have settled. */
 };
 
@@ -214,8 +215,9 @@ static bool may_decline(const struct queue_verifier *v, const struct tracked_mes
            ((m->is_delayed && d->settings.ordered_by_key) ||
             (d->settings.dedup_window_ms != QUEUE_NO_LIMIT &&
              tiny_limits_has(v->cluster, LIMIT_IDS_IN_MEMORY)) ||
-            (d->storage == QUEUE_ATTACHED &&
-             v->cluster->options.tiny_limits != NULL)); /* It may lack an inbox. */
+            (d->storage == QUEUE_ATTACHED && /* It may lack an inbox, or keep keys out of it. */
+             (v->cluster->options.tiny_limits != NULL || d->settings.ordered_by_key ||
+              d->settings.key_affinity != KEY_AFFINITY_NONE)));
 }
 
 /* Returns false if the queue has not counted the message. */
@@ -350,6 +352,40 @@ void messages_arrived(struct queue_verifier *v, struct tracked_message *m, const
         on_published(v, m, arrival);
 }
 
+static void check_redrives(struct queue_verifier *v, struct tracked_message *m, uint64_t queue_id)
+{
+    int64_t results = *tally(m, REDRIVE_ARRIVED, queue_id, queue_id);
+    results += *tally(m, REDRIVE_REJECTED, queue_id, 0);
+    if (results > *tally(m, REDRIVEN, queue_id, 0))
+        VERIFIER_FAIL(v, "message %" PRIx64 " is reopened or rejected more often than it was redriven",
+                      m->id);
+}
+
+void messages_reopened(struct queue_verifier *v, struct tracked_message *m, const struct definition *d,
+                       uint64_t version)
+{
+    ++*tally(m, REDRIVE_ARRIVED, d->id, d->id);
+    --*tally(m, VERSION_OWED, version, 0);
+    verifier_count(v, "queue_redrives_reopened", 1);
+    check_redrives(v, m, d->id);
+}
+
+void messages_redrive_rejected(struct queue_verifier *v, struct tracked_message *m,
+                               const struct move_facts *move)
+{
+    ++*tally(m, REDRIVE_REJECTED, move->target_id, 0);
+    verifier_count(v, "queue_redrives_rejected", 1);
+    check_redrives(v, m, move->target_id);
+}
+
+/* Returns true if a redrive may find the record waiting in the queue: after a seek, or the redrive of another
+ * copy. */
+static bool may_be_waiting(const struct definition *d)
+{
+    return d != NULL && d->storage == QUEUE_ATTACHED &&
+           (d->seek_limit > 0 || d->settings.dead_letter == DEAD_LETTER_EXCHANGE);
+}
+
 void messages_departed(struct queue_verifier *v, struct tracked_message *m, const struct move_facts *move)
 {
     ++*(move->target_id != 0 ? tally(m, REDRIVEN, move->target_id, 0)
@@ -399,7 +435,9 @@ void messages_move_ended(struct queue_verifier *v, struct tracked_message *m, co
     catalog_read_all(&v->catalog);
     if (move->target_id != 0) {
         int64_t completed = ++*tally(m, REDRIVE_COMPLETED, move->target_id, 0);
-        is_correct = is_stored && completed <= *tally(m, REDRIVE_ARRIVED, move->target_id, move->target_id);
+        is_correct =
+            is_stored && (completed <= *tally(m, REDRIVE_ARRIVED, move->target_id, move->target_id) ||
+                          may_be_waiting(catalog_find(&v->catalog, move->target_id)));
     } else if (move->is_dropped) {
         is_correct = !is_stored;
     } else if (move->source->settings.dead_letter == DEAD_LETTER_QUEUE) {

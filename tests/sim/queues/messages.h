@@ -91,5 +91,10 @@ void messages_departed(struct queue_verifier *v, struct tracked_message *m, cons
 /* Checks a move that its source has settled, as stored or as dropped. */
 void messages_move_ended(struct queue_verifier *v, struct tracked_message *m, const struct move_facts *move,
                          bool is_stored);
+/* These two report the result of a redrive to the attached queue in which the message has died. */
+void messages_reopened(struct queue_verifier *v, struct tracked_message *m, const struct definition *d,
+                       uint64_t version);
+void messages_redrive_rejected(struct queue_verifier *v, struct tracked_message *m,
+                               const struct move_facts *move);
 
 #endif

@@ -1,7 +1,7 @@
 /* Searches and follows queues, and lists their consumers; see observers.h. */
+#include "tests/sim/queues/observers.h"
 #include "proto/util/memory.h"
 #include "tests/sim/api/caller.h"
-#include "tests/sim/queues/observers.h"
 #include "tests/sim/queues/replay.h"
 #include <inttypes.h>
 #include <string.h>
@@ -120,9 +120,11 @@ static struct part *locate(struct observer *o, const json_t *message, int64_t *o
     return NULL;
 }
 
+/* A redrive can reopen a message behind the observer's position. */
 static bool must_be_shown(struct queue_model *q, int64_t offset)
 {
-    return replay_is_unsettled(q, offset) && !(q->log->has_size_limit && offset < q->log->start_offset);
+    return replay_is_unsettled(q, offset) && replay_copy(q, offset)->reopened_ms == 0 &&
+           !(q->log->has_size_limit && offset < q->log->start_offset);
 }
 
 /* ---- holders ---- */

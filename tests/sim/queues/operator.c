@@ -332,6 +332,21 @@ static void redrive(struct queue_operator *o, const struct definition *d)
     run(o, "startRedrive", arguments);
 }
 
+/* Returns the dead letters of an attached queue to it. */
+static void redrive_to_origin(struct queue_operator *o)
+{
+    const struct definition *d;
+    struct message_ref ref;
+    const struct record_model *letter = replay_any_dead_letter(o->verifier, &d, &ref);
+    if (letter == NULL || letter->origin == NULL || letter->origin->storage != QUEUE_ATTACHED)
+        return;
+    snprintf(o->redriven, sizeof(o->redriven), "%s", d->name);
+    begin(o, "queue_redrives_started", d->name, NULL);
+    run(o, "startRedrive",
+        json_pack("{ss so ss}", "queue", d->name, "id", json_sprintf("%x", ++o->redrives), "dead_from",
+                  letter->origin->name));
+}
+
 struct edit {
     struct queue_model *queue;
     int64_t offset; /* In the queue's log. */
@@ -362,7 +377,10 @@ static void edit_dead_letter(struct queue_operator *o)
     const struct definition *d;
     struct message_ref ref;
     const struct record_model *letter = replay_any_dead_letter(o->verifier, &d, &ref);
-    const char *target = plan_any_target(o->plan)->name;
+    const char *target = letter != NULL && letter->origin != NULL &&
+                                 letter->origin->storage == QUEUE_ATTACHED && draw(o, 2) == 0
+                             ? letter->origin->name
+                             : plan_any_target(o->plan)->name;
     if (letter == NULL || strcmp(target, d->name) == 0)
         return;
     struct edit edit = {replay_queue_at(o->verifier, d, ref.partition, ref.offset),
@@ -453,7 +471,9 @@ void operator_step(struct queue_operator *o)
     if (!operator_set_up(o))
         return;
     const struct definition *d = catalog_any_queue(&o->verifier->catalog);
-    if (d != NULL)
+    if (draw(o, 2) == 0)
+        redrive_to_origin(o);
+    if (d != NULL && !o->is_busy)
         change_at_random(o, d);
     o->next_ns = verifier_now_ns(o->verifier) + draw(o, GAP_MAX_MS) * NS_PER_MS;
 }

@@ -55,7 +55,9 @@ static void draw_storage(const struct plan *p, struct slot *s)
 static void draw_delivery(const struct plan *p, struct slot *s)
 {
     unsigned order = draw(p, 4);
-    if (order == 0)
+    /* The dead letters with a key would wait forever for such an attached queue. */
+    const bool may_order_keys = !s->is_sink || s->kind < SLOT_SHARED;
+    if (order == 0 && may_order_keys)
         set(s, "order", "key");
     if (order == 1) {
         static const unsigned levels[] = {2, 3, 4, 101, MESSAGE_PRIORITY_LEVELS};
@@ -64,7 +66,7 @@ static void draw_delivery(const struct plan *p, struct slot *s)
     }
     if (one_in(p, 5))
         set(s, "single-active-consumer", "true");
-    if (one_in(p, 8))
+    if (one_in(p, 8) && may_order_keys)
         set(s, "key-affinity", "%s", one_in(p, 2) ? "sticky" : "balanced");
     if (one_in(p, 5))
         set(s, "rate", "%u", 10 + draw(p, 100));

@@ -76,9 +76,11 @@ struct queue_workload *queue_workload_create(struct sim_cluster *cluster, struct
     q->has_transactions = has_transactions;
     q->verifier.cluster = q->verifier.catalog.cluster = cluster;
     q->verifier.history = workload->history;
-    /* Few queues draw this rule, and few of those have two returned messages at a time. */
-    plan_draw(&q->plan, cluster->sim,
-              cluster->sabotage == SABOTAGE_REDELIVERED_BY_OFFSET ? RULE_REDELIVERS_IN_ORDER : 0);
+    /* Few queues draw this rule, and few of those have two returned messages at a time. It also makes most
+     * queues attached ones. */
+    const bool is_favored = cluster->sabotage == SABOTAGE_REDELIVERED_BY_OFFSET ||
+                            cluster->sabotage == SABOTAGE_REOPENED_WITHOUT_KEY;
+    plan_draw(&q->plan, cluster->sim, is_favored ? RULE_REDELIVERS_IN_ORDER : 0);
     q->operator=(struct queue_operator){.verifier = &q->verifier, .plan = &q->plan, .workload = workload};
     q->publishing = (struct publishing){.verifier = &q->verifier, .plan = &q->plan};
     q->observers = observers_create(&q->verifier);

@@ -244,6 +244,8 @@ static void change_fates(struct queue_model *q, const struct operation *op)
     if (op->type == OPERATION_PUT && is_committed(q, op->range.end)) {
         for (int64_t offset = op->range.first; offset < op->range.end; offset = replay_next(q->log, offset))
             fates_open(q, offset, &op->range);
+    } else if (op->type == OPERATION_EDIT && is_committed(q, op->range.end)) {
+        fates_edit(q, &op->range);
     } else if (op->type == OPERATION_SETTLE && is_committed(q, op->settle.end)) {
         for (int64_t offset = op->settle.first; offset < op->settle.end; offset = replay_next(q->log, offset))
             fates_settle(q, offset, (enum queue_total)op->settle.total);
@@ -360,7 +362,13 @@ static void add_record(struct log_model *log, const struct record *record)
     message_facts_of(record, &r.facts);
     message_header_number(message_header(record, HEADER_COLOR), &color);
     r.color = (int)color;
-    r.is_dead_letter = message_header(record, HEADER_DEAD_QUEUE) != NULL;
+    const struct record_header *origin = message_header(record, HEADER_DEAD_QUEUE);
+    r.is_dead_letter = origin != NULL;
+    if (origin != NULL) {
+        char name[SIM_QUEUE_NAME_SIZE];
+        snprintf(name, sizeof(name), "%.*s", (int)origin->value_size, origin->value);
+        r.origin = catalog_first_named(&log->verifier->catalog, name);
+    }
     r.has_searched_key = record->key_size >= strlen(SEARCHED_KEY) &&
                          memcmp(record->key, SEARCHED_KEY, strlen(SEARCHED_KEY)) == 0;
     r.version = message_version(record);

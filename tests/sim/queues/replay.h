@@ -11,6 +11,7 @@
  * - Under their rules, redeliveries follow the order of return, and first deliveries the original pace.
  * - A lease ends only by a settlement, at its deadline, or together with its holder (holders.h).
  * - A relocated message is live exactly once, and keeps its state. An open one also keeps its offset.
+ * - A redrive reopens a message at most once, and it then waits for the leases of its key.
  * - A seek skips no more than was requested, and the messages from its offset on are new again.
  * - No lease exceeds max-in-flight, and a queue with a delay stores no published message without a due time.
  * - The log never starts above an unsettled message, unless it has a size limit. */
@@ -29,8 +30,9 @@ struct record_model {
     struct message_facts facts;
     int color;
     bool is_dead_letter;
-    bool is_relocated; /* True for the copy that a relocation has appended. */
-    bool is_hole;      /* A skip, a marker, or a record of an aborted transaction. */
+    const struct definition *origin; /* The first queue with the name in which it died, or NULL. */
+    bool is_relocated;               /* True for the copy that a relocation has appended. */
+    bool is_hole;                    /* A skip, a marker, or a record of an aborted transaction. */
     bool has_searched_key;
     uint64_t version; /* See message_version. */
 };
@@ -43,10 +45,10 @@ struct copy {
     int fate;
     uint32_t deliveries, failures;
     struct holder_id holder;
-    int64_t time_ms, relocated_by; /* As in struct range. */
-    bool is_being_relocated;       /* Its copy is committed, and the tied entry is next. */
-    uint64_t relocated_at;         /* The index at which it was carried out of the backlog, or 0. */
-    uint64_t turn;                 /* Of a ready message: the queue's `returns` after its return, or 0. */
+    int64_t time_ms, relocated_by, reopened_ms; /* As in struct range. */
+    bool is_being_relocated;                    /* Its copy is committed, and the tied entry is next. */
+    uint64_t relocated_at; /* The index at which it was carried out of the backlog, or 0. */
+    uint64_t turn;         /* Of a ready message: the queue's `returns` after its return, or 0. */
     struct move_facts move;
     uint32_t leases;   /* The number of committed leases. */
     uint32_t sent;     /* The number of deliveries that leaders have sent, without repetitions. */
@@ -57,6 +59,7 @@ struct copy {
     bool has_settlement;                     /* A router has sent one during the current lease. */
     uint32_t deliveries_before_seek; /* The highest such number. An application may still receive them. */
     const char *client_id;           /* Of the application that has received the current lease, or NULL. */
+    uint64_t reopened_version;       /* Of the edit that replaces its record, or 0. */
     uint32_t edit_rounds;            /* How often the editors have chosen it. */
     uint32_t edited_sizes;           /* A bit for the body size of each edit with which it has departed. */
 };
@@ -66,12 +69,13 @@ struct queue_model {
     const struct definition *definition;
     int64_t start_offset;
     uint64_t settled[QUEUE_TOTALS]; /* The settled messages, by cause. */
-    uint64_t declined; /* The confirmed messages that the queue lacks, which its first log must count. */
-    int64_t unsettled_from;         /* All records below it are settled or are not the queue's. */
-    struct bytes copies;            /* An array of struct copy, indexed by replay_slot. */
-    struct bytes key_owners;        /* Private to fates.c. */
-    bool had_affinity;              /* A key may keep a message, and those behind it, from any holder. */
-    uint64_t bucket_term;           /* The term that the token bucket belongs to. */
+    uint64_t declined;      /* The confirmed messages that the queue lacks, which its first log must count. */
+    uint64_t reopened;      /* The number of redriven messages that have come in without a new record. */
+    int64_t unsettled_from; /* All records below it are settled or are not the queue's. */
+    struct bytes copies;    /* An array of struct copy, indexed by replay_slot. */
+    struct bytes key_owners; /* Private to fates.c. */
+    bool had_affinity;       /* A key may keep a message, and those behind it, from any holder. */
+    uint64_t bucket_term;    /* The term that the token bucket belongs to. */
     uint64_t bucket_ns;
     double tokens;
     uint64_t returns; /* The number of times that a delivered message has become ready. */
@@ -156,6 +160,7 @@ const struct record_model *replay_any_dead_letter(struct queue_verifier *v, cons
 /* ---- fates.c: the rules for a change of fate ---- */
 
 void fates_open(struct queue_model *q, int64_t offset, const struct range *range);
+void fates_edit(struct queue_model *q, const struct range *edit);
 void fates_settle(struct queue_model *q, int64_t offset, enum queue_total cause);
 /* Follows a waiting message to its copy at `offset`. */
 void fates_relocation(struct queue_model *q, int64_t offset);

@@ -41,7 +41,7 @@ void totals_check_published(struct queue_model *q, const Flotilla__QueueStats *s
     if (stats->is_estimate || stats->has_estimated_totals || q->definition->seek_limit > 0 ||
         stats->end_offset > replay_stable_end(q->log))
         return;
-    uint64_t published = stats->removed[QUEUE_RULE_DECLINED];
+    uint64_t published = stats->removed[QUEUE_RULE_DECLINED] + q->reopened;
     for (int64_t offset = q->start_offset; offset < stats->end_offset; offset = replay_next(q->log, offset))
         published += replay_belongs(q, offset) && !replay_record(q->log, offset)->is_relocated;
     expect(q, "published", stats->published, published);

@@ -127,6 +127,7 @@ bool run_has_queues(const struct run_options *o)
                is_between(o->sabotage, SABOTAGE_IN_FLIGHT_UNLIMITED, SABOTAGE_POLICY_ONLY_FOR_NEW) ||
                is_between(o->sabotage, SABOTAGE_EDIT_CONFLICT_HIDDEN, SABOTAGE_TAIL_SKIPS) ||
                is_between(o->sabotage, SABOTAGE_HIGH_PRIORITIES_EQUAL, SABOTAGE_EDIT_IGNORED) ||
+               o->sabotage == SABOTAGE_REOPENED_WITHOUT_KEY ||
                is_between(o->sabotage, SABOTAGE_CONSUMER_SELECTOR_IGNORED, SABOTAGE_KEY_AFFINITY_IGNORED);
     return o->seed / 4 % 2 == 0 && takes_part(o, QUEUES);
 }
@@ -280,6 +281,7 @@ bool run_has_protocols(const struct run_options *o)
         return is_between(o->sabotage, SABOTAGE_FIFO_DUPLICATE_ROUTED, SABOTAGE_SUBSCRIPTION_SKIPPED) ||
                o->sabotage == SABOTAGE_STOMP_RECEIPT_EARLY || o->sabotage == SABOTAGE_AMQP1_ACCEPTED_EARLY ||
                (is_between(o->sabotage, SABOTAGE_ROUTING_UNLEASED, SABOTAGE_CLEANUP_UNFENCED) &&
+                o->sabotage != SABOTAGE_REOPENED_WITHOUT_KEY &&
                 !is_between(o->sabotage, SABOTAGE_HIGH_PRIORITIES_EQUAL, SABOTAGE_EDIT_IGNORED));
     return !run_has_queues(o) && !run_has_subjects(o) && !run_is_secure(o) && o->seed / 3 % 3 != 0 &&
            takes_part(o, PROTOCOLS);

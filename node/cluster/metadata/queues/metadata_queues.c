@@ -228,6 +228,12 @@ uint64_t queue_input_log_id(const struct metadata *m, const struct queue_meta *q
     return q->inbox != NULL ? q->inbox->partitions[0].raft_group_id : 0;
 }
 
+bool queue_inbox_breaks_order(const struct queue_meta *q, const struct record *message)
+{
+    return q->storage == QUEUE_ATTACHED && message->key != NULL &&
+           (q->settings.ordered_by_key || q->settings.key_affinity != KEY_AFFINITY_NONE);
+}
+
 bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id)
 {
     if ((log_id & QUEUE_LOG_TRANSIENT) != 0)

@@ -155,6 +155,10 @@ uint64_t queue_log_id(const struct metadata *m, const struct queue_meta *q, uint
 /* Returns the log for the messages that are sent to a partition of the queue: for an attached queue its
  * inbox, or 0 if it has none yet. */
 uint64_t queue_input_log_id(const struct metadata *m, const struct queue_meta *q, uint32_t partition);
+/* Returns true if the message would go to an inbox, although the queue promises an order for its key. An
+ * inbox has no order with the topic, so no such message may enter it. */
+struct record;
+bool queue_inbox_breaks_order(const struct queue_meta *q, const struct record *message);
 bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id);
 
 /* ---- the settings of share groups, which the metadata stores and does not interpret ---- */

@@ -618,6 +618,12 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
     rc = parse_settings(op, all, q->set_count + op->alter.count, &settings);
     if (rc == 0 && settings.topic != NULL && !queue_settings_agree(&q->settings, &settings, "subjects"))
         rc = op_require(op, ACL_READ, ACL_TOPIC, settings.topic);
+    if (rc == 0 && q->inbox != NULL && q->settings.key_affinity == KEY_AFFINITY_NONE &&
+        settings.key_affinity != KEY_AFFINITY_NONE)
+        rc = op_fail(op, ERR_INVALID_CONFIG,
+                     "queue '%s' has an inbox, whose keys have no order with those of its topic; create a "
+                     "new queue with key-affinity",
+                     op->name);
     if (rc == 0 && q->storage == QUEUE_STREAM)
         rc = op_check_stream_retention(op, metadata_topic_by_id(op_metadata(op), q->topic_id), &settings);
     if (rc == 0 && !queue_settings_agree(&q->settings, &settings, "webhook-url") &&

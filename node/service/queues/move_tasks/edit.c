@@ -11,10 +11,13 @@
 #include "proto/queue/edit.h"
 #include "proto/queue/position.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+enum { ARRIVAL_POLL_MS = 20, ARRIVAL_POLLS = 100 };
 
 struct edit_op {
     const struct session *session;
@@ -32,6 +35,8 @@ struct edit_op {
     struct edit_entry entry;
     struct edited edited;
     struct audited_change *audit;
+    struct env_timer poll;
+    unsigned polls_left; /* Not 0 if the target may reject the letter after it has departed. */
 };
 
 __attribute__((format(printf, 3, 4))) static void finish(struct edit_op *op, int status, const char *format,
@@ -61,11 +66,46 @@ static void scan_letter(struct edit_op *op, struct scan scan, inspect_cb cb)
 
 /* ---- editing and redriving ---- */
 
+static void await_arrival(struct edit_op *op);
+
+static void on_state(struct inspect_req *step, const struct scanned_message *m)
+{
+    ((struct edit_op *)step->data)->state = m->state;
+}
+
+static void on_polled(struct inspect_req *step, int status)
+{
+    struct edit_op *op = step->data;
+    if (status == 0 && op->state == MESSAGE_MOVING && --op->polls_left > 0)
+        await_arrival(op);
+    else if (status == 0 && op->state != 0 && op->state != MESSAGE_MOVING)
+        finish(op, ERR_INVALID_ARGUMENT,
+               "queue '%s' cannot reopen the record of message %s, so the edit had no effect; choose a "
+               "target with its own storage",
+               op->req->target_name, op->id);
+    else
+        finish(op, 0, "%s", "");
+}
+
+static void on_poll(struct env_timer *timer)
+{
+    struct edit_op *op = container_of(timer, struct edit_op, poll);
+    op->state = 0;
+    scan_letter(op, (struct scan){SCAN_LIST, .each = on_state}, on_polled);
+}
+
+static void await_arrival(struct edit_op *op)
+{
+    env_timer_start(op->session->service->env, &op->poll, ARRIVAL_POLL_MS * NS_PER_MS, on_poll);
+}
+
 static void on_redriven(struct inspect_req *step, int status)
 {
     struct edit_op *op = step->data;
-    if (status != 0 || step->count > 0 ||
-        env_sabotaged(op->session->service->env, SABOTAGE_EDIT_CONFLICT_HIDDEN))
+    if (status == 0 && step->count > 0 && op->polls_left > 0)
+        await_arrival(op);
+    else if (status != 0 || step->count > 0 ||
+             env_sabotaged(op->session->service->env, SABOTAGE_EDIT_CONFLICT_HIDDEN))
         finish(op, status, "%s", step->message);
     else if (step->changes_sent > 1)
         finish(op, ERR_OUTCOME_UNKNOWN,
@@ -118,6 +158,7 @@ static void edit_and_redrive(struct edit_op *op)
         finish(op, ERR_TOO_LARGE, "a body of %zu bytes is over max-message-bytes=%" PRId64 " of queue '%s'",
                edited->value_size, limit, target->name);
     } else {
+        op->polls_left = target->storage == QUEUE_ATTACHED ? ARRIVAL_POLLS : 0;
         begin_audit(op);
         session_charge(session, QUOTA_PRODUCE, edited->value_size);
         scan_letter(op, (struct scan){SCAN_REDRIVE, .target_queue_id = op->target_id, .edited = edited},

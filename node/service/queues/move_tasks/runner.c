@@ -63,6 +63,9 @@ struct task_run {
     int64_t horizon;                 /* For the scans of that range. */
     char origin[QUEUE_NAME_MAX + 1]; /* The result of the search. Empty between passes. */
     uint64_t target_id;              /* Of the last pass. */
+    /* The run has moved messages to an attached queue, which returns those whose records are gone. It then
+     * scans its ranges again, and fails at the first such message. */
+    bool may_have_returns;
     uint64_t step_started_ns;
     int error;
     char error_message[512];
@@ -117,6 +120,14 @@ static bool check_last_target(struct task_run *r)
     return r->error == 0;
 }
 
+static void scan_again(struct task_run *r)
+{
+    r->may_have_returns = false;
+    r->range = 0;
+    r->search_offset = r->pass_offset = 0;
+    r->origin[0] = '\0';
+}
+
 /* ---- storing the counts and the result ---- */
 
 /* The next step either finds the change, or tries again. */
@@ -154,6 +165,11 @@ static void store_result(struct task_run *r, Flotilla__MoveTaskRecord *task)
         continue_in(r, r->arrival_poll_ms * NS_PER_MS);
         return;
     }
+    if (r->may_have_returns && r->error == 0 && task->state == MOVE_TASK_RUNNING) {
+        scan_again(r);
+        continue_in(r, 0);
+        return;
+    }
     task->moved = move_task_progress(task, &r->inspection.stats);
     task->state = r->error != 0                        ? MOVE_TASK_FAILED
                   : task->state == MOVE_TASK_CANCELING ? MOVE_TASK_CANCELED
@@ -189,6 +205,8 @@ static void on_scan_failed(struct task_run *r, int status)
     if (status != ERR_QUEUE_STATE_FULL && status != ERR_CANCELED && status != ERR_NOT_ENOUGH_REPLICAS &&
         status != ERR_SHUTTING_DOWN && status != ERR_NOT_PRIMARY)
         set_error(r, status, r->inspection.message);
+    if (status == ERR_QUEUE_STATE_FULL && r->may_have_returns) /* Returned messages are open. */
+        scan_again(r);
     continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
 }
 
@@ -302,8 +320,12 @@ static void on_redriven(struct inspect_req *inspection, int status)
         on_scan_failed(r, status);
         return;
     }
-    if (r->runner != NULL)
+    if (r->runner != NULL) {
+        const struct queue_meta *target =
+            metadata_queue_by_id(view_metadata(r->runner->service), r->target_id);
+        r->may_have_returns |= inspection->count > 0 && target != NULL && target->storage == QUEUE_ATTACHED;
         r->runner->messages += inspection->count;
+    }
     r->pass_offset = inspection->cursor.end_offset != 0 ? inspection->cursor.offset : 0;
     if (inspection->cursor.end_offset == 0 ||
         env_sabotaged(r->session.service->env, SABOTAGE_MOVE_TASK_ENDS_EARLY)) {

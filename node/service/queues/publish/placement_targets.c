@@ -107,6 +107,11 @@ int attempt_add_target(struct placement_attempt *a, const struct queue_meta *q)
         return attempt_reject(a, ERR_INVALID_ARGUMENT,
                               "queue '%s' is ordered by key, so it does not accept delayed messages",
                               q->name);
+    if (queue_inbox_breaks_order(q, &a->placement->record))
+        return attempt_reject(
+            a, ERR_INVALID_ARGUMENT,
+            "queue '%s' keeps the order of keys in its topic '%s'; publish messages with a key to that topic",
+            q->name, q->settings.topic);
     if (q->storage == QUEUE_STREAM && is_delayed(&a->placement->record))
         return attempt_reject(a, ERR_INVALID_ARGUMENT,
                               "queue '%s' is a stream, so it does not accept delayed messages", q->name);

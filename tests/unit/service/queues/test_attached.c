@@ -293,6 +293,18 @@ static void test_messages_for_one_queue_change_neither_the_topic_nor_its_other_q
     assert_int_equal(partition_outcome(cluster, "t", 0).high_watermark, 0);
 }
 
+static void test_ordered_queue_rejects_a_sent_message_only_if_it_has_a_key(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "topic=t order=key");
+    test_publish_one(p, (struct publication){.exchange = "",
+                                             .routing_key = "q",
+                                             .record = {.key = (unsigned char *)"k", .key_size = 1}});
+    test_publish(p, "q", 1);
+    assert_int_equal(test_publisher_await(p), 0);
+    assert_true(p->status[0] == ERR_INVALID_ARGUMENT && p->status[1] == 0);
+}
+
 static void test_scans_and_counts_cover_topic_and_inbox_after_a_restart(void **state)
 {
     (void)state;
@@ -472,6 +484,7 @@ int main(void)
         TEST(test_queue_without_hold_does_not_deliver_compacted_records_from_its_cache),
         TEST(test_publish_without_key_to_a_compacted_topic_fails_alone),
         TEST(test_messages_for_one_queue_change_neither_the_topic_nor_its_other_queues),
+        TEST(test_ordered_queue_rejects_a_sent_message_only_if_it_has_a_key),
         TEST(test_scans_and_counts_cover_topic_and_inbox_after_a_restart),
         TEST(test_receipts_distinguish_topic_and_inbox),
         TEST(test_inbox_takes_no_message_while_a_node_with_a_lease_lacks_it),
