@@ -107,7 +107,8 @@ void rig_send(struct rig *r, uint64_t holder, Flotilla__QueueFrame *frame, const
     }
     frame->log_id = r->leader->log.id;
     frame->term = frame->term != 0 ? frame->term : r->term;
-    if (frame->body_case != FLOTILLA__QUEUE_FRAME__BODY_APPEND)
+    if (frame->body_case != FLOTILLA__QUEUE_FRAME__BODY_APPEND &&
+        frame->body_case != FLOTILLA__QUEUE_FRAME__BODY_MOVE)
         frame->queue_id = r->queue_id;
     frame->holder = holder;
     frame->attachment = r->attachments[holder];
