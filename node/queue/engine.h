@@ -73,6 +73,8 @@ struct queue_engine_runtime {
     struct queue_log_leader (*leader)(void *data, uint64_t log_id);
     /* Returns true if the process is known to have ended. */
     bool (*has_ended)(void *data, struct queue_peer process);
+    /* Returns true if it is the latest process of its node that this one has met. May be NULL. */
+    bool (*is_current)(void *data, struct queue_peer process);
     /* Returns 0 if the log may store `size` bytes of another log's messages now. May be NULL. */
     int (*admit_move)(void *data, uint64_t log_id, size_t size);
     /* Returns true if an attached queue's `hold` has no effect now. May be NULL. */

@@ -382,6 +382,12 @@ static struct queue_log_leader get_leader(void *data, uint64_t log_id)
     return queue_runtime_leader(data, log_id);
 }
 
+static bool is_current(void *data, struct queue_peer process)
+{
+    const struct rpc *rpc = ((struct queue_runtime *)data)->options.rpc;
+    return process.boot == rpc_session(rpc) || process.boot == rpc_peer_session(rpc, process.node_id);
+}
+
 static bool has_ended(void *data, struct queue_peer process)
 {
     return rpc_session_has_ended(((struct queue_runtime *)data)->options.rpc, process.node_id, process.boot);
@@ -548,6 +554,7 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
                                       .queue_was_deleted = queue_was_deleted,
                                       .leader = get_leader,
                                       .has_ended = has_ended,
+                                      .is_current = is_current,
                                       .admit_move = admit_move,
                                       .hold_yields = hold_yields,
                                       .backlog_bytes = backlog_bytes,

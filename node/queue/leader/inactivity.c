@@ -81,12 +81,21 @@ const struct holder_id *inactivity_awaited_consumer(const struct served_queue *q
     return NULL;
 }
 
+/* After a restart of the whole cluster, no node knows that the earlier processes have ended. */
+static bool is_returning(const struct served_queue *q, const struct holder_id *id)
+{
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
+    return is_absent(q, id) && !has_exited(q, id) &&
+           (runtime->is_current == NULL ||
+            runtime->is_current(runtime->data, (struct queue_peer){id->node_id, id->boot}));
+}
+
 uint32_t inactivity_count_consumers(const struct served_queue *q)
 {
+    const struct sorted_set *recorded = &q->state->consumers;
     uint32_t count = q->holders->consumers;
-    for (size_t i = 0; q->state->consumers.count > q->holders->consumers && i < q->state->consumers.count;
-         i++)
-        count += is_absent(q, q->state->consumers.items[i]) && !has_exited(q, q->state->consumers.items[i]);
+    for (size_t i = 0; recorded->count > q->holders->consumers && i < recorded->count; i++)
+        count += is_returning(q, recorded->items[i]);
     return count;
 }
 

@@ -18,9 +18,10 @@ enum inactivity {
 enum inactivity inactivity_of(const struct served_queue *q);
 /* Returns true if a consumer is attached, or is absent and its node's process may still be running. */
 bool inactivity_has_consumers(const struct served_queue *q);
-uint32_t inactivity_count_consumers(const struct served_queue *q); /* Returns the number of those. */
 /* Returns one such absent consumer, or NULL if there is none or another is attached. */
 const struct holder_id *inactivity_awaited_consumer(const struct served_queue *q);
+/* Returns the number of consumers that are attached, or absent with a process that is known to run. */
+uint32_t inactivity_count_consumers(const struct served_queue *q);
 /* Returns true if no consumer is attached, absent, or expected after a declaration. */
 bool inactivity_is_vacant(const struct served_queue *q);
 /* Returns true if the log has the only copy of a message that it owes to another queue. */

@@ -96,6 +96,7 @@ static void test_drop_head_counts_only_ready_messages(void **state)
     rig_elect(r, 1);
     rig_publish(r, 1, PLAIN);
     assert_int_equal(rig_describe(r)->dropped, 2); /* The consumer may be about to return. */
+    assert_int_equal(rig_describe(r)->consumers, 1);
     rig_run(r, GRACE_MS);
     rig_consume(r, 2, 10);
     assert_received(r, 2, "5-6");

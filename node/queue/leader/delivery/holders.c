@@ -643,7 +643,7 @@ static void on_settle(struct served_queue *q, const struct holder *h, const stru
 static void on_cancel(struct served_queue *q, struct holder *h, const Flotilla__QueueCancel *cancel)
 {
     stop_serving(q, h, 0);
-    owner_note_cancel(q, h, cancel->hands_over);
+    owner_on_cancel(q, h, cancel->hands_over);
     affinity_leave(q, h);
     leases_return_unsent(q, &h->id, &h->unsent);
     range_set_clear(&h->unsent);

@@ -259,7 +259,7 @@ void owner_note_disconnect(struct served_queue *q, struct holder *h)
         o->absent = NULL;
 }
 
-void owner_note_cancel(struct served_queue *q, struct holder *h, bool hands_over)
+void owner_on_cancel(struct served_queue *q, struct holder *h, bool hands_over)
 {
     owner_note_disconnect(q, h);
     set_failover(q->holders->owner, &h->candidate, false);

@@ -26,7 +26,7 @@ int owner_check_attach(const struct served_queue *q, const struct holder *h,
 
 /* These four record an event after the holder's own fields have changed. Call owner_choose afterwards. */
 void owner_note_attach(struct served_queue *q, struct holder *h, const Flotilla__QueueAttach *attach);
-void owner_note_cancel(struct served_queue *q, struct holder *h, bool hands_over);
+void owner_on_cancel(struct served_queue *q, struct holder *h, bool hands_over);
 void owner_note_disconnect(struct served_queue *q, struct holder *h);
 void owner_note_grace(struct served_queue *q, struct holder *h);
 /* Chooses a successor if the disconnected holder needs one. The holder may then be freed. */
