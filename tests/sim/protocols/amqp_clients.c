@@ -400,7 +400,9 @@ static const struct amqp_role publisher_role = {on_confirm, NULL, on_publisher_e
 
 static const struct amqp_method publisher_script[] = {EVENTS, METHOD(CONFIRM_SELECT)};
 static const struct amqp_method binder_script[] = {EVENTS, QUEUE("toggled")};
-static const struct amqp_method toggled_script[] = {QUEUE("toggled"), CONSUME(TEXT("toggled"))};
+static const struct amqp_method toggled_script[] = {
+    QUEUE("toggled"), METHOD(BASIC_QOS, .prefetch_count = PREFETCH - 1, .global = true),
+    CONSUME(TEXT("toggled"))};
 static const struct amqp_method dead_script[] = {QUEUE("work.dead"), CONSUME(TEXT("work.dead"))};
 static const struct amqp_method worker_script[] = {
     EVENTS, QUEUE("work.dead"),

@@ -87,6 +87,11 @@ struct reading {
     const struct metadata *metadata;
 };
 
+static int64_t lower_limit(int64_t a, int64_t b)
+{
+    return a == QUEUE_NO_LIMIT || (b != QUEUE_NO_LIMIT && b < a) ? b : a;
+}
+
 static void read_queue(void *data, const struct queue_meta *q)
 {
     const struct reading *r = data;
@@ -100,6 +105,12 @@ static void read_queue(void *data, const struct queue_meta *q)
         s->rate = q->settings.rate;
     if (q->settings.max_length != QUEUE_NO_LIMIT)
         s->max_length = q->settings.max_length;
+    s->ttl_ms = lower_limit(s->ttl_ms, q->settings.ttl_ms);
+    s->max_attempts = lower_limit(s->max_attempts, q->settings.max_attempts);
+    if (q->settings.key_affinity != s->key_affinity) {
+        d->has_changed_affinity = true;
+        d->rules &= ~(uint32_t)RULE_REDELIVERS_IN_ORDER;
+    }
     for (; d->partitions < queue_partition_count(r->metadata, q); d->partitions++)
         d->log_ids[d->partitions] = queue_log_id(r->metadata, q, d->partitions);
     if (q->inbox != NULL)

@@ -40,9 +40,10 @@ struct definition {
     char name[SIM_QUEUE_NAME_SIZE];
     char dead_letter_queue[SIM_QUEUE_NAME_SIZE];
     enum queue_storage storage;
-    /* The first settings that were seen, without their strings. `rate` and the length limits are changed to
-     * whichever later value allows more. */
+    /* The first settings that were seen, without their strings. `rate`, `ttl`, `max-attempts` and the length
+     * limits are changed to whichever later value allows the engine more. */
     struct queue_settings settings;
+    bool has_changed_affinity; /* Leaders learn of that at different times, so no affinity is promised. */
     uint32_t rules;
     int color; /* The color that the filter selects, or -1. */
     uint32_t partitions;

@@ -68,6 +68,8 @@ static struct worker_terms terms_of(const struct queue_model *q, const struct ho
     struct worker_terms terms = holders_model_terms(&q->log->holders, holder);
     if (q->definition->settings.key_affinity != KEY_AFFINITY_NONE)
         terms.affinity = q->definition->settings.key_affinity;
+    if (q->definition->has_changed_affinity)
+        terms.affinity = KEY_AFFINITY_NONE;
     return terms;
 }
 
@@ -204,7 +206,8 @@ static void check_turn(struct queue_model *q, int64_t offset, const struct range
         const struct copy *c = replay_copy(q, other);
         if (c->fate != MESSAGE_READY || c->turn == 0 || level_of(q, other) != lease->level)
             continue;
-        if (c->turn < turn)
+        /* A message at the back may pass a later return that stands behind a new message. */
+        if (c->turn < turn && c->turn % RANK_BACK < turn % RANK_BACK)
             replay_fail(q, offset, "is redelivered before offset %" PRId64 ", which has returned earlier",
                         other);
         count(q, "queue_redeliveries_in_turn", other < offset);
@@ -247,7 +250,7 @@ static void begin_lease(struct queue_model *q, int64_t offset, const struct rang
         check_offset_order(q, offset);
     if (replay_due_ms(q, offset) > q->log->latest_ms && !ignores_delays(q))
         replay_fail(q, offset, "is leased %" PRId64 " ms before it is due",
-                    facts->due_ms - q->log->latest_ms);
+                    replay_due_ms(q, offset) - q->log->latest_ms);
     if (c->fate == MESSAGE_DELAYED)
         replay_fail(q, offset, "is leased while it waits");
     if (d->settings.ordered_by_key)
@@ -264,7 +267,7 @@ static void begin_lease(struct queue_model *q, int64_t offset, const struct rang
     c->has_settlement = false;
     count(q, "queue_leases", true);
     count(q, "queue_leases_under_rules", d->rules != 0);
-    count(q, "queue_delays_ignored", facts->due_ms > q->log->latest_ms);
+    count(q, "queue_delays_ignored", replay_due_ms(q, offset) > q->log->latest_ms);
     count(q, "queue_leases_repeated", lease->deliveries > 1);
     count(q, "queue_leases_delayed", facts->due_ms > 0);
     count(q, "queue_leases_prioritized", lease->level > 0);
@@ -320,8 +323,7 @@ static bool may_die(struct queue_model *q, int64_t offset, enum death_reason rea
 {
     const struct message_facts *f = &replay_record(q->log, offset)->facts;
     const struct queue_settings *s = &q->definition->settings;
-    int64_t age_ms =
-        q->log->latest_ms - (replay_due_ms(q, offset) > f->timestamp_ms ? f->due_ms : f->timestamp_ms);
+    int64_t age_ms = q->log->latest_ms - max_i64(f->due_ms, f->timestamp_ms);
     const int64_t reopened_ms = replay_copy(q, offset)->reopened_ms;
     if (reopened_ms != 0)
         age_ms = min_i64(age_ms, q->log->latest_ms - reopened_ms);

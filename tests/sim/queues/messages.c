@@ -392,6 +392,7 @@ void messages_departed(struct queue_verifier *v, struct tracked_message *m, cons
                              : tally(m, DIED, source_id(v, move->source->name), 0));
     if (move->target_id != 0)
         ++*tally(m, VERSION_OWED, move->version, 0);
+    m->may_lose_bcc |= move->target_id == 0 && move->source->settings.dead_letter_routing_key != NULL;
 }
 
 static int64_t dead_letters_in(const struct queue_verifier *v, struct tracked_message *m,

@@ -44,7 +44,8 @@ struct tracked_message {
     struct tracked_message *original; /* The first message with the same message-id header. */
     bool is_stored, is_rejected;      /* The latter is set only for an error that rules out the former. */
     bool has_timed_out; /* The publisher has given up, so the message may be stored after later ones. */
-    bool has_bcc;       /* Every copy in a queue must keep HEADER_BCC. */
+    bool has_bcc;       /* Every copy in a queue must keep HEADER_BCC, */
+    bool may_lose_bcc;  /* unless a dead-letter-routing-key has replaced the keys of one. */
     bool is_delayed;
     bool has_expected_offset;
     int64_t expected_offset; /* -1 after a conflict. */

@@ -284,6 +284,9 @@ static void remove_binding(struct queue_operator *o)
 
 static void alter(struct queue_operator *o, const struct definition *d)
 {
+    static const char *const ttls[] = {"0ms", "300ms", "none"}, *const attempts[] = {"1", "4", "none"};
+    static const char *const affinities[] = {"none", "sticky", "balanced"};
+    const bool is_planned = plan_has(o->plan, d->name);
     char number[16];
     struct queue_setting change = {"paused", draw(o, 2) == 0 ? "true" : "false"};
     snprintf(number, sizeof(number), "%u", 5 + draw(o, 50));
@@ -292,6 +295,11 @@ static void alter(struct queue_operator *o, const struct definition *d)
         change = (struct queue_setting){"max-length", draw(o, 3) == 0 ? "none" : number};
     else if (d->settings.rate != QUEUE_NO_LIMIT && draw(o, 2) == 0)
         change = (struct queue_setting){"rate", number};
+    else if (is_planned && !plan_is_sink(o->plan, d->name) && draw(o, 2) == 0)
+        change = draw(o, 2) == 0 ? (struct queue_setting){"ttl", ttls[draw(o, 3)]}
+                                 : (struct queue_setting){"max-attempts", attempts[draw(o, 3)]};
+    else if (is_planned && d->storage != QUEUE_ATTACHED && draw(o, 3) == 0)
+        change = (struct queue_setting){"key-affinity", affinities[draw(o, 3)]};
     begin(o, strcmp(change.value, "true") == 0 ? "queues_paused" : "queues_altered", d->name, NULL);
     change_queue(o, "alterQueue", d->name, &change, 1);
 }

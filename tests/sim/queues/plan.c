@@ -1,4 +1,4 @@
-/* Draws the queues of a run and their settings. */
+/* Draws the queues of a run and their settings. tests/unit/sim/test_plan.c lists what it leaves out. */
 #include "tests/sim/queues/plan.h"
 #include "node/base/assert.h"
 #include <stdarg.h>
@@ -26,6 +26,18 @@ __attribute__((format(printf, 3, 4))) static void set(struct slot *s, const char
     va_end(arguments);
 }
 
+/* Sets any of the values that the table of the settings lists. */
+static void choose(const struct plan *p, struct slot *s, const char *name)
+{
+    char text[128];
+    const char *values[8];
+    unsigned count = 0;
+    queue_setting_allowed(queue_setting_find(name), text, sizeof(text));
+    for (char *rest = text, *value; count < 8 && (value = strtok_r(rest, ", ", &rest)) != NULL;)
+        values[count++] = value;
+    set(s, name, "%s", values[draw(p, count)]);
+}
+
 static void draw_storage(const struct plan *p, struct slot *s)
 {
     char topic[16];
@@ -36,8 +48,7 @@ static void draw_storage(const struct plan *p, struct slot *s)
             set(s, "dedup-window", "%ums", 200 + draw(p, 3000));
         if (one_in(p, 4))
             set(s, "delay", "%ums", 1 + draw(p, 500));
-        if (one_in(p, 3))
-            set(s, "amqp-type", "quorum");
+        choose(p, s, "amqp-type");
         return;
     }
     history_topic_name(draw(p, HISTORY_TOPICS), topic);
@@ -66,15 +77,16 @@ static void draw_delivery(const struct plan *p, struct slot *s)
     }
     if (one_in(p, 5))
         set(s, "single-active-consumer", "true");
-    if (one_in(p, 8) && may_order_keys)
-        set(s, "key-affinity", "%s", one_in(p, 2) ? "sticky" : "balanced");
+    if (one_in(p, 5) && may_order_keys)
+        choose(p, s, "key-affinity");
     if (one_in(p, 5))
         set(s, "rate", "%u", 10 + draw(p, 100));
     if (one_in(p, 4))
         set(s, "max-in-flight", "%u", 2 + draw(p, 10));
     set(s, "lease", "%ums", one_in(p, 3) ? 12000 : 100 + draw(p, 1500));
-    set(s, "backoff", "%s", one_in(p, 2) ? "linear" : "exponential");
-    set(s, "backoff-on", "%s", one_in(p, 4) ? "all" : "failed");
+    choose(p, s, "backoff");
+    if (one_in(p, 2))
+        choose(p, s, "backoff-on");
     set(s, "backoff-min", "%ums", 1 + draw(p, 100));
     set(s, "backoff-max", "%ums", 100 + draw(p, 500));
     set(s, "jitter", "%u", draw(p, 2) * 20);
@@ -82,17 +94,20 @@ static void draw_delivery(const struct plan *p, struct slot *s)
 
 static void draw_deaths(const struct plan *p, struct slot *s)
 {
-    static const char *const overflows[] = {"drop-head", "reject-publish", "reject-publish-dlx"};
-    set(s, "max-attempts", "%u", 1 + draw(p, 5));
+    if (one_in(p, 5))
+        set(s, "max-attempts", "none");
+    else
+        set(s, "max-attempts", "%u", 1 + draw(p, 5));
     if (one_in(p, 4))
         set(s, "ttl", "%ums", draw(p, 1500));
     if (one_in(p, 3)) {
         bool by_length = !one_in(p, 3);
         set(s, by_length ? "max-length" : "max-bytes", "%u",
             by_length ? 1 + draw(p, 30) : 100 + draw(p, 20000));
-        set(s, "overflow", "%s", overflows[s->kind >= SLOT_SHARED ? 0 : draw(p, 3)]);
-    } else if (one_in(p, 3)) {
-        set(s, "dead-letter-on", "failed");
+        if (s->kind < SLOT_SHARED)
+            choose(p, s, "overflow");
+    } else if (one_in(p, 2)) {
+        choose(p, s, "dead-letter-on");
     }
     if (one_in(p, 10)) {
         set(s, "breaker", "%u", 10 + draw(p, 40));
@@ -105,6 +120,10 @@ static void draw_deaths(const struct plan *p, struct slot *s)
         set(s, "dead-letter-exchange", "%s", sim_exchange_name(BY_DEAD_LETTERS));
     else if (target <= 4 && p->slots[0].kind == SLOT_OWN)
         set(s, "dead-letter-queue", "%s", p->slots[0].name);
+    if (target == 1) {
+        set(s, "dead-letter", "exchange");
+        set(s, "dead-letter-routing-key", "dead");
+    }
 }
 
 static bool has_setting(const struct slot *s, const char *name)
@@ -115,18 +134,19 @@ static bool has_setting(const struct slot *s, const char *name)
     return false;
 }
 
-/* protocols/ordering_client.c checks RULE_LIMITS_UNSETTLED. A sink must drain, so it is never paced. */
+/* A sink must drain, so it is never paced. */
 static uint32_t draw_rules(const struct plan *p, const struct slot *s)
 {
-    if (s->kind < SLOT_SHARED || (p->favored_rules == 0 && !one_in(p, 2)))
+    if (p->favored_rules == 0 && !one_in(p, 2))
         return 0;
-    uint32_t excluded = RULE_LIMITS_UNSETTLED;
+    if (s->kind < SLOT_SHARED)
+        return has_setting(s, "order") && s->kind == SLOT_OWN ? RULE_REAPPLIES_DELAY : 0;
+    uint32_t excluded = RULE_LIMITS_UNSETTLED | RULE_ENDS_WHEN_STALLED | RULE_REAPPLIES_DELAY;
     if (has_setting(s, "key-affinity"))
         excluded |= RULE_REDELIVERS_IN_ORDER;
     if (s->is_sink)
         excluded |= RULE_KEEPS_ORIGINAL_PACE;
-    uint32_t rules =
-        p->favored_rules != 0 ? p->favored_rules : draw(p, RULE_ENDS_WHEN_STALLED) & RULES_OF_QUEUES;
+    uint32_t rules = p->favored_rules != 0 ? p->favored_rules : draw(p, UINT32_MAX) & RULES_OF_QUEUES;
     if ((rules & RULE_FORGIVES_DISCONNECTS) != 0) /* Pulsar's subscriptions have both. */
         rules |= RULE_RESETS_FAILURES;
     return rules & ~excluded;
@@ -176,7 +196,10 @@ struct slot *plan_any_target(struct plan *p)
 
 bool plan_has(const struct plan *p, const char *name)
 {
-    return strcmp(p->slots[name[1] - 'a'].name, name) == 0;
+    for (unsigned i = 0; i < p->count; i++)
+        if (strcmp(p->slots[i].name, name) == 0)
+            return true;
+    return false;
 }
 
 bool plan_is_sink(const struct plan *p, const char *name)

@@ -178,7 +178,11 @@ void replay_check_start(struct log_model *log, int64_t offset)
 
 int64_t replay_due_ms(const struct queue_model *q, int64_t offset)
 {
-    return replay_record(q->log, offset)->facts.due_ms;
+    const struct message_facts *facts = &replay_record(q->log, offset)->facts;
+    const int64_t delay_ms = q->definition->settings.delay_ms;
+    if ((q->definition->rules & RULE_REAPPLIES_DELAY) == 0)
+        return facts->due_ms;
+    return delay_ms > 0 ? facts->timestamp_ms + delay_ms : 0;
 }
 
 static bool is_taken_up(const struct queue_model *q, const struct queue_state *s, int64_t offset)
@@ -349,7 +353,7 @@ static void check_headers(struct log_model *log, const struct record *record, co
     if (forged != NULL)
         VERIFIER_FAIL(log->verifier, "log %s: offset %" PRId64 " has the forged header %.*s", log->name,
                       record->offset, (int)forged->key_size, forged->key);
-    if (m != NULL && has_bcc != (m->has_bcc && log->is_private))
+    if (m != NULL && has_bcc != (m->has_bcc && log->is_private) && (has_bcc || !m->may_lose_bcc))
         VERIFIER_FAIL(log->verifier, "log %s: offset %" PRId64 " %s BCC keys", log->name, record->offset,
                       has_bcc ? "must not have" : "has lost its");
 }

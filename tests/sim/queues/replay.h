@@ -135,7 +135,7 @@ int64_t replay_end(const struct log_model *log);
 /* Returns the first offset of the oldest open transaction, or replay_end. */
 int64_t replay_stable_end(const struct log_model *log);
 const struct record_model *replay_record(const struct log_model *log, int64_t offset);
-/* Returns the record's due time, or 0. */
+/* Returns the record's due time in this queue, or 0. */
 int64_t replay_due_ms(const struct queue_model *q, int64_t offset);
 struct queue_model *replay_queue(const struct log_model *log, uint64_t queue_id); /* NULL if it is unknown. */
 /* Returns the part of the queue that has a position as clients see it, or NULL. */

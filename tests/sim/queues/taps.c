@@ -324,13 +324,21 @@ static struct log_tap *tap_of(const struct running_engine *e)
     return e != NULL && e->log->listener == &listener ? e->log->listener_data : NULL;
 }
 
+/* Gives some workers the options that the native client lacks. */
+static void add_options(const Flotilla__QueueFrame *frame)
+{
+    frame->attach->ignores_delays |= frame->attach->is_failover && frame->holder % 3 != 0;
+    if (frame->queue_id % 3 == 0)
+        frame->attach->priority = (int32_t)(frame->holder % 5 % 3) - 1;
+}
+
 static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFrame *frame,
                      const struct slice *payload)
 {
     const struct runtime_tap *h = ((struct queue_runtime *)data)->probe.data;
     const struct log_tap *t = tap_of(runtime_find_engine(h->runtime, frame->log_id));
-    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_ATTACH && frame->attach->is_failover)
-        frame->attach->ignores_delays |= frame->holder % 3 != 0;
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_ATTACH && t != NULL)
+        add_options(frame);
     if (t != NULL && is_newest_leader(t) && frame->term == t->term && frame->holder != 0) {
         holders_model_request(&t->model->holders, from, frame);
         if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SETTLE)
