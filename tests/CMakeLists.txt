@@ -145,7 +145,7 @@ drop_omitted_protocols(histories)
 foreach(name ${histories})
   target_link_libraries(unit_sim_${name} PRIVATE simulator)
 endforeach()
-foreach(name votes scenario pair planned_stop frozen_node slow_disk rollout histories) # these run complete nodes in the simulator
+foreach(name votes scenario pair planned_stop frozen_node slow_disk rollout histories scheduling) # these run complete nodes in the simulator
   target_sources(unit_sim_${name} PRIVATE unit/sim/cluster_fixture.c)
   target_link_libraries(unit_sim_${name} PRIVATE simulator)
 endforeach()

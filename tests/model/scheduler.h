@@ -17,34 +17,43 @@ enum { MODEL_NONE = -1, MODEL_UNLIMITED = INT32_MAX };
 /* ---- profiles: what the original brokers disagree on ---- */
 
 /* The ways in which a message returns from its consumer. */
-enum model_return { MODEL_RETRY = 1, MODEL_RELEASE = 2, MODEL_TIMEOUT = 4, MODEL_DISCONNECT = 8 };
-
-struct model_profile {
-    int back_after;    /* From this many deliveries on, a returned message goes to the back. */
-    unsigned failures; /* The returns that use up an attempt. */
-    bool is_preempted; /* The single active consumer yields to one with a higher priority. */
+enum model_return { MODEL_RETRY, MODEL_RELEASE, MODEL_TIMEOUT, MODEL_DISCONNECT, MODEL_RETURNS };
+enum {
+    MODEL_FRONT = MODEL_UNLIMITED,
+    MODEL_YIELDS_AFTER = 3, /* From this many deliveries on, the back is also behind the lower priorities. */
 };
 
+struct model_profile {
+    int back_after[MODEL_RETURNS];  /* From this many deliveries on, such a return goes to the back. */
+    bool is_failure[MODEL_RETURNS]; /* Such a return uses up an attempt. */
+    bool is_preempted;              /* The single active consumer yields to one with a higher priority. */
+};
+
+/* "Unlimited" queues have no limit on attempts. The reference for classic and quorum is RabbitMQ 4.2.5. */
 enum model_profile_name {
     MODEL_NATIVE,
-    MODEL_CLASSIC,          /* RabbitMQ 4.2.5, like the next two. */
-    MODEL_QUORUM,           /* With a delivery limit. */
-    MODEL_QUORUM_UNLIMITED, /* Without one. */
+    MODEL_NATIVE_UNLIMITED,
+    MODEL_CLASSIC,
+    MODEL_QUORUM,
+    MODEL_QUORUM_UNLIMITED,
     MODEL_SQS,
     MODEL_JETSTREAM,
     MODEL_PULSAR,
     MODEL_PROFILES
 };
 
+/* clang-format off */
 static const struct model_profile model_profiles[MODEL_PROFILES] = {
-    [MODEL_NATIVE] = {MODEL_UNLIMITED, MODEL_RETRY | MODEL_TIMEOUT | MODEL_DISCONNECT, true},
-    [MODEL_CLASSIC] = {MODEL_UNLIMITED, MODEL_RETRY | MODEL_TIMEOUT | MODEL_DISCONNECT, false},
-    [MODEL_QUORUM] = {MODEL_UNLIMITED, MODEL_RETRY | MODEL_TIMEOUT | MODEL_DISCONNECT, true},
-    [MODEL_QUORUM_UNLIMITED] = {1, MODEL_RETRY | MODEL_TIMEOUT | MODEL_DISCONNECT, true},
-    [MODEL_SQS] = {3, MODEL_RETRY | MODEL_TIMEOUT, true},
-    [MODEL_JETSTREAM] = {MODEL_UNLIMITED, MODEL_RETRY | MODEL_TIMEOUT, true},
-    [MODEL_PULSAR] = {MODEL_UNLIMITED, MODEL_RETRY | MODEL_TIMEOUT, true},
+    [MODEL_NATIVE]           = {{10,          10,          10,          10},          {1, 0, 1, 1}, true},
+    [MODEL_NATIVE_UNLIMITED] = {{3,           3,           3,           3},           {1, 0, 1, 1}, true},
+    [MODEL_CLASSIC]          = {{MODEL_FRONT, MODEL_FRONT, MODEL_FRONT, MODEL_FRONT}, {1, 0, 1, 1}, false},
+    [MODEL_QUORUM]           = {{MODEL_FRONT, 21,          MODEL_FRONT, MODEL_FRONT}, {1, 0, 1, 1}, true},
+    [MODEL_QUORUM_UNLIMITED] = {{1,           1,           3,           MODEL_FRONT}, {1, 0, 1, 1}, true},
+    [MODEL_SQS]              = {{3,           3,           3,           3},           {1, 0, 1, 1}, true},
+    [MODEL_JETSTREAM]        = {{MODEL_FRONT, MODEL_FRONT, MODEL_FRONT, MODEL_FRONT}, {1, 0, 1, 1}, true},
+    [MODEL_PULSAR]           = {{MODEL_FRONT, MODEL_FRONT, MODEL_FRONT, MODEL_FRONT}, {1, 0, 1, 0}, true},
 };
+/* clang-format on */
 
 /* ---- state ---- */
 
@@ -68,7 +77,8 @@ struct model_message {
     enum model_fate fate;
     int consumer, deliveries, failures;
     int64_t expiry_us;
-    int place; /* In the line. The lowest is first. */
+    int place;   /* In the line. The lowest is first. */
+    bool yields; /* It follows all that have a lower place, whatever their priorities. */
 };
 
 /* A prefetch, credit, a long poll and a pull are all the same: a budget of messages that consumers may hold.
@@ -156,7 +166,8 @@ static inline bool model_may(const struct model *q, int m, int c)
 static inline bool model_message_precedes(const struct model *q, int a, int b)
 {
     const struct model_message *x = &q->messages[a], *y = &q->messages[b];
-    return x->priority != y->priority ? x->priority > y->priority : x->place < y->place;
+    const bool is_by_place = x->priority == y->priority || (x->place > y->place ? x : y)->yields;
+    return is_by_place ? x->place < y->place : x->priority > y->priority;
 }
 
 static inline bool model_consumer_precedes(const struct model *q, int a, int b)
@@ -232,16 +243,19 @@ static inline void model_settle(struct model *q, int m, enum model_fate fate)
     q->messages[m].fate = fate;
 }
 
-/* A returned message keeps its place, which is at the front, unless the profile sends it to the back. */
+/* A returned message keeps its place, which is at the front, unless the profile sends it to the back. The
+ * later messages of an ordered key wait for it there. */
 static inline void model_return(struct model *q, int m, enum model_return how, int64_t backoff_us)
 {
     const struct model_settings *s = &q->settings;
     struct model_message *message = &q->messages[m];
-    message->failures += (s->profile.failures & how) != 0;
+    message->failures += s->profile.is_failure[how];
     model_settle(q, m, message->failures >= s->max_attempts ? MODEL_DEAD : MODEL_WAITING);
     message->due_us = q->now_us + backoff_us;
-    if (message->deliveries >= s->profile.back_after && !model_keeps_order(q, m))
+    if (message->deliveries >= s->profile.back_after[how]) {
         message->place = ++q->sequence;
+        message->yields = message->deliveries >= MODEL_YIELDS_AFTER;
+    }
 }
 
 /* The single active consumer is the earliest of those with the highest priority. */

@@ -109,6 +109,18 @@ void run_note(const struct run *r, const char *event)
         fprintf(stderr, "[%7" PRIu64 " ms] %s\n", run_now_ms(r), event);
 }
 
+static void try_scheduler(struct run *r)
+{
+    enum trial_focus focus;
+    if (!run_has_trial(r, &focus))
+        return;
+    run_note(r, "try the scheduler");
+    nemesis_calm(&r->nemesis);
+    struct trial *t = trial_create(&r->cluster, &r->history, focus, r->options->verbose);
+    while (trial_step(t) && run_step(r))
+        continue;
+}
+
 static void lose_majority(struct run *r)
 {
     queue_workload_stop_checks(r->queues);
@@ -138,6 +150,7 @@ void run_seed(const struct run_options *options, struct run_result *result)
                                                      remote_convert_compacted,
                                                      backup_check_archive,
                                                      backup_check_repair,
+                                                     try_scheduler,
                                                      run_audit_events,
                                                      lose_majority,
                                                      NULL};

@@ -84,6 +84,11 @@ struct sabotage_test {
  * other failure says nothing about that checker. */
 static const char *const expected_violations[SABOTAGES] = {
     [SABOTAGE_LIMIT_RETRIED] = "has not answered",
+    [SABOTAGE_WAITER_NOT_OFFERED] = "work conservation:",
+    [SABOTAGE_TURN_NOT_ENDED] = "fairness:",
+    [SABOTAGE_OFFER_PRIORITY_IGNORED] = "message priority:",
+    [SABOTAGE_RATE_PER_PARTITION] = "rate:",
+    [SABOTAGE_POISON_STAYS_FIRST] = "progress beside",
     [SABOTAGE_CUT_STAGGERED] = "was never sent",
     [SABOTAGE_OWNED_BY_TERM] = "into the archive of the",
     [SABOTAGE_CLAIM_IGNORED] = "an archive that is claimed",
@@ -309,6 +314,11 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_HOLDER_MISNAMED, F(KILL_CLIENT), CALM, NO_SCENARIO, LONG_MS / 2},
         {SABOTAGE_QUEUE_SEARCH_SKIPS, F(KILL_CLIENT), CALM, NO_SCENARIO, LONG_MS / 2},
         {SABOTAGE_TAIL_SKIPS, F(KILL_CLIENT), CALM, NO_SCENARIO, LONG_MS / 2},
+        {SABOTAGE_WAITER_NOT_OFFERED, F(KILL_CLIENT), CALM, NO_SCENARIO, SHORT_MS},
+        {SABOTAGE_TURN_NOT_ENDED, F(KILL_CLIENT), CALM, NO_SCENARIO, SHORT_MS},
+        {SABOTAGE_OFFER_PRIORITY_IGNORED, F(KILL_CLIENT), CALM, NO_SCENARIO, SHORT_MS},
+        {SABOTAGE_RATE_PER_PARTITION, F(KILL_CLIENT), CALM, NO_SCENARIO, SHORT_MS},
+        {SABOTAGE_POISON_STAYS_FIRST, F(KILL_CLIENT), CALM, NO_SCENARIO, SHORT_MS},
         {SABOTAGE_LAGGARD_COUNTED, F(READ_ERROR), CALM, NO_SCENARIO, LONG_MS},
         {SABOTAGE_AMQP1_ACCEPTED_EARLY, F(KILL) | cuts, 0, NO_SCENARIO, 0},
         {SABOTAGE_STREAM_SKIPS, F(KILL), CALM, NO_SCENARIO, 0},

@@ -203,6 +203,12 @@ void nemesis_heal(struct nemesis *n)
     n->draining = 0;
 }
 
+void nemesis_calm(struct nemesis *n)
+{
+    n->profile = &profiles[0];
+    nemesis_heal_environment(n);
+}
+
 /* A quarter of the runs enable all allowed faults. The others enable a random subset, so each enabled fault
  * occurs more often. */
 void nemesis_init(struct nemesis *n, struct sim_cluster *cluster, struct workload *workload, uint64_t allowed,

@@ -178,6 +178,8 @@ void nemesis_heal(struct nemesis *n);
 bool nemesis_all_nodes_up(const struct nemesis *n);
 /* Heals all links and disks, ends clock drift and thaws frozen nodes. Nodes that are down stay down. */
 void nemesis_heal_environment(struct nemesis *n);
+/* Also ends the latencies of the profile. */
+void nemesis_calm(struct nemesis *n);
 /* Returns true if no running node has a voter that is corrupt or wiped and not repaired yet. */
 bool nemesis_all_replicas_intact(struct sim_cluster *cluster);
 

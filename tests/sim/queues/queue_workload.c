@@ -164,12 +164,14 @@ static void release_queue(void *data, const struct queue_meta *meta)
 {
     struct queue_workload *q = data;
     struct workers *workers = any_workers(q);
+    if (catalog_ignores(meta->name))
+        return;
     /* Wrong clocks put records days apart, and a rule cannot be removed. */
     if ((meta->management.rules & RULE_KEEPS_ORIGINAL_PACE) != 0)
         operator_delete(&q->operator, meta->name);
     if (meta->settings.paused != QUEUE_RUNNING || meta->settings.rate != QUEUE_NO_LIMIT)
         operator_release(&q->operator, meta->name);
-    if (workers == NULL || catalog_ignores(meta->name) || has_worker(q, meta->name))
+    if (workers == NULL || has_worker(q, meta->name))
         return;
     struct worker_terms terms = draw_terms(q, meta->id, meta->name);
     if (terms.color < 0 || meta->settings.single_active_consumer) {

@@ -128,7 +128,8 @@ bool run_has_queues(const struct run_options *o)
                is_between(o->sabotage, SABOTAGE_EDIT_CONFLICT_HIDDEN, SABOTAGE_TAIL_SKIPS) ||
                is_between(o->sabotage, SABOTAGE_HIGH_PRIORITIES_EQUAL, SABOTAGE_EDIT_IGNORED) ||
                o->sabotage == SABOTAGE_REOPENED_WITHOUT_KEY ||
-               is_between(o->sabotage, SABOTAGE_CONSUMER_SELECTOR_IGNORED, SABOTAGE_KEY_AFFINITY_IGNORED);
+               o->sabotage == SABOTAGE_CONSUMER_SELECTOR_IGNORED ||
+               o->sabotage == SABOTAGE_KEY_AFFINITY_IGNORED;
     return o->seed / 4 % 2 == 0 && takes_part(o, QUEUES);
 }
 
@@ -253,6 +254,22 @@ bool run_has_events(const struct run *r)
         return o->sabotage == SABOTAGE_EVENTS_UNREAD;
     return !o->judges_pauses && !o->has_tiny_limits && !run_is_short(o) && !run_has_membership(o) &&
            r->cluster.count >= 3 && r->scenario != SCENARIO_LOST_MAJORITY;
+}
+
+/* Returns true if the run ends with a trial of the scheduler. Those without a backup do, unless a limit or a
+ * quota could delay their clients. */
+bool run_has_trial(const struct run *r, enum trial_focus *focus)
+{
+    static const enum trial_focus exposing[] = {FOCUS_LIMITS, FOCUS_TURNS, FOCUS_BACKLOG, FOCUS_RATE,
+                                                FOCUS_POISON};
+    const struct run_options *o = r->options;
+    const bool is_own = is_between(o->sabotage, SABOTAGE_WAITER_NOT_OFFERED, SABOTAGE_POISON_STAYS_FIRST);
+    *focus = is_own ? exposing[o->sabotage - SABOTAGE_WAITER_NOT_OFFERED]
+                    : (enum trial_focus)(o->seed % 97 % FOCUSES);
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+        return is_own;
+    return !run_has_backup(o) && !o->judges_pauses && !o->has_tiny_limits && !run_is_secure(o) &&
+           !run_changes_access(o) && r->scenario != SCENARIO_LOST_MAJORITY;
 }
 
 /* Returns true if access control is enforced. By default, it is in 8 of 21 runs without a deliberate bug. */

@@ -4,6 +4,7 @@
 #define SIM_RUN_CHOICES_H
 
 #include "tests/sim/run_internal.h"
+#include "tests/sim/scheduling/trial.h"
 
 /* Sets the options that follow from --pauses or from a disaster. Call it before the other functions. */
 void run_complete_options(struct run_options *o);
@@ -31,6 +32,7 @@ bool run_has_protocols(const struct run_options *o);
 bool run_changes_access(const struct run_options *o);
 bool run_has_relay(const struct run_options *o);
 bool run_has_events(const struct run *r);
+bool run_has_trial(const struct run *r, enum trial_focus *focus);
 unsigned run_member_count(const struct run_options *o);
 unsigned run_small_limits(const struct run_options *o);
 void run_choose_cores(const struct run_options *o, struct sim_cluster_options *cluster);

@@ -104,6 +104,20 @@ static void test_returned_message_goes_where_its_profile_says(void **state)
     assert_int_equal(count_poisoned(MODEL_SQS, 1, 9), 9);
 }
 
+static void test_failing_message_yields_to_lower_priorities(void **state)
+{
+    (void)state;
+    start(MODEL_QUORUM_UNLIMITED);
+    join(0, 1);
+    publish(1, (struct model_message){.priority = 1});
+    publish(1, (struct model_message){0});
+    for (int i = 0; i < MODEL_YIELDS_AFTER; i++) {
+        assert_string_equal(run(), "0a");
+        model_return(&q, 0, MODEL_RETRY, 0);
+    }
+    assert_string_equal(run(), "1a");
+}
+
 static void test_single_consumer_is_preempted_only_in_a_quorum_queue(void **state)
 {
     (void)state;
@@ -141,6 +155,7 @@ int main(void)
         cmocka_unit_test(test_priority_and_rate_span_partitions),
         cmocka_unit_test(test_limits_spare_what_a_consumer_takes),
         cmocka_unit_test(test_returned_message_goes_where_its_profile_says),
+        cmocka_unit_test(test_failing_message_yields_to_lower_priorities),
         cmocka_unit_test(test_single_consumer_is_preempted_only_in_a_quorum_queue),
         cmocka_unit_test(test_sticky_key_moves_when_its_consumer_leaves),
     };
