@@ -78,7 +78,7 @@ struct model_message {
     int consumer, deliveries, failures;
     int64_t expiry_us;
     int place;   /* In the line. The lowest is first. */
-    bool yields; /* It follows all that have a lower place, whatever their priorities. */
+    bool yields; /* It may follow all that have a lower place, whatever their priorities. */
 };
 
 /* A prefetch, credit, a long poll and a pull are all the same: a budget of messages that consumers may hold.
@@ -163,10 +163,20 @@ static inline bool model_may(const struct model *q, int m, int c)
 
 /* ---- what is delivered next ---- */
 
+/* A message that keeps failing must not hold up the lower priorities, nor make its own wait for them. */
+static inline bool model_yields(const struct model *q, int m)
+{
+    const struct model_message *x = &q->messages[m];
+    for (int i = 0; i < q->message_count && x->yields; i++)
+        if (model_is_ready(q, i) && q->messages[i].priority == x->priority && q->messages[i].place > x->place)
+            return false;
+    return x->yields;
+}
+
 static inline bool model_message_precedes(const struct model *q, int a, int b)
 {
     const struct model_message *x = &q->messages[a], *y = &q->messages[b];
-    const bool is_by_place = x->priority == y->priority || (x->place > y->place ? x : y)->yields;
+    const bool is_by_place = x->priority == y->priority || model_yields(q, x->place > y->place ? a : b);
     return is_by_place ? x->place < y->place : x->priority > y->priority;
 }
 

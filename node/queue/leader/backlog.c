@@ -580,10 +580,15 @@ static bool find_by_priority(struct served_queue *q, enum purpose purpose, struc
         return !q->is_waiting && find_by_offset(q, run) && may_take(q, purpose, run);
     struct range held = {0};
     enum rank_verdict verdict = RANK_UNDECIDED;
-    BACKLOG_FOR_EACH_LEVEL (level, q)
-        if (q->is_waiting || (find_in_level(q, level, purpose, run) &&
-                              (verdict = ranks_judge(q, &run->range, &held)) != RANK_UNDECIDED))
+    BACKLOG_FOR_EACH_LEVEL (level, q) {
+        if (q->is_waiting)
             break;
+        /* A message does not yield its priority while newer ones of its level wait behind it. */
+        if (find_in_level(q, level, purpose, run) &&
+            ((verdict = ranks_judge(q, &run->range, &held)) != RANK_UNDECIDED ||
+             (capacity_for(q, purpose) > 0 && move_cursor(q, level, &run->record))))
+            break;
+    }
     return (verdict == RANK_HEAD_WINS ||
             (held.deliveries > 0 && !q->is_waiting && find_in_level(q, held.level, purpose, run))) &&
            may_take(q, purpose, run);

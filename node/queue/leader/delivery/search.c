@@ -697,11 +697,14 @@ static const struct range *first_at_back(const struct quest *u, const struct lan
     return r;
 }
 
-static bool find_in_level(struct quest *u, unsigned level)
+/* Sets `has_new` if the level has a message that was never delivered, possibly behind the one that it finds.
+ */
+static bool find_in_level(struct quest *u, unsigned level, bool *has_new)
 {
     struct served_queue *q = u->q;
     for (u->level = level;;) {
         const bool is_found = find_in_lane(u) == FOUND;
+        *has_new = is_found && u->run->range.deliveries == 0;
         const struct range *back = first_at_back(u, u->s->lanes[level]);
         if (back == NULL || q->is_waiting || (is_found && !ranks_precedes(q, back, &u->run->range)))
             return is_found;
@@ -726,10 +729,15 @@ static struct holder *find_behind_head(struct quest *u)
     q->searches->has_moved_cursors = true;
     struct range held = {0};
     enum rank_verdict verdict = RANK_UNDECIDED;
-    for (unsigned level = q->state->levels; level-- > 0 && !q->is_waiting && verdict == RANK_UNDECIDED;)
-        if (find_in_level(u, level))
+    bool has_new = false; /* As in backlog.c, a message does not yield its priority ahead of new ones. */
+    for (unsigned level = q->state->levels;
+         level-- > 0 && !q->is_waiting && verdict == RANK_UNDECIDED && !has_new;)
+        if (find_in_level(u, level, &has_new))
             verdict = ranks_judge(q, &u->run->range, &held);
-    if (verdict == RANK_HEAD_WINS || (held.deliveries > 0 && !q->is_waiting && find_in_level(u, held.level)))
+        else
+            has_new = false;
+    if (verdict == RANK_HEAD_WINS ||
+        (held.deliveries > 0 && !q->is_waiting && find_in_level(u, held.level, &has_new)))
         return u->target;
     s->is_exhausted = true;
     if (s->full != NULL && s->full->offered.runs < offered_runs_limit(q))

@@ -220,6 +220,27 @@ static void test_poison_lets_the_rest_pass_in_every_shape_and_way(void **state)
     }
 }
 
+static void test_poison_that_yields_keeps_no_urgent_message_behind_lower_ones(void **state)
+{
+    (void)state;
+    for (int selects = 0; selects < 2; selects++) {
+        const struct shape s = {.selector = selects ? "color = 'red'" : NULL};
+        struct rig *r = rig_start("max-attempts=none;backoff-on=none;priorities=2");
+        rig_publish(r, 1, MESSAGE(.color = "red", .priority = "1"));
+        rig_publish(r, 5, MESSAGE(.color = "red", .priority = "0"));
+        join(r, &s);
+        for (int i = 0; i < DELIVERIES_TO_YIELD_PRIORITY; i++)
+            settle(r, &s, receive(r, &s), OUTCOME_RETRY, -1);
+        rig_publish(r, 1, MESSAGE(.color = "red", .priority = "1"));
+        for (int i = 0; i < 3; i++) {
+            const struct rig_delivery d = receive(r, &s);
+            assert_int_equal(d.offset, ((int[]){0, 6, 1})[i]);
+            settle(r, &s, d, i == 0 ? OUTCOME_RETRY : OUTCOME_DONE, -1);
+        }
+        rig_stop(r);
+    }
+}
+
 static void test_message_that_a_node_gives_back_stays_at_the_front(void **state)
 {
     (void)state;
@@ -271,6 +292,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_each_profile_sends_a_message_back_after_its_failures),
         cmocka_unit_test(test_poison_lets_the_rest_pass_in_every_shape_and_way),
+        cmocka_unit_test(test_poison_that_yields_keeps_no_urgent_message_behind_lower_ones),
         cmocka_unit_test(test_message_that_a_node_gives_back_stays_at_the_front),
         cmocka_unit_test(test_poisons_beyond_the_window_of_the_timer_let_a_delayed_message_pass),
         cmocka_unit_test(test_higher_priority_replaces_the_active_consumer_except_in_a_classic_queue),
