@@ -335,10 +335,22 @@ static uint64_t count_leasable(struct served_queue *q)
     return count + min_u64(backlog, pending_allowance(q, &(struct run){0}));
 }
 
-/* Returns the number of messages from `run` on that are set aside for nobody. `h` is NULL for a receive. */
-static uint64_t count_spare(struct served_queue *q, struct deal *d, const struct holder *h,
+/* Keys and selectors can leave a single one of a few messages to lease, which the fastest router would claim.
+ * So their offers follow each other. That would make a length limit drop them, and mislead a client that
+ * does not wait. */
+static bool awaits_other_offer(const struct served_queue *q, const struct line_waiter *w, uint64_t count)
+{
+    const bool is_inexact =
+        q->settings.ordered_by_key || q->holders->affinity != KEY_AFFINITY_NONE || !searches_are_alike(q);
+    return is_inexact && q->line->set_aside > 0 && count < RUN_MIN && !limits_are_set(q) &&
+           (!sm_is(&w->state, WAITER_CLAIMING) || (w->is_holder ? w->room > 0 : takes_may_wait(w)));
+}
+
+/* Returns the number of messages from `run` on that are set aside for nobody. */
+static uint64_t count_spare(struct served_queue *q, struct deal *d, const struct line_waiter *w,
                             const struct run *run)
 {
+    const struct holder *h = w->is_holder ? holder_of_waiter(w) : NULL;
     const uint64_t leased = q->state->totals[TOTAL_LEASED];
     if (d->counted == 0) {
         d->counted = max_u64(count_leasable(q), 1);
@@ -347,7 +359,7 @@ static uint64_t count_spare(struct served_queue *q, struct deal *d, const struct
     uint64_t count = min_u64(d->counted - min_u64(d->counted - 1, leased - d->counted_at), allowance(q));
     if (h != NULL && !search_is_at_head(h->search)) /* The earlier messages do not match its selector. */
         count = min_u64(count, (uint64_t)max_i64(served_queue_end(q) - run->range.first, 1));
-    return count - min_u64(count, q->line->set_aside);
+    return awaits_other_offer(q, w, count) ? 0 : count - min_u64(count, q->line->set_aside);
 }
 
 /* A take has only one turn, in which it gets an even part of the messages. */
@@ -478,7 +490,7 @@ static enum turn_outcome deal_to_holder(struct served_queue *q, struct deal *d, 
         return TURN_PASSED;
     h = prefer_idle(q, h, &run);
     struct line_waiter *w = &h->waiter;
-    const uint64_t spare = w->has_credit && q->line->set_aside == 0 ? UINT64_MAX : count_spare(q, d, h, &run);
+    const uint64_t spare = w->has_credit && q->line->set_aside == 0 ? UINT64_MAX : count_spare(q, d, w, &run);
     if (spare == 0)
         return searches_are_alike(q) ? TURN_LAST : TURN_PASSED;
     if (w != d->served)
@@ -499,7 +511,7 @@ static enum turn_outcome deal_to_receive(struct served_queue *q, struct deal *d,
         return without_message(q);
     const bool is_alone =
         w->has_credit && q->line->set_aside == w->set_aside && line_count_peers(q, w->priority) == 1;
-    const uint64_t spare = is_alone ? UINT32_MAX : count_spare(q, d, NULL, &run);
+    const uint64_t spare = is_alone ? UINT32_MAX : count_spare(q, d, w, &run);
     if (spare + (w->has_credit ? w->set_aside : 0) == 0)
         return searches_are_alike(q) ? TURN_LAST : TURN_PASSED;
     end_partial_turn(q, d);
@@ -572,7 +584,7 @@ static unsigned find_next_rank(struct served_queue *q, struct deal *d, struct li
     unsigned rank = 0;
     if (h != NULL ? find_for(q, h, false, &run) != NULL
                   : dispatch_find(q, NULL, takes_is_visibility(w), &run))
-        rank = q->line->set_aside == w->set_aside || count_spare(q, d, h, &run) > 0 ? rank_of(q, &run) : 0;
+        rank = q->line->set_aside == w->set_aside || count_spare(q, d, w, &run) > 0 ? rank_of(q, &run) : 0;
     else if (q->is_waiting && !served_queue_may_await_bucket(q))
         rank = q->state->levels;
     q->is_waiting = was_waiting;

@@ -291,6 +291,11 @@ static bool look_ahead(struct served_queue *q, struct take *t, struct run *run)
     return !q->is_waiting && dispatch_find(q, NULL, t->terms.is_visibility, run);
 }
 
+bool takes_may_wait(const struct line_waiter *w)
+{
+    return take_of_waiter(w)->wait != FLOTILLA__QUEUE_TAKE__WAIT__NEVER;
+}
+
 bool takes_is_visibility(const struct line_waiter *w)
 {
     return take_of_waiter(w)->terms.is_visibility;

@@ -14,6 +14,7 @@ bool takes_serve_retries(struct served_queue *q);
 /* The waiter of these three is that of a receive. The last two need a pending take, and return false if the
  * takes must wait for a later pass. */
 bool takes_is_visibility(const struct line_waiter *w);
+bool takes_may_wait(const struct line_waiter *w); /* It stays in line if it gets nothing. */
 bool takes_may_serve(struct served_queue *q, const struct line_waiter *w);
 /* Responds with up to `limit` messages from `run` on. The later messages of a key do not count. */
 bool takes_serve(struct served_queue *q, struct line_waiter *w, struct run *run, uint64_t limit);

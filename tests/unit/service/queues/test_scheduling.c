@@ -178,6 +178,23 @@ static void test_worker_takes_turns_with_other_transports(void **state)
     assert_each_has(4, 4);
 }
 
+/* Only the first message of each burst may be leased. */
+static void test_workers_take_bursts_of_one_key_in_turn(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "order=key");
+    for (unsigned i = 0; i < WORKERS; i++)
+        start(i, transport, ROOM, 0);
+    for (unsigned char key = 1; key <= 3 * WORKERS; key++) {
+        for (unsigned i = 0; i < WORKERS; i++)
+            test_publish_one(
+                p, (struct publication){.routing_key = "q", .record = {.key = &key, .key_size = 1}});
+        test_publisher_confirm(p);
+        router_fixture_run(&f, 50);
+    }
+    assert_each_has(3, 3);
+}
+
 static void test_partitions_do_not_all_serve_the_same_worker(void **state)
 {
     (void)state;
@@ -357,6 +374,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_workers_take_single_messages_and_bursts_in_turn),
         TEST(test_worker_takes_turns_with_other_transports),
+        TEST(test_workers_take_bursts_of_one_key_in_turn),
         TEST(test_partitions_do_not_all_serve_the_same_worker),
         TEST(test_rate_is_shared_in_turn),
         TEST(test_consumer_priority_holds_also_after_an_election),
