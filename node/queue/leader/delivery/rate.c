@@ -278,7 +278,7 @@ static void update_loan(struct served_queue *q)
         sm_move(m, CHECKING);
         leader_wake_in(q->leader, 0);
     } else if (sm_is(m, CHECKING)) {
-        if (r->is_pending)
+        if (r->is_pending || q->is_dispatching) /* An unfinished pass has not shown that nobody wants it. */
             r->loan.tokens = r->loan.granted;
         else
             send_to_lender(q, FLOTILLA__TOKEN_ACTION__TOKENS_RETURN, r->loan.granted);
