@@ -17,6 +17,7 @@ void judge_begin_round(struct judge *j)
 {
     const struct model *q = &j->model;
     j->idle_us = 0;
+    j->known_consumers = q->consumer_count;
     j->is_disturbed = false;
     j->served.consumers = j->served.partitions = 0;
     for (int m = 0; m < MODEL_MESSAGES; m++) {
@@ -109,12 +110,14 @@ void judge_delivery(struct judge *j, int m, int c)
 
 /* ---- the end of a round ---- */
 
-/* Each partition has its own turns, so a consumer may get one from each before the next consumer does. */
+/* Each partition has its own turns, so a consumer may get one from each before the next consumer does. A new
+ * consumer takes a different place in each, from another one. */
 static void check_consumer(struct judge *j, int c)
 {
     const struct model *q = &j->model;
     int *passed = j->consumers[c].passed;
-    if (j->is_disturbed || !j->consumers[c].has_waited || !model_has_room(q, c) ||
+    const bool has_joined = j->partitions > 1 && q->consumer_count > j->known_consumers;
+    if (j->is_disturbed || has_joined || !j->consumers[c].has_waited || !model_has_room(q, c) ||
         (j->served.consumers >> c & 1) != 0) {
         memset(passed, 0, sizeof(j->consumers[c].passed));
         return;

@@ -20,8 +20,9 @@ struct judge {
     struct model model; /* The owner reports the clients' actions to it. */
 
     /* The rest is private. */
-    int64_t idle_us;   /* For how long this round had a delivery that the model allows. */
-    bool is_disturbed; /* A leader has changed in this round. */
+    int known_consumers; /* Their number before this round. */
+    int64_t idle_us;     /* For how long this round had a delivery that the model allows. */
+    bool is_disturbed;   /* A leader has changed in this round. */
     bool was_disturbed;
     int64_t disturbed_us; /* The time of the last change. */
     struct {
