@@ -495,13 +495,13 @@ static bool accepts(const struct quest *u, const struct holder *target)
 }
 
 /* A consumer of batches takes a later message for the end of a batch, so another holder's search must not
- * pass it one before those that are parked for it. */
+ * pass it one before those that are parked for it. Nor may it pass a message at the back. */
 static bool overtakes_parked(const struct quest *u, const struct lane *lane, int64_t offset)
 {
-    if (u->target == u->holder || !served_queue_has(u->q, RULE_KEEPS_BATCHES))
+    if (u->target == u->holder || !(u->is_turn || served_queue_has(u->q, RULE_KEEPS_BATCHES)))
         return false;
     const struct range *parked = parked_for(lane, u->target, 0);
-    return parked != NULL && parked->first < offset;
+    return parked != NULL && (u->is_turn || parked->first < offset);
 }
 
 /* Order by key can lease only the open messages. Other queues leave capacity for the matches. */

@@ -241,6 +241,24 @@ static void test_poison_that_yields_keeps_no_urgent_message_behind_lower_ones(vo
     }
 }
 
+/* The search of consumer 2 has parked offset 2 for consumer 1, and then comes to the poison. */
+static void test_poison_does_not_pass_the_parked_messages_of_its_consumer(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("max-attempts=none;backoff-on=none;amqp-type=quorum;key-affinity=sticky");
+    rig_publish(r, 1, MESSAGE(.key = "poison"));
+    rig_publish(r, 2, MESSAGE(.key = "good"));
+    rig_attach(r, 2, ATTACH(.is_consumer = true));
+    rig_consume(r, 1, 2);
+    assert_received(r, 1, "0-1");
+    rig_credit(r, 2, 1);
+    rig_run(r, 5);
+    rig_settle(r, 1, OUTCOME_RETRY, 0, 1, 1);
+    rig_credit(r, 1, 1);
+    assert_received(r, 1, "2");
+    rig_stop(r);
+}
+
 static void test_message_that_a_node_gives_back_stays_at_the_front(void **state)
 {
     (void)state;
@@ -293,6 +311,7 @@ int main(void)
         cmocka_unit_test(test_each_profile_sends_a_message_back_after_its_failures),
         cmocka_unit_test(test_poison_lets_the_rest_pass_in_every_shape_and_way),
         cmocka_unit_test(test_poison_that_yields_keeps_no_urgent_message_behind_lower_ones),
+        cmocka_unit_test(test_poison_does_not_pass_the_parked_messages_of_its_consumer),
         cmocka_unit_test(test_message_that_a_node_gives_back_stays_at_the_front),
         cmocka_unit_test(test_poisons_beyond_the_window_of_the_timer_let_a_delayed_message_pass),
         cmocka_unit_test(test_higher_priority_replaces_the_active_consumer_except_in_a_classic_queue),
