@@ -49,7 +49,7 @@ struct rate {
     } bucket;
     struct {
         struct state_machine machine;
-        uint64_t tokens, granted, lapses_ns;
+        uint64_t tokens, granted, lapses_ns, returned_ns;
         unsigned level; /* Of the last request. */
         uint64_t asked_ns;
         uint64_t silent_since_ns; /* The time of the oldest request without a response, or UINT64_MAX. */
@@ -278,10 +278,14 @@ static void update_loan(struct served_queue *q)
         sm_move(m, CHECKING);
         leader_wake_in(q->leader, 0);
     } else if (sm_is(m, CHECKING)) {
-        if (r->is_pending || q->is_dispatching) /* An unfinished pass has not shown that nobody wants it. */
+        /* A pass or a search that is cut short does not reach the message. A log that has just returned a
+         * grant and asked again therefore keeps this one, or it would do so in a loop. */
+        if (r->is_pending || !has_passed(q, r->loan.returned_ns, BURST_MS)) {
             r->loan.tokens = r->loan.granted;
-        else
+        } else {
             send_to_lender(q, FLOTILLA__TOKEN_ACTION__TOKENS_RETURN, r->loan.granted);
+            r->loan.returned_ns = now_ns(q);
+        }
         r->loan.granted = 0;
         sm_move(m, IDLE);
     }
