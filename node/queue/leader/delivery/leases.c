@@ -82,6 +82,9 @@ static void put_back_unsent(struct served_queue *q, struct range range)
         if (served_queue_has(q, RULE_REDELIVERS_IN_ORDER))
             range.time_ms = RANK_UNSENT;
         range.sequence_base = 0;
+        if (range.holder.node_id ==
+            0) /* Its receive was gone, so a lifetime of 0 lets it try another waiter. */
+            q->fresh_end = min_i64(q->fresh_end, range.first);
     }
     served_queue_count_deliveries(q, TOTAL_UNSENT, range_count(&range));
     if (env_sabotaged(q->leader->log->env, SABOTAGE_KEY_FREED_ON_RETRY))

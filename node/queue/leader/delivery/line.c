@@ -4,9 +4,11 @@
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     OFFER_MS = 200,
+    VACANT_TURNS_MAX = 4096,
     REST_MS = 100,
     SUSPENSION_MS = 1000,
     GRACE_MS = 1000, /* Exceeds the back-off of the routers that look for a leader. */
@@ -147,6 +149,22 @@ void waiter_join(struct served_queue *q, struct line_waiter *w, bool is_holder)
     *w = (struct line_waiter){.is_holder = is_holder, .turn = ++q->line->last_turn};
     list_init(&w->node);
     sm_init(&w->state, &waiter_type);
+}
+
+bool waiter_inherit_turn(struct served_queue *q, struct line_waiter *w)
+{
+    struct bytes *turns = &q->line->vacant_turns;
+    if (turns->size == 0)
+        return false;
+    turns->size -= sizeof w->turn;
+    memcpy(&w->turn, turns->data + turns->size, sizeof w->turn);
+    return true;
+}
+
+void waiter_leave_turn(struct served_queue *q, const struct line_waiter *w)
+{
+    if (q->line->vacant_turns.size < VACANT_TURNS_MAX * sizeof w->turn)
+        bytes_append(&q->line->vacant_turns, &w->turn, sizeof w->turn);
 }
 
 void waiter_reset(struct served_queue *q, struct line_waiter *w, int32_t priority)
@@ -327,5 +345,6 @@ void line_destroy(struct line *line)
 {
     ASSERT(line->ready.count == 0 && line->set_aside == 0);
     sorted_set_clear(&line->ready, NULL);
+    bytes_close(&line->vacant_turns);
     free(line);
 }

@@ -44,6 +44,7 @@ struct line {
 
     struct list offered, resting; /* This field and the following ones are private. */
     uint64_t last_turn;
+    struct bytes vacant_turns; /* Of uint64_t, the latest last. */
     uint64_t grace_until_ns;
 };
 
@@ -68,6 +69,11 @@ void line_send_offers(struct served_queue *q);
 
 /* The waiter starts at the end of the line, without credit or room. */
 void waiter_join(struct served_queue *q, struct line_waiter *w, bool is_holder);
+/* A long poll ends with each response, but its worker polls again. So it leaves its turn behind, and the next
+ * one inherits the latest such turn. That needs no identity, and works at any node. The waiter must not be
+ * ready. Returns false if there was none. */
+bool waiter_inherit_turn(struct served_queue *q, struct line_waiter *w);
+void waiter_leave_turn(struct served_queue *q, const struct line_waiter *w);
 /* Takes the waiter out of the line, and sets its priority. It keeps its turn, and may then be freed. */
 void waiter_reset(struct served_queue *q, struct line_waiter *w, int32_t priority);
 bool waiter_is_ready(const struct served_queue *q, const struct line_waiter *w);

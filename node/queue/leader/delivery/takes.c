@@ -24,6 +24,7 @@ enum {
 /* A receive, and its latest take. */
 struct take {
     struct line_waiter waiter;
+    bool is_long_poll; /* Its first take could wait. */
     Flotilla__QueueTake__Wait wait;
     struct list node; /* In the queue's `takes` while the take is pending. */
     struct recipient from;
@@ -73,23 +74,37 @@ static void destroy_receive(struct served_queue *q, struct take *t)
 {
     end_take(q, t);
     waiter_reset(q, &t->waiter, 0);
+    if (t->is_long_poll)
+        waiter_leave_turn(q, &t->waiter);
     free(sorted_set_remove(&q->receives, &t->from, compare_receive));
 }
 
-/* Returns the receive with the fields of its take zeroed. */
-static struct take *begin_take(struct served_queue *q, const struct recipient *from)
+/* Returns the receive, whose take has only the fields of the line so far. */
+static struct take *begin_take(struct served_queue *q, const struct recipient *from,
+                               const Flotilla__QueueTake *request)
 {
+    const Flotilla__QueueTake__Wait wait =
+        from->holder != 0 ? request->wait : FLOTILLA__QUEUE_TAKE__WAIT__NEVER;
     struct take *t = sorted_set_find(&q->receives, from, compare_receive);
+    bool is_new_worker = false;
     if (t == NULL) {
         t = memory_zalloc(sizeof(*t));
         waiter_join(q, &t->waiter, false);
         t->waiter.to = *from;
         t->waiter.to.request_id = 0;
+        t->is_long_poll = wait != FLOTILLA__QUEUE_TAKE__WAIT__NEVER;
+        is_new_worker = t->is_long_poll && !waiter_inherit_turn(q, &t->waiter);
         sorted_set_insert(&q->receives, from, compare_receive, t);
     }
-    *t = (struct take){t->waiter, .from = *from};
+    *t = (struct take){t->waiter, t->is_long_poll, wait, .from = *from};
     list_push(&q->takes, &t->node);
     q->take_count++;
+    waiter_begin_claim(q, &t->waiter, request->messages);
+    waiter_update(q, &t->waiter, true, true);
+    if (is_new_worker) {
+        waiter_stagger(q, &t->waiter);
+        served_queue_set_flag(q, QUEUE_HAD_LONG_POLL, true);
+    }
     return t;
 }
 
@@ -138,12 +153,7 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
         return ERR_UNSUPPORTED;
     if (!limit_admits(q->leader->log->env, LIMIT_QUEUE_RECEIVES, q->take_count + 1))
         return ERR_OVERLOADED;
-    t = begin_take(q, from);
-    t->wait = from->holder != 0 ? request->wait : FLOTILLA__QUEUE_TAKE__WAIT__NEVER;
-    if (t->wait != FLOTILLA__QUEUE_TAKE__WAIT__NEVER)
-        served_queue_set_flag(q, QUEUE_HAD_LONG_POLL, true);
-    waiter_begin_claim(q, &t->waiter, request->messages);
-    waiter_update(q, &t->waiter, true, true);
+    t = begin_take(q, from, request);
     t->terms = (struct lease_terms){{0, from->peer.boot, from->request_id},
                                     true,
                                     (int64_t)request->lease_ms,

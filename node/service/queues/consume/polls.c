@@ -242,9 +242,7 @@ static void complete(struct lease_poll *poll, int status)
         req->message =
             status == ERR_OVERLOADED ? poll->overload : lease_error_text(poll->session.service, status);
     struct lease_client *c = poll->client;
-    /* With several logs, a delivery ends its turn in all of them. */
-    if (status == 0 && req->repeats && poll->taking_from == NULL &&
-        (poll->messages == 0 || c->logs.count == 1)) {
+    if (status == 0 && req->repeats && poll->taking_from == NULL) {
         c->repeated = poll->waits;
         poll->waits = NULL;
     }

@@ -6,7 +6,7 @@
 #include "tests/unit/support/router_fixture.h"
 #include <stdio.h>
 
-enum { SEED = 11, WORKERS = 3, ROOM = 16, WAIT_MS = 20000 };
+enum { SEED = 11, WORKERS = 3, ROOM = 16, WAIT_MS = 5000 };
 
 #define TRANSPORTS(X, ...)                                                                                   \
     X(CREDIT, __VA_ARGS__), X(SHARED_PREFETCH, __VA_ARGS__), X(LONG_POLL, __VA_ARGS__), X(PULL, __VA_ARGS__)
@@ -208,6 +208,32 @@ static void test_partitions_do_not_all_serve_the_same_worker(void **state)
     assert_each_has(4, 4);
 }
 
+static void test_worker_gets_its_share_of_several_partitions_beside_consumers(void **state)
+{
+    (void)state;
+    declare_attached(4, "topic=t");
+    for (unsigned i = 0; i < WORKERS; i++)
+        start(i, i == 1 ? transport : CREDIT, ROOM, 0);
+    for (uint32_t i = 0; i < 4 * 3 * WORKERS; i++) {
+        produce_to(i % 4, "0");
+        router_fixture_run(&f, 100);
+    }
+    assert_each_has(12, 12);
+}
+
+static void test_worker_keeps_its_turn_between_rare_messages(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    for (unsigned i = 0; i < WORKERS; i++)
+        start(i, i == 0 ? CREDIT : transport, ROOM, 0);
+    for (unsigned i = 0; i < 2 * WORKERS; i++) {
+        router_fixture_run(&f, WAIT_MS + 1000);
+        publish(1);
+    }
+    assert_each_has(2, 2);
+}
+
 static void test_rate_is_shared_in_turn(void **state)
 {
     (void)state;
@@ -270,6 +296,30 @@ static void test_zero_ttl_reaches_a_waiting_worker_and_no_later_one(void **state
     router_fixture_run(&f, 2000);
     assert_int_equal(w->count, ROOM);
     assert_int_equal(visitor_describe(&f.at[f.follower], f.queue_id).expired, 8);
+}
+
+static bool reject(void *data, const struct delivery *d)
+{
+    (void)data, (void)d;
+    return false;
+}
+
+static void ignore(void *data, int status)
+{
+    (void)data, (void)status;
+}
+
+static void test_zero_ttl_passes_from_a_receive_that_returns_it_to_a_worker(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "ttl=0 dead-letter=drop");
+    struct lease_receive gone = {f.queue_id,    1, SIZE_MAX, WAIT_MS, LEASE_MAX_MS, .deliver = reject,
+                                 .done = ignore};
+    assert_int_equal(lease_receive(&f.at[f.follower].session, &gone), 0);
+    router_fixture_run(&f, SETTLE_MS);
+    struct worker *w = start(f.other_follower, transport, ROOM, 0);
+    publish(1);
+    AWAIT(gone.count == 1 && w->count == 1);
 }
 
 static void test_drop_head_spares_the_messages_of_a_waiting_worker(void **state)
@@ -376,10 +426,13 @@ int main(void)
         TEST(test_worker_takes_turns_with_other_transports),
         TEST(test_workers_take_bursts_of_one_key_in_turn),
         TEST(test_partitions_do_not_all_serve_the_same_worker),
+        TEST(test_worker_gets_its_share_of_several_partitions_beside_consumers),
+        TEST(test_worker_keeps_its_turn_between_rare_messages),
         TEST(test_rate_is_shared_in_turn),
         TEST(test_consumer_priority_holds_also_after_an_election),
         TEST(test_frozen_node_delays_a_message_by_one_offer),
         TEST(test_zero_ttl_reaches_a_waiting_worker_and_no_later_one),
+        TEST(test_zero_ttl_passes_from_a_receive_that_returns_it_to_a_worker),
         TEST(test_drop_head_spares_the_messages_of_a_waiting_worker),
         TEST(test_reject_publish_admits_the_messages_of_a_waiting_worker),
         TEST(test_waiting_worker_is_counted_as_a_consumer),
