@@ -335,14 +335,16 @@ static uint64_t count_leasable(struct served_queue *q)
     return count + min_u64(backlog, pending_allowance(q, &(struct run){0}));
 }
 
-/* Keys and selectors can leave a single one of a few messages to lease, which the fastest router would claim.
- * So their offers follow each other. That would make a length limit drop them, and mislead a client that
- * does not wait. */
-static bool awaits_other_offer(const struct served_queue *q, const struct line_waiter *w, uint64_t count)
+/* Keys and selectors can leave a single one of a few messages, or only a returned one, to lease, which the
+ * fastest router would claim. So their offers follow each other. That would make a length limit drop them,
+ * and mislead a client that does not wait. */
+static bool awaits_other_offer(const struct served_queue *q, const struct line_waiter *w,
+                               const struct run *run, uint64_t count)
 {
     const bool is_inexact =
         q->settings.ordered_by_key || q->holders->affinity != KEY_AFFINITY_NONE || !searches_are_alike(q);
-    return is_inexact && q->line->set_aside > 0 && count < RUN_MIN && !limits_are_set(q) &&
+    return is_inexact && q->line->set_aside > 0 && (count < RUN_MIN || run->range.deliveries > 0) &&
+           !limits_are_set(q) &&
            (!sm_is(&w->state, WAITER_CLAIMING) || (w->is_holder ? w->room > 0 : takes_may_wait(w)));
 }
 
@@ -359,7 +361,7 @@ static uint64_t count_spare(struct served_queue *q, struct deal *d, const struct
     uint64_t count = min_u64(d->counted - min_u64(d->counted - 1, leased - d->counted_at), allowance(q));
     if (h != NULL && !search_is_at_head(h->search)) /* The earlier messages do not match its selector. */
         count = min_u64(count, (uint64_t)max_i64(served_queue_end(q) - run->range.first, 1));
-    return awaits_other_offer(q, w, count) ? 0 : count - min_u64(count, q->line->set_aside);
+    return awaits_other_offer(q, w, run, count) ? 0 : count - min_u64(count, q->line->set_aside);
 }
 
 /* A take has only one turn, in which it gets an even part of the messages. */
