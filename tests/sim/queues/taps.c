@@ -90,8 +90,9 @@ static void compare_backlog(const struct log_tap *t, const struct served_queue *
     int64_t below_stored = 0;
     for (int64_t offset = queue_state_lowest_cursor(served->state); offset < end;
          offset = replay_next(q->log, offset)) {
+        /* Until a cursor reaches a record, it counts by its own due time, also under RULE_REAPPLIES_DELAY. */
         bool is_ready = replay_is_unsettled(q, offset) && replay_copy(q, offset)->fate == FATE_BACKLOG &&
-                        replay_due_ms(q, offset) == 0;
+                        replay_record(q->log, offset)->facts.due_ms == 0;
         ready += is_ready;
         below_stored += is_ready && offset < stored->end;
     }

@@ -269,7 +269,8 @@ bool run_has_trial(const struct run *r, enum trial_focus *focus)
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return is_own;
     return !run_has_backup(o) && !o->judges_pauses && !o->has_tiny_limits && !run_is_secure(o) &&
-           !run_changes_access(o) && r->scenario != SCENARIO_LOST_MAJORITY;
+           !run_changes_access(o) && r->scenario != SCENARIO_LOST_MAJORITY &&
+           (r->cluster.small_thresholds >> THRESHOLD_OPEN_MESSAGES & 1) == 0;
 }
 
 /* Returns true if access control is enforced. By default, it is in 8 of 21 runs without a deliberate bug. */

@@ -51,6 +51,7 @@ static void ask(struct trial_consumer *c)
                                      .wait_ms = WAIT_MS,
                                      .lease_ms = WAIT_MS,
                                      .is_visibility = c->is_sqs,
+                                     .repeats = c->is_pull,
                                      .data = c,
                                      .deliver = on_polled_delivery,
                                      .done = on_polled};

@@ -24,6 +24,7 @@ struct trial_consumer {
     uint32_t room;              /* For WAITS_BY_SHARED, that is the limit of `pool`. */
     struct prefetch_pool *pool; /* Only for WAITS_BY_SHARED. */
     bool is_sqs;                /* The leases of a poll are visibility timeouts. */
+    bool is_pull;               /* A poll keeps its place in line, as a pull of JetStream does. */
     void *owner;
     void (*delivered)(struct trial_consumer *c, const struct delivery *d);
 

@@ -5,7 +5,7 @@
 enum {
     PATIENCE_US = 400000,           /* An offer lapses after half of this. */
     ELECTION_PATIENCE_US = 8000000, /* Above the grace period of a consumer. */
-    GRACE_US = 1500000, /* For less than this, a new leader delays a publish instead of rejecting it. */
+    GRACE_US = 1500000, /* Consumers return to a new leader within this. Until then it may delay a publish. */
     REPORT_US = 120000, /* A router relies on a partition's report for less than this. */
     RATE_BURST = 2,     /* Deliveries beyond the rate, in addition to those of RATE_BURST_US. */
     RATE_BURST_US = 100000,
@@ -132,8 +132,8 @@ static void check_consumer(struct judge *j, int c)
     }
 }
 
-/* A router visits the partitions in turn, by what each has last reported. A partition reports only its next
- * message, which one that yields its priority need not be. */
+/* A router visits the partitions in turn, by what each has last reported. Where a message stands that yields
+ * its priority depends on the partition and the selector. */
 static void check_message(struct judge *j, int m)
 {
     const struct model *q = &j->model;
@@ -142,8 +142,8 @@ static void check_message(struct judge *j, int m)
     int *passes = j->messages[m].passes, present = 0;
     if (j->is_disturbed || !j->messages[m].has_waited)
         j->messages[m].since_us = q->now_us;
-    if (j->is_disturbed || message->fate != MODEL_WAITING ||
-        (j->partitions > 1 && (q->now_us - j->messages[m].since_us < REPORT_US || message->yields)))
+    if (j->is_disturbed || message->fate != MODEL_WAITING || message->yields ||
+        (j->partitions > 1 && q->now_us - j->messages[m].since_us < REPORT_US))
         return;
     for (int c = 0; c < q->consumer_count; c++)
         present += q->consumers[c].is_present;
@@ -165,6 +165,7 @@ static void check_message(struct judge *j, int m)
 
 void judge_end_round(struct judge *j)
 {
+    j->is_disturbed |= j->was_disturbed && j->model.now_us < j->disturbed_us + GRACE_US;
     for (int c = 0; c < j->model.consumer_count; c++)
         check_consumer(j, c);
     for (int m = 0; m < j->model.message_count; m++)

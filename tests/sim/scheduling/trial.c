@@ -345,6 +345,7 @@ static void join(struct trial *t)
                                  draw_node(t),
                                  t->definition.queue_id,
                                  .is_sqs = t->profile == MODEL_SQS,
+                                 .is_pull = t->profile == MODEL_JETSTREAM,
                                  .owner = t,
                                  .delivered = on_delivered};
     const bool polls = c->style == WAITS_BY_POLL;
