@@ -13,11 +13,18 @@
 
 #include <cmocka.h>
 
-/* Replaces the cleaner, which needs a real Raft group. These tests never compact the log. */
+/* These two replace the cleaner, which needs a real Raft group. These tests never compact the log. */
 int64_t cleaner_target_offset(const struct partition *p)
 {
     (void)p;
     return 0;
+}
+
+bool cleaner_may_delete(const struct partition *p, int64_t offset)
+{
+    (void)p;
+    (void)offset;
+    return false;
 }
 
 /* A listener that records its events as text. Its state is the last applied entry. */
