@@ -454,7 +454,8 @@ static void offer(struct served_queue *q, struct deal *d, struct line_waiter *w,
     const size_t peers = line_count_peers(q, w->priority);
     if (d->offer_turns == 0 || d->offer_turns > peers) {
         d->offer_turns = peers;
-        d->offer_share = run_length(spare, peers);
+        /* Holders with credit may have had their turn of this round already. */
+        d->offer_share = max_u64(run_length(spare, peers), d->share != UINT64_MAX ? d->share : 0);
     }
     d->offer_turns--;
     waiter_offer(q, w, has_key ? 1 : min_u64(d->offer_share, spare), rank_of(q, run));

@@ -195,6 +195,16 @@ static void test_workers_take_bursts_of_one_key_in_turn(void **state)
     assert_each_has(3, 3);
 }
 
+static void test_large_burst_is_shared_evenly_with_other_transports(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    for (unsigned i = 0; i < WORKERS; i++)
+        start(i, i == 1 ? transport : CREDIT, 1000, 0);
+    publish(100 * WORKERS);
+    assert_each_has(100, 100);
+}
+
 static void test_partitions_do_not_all_serve_the_same_worker(void **state)
 {
     (void)state;
@@ -425,6 +435,7 @@ int main(void)
         TEST(test_workers_take_single_messages_and_bursts_in_turn),
         TEST(test_worker_takes_turns_with_other_transports),
         TEST(test_workers_take_bursts_of_one_key_in_turn),
+        TEST(test_large_burst_is_shared_evenly_with_other_transports),
         TEST(test_partitions_do_not_all_serve_the_same_worker),
         TEST(test_worker_gets_its_share_of_several_partitions_beside_consumers),
         TEST(test_worker_keeps_its_turn_between_rare_messages),
