@@ -166,6 +166,7 @@ static void check_terms(struct queue_model *q, int64_t offset, const struct hold
     replay_copy(q, offset)->has_ended_key = false;
     if (has_key && r->facts.ends_key && terms.affinity != KEY_AFFINITY_BALANCED)
         end_key(q, r->facts.key_hash);
+    q->had_selector |= terms.color >= 0;
     count(q, "queue_leases_selected", terms.color >= 0);
     count(q, "queue_leases_sticky", has_key && terms.affinity == KEY_AFFINITY_STICKY);
     count(q, "queue_leases_balanced", has_key && terms.affinity == KEY_AFFINITY_BALANCED);

@@ -294,12 +294,13 @@ static void check_queue(struct queue_model *q)
     const struct queue_state *s = queue_table_find(&log->table, q->definition->id);
     pass_settled(q);
     totals_check_state(q);
-    /* Order by key or by offset, and affinity, may exceed the limit by the one message that unblocks the
-     * others. */
+    /* Order by key or by offset, affinity, and a search that has parked a message at the back, may exceed the
+     * limit by the one message that unblocks the others. */
     bool has_keys = q->definition->settings.ordered_by_key ||
                     q->definition->settings.key_affinity != KEY_AFFINITY_NONE || q->had_affinity ||
                     holders_model_had_affinity(&log->holders, q->definition->id);
-    if (s->open.messages > log->open_limit + has_keys + ((s->flags & QUEUE_IGNORED_DELAYS) != 0))
+    if (s->open.messages >
+        log->open_limit + (has_keys || q->had_selector) + ((s->flags & QUEUE_IGNORED_DELAYS) != 0))
         replay_fail(q, q->unsettled_from, "is one of %" PRIu64 " open messages", s->open.messages);
     int64_t in_flight = (int64_t)s->open.messages_in[MESSAGE_LEASED],
             limit = q->definition->settings.max_in_flight;

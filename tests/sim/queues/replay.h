@@ -75,6 +75,7 @@ struct queue_model {
     struct bytes copies;    /* An array of struct copy, indexed by replay_slot. */
     struct bytes key_owners; /* Private to fates.c. */
     bool had_affinity;       /* A key may keep a message, and those behind it, from any holder. */
+    bool had_selector; /* A consumer with a selector has got a lease. */
     uint64_t bucket_term;    /* The term that the token bucket belongs to. */
     uint64_t bucket_ns;
     double tokens;

@@ -426,8 +426,10 @@ static bool judge_events(struct trial *t)
             history_fail(j->history, "consumer %d fails with %s (%s)", c, error_name(t->consumers[c].status),
                          t->subject);
     }
-    if (!is_complete)
+    if (!is_complete) {
+        t->event_us = now_us(t); /* A consumer waits only some time after it has opened. */
         return false;
+    }
     const struct seen_delivery *seen = (const struct seen_delivery *)t->deliveries.data;
     for (size_t i = 0; i < t->deliveries.size / sizeof(*seen); i++) {
         judge_advance(j, seen[i].time_us);
