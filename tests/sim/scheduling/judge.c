@@ -126,7 +126,8 @@ static void check_consumer(struct judge *j, int c)
         passed[other] += j->consumers[c].passed_now[other];
         if (q->consumers[other].priority < q->consumers[c].priority && passed[other] > 0)
             FAIL(j, "consumer priority: consumer %d is served while consumer %d waits", other, c);
-        if (q->consumers[other].priority == q->consumers[c].priority && passed[other] > j->partitions)
+        if (q->consumers[other].priority == q->consumers[c].priority &&
+            passed[other] > j->partitions + j->pollers)
             FAIL(j, "fairness: consumer %d gets %d messages while consumer %d waits", other, passed[other],
                  c);
     }

@@ -18,6 +18,8 @@ struct judge {
     const char *subject;     /* Describes the queue in them. */
     int partitions;
     struct model model; /* The owner reports the clients' actions to it. */
+    int pollers; /* The owner counts the consumers that have polled. Each can leave an old turn to another
+                    one. */
 
     /* The rest is private. */
     int known_consumers; /* Their number before this round. */

@@ -371,6 +371,7 @@ static void join(struct trial *t)
     note(t, "consumer %d joins node %u: %s, room %d of consumer %d, priority %d, colors %u", number,
          c->node->id, styles[c->style], q->room[m.budget], m.budget, m.priority, m.colors);
     model_join(q, m);
+    t->judge.pollers += polls;
     trial_consumer_open(c);
 }
 
