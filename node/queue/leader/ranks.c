@@ -55,9 +55,14 @@ bool ranks_precedes(const struct served_queue *q, const struct range *back, cons
 /* Works like find_at_back, but only if the message has given up its priority. */
 static const struct range *find_yielding(const struct served_queue *q, const struct range *message)
 {
-    return message->level > 0 && message->deliveries >= DELIVERIES_TO_YIELD_PRIORITY
-               ? find_at_back(q, message)
-               : NULL;
+    const struct range *back = message->level > 0 && message->deliveries >= DELIVERIES_TO_YIELD_PRIORITY
+                                   ? find_at_back(q, message)
+                                   : NULL;
+    const struct range *next = back != NULL ? range_set_next(&q->state->open, RANGES_READY, back) : NULL;
+    /* A returned message behind it still has the priority. */
+    return next != NULL && next->level == back->level && next->deliveries < DELIVERIES_TO_YIELD_PRIORITY
+               ? NULL
+               : back;
 }
 
 /* A later message may be urgent, and must not wait behind this one for the backlog of other logs. */

@@ -259,6 +259,26 @@ static void test_poison_does_not_pass_the_parked_messages_of_its_consumer(void *
     rig_stop(r);
 }
 
+static void test_poison_that_yields_keeps_no_returned_message_behind_lower_ones(void **state)
+{
+    (void)state;
+    const struct shape s = {0};
+    struct rig *r = rig_start("max-attempts=none;backoff-on=none;priorities=2;amqp-type=quorum");
+    rig_publish(r, 2, MESSAGE(.priority = "1"));
+    rig_publish(r, 1, MESSAGE(.priority = "0"));
+    join(r, &s);
+    struct rig_delivery poison = receive(r, &s), other = receive(r, &s);
+    for (int i = 1; i < DELIVERIES_TO_YIELD_PRIORITY; i++) {
+        settle(r, &s, poison, OUTCOME_RETRY, -1);
+        poison = receive(r, &s);
+    }
+    settle(r, &s, poison, OUTCOME_RETRY, -1);
+    settle(r, &s, other, OUTCOME_RETRY, -1);
+    assert_int_equal(receive(r, &s).offset, 0);
+    assert_int_equal(receive(r, &s).offset, 1);
+    rig_stop(r);
+}
+
 static void test_message_that_a_node_gives_back_stays_at_the_front(void **state)
 {
     (void)state;
@@ -312,6 +332,7 @@ int main(void)
         cmocka_unit_test(test_poison_lets_the_rest_pass_in_every_shape_and_way),
         cmocka_unit_test(test_poison_that_yields_keeps_no_urgent_message_behind_lower_ones),
         cmocka_unit_test(test_poison_does_not_pass_the_parked_messages_of_its_consumer),
+        cmocka_unit_test(test_poison_that_yields_keeps_no_returned_message_behind_lower_ones),
         cmocka_unit_test(test_message_that_a_node_gives_back_stays_at_the_front),
         cmocka_unit_test(test_poisons_beyond_the_window_of_the_timer_let_a_delayed_message_pass),
         cmocka_unit_test(test_higher_priority_replaces_the_active_consumer_except_in_a_classic_queue),
