@@ -304,7 +304,8 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     q->is_dispatching = offset_acks_block_deliveries(q) || run_step(q, records, queue_reader_resume) ||
                         run_step(q, records, dispatch_messages);
     const bool has_messages = served_queue_backlog(q) + q->state->open.messages_in[MESSAGE_READY] > 0;
-    q->awaits_claims = q->line->set_aside > 0 || (has_messages && line_is_in_grace(q));
+    q->awaits_claims =
+        q->line->set_aside > 0 || (has_messages && (line_is_in_grace(q) || searches_are_waiting(q)));
     if (!q->is_dispatching && !q->awaits_claims) {
         q->fresh_end = served_queue_end(q);
         q->last_pass_ms = q->leader->now_ms;

@@ -269,6 +269,14 @@ bool search_is_waiting(const struct served_queue *q, const struct search *s)
     return s->lanes != NULL && s->pass == q->searches->pass && (s->is_waiting || s->must_return);
 }
 
+bool searches_are_waiting(const struct served_queue *q)
+{
+    LIST_FOR_EACH (node, &q->searches->started)
+        if (search_is_waiting(q, LIST_ITEM(node, struct search, node)))
+            return true;
+    return false;
+}
+
 /* ---- candidates ---- */
 
 static void return_soon(struct served_queue *q, struct search *s)

@@ -34,6 +34,7 @@ bool search_find_for_take(struct served_queue *q, struct run *run);
 void search_note_lease(struct served_queue *q, struct search *s, const struct range *lease);
 /* Returns true if a later pass may find more. The queue's `is_waiting` can mean that too. */
 bool search_is_waiting(const struct served_queue *q, const struct search *s);
+bool searches_are_waiting(const struct served_queue *q); /* Returns true if that holds for any search. */
 /* Returns true if the search's holders get the head of the queue. */
 bool search_is_at_head(const struct search *s);
 /* Returns true if that applies to all holders. */
