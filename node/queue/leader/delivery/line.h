@@ -89,12 +89,12 @@ void waiter_stagger(struct served_queue *q, struct line_waiter *w);
 void waiter_set_room(struct served_queue *q, struct line_waiter *w, uint32_t room);
 /* Sets aside `count` more messages, at most the rest of the room, of which the first has this rank. */
 void waiter_offer(struct served_queue *q, struct line_waiter *w, uint64_t count, unsigned rank);
-/* Returns what is set aside for a claiming waiter to the others. */
+/* Returns the messages that are set aside for a claiming waiter to the others. */
 void waiter_release(struct served_queue *q, struct line_waiter *w);
 void waiter_begin_claim(struct served_queue *q, struct line_waiter *w, uint32_t room);
 /* Subtracts leases from the room and from what is set aside. */
 void waiter_note_leases(struct served_queue *q, struct line_waiter *w, uint64_t count);
-/* Ends a claim, and sets `rank` and `room` of its result. What is still set aside becomes the next offer. */
+/* Ends a claim, and sets `rank` and `room` of its result. Messages still set aside are offered again. */
 void waiter_end_claim(struct served_queue *q, struct line_waiter *w, Flotilla__QueueResult *result);
 /* Makes no offer to a waiter whose claim has just ended, for a short time. */
 void waiter_rest(struct served_queue *q, struct line_waiter *w);
