@@ -562,6 +562,23 @@ static void compete(struct pace *pace)
         ;
 }
 
+static void test_lower_priority_waits_briefly_for_the_search_of_a_higher_one(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    r->env->small_thresholds = 1u << THRESHOLD_LOOP_WORK;
+    rig_attach(r, 1, ATTACH(.is_consumer = true, .priority = 1, .selector = "color = 'red'"));
+    rig_credit(r, 1, 100);
+    rig_consume(r, 2, 10000);
+    rig_run(r, 5);
+    for (int i = 0; i < 5000; i++) /* A step reads fewer. */
+        rig_stage(r, MESSAGE(.color = i == 4500 ? "red" : "blue"));
+    rig_publish_staged(r);
+    assert_received_after(r, 500, 1, "4500");
+    assert_string_equal(rig_received(r, 2), "0-4499 4501-4999");
+    rig_stop(r);
+}
+
 /* The queue once ended each poll as stalled, announced the message in its turn, and was polled again. */
 static void test_poll_awaits_a_turn_while_another_queue_waits_for_the_bucket(void **state)
 {
@@ -683,6 +700,7 @@ int main(void)
         cmocka_unit_test(test_costly_filters_take_turns_and_select_the_same_records),
         cmocka_unit_test(test_record_that_is_too_costly_for_the_loop_is_filtered_by_a_worker),
         cmocka_unit_test(test_queues_that_take_turns_become_idle),
+        cmocka_unit_test(test_lower_priority_waits_briefly_for_the_search_of_a_higher_one),
         cmocka_unit_test(test_poll_awaits_a_turn_while_another_queue_waits_for_the_bucket),
         cmocka_unit_test(test_full_pool_of_ranges_is_reported_and_follows_each_leader),
         cmocka_unit_test(test_one_queue_leaves_a_part_of_the_ranges_to_the_others),

@@ -22,7 +22,8 @@ enum {
     RUN_MIN = 16,
     RUN_MAX = 256,
     IDLE_SEARCH_MAX = 64,
-    COUNTED_MAX = 256,         /* Offers use an estimate beyond this many records or ranges. */
+    COUNTED_MAX = 256, /* Offers use an estimate beyond this many records or ranges. */
+    SEARCH_WAIT_MS = 100,
     CONGESTION_WAIT_MS = 5000, /* A consumer that has stopped reading must not stop the others for longer. */
 };
 
@@ -313,6 +314,7 @@ struct deal {
     int32_t congested_above;
     uint64_t counted;    /* From count_leasable, less the later leases. It is 0 until it is needed. */
     uint64_t counted_at; /* TOTAL_LEASED at that time. */
+    int32_t min_priority; /* See await_search. */
     bool takes_must_wait;
 };
 
@@ -475,11 +477,29 @@ static void lease_in_turn(struct served_queue *q, struct deal *d, struct holder 
         end_partial_turn(q, d);
 }
 
+/* A search that waits for a read or for the event loop may be about to match the next message, so lower
+ * priorities wait for it. A long search does not stop them. */
+static void await_search(struct served_queue *q, struct deal *d, struct holder *h)
+{
+    const uint64_t now_ns = env_now_ns(q->leader->log->env);
+    if (h->searching_since_ns == 0)
+        h->searching_since_ns = now_ns;
+    const uint64_t until_ns = h->searching_since_ns + SEARCH_WAIT_MS * NS_PER_MS;
+    if (now_ns < until_ns) {
+        d->min_priority = h->priority;
+        leader_wake_in(q->leader, until_ns - now_ns);
+    }
+}
+
 static enum turn_outcome deal_to_holder(struct served_queue *q, struct deal *d, struct holder *next)
 {
     struct run run;
     bool was_waiting = search_is_waiting(q, next->search);
     struct holder *h = find_for(q, next, true, &run);
+    if (h == NULL && search_is_waiting(q, next->search))
+        await_search(q, d, next);
+    else
+        next->searching_since_ns = 0;
     if (h == NULL) {
         /* A long search must not be the first to use the event loop's time in every pass. */
         if (!was_waiting && !searches_are_alike(q) && search_is_waiting(q, next->search))
@@ -556,8 +576,11 @@ static void deal_messages(struct served_queue *q, struct deal *d)
     for (struct line_waiter *w; (w = line_next(q, priority, turn)) != NULL;) {
         const uint64_t own_turn = w->turn;
         enum turn_outcome outcome;
-        if (!outputs_may_reach(&q->leader->outputs,
-                               w->to.peer.node_id)) { /* Other nodes do not wait for it. */
+        if (w->priority < d->min_priority) {
+            q->is_waiting = true;
+            outcome = TURN_LAST;
+        } else if (!outputs_may_reach(&q->leader->outputs,
+                                      w->to.peer.node_id)) { /* Other nodes do not wait for it. */
             lacks_capacity = true;
             outcome = TURN_PASSED;
         } else if (!outputs_have_room(&q->leader->outputs)) {
@@ -597,7 +620,7 @@ static unsigned find_next_rank(struct served_queue *q, struct deal *d, struct li
 void dispatch_messages(struct served_queue *q)
 {
     struct holders *hs = q->holders;
-    struct deal d = {.congested_above = INT32_MAX};
+    struct deal d = {.congested_above = INT32_MAX, .min_priority = INT32_MIN};
     searches_begin_pass(q);
     while (!list_empty(&hs->resending) && !q->is_waiting)
         resend(q, LIST_ITEM(list_first(&hs->resending), struct holder, resending));

@@ -38,6 +38,7 @@ struct holder {
     int64_t lease_ms;
     struct line_waiter waiter;
     bool has_waited;
+    uint64_t searching_since_ns; /* 0 unless its search has had to wait in each of its latest turns. */
     uint64_t awaited_until_ns; /* For RULE_AWAITS_BEST_CONSUMER. Each lease extends it. */
     uint64_t grace_until_ns;   /* Only while the holder is not attached. */
 
