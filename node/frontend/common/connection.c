@@ -168,7 +168,8 @@ static void abandon_output(struct connection *c)
     if (c->session.is_output_dropped)
         return;
     const uint64_t in_flight = c->entry.bytes_out - c->session.written_bytes;
-    const uint64_t pending = env_stream_pending(c->stream), slack = pending / 8 + TLS_SLACK_BYTES;
+    const uint64_t pending = in_flight > 0 ? env_stream_pending(c->stream) : 0;
+    const uint64_t slack = pending / 8 + TLS_SLACK_BYTES;
     c->session.written_bytes += in_flight - min_u64(in_flight, pending - min_u64(pending, slack));
     c->session.is_output_dropped = true;
 }
