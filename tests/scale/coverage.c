@@ -18,7 +18,7 @@ static const char *const omitted[REQUEST_TABLES] = {
         "WriteTxnMarkers ListGroups OffsetDelete ConsumerGroupDescribe ShareGroupDescribe "
         "DescribeShareGroupOffsets AlterShareGroupOffsets DeleteShareGroupOffsets",
     [TABLE_AMQP] = "connection.update-secret connection.blocked connection.unblocked basic.get-empty",
-    [TABLE_QUEUE_ENGINE] = "available leases_lost detached advisory active name_query",
+    [TABLE_QUEUE_ENGINE] = "leases_lost detached advisory active name_query",
 };
 
 static bool is_sent[REQUEST_TABLES][TYPES_MAX];

@@ -384,6 +384,19 @@ static void queue_create(struct world *w)
     AMQP_CALL(&w->amqp, QUEUE_DELETE, .queue = TEXT("new"), .if_empty = true);
 }
 
+/* The consumer waits at two logs, one of which borrows the rate from the other. */
+static void queue_offer(struct world *w)
+{
+    world_call(w, "putQueue", "{'queue': 'two', 'settings': {'partitions': '2', 'rate': '100'}}");
+    publish_one(w, "", "two", "");
+    amqp_client_consume(&w->amqp, "two", "c");
+    AMQP_SEND(&w->amqp, BASIC_ACK,
+              .delivery_tag = amqp_client_expect(&w->amqp, AMQP_BASIC_DELIVER)->delivery_tag);
+    sim_run_for(w->cluster.sim, 10 * NS_PER_MS);
+    AMQP_CALL(&w->amqp, BASIC_CANCEL, .consumer_tag = TEXT("c"));
+    world_call(w, "deleteQueue", "{'queue': 'two'}");
+}
+
 static void queue_attach(struct world *w)
 {
     topic_produce(w);
@@ -627,7 +640,7 @@ const struct operation operations[] = {
     REPEATED(sqs_fifo), REPEATED(direct_reply), REPEATED(queue_describe), REPEATED(queue_browse),
     REPEATED(queue_purge), REPEATED(queue_alter), REPEATED(queue_create), REPEATED(queue_attach),
     REPEATED(route_declined), REPEATED(queue_replay), REPEATED(queue_prioritize),
-    REPEATED(queue_count), REPEATED(reply_queue), REPEATED(queue_bind), REPEATED(exchange_create),
+    REPEATED(queue_count), REPEATED(queue_offer), REPEATED(reply_queue), REPEATED(queue_bind), REPEATED(exchange_create),
 
     REPEATED(nats_publish), REPEATED(stream_publish), REPEATED(stream_filter), REPEATED(stream_describe),
     REPEATED(stream_alter), REPEATED(key_put), REPEATED(key_get), REPEATED(key_history), REPEATED(key_purge),
