@@ -247,7 +247,8 @@ static void begin_lease(struct queue_model *q, int64_t offset, const struct rang
         replay_fail(q, offset, "is leased while it is leased or moving");
     if (lease->deliveries != c->deliveries + 1)
         replay_fail(q, offset, "gets delivery %u after delivery %u", lease->deliveries, c->deliveries);
-    if (ignores_delays(q) && lease->holder.node_id != 0 && !q->log->has_size_limit && !q->had_affinity)
+    if (ignores_delays(q) && lease->holder.node_id != 0 && !q->log->has_size_limit && !q->had_affinity &&
+        !d->has_changed_affinity)
         check_offset_order(q, offset);
     if (replay_due_ms(q, offset) > q->log->latest_ms && !ignores_delays(q))
         replay_fail(q, offset, "is leased %" PRId64 " ms before it is due",

@@ -338,7 +338,8 @@ static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFr
 {
     const struct runtime_tap *h = ((struct queue_runtime *)data)->probe.data;
     const struct log_tap *t = tap_of(runtime_find_engine(h->runtime, frame->log_id));
-    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_ATTACH && t != NULL)
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_ATTACH && t != NULL &&
+        catalog_find(&h->verifier->catalog, frame->queue_id) != NULL) /* A trial chooses its own options. */
         add_options(frame);
     if (t != NULL && is_newest_leader(t) && frame->term == t->term && frame->holder != 0) {
         holders_model_request(&t->model->holders, from, frame);
