@@ -61,6 +61,7 @@ struct upload {
 
     size_t range;        /* The range that is being read. */
     uint64_t next_index; /* 0 before its first read. */
+    int64_t next_offset; /* The log's offset at `next_index`. */
     struct read *read;
     struct slice object; /* The bytes so far of the object that is being filled. */
     size_t first_piece;  /* The first piece in it. */
@@ -208,16 +209,18 @@ static void skip_range(struct upload *u, const char *reason)
     next_range(u);
 }
 
-/* A gap of a compacted log is read as a whole. This shortens it to the range, in place. */
-static void clip_gap(unsigned char *batch, size_t size, const Flotilla__Archive__Range *range)
+/* A gap of a compacted log is read as a whole. This shortens it to the rest of the range, in place. A
+ * compaction between two reads can make it begin among the entries that the upload has already. */
+static void clip_gap(const struct upload *u, unsigned char *batch, size_t size)
 {
+    const Flotilla__Archive__Range *range = current_range(u);
     struct batch_gap gap;
     struct bytes encoded;
     if (!batch_gap_decode(batch, size, &gap))
         return;
-    if (gap.index < range->first_index && gap.offset <= range->first_offset) {
-        gap.index = range->first_index;
-        gap.offset = range->first_offset;
+    if (gap.index < u->next_index && gap.offset <= u->next_offset) {
+        gap.index = u->next_index;
+        gap.offset = u->next_offset;
     }
     if (gap.end_index > range->last_index + 1 && gap.end_offset >= range->end_offset) {
         gap.end_index = range->last_index + 1;
@@ -240,7 +243,7 @@ static void describe_batches(struct upload *u, Flotilla__Archive__Extent *e, siz
     for (unsigned char *at = end - size; at < end; at += header.size) {
         int rv = batch_header_decode(at, (size_t)(end - at), BATCH_MAX_SIZE, &header);
         ASSERT(rv == 0); /* The log has verified the batches. */
-        clip_gap(at, header.size, current_range(u));
+        clip_gap(u, at, header.size);
         bool is_gap = batch_gap_decode(at, header.size, &gap);
         if (e->first_index == 0) {
             e->first_index = is_gap ? gap.index : u->next_index;
@@ -248,7 +251,7 @@ static void describe_batches(struct upload *u, Flotilla__Archive__Extent *e, siz
         }
         u->next_index = is_gap ? gap.end_index : u->next_index + 1;
         e->last_index = u->next_index - 1;
-        e->end_offset = is_gap ? gap.end_offset : batch_next_offset(&header);
+        e->end_offset = u->next_offset = is_gap ? gap.end_offset : batch_next_offset(&header);
         e->last_term = (uint32_t)header.leader_epoch;
     }
 }
@@ -320,8 +323,10 @@ static void on_read(struct log_range_req *req, int status)
 static void read_entries(struct upload *u, struct raft_group *g)
 {
     const Flotilla__Archive__Range *range = current_range(u);
-    if (u->next_index == 0)
+    if (u->next_index == 0) {
         u->next_index = range->first_index;
+        u->next_offset = range->first_offset;
+    }
     size_t max_bytes =
         min_size(object_bytes(u) / READS_PER_OBJECT, is_paced(u) ? PACED_READ_BYTES : SIZE_MAX);
     u->read = memory_zalloc(sizeof *u->read);
