@@ -155,7 +155,7 @@ static void test_partitions_are_rejected_if_attached_queues_would_exceed_the_bud
     struct client alice;
     uint8_t id[16];
     create_topic(&node.admin, "t", 1, 1, id);
-    limit_override(node.cluster.env, LIMIT_USER_ENTRY_BYTES, 68 * 1024);
+    limit_override(node.cluster.env, LIMIT_USER_ENTRY_BYTES, 76 * 1024);
     access_node_add_rule(&node, alice_may(ACL_ALL, ACL_QUEUE, ACL_WILDCARD));
     access_node_add_rule(&node, alice_may(ACL_ALL, ACL_TOPIC, "t"));
     access_node_connect(&node, &alice, "alice");
