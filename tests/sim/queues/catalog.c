@@ -108,6 +108,7 @@ static void read_queue(void *data, const struct queue_meta *q)
     if (q->settings.max_length != QUEUE_NO_LIMIT)
         s->max_length = q->settings.max_length;
     s->ttl_ms = lower_limit(s->ttl_ms, q->settings.ttl_ms);
+    d->has_changed_attempts |= q->settings.max_attempts != s->max_attempts;
     s->max_attempts = lower_limit(s->max_attempts, q->settings.max_attempts);
     if (q->settings.key_affinity != s->key_affinity) {
         d->has_changed_affinity = true;

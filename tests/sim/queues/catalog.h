@@ -43,6 +43,7 @@ struct definition {
     /* The first settings that were seen, without their strings. `rate`, `ttl`, `max-attempts` and the length
      * limits are changed to whichever later value allows the engine more. */
     struct queue_settings settings;
+    bool has_changed_attempts;
     bool has_changed_affinity; /* Leaders learn of that at different times, so no affinity is promised. */
     uint32_t rules;
     int color; /* The color that the filter selects, or -1. */

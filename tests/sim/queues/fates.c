@@ -443,9 +443,11 @@ static void put_back(struct queue_model *q, int64_t offset, const struct range *
 {
     struct copy *c = replay_copy(q, offset);
     const struct definition *target = catalog_find(&q->log->verifier->catalog, c->move.target_id);
+    /* The mover spares a message that it was to drop, if `max-attempts` has been raised meanwhile. */
+    const bool may_be_spared = c->move.is_dropped && q->definition->has_changed_attempts;
     if (c->fate == MESSAGE_MOVING && range->target_queue_id != 0)
         messages_redrive_rejected(q->log->verifier, replay_record(q->log, offset)->message, &c->move);
-    else if (c->fate == MESSAGE_MOVING && (target == NULL || !target->is_deleted))
+    else if (c->fate == MESSAGE_MOVING && !may_be_spared && (target == NULL || !target->is_deleted))
         replay_fail(q, offset, "returns from a move whose target exists");
     if (c->fate == MESSAGE_DELAYED && range->state == MESSAGE_READY && c->time_ms > q->log->latest_ms &&
         !ignores_delays(q))
