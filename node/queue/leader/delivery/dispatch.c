@@ -478,8 +478,8 @@ static void lease_in_turn(struct served_queue *q, struct deal *d, struct holder 
 }
 
 /* A search that waits for a read or for the event loop may be about to match the next message, so lower
- * priorities wait for it. A long search does not stop them. */
-static void await_search(struct served_queue *q, struct deal *d, struct holder *h)
+ * priorities wait for it. Returns false for a long search, which does not stop them. */
+static bool await_search(struct served_queue *q, struct deal *d, struct holder *h)
 {
     const uint64_t now_ns = env_now_ns(q->leader->log->env);
     if (h->searching_since_ns == 0)
@@ -489,6 +489,7 @@ static void await_search(struct served_queue *q, struct deal *d, struct holder *
         d->min_priority = h->priority;
         leader_wake_in(q->leader, until_ns - now_ns);
     }
+    return now_ns < until_ns;
 }
 
 static enum turn_outcome deal_to_holder(struct served_queue *q, struct deal *d, struct holder *next)
@@ -496,16 +497,13 @@ static enum turn_outcome deal_to_holder(struct served_queue *q, struct deal *d, 
     struct run run;
     bool was_waiting = search_is_waiting(q, next->search);
     struct holder *h = find_for(q, next, true, &run);
-    if (h == NULL && search_is_waiting(q, next->search))
-        await_search(q, d, next);
-    else
+    /* A long search must not be the first to use the event loop's time in every pass. */
+    if (h != NULL || !search_is_waiting(q, next->search))
         next->searching_since_ns = 0;
-    if (h == NULL) {
-        /* A long search must not be the first to use the event loop's time in every pass. */
-        if (!was_waiting && !searches_are_alike(q) && search_is_waiting(q, next->search))
-            waiter_end_turn(q, &next->waiter);
+    else if (!await_search(q, d, next) && !was_waiting && !searches_are_alike(q))
+        waiter_end_turn(q, &next->waiter);
+    if (h == NULL)
         return without_message(q);
-    }
     if (next->priority != d->congested_above)
         d->congested = find_congested(q, d->congested_above = next->priority);
     if (d->congested != NULL && d->congested->search == h->search &&
