@@ -126,7 +126,10 @@ static void check_consumer(struct judge *j, int c)
         passed[other] += j->consumers[c].passed_now[other];
         if (q->consumers[other].priority < q->consumers[c].priority && passed[other] > 0)
             FAIL(j, "consumer priority: consumer %d is served while consumer %d waits", other, c);
-        if (q->consumers[other].priority == q->consumers[c].priority &&
+        /* While a selector's search waits for the event loop, the consumers with other searches continue. */
+        const unsigned colors = q->consumers[c].colors;
+        const bool may_pass = colors != 3 /* no selector */ && colors != q->consumers[other].colors;
+        if (q->consumers[other].priority == q->consumers[c].priority && !may_pass &&
             passed[other] > j->partitions + j->pollers)
             FAIL(j, "fairness: consumer %d gets %d messages while consumer %d waits", other, passed[other],
                  c);
