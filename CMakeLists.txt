@@ -50,11 +50,13 @@ if(FLOTILLA_SANITIZE)
   add_link_options(-fsanitize=${FLOTILLA_SANITIZE})
 endif()
 
-# Optimized builds are hardened. The recorded options let tests/packaging/hardening.sh check what has no symbol.
+# Optimized builds are hardened. The recorded options let tests/packaging/hardening.sh check what has no symbol. Only one
+# file that every program links records them, because ccache cannot share such an object between checkouts.
 if(CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo|MinSizeRel)$" AND NOT FLOTILLA_SANITIZE)
-  set(stack_protection -fstack-protector-strong -fstack-clash-protection -frecord-gcc-switches)
+  set(stack_protection -fstack-protector-strong -fstack-clash-protection)
+  set_source_files_properties(proto/version.c PROPERTIES COMPILE_OPTIONS -frecord-gcc-switches)
   add_compile_options(${stack_protection} "SHELL:-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2")
-  add_link_options(${stack_protection} -Wl,-z,relro,-z,now,-z,noexecstack)
+  add_link_options(${stack_protection} -frecord-gcc-switches -Wl,-z,relro,-z,now,-z,noexecstack)
   string(APPEND CMAKE_C_FLAGS " -fPIE") # precedes the -fPIC of a library, which overrides it
   string(APPEND CMAKE_CXX_FLAGS " -fPIE")
   string(APPEND CMAKE_EXE_LINKER_FLAGS " -pie")
