@@ -67,6 +67,13 @@
     X(OPEN_RANGE_TRIMMED, "a log is trimmed past an unsettled message")                                      \
     X(KEY_FREED_ON_RETRY, "a key is unblocked while its message waits for a retry")                          \
     X(MOVE_REPEATED, "a target stores a moved message twice")                                                \
+    X(FULL_TARGET_BLOCKS, "a full target keeps dead letters from the other targets")                         \
+    X(DECLINE_BLOCKS_MOVE, "a subscriber that declines a dead letter stops its move")                        \
+    X(ROUTED_WITHOUT_DEATHS, "a dead letter is routed without its death headers")                            \
+    X(EXCHANGE_DELAY_SKIPPED, "a delayed exchange delays only direct publishes")                             \
+    X(PURGE_TAKES_DELAYED, "a purge removes the messages that an exchange delays")                           \
+    X(WAITING_COPIES_UNLIMITED, "copies for a full target do not count against a limit")                     \
+    X(POLICY_TTL_TAKES_BACKLOG, "a policy's new time to live removes older messages")                        \
     X(CYCLE_UNBROKEN, "full queues that dead-letter into each other wait forever")                           \
     X(SCAN_POSTPONES_RELOCATION,                                                                             \
       "every scan postpones the relocation, so a monitor keeps a log from shrinking")                        \
