@@ -32,6 +32,7 @@ const struct reserved_header reserved_headers[] = {
     {MAPPED("flotilla-created", SET_BY_ANYONE)},
     {MAPPED("flotilla-amqp1", SET_BY_ANYONE)},
     {MAPPED("flotilla-ends-key", SET_BY_ANYONE)},
+    {MAPPED("flotilla-x-delay", SET_BY_ANYONE)},
     {MAPPED("flotilla-stomp-body", SET_BY_ANYONE)},
     {MAPPED("flotilla-nats-headers", SET_BY_ANYONE)},
     {MAPPED("flotilla-sqs-type", SET_BY_ANYONE)},
@@ -54,6 +55,7 @@ const struct reserved_header reserved_headers[] = {
     {STORED("flotilla-edit", SET_BY_IMPORT)},
     {STORED("flotilla-was-", SET_BY_IMPORT)},
     {STORED("flotilla-relocated", SET_BY_BROKER)},
+    {STORED("flotilla-delayed-until", SET_BY_BROKER)},
 
     /* Dead letters. Retry libraries publish the history again to continue its counts, so the broker trusts
      * only the entries that the chain covers. */

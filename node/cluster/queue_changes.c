@@ -251,6 +251,7 @@ void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const str
     record.type = exchange->type;
     record.is_internal = exchange->is_internal;
     record.auto_delete = exchange->auto_delete;
+    record.is_delayed = exchange->is_delayed;
     record.has_alternate = exchange->alternate != NULL;
     record.alternate = (char *)(record.has_alternate ? exchange->alternate : "");
     record.alternate_author = record.has_alternate ? op->author : NULL;

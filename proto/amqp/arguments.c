@@ -424,7 +424,7 @@ bool amqp_plan_exchange(struct amqp_exchange_plan *plan, const struct amqp_metho
                         struct amqp_argument_error *error)
 {
     struct amqp_value value;
-    bool is_delayed = amqp_text_is(declare->type, DELAYED_TYPE);
+    const bool is_delayed = plan->is_delayed = amqp_text_is(declare->type, DELAYED_TYPE);
     if (!is_delayed)
         (void)amqp_text_to_string(declare->type,
                                   plan->type); /* A failure leaves the type empty, which is invalid. */

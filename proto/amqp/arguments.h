@@ -46,7 +46,7 @@ struct amqp_exchange_plan {
     char type[QUEUE_NAME_MAX +
               1]; /* The type that routes: x-delayed-type for a delayed exchange. Not validated. */
     char alternate[QUEUE_NAME_MAX + 1];
-    bool has_alternate;
+    bool has_alternate, is_delayed;
     /* The arguments of an x-consistent-hash exchange, for struct exchange_meta. Empty if they are absent. */
     char hash_header[QUEUE_NAME_MAX + 1], hash_property[QUEUE_NAME_MAX + 1];
     struct bytes declaration;

@@ -197,3 +197,10 @@ json_t *amqp_declaration_to_json(struct amqp_text declaration)
     json_object_set_new(object, "arguments", arguments);
     return object;
 }
+
+void amqp_exchange_json_delay(json_t *exchange)
+{
+    json_object_set(json_object_get(exchange, "arguments"), "x-delayed-type",
+                    json_object_get(exchange, "type"));
+    json_object_set_new(exchange, "type", json_string("x-delayed-message"));
+}

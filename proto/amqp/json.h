@@ -27,5 +27,7 @@ json_t *amqp_declaration_to_json(struct amqp_text declaration);
  * value or `buffer`. Sets `*is_valid` to false if the value is a fraction, a list or an object. */
 const char *amqp_binding_argument_text(const json_t *value, char buffer[AMQP_NUMBER_TEXT_SIZE],
                                        bool *is_valid);
+/* Turns an exchange in that form, which has `arguments`, into an x-delayed-message exchange of its type. */
+void amqp_exchange_json_delay(json_t *exchange);
 
 #endif

@@ -31,7 +31,6 @@ struct amqp_import {
     struct record record;
     const char *const *hidden_keys; /* The routing keys of the header BCC. */
     size_t hidden_key_count;
-    int64_t delay_ms; /* The header x-delay, or 0. */
     char error[320];
 
     struct bytes headers, keys, types, scratch; /* These fields are private. */

@@ -137,13 +137,6 @@ static void import_reserved(struct amqp_import *import, struct amqp_text name, s
     }
 }
 
-static void import_delay(struct amqp_import *import, struct amqp_text name, struct amqp_value value)
-{
-    const struct record_header header = header_of(name, text_of_value(import, value));
-    if (message_header_number(&header, &import->delay_ms) && import->delay_ms > AMQP_DURATION_MAX_MS)
-        import->delay_ms = AMQP_DURATION_MAX_MS;
-}
-
 static bool import_field(struct amqp_import *import, struct amqp_text name, struct amqp_value value)
 {
     bool is_cc = amqp_text_is(name, "CC"), is_bcc = amqp_text_is(name, "BCC");
@@ -152,8 +145,6 @@ static bool import_field(struct amqp_import *import, struct amqp_text name, stru
                  "invalid message: the header %s must be an array of strings", is_cc ? "CC" : "BCC");
         return false;
     }
-    if (amqp_text_is(name, "x-delay"))
-        import_delay(import, name, value);
     if (is_cc)
         import_cc(import, name, value);
     else if (is_bcc)
@@ -216,7 +207,6 @@ bool amqp_import_message(struct amqp_import *import, const struct amqp_content *
     bytes_clear(&import->types);
     arena_reset(&import->arena);
     import->needs_types = false;
-    import->delay_ms = 0;
     /* An empty body is not a null value, which would be a tombstone. */
     import->record = (struct record){.value = (const unsigned char *)(body.size > 0 ? body.data : ""),
                                      .value_size = body.size};

@@ -10,7 +10,7 @@ static int create(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     const char *type = "direct", *alternate = NULL, *hash_header = NULL, *hash_property = NULL;
-    bool is_internal = false, auto_delete = false, if_not_exists = false;
+    bool is_internal = false, auto_delete = false, is_delayed = false, if_not_exists = false;
     struct cli_option options[] = {
         {"type", 0, CLI_TEXT, &type, "TYPE",
          "direct, topic, fanout, headers, x-jms-topic, x-consistent-hash or x-sns", 0, 0},
@@ -20,6 +20,8 @@ static int create(const struct cli_command *self, int argc, char **argv)
          "hash correlation_id, message_id or timestamp instead", 0, 0},
         {"alternate", 0, CLI_TEXT, &alternate, "EXCHANGE", "the exchange for messages that match no binding",
          0, 0},
+        {"delayed", 0, CLI_FLAG, &is_delayed, NULL,
+         "delay messages by the milliseconds in their header x-delay", 0, 0},
         {"internal", 0, CLI_FLAG, &is_internal, NULL, "accept messages only from other exchanges", 0, 0},
         {"auto-delete", 0, CLI_FLAG, &auto_delete, NULL, "delete the exchange with its last binding", 0, 0},
         IF_NOT_EXISTS_OPTION(if_not_exists),
@@ -28,19 +30,20 @@ static int create(const struct cli_command *self, int argc, char **argv)
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
     if (status >= 0)
         return status;
-    json_t *definition =
-        json_pack("{ss ss* sb sb ss* ss*}", "type", type, "alternate", alternate, "internal", is_internal,
-                  "auto_delete", auto_delete, "hash_header", hash_header, "hash_property", hash_property);
+    json_t *definition = json_pack("{ss ss* sb sb sb ss* ss*}", "type", type, "alternate", alternate,
+                                   "internal", is_internal, "auto_delete", auto_delete, "delayed", is_delayed,
+                                   "hash_header", hash_header, "hash_property", hash_property);
     return session_create(self, &s, "putExchange", session_arguments(&s, "exchange", definition),
                           if_not_exists);
 }
 
 static const char *flags_of(const json_t *exchange)
 {
-    bool auto_delete = cli_member_is_true(exchange, "auto_delete");
-    if (cli_member_is_true(exchange, "internal"))
-        return auto_delete ? "internal, auto-delete" : "internal";
-    return auto_delete ? "auto-delete" : "";
+    static const char *const texts[] = {
+        "",        "internal",          "auto-delete",          "internal, auto-delete",
+        "delayed", "delayed, internal", "delayed, auto-delete", "delayed, internal, auto-delete"};
+    return texts[cli_member_is_true(exchange, "internal") + 2 * cli_member_is_true(exchange, "auto_delete") +
+                 4 * cli_member_is_true(exchange, "delayed")];
 }
 
 static void flags_cell(struct cli_table *table, const json_t *exchange)

@@ -25,17 +25,19 @@ const askToCreate = () => ask({
     { name: 'name', label: 'Name', required: true },
     { name: 'type', label: 'Type', options: TYPES },
     { name: 'alternate', label: 'Alternate exchange', hint: 'It receives the messages that match no binding.' },
+    { name: 'delayed', label: 'Delay', options: { '': 'None', yes: 'By the header x-delay of each message' } },
     { name: 'hash_header', label: 'Header to hash', hint: 'For x-consistent-hash, instead of the routing key.' },
     { name: 'hash_property', label: 'Property to hash', hint: 'Or one of correlation_id, message_id and timestamp.' },
   ],
-  async submit({ name, ...exchange }) {
-    await change('PUT', inVhost(path`exchanges/${name}`), exchange);
+  async submit({ name, delayed, ...exchange }) {
+    await change('PUT', inVhost(path`exchanges/${name}`), { ...exchange, delayed: Boolean(delayed) });
     go('exchanges', name);
     return `Created ${name}.`;
   },
 });
 
 const badges = row => html`
+  ${row.delayed && html`<span class="badge">delayed</span>`}
   ${row.effective_alternate && html`
     <a class="badge" href=${link('exchanges', row.effective_alternate)}>alternate: ${row.effective_alternate}${!row.alternate && ' (from its policy)'}</a>`}
   ${row.policy && html`<a class="badge" href=${link('policies', row.policy)}>policy ${row.policy}</a>`}`;

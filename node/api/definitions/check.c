@@ -183,13 +183,13 @@ static void check_exchange_property(struct mistakes *m, const struct property *p
         if (strlen(p->value) > QUEUE_NAME_MAX)
             mistake(m, p->line, "alternate is too long; allowed: %d bytes", QUEUE_NAME_MAX);
     } else if (strcmp(p->name, "internal") == 0 || strcmp(p->name, "auto-delete") == 0 ||
-               strcmp(p->name, "must-exist") == 0) {
+               strcmp(p->name, "delayed") == 0 || strcmp(p->name, "must-exist") == 0) {
         if (strcmp(p->value, "true") != 0 && strcmp(p->value, "false") != 0)
             mistake(m, p->line, "%s=%s is invalid; allowed: false, true", p->name, p->value);
     } else if (strcmp(p->name, "hash-header") != 0 && strcmp(p->name, "hash-property") != 0) {
         mistake(m, p->line,
                 "unknown key \"%s\"; allowed: type, alternate, internal, auto-delete, bindings, hash-header, "
-                "hash-property",
+                "hash-property, delayed",
                 p->name);
     }
 }

@@ -260,6 +260,7 @@ static void store_exchange(struct apply_task *task, const struct definition *d)
                   alternate != NULL && alternate[0] != 0 ? alternate : NULL, "internal",
                   is_true(d, "internal"), "auto_delete", is_true(d, "auto-delete"), "hash_header",
                   definition_get(d, "hash-header"), "hash_property", definition_get(d, "hash-property"));
+    json_object_set_new(arguments, "delayed", json_boolean(is_true(d, "delayed")));
     managed_add_arguments(arguments, step);
     apply_task_call(task, "putExchange", arguments, on_step_done);
 }

@@ -184,6 +184,8 @@ static bool read_declared_exchange(struct file_reader *r, struct definition *d, 
         add_implied(r, d, "type", plan.type);
     if (is_valid && plan.has_alternate)
         add_implied(r, d, "alternate", plan.alternate);
+    if (plan.is_delayed)
+        add_implied(r, d, "delayed", "true");
     if (plan.hash_header[0] != 0)
         add_implied(r, d, "hash-header", plan.hash_header);
     if (plan.hash_property[0] != 0)

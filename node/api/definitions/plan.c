@@ -210,8 +210,8 @@ static void compare_exchange(struct planner *p)
 {
     static const struct {
         const char *name, *default_value;
-    } keys[] = {{"type", "direct"},       {"alternate", ""},   {"internal", "false"},
-                {"auto-delete", "false"}, {"hash-header", ""}, {"hash-property", ""}};
+    } keys[] = {{"type", "direct"},  {"alternate", ""},     {"internal", "false"}, {"auto-delete", "false"},
+                {"hash-header", ""}, {"hash-property", ""}, {"delayed", "false"}};
     if (must_exist(p->step->definition) || compare_declarations(p))
         return;
     for (size_t i = 0; i < COUNT_OF(keys); i++)

@@ -394,6 +394,8 @@ static void read_exchange(void *data, const struct exchange_meta *e)
     for (size_t i = 0; i < e->set_count; i++)
         add_text(set, d, e->set[i].name, e->set[i].value);
     managed_add_properties(set, d, &e->management);
+    if (e->is_delayed)
+        add_text(set, d, "delayed", "true");
     if (e->is_internal)
         add_text(set, d, "internal", "true");
     if (e->auto_delete)

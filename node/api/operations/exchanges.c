@@ -15,6 +15,8 @@ const struct field exchange_parameters[] = {EXCHANGE_PARAMETER, VHOST_PARAMETER,
     STRING("type", REQUIRED, EXCHANGE_TYPE_NAMES "."),                                                       \
         BOOLEAN("internal", OPTIONAL, "If true, clients cannot publish to it."),                             \
         BOOLEAN("auto_delete", OPTIONAL, "If true, it is deleted with its last binding."),                   \
+        BOOLEAN("delayed", OPTIONAL,                                                                         \
+                "If true, it delays a message by the milliseconds in its header x-delay."),                  \
         STRING_IN("alternate", OPTIONAL, 1, QUEUE_NAME_MAX,                                                  \
                   "The exchange for messages that match no binding."),                                       \
         STRING_IN("hash_header", OPTIONAL, 1, QUEUE_NAME_MAX,                                                \
@@ -51,6 +53,7 @@ static json_t *summarize(const struct exchange_meta *e)
         json_pack("{so ss sb sb so* si}", "name", value_of_text(e->name), "type", exchange_type_name(e->type),
                   "internal", e->is_internal, "auto_delete", e->auto_delete, "alternate",
                   e->alternate ? value_of_text(e->alternate) : NULL, "binding_count", 0);
+    json_object_set_new(item, "delayed", json_boolean(e->is_delayed));
     if (e->policy != NULL)
         json_object_set_new(item, "policy", value_of_text(e->policy->name));
     if (view_alternate(e) != NULL)
@@ -146,6 +149,7 @@ static bool declare_like_amqp(struct api_call *call, struct exchange_meta *e)
     if (is_valid) {
         e->is_internal = json_is_true(json_object_get(object, "internal"));
         e->auto_delete = json_is_true(json_object_get(object, "auto_delete"));
+        e->is_delayed = plan->is_delayed;
         e->alternate = plan->has_alternate ? plan->alternate : NULL;
         e->hash_header = plan->hash_header[0] != '\0' ? plan->hash_header : NULL;
         e->hash_property = plan->hash_property[0] != '\0' ? plan->hash_property : NULL;
@@ -181,6 +185,7 @@ static void put_exchange(struct api_call *call)
                                 .type = exchange_type_parse(api_string(call, "type", NULL)),
                                 .is_internal = api_boolean(call, "internal"),
                                 .auto_delete = api_boolean(call, "auto_delete"),
+                                .is_delayed = api_boolean(call, "delayed"),
                                 .alternate = api_string(call, "alternate", NULL),
                                 .hash_header = api_string(call, "hash_header", NULL),
                                 .hash_property = api_string(call, "hash_property", NULL)};

@@ -60,6 +60,7 @@ static void declare_actively(struct amqp_call *call)
         .type = exchange_type_parse(d->plan.type),
         .is_internal = call->method.internal,
         .auto_delete = call->method.auto_delete,
+        .is_delayed = d->plan.is_delayed,
         .alternate = d->plan.has_alternate ? d->plan.alternate : NULL,
         .declaration = {d->plan.declaration.data, d->plan.declaration.size},
         .hash_header = d->plan.hash_header[0] != '\0' ? d->plan.hash_header : NULL,

@@ -230,13 +230,6 @@ static bool import_message(struct amqp_channel *ch, const struct amqp_message *m
     return false;
 }
 
-static bool is_delayed_exchange(const struct amqp_channel *ch, const char *name)
-{
-    const struct exchange_meta *e = view_exchange(amqp_channel_session(ch), ch->connection->vhost, name);
-    return e != NULL && amqp_declaration_is_delayed(
-                            (struct amqp_text){(const char *)e->declaration.data, e->declaration.size});
-}
-
 static struct publisher *publisher_of(struct amqp_channel *ch)
 {
     if (ch->publishing->publisher == NULL) {
@@ -258,13 +251,11 @@ static void publish_message(struct amqp_channel *ch, const struct amqp_message *
     const struct amqp_import *import = &ch->connection->frontend->import;
     if (!import_message(ch, message))
         return;
-    bool is_delayed = import->delay_ms > 0 && is_delayed_exchange(ch, message->exchange);
     const struct publication publication = {.exchange = message->exchange,
                                             .routing_key = message->routing_key,
                                             .hidden_keys = import->hidden_keys,
                                             .hidden_key_count = import->hidden_key_count,
                                             .record = import->record,
-                                            .delay_ms = is_delayed ? import->delay_ms : 0,
                                             .has_user_property = true,
                                             .is_mandatory = message->is_mandatory,
                                             .keeps_copy = true};

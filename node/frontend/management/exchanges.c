@@ -21,6 +21,8 @@ static json_t *describe(struct api_call *call, json_t *item)
                                exchange_type_name(e->type), "durable", true, "auto_delete", e->auto_delete,
                                "internal", e->is_internal, "arguments", "alternate-exchange",
                                e->alternate != NULL ? value_of_text(e->alternate) : NULL);
+    if (e->is_delayed)
+        amqp_exchange_json_delay(object);
     if (e->declaration.size > 0)
         json_object_update_new(object, amqp_declaration_to_json(management_declaration(e->declaration)));
     if (e->policy != NULL)
@@ -104,6 +106,7 @@ static void put_exchange(struct api_call *call)
         .type = exchange_type_parse(d->plan.type),
         .is_internal = api_boolean(call, "internal"),
         .auto_delete = api_boolean(call, "auto_delete"),
+        .is_delayed = d->plan.is_delayed,
         .alternate = d->plan.has_alternate ? d->plan.alternate : NULL,
         .declaration = {d->plan.declaration.data, d->plan.declaration.size},
         .hash_header = d->plan.hash_header[0] != '\0' ? d->plan.hash_header : NULL,

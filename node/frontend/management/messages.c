@@ -103,8 +103,6 @@ static void on_writable(void *data)
 
 static void send_message(struct api_call *call, const struct amqp_import *import)
 {
-    const struct exchange_meta *e = view_exchange(call->session, api_vhost(call), management_exchange(call));
-    bool is_delayed = e != NULL && amqp_declaration_is_delayed(management_declaration(e->declaration));
     call->state = publisher_create(call->session, &(struct publisher_options){.vhost = api_vhost(call),
                                                                               .timeout_ms = call->timeout_ms,
                                                                               .data = call,
@@ -115,7 +113,6 @@ static void send_message(struct api_call *call, const struct amqp_import *import
                                                       .hidden_keys = import->hidden_keys,
                                                       .hidden_key_count = import->hidden_key_count,
                                                       .record = import->record,
-                                                      .delay_ms = is_delayed ? import->delay_ms : 0,
                                                       .has_user_property = true,
                                                       .is_mandatory = true});
 }

@@ -52,6 +52,8 @@ struct append_target {
     bool is_for_all_queues; /* Every attached queue that this node knows must get the message. */
     struct stream_conditions conditions;
     int64_t delay_ms; /* The queue's `delay`, if it applies to the message; see placer_copy_for. */
+    bool
+        is_exchange_delay; /* `delay_ms` is that of a delayed exchange instead, and the copy gets its mark. */
     const struct subscription *wrapped_for;  /* If not NULL, the copy has its envelope. */
     bool is_for_subscription;
     bool scopes_id;                          /* See fan_out_scope_id. */

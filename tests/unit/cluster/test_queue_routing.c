@@ -57,15 +57,17 @@ static void bind_exchange(const char *source, const char *key, const char *excha
     add_binding((struct binding_meta){source, exchange, true, .routing_key = key});
 }
 
-/* Returns the names of the queues, each followed by a space, or the name of the error. */
+/* Returns the names of the queues, each followed by its delay and a space, or the name of the error. */
 static const char *route_input(struct routing_input input)
 {
     static char names[8192];
     struct routing routing = {0};
     int rc = metadata_route(metadata(), &input, &routing);
     char *end = stpcpy(names, rc != 0 ? error_name(rc) : "");
-    for (size_t i = 0; i < routing.count; i++)
-        end = stpcpy(stpcpy(end, routing.queues[i]->name), " ");
+    for (size_t i = 0; i < routing.count; i++) {
+        const long long delay_ms = routing_queue_delay_ms(&routing, i);
+        end += sprintf(end, delay_ms > 0 ? "%s+%lld " : "%s ", routing.queues[i]->name, delay_ms);
+    }
     routing_close(&routing);
     return names;
 }
@@ -236,6 +238,55 @@ static void test_cycles_and_alternates_are_followed_once(void **state)
     assert_string_equal(route("a", "both"), "qa qb ");
 }
 
+static const char *route_delayed(const char *exchange, const struct record_header *headers, size_t count)
+{
+    const struct record record = {.headers = headers, .header_count = count};
+    return route_input((struct routing_input){"/", exchange, &(const char *){"k"}, 1, .record = &record});
+}
+
+static void test_delayed_exchange_delays_once_wherever_it_stands(void **state)
+{
+    (void)state;
+    add_exchange((struct exchange_meta){.name = "later", .type = EXCHANGE_FANOUT, .is_delayed = true});
+    add_exchange((struct exchange_meta){.name = "twice", .type = EXCHANGE_TOPIC, .is_delayed = true});
+    add_exchange((struct exchange_meta){.name = "front", .type = EXCHANGE_FANOUT});
+    add_exchange((struct exchange_meta){.name = "behind", .type = EXCHANGE_FANOUT});
+    add_exchange((struct exchange_meta){.name = "main", .type = EXCHANGE_DIRECT, .alternate = "later"});
+    add_exchange((struct exchange_meta){
+        .name = "unbound", .type = EXCHANGE_DIRECT, .alternate = "behind", .is_delayed = true});
+    bind_queue("later", "", "a");
+    bind_queue("behind", "", "b");
+    bind_exchange("later", "", "behind");
+    bind_exchange("front", "", "later");
+    bind_exchange("twice", "#", "later");
+    const char *const entries[] = {"later", "front", "main", "twice"};
+    for (size_t i = 0; i < sizeof entries / sizeof *entries; i++) {
+        assert_string_equal(route_delayed(entries[i], LIST(HEADER("x-delay", "70"))), "a+70 b+70 ");
+        assert_string_equal(route_delayed(entries[i], NULL, 0), "a b ");
+    }
+    assert_string_equal(route_delayed("unbound", LIST(HEADER("x-delay", "70"))), "b+70 ");
+    assert_string_equal(route_delayed("behind", LIST(HEADER("x-delay", "70"))), "b ");
+    bind_exchange("front", "", "behind");
+    assert_string_equal(route_delayed("front", LIST(HEADER("x-delay", "70"))), "a+70 b ");
+
+    assert_string_equal(route_delayed("unbound", LIST(HEADER("x-delay", "70.9"))), "b+70 ");
+    assert_string_equal(route_delayed("unbound", LIST(HEADER("flotilla-x-delay", "70"))), "b+70 ");
+    assert_string_equal(route_delayed("unbound", LIST(HEADER("x-delay", "-70"))), "b ");
+    assert_string_equal(route_delayed("unbound", LIST(HEADER("x-delay", "70s"))), "b ");
+    assert_string_equal(
+        route_delayed("unbound", LIST(HEADER("x-delay", "70"), HEADER("flotilla-delayed-until", "1"))), "b ");
+}
+
+/* Earlier versions stored nothing else. */
+static void test_declaration_alone_makes_an_exchange_delayed(void **state)
+{
+    static const unsigned char table[] = "\x04typeS\0\0\0\x11x-delayed-message";
+    (void)state;
+    add_exchange((struct exchange_meta){
+        .name = "old", .type = EXCHANGE_FANOUT, .declaration = {table, sizeof table - 1}});
+    assert_true(metadata_exchange(metadata(), "/", "old")->is_delayed);
+}
+
 static void test_auto_delete_exchanges_end_with_their_last_binding(void **state)
 {
     (void)state;
@@ -367,6 +418,8 @@ int main(void)
         TEST(test_consistent_hash_follows_weights_and_moves_only_affected_keys),
         TEST(test_consistent_hash_of_header_is_the_same_after_a_snapshot),
         TEST(test_cycles_and_alternates_are_followed_once),
+        TEST(test_delayed_exchange_delays_once_wherever_it_stands),
+        TEST(test_declaration_alone_makes_an_exchange_delayed),
         TEST(test_auto_delete_exchanges_end_with_their_last_binding),
         cmocka_unit_test_setup_teardown(test_selectors_route_behind_another_exchange, fixture_open,
                                         fixture_close),

@@ -33,10 +33,14 @@ static bool is_true(const struct definition *d, const char *name)
 static json_t *undeclared_exchange(const struct definition *d)
 {
     const char *type = definition_get(d, "type");
-    return json_pack("{ss sb sb sb s{ss* ss* ss*}}", "type", type != NULL ? type : "direct", "durable", true,
-                     "auto_delete", is_true(d, "auto-delete"), "internal", is_true(d, "internal"),
-                     "arguments", "alternate-exchange", definition_get(d, "alternate"), "hash-header",
-                     definition_get(d, "hash-header"), "hash-property", definition_get(d, "hash-property"));
+    json_t *item =
+        json_pack("{ss sb sb sb s{ss* ss* ss*}}", "type", type != NULL ? type : "direct", "durable", true,
+                  "auto_delete", is_true(d, "auto-delete"), "internal", is_true(d, "internal"), "arguments",
+                  "alternate-exchange", definition_get(d, "alternate"), "hash-header",
+                  definition_get(d, "hash-header"), "hash-property", definition_get(d, "hash-property"));
+    if (is_true(d, "delayed"))
+        amqp_exchange_json_delay(item);
+    return item;
 }
 
 static json_t *undeclared_queue(struct writer *w, const struct definition *d)

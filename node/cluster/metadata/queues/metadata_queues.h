@@ -192,6 +192,7 @@ struct exchange_meta {
     const struct queue_setting *set;
     size_t set_count;
     struct management management;
+    bool is_delayed; /* It delays the messages that have x-delay (proto/queue/exchange_delay.h). */
 };
 /* Returns the reason why `hash_header` or `hash_property` is invalid, or NULL. */
 const char *exchange_check_hash(const struct exchange_meta *e);
@@ -303,12 +304,17 @@ struct routing {
     size_t subscription_count;
     size_t undecided_subscriptions;  /* So many of them, at the end, are undecided instead. */
     size_t filtered_count;           /* The subscriptions whose filter policies have rejected the message. */
+    int64_t delay_ms; /* The message's exchange_delay_of if it has reached a delayed exchange, or else 0. */
     struct routing_scratch *scratch; /* Private. */
 };
 /* Follows bindings and alternate exchanges, through cycles too. Returns 0, possibly without a queue;
  * ERR_UNKNOWN_EXCHANGE; or ERR_TOO_LARGE without a queue, if matching the routing keys with the sender's own
  * bindings costs too much. */
 int metadata_route(const struct metadata *m, const struct routing_input *input, struct routing *routing);
+/* Return the delay for the queue or the subscription with this index: `delay_ms` if every way to it passes a
+ * delayed exchange, and otherwise 0. Several such exchanges delay a message once. */
+int64_t routing_queue_delay_ms(const struct routing *routing, size_t index);
+int64_t routing_subscription_delay_ms(const struct routing *routing, size_t index);
 void routing_close(struct routing *routing);
 
 #endif

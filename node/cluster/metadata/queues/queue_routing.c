@@ -13,6 +13,7 @@
 #include "proto/amqp/header_types.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
+#include "proto/queue/exchange_delay.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdio.h>
@@ -48,6 +49,9 @@ struct routing_scratch {
     bool exceeds_own_budget, has_reached_default;
     struct bytes undecided; /* Pointers to bindings. */
     struct filter_input filter_input;
+    struct bytes delaying;       /* Pointers to the delayed exchanges at which the message waits. */
+    struct bytes prompt_queues;  /* The start of `queues` before it has left those. */
+    size_t prompt_subscriptions; /* Likewise, the number of subscriptions. */
 };
 
 /* Returns false once the searches by key have cost too much. */
@@ -847,6 +851,63 @@ static void collect_undecided(struct routing *r, const struct routing_input *inp
     bytes_clear(&s->undecided);
 }
 
+static void leave_exchange(struct routing *r, const struct exchange_entry *e,
+                           const struct routing_input *input)
+{
+    r->scratch->has_match = false;
+    match_bindings(r, e, input);
+    if (!r->scratch->has_match)
+        enter_alternate(r, e, input);
+}
+
+/* Follows all ways without a delay first, so a queue that is also on one of those gets the message at once.
+ */
+static void walk(struct routing *r, const struct routing_input *input)
+{
+    struct routing_scratch *s = r->scratch;
+    bool has_delay = false;
+    bytes_clear(&s->delaying);
+    while (s->pending_count > 0) {
+        const struct exchange_entry *e = s->pending[--s->pending_count];
+        if (e->meta.is_delayed && !has_delay) {
+            r->delay_ms = exchange_delay_of(input->record);
+            has_delay = true;
+        }
+        if (e->meta.is_delayed && r->delay_ms > 0)
+            bytes_append(&s->delaying, &e, sizeof e);
+        else
+            leave_exchange(r, e, input);
+    }
+    if (r->delay_ms == 0)
+        return;
+    remove_repeats(r);
+    bytes_clear(&s->prompt_queues);
+    bytes_append(&s->prompt_queues, r->queues, r->count * sizeof r->queues[0]);
+    s->prompt_subscriptions = r->subscription_count;
+    const struct exchange_entry *const *delaying = (const void *)s->delaying.data;
+    for (size_t i = 0; i < s->delaying.size / sizeof *delaying; i++)
+        leave_exchange(r, delaying[i], input);
+    while (s->pending_count > 0)
+        leave_exchange(r, s->pending[--s->pending_count], input);
+}
+
+int64_t routing_queue_delay_ms(const struct routing *r, size_t index)
+{
+    if (r->delay_ms == 0)
+        return 0;
+    const struct bytes *prompt = &r->scratch->prompt_queues;
+    const size_t size = sizeof r->queues[0];
+    return prompt->size > 0 &&
+                   bsearch(&r->queues[index], prompt->data, prompt->size / size, size, compare_ids) != NULL
+               ? 0
+               : r->delay_ms;
+}
+
+int64_t routing_subscription_delay_ms(const struct routing *r, size_t index)
+{
+    return r->delay_ms > 0 && index >= r->scratch->prompt_subscriptions ? r->delay_ms : 0;
+}
+
 int metadata_route(const struct metadata *m, const struct routing_input *input, struct routing *routing)
 {
     struct routing_scratch *s = routing->scratch != NULL ? routing->scratch : memory_zalloc(sizeof *s);
@@ -861,13 +922,7 @@ int metadata_route(const struct metadata *m, const struct routing_input *input, 
         return ERR_UNKNOWN_EXCHANGE;
     if (s->pending_count > 0)
         routing_budget_begin(&s->budget, input->sender, input->now_ns);
-    while (s->pending_count > 0) {
-        const struct exchange_entry *e = s->pending[--s->pending_count];
-        s->has_match = false;
-        match_bindings(routing, e, input);
-        if (!s->has_match)
-            enter_alternate(routing, e, input);
-    }
+    walk(routing, input);
     if (s->filter_input.record != NULL) {
         filter_input_close(&s->filter_input);
         s->filter_input = (struct filter_input){0};
@@ -889,6 +944,8 @@ void routing_close(struct routing *routing)
         free(routing->scratch->pending);
         routing_budget_close(&routing->scratch->budget);
         bytes_close(&routing->scratch->undecided);
+        bytes_close(&routing->scratch->delaying);
+        bytes_close(&routing->scratch->prompt_queues);
         free(routing->scratch);
     }
     free(routing->queues);

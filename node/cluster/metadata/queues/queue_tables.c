@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/env/sabotage.h"
 #include "node/selector/selector.h"
+#include "proto/amqp/arguments.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -389,6 +390,9 @@ static void adopt_exchange_record(struct queue_tables *t, struct exchange_entry 
     e->meta.name = copy->name;
     e->meta.is_internal = copy->is_internal;
     e->meta.auto_delete = copy->auto_delete;
+    e->meta.is_delayed = copy->is_delayed ||
+                         amqp_declaration_is_delayed(
+                             (struct amqp_text){(const char *)copy->declaration.data, copy->declaration.len});
     e->meta.alternate = copy->has_alternate ? copy->alternate : NULL;
     e->meta.hash_header = copy->hash_header[0] != '\0' ? copy->hash_header : NULL;
     e->meta.hash_property = copy->hash_property[0] != '\0' ? copy->hash_property : NULL;

@@ -3,6 +3,7 @@
 #include "node/selector/jms_fields.h"
 #include "proto/amqp/message.h"
 #include "proto/error.h"
+#include "proto/queue/exchange_delay.h"
 #include "proto/queue/expiry.h"
 #include "proto/util/minmax.h"
 #include <stdio.h>
@@ -25,7 +26,7 @@ const struct instruction instructions[] = {
     {"flotilla-due", IN_MESSAGE, EFFECT_TIME, HEADER_DUE},
     {"x-opt-delivery-delay", IN_MESSAGE, EFFECT_DELAY, NULL},
     {"AMQ_SCHEDULED_DELAY", IN_MESSAGE, EFFECT_DELAY, NULL},
-    {"x-delay", IN_MESSAGE, EFFECT_DELAY, NULL},
+    {"x-delay", IN_MESSAGE, EFFECT_DELAY, HEADER_MAPPED_DELAY},
     {"x-opt-delivery-repeat", IN_MESSAGE, EFFECT_REJECTED_IF_SET, NO_REPETITION},
     {"x-opt-delivery-cron", IN_MESSAGE, EFFECT_REJECTED_IF_SET, NO_REPETITION},
     {"AMQ_SCHEDULED_REPEAT", IN_MESSAGE, EFFECT_REJECTED_IF_SET, NO_REPETITION},
@@ -162,7 +163,7 @@ static int apply_number(enum instruction_effect effect, const struct record_head
     if (effect == EFFECT_DELAY) {
         p->delay_ms = min_i64(number, AMQP_DURATION_MAX_MS);
         p->has_delay = message_header(&p->record, HEADER_DUE) == NULL;
-        return 0;
+        return number > 0;
     }
     if (effect == EFFECT_DUE && number > 0) /* A delay of 0 must not cancel the time. */
         p->has_delay = false;
@@ -206,7 +207,7 @@ int instruction_apply(const struct instruction *row, const struct record_header 
                  row->effect == EFFECT_GROUP_SEQUENCE ? "of 32 bits" : "that is not negative");
         return result;
     }
-    if (result > 0 && message_header(&p->record, row->text) == NULL)
+    if (result > 0 && row->text != NULL && message_header(&p->record, row->text) == NULL)
         *added = (struct record_header){row->text, strlen(row->text), given->value, given->value_size};
     return instruction_check(row, given, error);
 }

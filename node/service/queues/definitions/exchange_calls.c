@@ -26,7 +26,7 @@ static bool texts_differ(const char *a, const char *b)
 /* Returns the name of a property in which the exchanges differ, or NULL if they are equivalent. */
 static const char *find_difference(const struct exchange_meta *a, const struct exchange_meta *b)
 {
-    if (a->type != b->type)
+    if (a->type != b->type || a->is_delayed != b->is_delayed)
         return "type";
     if (a->is_internal != b->is_internal)
         return "internal";
@@ -100,8 +100,9 @@ static int create_exchange(struct definition_op *op)
         rc = op_require_share(op, DEFINITION_EXCHANGE);
     if (rc != 0)
         return rc;
-    snprintf(detail, sizeof(detail), "type=%s%s%s", exchange_type_name(e->type),
-             e->alternate != NULL ? " alternate=" : "", e->alternate != NULL ? e->alternate : "");
+    snprintf(detail, sizeof(detail), "type=%s%s%s%s", exchange_type_name(e->type),
+             e->is_delayed ? " delayed=true" : "", e->alternate != NULL ? " alternate=" : "",
+             e->alternate != NULL ? e->alternate : "");
     management_describe(&e->management, detail, sizeof detail);
     op_begin_creation(op, "create-exchange", detail);
     cluster_create_exchange(op->service->cluster, &op->change, e, op_on_changed);

@@ -268,6 +268,7 @@ int fan_out_place(struct placement_attempt *a)
     int topic_status = 0;
     for (size_t i = 0; i < count; i++) {
         const struct subscription *s = routing->subscriptions[i];
+        a->exchange_delay_ms = routing_subscription_delay_ms(routing, i);
         if (i == 0 || strcmp(s->topic, routing->subscriptions[i - 1]->topic) != 0)
             topic_status = check_topic(a, s);
         bool is_undecided = i >= routing->subscription_count - routing->undecided_subscriptions;

@@ -9,6 +9,7 @@
 #include "node/service/queues/publish/callback_queues.h"
 #include "node/service/queues/publish/fan_out.h"
 #include "node/session/creators.h"
+#include "proto/queue/exchange_delay.h"
 #include "proto/queue/expiry.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -474,7 +475,13 @@ const struct record *placer_copy_for(struct placer *p, const struct placement *p
     bytes_append(headers, record->headers, record->header_count * sizeof *record->headers);
     if (has_bcc)
         bytes_append(headers, &placement->bcc, sizeof placement->bcc);
-    if (target->delay_ms != 0) {
+    if (target->is_exchange_delay) {
+        size_t count = headers->size / sizeof *record->headers;
+        bytes_extend(headers, EXCHANGE_DELAY_HEADERS * sizeof *record->headers);
+        count = exchange_delay_mark((struct record_header *)headers->data, count,
+                                    placement->record.timestamp_ms + target->delay_ms, p->delayed_until);
+        headers->size = count * sizeof *record->headers;
+    } else if (target->delay_ms != 0) {
         snprintf(p->due, sizeof p->due, "%" PRId64, record->timestamp_ms + target->delay_ms);
         add_header(headers, HEADER_DUE, p->due);
     }

@@ -18,7 +18,7 @@ struct placer {
     struct bytes targets;   /* An array of struct append_target. */
     struct bytes contracts; /* An array of struct contract_owner. */
     struct bytes declines, reasons; /* An array of struct decline, and the texts of that. */
-    char due[24], expires[24], ttl[24];
+    char due[24], expires[24], ttl[24], delayed_until[24];
     struct record copy; /* The result of placer_copy_for, with `copy_headers`. */
     struct bytes copy_headers;
     char error[1024];
@@ -40,6 +40,7 @@ struct placement_attempt {
     struct routing_input input;
     struct placement *placement;
     bool is_imported;              /* See HEADER_IMPORT. */
+    int64_t exchange_delay_ms;     /* Of the queue or the subscription that is being added. */
     int last_error, first_decline; /* The statuses for the placer's error, and for its first reason. */
 };
 

@@ -68,6 +68,7 @@ int attempt_add_subscribers(struct placement_attempt *a)
 {
     const struct routing *routing = &a->placer->routing;
     for (size_t i = 0; i < routing->count + routing->undecided_count; i++) {
+        a->exchange_delay_ms = routing_queue_delay_ms(routing, i);
         int status =
             i < routing->count ? add_bound_queue(a, routing->queues[i]) : attempt_reject_undecided(a);
         if (status != 0 && env_sabotaged(a->placer->router->env, SABOTAGE_SUBSCRIBER_VETOES))

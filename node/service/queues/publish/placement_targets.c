@@ -103,7 +103,9 @@ static int imply_window(struct placement_attempt *a, const struct queue_meta *q,
 
 int attempt_add_target(struct placement_attempt *a, const struct queue_meta *q)
 {
-    if (q->settings.ordered_by_key && is_delayed(&a->placement->record))
+    const bool is_held =
+        a->exchange_delay_ms > 0 && !env_sabotaged(a->placer->router->env, SABOTAGE_EXCHANGE_DELAY_SKIPPED);
+    if (q->settings.ordered_by_key && (is_held || is_delayed(&a->placement->record)))
         return attempt_reject(a, ERR_INVALID_ARGUMENT,
                               "queue '%s' is ordered by key, so it does not accept delayed messages",
                               q->name);
@@ -112,7 +114,7 @@ int attempt_add_target(struct placement_attempt *a, const struct queue_meta *q)
             a, ERR_INVALID_ARGUMENT,
             "queue '%s' keeps the order of keys in its topic '%s'; publish messages with a key to that topic",
             q->name, q->settings.topic);
-    if (q->storage == QUEUE_STREAM && is_delayed(&a->placement->record))
+    if (q->storage == QUEUE_STREAM && (is_held || is_delayed(&a->placement->record)))
         return attempt_reject(a, ERR_INVALID_ARGUMENT,
                               "queue '%s' is a stream, so it does not accept delayed messages", q->name);
     size_t body_size = a->placement->record.value_size;
@@ -129,7 +131,8 @@ int attempt_add_target(struct placement_attempt *a, const struct queue_meta *q)
                                    .partition = is_attached ? 0 : partition,
                                    .first_offset = is_attached ? INBOX_FIRST_OFFSET : 0,
                                    .max_batch_bytes = BATCH_MAX_SIZE,
-                                   .delay_ms = default_delay_ms(a, q),
+                                   .delay_ms = is_held ? a->exchange_delay_ms : default_delay_ms(a, q),
+                                   .is_exchange_delay = is_held,
                                    .is_screened = queue_settings_screen_publishes(&q->settings)};
     if (q->settings.dedup_window_ms != QUEUE_NO_LIMIT && message_dedup_id(&a->placement->record) != NULL)
         target.dedup_window_ms = q->settings.dedup_window_ms;

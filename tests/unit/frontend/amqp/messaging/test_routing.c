@@ -101,13 +101,16 @@ static void test_delayed_exchange_applies_x_delay_and_others_do_not(void **state
     amqp_client_call(c, METHOD(EXCHANGE_DECLARE, .exchange = TEXT("later"), .type = TEXT("x-delayed-message"),
                                .arguments = amqp_client_table(c, "x-delayed-type=fanout")));
     amqp_client_bind(c, "q", "later", "");
+    amqp_client_call(c, METHOD(EXCHANGE_BIND, .destination = TEXT("later"), .exchange = TEXT("amq.fanout")));
     amqp_client_consume(c, "q", "t");
     const struct amqp_content content = {.properties[AMQP_HEADERS] = amqp_client_table(c, "x-delay=5000")};
     publish_with("later", "", &content, "a");
     publish_with("", "q", &content, "b");
+    publish_with("amq.fanout", "", &content, "c");
     amqp_client_delivery(c, "b");
     amqp_client_expect_nothing(c, 4500);
     amqp_client_delivery(c, "a");
+    amqp_client_delivery(c, "c");
 }
 
 static void test_direct_reply_reaches_caller(void **state)
