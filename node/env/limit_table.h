@@ -66,6 +66,9 @@ enum limit_id {
     LIMIT_REMOVED_RUNS,
 
     /* Queues. */
+    LIMIT_WAITING_DEAD_LETTERS,
+    LIMIT_WAITING_RUNS,
+    LIMIT_MOVE_LEGS,
 
     /* Delivery. */
     LIMIT_OPEN_RANGES,

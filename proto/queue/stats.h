@@ -57,6 +57,7 @@ struct queue_stats {
     uint64_t in_flight;
     uint64_t delayed; /* Not due yet, or waiting for a retry. */
     uint64_t moving;  /* On the way to another queue. */
+    uint64_t waiting; /* The dead letters among `moving` that a target has not been able to take. */
     bool is_estimate; /* True if `ready` is an upper limit, because a filter has not seen all records yet. */
     uint64_t oldest_age_ms; /* Age of the oldest message that is ready or in flight; 0 if there is none. */
     uint32_t consumers;

@@ -10,15 +10,7 @@
  */
 #include "node/queue/move/mover_internal.h"
 
-#include "node/cluster/metadata/queues/policies.h"
-#include "node/cluster/metadata/queues/subscription.h"
-#include "node/env/sabotage.h"
-#include "node/security/access_policy.h"
-#include "proto/amqp/policy.h"
-#include "proto/partitioner.h"
 #include "proto/queue/policy.h"
-#include "proto/queue/profile.h"
-#include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -28,8 +20,6 @@ enum {
     PAUSE_PER_VISIT_US = 20,
     STALL_MS = 1000,
     UNPAID_COST_MAX = 100 * 1000, /* As in pace.h. */
-    LEG_COST = 500,
-    PARSE_BYTE_COST = 20,
     POSTPONED_RETRY_MS = 1000,
     WARNING_INTERVAL_MS = 60 * 1000,
     /* Once the table has this many legs, each target is limited to its reserve, so stalled targets cannot
@@ -37,8 +27,6 @@ enum {
     SHARED_LEGS_MAX = 8192,
     TARGET_LEGS_RESERVED = 64,
     TABLE_LEGS_MAX = 32768,
-    /* Messages without a key go to the same partition in runs of this length, which makes larger batches. */
-    KEYLESS_RUN = 64,
 };
 
 struct sweep {
@@ -99,7 +87,7 @@ static enum visit postpone(const struct mover *m, const struct routed *r, enum q
     return VISIT_POSTPONED;
 }
 
-/* ---- choosing the targets ---- */
+/* ---- choosing the legs ---- */
 
 static struct leg_assignment *chosen_legs(const struct mover *m)
 {
@@ -109,23 +97,6 @@ static struct leg_assignment *chosen_legs(const struct mover *m)
 static size_t chosen_count(const struct mover *m)
 {
     return m->legs.size / sizeof(struct leg_assignment);
-}
-
-static uint64_t input_log(const struct mover *m, const struct queue_meta *q, uint32_t partition)
-{
-    return env_sabotaged(m->log->env, SABOTAGE_REDRIVEN_TO_TOPIC)
-               ? queue_log_id(mover_metadata(m), q, partition)
-               : queue_input_log_id(mover_metadata(m), q, partition);
-}
-
-static uint64_t choose_log(const struct mover *m, const struct queue_meta *q)
-{
-    const struct record *record = &m->letter.record;
-    uint32_t count = queue_partition_count(mover_metadata(m), q);
-    return input_log(m, q,
-                     record->key != NULL
-                         ? partition_for_key(record->key, record->key_size, count)
-                         : (uint32_t)(((uint64_t)record->offset / KEYLESS_RUN + m->log->partition) % count));
 }
 
 /* Returns true if a leg from an earlier routing reaches the log. */
@@ -143,229 +114,6 @@ bool mover_may_warn(struct mover *m)
         return false;
     m->next_warning_ms = mover_now_ms(m) + WARNING_INTERVAL_MS;
     return true;
-}
-
-/* Compaction would delete a letter without a key. */
-static bool lacks_key_for(struct mover *m, const struct routed *r, const struct queue_meta *q)
-{
-    char queue[2 * QUEUE_NAME_MAX], stream[2 * QUEUE_NAME_MAX];
-    if (q->storage != QUEUE_STREAM || m->letter.record.key != NULL ||
-        !topic_config_compacts(&metadata_topic_by_id(mover_metadata(m), q->topic_id)->config))
-        return false;
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because a compacted stream needs a key",
-            "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
-    return true;
-}
-
-/* The stream would reject the letter forever, or remove it together with all its other messages. */
-static bool is_too_large_for(struct mover *m, const struct routed *r, const struct queue_meta *q)
-{
-    char queue[2 * QUEUE_NAME_MAX], stream[2 * QUEUE_NAME_MAX];
-    if (q->storage != QUEUE_STREAM)
-        return false;
-    const struct topic_meta *topic = metadata_topic_by_id(mover_metadata(m), q->topic_id);
-    if (!topic_config_is_indexed(&topic->config) || topic->config.retention_bytes < 0)
-        return false;
-    struct stream_record letter;
-    stream_record_of(&m->letter.record, topic->name, &letter);
-    uint32_t size = stream_record_size(&letter, topic->config.counts_as_memory);
-    if (size < topic->config.retention_bytes)
-        return false;
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN,
-            "a dead letter waits because it exceeds its stream's retention.bytes",
-            "queue=%s offset=%lld stream=%s bytes=%u", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name), size);
-    return true;
-}
-
-/* The client that sent a dead letter is unknown, so only a denial for clients with TLS can apply. `topic` is
- * the SNS topic on whose behalf the letter moves, or NULL. */
-static bool denies(struct mover *m, const struct queue_meta *q, enum acl_operation operation,
-                   const char *topic)
-{
-    const struct access_policy policy = {ACCESS_POLICY_QUEUE, q->name, q->settings.access_policy};
-    if (policy.text == NULL)
-        return false;
-    m->unpaid_cost += strlen(policy.text) * PARSE_BYTE_COST;
-    const struct access_policy_caller caller = {.is_encrypted = true, .source_topic = topic};
-    return (access_policy_denied(&policy, &caller) & 1u << operation) != 0;
-}
-
-/* The settings that take the message out may be older than the Policy, or even than the queue. */
-static bool is_kept_by_source(struct mover *m, const struct routed *r)
-{
-    char queue[2 * QUEUE_NAME_MAX];
-    if (r->departure->reason == 0 || !denies(m, r->source, ACL_READ, NULL))
-        return false;
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because its queue denies reading",
-            "queue=%s offset=%lld", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset);
-    return true;
-}
-
-/* A definition that names the queue is rejected, but its policies may be newer, and anybody who may write to
- * an exchange reaches its queues. The queue of an HTTP subscription sends as its topic. */
-static bool is_rejected_by(struct mover *m, const struct routed *r, const struct queue_meta *q)
-{
-    char queue[2 * QUEUE_NAME_MAX], target[2 * QUEUE_NAME_MAX];
-    if (r->departure->reason == 0)
-        return false;
-    const char *sources = q->settings.redrive_allow_policy;
-    m->unpaid_cost += sources != NULL ? strlen(sources) * PARSE_BYTE_COST : 0;
-    const char *topic = r->source->settings.subscription_of;
-    bool is_from_topic =
-        topic != NULL && r->envelope.size == 0 &&
-        metadata_subscription(mover_metadata(m), r->source->vhost, topic, r->source->name) != NULL;
-    if (redrive_policy_allows(sources, r->source->name) &&
-        (is_from_topic || !denies(m, q, ACL_WRITE, NULL)) &&
-        (topic == NULL || !denies(m, q, ACL_WRITE, topic)))
-        return false;
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because its target does not allow the source",
-            "queue=%s offset=%lld target=%s", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(target, sizeof(target), q->name));
-    return true;
-}
-
-/* Reports a letter that loses its subject. Returns true if it must wait, because such letters share the
- * stream's name, and the limit of that subject would delete the earlier ones. */
-static bool lacks_subject_for(struct mover *m, const struct routed *r, const struct queue_meta *q)
-{
-    char queue[2 * QUEUE_NAME_MAX], stream[2 * QUEUE_NAME_MAX];
-    if (q->storage != QUEUE_STREAM || message_header(&m->letter.record, HEADER_ROUTING_KEY) == NULL)
-        return false;
-    const struct topic_meta *topic = metadata_topic_by_id(mover_metadata(m), q->topic_id);
-    if (mover_target_of(m, topic->partitions[0].raft_group_id) != LETTER_TO_GUARDED_SUBJECTS)
-        return false;
-    bool must_wait = topic->config.retention_subject_messages > 0;
-    if (must_wait && mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because its stream limits each subject",
-            "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
-    if (!must_wait && mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter enters a stream without its subject",
-            "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
-    return must_wait;
-}
-
-static bool is_withheld(const struct mover *m, const struct queue_meta *source,
-                        const struct queue_meta *target)
-{
-    struct forwarding own = {source->dead_letter_author, source->vhost, source, .to_queue = target},
-                      inherited = own;
-    inherited.author = policy_author(source->policy);
-    return guard_stops(m->runtime->guard, &own) || guard_stops(m->runtime->guard, &inherited);
-}
-
-struct vhost_view {
-    const struct metadata *metadata;
-    const char *vhost;
-};
-
-static bool readmits_exhausted(const void *data, const char *queue)
-{
-    const struct vhost_view *view = data;
-    const struct queue_meta *q = metadata_queue(view->metadata, view->vhost, queue);
-    return q == NULL || !queue_profile_of(&q->management, &q->settings).bars_exhausted;
-}
-
-/* Returns VISIT_ROUTED, unless the queue cannot take the message yet. */
-static enum visit choose_queue(struct mover *m, const struct routed *r, const struct queue_meta *q)
-{
-    if (r->departure->reason != 0 &&
-        letter_completes_cycle(&m->letter, q->name, readmits_exhausted,
-                               &(struct vhost_view){mover_metadata(m), q->vhost}))
-        return VISIT_ROUTED;
-    /* The cluster trusts what is in its own queues, and a right on all names does not cover them. */
-    if (r->departure->reason != 0 && queue_name_is_internal(q->name) &&
-        !queue_name_is_internal(r->source->name))
-        return VISIT_ROUTED;
-    if (r->departure->reason != 0 && is_withheld(m, r->source, q))
-        return postpone(m, r, OBSTACLE_SOURCE_DENIES, 0);
-    if (queue_inbox_breaks_order(q, &m->letter.record))
-        return postpone(m, r, OBSTACLE_TARGET_ORDERS_KEYS, q->id);
-    if (lacks_key_for(m, r, q))
-        return postpone(m, r, OBSTACLE_TARGET_NEEDS_KEY, q->id);
-    if (is_too_large_for(m, r, q))
-        return postpone(m, r, OBSTACLE_TARGET_TOO_SMALL, q->id);
-    if (is_rejected_by(m, r, q))
-        return postpone(m, r, OBSTACLE_TARGET_DENIES, q->id);
-    if (lacks_subject_for(m, r, q))
-        return postpone(m, r, OBSTACLE_TARGET_NEEDS_SUBJECT, q->id);
-    struct leg_assignment leg = {.log_id = choose_log(m, q)};
-    if (leg.log_id == 0) {
-        m->runtime->create_inbox(m->runtime->data, q->id);
-        leave_behind(m, r, OBSTACLE_TARGET_MISSING, q->id);
-        return VISIT_WAIT;
-    }
-    if (!has_leg_to(r, leg.log_id, false))
-        bytes_append(&m->legs, &leg, sizeof(leg));
-    return VISIT_ROUTED;
-}
-
-/* Keeps a message whose routing exceeds the limit, until its bindings have become simpler. */
-static enum visit pass_over_costly(struct mover *m, const struct routed *r)
-{
-    char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because routing it takes too long",
-            "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
-    return postpone(m, r, OBSTACLE_ROUTE_TOO_COSTLY, 0);
-}
-
-/* Only a publish gets the envelopes of an SNS topic, and the checks of its policies (decision 147). */
-static enum visit pass_over_topic(struct mover *m, const struct routed *r)
-{
-    char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because its route has a notification exchange",
-            "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
-    return postpone(m, r, OBSTACLE_ROUTE_TO_SUBSCRIPTION, 0);
-}
-
-/* Lets a letter that reaches no queue be dropped, unless its source asks to keep it. */
-static enum visit visit_unroutable(struct mover *m, const struct routed *r)
-{
-    char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
-    const struct queue_meta *q = r->source;
-    if (!rabbitmq_keeps_unroutable(&q->settings, q->declaration.data, q->declaration.size, q->policy))
-        return VISIT_ROUTED;
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because it has no route, or only a cycle",
-            "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), q->name),
-            (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
-    return postpone(m, r, OBSTACLE_ROUTE_MISSING, 0);
-}
-
-/* Returns VISIT_ROUTED if it has chosen all queues. */
-static enum visit choose_by_exchange(struct mover *m, const struct routed *r)
-{
-    struct routing_input input = {.vhost = r->source->vhost,
-                                  .exchange = m->letter.exchange,
-                                  .routing_keys = m->letter.routing_keys,
-                                  .routing_key_count = m->letter.routing_key_count,
-                                  .record = &m->letter.record};
-    enum visit result = VISIT_ROUTED;
-    m->routing.guard = m->runtime->guard;
-    int status = metadata_route(mover_metadata(m), &input, &m->routing);
-    m->unpaid_cost += m->routing.cost + m->routing.count * (LEG_COST + m->letter.record.header_count * 10);
-    if (status == ERR_TOO_LARGE || m->routing.undecided_count > 0)
-        return pass_over_costly(m, r);
-    if (m->routing.subscription_count + m->routing.filtered_count > 0)
-        return pass_over_topic(m, r);
-    for (size_t i = 0; i < m->routing.count; i++) {
-        enum visit visit = choose_queue(m, r, m->routing.queues[i]);
-        result = visit != VISIT_ROUTED ? visit : result;
-    }
-    bool has_target = chosen_count(m) > 0 || r->move != NULL;
-    return result == VISIT_ROUTED && !has_target ? visit_unroutable(m, r) : result;
 }
 
 /* Adds the last leg. */
@@ -438,17 +186,23 @@ static enum visit finish(struct mover *m, const struct departure *departure, enu
 /* Chooses `target`, or the queues of the envelope if that is NULL. It chooses none if the record is gone. */
 static enum visit choose_queues(struct mover *m, const struct routed *r, const struct queue_meta *target)
 {
-    int status = mover_compose(
-        m,
-        (struct letter_input){.departure = r->departure, .queue = r->source->name, .envelope = &r->envelope});
-    if (status != 0)
-        return status == RECORD_LOADING ? VISIT_WAIT : VISIT_ROUTED;
-    m->unpaid_cost += m->letter.record.header_count * 100;
-    if (is_kept_by_source(m, r))
-        return postpone(m, r, OBSTACLE_SOURCE_DENIES, 0);
-    return target != NULL         ? choose_queue(m, r, target)
-           : r->envelope.size > 0 ? choose_by_exchange(m, r)
-                                  : VISIT_ROUTED;
+    const struct target_choice choice = move_targets_choose(
+        m, &(struct target_request){r->departure, r->source, r->envelope, target, r->move != NULL});
+    if (choice.result == CHOICE_LOADING)
+        return VISIT_WAIT;
+    if (choice.result == CHOICE_WAITS)
+        return postpone(m, r, choice.obstacle, 0);
+    for (size_t i = 0; i < choice.count; i++) {
+        const struct chosen_target *t = &choice.targets[i];
+        if (t->verdict == TARGET_WAITS) {
+            leave_behind(m, r, t->obstacle, t->obstacle != OBSTACLE_SOURCE_DENIES ? t->queue_id : 0);
+            return t->obstacle == OBSTACLE_TARGET_MISSING ? VISIT_WAIT : VISIT_POSTPONED;
+        }
+        if (t->verdict == TARGET_ACCEPTS && !has_leg_to(r, t->log_id, false))
+            bytes_append(&m->legs, &(struct leg_assignment){.log_id = t->log_id},
+                         sizeof(struct leg_assignment));
+    }
+    return VISIT_ROUTED;
 }
 
 static enum visit route(struct mover *m, const struct routed *r, const struct queue_meta *target)
@@ -708,7 +462,6 @@ void move_route_stop(struct mover *m)
         free(sweep);
     }
     pace_stop(m->log->env, &m->pace);
-    routing_close(&m->routing);
-    m->routing = (struct routing){0};
+    move_targets_stop(m);
     bytes_close(&m->legs);
 }

@@ -1,7 +1,8 @@
 /* The parts of the mover:
  *
  *      mover.c          the life cycle, and the steps of a plan
- *      move_route.c     the source chooses the targets of a departure, and assigns sequence numbers
+ *      move_targets.c   the source chooses the targets of a departure
+ *      move_route.c     it visits the departures, and assigns sequence numbers
  *      move_advisory.c  the target and the letter of a JetStream advisory
  *      move_send.c      the source sends the committed legs
  *      move_receive.c   the target stores them
@@ -48,6 +49,7 @@ struct mover {
 
     struct sweep *sweeps;   /* See move_route.c. */
     struct routing routing; /* The result of the last metadata_route. */
+    struct bytes chosen;    /* An array of struct chosen_target. */
     struct pace pace;
     uint64_t unpaid_cost; /* Of the routing so far, which the next visit waits for. */
     uint64_t next_warning_ms;
@@ -115,6 +117,44 @@ enum letter_target mover_target_of(const struct mover *m, uint64_t log_id);
 /* Composes `m->letter`, with the departure's record, or its edited form, in place of `input.record`. Returns
  * the results of record_cache_get. */
 int mover_compose(struct mover *m, struct letter_input input);
+
+/* ---- move_targets.c ---- */
+
+struct target_request {
+    const struct departure *departure;
+    const struct queue_meta *source;
+    struct slice envelope;
+    const struct queue_meta *target; /* NULL selects the queues of the envelope, if there is one. */
+    bool has_copies;                 /* An earlier routing has found a target, so the message has a route. */
+};
+
+enum target_verdict { TARGET_ACCEPTS, TARGET_WAITS, TARGET_DECLINES };
+
+struct chosen_target {
+    uint64_t queue_id; /* No two targets of a choice have the same. */
+    uint64_t log_id;   /* Whatever the verdict, it is 0 only while the log does not exist. */
+    enum target_verdict verdict;
+    enum queue_obstacle obstacle; /* With TARGET_WAITS. */
+};
+
+struct target_choice {
+    enum {
+        CHOICE_MADE,        /* There may be no targets. */
+        CHOICE_LOADING,     /* The mover is woken when the record is available. */
+        CHOICE_RECORD_GONE, /* The record can no longer be read. */
+        CHOICE_WAITS,       /* `obstacle` keeps the message from all targets. */
+    } result;
+    enum queue_obstacle obstacle;
+    const struct chosen_target *targets; /* Only with CHOICE_MADE. Valid until the next choice. */
+    size_t count;
+};
+
+/* Composes `m->letter`, and adds its work to `m->unpaid_cost`. It must count and charge nothing, because it
+ * runs again for a message whose copies wait. */
+struct target_choice move_targets_choose(struct mover *m, const struct target_request *r);
+/* Reports, once for each copy, that a target of the last choice has got its leg or has declined. */
+void move_targets_decided(struct mover *m, const struct departure *d, const struct chosen_target *target);
+void move_targets_stop(struct mover *m);
 
 /* ---- move_route.c ---- */
 
