@@ -7,6 +7,7 @@
 #include "node/service/assembly/queue_router.h"
 #include "node/service/discovery/topic_watch.h"
 #include "node/service/metadata_view.h"
+#include "node/service/queue_router/declines.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/service/removal/removal.h"
@@ -187,6 +188,13 @@ void node_on_queue_unused(void *data, uint64_t queue_id, uint64_t cause_version)
     struct node *n = data;
     if (n->serves_queues)
         removal_note_unused(&n->service, queue_id, cause_version);
+}
+
+void node_on_copy_declined(void *data, uint64_t queue_id, const char *reason)
+{
+    struct node *n = data;
+    if (n->serves_queues)
+        declines_add_moved(n->service.queue_router, queue_id, reason);
 }
 
 void node_describe_space(void *data, char *text, size_t size)

@@ -21,6 +21,7 @@ void node_on_queues_changed(void *data);
 void node_on_metadata_changed(void *data);
 void node_on_exclusive_queue_lost(void *data, uint64_t session_id);
 void node_on_queue_unused(void *data, uint64_t queue_id, uint64_t cause_version);
+void node_on_copy_declined(void *data, uint64_t queue_id, const char *reason);
 void node_describe_space(void *data, char *text, size_t size);
 void node_on_cluster_started(void *data, int status, const char *message);
 void node_on_expelled(void *data, int status, const char *reason);

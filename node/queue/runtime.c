@@ -343,6 +343,13 @@ static int admit_move(void *data, uint64_t log_id, size_t size)
     return o->admit != NULL ? o->admit(o->admit_data, log_id, BATCH_MOVES, size, NULL, 0) : 0;
 }
 
+static void declined(void *data, uint64_t queue_id, const char *reason)
+{
+    const struct queue_runtime_options *o = &((struct queue_runtime *)data)->options;
+    if (o->declined != NULL)
+        o->declined(o->data, queue_id, reason);
+}
+
 static bool hold_yields(void *data, uint64_t log_id, uint64_t queue_id)
 {
     const struct queue_runtime_options *o = &((struct queue_runtime *)data)->options;
@@ -556,6 +563,7 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
                                       .has_ended = has_ended,
                                       .is_current = is_current,
                                       .admit_move = admit_move,
+                                      .declined = declined,
                                       .hold_yields = hold_yields,
                                       .backlog_bytes = backlog_bytes,
                                       .send = send_frame,

@@ -34,6 +34,8 @@ struct account {
     char *user;
     uint64_t used_bytes;
     uint64_t admitted_bytes; /* By this node since its last report. */
+    uint64_t moved_bytes;    /* The part of that which has come from other logs. */
+    uint64_t overdrawn_log_id; /* The last log into which this node has let a move exceed the ceiling. */
     size_t logs, unknown_logs;
     UT_hash_handle hh;
 };
@@ -316,7 +318,7 @@ static void on_tick(struct env_timer *timer)
     for (struct sized_log *log = q->logs; log != NULL; log = log->hh.next)
         update(q, log);
     for (struct account *a = q->accounts; a != NULL; a = a->hh.next)
-        a->admitted_bytes = 0;
+        a->admitted_bytes = a->moved_bytes = 0;
     q->ticks++;
     for (unsigned i = 0; q->logs != NULL && i < cluster_peer_count(cluster); i++) {
         uint32_t node_id = cluster_peer_at(cluster, i).id;
@@ -386,6 +388,32 @@ static struct account *tightest_account(const struct storage_quotas *q, const st
     return scope;
 }
 
+/* Waiting letters may hold the very space that they wait for, so an empty log takes a move beyond the
+ * ceiling. Only one does at a time, because an exchange can copy a letter into any number of empty queues. */
+static bool may_overdraw(struct storage_quotas *q, const struct account *a, const struct sized_log *log)
+{
+    const struct sized_log *last;
+    HASH_FIND(hh, q->logs, &a->overdrawn_log_id, sizeof a->overdrawn_log_id, last);
+    return log->bytes == 0 && (last == NULL || last->bytes == 0);
+}
+
+/* The copies of a letter reach all nodes at the same time. Beyond its first move since the last report, a
+ * node therefore admits only its share of the free space. */
+static bool exceeds_share(const struct storage_quotas *q, const struct account *a, uint64_t bytes,
+                          uint64_t ceiling_bytes)
+{
+    uint64_t nodes = cluster_peer_count(q->service->cluster);
+    return a->moved_bytes > 0 &&
+           a->used_bytes + nodes * (a->moved_bytes + bytes) > ceiling_bytes + a->moved_bytes;
+}
+
+static void hurry(struct storage_quotas *q)
+{
+    if (!q->is_hurried)
+        start_timer(q, HURRY_MS);
+    q->is_hurried = true;
+}
+
 int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpose, size_t size,
                         char *message, size_t message_size)
 {
@@ -408,17 +436,20 @@ int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpo
         a = tightest_account(q, log, purpose, &facts.limit_bytes);
     }
     uint64_t ceiling_bytes = ceiling_of(facts.limit_bytes, purpose);
-    /* An empty log takes any move. Waiting letters could otherwise hold the very space that they wait for. */
-    bool is_exempt = purpose == BATCH_MOVES && log->bytes == 0;
-    if (!is_exempt && a->used_bytes + bytes > ceiling_bytes)
-        return reject(q, a, facts.limit_bytes, message, message_size);
+    if (a->used_bytes + bytes > ceiling_bytes) {
+        if (purpose != BATCH_MOVES || !may_overdraw(q, a, log))
+            return reject(q, a, facts.limit_bytes, message, message_size);
+        a->overdrawn_log_id = log_id;
+    } else if (purpose == BATCH_MOVES && exceeds_share(q, a, bytes, ceiling_bytes)) {
+        hurry(q);
+        return ERR_OVERLOADED;
+    }
     set_bytes(log, log->bytes + bytes);
     log->changed = q->ticks + 1;
     a->admitted_bytes += bytes;
-    if (!q->is_hurried && a->used_bytes + a->admitted_bytes * HURRY_SHARE > ceiling_bytes) {
-        q->is_hurried = true;
-        start_timer(q, HURRY_MS);
-    }
+    a->moved_bytes += purpose == BATCH_MOVES ? bytes : 0;
+    if (a->used_bytes + a->admitted_bytes * HURRY_SHARE > ceiling_bytes)
+        hurry(q);
     return 0;
 }
 

@@ -18,7 +18,8 @@ void storage_quotas_stop(struct service *s);
 void storage_quotas_review(struct service *s);
 
 /* Charges a batch to the owner of a partition or a transient queue that this node leads. `service` is the
- * struct service. Returns 0, or ERR_STORAGE_QUOTA_EXCEEDED and a message. */
+ * struct service. Returns 0, or ERR_STORAGE_QUOTA_EXCEEDED and a message. A move gets ERR_OVERLOADED if it
+ * must wait for the next reports. */
 int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpose, size_t size,
                         char *message, size_t message_size);
 

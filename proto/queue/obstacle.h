@@ -21,7 +21,8 @@
       "choose another target")                                                                               \
     X(TARGET_NEEDS_SUBJECT, 8, "the target limits each subject, and a move may not name one",                \
       "remove its retention.subject.messages, or choose another target")                                     \
-    X(TARGET_TOO_SMALL, 9, "a message exceeds the target's retention.bytes", "raise that setting")           \
+    X(TARGET_TOO_SMALL, 9, "a message exceeds a size limit of the target",                                   \
+      "raise its max-message-bytes, max.message.bytes or retention.bytes")                                   \
     X(TARGET_DENIES, 10, "the target does not allow this source", "change its Policy or RedriveAllowPolicy") \
     X(SOURCE_DENIES, 11, "this queue's Policy denies reading, or its dead letters' author may not read it",  \
       "change that Policy, or set dead-letter again as an administrator")                                    \
@@ -30,12 +31,16 @@
       "declare the dead-letter exchange, and bind another queue with the dead letter's routing key")         \
     X(ROUTE_TOO_COSTLY, 13, "routing a message takes too long",                                              \
       "simplify the bindings of the dead-letter exchange")                                                   \
-    X(ROUTE_TO_SUBSCRIPTION, 14, "the dead-letter exchange leads to an SNS topic",                           \
+    X(ROUTE_TO_SUBSCRIPTION, 14,                                                                             \
+      "the dead-letter exchange leads to an SNS subscription that cannot take a message",                    \
       "remove that binding, or choose another exchange")                                                     \
     X(NOT_ROUTED, 15, "the leader cannot read or route them yet",                                            \
       "run flotilla cluster status, and resolve the other alerts")                                           \
     X(TARGET_ORDERS_KEYS, 20, "the target is attached to a topic and keeps the order of keys",               \
-      "choose a target with its own storage")
+      "choose a target with its own storage")                                                                \
+    X(TARGET_TAKES_NO_DELAY, 21,                                                                             \
+      "the target is a stream or ordered by key, and an exchange delays a message",                          \
+      "bind another queue to the delayed exchange")
 
 #define TRANSACTION_OBSTACLE_TABLE(X)                                                                        \
     X(PREFETCH, 16, "its consumer's prefetch limit", "commit more often, or raise the prefetch")             \

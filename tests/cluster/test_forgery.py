@@ -372,7 +372,7 @@ def check_letters_do_not_replace_each_other(c, channel):
         channel.queue_bind(queue, "amq.direct", key)
         channel.basic_publish("amq.direct", key, key)
         reject_next(channel, queue)
-    eventually(lambda: stored(c, "stream", stream) or has_logged(c, "waits because its stream limits each subject"))
+    eventually(lambda: stored(c, "stream", stream) or has_logged(c, "the target limits each subject"))
     assert not stored(c, "stream", stream)
     c.admin("PATCH", f"/topics/{stream}", {"settings": {"retention.subject.messages": "-1"}})
     eventually(lambda: len(stored(c, "stream", stream)) == 2)

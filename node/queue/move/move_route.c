@@ -217,6 +217,10 @@ static enum visit route(struct mover *m, const struct routed *r, const struct qu
     visit = check_capacity(m, r);
     if (visit == VISIT_ROUTED)
         assign(m, r, (struct move_key){r->departure->queue_id, r->departure->offset});
+    for (size_t i = 0; visit == VISIT_ROUTED && !r->is_dropped && r->move == NULL &&
+                       i < m->chosen.size / sizeof(struct chosen_target);
+         i++)
+        move_targets_decided(m, r->departure, (const struct chosen_target *)(void *)m->chosen.data + i);
     return visit;
 }
 

@@ -1,15 +1,17 @@
-/* Chooses the queues and logs that get a copy of a departure. */
+/* Chooses the targets of a departure. The verdicts come from routing (node/queue/routing/route.h). This file
+ * adds the rights of a source queue, the check for cycles, and the reaction to a rejection: the queue
+ * declines its copy if the message survives elsewhere, and otherwise the copy waits. */
 #include "node/queue/move/mover_internal.h"
 
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/env/sabotage.h"
 #include "node/security/access_policy.h"
 #include "proto/amqp/policy.h"
-#include "proto/partitioner.h"
+#include "proto/error.h"
 #include "proto/queue/policy.h"
 #include "proto/queue/profile.h"
-#include "proto/queue/stream_record.h"
 
 enum {
     LEG_COST = 500,
@@ -18,58 +20,24 @@ enum {
     KEYLESS_RUN = 64,
 };
 
-static uint64_t input_log(const struct mover *m, const struct queue_meta *q, uint32_t partition)
-{
-    return env_sabotaged(m->log->env, SABOTAGE_REDRIVEN_TO_TOPIC)
-               ? queue_log_id(mover_metadata(m), q, partition)
-               : queue_input_log_id(mover_metadata(m), q, partition);
-}
+struct choosing {
+    struct mover *mover;
+    const struct target_request *request;
+    bool has_taker, has_own_taker; /* A queue accepts the message, and one of the source's owner does. */
+};
 
-static uint64_t choose_log(const struct mover *m, const struct queue_meta *q)
+/* `target` may be NULL. */
+static void warn(struct mover *m, const struct target_request *r, enum queue_obstacle obstacle,
+                 const char *target)
 {
-    const struct record *record = &m->letter.record;
-    uint32_t count = queue_partition_count(mover_metadata(m), q);
-    return input_log(m, q,
-                     record->key != NULL
-                         ? partition_for_key(record->key, record->key_size, count)
-                         : (uint32_t)(((uint64_t)record->offset / KEYLESS_RUN + m->log->partition) % count));
-}
-
-/* Compaction would delete a letter without a key. */
-static bool lacks_key_for(struct mover *m, const struct target_request *r, const struct queue_meta *q)
-{
-    char queue[2 * QUEUE_NAME_MAX], stream[2 * QUEUE_NAME_MAX];
-    if (q->storage != QUEUE_STREAM || m->letter.record.key != NULL ||
-        !topic_config_compacts(&metadata_topic_by_id(mover_metadata(m), q->topic_id)->config))
-        return false;
+    char queue[2 * QUEUE_NAME_MAX], text[OBSTACLE_TEXT_SIZE], detail[2 * OBSTACLE_TEXT_SIZE];
     if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because a compacted stream needs a key",
-            "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
-    return true;
+        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits", "queue=%s offset=%lld detail=%s",
+            logger_quote(queue, sizeof(queue), r->source->name), (long long)r->departure->offset,
+            logger_quote(detail, sizeof(detail), queue_obstacle_text(obstacle, target, text)));
 }
 
-/* The stream would reject the letter forever, or remove it together with all its other messages. */
-static bool is_too_large_for(struct mover *m, const struct target_request *r, const struct queue_meta *q)
-{
-    char queue[2 * QUEUE_NAME_MAX], stream[2 * QUEUE_NAME_MAX];
-    if (q->storage != QUEUE_STREAM)
-        return false;
-    const struct topic_meta *topic = metadata_topic_by_id(mover_metadata(m), q->topic_id);
-    if (!topic_config_is_indexed(&topic->config) || topic->config.retention_bytes < 0)
-        return false;
-    struct stream_record letter;
-    stream_record_of(&m->letter.record, topic->name, &letter);
-    uint32_t size = stream_record_size(&letter, topic->config.counts_as_memory);
-    if (size < topic->config.retention_bytes)
-        return false;
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN,
-            "a dead letter waits because it exceeds its stream's retention.bytes",
-            "queue=%s offset=%lld stream=%s bytes=%u", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name), size);
-    return true;
-}
+/* ---- the rights of a source ---- */
 
 /* The client that sent a dead letter is unknown, so only a denial for clients with TLS can apply. `topic` is
  * the SNS topic on whose behalf the letter moves, or NULL. */
@@ -84,63 +52,38 @@ static bool denies(struct mover *m, const struct queue_meta *q, enum acl_operati
     return (access_policy_denied(&policy, &caller) & 1u << operation) != 0;
 }
 
-/* The settings that take the message out may be older than the Policy, or even than the queue. */
-static bool is_kept_by_source(struct mover *m, const struct target_request *r)
-{
-    char queue[2 * QUEUE_NAME_MAX];
-    if (r->departure->reason == 0 || !denies(m, r->source, ACL_READ, NULL))
-        return false;
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because its queue denies reading",
-            "queue=%s offset=%lld", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset);
-    return true;
-}
-
 /* A definition that names the queue is rejected, but its policies may be newer, and anybody who may write to
  * an exchange reaches its queues. The queue of an HTTP subscription sends as its topic. */
-static bool is_rejected_by(struct mover *m, const struct target_request *r, const struct queue_meta *q)
+static bool permits(void *choosing, const struct queue_meta *q)
 {
-    char queue[2 * QUEUE_NAME_MAX], target[2 * QUEUE_NAME_MAX];
-    if (r->departure->reason == 0)
-        return false;
+    struct mover *m = ((struct choosing *)choosing)->mover;
+    const struct target_request *r = ((struct choosing *)choosing)->request;
     const char *sources = q->settings.redrive_allow_policy;
     m->unpaid_cost += sources != NULL ? strlen(sources) * PARSE_BYTE_COST : 0;
     const char *topic = r->source->settings.subscription_of;
     bool is_from_topic =
         topic != NULL && r->envelope.size == 0 &&
         metadata_subscription(mover_metadata(m), r->source->vhost, topic, r->source->name) != NULL;
-    if (redrive_policy_allows(sources, r->source->name) &&
-        (is_from_topic || !denies(m, q, ACL_WRITE, NULL)) &&
-        (topic == NULL || !denies(m, q, ACL_WRITE, topic)))
-        return false;
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because its target does not allow the source",
-            "queue=%s offset=%lld target=%s", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(target, sizeof(target), q->name));
-    return true;
+    return redrive_policy_allows(sources, r->source->name) &&
+           (is_from_topic || !denies(m, q, ACL_WRITE, NULL)) &&
+           (topic == NULL || !denies(m, q, ACL_WRITE, topic));
 }
 
-/* Reports a letter that loses its subject. Returns true if it must wait, because such letters share the
- * stream's name, and the limit of that subject would delete the earlier ones. */
-static bool lacks_subject_for(struct mover *m, const struct target_request *r, const struct queue_meta *q)
+/* Reports a letter that loses its subject. Returns true if the stream cannot take it, because such letters
+ * share the stream's name, and the limit of that subject would delete the earlier ones. */
+static bool lacks_subject_for(struct mover *m, const struct target_request *r, const struct route_target *t)
 {
     char queue[2 * QUEUE_NAME_MAX], stream[2 * QUEUE_NAME_MAX];
-    if (q->storage != QUEUE_STREAM || message_header(&m->letter.record, HEADER_ROUTING_KEY) == NULL)
+    if (t->queue->storage != QUEUE_STREAM || message_header(&m->letter.record, HEADER_ROUTING_KEY) == NULL ||
+        mover_target_of(m, t->log_id) != LETTER_TO_GUARDED_SUBJECTS)
         return false;
-    const struct topic_meta *topic = metadata_topic_by_id(mover_metadata(m), q->topic_id);
-    if (mover_target_of(m, topic->partitions[0].raft_group_id) != LETTER_TO_GUARDED_SUBJECTS)
-        return false;
-    bool must_wait = topic->config.retention_subject_messages > 0;
-    if (must_wait && mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because its stream limits each subject",
-            "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
-    if (!must_wait && mover_may_warn(m))
+    if (metadata_topic_by_id(mover_metadata(m), t->queue->topic_id)->config.retention_subject_messages > 0)
+        return true;
+    if (mover_may_warn(m))
         LOG(m->runtime->logger, LOG_WARN, "a dead letter enters a stream without its subject",
             "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
-    return must_wait;
+            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), t->queue->name));
+    return false;
 }
 
 static bool is_withheld(const struct mover *m, const struct queue_meta *source,
@@ -152,107 +95,166 @@ static bool is_withheld(const struct mover *m, const struct queue_meta *source,
     return guard_stops(m->runtime->guard, &own) || guard_stops(m->runtime->guard, &inherited);
 }
 
-struct vhost_view {
-    const struct metadata *metadata;
-    const char *vhost;
-};
-
-static bool readmits_exhausted(const void *data, const char *queue)
+static bool readmits_exhausted(const void *choosing, const char *queue)
 {
-    const struct vhost_view *view = data;
-    const struct queue_meta *q = metadata_queue(view->metadata, view->vhost, queue);
+    const struct choosing *c = choosing;
+    const struct queue_meta *q = metadata_queue(mover_metadata(c->mover), c->request->source->vhost, queue);
     return q == NULL || !queue_profile_of(&q->management, &q->settings).bars_exhausted;
 }
 
-static enum queue_obstacle obstacle_of(struct mover *m, const struct target_request *r,
-                                       const struct queue_meta *q)
+/* Returns true if the route of a dead letter does not count the queue as a target. The cluster trusts what is
+ * in its own queues, and a right on all names does not cover them. */
+static bool is_off_route(const struct choosing *c, const struct queue_meta *q)
 {
-    if (r->departure->reason != 0 && is_withheld(m, r->source, q))
-        return OBSTACLE_SOURCE_DENIES;
-    if (queue_inbox_breaks_order(q, &m->letter.record))
-        return OBSTACLE_TARGET_ORDERS_KEYS;
-    if (lacks_key_for(m, r, q))
-        return OBSTACLE_TARGET_NEEDS_KEY;
-    if (is_too_large_for(m, r, q))
-        return OBSTACLE_TARGET_TOO_SMALL;
-    if (is_rejected_by(m, r, q))
-        return OBSTACLE_TARGET_DENIES;
-    return lacks_subject_for(m, r, q) ? OBSTACLE_TARGET_NEEDS_SUBJECT : OBSTACLE_NONE;
+    return letter_completes_cycle(&c->mover->letter, q->name, readmits_exhausted, c) ||
+           (queue_name_is_internal(q->name) && !queue_name_is_internal(c->request->source->name));
 }
 
-static void choose_queue(struct mover *m, const struct target_request *r, const struct queue_meta *q)
+/* ---- reacting to the verdicts ---- */
+
+static bool have_same_owner(const struct metadata *metadata, const struct queue_meta *a,
+                            const struct queue_meta *b)
 {
-    if (r->departure->reason != 0 &&
-        letter_completes_cycle(&m->letter, q->name, readmits_exhausted,
-                               &(struct vhost_view){mover_metadata(m), q->vhost}))
+    const char *left = metadata_account(metadata, a->user), *right = metadata_account(metadata, b->user);
+    return left == right || (left != NULL && right != NULL && strcmp(left, right) == 0);
+}
+
+static struct chosen_target *chosen_targets(const struct mover *m)
+{
+    return (struct chosen_target *)(void *)m->chosen.data;
+}
+
+static size_t chosen_count(const struct mover *m)
+{
+    return m->chosen.size / sizeof(struct chosen_target);
+}
+
+/* Gives a queue that rejects the message TARGET_DECLINES, which keep_last_copies may take back. */
+static void add_target(struct choosing *c, const struct route_target *routed, enum queue_obstacle obstacle)
+{
+    struct mover *m = c->mover;
+    const struct target_request *r = c->request;
+    const struct queue_meta *q = routed->queue;
+    const bool is_dead = r->departure->reason != 0, is_own = have_same_owner(mover_metadata(m), r->source, q);
+    if (is_dead && is_off_route(c, q))
         return;
-    /* The cluster trusts what is in its own queues, and a right on all names does not cover them. */
-    if (r->departure->reason != 0 && queue_name_is_internal(q->name) &&
-        !queue_name_is_internal(r->source->name))
-        return;
-    struct chosen_target target = {q->id, choose_log(m, q), .obstacle = obstacle_of(m, r, q)};
-    if (target.obstacle == OBSTACLE_NONE && target.log_id == 0) {
+    struct chosen_target t = {q->id, routed->log_id, TARGET_WAITS, obstacle};
+    if (is_dead && is_withheld(m, r->source, q)) {
+        t.obstacle = OBSTACLE_SOURCE_DENIES;
+    } else if (routed->verdict == ROUTE_REJECT) {
+        t.verdict = routed->rule == ROUTE_DECIDED && is_own ? TARGET_WAITS : TARGET_DECLINES;
+    } else if (routed->verdict == ROUTE_WAIT) {
         m->runtime->create_inbox(m->runtime->data, q->id);
-        target.obstacle = OBSTACLE_TARGET_MISSING;
+    } else if (lacks_subject_for(m, r, routed)) {
+        t.verdict = TARGET_DECLINES;
+        t.obstacle = OBSTACLE_TARGET_NEEDS_SUBJECT;
+    } else {
+        t.verdict = TARGET_ACCEPTS;
+        c->has_taker = true;
+        c->has_own_taker |= is_own;
     }
-    target.verdict = target.obstacle == OBSTACLE_NONE ? TARGET_ACCEPTS : TARGET_WAITS;
-    bytes_append(&m->chosen, &target, sizeof(target));
+    bytes_append(&m->chosen, &t, sizeof(t));
 }
 
-/* Keeps a message whose routing exceeds the limit, until its bindings have become simpler. */
-static enum queue_obstacle keep_costly(struct mover *m, const struct target_request *r)
+/* No client could be told that a letter was lost, so a copy is dropped only behind an exchange that has
+ * another taker. Another user's queue does not count for one of the source's owner. */
+static void keep_last_copies(const struct choosing *c, enum route_origin origin)
 {
-    char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because routing it takes too long",
-            "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
-    return OBSTACLE_ROUTE_TOO_COSTLY;
+    struct mover *m = c->mover;
+    const bool may_decline =
+        origin == FROM_DEAD_LETTER_EXCHANGE && !env_sabotaged(m->log->env, SABOTAGE_DECLINE_BLOCKS_MOVE);
+    for (struct chosen_target *t = chosen_targets(m); t < chosen_targets(m) + chosen_count(m); t++) {
+        if (t->verdict == TARGET_ACCEPTS)
+            continue;
+        const struct queue_meta *q = metadata_queue_by_id(mover_metadata(m), t->queue_id);
+        bool survives =
+            have_same_owner(mover_metadata(m), c->request->source, q) ? c->has_own_taker : c->has_taker;
+        if (!may_decline || !survives)
+            t->verdict = TARGET_WAITS;
+        if (t->verdict == TARGET_WAITS && t->obstacle != OBSTACLE_TARGET_MISSING)
+            warn(m, c->request, t->obstacle, t->obstacle != OBSTACLE_SOURCE_DENIES ? q->name : NULL);
+    }
 }
 
-/* Only a publish gets the envelopes of an SNS topic, and the checks of its policies (decision 147). */
-static enum queue_obstacle keep_for_topic(struct mover *m, const struct target_request *r)
+static bool is_chosen(const struct mover *m, uint64_t queue_id)
 {
-    char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because its route has a notification exchange",
-            "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
-    return OBSTACLE_ROUTE_TO_SUBSCRIPTION;
+    for (size_t i = 0; i < chosen_count(m); i++)
+        if (chosen_targets(m)[i].queue_id == queue_id)
+            return true;
+    return false;
 }
 
-/* Lets a letter that reaches no queue be dropped, unless its source asks to keep it. */
-static enum queue_obstacle keep_unroutable(struct mover *m, const struct target_request *r)
+/* A move has no envelope for a subscription (decision 147), so its queue rejects the letter. */
+static void add_subscriptions(struct choosing *c, const struct route_request *request)
 {
-    char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
-    const struct queue_meta *q = r->source;
-    if (!rabbitmq_keeps_unroutable(&q->settings, q->declaration.data, q->declaration.size, q->policy))
+    struct mover *m = c->mover;
+    for (size_t i = 0; i < m->route.walk.subscription_count; i++) {
+        const struct subscription *s = m->route.walk.subscriptions[i];
+        const struct queue_meta *q = metadata_queue(request->metadata, s->vhost, s->queue);
+        m->unpaid_cost += LEG_COST + chosen_count(m);
+        if (q == NULL || is_chosen(m, q->id))
+            continue;
+        struct route_target routed = route_to_queue(request, q, 0);
+        routed.verdict = ROUTE_REJECT;
+        add_target(c, &routed, OBSTACLE_ROUTE_TO_SUBSCRIPTION);
+    }
+}
+
+static uint32_t spread(void *choosing)
+{
+    const struct mover *m = ((struct choosing *)choosing)->mover;
+    return (uint32_t)((uint64_t)m->letter.record.offset / KEYLESS_RUN + m->log->partition);
+}
+
+static enum route_origin origin_of(const struct mover *m, const struct target_request *r)
+{
+    if (r->departure->reason == 0)
+        return FROM_REDRIVE;
+    return r->target == NULL && m->letter.exchange[0] != '\0' ? FROM_DEAD_LETTER_EXCHANGE : FROM_DEAD_LETTER;
+}
+
+/* Fills `m->chosen`. Returns the obstacle that keeps the message from all targets, or OBSTACLE_NONE. */
+static enum queue_obstacle choose(struct mover *m, const struct target_request *r)
+{
+    const struct record *letter = &m->letter.record;
+    const struct queue_meta *source = r->source;
+    /* The settings that take the message out may be older than the Policy, or even than the queue. */
+    if (r->departure->reason != 0 && denies(m, source, ACL_READ, NULL))
+        return OBSTACLE_SOURCE_DENIES;
+    if (r->target == NULL && r->envelope.size == 0)
         return OBSTACLE_NONE;
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because it has no route, or only a cycle",
-            "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), q->name),
-            (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
-    return OBSTACLE_ROUTE_MISSING;
+    struct choosing c = {.mover = m, .request = r};
+    const struct route_request request = {
+        .env = m->log->env,
+        .metadata = mover_metadata(m),
+        .origin = origin_of(m, r),
+        .permits = r->departure->reason != 0 ? permits : NULL, /* A redrive has had its user's checked. */
+        .spread = spread,
+        .data = &c,
+        .queue = r->target,
+        .input = {source->vhost, m->letter.exchange, m->letter.routing_keys, m->letter.routing_key_count,
+                  .record = letter},
+        .record = letter,
+        .size = batch_record_size_bound(letter->key_size, letter->value_size, letter->headers,
+                                        letter->header_count)};
+    m->route.walk.guard = m->runtime->guard;
+    int status = route_message(&m->route, &request);
+    m->unpaid_cost += m->route.walk.cost + m->route.count * (LEG_COST + letter->header_count * 10);
+    if (status == ERR_TOO_LARGE)
+        return OBSTACLE_ROUTE_TOO_COSTLY;
+    for (size_t i = 0; i < m->route.count; i++)
+        add_target(&c, &m->route.targets[i], route_rules[m->route.targets[i].rule].obstacle);
+    add_subscriptions(&c, &request);
+    keep_last_copies(&c, request.origin);
+    if (m->chosen.size > 0 || r->has_copies || r->target != NULL)
+        return OBSTACLE_NONE;
+    return rabbitmq_keeps_unroutable(&source->settings, source->declaration.data, source->declaration.size,
+                                     source->policy)
+               ? OBSTACLE_ROUTE_MISSING
+               : OBSTACLE_NONE;
 }
 
-static enum queue_obstacle choose_by_exchange(struct mover *m, const struct target_request *r)
-{
-    struct routing_input input = {.vhost = r->source->vhost,
-                                  .exchange = m->letter.exchange,
-                                  .routing_keys = m->letter.routing_keys,
-                                  .routing_key_count = m->letter.routing_key_count,
-                                  .record = &m->letter.record};
-    m->routing.guard = m->runtime->guard;
-    int status = metadata_route(mover_metadata(m), &input, &m->routing);
-    m->unpaid_cost += m->routing.cost + m->routing.count * (LEG_COST + m->letter.record.header_count * 10);
-    if (status == ERR_TOO_LARGE || m->routing.undecided_count > 0)
-        return keep_costly(m, r);
-    if (m->routing.subscription_count + m->routing.filtered_count > 0)
-        return keep_for_topic(m, r);
-    for (size_t i = 0; i < m->routing.count; i++)
-        choose_queue(m, r, m->routing.queues[i]);
-    return m->chosen.size > 0 || r->has_copies ? OBSTACLE_NONE : keep_unroutable(m, r);
-}
+/* ---- the interface ---- */
 
 struct target_choice move_targets_choose(struct mover *m, const struct target_request *r)
 {
@@ -264,28 +266,25 @@ struct target_choice move_targets_choose(struct mover *m, const struct target_re
         return (struct target_choice){.result =
                                           status == RECORD_LOADING ? CHOICE_LOADING : CHOICE_RECORD_GONE};
     m->unpaid_cost += m->letter.record.header_count * 100;
-    enum queue_obstacle obstacle = OBSTACLE_NONE;
-    if (is_kept_by_source(m, r))
-        obstacle = OBSTACLE_SOURCE_DENIES;
-    else if (r->target != NULL)
-        choose_queue(m, r, r->target);
-    else if (r->envelope.size > 0)
-        obstacle = choose_by_exchange(m, r);
-    if (obstacle != OBSTACLE_NONE)
-        return (struct target_choice){.result = CHOICE_WAITS, .obstacle = obstacle};
-    return (struct target_choice){.result = CHOICE_MADE,
-                                  .targets = (const struct chosen_target *)(void *)m->chosen.data,
-                                  .count = m->chosen.size / sizeof(struct chosen_target)};
+    enum queue_obstacle obstacle = choose(m, r);
+    if (obstacle == OBSTACLE_NONE)
+        return (struct target_choice){
+            .result = CHOICE_MADE, .targets = chosen_targets(m), .count = chosen_count(m)};
+    warn(m, r, obstacle, NULL);
+    return (struct target_choice){.result = CHOICE_WAITS, .obstacle = obstacle};
 }
 
 void move_targets_decided(struct mover *m, const struct departure *d, const struct chosen_target *target)
 {
-    (void)m, (void)d, (void)target;
+    char text[OBSTACLE_TEXT_SIZE];
+    (void)d;
+    if (target->verdict == TARGET_DECLINES && m->runtime->declined != NULL)
+        m->runtime->declined(m->runtime->data, target->queue_id,
+                             queue_obstacle_text(target->obstacle, NULL, text));
 }
 
 void move_targets_stop(struct mover *m)
 {
-    routing_close(&m->routing);
-    m->routing = (struct routing){0};
+    route_close(&m->route);
     bytes_close(&m->chosen);
 }

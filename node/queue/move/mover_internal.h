@@ -17,6 +17,7 @@
 #include "node/queue/move/letter.h"
 #include "node/queue/move/move_table.h"
 #include "node/queue/records/record_cache.h"
+#include "node/queue/routing/route.h"
 
 enum {
     /* A plan starts no further operation beyond this size. With the largest one, it stays below 256 KiB. */
@@ -48,7 +49,7 @@ struct mover {
     struct letter letter;
 
     struct sweep *sweeps;   /* See move_route.c. */
-    struct routing routing; /* The result of the last metadata_route. */
+    struct route route;     /* The result of the last route_message. */
     struct bytes chosen;    /* An array of struct chosen_target. */
     struct pace pace;
     uint64_t unpaid_cost; /* Of the routing so far, which the next visit waits for. */
@@ -134,7 +135,7 @@ struct chosen_target {
     uint64_t queue_id; /* No two targets of a choice have the same. */
     uint64_t log_id;   /* Whatever the verdict, it is 0 only while the log does not exist. */
     enum target_verdict verdict;
-    enum queue_obstacle obstacle; /* With TARGET_WAITS. */
+    enum queue_obstacle obstacle; /* Unless it accepts. */
 };
 
 struct target_choice {

@@ -10,7 +10,7 @@
 enum { SWEEP_MS = 1000 };
 
 struct decline_wait {
-    struct append_req *req;
+    struct append_req *req; /* NULL for dead letters. */
     uint32_t count;
 };
 
@@ -41,7 +41,8 @@ static bool complete(struct decline_counter *c, size_t count, int status, const 
     struct queue_router *r = c->client.router;
     struct decline_wait *waiters = waiters_of(c);
     for (size_t i = 0; i < count; i++)
-        waiters[i].req->done(waiters[i].req, &(struct append_outcome){status, text, .offset = -1});
+        if (waiters[i].req != NULL)
+            waiters[i].req->done(waiters[i].req, &(struct append_outcome){status, text, .offset = -1});
     c->waiters.size -= count * sizeof *waiters;
     memmove(waiters, waiters + count, c->waiters.size);
     if (c->waiters.size > 0)
@@ -91,8 +92,12 @@ static void on_sweep(struct env_timer *timer)
     struct decline_counter *c = container_of(timer, struct decline_counter, sweep);
     struct queue_router *r = c->client.router;
     size_t abandoned = 0;
-    while (abandoned < waiter_count(c) && waiters_of(c)[abandoned].req->is_abandoned)
-        abandoned++;
+    for (size_t i = 0; i < waiter_count(c); i++) {
+        const struct append_req *req = waiters_of(c)[i].req;
+        if (req != NULL && !req->is_abandoned)
+            break;
+        abandoned = req != NULL ? i + 1 : abandoned;
+    }
     c->sent -= abandoned < c->sent ? abandoned : c->sent;
     env_timer_start(r->env, &c->sweep, SWEEP_MS * NS_PER_MS, on_sweep);
     if (complete(c, abandoned, ERR_TIMED_OUT, error_text(ERR_TIMED_OUT)))
@@ -115,8 +120,18 @@ bool declines_add(struct queue_router *r, uint64_t queue_id, uint32_t count, str
         log_client_open(&c->client, r, queue_log_id(router_metadata(r), q, 0), &callbacks);
         env_timer_start(r->env, &c->sweep, SWEEP_MS * NS_PER_MS, on_sweep);
     }
-    bytes_append(&c->waiters, &(struct decline_wait){req, count}, sizeof(struct decline_wait));
+    struct decline_wait *last = waiter_count(c) > c->sent ? &waiters_of(c)[waiter_count(c) - 1] : NULL;
+    if (req == NULL && last != NULL && last->req == NULL)
+        last->count += count;
+    else
+        bytes_append(&c->waiters, &(struct decline_wait){req, count}, sizeof(struct decline_wait));
     return true;
+}
+
+void declines_add_moved(struct queue_router *r, uint64_t queue_id, const char *reason)
+{
+    declines_log(r, queue_id, reason);
+    declines_add(r, queue_id, 1, NULL);
 }
 
 bool declines_may_hide(const struct queue_router *r, const struct append_outcome *outcome,

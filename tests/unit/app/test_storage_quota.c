@@ -186,6 +186,54 @@ static void test_copied_dead_letters_wait_at_their_ceiling_and_none_is_lost(void
     }
 }
 
+static void test_copies_of_one_dead_letter_for_empty_queues_stay_near_the_ceiling(void **state)
+{
+    enum { QUEUES = 24 };
+    uint64_t copies[QUEUES];
+    (void)state;
+    for (unsigned i = 0; i < QUEUES; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "copy%u", i);
+        copies[i] = visitor_declare(&f->at[0], name, "");
+        visitor_bind(&f->at[0], "amq.fanout", name, "");
+    }
+    visitor_declare(&f->at[0], "q", "ttl=1ms dead-letter-exchange=amq.fanout");
+    struct test_publisher *p = open_publisher(0);
+    p->padding = LIMIT_BYTES / NODES / 2;
+    test_publish(p, "q", 1);
+    assert_int_equal(test_publisher_await(p), 0);
+    router_fixture_run(f, 3000);
+    /* Each node may take one copy while it does not know of the others', and one for an empty queue. */
+    assert_in_range(used_bytes(0), 2 * LIMIT_BYTES, (3 + NODES) * LIMIT_BYTES);
+
+    for (unsigned received = 0, round = 0; received < QUEUES; round++) {
+        const unsigned i = round % QUEUES;
+        assert_true(round < 100 * QUEUES);
+        router_fixture_run(f, 20);
+        if (visitor_describe(&f->at[0], copies[i]).ready == 0)
+            continue;
+        test_consume(&f->receivers[0], &f->at[0], copies[i], 1);
+        test_receiver_expect(&f->receivers[0], 1);
+        test_settle(&f->receivers[0], 1, OUTCOME_DONE);
+        test_receiver_close(&f->receivers[0]);
+        received++;
+    }
+}
+
+static void test_subscriber_counts_the_dead_letters_that_it_declines(void **state)
+{
+    (void)state;
+    uint64_t small = visitor_declare(&f->at[0], "small", "max-message-bytes=1024"),
+             other = visitor_declare(&f->at[0], "other", "");
+    visitor_bind(&f->at[0], "amq.fanout", "small", "");
+    visitor_bind(&f->at[0], "amq.fanout", "other", "");
+    visitor_declare(&f->at[0], "q", "ttl=1ms dead-letter-exchange=amq.fanout");
+    test_publish(open_publisher(0), "q", 20);
+    AWAIT(visitor_describe(&f->at[0], other).ready == 20);
+    router_fixture_run(f, 500);
+    assert_int_equal(visitor_describe(&f->at[0], small).removed[QUEUE_RULE_DECLINED], 20);
+}
+
 static void test_restarted_node_learns_size_of_log_without_leader(void **state)
 {
     (void)state;
@@ -247,6 +295,8 @@ int main(void)
         TEST(test_duplicate_is_confirmed_at_the_limit),
         TEST(test_dead_letters_move_at_the_limit_and_count_for_the_same_owner),
         TEST(test_copied_dead_letters_wait_at_their_ceiling_and_none_is_lost),
+        TEST(test_copies_of_one_dead_letter_for_empty_queues_stay_near_the_ceiling),
+        TEST(test_subscriber_counts_the_dead_letters_that_it_declines),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

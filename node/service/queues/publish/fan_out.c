@@ -125,7 +125,7 @@ static int add_copy(struct placing *p, const struct subscription *s, const struc
             p->attempt, ERR_INVALID_ARGUMENT,
             "queue '%s' cannot detect the duplicates of topic '%s'; set its dedup-window to at least 5m",
             q->name, s->topic);
-    int status = attempt_add_target(p->attempt, q);
+    int status = attempt_add_queue(p->attempt, q);
     if (status == 0) {
         struct bytes *targets = &p->attempt->placer->targets;
         struct append_target *target = (struct append_target *)(targets->data + targets->size) - 1;
@@ -252,7 +252,7 @@ static int check_topic(struct placement_attempt *a, const struct subscription *s
 int fan_out_place(struct placement_attempt *a)
 {
     struct fan_out *f = a->placer->fan_out;
-    const struct routing *routing = &a->placer->routing;
+    const struct routing *routing = &a->placer->route.walk;
     struct placing p = {f, a->placement, a};
     size_t count = routing->subscription_count;
     if (f->service->extensions.notifier == NULL)

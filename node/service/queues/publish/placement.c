@@ -50,7 +50,8 @@ static bool routing_key_is_implied(const struct placement_attempt *a)
 {
     if (a->publication->topic.name != NULL)
         return a->publication->routing_key[0] == '\0';
-    return a->input.exchange[0] == '\0' && !a->placement->is_reply && a->input.routing_key_count == 1;
+    return a->request.input.exchange[0] == '\0' && !a->placement->is_reply &&
+           a->request.input.routing_key_count == 1;
 }
 
 /* Stores the record in the placement, with the placer's headers. */
@@ -63,6 +64,7 @@ static void set_record(struct placement_attempt *a, struct record record)
     a->placement->record = record;
     a->placement->size =
         batch_record_size_bound(record.key_size, record.value_size, record.headers, record.header_count);
+    a->request.size = a->placement->size;
 }
 
 /* Converts the first header of this name from the client's time to the cluster time. `text` holds the value.
@@ -155,8 +157,8 @@ static void collect_routing_keys(struct placement_attempt *a)
         at += strlen(key) + 1;
     }
     bytes_append(&p->keys, pub->hidden_keys, pub->hidden_key_count * sizeof *pub->hidden_keys);
-    a->input.routing_keys = (const char *const *)p->keys.data;
-    a->input.routing_key_count = p->keys.size / sizeof *a->input.routing_keys;
+    a->request.input.routing_keys = (const char *const *)p->keys.data;
+    a->request.input.routing_key_count = p->keys.size / sizeof *a->request.input.routing_keys;
 }
 
 static uint64_t sender_of(struct placement_attempt *a)
@@ -173,9 +175,15 @@ static bool is_publish_subscribe(enum exchange_type type)
            type == EXCHANGE_NOTIFICATION;
 }
 
+/* The right to write to an exchange covers its queues, but does not override their policies. */
+static bool permits(void *attempt, const struct queue_meta *q)
+{
+    return queue_policy_permits(((struct placement_attempt *)attempt)->session, q, ACL_WRITE);
+}
+
 static int route(struct placement_attempt *a)
 {
-    const struct routing_input *in = &a->input;
+    const struct routing_input *in = &a->request.input;
     const struct exchange_meta *exchange =
         in->exchange[0] != '\0' ? metadata_exchange(a->metadata, in->vhost, in->exchange) : NULL;
     if (exchange != NULL && exchange->is_internal)
@@ -184,19 +192,19 @@ static int route(struct placement_attempt *a)
     if (exchange != NULL) {
         a->placement->is_publish_subscribe = is_publish_subscribe(exchange->type);
         a->placement->needs_queue = a->publication->is_mandatory || !a->placement->is_publish_subscribe;
-        a->input.sender = sender_of(a);
-        a->input.now_ns = env_now_ns(a->placer->router->env);
+        a->request.permits = permits;
+        a->request.input.sender = sender_of(a);
+        a->request.input.now_ns = env_now_ns(a->placer->router->env);
     }
-    a->placer->routing.guard = forwarding_guard_of(a->session->service);
-    int status = metadata_route(a->metadata, in, &a->placer->routing);
-    a->placement->routing_cost = a->placer->routing.cost;
+    a->placer->route.walk.guard = forwarding_guard_of(a->session->service);
+    a->request.size = a->placement->size;
+    a->request.needs_dedup = a->placement->needs_dedup;
+    int status = route_message(&a->placer->route, &a->request);
+    a->placement->routing_cost = a->placer->route.walk.cost;
     /* It is no mistake if the filters of an SNS topic reject a message. */
     bool may_vanish =
         exchange != NULL && exchange->type == EXCHANGE_NOTIFICATION && !a->publication->is_mandatory;
-    if (status == 0 && (a->placer->routing.count + a->placer->routing.undecided_count +
-                                a->placer->routing.subscription_count >
-                            0 ||
-                        may_vanish))
+    if (status == 0 && (a->placer->route.count + a->placer->route.walk.subscription_count > 0 || may_vanish))
         return 0;
     if (status == ERR_TOO_LARGE)
         return attempt_reject(
@@ -221,16 +229,16 @@ static int route(struct placement_attempt *a)
  */
 static bool is_for_fifo_topic(const struct placement_attempt *a)
 {
-    const char *name = a->input.exchange;
+    const char *name = a->request.input.exchange;
     const struct exchange_meta *e =
-        name[0] != '\0' ? metadata_exchange(a->metadata, a->input.vhost, name) : NULL;
+        name[0] != '\0' ? metadata_exchange(a->metadata, a->request.input.vhost, name) : NULL;
     return e != NULL && e->type == EXCHANGE_NOTIFICATION && fan_out_needs_claim(name, &a->placement->record);
 }
 
 /* Any node may deliver a claimed message, and more than once. */
 static int check_claim(struct placement_attempt *a)
 {
-    const char *topic = a->input.exchange;
+    const char *topic = a->request.input.exchange;
     if (a->history->is_transactional)
         return attempt_reject(a, ERR_INVALID_ARGUMENT,
                               "FIFO topic '%s' cannot order a message of a transaction; send it outside",
@@ -251,7 +259,7 @@ static int check_untaken(struct placement_attempt *a)
     if (!a->publication->is_mandatory)
         return 0;
     return attempt_reject(a, ERR_NO_ROUTE, "no subscription of exchange '%s' takes the message: %s",
-                          a->input.exchange, reason);
+                          a->request.input.exchange, reason);
 }
 
 static int place_in_queues(struct placement_attempt *a)
@@ -262,26 +270,26 @@ static int place_in_queues(struct placement_attempt *a)
         a->placement->admitted.timestamp_ms = cluster_time_ms(p->router->service->cluster);
     collect_routing_keys(a);
     int status = attempt_authorize_source(a);
-    if (status == 0)
-        status = route(a);
     if (status != 0)
         return status;
-    if (a->placement->needs_dedup && a->input.exchange[0] != '\0' && !is_for_fifo_topic(a))
+    build_record(a);
+    build_bcc(a);
+    if ((status = route(a)) != 0)
+        return status;
+    if (a->placement->needs_dedup && a->request.input.exchange[0] != '\0' && !is_for_fifo_topic(a))
         return attempt_reject(
             a, ERR_UNSUPPORTED,
             "a topic or exchange cannot check a duplicate id; send the message to a queue, or "
             "use " HEADER_DEDUP_ID " and set dedup-window on the subscribers' queues");
-    build_record(a);
-    build_bcc(a);
     bytes_clear(&p->targets);
     a->placement->needs_claim = a->claimed == NULL && is_for_fifo_topic(a);
     if (a->placement->needs_claim && (status = check_claim(a)) != 0)
         return status;
-    a->placement->is_for_subscribers = a->input.exchange[0] != '\0';
+    a->placement->is_for_subscribers = a->request.input.exchange[0] != '\0';
     if (a->placement->is_for_subscribers)
         status = attempt_add_subscribers(a);
-    for (size_t i = 0; !a->placement->is_for_subscribers && i < p->routing.count && status == 0; i++)
-        status = attempt_add_target(a, p->routing.queues[i]);
+    for (size_t i = 0; !a->placement->is_for_subscribers && i < p->route.count && status == 0; i++)
+        status = attempt_add_target(a, &p->route.targets[i]);
     if (status == 0 && p->targets.size == 0)
         status = check_untaken(a);
     p->sticky_bytes += a->placement->size;
@@ -330,16 +338,16 @@ static int place_in_topic(struct placement_attempt *a)
         return attempt_reject(a, ERR_INVALID_ARGUMENT,
                               "topic '%s' has no index by subject, which the condition needs", to->name);
     build_record(a);
-    uint32_t partition =
-        to->partition != PUBLISH_ANY_PARTITION
-            ? (uint32_t)to->partition
-            : attempt_choose_partition(a, topic->partition_count, topic->config.dedup_window_ms > 0);
+    const struct route_target routed = route_to_topic(&a->request, topic);
+    if (routed.verdict == ROUTE_REJECT)
+        return attempt_explain(a, &routed, topic);
+    uint32_t partition = to->partition != PUBLISH_ANY_PARTITION ? (uint32_t)to->partition : routed.partition;
     p->sticky_bytes += a->placement->size;
     bytes_clear(&p->targets);
     struct append_target *target = (struct append_target *)bytes_extend(&p->targets, sizeof *target);
     *target = (struct append_target){.log_id = topic->partitions[partition].raft_group_id,
                                      .partition = partition,
-                                     .is_for_all_queues = true};
+                                     .dedup_window_ms = routed.dedup_window_ms};
     target->conditions = (struct stream_conditions){
         .has_end = to->has_expected_offset,
         .has_subject_end = to->has_expected_subject_end,
@@ -377,7 +385,7 @@ static void build_result(struct placement_attempt *a, const struct result_addres
 static int add_internal_target(struct placement_attempt *a, const struct queue_meta *q, const char *contents)
 {
     return q != NULL
-               ? attempt_add_target(a, q)
+               ? attempt_add_queue(a, q)
                : attempt_reject(a, ERR_NO_ROUTE,
                                 "the reply's address is invalid, or the queue for its %s has been deleted",
                                 contents);
@@ -424,16 +432,24 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
     *placement = (struct placement){.error = p->error,
                                     .session = session,
                                     .is_reply = is_addressed_to(publication, REPLY_ADDRESS_PREFIX)};
-    struct placement_attempt a = {
-        .placer = p,
-        .metadata = router_metadata(p->router),
-        .session = session,
-        .rights = rights,
-        .publication = publication,
-        .claimed = history->claimed,
-        .history = history,
-        .input = {.vhost = vhost, .exchange = publication->exchange, .record = &placement->admitted},
-        .placement = placement};
+    struct placement_attempt a = {.placer = p,
+                                  .metadata = router_metadata(p->router),
+                                  .session = session,
+                                  .rights = rights,
+                                  .publication = publication,
+                                  .claimed = history->claimed,
+                                  .history = history,
+                                  .request = {.env = p->router->env,
+                                              .metadata = router_metadata(p->router),
+                                              .origin = FROM_PUBLISHER,
+                                              .spread = attempt_spread,
+                                              .data = &a,
+                                              .input = {.vhost = vhost,
+                                                        .exchange = publication->exchange,
+                                                        .record = &placement->admitted},
+                                              .record = &placement->record,
+                                              .has_delay = publication->has_delay},
+                                  .placement = placement};
     bytes_clear(&p->contracts);
     int status = attempt_check_message(&a);
     if (status != 0)
@@ -511,7 +527,7 @@ struct placer *placer_create(struct queue_router *r)
 
 void placer_destroy(struct placer *p)
 {
-    routing_close(&p->routing);
+    route_close(&p->route);
     fan_out_destroy(p->fan_out);
     bytes_close(&p->headers);
     bytes_close(&p->admitted);

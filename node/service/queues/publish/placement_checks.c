@@ -32,7 +32,7 @@ void write_rights_close(struct write_rights *rights)
 
 int attempt_authorize_source(struct placement_attempt *a)
 {
-    const struct routing_input *in = &a->input;
+    const struct routing_input *in = &a->request.input;
     if (in->exchange[0] != '\0') {
         int status = authorize_exchange(a->session, cached_decision(a->rights, ACL_EXCHANGE, in->exchange),
                                         ACL_WRITE, in->vhost, in->exchange);
@@ -95,13 +95,13 @@ static int authorize_reported_origin(struct placement_attempt *a)
     if (h == NULL || h->value_size == 0)
         return 0;
     snprintf(name, sizeof name, "%.*s", (int)h->value_size, (const char *)h->value);
-    int status = authorize_queue(a->session, NULL, ACL_WRITE, a->input.vhost, name);
+    int status = authorize_queue(a->session, NULL, ACL_WRITE, a->request.input.vhost, name);
     if (status == 0)
         return 0;
     return attempt_reject(a, status,
                           "user '%s' may not report this dead letter, which a redrive would send to its "
                           "origin; grant write on queue '%s' in vhost '%s'",
-                          a->session->user, name, a->input.vhost);
+                          a->session->user, name, a->request.input.vhost);
 }
 
 static int admit_headers(struct placement_attempt *a)

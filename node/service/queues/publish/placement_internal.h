@@ -3,12 +3,13 @@
 #ifndef SERVICE_QUEUES_PUBLISH_PLACEMENT_INTERNAL_H
 #define SERVICE_QUEUES_PUBLISH_PLACEMENT_INTERNAL_H
 
+#include "node/queue/routing/route.h"
 #include "node/service/queues/publish/placement.h"
 #include <string.h>
 
 struct placer {
     struct queue_router *router;
-    struct routing routing;
+    struct route route;
     struct fan_out *fan_out;
     struct bytes headers;   /* An array of struct record_header. */
     struct bytes admitted;  /* Likewise. */
@@ -37,10 +38,10 @@ struct placement_attempt {
     const struct publication *publication;
     const struct bytes *claimed;
     const struct placement_history *history;
-    struct routing_input input;
+    struct route_request request;
     struct placement *placement;
     bool is_imported;              /* See HEADER_IMPORT. */
-    int64_t exchange_delay_ms;     /* Of the queue or the subscription that is being added. */
+    int64_t exchange_delay_ms;     /* Of the subscription that is being added. */
     int last_error, first_decline; /* The statuses for the placer's error, and for its first reason. */
 };
 
@@ -63,15 +64,20 @@ int attempt_authorize_topic(struct placement_attempt *a, const char *name);
 
 /* ---- placement_targets.c, which needs the placement's record ---- */
 
-uint32_t attempt_choose_partition(struct placement_attempt *a, uint32_t partitions, bool drops_duplicates);
-/* Checks the message against the topic's settings, and completes the target. The partition would reject the
- * entire batch, which also has other publishers' messages. */
+/* The `spread` of struct route_request. */
+uint32_t attempt_spread(void *attempt);
+/* Works like route_explain. */
+int attempt_explain(struct placement_attempt *a, const struct route_target *routed,
+                    const struct topic_meta *topic);
+/* Checks what a topic demands of the session, and completes the target. */
 int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *topic,
                          struct append_target *target);
 /* Adds the contract even if it returns that a check has found a violation. */
 int attempt_add_contract(struct placement_attempt *a, const struct contract_owner *owner);
-/* Checks the message against the queue's settings, and adds the queue's target and contract. */
-int attempt_add_target(struct placement_attempt *a, const struct queue_meta *q);
+/* Adds the queue's target and contract, unless the verdict is a rejection. */
+int attempt_add_target(struct placement_attempt *a, const struct route_target *routed);
+/* Likewise for a queue that routing has not found. The caller has checked its policies. */
+int attempt_add_queue(struct placement_attempt *a, const struct queue_meta *q);
 
 /* ---- placement_subscribers.c ---- */
 

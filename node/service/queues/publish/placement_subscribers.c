@@ -6,7 +6,6 @@
 #include "node/config/config.h"
 #include "node/env/sabotage.h"
 #include "node/security/user_tag.h"
-#include "node/service/queue_access.h"
 #include "node/service/queues/publish/fan_out.h"
 #include "node/session/creators.h"
 #include "proto/util/memory.h"
@@ -50,35 +49,22 @@ void attempt_decline(struct placement_attempt *a, const struct queue_meta *q)
 
 int attempt_reject_undecided(struct placement_attempt *a)
 {
-    return attempt_reject(
-        a, ERR_TOO_LARGE,
-        "the subscriber's filters and bindings cost too much for this message; use fewer or simpler ones");
-}
-
-/* The right to write to an exchange covers its queues, but does not override their policies. */
-static int add_bound_queue(struct placement_attempt *a, const struct queue_meta *q)
-{
-    if (!queue_policy_permits(a->session, q, ACL_WRITE))
-        return attempt_reject(a, ERR_QUEUE_DENIED, "the Policy of queue '%s' denies the right to write",
-                              q->name);
-    return attempt_add_target(a, q);
+    return attempt_explain(a, &(struct route_target){.rule = ROUTE_DECIDED}, NULL);
 }
 
 int attempt_add_subscribers(struct placement_attempt *a)
 {
-    const struct routing *routing = &a->placer->routing;
-    for (size_t i = 0; i < routing->count + routing->undecided_count; i++) {
-        a->exchange_delay_ms = routing_queue_delay_ms(routing, i);
-        int status =
-            i < routing->count ? add_bound_queue(a, routing->queues[i]) : attempt_reject_undecided(a);
+    const struct route *route = &a->placer->route;
+    for (const struct route_target *t = route->targets; t < route->targets + route->count; t++) {
+        int status = attempt_add_target(a, t);
         if (status != 0 && env_sabotaged(a->placer->router->env, SABOTAGE_SUBSCRIBER_VETOES))
             return status;
-        if ((i >= routing->count || status == ERR_UNSUPPORTED) && attempt_owns(a, routing->queues[i]))
+        if ((t->rule == ROUTE_DECIDED || t->rule == ROUTE_DEDUP) && attempt_owns(a, t->queue))
             return status;
         if (status != 0)
-            attempt_decline(a, routing->queues[i]);
+            attempt_decline(a, t->queue);
     }
-    a->placement->is_fanned_out = routing->subscription_count + routing->filtered_count > 0;
+    a->placement->is_fanned_out = route->walk.subscription_count + route->walk.filtered_count > 0;
     return a->placement->is_fanned_out ? fan_out_place(a) : 0;
 }
 

@@ -136,6 +136,13 @@ static void runtime_create_inbox(void *rig, uint64_t queue_id)
     world_of(rig)->requested_inbox = queue_id;
 }
 
+static void runtime_declined(void *rig, uint64_t queue_id, const char *reason)
+{
+    (void)reason;
+    world_of(rig)->declines++;
+    world_of(rig)->declined_by = queue_id;
+}
+
 static void add_log(struct world *w, uint64_t id, uint32_t partition, bool is_private)
 {
     assert_true(w->log_count < WORLD_LOGS_MAX);
@@ -148,6 +155,7 @@ static void add_log(struct world *w, uint64_t id, uint32_t partition, bool is_pr
     r->runtime.queue_was_deleted = runtime_queue_was_deleted;
     r->runtime.leader = runtime_leader;
     r->runtime.create_dead_letter_queue = runtime_create_dead_letter_queue;
+    r->runtime.declined = runtime_declined;
     r->runtime.create_inbox = runtime_create_inbox;
     for (unsigned i = 0; i < RIG_REPLICAS; i++) {
         r->replicas[i].log.id = id;
@@ -243,6 +251,8 @@ void world_create_queue(struct world *w, const char *name, const char *settings)
     Flotilla__QueueRecord queue = RECORD(
         QueueRecord, queue_record, .vhost = VHOST_DEFAULT, .name = (char *)name, .settings = set.pointers,
         .n_settings = set.count, .owner_node_id = is_transient, .owner_boot = is_transient);
+    if (w->user != NULL)
+        queue.user = (char *)w->user;
     Flotilla__CreateQueue create = RECORD(CreateQueue, create_queue, .queue = &queue);
     struct topic topic;
     if (!is_transient && strstr(settings, "topic=") == NULL) {
@@ -304,9 +314,26 @@ void world_delete_queue(struct world *w, const char *name)
 
 void world_bind(struct world *w, const char *exchange, const char *queue, const char *routing_key)
 {
+    world_bind_with(w, exchange, queue, routing_key, "");
+}
+
+void world_bind_with(struct world *w, const char *exchange, const char *queue, const char *routing_key,
+                     const char *arguments)
+{
+    struct setting_list set;
+    Flotilla__BindingArgument records[SETTINGS_MAX], *pointers[SETTINGS_MAX];
+    split_settings(&set, arguments);
+    for (size_t i = 0; i < set.count; i++) {
+        char *name = set.records[i].name, *value = set.records[i].value;
+        records[i] = RECORD(BindingArgument, binding_argument, .name = {strlen(name), (uint8_t *)name},
+                            .has_value = value != NULL,
+                            .value = {value != NULL ? strlen(value) : 0, (uint8_t *)value});
+        pointers[i] = &records[i];
+    }
     Flotilla__BindingRecord binding =
         RECORD(BindingRecord, binding_record, .vhost = VHOST_DEFAULT, .source = (char *)exchange,
-               .destination = (char *)queue, .routing_key = (char *)routing_key);
+               .destination = (char *)queue, .routing_key = (char *)routing_key, .arguments = pointers,
+               .n_arguments = set.count, .creator = w->creator);
     change(w, CHANGE(ADD_BINDING, add_binding, &binding));
 }
 

@@ -24,11 +24,15 @@ struct world {
     uint64_t now_ms, changes;
     unsigned dead_letter_queue_requests, move_frames;
     uint64_t requested_inbox; /* The id of the queue for which a mover last requested one. */
+    unsigned declines;        /* The copies that movers have reported as declined. */
+    uint64_t declined_by;     /* The queue of the last one. */
     struct bytes text;
 
     /* The test sets these fields. */
     unsigned loss_percent, repeat_percent, delay_max_ms;
     bool loses_responses;
+    const char *user; /* The owner of new queues, or NULL. */
+    uint64_t creator; /* That of new bindings. */
 };
 
 struct world *world_start(uint64_t seed);
@@ -49,6 +53,9 @@ void world_alter_queue(struct world *w, const char *name, const char *settings);
 void world_put_policy(struct world *w, const char *pattern, const char *settings);
 void world_delete_queue(struct world *w, const char *name);
 void world_bind(struct world *w, const char *exchange, const char *queue, const char *routing_key);
+/* `arguments` has the form of settings, in the order of a stored binding: by the names' lengths. */
+void world_bind_with(struct world *w, const char *exchange, const char *queue, const char *routing_key,
+                     const char *arguments);
 uint64_t world_queue_id(const struct world *w, const char *queue);
 
 /* ---- messages ---- */

@@ -153,7 +153,7 @@ static void test_topic_is_no_dead_letter_exchange(void **state)
                      ERR_INVALID_CONFIG);
 }
 
-static void test_dead_letters_wait_at_an_exchange_that_leads_to_a_topic(void **state)
+static void test_topic_behind_a_dead_letter_exchange_stops_no_other_queue(void **state)
 {
     static const char binding[] = "{'exchange':'dlx','destination':'behind','to_exchange':true}";
     (void)state;
@@ -169,8 +169,6 @@ static void test_dead_letters_wait_at_an_exchange_that_leads_to_a_topic(void **s
                      0);
     OK(sqs_client_call(&c, "SendMessage", "{'QueueUrl':'dying','MessageBody':'d'}"));
     assert_string_equal(drain("subscriber"), "");
-    assert_string_equal(drain("bound"), "");
-    assert_int_equal(client_run(&native, NULL, "unbind", "%s", binding), 0);
     assert_string_equal(drain("bound"), "d;");
 }
 
@@ -290,7 +288,7 @@ int main(void)
         cmocka_unit_test(test_policies_of_the_topic_and_the_queue_are_enforced),
         cmocka_unit_test(test_topic_gets_no_alternate_exchange),
         cmocka_unit_test(test_topic_is_no_dead_letter_exchange),
-        cmocka_unit_test(test_dead_letters_wait_at_an_exchange_that_leads_to_a_topic),
+        cmocka_unit_test(test_topic_behind_a_dead_letter_exchange_stops_no_other_queue),
         cmocka_unit_test(test_invalid_request_gets_the_error_of_sns),
         cmocka_unit_test(test_list_continues_at_another_node),
     };
