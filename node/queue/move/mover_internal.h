@@ -49,7 +49,7 @@ struct mover {
     struct letter letter;
 
     struct sweep *sweeps;   /* See move_route.c. */
-    struct route route;     /* The result of the last route_message. */
+    struct route_result route; /* The result of the last route_message. */
     struct bytes chosen;    /* An array of struct chosen_target. */
     struct pace pace;
     uint64_t unpaid_cost; /* Of the routing so far, which the next visit waits for. */

@@ -25,7 +25,7 @@ static bool applies(const struct route_request *r, enum route_rule rule)
 /* ---- the message that bindings see ---- */
 
 /* Replaces the value of the header, or adds the header with its letter of HEADER_TYPES. */
-static void show(struct route *route, const char *name, char type, const void *value, size_t size)
+static void show(struct route_result *route, const char *name, char type, const void *value, size_t size)
 {
     const struct record_header shown = {name, strlen(name), value, size};
     struct record_header *headers = (struct record_header *)route->headers.data;
@@ -40,7 +40,7 @@ static void show(struct route *route, const char *name, char type, const void *v
         bytes_put_u8(&route->types, (uint8_t)type);
 }
 
-static void show_death(struct route *route, const struct record_header *h, struct death *death,
+static void show_death(struct route_result *route, const struct record_header *h, struct death *death,
                        const char *const names[3])
 {
     if (h == NULL || !death_decode(h->value, h->value_size, death))
@@ -52,7 +52,7 @@ static void show_death(struct route *route, const struct record_header *h, struc
 
 /* Returns the record with the headers that a consumer derives from its history (proto/amqp/message_export.c).
  * `newest` is its first HEADER_DEATH. */
-static struct record with_deaths(struct route *route, const struct record *record,
+static struct record with_deaths(struct route_result *route, const struct record *record,
                                  const struct record_header *newest)
 {
     static const char *const first[] = {"x-first-death-exchange", "x-first-death-queue",
@@ -200,7 +200,7 @@ struct route_target route_to_queue(const struct route_request *r, const struct q
 
 /* ---- all targets ---- */
 
-static int walk(struct route *route, const struct route_request *r)
+static int walk(struct route_result *route, const struct route_request *r)
 {
     const struct record_header *death =
         r->input.exchange[0] != '\0' ? message_header(r->input.record, HEADER_DEATH) : NULL;
@@ -212,7 +212,7 @@ static int walk(struct route *route, const struct route_request *r)
     return metadata_route(r->metadata, &input, &route->walk);
 }
 
-int route_message(struct route *route, const struct route_request *r)
+int route_message(struct route_result *route, const struct route_request *r)
 {
     struct routing *w = &route->walk;
     int status = 0;
@@ -235,14 +235,14 @@ int route_message(struct route *route, const struct route_request *r)
     return status;
 }
 
-void route_close(struct route *route)
+void route_close(struct route_result *route)
 {
     routing_close(&route->walk);
     bytes_close(&route->memory);
     bytes_close(&route->headers);
     bytes_close(&route->types);
     free(route->deaths);
-    *route = (struct route){0};
+    *route = (struct route_result){0};
 }
 
 /* ---- reasons ---- */

@@ -90,7 +90,7 @@ struct route_target {
 };
 
 /* The result, and the memory that routing reuses. Start with a zeroed struct. */
-struct route {
+struct route_result {
     struct route_target *targets; /* Each queue occurs once. */
     size_t count;
     /* The caller sets its guard, pays its cost, and passes the queues of its subscriptions to route_to_queue,
@@ -102,8 +102,8 @@ struct route {
 };
 
 /* Returns 0, possibly without a target, or an error of metadata_route. */
-int route_message(struct route *route, const struct route_request *request);
-void route_close(struct route *route);
+int route_message(struct route_result *route, const struct route_request *request);
+void route_close(struct route_result *route);
 
 /* The steps of route_message, for a destination that the caller has found. A topic's target has no queue. */
 struct route_target route_to_queue(const struct route_request *request, const struct queue_meta *q,

@@ -9,7 +9,7 @@
 
 struct placer {
     struct queue_router *router;
-    struct route route;
+    struct route_result route;
     struct fan_out *fan_out;
     struct bytes headers;   /* An array of struct record_header. */
     struct bytes admitted;  /* Likewise. */

@@ -48,7 +48,7 @@ static bool is_undecided(struct probe *p)
 {
     char key[256] = "a";
     const char *keys[] = {key};
-    struct route route = {0};
+    struct route_result route = {0};
     for (unsigned word = 1; word < 125; word++)
         strcat(key, ".a");
     p->request.input = (struct routing_input){VHOST_DEFAULT, "amq.topic", keys, 1, .record = &p->record};
