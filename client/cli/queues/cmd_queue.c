@@ -233,21 +233,31 @@ static int pause_or_resume(const struct cli_command *self, int argc, char **argv
 static int purge(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    bool yes = false;
-    struct cli_option options[] = {YES_OPTION(yes), QUEUE_TARGET_OPTIONS(s.target)};
+    bool yes = false, includes_delayed = false;
+    struct cli_option options[] = {
+        {"delayed", 0, CLI_FLAG, &includes_delayed, NULL,
+         "also remove the messages that an exchange still delays", 0, 0},
+        YES_OPTION(yes),
+        QUEUE_TARGET_OPTIONS(s.target),
+    };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status < 0)
         status = deletion_confirm(self, &s.target, yes, "the messages of queue %s", s.rest[0]);
     if (status >= 0 || (status = cli_open(self, &s)) >= 0)
         return status;
     json_t *result;
-    status = cli_call(&s, "purgeQueue", session_arguments(&s, "queue", json_object()), &result);
+    json_t *arguments = json_pack("{sb}", "delayed", includes_delayed);
+    status = cli_call(&s, "purgeQueue", session_arguments(&s, "queue", arguments), &result);
     if ((status = session_end(self, &s, status, result)) >= 0)
         return status;
     char text[32];
     uint64_t count = (uint64_t)cli_member_integer(result, "count");
     cli_line(stdout, "purged %s message%s from %s", cli_count(text, sizeof(text), count), plural(count),
              s.rest[0]);
+    if ((count = (uint64_t)cli_member_integer(result, "spared")) > 0)
+        cli_line(stdout,
+                 "spared %s message%s that an exchange still delays; to remove those too, add --delayed",
+                 cli_count(text, sizeof(text), count), plural(count));
     json_decref(result);
     return CLI_OK;
 }
@@ -362,7 +372,7 @@ const struct cli_command queue_commands[] = {
         .name = "queue purge",
         .arguments = "QUEUE",
         .summary = "Remove all messages of a queue that are not in flight",
-        .examples = "  flotilla queue purge emails",
+        .examples = "  flotilla queue purge emails\n  flotilla queue purge reminders --delayed",
         .run = purge,
     },
     {

@@ -139,7 +139,11 @@ export const Queue = component(({ name }) => {
   function purge() {
     ask({
       title: `Purge ${name}?`, action: 'Purge', danger: true, text: 'All messages that are not in flight are deleted permanently.',
-      submit: () => change('POST', inVhost(`${url}/purge`)).then(({ count }) => `Deleted ${fmt.plural(count, 'message')}.`),
+      fields: queue.data.delayed ? [{ name: 'delayed', label: 'Messages that an exchange still delays', options: { '': 'Keep', true: 'Delete' } }] : [],
+      async submit({ delayed }) {
+        const { count, spared } = await change('POST', inVhost(`${url}/purge`, { delayed }));
+        return `Deleted ${fmt.plural(count, 'message')}.${spared ? ` Kept ${fmt.count(spared)} that an exchange still delays.` : ''}`;
+      },
     });
   }
 

@@ -102,14 +102,16 @@ static void on_purged(struct inspect_req *req, int status)
     if (status != 0)
         api_fail(req->data, status, req->message);
     else
-        api_respond(req->data, json_pack("{sI}", "count", (json_int_t)req->count));
+        api_respond(req->data,
+                    json_pack("{sI sI}", "count", (json_int_t)req->count, "spared", (json_int_t)req->spared));
 }
 
 static void on_found_for_purge(struct definition_req *req, int status)
 {
     struct api_call *call = req->data;
     if (!api_definition_failed(req, status))
-        queue_purge(call->session, api_cancelable_inspect_req(call), req->queue_id, on_purged);
+        (api_boolean(call, "delayed") ? queue_purge_with_delayed : queue_purge)(
+            call->session, api_cancelable_inspect_req(call), req->queue_id, on_purged);
 }
 
 static void purge(struct api_call *call)
@@ -124,8 +126,15 @@ static const struct field exchange_body[] = {
             "If true, a message that no queue receives is dropped without an error."),
     {0},
 };
-static const struct field count_fields[] = {
-    INTEGER("count", REQUIRED, "The number of messages that were affected."), {0}};
+static const struct field purged_fields[] = {
+    INTEGER("count", REQUIRED, "The number of messages that were affected."),
+    INTEGER("spared", REQUIRED, "The number that remain because an exchange still delays them."),
+    {0}};
+static const struct field purge_parameters[] = {
+    QUEUE_PARAMETER,
+    VHOST_PARAMETER,
+    BOOLEAN("delayed", OPTIONAL, "If true, also deletes the messages that an exchange still delays."),
+    {0}};
 
 const struct api_operation message_operations[] = {
     {"publishToQueue", "POST", "/v1/queues/{queue}/messages",
@@ -135,7 +144,8 @@ const struct api_operation message_operations[] = {
     {"publishToExchange", "POST", "/v1/exchanges/{exchange}/messages", "Publish to an exchange",
      "write on the exchange", .parameters = exchange_parameters, .body = exchange_body,
      .result = published_fields, .status = 201, .takes_idempotency_key = true, .run = publish_to_exchange},
-    {"purgeQueue", "POST", "/v1/queues/{queue}/purge", "Delete all messages that no consumer holds",
-     "delete on the queue", .parameters = queue_parameters, .result = count_fields, .run = purge},
+    {"purgeQueue", "POST", "/v1/queues/{queue}/purge",
+     "Delete all messages that no consumer or exchange holds", "delete on the queue",
+     .parameters = purge_parameters, .result = purged_fields, .run = purge},
     {0},
 };

@@ -4,6 +4,7 @@
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/requests.h"
 #include "node/queue/leader/timer.h"
 #include "proto/marker.h"
 #include "proto/util/units.h"
@@ -477,7 +478,7 @@ static void copy(struct served_queue *q)
 
 void relocation_plan(struct served_queue *q)
 {
-    if (!q->leader->log->is_private)
+    if (!q->leader->log->is_private || requests_are_purging(q))
         return;
     if (q->relocation.phase == RELOCATION_COPYING)
         copy(q);

@@ -12,6 +12,7 @@
 #include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/scan.h"
+#include "node/queue/leader/sparing.h"
 #include "node/queue/leader/stats.h"
 #include "node/queue/leader/totals.h"
 #include "node/queue/leader/unused.h"
@@ -39,7 +40,10 @@ struct leader_request {
     Flotilla__QueueCheck check;
     int64_t seek_offset;
     bool evicts, unsubscribes; /* Of a seek. */
-    bool includes_detached;    /* Of a purge. */
+    bool includes_detached;    /* Of a purge, like the next three fields. */
+    bool spares;
+    struct sparing sparing;
+    uint64_t purged;
     bool lists_holders;        /* Of a describe. */
 };
 
@@ -125,8 +129,12 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
         r->evicts = frame->seek->evicts;
         r->unsubscribes = frame->seek->unsubscribes;
     }
-    if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_PURGE)
+    if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_PURGE) {
         r->includes_detached = frame->purge->includes_detached;
+        r->spares = l->log->is_private && !frame->purge->includes_delayed &&
+                    !env_sabotaged(l->log->env, SABOTAGE_PURGE_TAKES_DELAYED);
+        sparing_init(&r->sparing);
+    }
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE)
         r->lists_holders = frame->describe->lists_holders;
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_CHECK)
@@ -210,22 +218,51 @@ static void purge_leases(struct served_queue *q, bool takes_held)
     }
 }
 
-static struct output *purge(struct served_queue *q, const struct leader_request *r)
+static struct output *purge(struct served_queue *q, struct leader_request *r)
 {
-    const bool counts = !totals_has_only_messages(q);
-    if (counts && !limits_count_backlog(q) && waits_for_counts(q, r))
-        return NULL;
     const uint64_t *total = &q->state->totals[TOTAL_REMOVED + QUEUE_RULE_PURGE], before = *total;
-    unsigned findings = restart_backlog(q, OPERATION_PURGE, served_queue_end(q), totals_backlog(q, counts));
+    const struct state_machine *sparing = &r->sparing.machine;
+    unsigned findings = 0;
+    if (r->spares)
+        sparing_step(q, &r->sparing);
+    if (!r->spares || sm_is(sparing, SPARING_NEEDLESS)) {
+        const bool counts = !totals_has_only_messages(q);
+        if (counts && !limits_count_backlog(q) && waits_for_counts(q, r))
+            return NULL;
+        findings = restart_backlog(q, OPERATION_PURGE, served_queue_end(q), totals_backlog(q, counts));
+        limits_recount(q);
+    } else if (sm_is_any(sparing, SM_BIT(SPARING_STARTING) | SM_BIT(SPARING_SEARCHING))) {
+        return NULL;
+    }
     const bool takes_held = env_sabotaged(q->leader->log->env, SABOTAGE_PURGE_TAKES_HELD);
     if (takes_held ||
         (r->includes_detached && !env_sabotaged(q->leader->log->env, SABOTAGE_PURGE_KEEPS_LEASES)))
         purge_leases(q, takes_held);
-    limits_recount(q);
+    r->purged += *total - before;
+    if (sm_is(sparing, SPARING_REMOVING))
+        return NULL;
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
-    o->result.count = *total - before;
+    o->result.count = r->purged;
+    o->result.spared = r->sparing.spared;
     o->result.findings = findings;
+    if (sm_is(sparing, SPARING_STATE_FULL)) {
+        o->result.error = ERR_QUEUE_STATE_FULL;
+        o->message =
+            memory_strdup("the purge is incomplete, because too many other delayed messages lie among "
+                          "those of a delayed exchange; try again later, or purge both with --delayed");
+    }
+    leader_wake_in(q->leader, 0); /* The cursors pass the skipped records, and a relocation may resume. */
     return o;
+}
+
+bool requests_are_purging(const struct served_queue *q)
+{
+    LIST_FOR_EACH (node, &q->requests) {
+        const struct leader_request *r = LIST_ITEM(node, struct leader_request, node);
+        if (r->spares && !sm_is(&r->sparing.machine, SPARING_STARTING))
+            return true;
+    }
+    return false;
 }
 
 /* Delivery numbers start again after a seek, so a holder could not tell an old lease from a new one. */
@@ -308,7 +345,7 @@ static struct output *reject_change(const struct served_queue *q, const struct l
     return o;
 }
 
-static struct output *execute(struct served_queue *q, const struct leader_request *r, bool is_unsettled)
+static struct output *execute(struct served_queue *q, struct leader_request *r, bool is_unsettled)
 {
     if (!q->leader->is_primary && !only_reads(r))
         return reject_change(q, r);

@@ -10,6 +10,8 @@ void requests_receive(struct served_queue *q, const struct recipient *from,
 /* Executes the requests that are ready, with at most `records` reads. `is_unsettled` is true if the pass has
  * left work that changes the counts. */
 void requests_plan(struct served_queue *q, bool is_unsettled, unsigned records);
+/* Returns true between the steps of a purge (sparing.h). */
+bool requests_are_purging(const struct served_queue *q);
 /* Drops the node's requests, which its router repeats. */
 void requests_link_reset(struct served_queue *q, uint32_t node_id);
 void requests_fail(struct served_queue *q, int error);

@@ -105,7 +105,7 @@ static bool is_selected(struct served_queue *q, const struct leader_scan *scan,
     return filter_matches(scan->filter, q->leader, cached);
 }
 
-static int64_t next_candidate(const struct served_queue *q, int64_t offset)
+int64_t scan_next_unsettled(const struct served_queue *q, int64_t offset)
 {
     int64_t next = queue_state_next_unsettled(q->state, offset),
             start = q->leader->log->ops->start_offset(q->leader->log);
@@ -121,7 +121,7 @@ static int64_t next_offset(const struct served_queue *q, const struct leader_sca
                            int64_t end, struct output *o)
 {
     const struct queue_log *log = q->leader->log;
-    int64_t next = next_candidate(q, offset);
+    int64_t next = scan_next_unsettled(q, offset);
     if (!scan->includes_settled)
         return next;
     if (!log->has_gaps)
@@ -308,7 +308,7 @@ struct output *scan_step(struct served_queue *q, const struct leader_scan *scan,
     }
     if (offset < end && !scan->includes_settled) /* A tail has no end, so it reaches the copies. */
         relocation_note_scan(q, !scan_only_reads(scan) && o->result.count > 0);
-    o->result.oldest_offset = min_i64(next_candidate(q, 0), stable_end);
+    o->result.oldest_offset = min_i64(scan_next_unsettled(q, 0), stable_end);
     o->result.end_offset = scan->end_offset > 0 ? scan->end_offset : end;
     o->result.next_offset = offset < end ? offset : o->result.end_offset;
     return o;

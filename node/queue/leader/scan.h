@@ -17,5 +17,7 @@ void scan_destroy(struct leader_scan *scan); /* Accepts NULL. */
 /* Returns the result, or NULL if the scan must wait before it can visit its first message. */
 struct output *scan_step(struct served_queue *q, const struct leader_scan *scan,
                          const struct recipient *from);
+/* Returns the first offset from `offset` on that can hold an unsettled message whose record exists. */
+int64_t scan_next_unsettled(const struct served_queue *q, int64_t offset);
 
 #endif

@@ -66,7 +66,8 @@ static struct cluster *cluster_of(const struct removal *r)
 
 static bool is_purge(const struct removal *r)
 {
-    return r->spec.action == REMOVE_WAITING || r->spec.action == REMOVE_UNHELD || r->spec.selection != NULL;
+    return r->spec.action == REMOVE_WAITING || r->spec.action == REMOVE_UNHELD ||
+           r->spec.action == REMOVE_UNLEASED || r->spec.selection != NULL;
 }
 
 static uint64_t remaining_ms(const struct removal *r)
@@ -154,6 +155,8 @@ static void on_complete(struct env_task *task)
         log_purge(r);
     if (r->spec.count != NULL && r->survey.target_count > 0)
         *r->spec.count = r->survey.targets[0].ready;
+    if (r->spec.spared != NULL && r->survey.target_count > 0)
+        *r->spec.spared = r->survey.targets[0].spared;
     survey_clear(&r->survey);
     list_remove(&r->node);
     free(r->name);
@@ -528,6 +531,7 @@ static void begin(struct removal *r)
     if (is_purge(r)) {
         static const enum survey_round rounds[] = {[REMOVE_WAITING] = SURVEY_PURGE,
                                                    [REMOVE_UNHELD] = SURVEY_PURGE_DETACHED,
+                                                   [REMOVE_UNLEASED] = SURVEY_PURGE_DELAYED,
                                                    [REMOVE_SELECTED] = SURVEY_DISCARD,
                                                    [REMOVE_SKIPPED] = SURVEY_SEEK};
         survey_start(&r->survey, rounds[r->spec.action]);

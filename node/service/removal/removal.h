@@ -13,8 +13,9 @@ enum removal_kind {
     REMOVE_QUEUE,
     REMOVE_TOPIC,          /* With its queues. */
     REMOVE_SESSION_QUEUES, /* Submitted within the call, so it precedes this node's later changes. */
-    REMOVE_WAITING,        /* Purges the messages of a queue that are neither leased nor moving. */
+    REMOVE_WAITING,        /* Purges the messages that are not leased, moving or delayed by an exchange. */
     REMOVE_UNHELD,         /* Also purges those with a detached lease. */
+    REMOVE_UNLEASED,       /* Works like REMOVE_WAITING, and also purges those that an exchange delays. */
     REMOVE_SELECTED,       /* Discards the messages that a scan of one log selects. */
     REMOVE_SKIPPED,        /* Seeks in one log. */
     REMOVE_INDEXED,        /* STREAM_PURGE or STREAM_DELETE. Only async_cancel cancels it. */
@@ -35,6 +36,7 @@ struct removal_spec {
     uint64_t timeout_ms;           /* 0 selects 30 seconds. */
     uint64_t
         *count; /* Unless it is NULL, it receives the purged or the ready messages before the callback. */
+    uint64_t *spared; /* Likewise, the messages that a purge has left because an exchange delays them. */
 
     const char *vhost; /* Of the exchange. */
     const struct binding_meta *binding;

@@ -142,6 +142,7 @@ static int add_response(const struct removal_survey *s, struct survey_target *t,
     t->object.messages += r->count;
     t->ready += r->stats != NULL ? r->stats->ready : r->count;
     t->moving += r->stats != NULL ? r->stats->moving : 0;
+    t->spared += r->spared;
     t->found_in_any |= r->findings;
     t->found_in_all &= r->findings;
     if (++t->responses < logs_to_ask(s, t))
@@ -210,6 +211,7 @@ static void on_connected(struct log_client *c)
         frame.seek = &s->selection->seek;
     } else {
         purge.includes_detached = s->round == SURVEY_PURGE_DETACHED;
+        purge.includes_delayed = s->round == SURVEY_PURGE_DELAYED;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_PURGE;
         frame.purge = &purge;
     }

@@ -11,6 +11,7 @@ enum survey_round {
     SURVEY_FENCE, /* Asks only the targets with conditions, and the others keep their results. */
     SURVEY_PURGE,
     SURVEY_PURGE_DETACHED,
+    SURVEY_PURGE_DELAYED,
     SURVEY_DISCARD, /* These two ask only the log of the selection. */
     SURVEY_SEEK,
 };
@@ -33,7 +34,7 @@ struct survey_target {
     unsigned conditions;
     uint32_t partitions, responses;
     uint32_t absent_node; /* Not 0 if IF_UNUSED has failed only for an unreachable consumer of that node. */
-    uint64_t ready, moving;
+    uint64_t ready, moving, spared;
     unsigned found_in_any, found_in_all; /* Bits of CheckFinding. */
 };
 

@@ -135,6 +135,7 @@ struct rig_message {
     const char *priority, *ttl;
     size_t body_size;
     const char *subject, *correlation_id;
+    bool is_delayed_by_exchange; /* Until it is due. */
 };
 
 void rig_record_frame(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,

@@ -1,3 +1,4 @@
+#include "proto/queue/exchange_delay.h"
 #include "tests/unit/queue/helper_engine.h"
 
 #include <inttypes.h>
@@ -127,10 +128,11 @@ void rig_stage(struct rig *r, struct rig_message m)
 {
     static unsigned char body[1024 * 1024];
     assert_true(m.body_size <= sizeof body);
-    struct record_header headers[7];
+    struct record_header headers[8];
     char due[24];
     snprintf(due, sizeof(due), "%" PRId64, rig_now_ms(r) + m.due_in_ms);
     size_t count = add_header(headers, HEADER_DUE, m.due_in_ms != 0 ? due : NULL);
+    count += add_header(headers + count, HEADER_DELAYED_UNTIL, m.is_delayed_by_exchange ? due : NULL);
     count += add_header(headers + count, HEADER_MESSAGE_ID, m.id);
     count += add_header(headers + count, HEADER_PRIORITY, m.priority);
     count += add_header(headers + count, HEADER_TTL, m.ttl);

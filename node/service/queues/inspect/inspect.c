@@ -164,6 +164,7 @@ static void start_removal(struct inspect_op *op, const struct queue_meta *q)
     op->spec.session = op->session;
     op->spec.timeout_ms = op->req->timeout_ms;
     op->spec.count = &op->req->count;
+    op->spec.spared = &op->req->spared;
     op->removal = removal_start(op->router->service, &op->removed, &op->spec, on_removed);
 }
 
@@ -790,6 +791,13 @@ void queue_redeclare(const struct session *session, struct inspect_req *req, uin
 void queue_purge(const struct session *session, struct inspect_req *req, uint64_t queue_id, inspect_cb cb)
 {
     struct inspect_op op = {.kind = INSPECT_REMOVE, .right = ACL_DELETE, .spec.action = REMOVE_WAITING};
+    start(session, req, queue_id, &op, cb);
+}
+
+void queue_purge_with_delayed(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                              inspect_cb cb)
+{
+    struct inspect_op op = {.kind = INSPECT_REMOVE, .right = ACL_DELETE, .spec.action = REMOVE_UNLEASED};
     start(session, req, queue_id, &op, cb);
 }
 

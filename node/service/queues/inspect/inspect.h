@@ -46,6 +46,7 @@ struct inspect_req {
     struct queue_stats stats;  /* The sum over all partitions. `awaits_bucket` also explains a timeout. */
     uint32_t leader_id;        /* The node that leads the first partition. */
     uint64_t count;            /* Messages that were purged, deleted or selected. */
+    uint64_t spared;           /* Messages that a purge has left because an exchange still delays them. */
     struct scan_cursor cursor; /* Where a scan continues. */
     /* The offset at which the scan of the step's partition ends. After a describe, the end of the inbox, or 0
      * if the queue has never had a message there. */
@@ -81,8 +82,11 @@ void queue_list_holds(const struct session *session, struct inspect_req *req, ui
  * Internal to the service layer. */
 void queue_redeclare(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                      bool is_equivalent, inspect_cb cb);
-/* Removes all messages that are not leased, and sets `count`. */
+/* Removes all messages that are neither leased nor delayed by an exchange, and sets `count` and `spared`. */
 void queue_purge(const struct session *session, struct inspect_req *req, uint64_t queue_id, inspect_cb cb);
+/* Works like queue_purge, and also removes the messages that an exchange delays. */
+void queue_purge_with_delayed(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                              inspect_cb cb);
 /* Works like queue_purge, and also removes the messages whose lease has no holder (leases.h). */
 void queue_purge_with_leases(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                              inspect_cb cb);
