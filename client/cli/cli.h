@@ -108,6 +108,7 @@ void cli_hint(const char *text);
 
 /* Prints text to stdout, in quotes if a shell would otherwise interpret any of its characters. */
 void cli_print_shell_word(const char *text);
+void cli_write_shell_word(FILE *out, const char *text);
 
 bool cli_is_terminal(FILE *out);
 /* Returns true if the terminal does not support escape sequences. */

@@ -344,11 +344,14 @@ def check_queue(c):
     c.tool("queue", "send", "q", input="one\ntwo\n")
     await_restore_point(c)
     output = succeeds(c, "restore", c.archive, "--queue", "q", "--as", "q2")
-    assert succeeds(c, "queue", "receive", "q2", "-n", "2") == "one\ntwo\n"
+    succeeds(c, "queue", "purge", "q", "--yes")
+    assert "moved 2 messages from q2 to q" in succeeds(c, *re.search(r"^  flotilla (queue move .*)$", output, re.M)[1].split())
+    assert succeeds(c, "queue", "receive", "q", "-n", "2") == "one\ntwo\n"
     assert "--ttl=1h" in output, output
     run_printed_command(c, output)
     assert "1h" in succeeds(c, "queue", "describe", "q2")
     fails(c, "already exists", "restore", "--queue", "q", "--as", "q2")
+    succeeds(c, "queue", "delete", "q2", "--if-empty", "--yes")
 
 
 def test_partitions_of_every_kind_work_after_they_were_left_out():

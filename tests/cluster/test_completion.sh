@@ -48,6 +48,7 @@ expect 'dead delete describe' flotilla queue de
 expect '' flotilla queue redr
 expect 'list show redrive edit status wait cancel purge' flotilla queue dead ''
 expect 'emails' flotilla queue dead redrive ''
+expect 'emails' flotilla queue move ''
 expect '--max-attempts --vhost' flotilla queue create --
 expect '--wait' flotilla restore status --
 expect 'amq.topic' flotilla exchange bind amq.t

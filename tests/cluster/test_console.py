@@ -340,6 +340,17 @@ def check_subjects_of_a_stream(c, tab, api):
     assert [row["records"] for row in api("GET", "/topics/stream/subjects")["items"]] == [1]
 
 
+def check_move_of_messages(c, tab, api):
+    for queue in "here", "there":
+        api("PUT", "/queues/" + queue, {})
+    for value in "ab":
+        api("POST", "/queues/here/messages", {"key": value, "value": value})
+    tab.open("queues/here")
+    tab.click("Move messages")
+    tab.submit("Move", {"To the queue": "there", "Filter": "key = 'b'"})
+    eventually(lambda: (waiting(api, "here"), waiting(api, "there")) == (["a"], ["b"]))
+
+
 def check_redrive_of_one_and_some(c, tab, api):
     api("PUT", "/queues/q", {"settings": {"max-attempts": "1"}})
     for value, error in zip("abcdef", ["timeout"] * 4 + ["it's invalid"] * 2):
@@ -711,7 +722,7 @@ def test_pages():
         for check in selected(
                       check_redraw_keeps_the_users_state, check_policy_forbids_code_and_html,
                       check_backlogs_and_dead_letters, check_focus_survives_saving, check_search_tail_and_export,
-                      check_browser, check_reset_has_preview, check_change_and_delete, check_redrive_of_one_and_some,
+                      check_browser, check_reset_has_preview, check_change_and_delete, check_move_of_messages, check_redrive_of_one_and_some,
                       check_hostile_text_stays_text, check_connection_can_be_closed, check_holder_is_found_and_closed,
                       check_edit_and_history, check_edit_of_encoded_message, check_manual_has_its_pictures,
                       check_manual_has_no_dead_link, check_manual_search, check_keyboard, check_narrow_screen,

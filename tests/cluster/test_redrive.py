@@ -6,6 +6,7 @@ import contextlib
 import json
 import pathlib
 import re
+import shlex
 import signal
 import ssl
 import struct
@@ -87,6 +88,64 @@ def check_interrupt_conflict_and_cancel(c, api):
     eventually(lambda: api("GET", "/queues/slow.dead")["moving"] == 0)
     assert f"moved {len(waiting(api, 'slow'))} dead" in text and waiting(api, "slow.dead")
     assert api("GET", "/queues/slow.dead/redrives/" + id)["state"] == "canceled"
+
+
+def move(c, *arguments):
+    return subprocess.Popen(["flotilla", "queue", "move", *arguments], env=c.environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+
+def check_move_keeps_messages_and_their_order(c, api):
+    def contents(queue):
+        """Returns the messages of each key in their order."""
+        messages = pages(api, f"/queues/{queue}/messages", "messages")
+        return sorted(([m["key"], m["value"], m["headers"], m["state"], m.get("due_ms")] for m in messages), key=lambda m: m[0])
+
+    api("PUT", "/queues/old", {"settings": {"partitions": "3"}})
+    api("PUT", "/queues/new", {"settings": {"partitions": "2"}})
+    api("POST", "/queues/old/messages", {"key": "held", "value": "held"})
+    api("POST", "/queues/old/receive", {})
+    for n in range(30):
+        api("POST", "/queues/old/messages", {"key": f"k{n % 5}", "value": str(n), "headers": {"n": str(n % 2)}})
+    api("POST", "/queues/old/messages", {"key": "later", "value": "later", "delay_ms": 3600000})
+    held, *others = contents("old")
+    assert c.tool("queue", "move", "old", "new", "--filter", "n = '1'", "--dry-run") == "would move 15 messages from old to new\n"
+    text = c.tool("queue", "move", "old", "new")
+    assert "moved 31 messages from old to new" in text and "passed over 1" in text, text
+    assert (contents("old"), contents("new")) == ([held], others)
+    task = json.loads(c.tool("queue", "move", "new", "old", "--filter", "key = 'k0'", "--json"))
+    assert (task["state"], task["moved"], task["to"]) == ("completed", 6, "old"), task
+    for arguments, status, text in ((["old", "old"], 2, "same queue"), (["old", "absent"], 1, "absent"), (["absent", "old"], 1, "absent"),
+                                    (["old", "new", "--id", "0:999"], 1, "queue peek old")):
+        tool = move(c, *arguments)
+        assert text in tool.communicate()[0] and tool.returncode == status, arguments
+
+
+def check_interrupted_move_prints_how_to_cancel_it(c, api):
+    for queue in "from%20here", "there":
+        api("PUT", "/queues/" + queue, {})
+    c.tool("queue", "send", "from here", *"abcdefghijklmnopqrstuvwxyz")
+    tool = move(c, "from here", "there", "--rate", "1")
+    await_progress(api, "from%20here")
+    tool.send_signal(signal.SIGINT)
+    advice = re.search(r"cancel it: flotilla (.*)", tool.communicate()[0])[1]
+    assert tool.returncode == 130 and "from from here to there" in c.tool(*shlex.split(advice))
+    eventually(lambda: api("GET", "/queues/from%20here")["moving"] == 0)
+    assert waiting(api, "there") + waiting(api, "from%20here") == list("abcdefghijklmnopqrstuvwxyz")
+
+
+def check_purge_spares_moved_messages_of_a_delayed_exchange(c, api):
+    c.tool("exchange", "create", "later", "--type", "fanout", "--delayed")
+    assert "delayed" in c.tool("exchange", "describe", "later") and "delayed" in c.tool("export")
+    api("PUT", "/exchanges/later", {"type": "fanout"}, 409)
+    for queue in "reminders", "renamed":
+        api("PUT", "/queues/" + queue, {})
+    c.tool("exchange", "bind", "later", "reminders")
+    api("POST", "/exchanges/later/messages", {"value": "held", "headers": {"x-delay": "3600000"}})
+    api("POST", "/queues/reminders/messages", {"value": "forged", "delay_ms": 3600000, "headers": {"flotilla-delayed-until": str(2**62)}})
+    c.tool("queue", "move", "reminders", "renamed")
+    text = c.tool("queue", "purge", "renamed", "--yes")
+    assert "purged 1 message" in text and "spared 1 message" in text and waiting(api, "renamed") == ["held"], text
+    assert c.tool("queue", "purge", "renamed", "--yes", "--delayed") == "purged 1 message from renamed\n"
 
 
 def check_repeated_start_has_no_effect(c, api):

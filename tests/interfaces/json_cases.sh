@@ -122,6 +122,8 @@ queues() {
     prints getRedrive queue dead wait q "$redrive"
     prints cancelRedrive queue dead cancel q "$redrive"
     prints - queue work q --count 1 --json -- true
+    prints getRedrive queue move q.dead q
+    prints - queue move q.dead q --dry-run
     prints purgeQueue queue purge q
     flotilla reply q --count 1 --json -- cat >replied &
     prints - request q hello --timeout 1m

@@ -71,6 +71,22 @@ static void print_omitted(const json_t *job, const char *kind)
                        : "");
 }
 
+/* An attached original takes back only its own dead letters. */
+static void print_move(const json_t *job)
+{
+    const bool is_attached = cli_member(job, "topic") != NULL;
+    printf("%s:\n  flotilla queue move ", is_attached ? "to move its messages to a queue with its own storage"
+                                                      : "to put its messages back, once the original exists");
+    cli_print_shell_word(cli_member_text(job, "queue"));
+    printf(" ");
+    cli_print_shell_word(is_attached ? "TARGET" : cli_member_text(job, "source"));
+    if (strcmp(cli_member_text(job, "vhost"), VHOST_DEFAULT) != 0) {
+        printf(" --vhost ");
+        cli_print_shell_word(cli_member_text(job, "vhost"));
+    }
+    printf("\n");
+}
+
 static void print_outcome(const json_t *job)
 {
     char restore_point[DISPLAY_TEXT_SIZE];
@@ -82,6 +98,8 @@ static void print_outcome(const json_t *job)
         printf("it is attached to a clone of its topic, which has the same name\n");
     print_omitted(job, "topic");
     print_omitted(job, "queue");
+    if (cli_member(job, "queue") != NULL)
+        print_move(job);
 }
 
 void restore_clone_print_status(const json_t *job)

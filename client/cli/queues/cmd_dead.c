@@ -1,5 +1,5 @@
-/* The `flotilla queue dead` commands. They take the name of the queue from
- * which the dead letters came, and scan the queue that holds them. */
+/* The `flotilla queue dead` commands, which take the name of the queue from which the dead letters came, and
+ * scan the queue that holds them. `flotilla queue move` is their redrive for any messages of a queue. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/queues/redrive.h"
@@ -22,6 +22,7 @@ struct dead_letters {
     struct selection selection;
     char holder[QUEUE_NAME_MAX + 1]; /* The queue that holds the dead letters, unless --source names it. */
     bool is_absent;                  /* True if that queue has not been created yet. */
+    bool is_move;                    /* For `queue move`, whose messages need not be dead letters. */
 };
 
 /* clang-format off */
@@ -199,11 +200,16 @@ static bool has_condition(const struct selection *selection)
            selection->reason != NULL;
 }
 
+static const char *noun_of(const struct dead_letters *d)
+{
+    return d->is_move ? "message" : "dead letter";
+}
+
 static int report_unknown_id(const struct cli_command *self, const struct dead_letters *d)
 {
     const char *queue = d->session.rest[0];
-    cli_error(self, "%s has no matching dead letter %s; `flotilla queue dead list %s` shows the ids", queue,
-              d->selection.id, queue);
+    cli_error(self, "%s has no matching %s %s; `flotilla queue %s %s` shows the ids", queue, noun_of(d),
+              d->selection.id, d->is_move ? "peek" : "dead list", queue);
     return CLI_FAILED;
 }
 
@@ -272,22 +278,35 @@ static int print_dead_letters(const struct cli_command *self, int argc, char **a
 static void print_count(const struct dead_letters *d, const char *verb, int64_t number, const char *target)
 {
     char count[32];
-    cli_line(stdout, "%s %s dead letter%s from %s%s%s", verb,
-             cli_count(count, sizeof(count), (uint64_t)number), plural((uint64_t)number), d->selection.queue,
-             target != NULL ? " to " : "", target != NULL ? target : "");
+    cli_line(stdout, "%s %s %s%s from %s%s%s", verb, cli_count(count, sizeof(count), (uint64_t)number),
+             noun_of(d), plural((uint64_t)number), d->selection.queue, target != NULL ? " to " : "",
+             target != NULL ? target : "");
+}
+
+/* Prints a line that ends with a `queue dead` command for the same queues. `id` may be NULL. */
+static void print_advice(const struct dead_letters *d, FILE *out, const char *start, const char *id)
+{
+    const char *vhost = d->session.target.vhost;
+    const char *words[] = {d->session.rest[0], id, NULL, NULL, vhost != NULL ? "--vhost" : NULL, vhost};
+    if (d->selection.queue != d->holder) {
+        words[2] = "--source";
+        words[3] = d->selection.queue;
+    }
+    fputs(start, out);
+    for (size_t i = 0; i < CLI_COUNT(words); i++) {
+        if (words[i] == NULL)
+            continue;
+        fputc(' ', out);
+        cli_write_shell_word(out, words[i]);
+    }
+    fputc('\n', out);
 }
 
 static void print_continuation(const struct dead_letters *d, FILE *out, const char *id)
 {
-    const char *queue = d->session.rest[0], *vhost = d->session.target.vhost;
-    bool has_source = d->selection.queue != d->holder;
-    char arguments[4 * QUEUE_NAME_MAX];
-    snprintf(arguments, sizeof(arguments), "%s %s%s%s%s%s", queue, id, has_source ? " --source " : "",
-             has_source ? d->selection.queue : "", vhost != NULL ? " --vhost " : "",
-             vhost != NULL ? vhost : "");
-    cli_line(out, "the redrive continues in the cluster");
-    cli_line(out, "  follow it: flotilla queue dead wait %s", arguments);
-    cli_line(out, "  cancel it: flotilla queue dead cancel %s", arguments);
+    cli_line(out, "the %s continues in the cluster", d->is_move ? "move" : "redrive");
+    print_advice(d, out, "  follow it: flotilla queue dead wait", id);
+    print_advice(d, out, "  cancel it: flotilla queue dead cancel", id);
 }
 
 static void print_result(const struct dead_letters *d, const json_t *task)
@@ -330,6 +349,7 @@ static int finish_redrive(const struct cli_command *self, struct dead_letters *d
         if (status != CLI_OK)
             cli_error(self, "%s",
                       cli_member(task, "error") != NULL ? cli_member_text(task, "error")
+                      : d->is_move                      ? "the move was canceled"
                                                         : "the redrive was canceled");
     }
     json_decref(task);
@@ -358,6 +378,7 @@ static int wait_or_cancel(const struct cli_command *self, int argc, char **argv)
         return status;
     status = redrive_call(&d.session, cancels ? "cancelRedrive" : "getRedrive", d.selection.queue,
                           d.session.rest[1], &task);
+    d.is_move = cli_member(task, "to") != NULL && cli_member(task, "dead_from") == NULL;
     return finish_redrive(self, &d, status, task, cancels ? GOAL_ENDED : GOAL_COMPLETED);
 }
 
@@ -475,6 +496,21 @@ static int finish_scan(const struct cli_command *self, struct change *c, const c
     return status >= 0 ? status : interrupt_count() > 0 ? CLI_INTERRUPTED : CLI_OK;
 }
 
+/* Moves the selection to its target, and ends the session. Returns the exit status. */
+static int run_redrive(const struct cli_command *self, struct change *c, bool no_wait)
+{
+    if (c->is_dry_run || c->d.is_absent)
+        return finish_scan(self, c, c->is_dry_run ? "would move" : "moved");
+    json_t *task;
+    int status = redrive_start(&c->d.session, &c->d.selection, c->rate, &task);
+    bool may_be_active = status == FLOTILLA_ERR_IN_USE || status == FLOTILLA_ERR_TIMED_OUT ||
+                         status == FLOTILLA_ERR_OUTCOME_UNKNOWN;
+    status = finish_redrive(self, &c->d, status, task, no_wait ? GOAL_STARTED : GOAL_COMPLETED);
+    if (may_be_active)
+        print_advice(&c->d, stderr, "see whether one is running: flotilla queue dead status", NULL);
+    return status;
+}
+
 static int redrive(const struct cli_command *self, int argc, char **argv)
 {
     struct change c = {.d.session = CLI_SESSION};
@@ -491,16 +527,31 @@ static int redrive(const struct cli_command *self, int argc, char **argv)
         return status;
     if (c.d.selection.target == NULL)
         c.d.selection.target = s->rest[0];
-    if (c.is_dry_run || c.d.is_absent)
-        return finish_scan(self, &c, c.is_dry_run ? "would move" : "moved");
-    json_t *task;
-    status = redrive_start(s, &c.d.selection, c.rate, &task);
-    bool may_be_active = status == FLOTILLA_ERR_IN_USE || status == FLOTILLA_ERR_TIMED_OUT ||
-                         status == FLOTILLA_ERR_OUTCOME_UNKNOWN;
-    status = finish_redrive(self, &c.d, status, task, no_wait ? GOAL_STARTED : GOAL_COMPLETED);
-    if (may_be_active)
-        cli_line(stderr, "`flotilla queue dead status %s` shows whether a redrive is running", s->rest[0]);
-    return status;
+    return run_redrive(self, &c, no_wait);
+}
+
+static int move(const struct cli_command *self, int argc, char **argv)
+{
+    struct change c = {.d = {.session = CLI_SESSION, .is_move = true}};
+    struct cli_session *s = &c.d.session;
+    bool no_wait = false;
+    struct cli_option options[] = {
+        SELECTION_OPTIONS(c.d.selection),
+        {"dry-run", 0, CLI_FLAG, &c.is_dry_run, NULL, "only count the selected messages", 0, 0},
+        {"rate", 0, CLI_NUMBER, &c.rate, "N", "at most N messages per second", 1, 1000000000},
+        {"no-wait", 0, CLI_FLAG, &no_wait, NULL, "return when the move has started", 0, 0},
+        QUEUE_TARGET_OPTIONS(s->target),
+    };
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s->rest, 2, &s->rest_count, 2);
+    if (status < 0 && strcmp(s->rest[0], s->rest[1]) == 0) {
+        cli_error(self, "the source and the target are the same queue; name two different ones");
+        return CLI_USAGE;
+    }
+    if (status >= 0 || (status = session_open_for_messages(self, s)) >= 0)
+        return status;
+    c.d.selection.queue = s->rest[0];
+    c.d.selection.target = s->rest[1];
+    return run_redrive(self, &c, no_wait);
 }
 
 static int purge(const struct cli_command *self, int argc, char **argv)
@@ -708,6 +759,15 @@ static int edit(const struct cli_command *self, int argc, char **argv)
 
 const struct cli_command dead_commands[] = {
     {
+        .name = "queue move",
+        .arguments = "SOURCE TARGET",
+        .summary = "Move messages to another queue, each exactly once",
+        .examples = "  flotilla queue move emails-back emails\n"
+                    "  flotilla queue move emails emails-eu --filter \"region = 'eu'\" --dry-run\n"
+                    "  flotilla queue move backlog emails --rate 100 --no-wait",
+        .run = move,
+    },
+    {
         .name = "queue dead list",
         .arguments = "QUEUE",
         .summary = "List a queue's dead letters with their reasons and errors",
@@ -747,21 +807,21 @@ const struct cli_command dead_commands[] = {
     {
         .name = "queue dead status",
         .arguments = "QUEUE",
-        .summary = "List the recent redrives with their progress",
+        .summary = "List the recent redrives and moves with their progress",
         .examples = "  flotilla queue dead status emails",
         .run = list_redrives,
     },
     {
         .name = "queue dead wait",
         .arguments = "QUEUE ID",
-        .summary = "Follow a redrive until it ends",
+        .summary = "Follow a redrive or a move until it ends",
         .examples = "  flotilla queue dead wait emails 9f3c51e07a42d6b8",
         .run = wait_or_cancel,
     },
     {
         .name = "queue dead cancel",
         .arguments = "QUEUE ID",
-        .summary = "Stop a redrive; the remaining dead letters stay",
+        .summary = "Stop a redrive or a move; the remaining messages stay",
         .examples = "  flotilla queue dead cancel emails 9f3c51e07a42d6b8",
         .run = wait_or_cancel,
     },

@@ -41,7 +41,7 @@ static void print_progress(struct cli_progress *progress, const json_t *task)
 {
     char moved[32], total[32];
     if (cli_member(task, "total") == NULL)
-        cli_progress_print(progress, "counting the dead letters");
+        cli_progress_print(progress, "counting the messages");
     else if (cli_member(task, "moved") != NULL)
         cli_progress_print(progress, "moved %s of %s",
                            cli_count(moved, sizeof(moved), (uint64_t)cli_member_integer(task, "moved")),

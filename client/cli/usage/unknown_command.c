@@ -29,6 +29,8 @@ static const struct hint {
     {{"queue", "dlq dead-letter"}, "`flotilla queue dead`"},
     {{"queue", "redrive retry"}, "`flotilla queue dead redrive`"},
     {{"redrive"}, "`flotilla queue dead redrive`"},
+    {{"queue", "transfer shovel"}, "`flotilla queue move`"},
+    {{"shovel"}, "`flotilla queue move`"},
     {{"queue", "produce put push"}, "`flotilla queue send`"},
     {{"queue", "browse view message"}, "`flotilla queue peek`"},
     {{"queue", "status stat"}, "`flotilla queue describe`"},

@@ -78,18 +78,23 @@ void cli_line(FILE *out, const char *format, ...)
     free(text);
 }
 
-void cli_print_shell_word(const char *text)
+void cli_write_shell_word(FILE *out, const char *text)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./";
     if (text[0] != 0 && text[strspn(text, plain)] == 0) {
-        fputs(text, stdout);
+        fputs(text, out);
         return;
     }
-    putchar('\'');
+    fputc('\'', out);
     for (; *text != 0; text++) {
-        fputs(*text == '\'' ? "'\\''" : (char[]){*text, 0}, stdout);
+        fputs(*text == '\'' ? "'\\''" : (char[]){*text, 0}, out);
     }
-    putchar('\'');
+    fputc('\'', out);
+}
+
+void cli_print_shell_word(const char *text)
+{
+    cli_write_shell_word(stdout, text);
 }
 
 bool cli_is_terminal(FILE *out)

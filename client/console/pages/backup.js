@@ -275,6 +275,7 @@ function copyReport(job) {
       ${state === 'running' && html`<progress aria-label="Restore" value=${job.done_bytes} max=${job.total_bytes || 1}/>`}
       ${job.obstacle && html`<p class="note ${state === 'failed' ? 'bad' : 'warn'}">${fmt.sentence(job.obstacle)}</p>`}
       ${omitted && html`<p class="muted">It lacks these settings of the original: ${omitted}.</p>`}
+      ${href && queue && html`<p class="muted">To put its messages back, choose “Move messages” on its page.</p>`}
     </div>`;
 }
 

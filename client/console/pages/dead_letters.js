@@ -65,29 +65,40 @@ function askToDiscard(url, { label, conditions }) {
   });
 }
 
-function askToRedrive(url, { label, conditions }) {
+/** Returns the `submit` of a form that runs a task of this `kind`, and follows it. `report` describes the moved messages. */
+function taskSubmitter(url, conditions, kind, report) {
   // The id stays until the task has been seen to end, so that submitting again after a lost response starts no second one.
   let id = randomId();
-  ask({
-    title: `Redrive ${label}?`, action: 'Redrive', text: 'Consumers receive each message again, with a new count of attempts. An attached queue needs the record in its topic.',
-    fields: [{ name: 'to', label: 'To another queue', hint: 'Leave it empty to return each message to the queue in which it failed.' }],
-    async submit({ to }, { signal, progress }) {
-      const taskUrl = inVhost(`${url}/redrives/${id}`);
-      let task = await request('PUT', taskUrl, { body: compact({ ...conditions, to }) });
-      while (isActive(task)) {
-        if (signal.aborted) return 'The redrive continues.';
-        progress(`${progressOf(task)} The redrive continues if you close this form.`);
-        await new Promise(resolve => setTimeout(resolve, FOLLOW_MS));
-        task = await request('GET', taskUrl);
-      }
-      id = randomId();
-      reloadResources();
-      const report = `Redrove ${plural(task.moved, 'dead letter')}.`;
-      if (task.error) throw new Error(`${report} Then it failed: ${task.error}`);
-      return report;
-    },
-  });
+  return async ({ to, filter }, { signal, progress }) => {
+    const taskUrl = inVhost(`${url}/redrives/${id}`);
+    let task = await request('PUT', taskUrl, { body: compact({ filter, ...conditions, to }) });
+    while (isActive(task)) {
+      if (signal.aborted) return `The ${kind} continues.`;
+      progress(`${progressOf(task)} The ${kind} continues if you close this form.`);
+      await new Promise(resolve => setTimeout(resolve, FOLLOW_MS));
+      task = await request('GET', taskUrl);
+    }
+    id = randomId();
+    reloadResources();
+    if (task.error) throw new Error(`${report(task)} Then it failed: ${task.error}`);
+    return report(task);
+  };
 }
+
+const askToRedrive = (url, { label, conditions }) => ask({
+  title: `Redrive ${label}?`, action: 'Redrive', text: 'Consumers receive each message again, with a new count of attempts. An attached queue needs the record in its topic.',
+  fields: [{ name: 'to', label: 'To another queue', hint: 'Leave it empty to return each message to the queue in which it failed.' }],
+  submit: taskSubmitter(url, conditions, 'redrive', task => `Redrove ${plural(task.moved, 'dead letter')}.`),
+});
+
+export const askToMove = (name, url) => ask({
+  title: `Move the messages of ${name}?`, action: 'Move', text: 'Each message arrives exactly once. Those in flight stay here.',
+  fields: [
+    { name: 'to', label: 'To the queue', required: true },
+    { name: 'filter', label: 'Filter', hint: 'A selector, such as region = \'eu\'. Leave it empty to move all.' },
+  ],
+  submit: taskSubmitter(url, {}, 'move', task => `Moved ${plural(task.moved, 'message')} to ${task.to}.`),
+});
 
 function askToEdit(url, message) {
   const { partition, offset, value_json: json } = message, isBinary = 'value_base64' in message;
@@ -126,7 +137,7 @@ function askToEdit(url, message) {
   });
 }
 
-function taskNote(url, task) {
+export function taskNote(url, task) {
   if (!isActive(task)) return task.error && html`<p class="note info">The last redrive failed: ${task.error}</p>`;
   const cancel = () => ask({
     title: 'Cancel the redrive?', action: 'Stop it', text: 'The messages that have not moved yet stay here.',

@@ -16,7 +16,7 @@ import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
 import { go, inVhost, link, manualLink, page, route, setQuery } from '../core/route.js';
 import { bind, component, html, watch } from '../core/view.js';
-import { DeadLetters } from './dead_letters.js';
+import { askToMove, DeadLetters, taskNote } from './dead_letters.js';
 
 const isPaused = queue => (queue.settings.paused ?? 'false') !== 'false';
 
@@ -193,6 +193,7 @@ export const Queue = component(({ name }) => {
     ${pageHeader({ parent: 'Queues', title: name, summary: summary() }, queue.data && html`
       ${!queue.data.stream && html`
         <button onclick=${togglePause}>${isPaused(queue.data) ? 'Resume' : 'Pause'}</button>
+        <button onclick=${() => askToMove(name, url)}>Move messages</button>
         <button class="danger" onclick=${purge}>Purge</button>`}
       <button class="danger" onclick=${remove}>Delete</button>
       ${(!topic() || queue.data.stream) && html`<button class="primary" onclick=${publish}>Publish</button>`}`)}
@@ -201,6 +202,7 @@ export const Queue = component(({ name }) => {
       ${isPaused(data) && html`<p class="note warn">Deliveries are paused${data.settings.paused === 'breaker' && ', because too many messages failed'}.</p>`}
       ${lacksConsumer(data, queue.rate(q => q.acknowledged)) && html`<p class="note bad">Messages are waiting, but the queue has no consumer.</p>`}
       ${contractNote(topic() ? topicContract(topic(), source.data?.settings) : queueContract(name, settingsInEffect(data)))}
+      ${data.redrive && route.query.tab !== 'dead' && taskNote(url, data.redrive)}
       ${data.move_blocked && html`<p class="note warn">Blocked: ${data.move_blocked}.</p>`}
       ${data.transaction_stuck && html`<p class="note warn">Blocked: ${data.transaction_stuck}.</p>`}
       ${data.policy_conflict && html`<p class="note warn">${data.policy_conflict}</p>`}
