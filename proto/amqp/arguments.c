@@ -71,8 +71,8 @@ static const struct known_argument {
                   "expected drop-head, reject-publish or reject-publish-dlx"},
     [DEAD_EXCHANGE] = {"x-dead-letter-exchange", NAME, "dead-letter-exchange", NULL, NULL},
     [DEAD_ROUTING_KEY] = {"x-dead-letter-routing-key", NAME, "dead-letter-routing-key", NULL, NULL},
-    [DEAD_STRATEGY] = {"x-dead-letter-strategy", CHOICE, NULL, "at-most-once at-least-once ",
-                       "expected either at-most-once or at-least-once"},
+    [DEAD_STRATEGY] = {"x-dead-letter-strategy", CHOICE, "dead-letter-strategy",
+                       "at-most-once at-least-once ", "expected either at-most-once or at-least-once"},
     [DELIVERY_LIMIT] = {"x-delivery-limit", INTEGER, NULL, NULL, NULL},
     [RETRY_TYPE] = {"x-delayed-retry-type", CHOICE, NULL, "disabled all failed returned ",
                     "expected disabled, all, failed or returned"},
@@ -305,6 +305,7 @@ static void set_retry_defaults(struct amqp_queue_plan *plan, const struct given 
     if (given[RETRY_TYPE].is_present || has_delay) {
         set(plan, "backoff", "linear");
         set(plan, "jitter", "0");
+        set(plan, "amqp-nack", "released"); /* These arguments come from RabbitMQ 4.3, which has this rule. */
     }
     if (given[RETRY_MIN].is_present && !given[RETRY_MAX].is_present)
         set_text(plan, "backoff-max", given[RETRY_MIN].text, "ms");
@@ -397,12 +398,24 @@ void amqp_queue_plan_close(struct amqp_queue_plan *plan)
     bytes_close(&plan->values);
 }
 
-bool amqp_declaration_delays_retries(struct amqp_text declaration)
+size_t amqp_declaration_upgrade(struct amqp_text declaration, struct queue_setting set[AMQP_UPGRADES_MAX])
 {
     struct amqp_value value;
-    return amqp_table_find(declaration, known[RETRY_TYPE].name, &value) ||
-           amqp_table_find(declaration, known[RETRY_MIN].name, &value) ||
-           amqp_table_find(declaration, known[RETRY_MAX].name, &value);
+    size_t count = 0;
+    if (amqp_table_find(declaration, known[RETRY_TYPE].name, &value) ||
+        amqp_table_find(declaration, known[RETRY_MIN].name, &value) ||
+        amqp_table_find(declaration, known[RETRY_MAX].name, &value))
+        set[count++] = (struct queue_setting){"amqp-nack", "released"};
+    if (amqp_table_find(declaration, known[DEAD_STRATEGY].name, &value))
+        set[count++] = (struct queue_setting){"dead-letter-strategy",
+                                              amqp_text_is(value.bytes, "at-least-once") ? "at-least-once"
+                                                                                         : "at-most-once"};
+    return count;
+}
+
+const char *amqp_queue_argument(size_t index)
+{
+    return index < QUEUE_ARGUMENTS ? known[index].name : NULL;
 }
 
 /* ---- exchanges ---- */

@@ -10,7 +10,7 @@
 #include "proto/amqp/method.h"
 #include "proto/queue/settings.h"
 
-enum { AMQP_QUEUE_SETTINGS_MAX = 32 };
+enum { AMQP_QUEUE_SETTINGS_MAX = 32, AMQP_UPGRADES_MAX = 2 };
 
 struct amqp_argument_error {
     const char *name;
@@ -38,8 +38,10 @@ bool amqp_plan_queue(struct amqp_queue_plan *plan, const struct amqp_method *dec
  * is invalid. */
 bool amqp_parse_interval(struct amqp_text text, int64_t *interval_ms);
 void amqp_queue_plan_close(struct amqp_queue_plan *plan);
-/* Returns true if the queue was declared with an x-delayed-retry-* argument. */
-bool amqp_declaration_delays_retries(struct amqp_text declaration);
+/* Writes the settings that 1.0.0-rc.1 stored only in a queue's declaration, and returns their number. */
+size_t amqp_declaration_upgrade(struct amqp_text declaration, struct queue_setting set[AMQP_UPGRADES_MAX]);
+/* Returns the name of the known argument with this position, or NULL after the last one. */
+const char *amqp_queue_argument(size_t index);
 
 /* Start with a zeroed struct, and close `declaration` whatever the result. */
 struct amqp_exchange_plan {

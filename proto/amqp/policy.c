@@ -1,6 +1,7 @@
 /* Translates RabbitMQ's policies; see policy.h. */
 #include "proto/amqp/policy.h"
 #include "proto/amqp/arguments.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,6 +12,8 @@
 #define OWN_PREFIX      "flotilla-"
 #define NO_KEYS         "definition must be an object with at least one key"
 #define RETRY_PREFIX    "delayed-retry-"
+#define OWN_TARGETS     OWN_PREFIX "apply-to"
+#define SPELLING        "spelling"
 
 enum { USUAL_REPLICAS = 3 };
 enum syntax { HINT, REPLICAS, TEXT, NUMBER, MILLISECONDS, INTERVAL, REDELIVERIES, RETRY_TYPE };
@@ -30,6 +33,7 @@ static const struct key {
     {"overflow", "overflow", TEXT, STREAMS},
     {"dead-letter-exchange", "dead-letter-exchange", TEXT, STREAMS},
     {"dead-letter-routing-key", "dead-letter-routing-key", TEXT, STREAMS},
+    {"dead-letter-strategy", "dead-letter-strategy", TEXT, CLASSIC | STREAMS},
     {"delivery-limit", "max-attempts", REDELIVERIES, CLASSIC | STREAMS},
     {"consumer-timeout", "consumer-timeout", MILLISECONDS, 0},
     {RETRY_PREFIX "type", "backoff-on", RETRY_TYPE, CLASSIC | STREAMS},
@@ -40,7 +44,6 @@ static const struct key {
 
     {"initial-cluster-size", NULL, REPLICAS, CLASSIC | QUORUM},
     {"target-group-size", NULL, REPLICAS, CLASSIC | STREAMS},
-    {"dead-letter-strategy", NULL, HINT, CLASSIC | STREAMS}, /* See rabbitmq_keeps_unroutable. */
     {"max-in-memory-length", NULL, HINT, CLASSIC | STREAMS},
     {"max-in-memory-bytes", NULL, HINT, CLASSIC | STREAMS},
     {"ha-mode", NULL, HINT, QUORUM | STREAMS},
@@ -95,13 +98,14 @@ const char *rabbitmq_policy_key(size_t index)
     return index < COUNT_OF(keys) ? keys[index].name : NULL;
 }
 
-static const char *backoff_on(const char *type)
+/* Translates a delayed-retry-type to backoff-on, or back. Returns NULL for an invalid value. */
+static const char *translate_retry_type(const char *text, bool exports)
 {
     static const char *const pairs[][2] = {
         {"disabled", "none"}, {"all", "all"}, {"failed", "failed"}, {"returned", "released"}};
-    for (size_t i = 0; type != NULL && i < COUNT_OF(pairs); i++)
-        if (strcmp(type, pairs[i][0]) == 0)
-            return pairs[i][1];
+    for (size_t i = 0; text != NULL && i < COUNT_OF(pairs); i++)
+        if (strcmp(text, pairs[i][exports]) == 0)
+            return pairs[i][!exports];
     return NULL;
 }
 
@@ -111,7 +115,7 @@ static json_t *import_value(enum syntax syntax, const json_t *value)
     const char *text = json_string_value(value);
     int64_t number = json_integer_value(value);
     if (syntax == TEXT || syntax == RETRY_TYPE)
-        return json_string(syntax == TEXT ? text : backoff_on(text));
+        return json_string(syntax == TEXT ? text : translate_retry_type(text, false));
     if (syntax == INTERVAL ? text == NULL || !amqp_parse_interval(amqp_text_of(text), &number)
                            : !json_is_integer(value))
         return NULL;
@@ -148,16 +152,18 @@ bool rabbitmq_policy_limit_replicas(json_t *definition)
     return has_changed;
 }
 
-/* Gives the back-off the shape that it has with the arguments x-delayed-retry-*. */
-static void complete_retries(json_t *settings, const json_t *definition)
+static bool has_retry_key(const json_t *definition)
 {
-    const char *min = text_of(settings, "backoff-min", NULL);
-    if (json_object_get(definition, RETRY_PREFIX "type") == NULL &&
-        json_object_get(definition, RETRY_PREFIX "min") == NULL &&
-        json_object_get(definition, RETRY_PREFIX "max") == NULL)
-        return;
-    json_object_update_missing_new(settings, json_pack("{ss ss ss ss*}", "backoff-on", "all", "backoff",
-                                                       "linear", "jitter", "0", "backoff-max", min));
+    return json_object_get(definition, RETRY_PREFIX "type") != NULL ||
+           json_object_get(definition, RETRY_PREFIX "min") != NULL ||
+           json_object_get(definition, RETRY_PREFIX "max") != NULL;
+}
+
+/* Returns the settings that any retry key implies, which are those of the arguments x-delayed-retry-*. */
+static json_t *implied_by_retries(const json_t *settings)
+{
+    return json_pack("{ss ss ss ss ss*}", "backoff-on", "all", "backoff", "linear", "jitter", "0",
+                     "amqp-nack", "released", "backoff-max", text_of(settings, "backoff-min", NULL));
 }
 
 /* RabbitMQ accepts a key that does nothing for the policy's targets. */
@@ -194,15 +200,21 @@ static const char *scope_of(const json_t *policy)
     return scope[0] != '\0' ? scope : "all";
 }
 
+static unsigned scope_targets(const char *scope)
+{
+    for (size_t i = 0; i < COUNT_OF(scopes); i++)
+        if (strcmp(scopes[i].name, scope) == 0)
+            return scopes[i].targets;
+    return 0;
+}
+
 /* Returns an object with "apply_to" and "settings", or NULL with a reason. */
 static json_t *import_definition(const json_t *policy, const char *pattern, bool is_operator, char *reason)
 {
     json_t *definition = json_object_get(policy, "definition"), *value;
     const char *name, *fault;
     char text[POLICY_TARGETS_SIZE];
-    unsigned targets = 0;
-    for (size_t i = 0; i < COUNT_OF(scopes); i++)
-        targets |= strcmp(scopes[i].name, scope_of(policy)) == 0 ? scopes[i].targets : 0;
+    unsigned targets = scope_targets(scope_of(policy)), own_targets = 0;
     if (targets == 0 || !json_is_object(definition)) {
         snprintf(reason, POLICY_REASON_SIZE, "%s",
                  targets != 0 ? NO_KEYS
@@ -212,13 +224,22 @@ static json_t *import_definition(const json_t *policy, const char *pattern, bool
     }
     json_t *settings = json_object();
     json_object_foreach (definition, name, value) {
-        if ((fault = import_key(settings, &targets, name, value)) != NULL) {
+        if (strcmp(name, OWN_TARGETS) != 0)
+            fault = import_key(settings, &targets, name, value);
+        else
+            fault = policy_targets_parse(text_of(definition, name, ""), &own_targets)
+                        ? NULL
+                        : "must be " POLICY_TARGET_NAMES;
+        if (fault != NULL) {
             snprintf(reason, POLICY_REASON_SIZE, "%.64s %s", name, fault);
             json_decref(settings);
             return NULL;
         }
     }
-    complete_retries(settings, definition);
+    if (json_object_get(definition, OWN_TARGETS) != NULL)
+        targets = own_targets & scope_targets(scope_of(policy));
+    if (has_retry_key(definition))
+        json_object_update_missing_new(settings, implied_by_retries(settings));
     if (!is_valid(settings, pattern, is_operator, reason)) {
         json_decref(settings);
         return NULL;
@@ -230,12 +251,13 @@ static json_t *import_definition(const json_t *policy, const char *pattern, bool
 static json_t *derive_definition(const json_t *item);
 
 /* Returns false if the original is too long. */
-static bool keep_original(json_t *body, const json_t *policy)
+static bool keep_spelling(json_t *body, const json_t *policy)
 {
-    json_t *derived = derive_definition(body);
-    json_t *original = json_pack("{ss so}", "apply-to", scope_of(policy), "definition",
-                                 json_deep_copy(json_object_get(policy, "definition")));
-    char *text = json_equal(derived, original) ? NULL : json_dumps(original, JSON_COMPACT | JSON_SORT_KEYS);
+    json_t *derived = derive_definition(body), *definition = json_object_get(policy, "definition");
+    json_t *original = json_pack("{ss sO}", "apply-to", scope_of(policy), SPELLING, definition);
+    bool follows = strcmp(scope_of(derived), scope_of(policy)) == 0 &&
+                   json_equal(json_object_get(derived, "definition"), definition);
+    char *text = follows ? NULL : json_dumps(original, JSON_COMPACT | JSON_SORT_KEYS);
     bool fits = text == NULL || strlen(text) <= POLICY_RABBITMQ_MAX;
     if (text != NULL)
         json_object_set_new(body, "rabbitmq", json_string(text));
@@ -261,7 +283,7 @@ static json_t *import_policy(const json_t *policy, bool is_operator, char reason
         return NULL;
     json_t *body = json_pack("{ss sI}", "pattern", pattern, "priority", priority);
     json_object_update_new(body, rest);
-    if (keep_original(body, policy))
+    if (keep_spelling(body, policy))
         return body;
     snprintf(reason, POLICY_REASON_SIZE, "definition has more than %d bytes", POLICY_RABBITMQ_MAX);
     json_decref(body);
@@ -312,8 +334,8 @@ json_t *rabbitmq_policy_entry(const json_t *body)
 static json_t *export_value(enum syntax syntax, const char *text)
 {
     int64_t number;
-    if (syntax == TEXT)
-        return json_string(text);
+    if (syntax == TEXT || syntax == RETRY_TYPE)
+        return json_string(syntax == TEXT ? text : translate_retry_type(text, true));
     if (!(syntax == MILLISECONDS || syntax == INTERVAL ? units_parse_duration : units_parse_size)(text,
                                                                                                   &number))
         return syntax == REDELIVERIES ? json_integer(-1) : NULL;
@@ -322,61 +344,99 @@ static json_t *export_value(enum syntax syntax, const char *text)
     return json_integer(syntax == REDELIVERIES ? number - 1 : number);
 }
 
-/* The retry keys imply a shape of the back-off, so they appear only through the stored original. */
-static void export_setting(json_t *definition, const char *name, const char *text)
+/* The definition that an export builds. */
+struct export
+{
+    json_t *definition;
+    json_t *missing; /* The settings that it does not express yet. */
+    unsigned targets;
+    bool has_retries; /* The settings have everything that a retry key implies. */
+};
+
+/* Adds a key as its author wrote it, if that still agrees with the settings and the targets. */
+static void export_spelled(struct export *e, const json_t *item, const char *name, json_t *value)
+{
+    json_t *imported = json_object();
+    unsigned allowed = POLICY_ALL;
+    bool agrees = import_key(imported, &allowed, name, value) == NULL &&
+                  (e->has_retries || !starts_with(name, RETRY_PREFIX) || (e->targets & POLICY_QUEUES) == 0);
+    const char *setting = json_object_iter_key(json_object_iter(imported));
+    if (agrees && setting != NULL && (policy_setting_targets(setting) & e->targets) != 0)
+        agrees = json_equal(json_object_get(imported, setting),
+                            json_object_get(json_object_get(item, "settings"), setting));
+    else /* It has no effect, as long as it excludes none of the targets. */
+        agrees = agrees && (allowed & e->targets) == e->targets;
+    if (agrees)
+        json_object_set(e->definition, name, value);
+    if (agrees && setting != NULL)
+        json_object_del(e->missing, setting);
+    json_decref(imported);
+}
+
+static void export_setting(struct export *e, const char *name, const char *text)
 {
     char own[sizeof OWN_PREFIX + 64];
     for (const struct key *key = keys; key < keys + COUNT_OF(keys); key++)
         if (key->setting != NULL && strcmp(key->setting, name) == 0 &&
-            !starts_with(key->name, RETRY_PREFIX) &&
-            json_object_set_new(definition, key->name, export_value(key->syntax, text)) == 0)
+            (e->has_retries || !starts_with(key->name, RETRY_PREFIX)) &&
+            json_object_set_new(e->definition, key->name, export_value(key->syntax, text)) == 0)
             return;
     snprintf(own, sizeof own, OWN_PREFIX "%s", name);
-    json_object_set_new(definition, own, json_string(text));
+    json_object_set_new(e->definition, own, json_string(text));
 }
 
-/* Returns the "apply-to" and the "definition" that are closest to the item. */
+/* Returns the "apply-to" with which the keys select the targets, and prefers `spelled`. If there is none, it
+ * adds a key that names them. */
+static const char *export_scope(struct export *e, const char *spelled)
+{
+    char text[POLICY_TARGETS_SIZE];
+    unsigned allowed = POLICY_ALL;
+    const char *name;
+    json_t *value;
+    json_object_foreach (e->definition, name, value)
+        allowed &= find_key(name) != NULL ? ~find_key(name)->excluded : allowed;
+    if (scope_targets(spelled) != 0 && (scope_targets(spelled) & allowed) == e->targets)
+        return spelled;
+    size_t scope = 0;
+    while ((scopes[scope].targets & e->targets) != e->targets)
+        scope++;
+    if ((scopes[scope].targets & allowed) != e->targets || json_object_size(e->definition) == 0)
+        json_object_set_new(e->definition, OWN_TARGETS, json_string(policy_targets_text(e->targets, text)));
+    return scopes[scope].name;
+}
+
+/* Returns an "apply-to" and a "definition" whose import has the item's targets and settings. */
 static json_t *derive_definition(const json_t *item)
 {
-    json_t *definition = json_object(), *value;
-    const char *name;
-    unsigned targets;
-    size_t scope = 0;
-    (void)policy_targets_parse(text_of(item, "apply_to", "queues"), &targets);
-    while ((scopes[scope].targets & targets) != targets)
-        scope++;
-    json_object_foreach (json_object_get(item, "settings"), name, value)
-        if (json_is_string(value))
-            export_setting(definition, name, json_string_value(value));
-    return json_pack("{ss so}", "apply-to", scopes[scope].name, "definition", definition);
-}
-
-/* Returns the stored original, or NULL if there is none or the policy has been edited since. */
-static json_t *stored_definition(const json_t *item)
-{
-    char reason[POLICY_REASON_SIZE];
+    json_t *settings = json_object_get(item, "settings"), *implied = implied_by_retries(settings), *value;
     json_t *original = json_loads(text_of(item, "rabbitmq", ""), 0, NULL);
-    json_t *imported = original != NULL ? import_definition(original, "", false, reason) : NULL;
-    const json_t *settings = json_object_get(imported, "settings"),
-                 *present = json_object_get(item, "settings");
-    bool is_current = imported != NULL &&
-                      json_equal(json_object_get(imported, "apply_to"), json_object_get(item, "apply_to")) &&
-                      (present != NULL ? json_equal(settings, present) : json_object_size(settings) == 0);
-    json_t *result = is_current ? json_pack("{ss sO}", "apply-to", scope_of(original), "definition",
-                                            json_object_get(original, "definition"))
-                                : NULL;
-    json_decref(imported);
+    struct export e = {json_object(), json_deep_copy(settings),
+                       .has_retries = strcmp(text_of(settings, "amqp-nack", ""), "released") == 0};
+    const char *name;
+    (void)policy_targets_parse(text_of(item, "apply_to", "queues"), &e.targets);
+    json_object_foreach (implied, name, value)
+        e.has_retries &= json_object_get(settings, name) != NULL;
+    json_object_foreach (json_object_get(original, SPELLING), name, value)
+        export_spelled(&e, item, name, value);
+    json_object_foreach (e.missing, name, value)
+        if (json_is_string(value) && !(e.has_retries && json_equal(value, json_object_get(implied, name))))
+            export_setting(&e, name, json_string_value(value));
+    if (e.has_retries && !has_retry_key(e.definition))
+        json_object_set_new(e.definition, RETRY_PREFIX "type", json_string("all"));
+    const char *scope = export_scope(&e, text_of(original, "apply-to", ""));
+    json_t *result = json_pack("{ss so}", "apply-to", scope, "definition", e.definition);
+    json_decref(e.missing);
+    json_decref(implied);
     json_decref(original);
     return result;
 }
 
 json_t *rabbitmq_policy_export(const json_t *item)
 {
-    json_t *stored = stored_definition(item);
     json_t *policy =
         json_pack("{ss* ss sI}", "name", text_of(item, "name", NULL), "pattern", text_of(item, "pattern", ""),
                   "priority", json_integer_value(json_object_get(item, "priority")));
-    json_object_update_new(policy, stored != NULL ? stored : derive_definition(item));
+    json_object_update_new(policy, derive_definition(item));
     return policy;
 }
 
@@ -400,20 +460,31 @@ json_t *rabbitmq_policy_merge(const json_t *item, const json_t *operator_item)
     return merged;
 }
 
-bool rabbitmq_policy_delays_retries(const struct policy *p)
+/* ---- from 1.0.0-rc.1 ---- */
+
+static void add_missing(struct policy *p, struct queue_setting *set, const char *name, const char *value)
 {
-    return p != NULL && strstr(p->rabbitmq, "\"" RETRY_PREFIX) != NULL;
+    if (!p->is_operator && (p->targets & POLICY_QUEUES) != 0 && policy_value(p, name) == NULL)
+        set[p->setting_count++] = (struct queue_setting){name, value};
 }
 
-bool rabbitmq_keeps_unroutable(const struct queue_settings *settings, const void *declaration,
-                               size_t declaration_size, const struct policy *p)
+char *rabbitmq_policy_upgrade(struct policy *p, struct queue_setting *set)
 {
-    struct amqp_value own;
-    /* As in RabbitMQ: with another overflow, a length limit would produce waiting letters without end. */
-    if (settings->overflow != OVERFLOW_REJECT_PUBLISH)
-        return false;
-    if (declaration_size > 0 &&
-        amqp_table_find((struct amqp_text){declaration, declaration_size}, "x-dead-letter-strategy", &own))
-        return amqp_text_is(own.bytes, "at-least-once");
-    return p != NULL && strstr(p->rabbitmq, "\"dead-letter-strategy\":\"at-least-once\"") != NULL;
+    json_t *original = strlen(p->rabbitmq) <= POLICY_RABBITMQ_MAX ? json_loads(p->rabbitmq, 0, NULL) : NULL;
+    json_t *definition = json_object_get(original, "definition");
+    char *text = NULL;
+    if (definition != NULL) {
+        const char *strategy = text_of(definition, "dead-letter-strategy", "");
+        if (strcmp(strategy, "at-least-once") == 0)
+            add_missing(p, set, "dead-letter-strategy", "at-least-once");
+        else if (strcmp(strategy, "at-most-once") == 0)
+            add_missing(p, set, "dead-letter-strategy", "at-most-once");
+        if (has_retry_key(definition))
+            add_missing(p, set, "amqp-nack", "released");
+        json_object_set(original, SPELLING, definition);
+        json_object_del(original, "definition");
+        p->rabbitmq = text = memory_checked(json_dumps(original, JSON_COMPACT | JSON_SORT_KEYS));
+    }
+    json_decref(original);
+    return text;
 }

@@ -16,7 +16,8 @@
  * theirs in "policy" and "operator_policy". In a document of definitions, the sections "policies" and
  * "operator-policies" of a virtual host map names to entries.
  *
- * "rabbitmq" keeps the original apply-to and definition if they do not follow from the rest, as with hints.
+ * "rabbitmq" keeps the author's spelling if it does not follow from the rest, as with hints. It never has an
+ * effect: an export uses only those of its keys that agree with the settings.
  * All functions return new objects, are pure, and may be called on any thread. */
 #ifndef PROTO_AMQP_POLICY_H
 #define PROTO_AMQP_POLICY_H
@@ -39,15 +40,16 @@ bool rabbitmq_policy_limit_replicas(json_t *definition);
 /* Returns the entry of a document of definitions for such a body. */
 json_t *rabbitmq_policy_entry(const json_t *body);
 /* Returns RabbitMQ's form, without "vhost", of an ITEM or a body. A setting that RabbitMQ lacks appears as
- * "flotilla-NAME", which rabbitmq_policy_import accepts too. */
+ * "flotilla-NAME", and targets that it cannot express as "flotilla-apply-to", so that
+ * rabbitmq_policy_import restores the same effect. */
 json_t *rabbitmq_policy_export(const json_t *item);
 /* Returns the effective_policy_definition of a queue from the ITEMs of its policies, which may be NULL. */
 json_t *rabbitmq_policy_merge(const json_t *item, const json_t *operator_item);
 
-/* Returns true if the policy, which may be NULL, came with a delayed-retry-* key. */
-bool rabbitmq_policy_delays_retries(const struct policy *p);
-/* Returns true if the dead-letter strategy at-least-once is in effect for a queue. `p` may be NULL. */
-bool rabbitmq_keeps_unroutable(const struct queue_settings *settings, const void *declaration,
-                               size_t declaration_size, const struct policy *p);
+enum { RABBITMQ_UPGRADES_MAX = 2 };
+/* Appends the settings that 1.0.0-rc.1 stored only in `rabbitmq` to `set`, which is the policy's own list and
+ * has space for them. Returns the policy's new `rabbitmq`, which the caller frees, or NULL if it is current.
+ */
+char *rabbitmq_policy_upgrade(struct policy *p, struct queue_setting *set);
 
 #endif

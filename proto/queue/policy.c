@@ -302,7 +302,8 @@ static void inherit(struct policy_outcome *o, const struct policy *from, const c
 
 static bool is_destination(const char *name)
 {
-    return strncmp(name, "dead-letter", strlen("dead-letter")) == 0 && !is(name, "dead-letter-on");
+    return strncmp(name, "dead-letter", strlen("dead-letter")) == 0 && !is(name, "dead-letter-on") &&
+           !is(name, "dead-letter-strategy");
 }
 
 /* A policy can complete the kind of destination that the queue has chosen, but not replace it. */

@@ -142,6 +142,8 @@ static const struct key keys[] = {
      TEXT, FIELD(dead_letter_exchange), WHOLE_QUEUE, RANGE(0, QUEUE_NAME_MAX)},
     {{"dead-letter-routing-key", "", "Replaces the routing keys of a dead letter in that exchange.", false},
      TEXT, FIELD(dead_letter_routing_key), WHOLE_QUEUE, RANGE(0, QUEUE_NAME_MAX)},
+    {{"dead-letter-strategy", "at-most-once", "With at-least-once, a dead letter for which the exchange has no route waits for one instead of being dropped. It needs overflow=reject-publish.", false},
+     CHOICE, FIELD(dead_letter_strategy), WHOLE_QUEUE, .choices = {"at-most-once", "at-least-once"}},
     {{"breaker", "none", "Pauses the queue if dead letters exceed this percentage of breaker-window, which is checked in each partition.", false},
      NUMBER, FIELD(breaker_percent), EACH_PARTITION, LIMIT(0, 99)},
     {{"breaker-window", "100", "The number of recently settled messages that the breaker evaluates in each partition.", false},
@@ -150,6 +152,8 @@ static const struct key keys[] = {
      CHOICE, FIELD(paused), WHOLE_QUEUE, .choices = {"false", "true", "breaker"}},
     {{"amqp-type", "none", "The type that an AMQP client declared. Policies select by it, and replace the defaults of that declaration.", false},
      CHOICE, FIELD(amqp_type), WHOLE_QUEUE, .choices = {"none", "classic", "quorum"}},
+    {{"amqp-nack", "failed", "The outcome of a message that an AMQP 0-9-1 client requeues with basic.nack. A released one uses up no attempt.", false},
+     CHOICE, FIELD(amqp_nack), WHOLE_QUEUE, .choices = {"failed", "released"}},
 
     {{SETTING_ACCESS_POLICY, "", "A policy document in JSON, whose Deny statements restrict every protocol.", false},
      TEXT, FIELD(access_policy), WHOLE_QUEUE, RANGE(1, POLICY_DOCUMENT_MAX), .scope = FOR_BOTH},

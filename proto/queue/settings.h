@@ -42,6 +42,8 @@ enum queue_amqp_type { AMQP_TYPE_NONE, AMQP_TYPE_CLASSIC, AMQP_TYPE_QUORUM };
 /* With an affinity, all unsettled deliveries of a key are with one consumer, in order. A sticky key stays
  * there until that consumer leaves. A balanced key also moves to a new consumer, once it has no delivery. */
 enum key_affinity { KEY_AFFINITY_NONE = 0, KEY_AFFINITY_STICKY = 1, KEY_AFFINITY_BALANCED = 2 };
+enum queue_dead_letter_strategy { DEAD_LETTER_AT_MOST_ONCE, DEAD_LETTER_AT_LEAST_ONCE };
+enum queue_amqp_nack { AMQP_NACK_FAILED, AMQP_NACK_RELEASED };
 enum queue_paused { QUEUE_RUNNING, QUEUE_PAUSED_BY_USER, QUEUE_PAUSED_BY_BREAKER };
 
 /* Each comment gives the setting's name, its values and, in brackets, its default. Strings point to the text
@@ -123,6 +125,10 @@ struct queue_settings {
     int64_t segment_bytes; /* segment-bytes [none, which leaves the topic's own value] */
 
     enum queue_amqp_type amqp_type; /* amqp-type: none, classic, quorum; see proto/queue/policy.h [none] */
+
+    enum queue_amqp_nack amqp_nack; /* amqp-nack: failed, released; the outcome of basic.nack [failed] */
+    /* dead-letter-strategy: at-most-once, at-least-once; see queue_keeps_unroutable [at-most-once] */
+    enum queue_dead_letter_strategy dead_letter_strategy;
 
     enum key_affinity key_affinity; /* key-affinity: none, sticky, balanced; for all consumers [none] */
 
@@ -206,6 +212,13 @@ void queue_dead_letter_name(const char *queue, const struct queue_settings *sett
 static inline bool queue_settings_fit_transient(const struct queue_settings *s)
 {
     return !s->is_stream && s->topic == NULL && s->partitions == 1 && s->replicas == 0;
+}
+
+/* Returns true if a dead letter without a route waits for one. As in RabbitMQ, that needs reject-publish:
+ * with another overflow, a length limit would produce waiting letters without end. */
+static inline bool queue_keeps_unroutable(const struct queue_settings *s)
+{
+    return s->dead_letter_strategy == DEAD_LETTER_AT_LEAST_ONCE && s->overflow == OVERFLOW_REJECT_PUBLISH;
 }
 
 /* Returns true if the queue's leader decides about each published record. */

@@ -1,5 +1,6 @@
 /* Converts between policies and definitions; see policies.h. */
 #include "node/api/definitions/policies.h"
+#include "proto/amqp/policy.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -77,7 +78,8 @@ static bool check(struct mistakes *m, const struct definition *d, const struct p
 
 void policy_definition_check(struct mistakes *m, struct definitions *set, struct definition *d)
 {
-    struct queue_setting *settings = memory_alloc((d->property_count + 1) * sizeof(*settings));
+    struct queue_setting *settings =
+        memory_alloc((d->property_count + RABBITMQ_UPGRADES_MAX) * sizeof(*settings));
     struct policy p = {.name = d->name,
                        .is_operator = d->kind == KIND_OPERATOR_POLICY,
                        .pattern = definition_get(d, "pattern"),
@@ -88,8 +90,10 @@ void policy_definition_check(struct mistakes *m, struct definitions *set, struct
             settings[p.setting_count++] =
                 (struct queue_setting){d->properties[i].name, d->properties[i].value};
     if (read_selection(m, d, &p) && check(m, d, &p)) {
+        char *upgraded_text = rabbitmq_policy_upgrade(&p, settings);
         d->property_count = 0; /* The set still owns the strings. */
         add_properties(set, d, &p);
+        free(upgraded_text);
     }
     free(settings);
 }

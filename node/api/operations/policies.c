@@ -43,6 +43,8 @@ void api_set_setting_sources(json_t *item, const struct queue_meta *q)
         json_object_set_new(effective, "dead-letter", json_string("exchange"));
     if (q->settings.dead_letter == DEAD_LETTER_EXCHANGE && json_object_get(sources, "dead-letter") == NULL)
         json_object_set(sources, "dead-letter", json_object_get(sources, "dead-letter-exchange"));
+    if (!queue_keeps_unroutable(&q->settings) && json_object_get(effective, "dead-letter-strategy") != NULL)
+        json_object_set_new(effective, "dead-letter-strategy", json_string("at-most-once"));
     json_object_set_new(item, "setting_sources", sources);
 }
 
@@ -56,7 +58,7 @@ void api_set_setting_sources(json_t *item, const struct queue_meta *q)
         STRING("apply_to", flags, POLICY_TARGET_NAMES ", or several with commas. The default is queues."),   \
         MAP("settings", flags, "Queue settings, and alternate for exchanges."),                              \
         STRING_IN("rabbitmq", OPTIONAL, 0, POLICY_RABBITMQ_MAX,                                              \
-                  "The form that RabbitMQ's management API shows, if it does not follow from the rest.")
+                  "The spelling and the hints that RabbitMQ's management API shows. It has no effect.")
 #define SUMMARY_FIELDS                                                                                       \
     STRING("name", REQUIRED, "The policy's name."),                                                          \
         BOOLEAN("operator", REQUIRED, "True for an operator policy."), DEFINITION_FIELDS(REQUIRED),          \

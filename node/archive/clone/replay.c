@@ -139,7 +139,7 @@ static void encode_queue(const struct replay *r, uint64_t queue_id, struct bytes
     while (reader_left(&in) > 0 && operation_decode(&in, &op) == 0) {
         if (op.queue_id != r->queue_id || op.type == OPERATION_OWNER || op.type == OPERATION_CONSUMER ||
             op.type == OPERATION_READER || op.type == OPERATION_FENCE || op.type == OPERATION_COUNT ||
-            op.type == OPERATION_BACKLOG)
+            op.type == OPERATION_BACKLOG || op.type == OPERATION_PERIOD)
             continue;
         op.queue_id = queue_id;
         if (op.type == OPERATION_FLAGS)

@@ -11,7 +11,8 @@ static enum message_outcome outcome_of(const struct amqp_method *m, const struct
     if (!m->requeue)
         return OUTCOME_DEAD;
     /* basic.recover is a failure too: it is how a JMS session rolls back a message that it cannot process. */
-    return m->kind == AMQP_BASIC_NACK && amqp_source_delays_retries(source) ? OUTCOME_RELEASE : OUTCOME_RETRY;
+    return m->kind == AMQP_BASIC_NACK && amqp_source_releases_on_nack(source) ? OUTCOME_RELEASE
+                                                                              : OUTCOME_RETRY;
 }
 
 /* Skips the deliveries that the open transaction has already settled. */

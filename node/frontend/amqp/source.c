@@ -2,7 +2,6 @@
 #include "node/frontend/amqp/source.h"
 #include "node/env/limit_usage.h"
 #include "proto/amqp/arguments.h"
-#include "proto/amqp/policy.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -27,12 +26,10 @@ static void on_lease_lost(void *data, struct message_ref ref, int cause)
             source->channel->number, source->queue);
 }
 
-bool amqp_source_delays_retries(const struct amqp_source *source)
+bool amqp_source_releases_on_nack(const struct amqp_source *source)
 {
     const struct queue_meta *q = view_queue(amqp_channel_session(source->channel), source->queue_id);
-    return q != NULL && (amqp_declaration_delays_retries(
-                             (struct amqp_text){(const char *)q->declaration.data, q->declaration.size}) ||
-                         rabbitmq_policy_delays_retries(q->policy));
+    return q != NULL && q->settings.amqp_nack == AMQP_NACK_RELEASED;
 }
 
 /* Returns NULL if it has failed the call. */

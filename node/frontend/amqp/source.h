@@ -55,8 +55,8 @@ static inline uint32_t amqp_count(uint64_t count)
 
 /* ---- source.c ---- */
 
-/* Returns true if basic.nack with requeue is not a failure (decision 55). A policy can change that. */
-bool amqp_source_delays_retries(const struct amqp_source *source);
+/* Returns true if the queue has amqp-nack=released. */
+bool amqp_source_releases_on_nack(const struct amqp_source *source);
 
 /* Opens a busy source for the call's queue. It sets `data`, `lease` and `lease_lost` in the options. At the
  * limit on sources, it fails the call and returns NULL. */

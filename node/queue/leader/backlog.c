@@ -4,6 +4,7 @@
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/periods.h"
 #include "node/queue/leader/ranks.h"
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/retention.h"
@@ -630,21 +631,32 @@ void run_take(struct served_queue *q, const struct run *run)
 struct head head_of(const struct cached_record *record)
 {
     const struct message_facts *f = &record->facts;
-    return (struct head){record->run.first_offset, max_i64(f->timestamp_ms, f->due_ms), f->ttl_ms};
+    return (struct head){record->run.first_offset, max_i64(f->timestamp_ms, f->due_ms), f->ttl_ms,
+                         f->due_ms > f->timestamp_ms || record->is_reopened};
 }
 
 /* A restored message would otherwise expire as soon as its queue appears. */
+static bool is_restored(const struct served_queue *q, const struct head *head)
+{
+    return (q->state->flags & QUEUE_RESTORED) && head->since_ms < q->created_ms;
+}
+
 static int64_t own_ttl_ms(const struct served_queue *q, const struct head *head)
 {
-    bool is_restored = (q->state->flags & QUEUE_RESTORED) && head->since_ms < q->created_ms;
-    return head->ttl_ms != MESSAGE_NO_TTL && !is_restored ? max_i64(head->ttl_ms, 0) : INT64_MAX;
+    return head->ttl_ms != MESSAGE_NO_TTL && !is_restored(q, head) ? max_i64(head->ttl_ms, 0) : INT64_MAX;
+}
+
+static int64_t queue_ttl_ms(const struct served_queue *q, const struct head *head)
+{
+    int64_t ttl_ms =
+        q->state->period_count == 0 || is_restored(q, head) ? INT64_MAX : periods_ttl_ms(q, head);
+    return q->settings.ttl_ms != QUEUE_NO_LIMIT ? min_i64(q->settings.ttl_ms, ttl_ms) : ttl_ms;
 }
 
 /* Returns INT64_MAX if the message does not expire. A record without a timestamp has no age. */
 static int64_t expiry_ms(const struct served_queue *q, const struct head *head)
 {
-    int64_t own_ms = own_ttl_ms(q, head);
-    int64_t ttl_ms = q->settings.ttl_ms != QUEUE_NO_LIMIT ? min_i64(q->settings.ttl_ms, own_ms) : own_ms;
+    int64_t ttl_ms = min_i64(queue_ttl_ms(q, head), own_ttl_ms(q, head));
     return head->since_ms > 0 ? time_after(head->since_ms, ttl_ms) : INT64_MAX;
 }
 
@@ -657,14 +669,14 @@ static bool has_expired(const struct served_queue *q, const struct head *head)
     return is_own || leader_may_discard(q->leader);
 }
 
-static bool is_instant(const struct served_queue *q, int64_t ttl_ms)
+static bool is_instant(const struct served_queue *q, const struct head *head)
 {
-    return ttl_ms == 0 || q->settings.ttl_ms == 0;
+    return head->ttl_ms == 0 || queue_ttl_ms(q, head) == 0;
 }
 
 static bool must_expire(const struct served_queue *q, const struct head *head)
 {
-    return !((q->awaits_claims || q->is_dispatching) && is_instant(q, head->ttl_ms)) && has_expired(q, head);
+    return !((q->awaits_claims || q->is_dispatching) && is_instant(q, head)) && has_expired(q, head);
 }
 
 static bool record_must_expire(const struct served_queue *q, const struct cached_record *record)
@@ -679,7 +691,7 @@ bool backlog_is_stale(const struct served_queue *q, const struct cached_record *
     const struct head head = head_of(record);
     bool is_fresh = head.offset >= q->fresh_end || record->facts.due_ms > q->last_pass_ms ||
                     (record->is_reopened && head.since_ms >= q->last_pass_ms);
-    return !(is_fresh && is_instant(q, head.ttl_ms)) && has_expired(q, &head);
+    return !(is_fresh && is_instant(q, &head)) && has_expired(q, &head);
 }
 
 static void expire_run(struct served_queue *q, struct run *run,

@@ -13,6 +13,7 @@
 #include "node/queue/leader/fence.h"
 #include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/periods.h"
 #include "node/queue/leader/relocation.h"
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/requests.h"
@@ -170,7 +171,8 @@ static bool may_be_dormant(const struct served_queue *q)
                    s->retained.runs ==
                0 &&
            list_empty(&q->holders->offset_acks) && !limits_are_set(q) &&
-           q->settings.ttl_ms == QUEUE_NO_LIMIT && limits_counted_backlog(q) < DORMANT_BACKLOG;
+           q->settings.ttl_ms == QUEUE_NO_LIMIT && !periods_may_expire(q) &&
+           limits_counted_backlog(q) < DORMANT_BACKLOG;
 }
 
 struct served_queue *served_queue_awaken(struct served_queue *q)

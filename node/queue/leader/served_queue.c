@@ -19,6 +19,7 @@
 #include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/marks.h"
+#include "node/queue/leader/periods.h"
 #include "node/queue/leader/relocation.h"
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/requests.h"
@@ -91,6 +92,7 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     q->settings.subjects = q->settings.deliver_subject = q->settings.subscription_of = NULL;
     q->settings.access_policy = q->settings.redrive_allow_policy = NULL;
     q->records = leader_records_for(q->leader, &q->settings);
+    periods_configure(q, meta);
     if (!q->leader->log->is_private) {
         filter_set_subjects(&q->filter, meta->settings.subjects, meta->settings.topic);
         listing_reset(q);
@@ -165,6 +167,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     q->is_inbox = l->log->is_private && meta->storage == QUEUE_ATTACHED;
     q->partitions = partitions > 0 ? partitions : 1;
     q->last_pass_ms = l->now_ms;
+    q->outdated_from = leader_log_end(l);
     q->fresh_end =
         is_new ? l->end : queue_state_lowest_cursor(state); /* An election may have undone leases. */
     list_init(&q->requests);
@@ -290,6 +293,7 @@ static bool is_stalled(struct served_queue *q, bool is_waiting)
 void served_queue_plan(struct served_queue *q, unsigned records)
 {
     limits_note_markers(q);
+    periods_check_settings(q);
     prepared_release_orphans(q);
     holders_end_grace(q);
     line_advance(q);

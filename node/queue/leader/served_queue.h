@@ -28,6 +28,7 @@ struct head {
     int64_t offset;   /* -1 if the other fields are not set. */
     int64_t since_ms; /* The later of its timestamp and its due time. */
     int64_t ttl_ms;   /* The message's own. */
+    bool is_late;     /* It was delayed or reopened, so it has arrived later than its offset shows. */
 };
 
 /* Deferred records that the side index may not contain yet. The timer must not pass them. */
@@ -87,7 +88,7 @@ struct served_queue {
     uint64_t id;
     const struct queue_state *state; /* In the table `ahead`. */
     uint64_t inherited_dead_lettered;
-    struct queue_settings settings; /* Without its strings. */
+    struct queue_settings settings; /* Without its strings, and with only its own `ttl` (periods.h). */
     struct filter *filter;          /* May be NULL. */
     uint64_t changed;               /* As in struct queue_meta. */
     int64_t created_ms;             /* Likewise. */
@@ -138,6 +139,7 @@ struct served_queue {
         uint64_t until_ns;
     } reports;                 /* Private to totals.c. */
     uint64_t fence_overdue_ns; /* Private to fence.c. */
+    int64_t outdated_from;     /* Private to periods.c. */
     struct inactivity_state inactivity;
     struct reader_state reader;
     struct relocation relocation;

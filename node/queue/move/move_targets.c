@@ -8,7 +8,6 @@
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/env/sabotage.h"
 #include "node/security/access_policy.h"
-#include "proto/amqp/policy.h"
 #include "proto/error.h"
 #include "proto/queue/policy.h"
 #include "proto/queue/profile.h"
@@ -248,8 +247,7 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
     keep_last_copies(&c, request.origin);
     if (m->chosen.size > 0 || r->has_copies || r->target != NULL)
         return OBSTACLE_NONE;
-    return rabbitmq_keeps_unroutable(&source->settings, source->declaration.data, source->declaration.size,
-                                     source->policy)
+    return queue_keeps_unroutable(&source->settings)
                ? OBSTACLE_ROUTE_MISSING
                : OBSTACLE_NONE;
 }

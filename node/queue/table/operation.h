@@ -33,8 +33,9 @@ enum operation_type {
     OPERATION_UNDEFER = 24,    /* Takes the `count` deferred records below an offset from the timer. */
     OPERATION_READER = 25,     /* Names the router whose takes need no commit. */
     OPERATION_ADVANCE_ALL =
-        26,              /* Works like OPERATION_ADVANCE for the levels from `level` to `last_level`. */
-    OPERATION_EDIT = 27, /* Adds an entry of the queue's `edits`. */
+        26,                /* Works like OPERATION_ADVANCE for the levels from `level` to `last_level`. */
+    OPERATION_EDIT = 27,   /* Adds an entry of the queue's `edits`. */
+    OPERATION_PERIOD = 28, /* Begins a period, which replaces those from its offset on. */
     OPERATION_TYPES,
 };
 
@@ -60,6 +61,12 @@ struct backlog_count {
     int64_t messages, bytes; /* Without the delayed ones. */
     int64_t unpassed;        /* The records that their cursor has not passed. */
     int64_t premises;        /* A hash of the settings and the removals under which it holds. */
+};
+
+/* The messages that arrive while the queue's policies have one `ttl` (leader/periods.h). */
+struct period {
+    int64_t first, since_ms;
+    int64_t ttl_code; /* The `ttl` in ms plus 1, or 0 for none. */
 };
 
 /* See leader/fence.h. */
@@ -119,6 +126,7 @@ struct operation {
         } reader;
         struct queue_marks marks;
         struct fence fence;
+        struct period period;
         struct backlog_count backlog;
         int64_t offset;       /* PURGE, SEEK, REWIND and UNASSIGN. */
         int64_t arguments[5]; /* Private: the encoding's view of the members above. */

@@ -24,6 +24,7 @@ static void destroy_queue(void *item)
     sorted_set_clear(&q->consumers, free);
     offset_set_clear(&q->retained);
     free(q->spans);
+    free(q->periods);
     free(q);
 }
 
@@ -406,6 +407,26 @@ static int settle(struct queue_state *q, const struct operation *op)
     return status;
 }
 
+/* Beyond the limit, the two oldest periods become one. It has the longer `ttl`, unless the first is settled.
+ */
+static void begin_period(struct queue_state *q, struct period period)
+{
+    while (q->period_count > 0 && q->periods[q->period_count - 1].first >= period.first)
+        q->period_count--;
+    if (q->periods == NULL)
+        q->periods = memory_alloc(PERIODS_MAX * sizeof(*q->periods));
+    struct period *p = q->periods;
+    if (q->period_count == PERIODS_MAX) {
+        if (queue_state_next_unsettled(q, p[0].first) < p[1].first) {
+            bool is_endless = p[0].ttl_code == 0 || p[1].ttl_code == 0;
+            p[1] = (struct period){p[0].first, p[0].since_ms,
+                                   is_endless ? 0 : max_i64(p[0].ttl_code, p[1].ttl_code)};
+        }
+        memmove(p, p + 1, --q->period_count * sizeof(*p));
+    }
+    p[q->period_count++] = period;
+}
+
 static int change(struct queue_state *q, const struct operation *op)
 {
     switch (op->type) {
@@ -453,6 +474,9 @@ static int change(struct queue_state *q, const struct operation *op)
         return seek(q, op->restart.offset, (uint64_t)op->restart.count);
     case OPERATION_FENCE:
         q->fence = op->fence;
+        return 0;
+    case OPERATION_PERIOD:
+        begin_period(q, op->period);
         return 0;
     case OPERATION_BACKLOG:
         q->backlog = op->backlog;
@@ -562,6 +586,8 @@ static void snapshot_queue(const struct queue_state *q, bool has_open, struct by
             ENCODE(OPERATION_COUNT, .count = {total, (int64_t)q->totals[total]});
     OFFSET_SET_FOR_EACH (run, &q->retained, 0, INT64_MAX)
         ENCODE(OPERATION_RETAIN, .retain = {run.first, run.end, true});
+    for (unsigned i = 0; i < q->period_count; i++)
+        ENCODE(OPERATION_PERIOD, .period = q->periods[i]);
     if (q->fence.number != 0)
         ENCODE(OPERATION_FENCE, .fence = q->fence);
     if (memcmp(&q->marks, &(struct queue_marks){0}, sizeof q->marks) != 0)

@@ -32,8 +32,9 @@ enum queue_flag {
     QUEUE_RANKS_CONSUMERS =
         1024, /* A consumer has a priority, so a new leader lets all of them return first. */
     QUEUE_HAD_LONG_POLL = 2048, /* Receives may be waiting, which `consumers` does not record. */
+    QUEUE_HAS_PERIODS = 4096,   /* `periods` is complete. It is not in a state from 1.0.0-rc.1. */
 };
-enum { QUEUE_FLAGS_ALL = 4095 };
+enum { QUEUE_FLAGS_ALL = 8191 };
 enum queue_total {
     TOTAL_ACKNOWLEDGED = 0,
     TOTAL_RETRIED = 1,
@@ -54,7 +55,7 @@ enum queue_total {
 enum { QUEUE_TOTALS = TOTAL_REPORTED + QUEUE_RULES };
 _Static_assert(TOTAL_REMOVED + QUEUE_RULES <= TOTAL_REPORTED, "the totals of the rules overlap");
 
-enum { DEFERRED_SPANS_MAX = 32, MESSAGES_PER_RANGE = 4 };
+enum { DEFERRED_SPANS_MAX = 32, PERIODS_MAX = 32, MESSAGES_PER_RANGE = 4 };
 
 /* The log from `first` on holds deferred records until the timer reaches `last`. */
 struct deferred_span {
@@ -85,6 +86,8 @@ struct queue_state {
     struct queue_marks marks;
     struct backlog_count backlog;
     struct fence fence;
+    struct period *periods; /* In offset order. No policy had a `ttl` before the first one. */
+    unsigned period_count;
 
     struct sorted_set consumers; /* struct holder_id. See queue/leader/inactivity.h. */
     struct holder_id owner;      /* The exclusive or the single active consumer, if there is one. */

@@ -4,6 +4,7 @@
 #include "proto/queue/policy.h"
 #include "proto/queue/profile.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include "tests/sim/api/lease_clients.h"
 #include "tests/sim/api/liveness.h"
 #include "tests/sim/scheduling/trial.h"
@@ -74,6 +75,7 @@ static struct definition *add_definition(struct catalog *c, const struct queue_m
                              .settings = q->settings,
                              .rules = queue_profile_of(&q->management, &q->settings).rules,
                              .color = digit != NULL ? *digit - '0' : -1};
+    d->settings.ttl_ms = QUEUE_NO_LIMIT;
     snprintf(d->name, sizeof(d->name), "%s", q->name);
     snprintf(d->dead_letter_queue, sizeof(d->dead_letter_queue), "%.*s", SIM_QUEUE_NAME_SIZE - 1, target);
     bytes_append(&c->definitions, &d, sizeof(d));
@@ -107,7 +109,13 @@ static void read_queue(void *data, const struct queue_meta *q)
         s->rate = q->settings.rate;
     if (q->settings.max_length != QUEUE_NO_LIMIT)
         s->max_length = q->settings.max_length;
-    s->ttl_ms = lower_limit(s->ttl_ms, q->settings.ttl_ms);
+    struct queue_settings own;
+    int64_t ttl_ms;
+    (void)queue_settings_parse(&own, q->set, q->set_count, NULL, 0);
+    s->ttl_ms = lower_limit(s->ttl_ms, own.ttl_ms);
+    if (policy_value(q->policy, "ttl") != NULL &&
+        units_parse_duration(policy_value(q->policy, "ttl"), &ttl_ms))
+        d->had_policy_ttl[ttl_ms / POLICY_TTL_STEP_MS] = true;
     d->has_changed_attempts |= q->settings.max_attempts != s->max_attempts;
     s->max_attempts = lower_limit(s->max_attempts, q->settings.max_attempts);
     if (q->settings.key_affinity != s->key_affinity) {

@@ -35,6 +35,8 @@ static inline const char *color_selector(int color)
 enum sim_exchange { BY_NAME, BY_DIRECT, BY_TOPIC, BY_SELECTOR, BY_FANOUT, BY_DEAD_LETTERS, SIM_EXCHANGES };
 const char *sim_exchange_name(enum sim_exchange exchange);
 
+enum { POLICY_TTLS = 2, POLICY_TTL_STEP_MS = 300 }; /* A policy has a `ttl` of 0 or 300 ms. */
+
 struct definition {
     uint64_t id;
     char name[SIM_QUEUE_NAME_SIZE];
@@ -43,6 +45,7 @@ struct definition {
     /* The first settings that were seen, without their strings. `rate`, `ttl`, `max-attempts` and the length
      * limits are changed to whichever later value allows the engine more. */
     struct queue_settings settings;
+    bool had_policy_ttl[POLICY_TTLS]; /* The `ttl` in `settings` is only the queue's own. */
     bool has_changed_attempts;
     bool has_changed_affinity; /* Leaders learn of that at different times, so no affinity is promised. */
     uint32_t rules;

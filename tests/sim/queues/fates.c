@@ -5,6 +5,7 @@
 #include "proto/util/backoff.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
+#include "tests/sim/queues/policies.h"
 #include "tests/sim/queues/replay.h"
 #include "tests/sim/transactions/transactors.h"
 #include <inttypes.h>
@@ -338,8 +339,10 @@ static bool may_die(struct queue_model *q, int64_t offset, enum death_reason rea
         return (is_leased || (q->definition->rules & RULE_RECHECKS_ATTEMPTS) != 0) &&
                s->max_attempts != QUEUE_NO_LIMIT && failures >= s->max_attempts;
     case DEATH_EXPIRED:
-        return !is_leased && ((s->ttl_ms != QUEUE_NO_LIMIT && age_ms >= s->ttl_ms) ||
-                              (f->ttl_ms != MESSAGE_NO_TTL && reopened_ms == 0 && age_ms >= f->ttl_ms));
+        return !is_leased &&
+               ((s->ttl_ms != QUEUE_NO_LIMIT && age_ms >= s->ttl_ms) ||
+                (f->ttl_ms != MESSAGE_NO_TTL && reopened_ms == 0 && age_ms >= f->ttl_ms) ||
+                policies_let_expire(q, offset, reopened_ms != 0 || f->due_ms > f->timestamp_ms, age_ms));
     case DEATH_MAXLEN:
         return !is_leased && (s->max_length != QUEUE_NO_LIMIT || s->max_bytes != QUEUE_NO_LIMIT);
     }

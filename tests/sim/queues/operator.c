@@ -301,6 +301,10 @@ static void alter(struct queue_operator *o, const struct definition *d)
                                  : (struct queue_setting){"max-attempts", attempts[draw(o, 3)]};
     else if (is_planned && d->storage != QUEUE_ATTACHED && draw(o, 3) == 0)
         change = (struct queue_setting){"key-affinity", affinities[draw(o, 3)]};
+    if (strcmp(change.name, "ttl") == 0 && d->rules == 0 && draw(o, 2) == 0) {
+        policies_set_ttl(o->verifier, o->workload->admin, d->name, change.value);
+        return;
+    }
     begin(o, strcmp(change.value, "true") == 0 ? "queues_paused" : "queues_altered", d->name, NULL);
     change_queue(o, "alterQueue", d->name, &change, 1);
 }

@@ -42,6 +42,14 @@ void policies_change(struct queue_verifier *v, struct sim_client *admin)
     client_call_operation(admin, deletes ? "deletePolicy" : "putPolicy", arguments, CALL_MS, on_response, v);
 }
 
+void policies_set_ttl(struct queue_verifier *v, struct sim_client *admin, const char *queue, const char *ttl)
+{
+    json_t *arguments = json_pack("{so so si s{ss ss}}", "policy", json_sprintf("ttl.%s", queue), "pattern",
+                                  json_sprintf("^%s$", queue), "priority", PRIORITIES, "settings",
+                                  "consumer-timeout", "1h", "ttl", ttl);
+    client_call_operation(admin, "putPolicy", arguments, CALL_MS, on_response, v);
+}
+
 /* ---- the checker ---- */
 
 struct model {
@@ -57,9 +65,10 @@ static void consider(void *data, const struct policy *p)
     struct model *m = data;
     const struct policy **best = &m->best[p->is_operator];
     size_t i = 0;
-    while (strcmp(patterns[i].text, p->pattern) != 0)
+    while (i < PATTERNS && strcmp(patterns[i].text, p->pattern) != 0)
         i++;
-    if ((strpbrk(m->queue, patterns[i].characters) != NULL) != patterns[i].is_negated &&
+    if ((i < PATTERNS ? (strpbrk(m->queue, patterns[i].characters) != NULL) != patterns[i].is_negated
+                      : strcmp(p->name + strlen("ttl."), m->queue) == 0) &&
         (*best == NULL || p->priority > (*best)->priority ||
          (p->priority == (*best)->priority && strcmp(p->name, (*best)->name) < 0)))
         *best = p;
@@ -75,7 +84,8 @@ static void check_queue(void *data, const struct queue_meta *q)
     (void)queue_settings_parse(&own, q->set, q->set_count, NULL, 0);
     int64_t expected_ms = own.consumer_timeout_ms;
     for (size_t i = 0; i < 2; i++) {
-        int64_t ms = m.best[i] != NULL ? atoll(m.best[i]->settings[0].value) * MS_PER_HOUR : QUEUE_NO_LIMIT;
+        int64_t ms = m.best[i] != NULL ? atoll(policy_value(m.best[i], "consumer-timeout")) * MS_PER_HOUR
+                                       : QUEUE_NO_LIMIT;
         if (ms != QUEUE_NO_LIMIT && (expected_ms == QUEUE_NO_LIMIT || ms < expected_ms))
             expected_ms = ms;
     }
@@ -99,4 +109,23 @@ void policies_check(struct queue_verifier *v)
         v->policy_versions[n->slot] = metadata_queues_version(m);
         metadata_each_queue(m, check_queue, &(struct model){v, m, .node_id = n->id});
     }
+}
+
+void policies_note_arrivals(struct queue_model *q)
+{
+    for (size_t i = 0; i < POLICY_TTLS; i++)
+        if (!q->definition->had_policy_ttl[i])
+            q->before_policy_ttl[i] = replay_end(q->log);
+}
+
+bool policies_let_expire(struct queue_model *q, int64_t offset, bool is_late, int64_t age_ms)
+{
+    for (size_t i = 0; i < POLICY_TTLS; i++) {
+        if (q->definition->had_policy_ttl[i] && age_ms >= (int64_t)i * POLICY_TTL_STEP_MS &&
+            (is_late || offset >= q->before_policy_ttl[i])) {
+            verifier_count(q->log->verifier, "queue_policy_expiries", 1);
+            return true;
+        }
+    }
+    return false;
 }

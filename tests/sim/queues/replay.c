@@ -6,6 +6,7 @@
 #include "proto/queue/death.h"
 #include "proto/util/memory.h"
 #include "tests/sim/clients/forgery.h"
+#include "tests/sim/queues/policies.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -293,6 +294,7 @@ static void check_queue(struct queue_model *q)
     const struct log_model *log = q->log;
     const struct queue_state *s = queue_table_find(&log->table, q->definition->id);
     pass_settled(q);
+    policies_note_arrivals(q);
     totals_check_state(q);
     /* Order by key or by offset, affinity, and a search that has parked a message at the back, may exceed the
      * limit by the one message that unblocks the others. */

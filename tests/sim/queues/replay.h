@@ -72,6 +72,7 @@ struct queue_model {
     uint64_t declined;      /* The confirmed messages that the queue lacks, which its first log must count. */
     uint64_t reopened;      /* The number of redriven messages that have come in without a new record. */
     int64_t unsettled_from; /* All records below it are settled or are not the queue's. */
+    int64_t before_policy_ttl[POLICY_TTLS]; /* Private to policies.c. */
     struct bytes copies;    /* An array of struct copy, indexed by replay_slot. */
     struct bytes key_owners; /* Private to fates.c. */
     bool had_affinity;       /* A key may keep a message, and those behind it, from any holder. */

@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/limit_usage.h"
+#include "proto/amqp/json.h"
 #include "proto/util/units.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/proto/helper_cmocka.h"
@@ -180,6 +181,82 @@ static void test_inherited_ttl_creates_no_chain_of_dead_letter_queues(void **sta
     sim_run_for(nodes.sim, 20000 * NS_PER_MS);
     expect("getQueue", "{'queue': 'q.dead'}", "'expired':1");
     assert_null(metadata_queue(metadata(), "/", "q.dead.dead"));
+}
+
+static void test_ttl_of_a_new_policy_spares_the_backlog_and_an_own_one_does_not(void **state)
+{
+    (void)state;
+    apply("queues: {q: {ttl: 1h, dead-letter: drop}}", false);
+    expect("publishToQueue", "{'queue': 'q'}", "'duplicate'");
+    apply("operator-policies: {p: {pattern: ^q, ttl: 1s}}", false);
+    expect("publishToQueue", "{'queue': 'q'}", "'duplicate'");
+    sim_run_for(nodes.sim, 5000 * NS_PER_MS);
+    expect("getQueue", "{'queue': 'q'}", "'ready':2");
+    apply("queues: {q: {ttl: 3s, dead-letter: drop}}", false);
+    sim_run_for(nodes.sim, 1000 * NS_PER_MS);
+    expect("getQueue", "{'queue': 'q'}", "'ready':0");
+}
+
+/* ---- what 1.0.0-rc.1 has stored as text ---- */
+
+#define OLD_TEXT                                                                                             \
+    "{\"apply-to\":\"queues\",\"definition\":{\"dead-letter-strategy\":\"at-least-once\","                   \
+    "\"delayed-retry-type\":\"all\"}}"
+
+static void assert_upgraded(const struct queue_settings *s, bool expected)
+{
+    assert_int_equal(s->dead_letter_strategy == DEAD_LETTER_AT_LEAST_ONCE, expected);
+    assert_int_equal(s->amqp_nack == AMQP_NACK_RELEASED, expected);
+}
+
+static void test_old_policy_keeps_its_meaning_until_its_settings_are_removed(void **state)
+{
+    (void)state;
+    apply("queues: {q: }", false);
+    assert_int_equal(run(&admin, "putPolicy",
+                         json_pack("{ss ss ss}", "policy", "p", "pattern", "q", "rabbitmq", OLD_TEXT)),
+                     0);
+    assert_has("'dead-letter-strategy':'at-least-once'");
+    assert_upgraded(settings_of("q"), true);
+    json_t *edit =
+        json_pack("{ss ss sO}", "policy", "p", "pattern", "q", "rabbitmq", json_object_get(body, "rabbitmq"));
+    apply("policies: {p: {pattern: q, rabbitmq: '" OLD_TEXT "'}}", false);
+    assert_has("'unchanged':1");
+    assert_int_equal(run(&admin, "putPolicy", edit), 0);
+    assert_upgraded(settings_of("q"), false);
+}
+
+static void test_old_declaration_keeps_its_meaning_until_its_settings_are_removed(void **state)
+{
+    struct amqp_queue_plan plan = {0};
+    struct amqp_argument_error error;
+    struct bytes snapshot = {0};
+    struct metadata *m = metadata_create(), *restored = metadata_create();
+    json_t *queue = json_pack("{s{ss si}}", "arguments", "x-dead-letter-strategy", "at-least-once",
+                              "x-delayed-retry-min", 5);
+    (void)state;
+    assert_true(amqp_plan_queue_json(&plan, queue, &error));
+    Flotilla__QueueRecord record = FLOTILLA__QUEUE_RECORD__INIT;
+    record.id = record.owner_node_id = 1;
+    record.vhost = (char *)"/";
+    record.name = (char *)"q";
+    record.declaration = (ProtobufCBinaryData){plan.declaration.size, plan.declaration.data};
+    assert_int_equal(tables_add_queue(m, &record), 0);
+    struct queue_entry *q = tables_queue_by_id(&m->queues, 1);
+    assert_upgraded(&q->meta.settings, true);
+    assert_int_equal(q->meta.set_count, 2);
+
+    record = *q->record;
+    record.n_settings = 0;
+    assert_int_equal(tables_update_queue(m, q, &record), 0);
+    metadata_snapshot(m, &snapshot);
+    assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), 0);
+    assert_upgraded(&metadata_queue(restored, "/", "q")->settings, false);
+    metadata_destroy(m);
+    metadata_destroy(restored);
+    bytes_close(&snapshot);
+    json_decref(queue);
+    amqp_queue_plan_close(&plan);
 }
 
 static void test_inherited_expiry_starts_when_it_is_set(void **state)
@@ -460,7 +537,6 @@ static void test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh(v
           "policies: {all: {pattern: '', apply-to: exchanges, priority: 1}, ttl: {pattern: q, ttl: 1s}}",
           false);
     assert_int_equal(metadata_policy(metadata(), "/", "all", false)->exchange_count, EXCHANGES + 5);
-    expect("publishToQueue", "{'queue': 'q', 'value': 'v'}", "'duplicate'");
 
     /* The refresh begins with the exchanges, and pauses after the slices of the commands. */
     tables_vhost(&metadata()->queues, "/")->next_object = 0;
@@ -469,7 +545,9 @@ static void test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh(v
     for (int i = 0; i < 2; i++)
         api_call_start(monitoring_of(admin.service), operation_by_id("deletePolicy"), &admin,
                        json_pack("{ss}", "policy", i == 0 ? "all" : "ttl"), 0, on_deleted, &deleted);
-    sim_run_for(nodes.sim, 2000 * NS_PER_MS);
+    sim_run_for(nodes.sim, 300 * NS_PER_MS);
+    expect("publishToQueue", "{'queue': 'q', 'value': 'v'}", "'duplicate'");
+    sim_run_for(nodes.sim, 1700 * NS_PER_MS);
     assert_int_equal(settings_of("q")->ttl_ms, 1000);
     expect("putQueue", "{'queue': 'other'}", "'created':true");
     assert_int_equal(deleted, 0);
@@ -504,6 +582,9 @@ int main(void)
         TEST(test_policy_gives_exchanges_an_alternate_unless_they_have_one),
         TEST(test_conflict_is_reported_and_spares_the_other_values),
         TEST(test_inherited_ttl_creates_no_chain_of_dead_letter_queues),
+        TEST(test_ttl_of_a_new_policy_spares_the_backlog_and_an_own_one_does_not),
+        TEST(test_old_policy_keeps_its_meaning_until_its_settings_are_removed),
+        TEST(test_old_declaration_keeps_its_meaning_until_its_settings_are_removed),
         TEST(test_inherited_expiry_starts_when_it_is_set),
         TEST(test_only_an_administrator_of_the_vhost_sets_policies),
         TEST(test_destination_of_a_policy_does_not_let_a_user_read_a_queue),

@@ -157,7 +157,8 @@ static json_t *survey(json_t *definitions)
 
 static void test_policy_with_any_key_stays_or_fails_the_import(void **state)
 {
-    static const char *const values[] = {"2000", "2000000", "-2", "'all'", "'7D'", "'reject-publish'", "[]"};
+    static const char *const values[] = {"2000", "2000000",          "-2", "'all'",
+                                         "'7D'", "'reject-publish'", "[]", "'at-least-once'"};
     const char *key;
     (void)state;
     for (size_t i = 0; (key = rabbitmq_policy_key(i)) != NULL; i++) {

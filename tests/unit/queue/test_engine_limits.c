@@ -1,6 +1,7 @@
 /* The ways in which messages and queues end without a consumer: expiry, limits, purges, scans and deletion.
  */
 #include "node/cluster/metadata/metadata_tables.h"
+#include "proto/queue/policy.h"
 #include "tests/unit/queue/helper_engine.h"
 #include <stdio.h>
 
@@ -426,6 +427,87 @@ static void test_outdated_settings_discard_nothing(void **state)
     }
 }
 
+/* Gives the queue a policy with this `ttl`, which may be "none". */
+static void set_policy_ttl(struct rig *r, const char *ttl)
+{
+    static struct queue_setting setting;
+    static const struct policy policy = {.settings = &setting, .setting_count = 1};
+    char settings[64];
+    setting = (struct queue_setting){"ttl", ttl};
+    r->queues[1].meta.policy = &policy;
+    snprintf(settings, sizeof settings, "dead-letter=drop;ttl=%s", ttl);
+    rig_define(r, 1, settings);
+}
+
+/* The results are those of RabbitMQ 4.2, for classic and quorum queues. */
+static void test_message_keeps_the_ttl_of_the_policy_at_its_arrival(void **state)
+{
+    static const char *const cases[][3] = {
+        {"none", "1s", "0-1"}, {"1h", "1s", "0-1"}, {"1s", "1h", "2-3"}, {"1s", "none", "2-3"}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct rig *r = rig_start("dead-letter=drop");
+        for (size_t k = 0; k < 2; k++) {
+            set_policy_ttl(r, cases[i][k]);
+            rig_publish(r, 2, PLAIN);
+            rig_run(r, 100);
+        }
+        rig_restart_from_snapshot(r, 1);
+        rig_elect(r, 1);
+        rig_run(r, 5000);
+        rig_consume(r, 1, 10);
+        assert_received(r, 1, cases[i][2]);
+        assert_int_equal(rig_describe(r)->expired, 2);
+        rig_stop(r);
+    }
+}
+
+static void test_many_changes_of_a_policy_ttl_shorten_no_lifetime(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("dead-letter=drop");
+    for (unsigned i = 0; i < 2 * PERIODS_MAX; i++) {
+        set_policy_ttl(r, i % 2 == 0 ? "1h" : "1s");
+        rig_publish(r, 1, PLAIN);
+        rig_run(r, 5);
+    }
+    rig_restart_from_snapshot(r, 1);
+    rig_run(r, 5000);
+    rig_consume(r, 1, 1000);
+    rig_run(r, 10);
+    assert_in_range(rig_describe(r)->expired, PERIODS_MAX / 2 - 1, PERIODS_MAX / 2);
+    rig_stop(r);
+}
+
+static void test_delayed_message_gets_the_policy_ttl_of_its_due_time(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("dead-letter=drop");
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 500));
+    rig_run(r, 100);
+    set_policy_ttl(r, "1s");
+    rig_run(r, 2000);
+    assert_int_equal(rig_describe(r)->expired, 1);
+    rig_stop(r);
+}
+
+static void test_outdated_policy_ttl_does_not_stay_with_new_messages(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("dead-letter=drop");
+    set_policy_ttl(r, "10ms");
+    r->metadata_is_stale = true;
+    rig_elect(r, 1);
+    rig_run(r, 100);
+    rig_publish(r, 3, PLAIN);
+    rig_run(r, 2000);
+    set_policy_ttl(r, "none");
+    r->metadata_is_stale = false;
+    rig_run(r, 2000);
+    assert_int_equal(rig_describe(r)->ready, 3);
+    rig_stop(r);
+}
+
 static void test_count_of_backlog_survives_elections_and_other_settings(void **state)
 {
     (void)state;
@@ -454,6 +536,10 @@ int main(void)
         cmocka_unit_test(test_ttl_expires_on_time_behind_a_delayed_head),
         cmocka_unit_test(test_expired_message_behind_the_head_is_not_delivered),
         cmocka_unit_test(test_ttl_of_zero_delivers_immediately_or_expires),
+        cmocka_unit_test(test_message_keeps_the_ttl_of_the_policy_at_its_arrival),
+        cmocka_unit_test(test_many_changes_of_a_policy_ttl_shorten_no_lifetime),
+        cmocka_unit_test(test_delayed_message_gets_the_policy_ttl_of_its_due_time),
+        cmocka_unit_test(test_outdated_policy_ttl_does_not_stay_with_new_messages),
         cmocka_unit_test(test_nothing_expires_while_the_clock_is_untrusted),
         cmocka_unit_test(test_drop_head_counts_only_ready_messages),
         cmocka_unit_test(test_max_bytes_counts_bodies_of_returned_messages_too),

@@ -4,6 +4,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/sabotage.h"
+#include "proto/amqp/policy.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -261,6 +262,7 @@ static void policy_entry_destroy(void *item)
 {
     struct policy_entry *p = item;
     pattern_destroy(p->pattern);
+    free(p->upgraded_text);
     flotilla__policy_record__free_unpacked(p->record, NULL);
     free(p);
 }
@@ -463,15 +465,18 @@ uint64_t metadata_steps_per_name(const struct metadata *m)
 /* The result has no pattern if the record is invalid. */
 static struct policy_entry *entry_create(const Flotilla__PolicyRecord *original)
 {
-    struct policy_entry *p = memory_zalloc(sizeof *p + original->n_settings * sizeof p->settings[0]);
+    struct policy_entry *p =
+        memory_zalloc(sizeof *p + (original->n_settings + RABBITMQ_UPGRADES_MAX) * sizeof p->settings[0]);
     const Flotilla__PolicyRecord *r = p->record = definition_copy(&original->base);
     for (size_t i = 0; i < r->n_settings; i++)
         p->settings[i] = (struct queue_setting){r->settings[i]->name, r->settings[i]->value};
     p->meta = (struct policy){r->vhost,    r->name,       r->is_operator,
                               r->pattern,  r->priority,   r->targets,
                               p->settings, r->n_settings, .rabbitmq = r->rabbitmq};
-    if (policy_check(&p->meta, NULL, 0) == 0)
+    if (policy_check(&p->meta, NULL, 0) == 0) {
         p->pattern = pattern_create(r->pattern, NULL, 0);
+        p->upgraded_text = rabbitmq_policy_upgrade(&p->meta, p->settings);
+    }
     return p;
 }
 

@@ -638,7 +638,7 @@ size_t tables_transient_through(const struct queue_tables *t, struct queue_owner
                                compare_transient);
 }
 
-int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
+static int add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
 {
     struct queue_tables *t = &m->queues;
     struct queue_settings settings;
@@ -690,6 +690,35 @@ int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
     link_inbox(m, q);
     tables_sync_stream(m, q);
     return 0;
+}
+
+/* The mark keeps a setting that a user removes later from returning with the next snapshot. */
+int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
+{
+    const struct amqp_text declaration = {(const char *)record->declaration.data, record->declaration.len};
+    struct queue_setting added[AMQP_UPGRADES_MAX];
+    size_t count =
+        record->is_upgraded || declaration.size == 0 ? 0 : amqp_declaration_upgrade(declaration, added);
+    if (count == 0 || record->n_settings > QUEUE_SETTINGS_MAX)
+        return add_queue(m, record);
+    Flotilla__QueueSettingRecord items[AMQP_UPGRADES_MAX], *all[QUEUE_SETTINGS_MAX + AMQP_UPGRADES_MAX];
+    Flotilla__QueueRecord upgraded = *record;
+    upgraded.is_upgraded = true;
+    upgraded.settings = all;
+    for (size_t i = 0; i < record->n_settings; i++)
+        all[i] = record->settings[i];
+    for (size_t i = 0; i < count; i++) {
+        size_t at = 0;
+        while (at < upgraded.n_settings && strcmp(all[at]->name, added[i].name) < 0)
+            at++;
+        if (at < upgraded.n_settings && strcmp(all[at]->name, added[i].name) == 0)
+            continue;
+        memmove(all + at + 1, all + at, (upgraded.n_settings++ - at) * sizeof all[0]);
+        flotilla__queue_setting_record__init(all[at] = &items[i]);
+        items[i].name = (char *)added[i].name;
+        items[i].value = (char *)added[i].value;
+    }
+    return add_queue(m, &upgraded);
 }
 
 int tables_update_queue(struct metadata *m, struct queue_entry *queue, const Flotilla__QueueRecord *record)

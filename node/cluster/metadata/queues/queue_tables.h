@@ -85,6 +85,7 @@ struct policy_entry {
     struct policy meta;
     Flotilla__PolicyRecord *record;
     struct pattern *pattern;
+    char *upgraded_text; /* From rabbitmq_policy_upgrade. */
     uint64_t generation; /* The one that its virtual host began with this policy. */
     bool is_retired;
     struct policy_entry *next_retired;

@@ -41,7 +41,7 @@ static void test_arguments_become_valid_settings(void **state)
               "\x14x-delayed-retry-typeS\0\0\0\x08returned"),
          " backoff-min=9ms backoff-on=released | " CLASSIC
          "max-attempts=none dead-letter=drop consumer-timeout=30m "
-         "backoff=linear jitter=0 backoff-max=9ms"},
+         "backoff=linear jitter=0 amqp-nack=released backoff-max=9ms"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct amqp_queue_plan plan = plan_of((struct amqp_method){.arguments = cases[i].arguments});

@@ -59,7 +59,7 @@ static void test_definitions_are_translated_and_read_back_unchanged(void **state
         {"'flotilla-rate': '7'", "all", "'rate': '7'"},
         {"'delayed-retry-type': 'returned', 'delayed-retry-min': 9", "quorum-queues,exchanges",
          "'backoff-on': 'released', 'backoff-min': '9ms', 'backoff-max': '9ms', 'backoff': 'linear', "
-         "'jitter': '0'"},
+         "'jitter': '0', 'amqp-nack': 'released'"},
     };
     (void)state;
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
@@ -75,19 +75,124 @@ static void test_definitions_are_translated_and_read_back_unchanged(void **state
     }
 }
 
-static void test_edited_policy_does_not_show_its_original(void **state)
+static void test_edited_policy_shows_its_new_value_and_its_hints(void **state)
 {
     (void)state;
     json_t *body = import("'queue-mode': 'lazy', 'message-ttl': 5", false);
     json_object_set_new(json_object_get(body, "settings"), "ttl", json_string("1s"));
     json_t *exported = rabbitmq_policy_export(body), *cap = import("'message-ttl': 9, 'expires': 3", true);
     json_t *merged = rabbitmq_policy_merge(body, cap);
-    assert_json(json_object_get(exported, "definition"), "'message-ttl': 1000");
-    assert_json(merged, "'message-ttl': 9, 'expires': 3");
+    assert_json(json_object_get(exported, "definition"), "'queue-mode': 'lazy', 'message-ttl': 1000");
+    assert_json(merged, "'queue-mode': 'lazy', 'message-ttl': 9, 'expires': 3");
     json_decref(merged);
     json_decref(cap);
     json_decref(exported);
     json_decref(body);
+}
+
+/* Fails unless reading the policy in RabbitMQ's form and writing it back keeps its effect and that form. */
+static void assert_survives_round_trip(const json_t *body)
+{
+    json_t *read = rabbitmq_policy_export(body), *written = rabbitmq_policy_import(read, false, reason);
+    json_t *read_again = written != NULL ? rabbitmq_policy_export(written) : NULL;
+    if (!json_equal(json_object_get(written, "settings"), json_object_get(body, "settings")) ||
+        !json_equal(json_object_get(written, "apply_to"), json_object_get(body, "apply_to")) ||
+        !json_equal(read, read_again))
+        fail_msg("%s reads as %s, and then is %s", json_dumps(body, 0), json_dumps(read, 0),
+                 written != NULL ? json_dumps(written, 0) : reason);
+    json_decref(read);
+    json_decref(written);
+    json_decref(read_again);
+}
+
+/* Returns a policy with a valid value of the key. */
+static json_t *import_key(const char *key)
+{
+    static const char *const values[] = {"2000",           "2", "'7D'", "'returned'", "'reject-publish'",
+                                         "'at-least-once'"};
+    for (size_t i = 0; i < COUNT_OF(values); i++) {
+        char definition[100];
+        snprintf(definition, sizeof(definition), "'%s': %s", key, values[i]);
+        json_t *body = import(definition, false);
+        if (body != NULL)
+            return body;
+    }
+    fail_msg("%s needs a valid value in this test", key);
+    return NULL;
+}
+
+/* Flotilla's interfaces edit the settings and the targets, and keep or drop the spelling. */
+static void test_every_key_keeps_its_effect_through_every_edit(void **state)
+{
+    const char *key, *name;
+    json_t *value;
+    (void)state;
+    for (size_t i = 0; (key = rabbitmq_policy_key(i)) != NULL; i++) {
+        json_t *body = import_key(key);
+        assert_survives_round_trip(body);
+        json_object_foreach (json_object_get(body, "settings"), name, value) {
+            json_t *edited = json_deep_copy(body);
+            json_object_del(json_object_get(edited, "settings"), name);
+            assert_survives_round_trip(edited);
+            json_decref(edited);
+        }
+        json_object_set_new(json_object_get(body, "settings"), "max-bytes", json_string("777"));
+        assert_survives_round_trip(body);
+        json_t *read = rabbitmq_policy_export(body);
+        if (json_object_get(json_object_get(read, "definition"), key) == NULL)
+            fail_msg("an edit hides %s", key);
+        json_decref(read);
+        json_object_set_new(body, "apply_to", json_string("all"));
+        assert_survives_round_trip(body);
+        json_object_del(body, "rabbitmq");
+        assert_survives_round_trip(body);
+        json_decref(body);
+    }
+}
+
+static void test_written_back_policy_selects_the_same_queues(void **state)
+{
+    static const char *const cases[] = {"'apply_to': 'queues', 'settings': {'max-attempts': '5'}",
+                                        "'apply_to': 'queues', 'settings': {'max-bytes': '5'}",
+                                        "'apply_to': 'queues', 'settings': {'backoff-min': '5ms'}",
+                                        "'apply_to': 'classic-queues,streams', 'settings': {}"};
+    (void)state;
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        json_t *body = parse("{%s}", cases[i]);
+        assert_survives_round_trip(body);
+        json_decref(body);
+    }
+}
+
+static void test_every_argument_changes_a_setting(void **state)
+{
+    static const char *const values[] = {
+        "17",    "true", "'7D'", "'quorum'", "'returned'", "'reject-publish'", "'at-least-once'",
+        "'key'", "'id'"};
+    static const char *const others[] = {"", ", 'x-dead-letter-exchange': 'e'", ", 'x-queue-type': 'stream'"};
+    const char *name;
+    (void)state;
+    for (size_t i = 0; (name = amqp_queue_argument(i)) != NULL; i++) {
+        bool has_effect = strcmp(name, "x-stream-filter-size-bytes") == 0; /* Filters are exact. */
+        for (size_t k = 0; !has_effect && k < COUNT_OF(values) * COUNT_OF(others); k++) {
+            struct amqp_queue_plan with = {0}, without = {0};
+            struct amqp_argument_error error;
+            char text[200];
+            snprintf(text, sizeof(text), "'%s': %s%s", name, values[k % COUNT_OF(values)],
+                     others[k / COUNT_OF(values)]);
+            json_t *queue = parse("{'durable': true, 'arguments': {%s}}", text);
+            bool is_valid = amqp_plan_queue_json(&with, queue, &error);
+            json_object_del(json_object_get(queue, "arguments"), name);
+            has_effect = is_valid && amqp_plan_queue_json(&without, queue, &error) &&
+                         queue_settings_difference(without.settings, without.setting_count, with.settings,
+                                                   with.setting_count) != NULL;
+            json_decref(queue);
+            amqp_queue_plan_close(&with);
+            amqp_queue_plan_close(&without);
+        }
+        if (!has_effect)
+            fail_msg("%s is stored only in the declaration", name);
+    }
 }
 
 static void test_definitions_that_cannot_be_honoured_are_rejected(void **state)
@@ -198,7 +303,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_definitions_are_translated_and_read_back_unchanged),
-        cmocka_unit_test(test_edited_policy_does_not_show_its_original),
+        cmocka_unit_test(test_edited_policy_shows_its_new_value_and_its_hints),
+        cmocka_unit_test(test_every_key_keeps_its_effect_through_every_edit),
+        cmocka_unit_test(test_written_back_policy_selects_the_same_queues),
+        cmocka_unit_test(test_every_argument_changes_a_setting),
         cmocka_unit_test(test_definitions_that_cannot_be_honoured_are_rejected),
         cmocka_unit_test(test_arguments_and_policies_combine_as_in_rabbitmq),
     };

@@ -173,7 +173,7 @@ static void test_running_consumer_obeys_a_new_policy_that_delays_retries(void **
     local_nodes_connect(&node.cluster, 0, &native);
     assert_int_equal(client_run(&native, NULL, "putPolicy",
                                 "{'policy': 'p', 'pattern': '', 'rabbitmq': '%s'}",
-                                "{\\\"delayed-retry-type\\\":\\\"failed\\\"}"),
+                                "{\\\"definition\\\":{\\\"delayed-retry-type\\\":\\\"failed\\\"}}"),
                      0);
     client_close(&native);
     amqp_client_publish(c, "", "plain", "m");
