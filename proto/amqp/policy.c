@@ -1,6 +1,7 @@
 /* Translates RabbitMQ's policies; see policy.h. */
 #include "proto/amqp/policy.h"
 #include "proto/amqp/arguments.h"
+#include "proto/amqp/json.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -458,6 +459,28 @@ json_t *rabbitmq_policy_merge(const json_t *item, const json_t *operator_item)
         json_decref(policy);
     }
     return merged;
+}
+
+json_t *rabbitmq_altered_settings(const void *declaration, size_t size, const struct queue_settings *own)
+{
+    json_t *names = json_array(), *queue = amqp_declaration_to_json((struct amqp_text){declaration, size});
+    struct amqp_queue_plan plan = {0};
+    struct amqp_argument_error error;
+    struct queue_settings declared;
+    const struct queue_setting_key *key;
+    bool is_valid = amqp_plan_queue_json(&plan, queue, &error) &&
+                    queue_settings_parse(&declared, plan.settings, plan.setting_count, NULL, 0) == 0;
+    for (size_t i = 0; is_valid && (key = queue_setting_key(i)) != NULL; i++)
+        if (!queue_settings_agree(&declared, own, key->name) && policy_allows_setting(key->name, false))
+            json_array_append_new(names, json_string(key->name));
+    amqp_queue_plan_close(&plan);
+    json_decref(queue);
+    return names;
+}
+
+void rabbitmq_definition_set(json_t *definition, const char *name, const char *value)
+{
+    export_setting(&(struct export){.definition = definition}, name, value);
 }
 
 /* ---- from 1.0.0-rc.1 ---- */

@@ -46,6 +46,12 @@ json_t *rabbitmq_policy_export(const json_t *item);
 /* Returns the effective_policy_definition of a queue from the ITEMs of its policies, which may be NULL. */
 json_t *rabbitmq_policy_merge(const json_t *item, const json_t *operator_item);
 
+/* Returns the names of the settings that a policy could give, and in which a queue's own ones differ from its
+ * AMQP declaration. That must not be empty. */
+json_t *rabbitmq_altered_settings(const void *declaration, size_t size, const struct queue_settings *own);
+/* Adds a setting to an effective_policy_definition. */
+void rabbitmq_definition_set(json_t *definition, const char *name, const char *value);
+
 enum { RABBITMQ_UPGRADES_MAX = 2 };
 /* Appends the settings that 1.0.0-rc.1 stored only in `rabbitmq` to `set`, which is the policy's own list and
  * has space for them. Returns the policy's new `rabbitmq`, which the caller frees, or NULL if it is current.

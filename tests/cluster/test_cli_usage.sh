@@ -134,6 +134,18 @@ expect 0 'deleted t' typing y 'flotilla topic delete t --discard-messages'
 expect 0 'deleted q' typing n 'flotilla queue delete q --yes'
 and_not Continue
 
+# ---- changes that remove messages ----
+flotilla queue create backlog -r 1 --dead-letter drop >/dev/null
+flotilla queue send backlog a b c >/dev/null
+expect 0 'altered backlog' typing n 'flotilla queue alter backlog --max-length 3'
+and_not Continue
+expect 1 'deletes 2 messages in queue backlog' typing n 'flotilla queue alter backlog --max-length 1'
+expect 1 'deletes 3 messages in queue backlog' typing n 'flotilla policy set cap ^backlog --max-length 0'
+echo 'policies: {cap: {pattern: ^backlog, max-length: 1}}' >"$directory/cap.yaml"
+expect 1 'deletes 2 messages' typing n "flotilla apply -f $directory/cap.yaml"
+expect 0 'deletes 2 messages' typing n "flotilla apply -f $directory/cap.yaml --dry-run"
+expect 0 'deletes 3 messages' typing n 'flotilla queue alter backlog --ttl 1ms --yes'
+
 # ---- wrong addresses ----
 expect 3 'is a port for Kafka clients' timeout 60 flotilla topic list --bootstrap "127.0.0.1:1,$KAFKA_BOOTSTRAP" --timeout 1h
 expect 0 '^other' flotilla topic list --bootstrap "$KAFKA_BOOTSTRAP,$FLOTILLA_BOOTSTRAP"

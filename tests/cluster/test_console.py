@@ -1096,6 +1096,13 @@ def test_policies():
         tab.submit("Delete", {"Type cap to confirm": "cap"})
         c.tool("policy", "delete", "p", "--yes")
         assert re.search(r"ttl +1h +set\n", c.tool("queue", "describe", "orders"))
+        c.tool("queue", "send", "orders", "job")
+        tab.open("queues/orders?tab=settings")
+        tab.click("Change ttl")
+        tab.fill({"Value": "1ms"})
+        tab.click("Save", tab.dialog)
+        expect(tab.dialog).to_contain_text("dead letters of 1 message in queue orders")
+        tab.submit("Save")
 
 
 for argument in sys.argv[2:] or ["story", "nodes", "definitions", "policies", "pages", "schemas", "login", "backup", "recovery"]:

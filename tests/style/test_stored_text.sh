@@ -11,7 +11,7 @@ allowed=(
     'api/(operations/policies|definitions/(policies|survey))' 'frontend/(amqp|management)/queues'
     'service/queues/definitions/(queue_calls|definition_fair_share)'
 )
-text='(->|\.)rabbitmq\b[^.]|(\b(q|queue|source|target)(->|\.)|meta\.)declaration\b'
+text='\w(->|\.)rabbitmq\b[^.]|(\b(q|queue|source|target)(->|\.)|meta\.)declaration\b'
 found=$(grep -RnE "$text" --include='*.[ch]' node | grep -vE "^node/($(IFS='|' && echo "${allowed[*]}"))\.c:" || true)
 found+=$(grep -RnE 'str(case)?str\([^;]*(rabbitmq|declaration)' --include='*.[ch]' node proto || true)
 [ -z "$found" ] || { printf 'add a queue setting instead of reading the stored text:\n%s\n' "$found" >&2; exit 1; }

@@ -5,9 +5,11 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
 #include "client/cli/usage/deletion.h"
+#include "client/cli/usage/removals.h"
 #include "client/cli/util/operation.h"
 #include "node/api/problem.h"
 #include "proto/error.h"
+#include "proto/queue/settings.h"
 #include "proto/util/memory.h"
 
 #include <errno.h>
@@ -224,6 +226,32 @@ static int confirm_deletions(struct run *r)
     return CLI_FAILED;
 }
 
+/* Returns -1 if the plan may remove the messages that its changes of queues and policies would, or an exit
+ * status. */
+static int confirm_removals(struct run *r)
+{
+    json_t *changes = json_array(), *step, *c;
+    for (size_t i = 0; (step = json_array_get(cli_member(r->plan, "steps"), i)) != NULL; i++) {
+        const bool is_policy = has(step, "kind", "policy") || has(step, "kind", "operator-policy");
+        if (is_policy ? has(step, "action", "keep")
+                      : !has(step, "kind", "queue") || !has(step, "action", "change"))
+            continue;
+        json_t *settings = json_object();
+        for (size_t k = 0; (c = json_array_get(cli_member(step, "changes"), k)) != NULL; k++) {
+            const char *name = cli_member_text(c, "setting");
+            if (is_policy || (queue_setting_find(name) != NULL && !queue_setting_find(name)->is_fixed &&
+                              !has(c, "new", QUEUE_SETTING_HIDDEN)))
+                json_object_set(settings, name,
+                                cli_member(c, "new") != NULL ? cli_member(c, "new") : json_null());
+        }
+        json_array_append_new(changes,
+                              json_pack("{sO sO sO* sO so}", "action", cli_member(step, "action"), "kind",
+                                        cli_member(step, "kind"), "vhost", cli_member(step, "vhost"), "name",
+                                        cli_member(step, "name"), "settings", settings));
+    }
+    return removals_warn(&r->s, changes) && !r->dry_run ? removals_ask(r->command, r->yes) : -1;
+}
+
 /* Executes the rest of the plan, which `latest` describes, in calls of a few seconds. Returns 0 or a library
  * error. */
 static int execute_rest(struct run *r, const json_t *latest)
@@ -343,6 +371,8 @@ static int run_plan(struct run *r)
     if (!r->s.target.json)
         print_steps(r->plan);
     int rejection = confirm_deletions(r);
+    if (rejection < 0)
+        rejection = confirm_removals(r);
     int status = cli_end(r->command, &r->s, r->dry_run || rejection >= 0 ? 0 : execute(r));
     if (r->s.target.json)
         print_json(r);

@@ -2,6 +2,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/usage/deletion.h"
+#include "client/cli/usage/removals.h"
 #include "client/cli/usage/settings.h"
 
 #include "proto/queue/policy.h"
@@ -19,6 +20,11 @@ enum { OTHER_OPTIONS_MAX = 24 };
 static json_t *policy_arguments(const struct cli_session *s, bool is_operator)
 {
     return session_arguments(s, NULL, json_pack("{sb}", "operator", is_operator));
+}
+
+static const char *kind_of(bool is_operator)
+{
+    return is_operator ? "operator-policy" : "policy";
 }
 
 /* ---- set ---- */
@@ -96,7 +102,7 @@ static int set(const struct cli_command *self, int argc, char **argv)
 {
     static const struct cli_operation put = {"putPolicy", .print = print_result};
     struct cli_session s = CLI_SESSION;
-    bool is_operator = false;
+    bool is_operator = false, yes = false;
     int64_t priority = 0;
     const char *apply_to = NULL, *alternate = NULL;
     const struct cli_option others[] = {{"priority", 0, CLI_NUMBER, &priority, "N",
@@ -107,6 +113,7 @@ static int set(const struct cli_command *self, int argc, char **argv)
                                         OPERATOR_OPTION(is_operator),
                                         {"alternate", 0, CLI_TEXT, &alternate, "EXCHANGE",
                                          "the exchange for messages that match no binding", 0, 0},
+                                        YES_OPTION(yes),
                                         QUEUE_TARGET_OPTIONS(s.target)};
     _Static_assert(CLI_COUNT(others) <= OTHER_OPTIONS_MAX, "the options must fit");
     struct setting_options o = {0};
@@ -120,6 +127,14 @@ static int set(const struct cli_command *self, int argc, char **argv)
     char targets[POLICY_TARGETS_SIZE];
     json_t *settings = given_settings(&o, alternate);
     apply_to = apply_to != NULL ? apply_to : policy_targets_text(default_targets(settings), targets);
+    json_t *properties = json_pack("{ss so ss}", "pattern", s.rest[1], "priority",
+                                   json_sprintf("%" PRId64, priority), "apply-to", apply_to);
+    json_object_update(properties, settings);
+    status = removals_confirm(self, &s, removals_change(&s, "create", kind_of(is_operator), properties), yes);
+    if (status >= 0) {
+        json_decref(settings);
+        return status;
+    }
     json_t *body = json_pack("{so ss sI ss sb}", "settings", settings, "pattern", s.rest[1], "priority",
                              (json_int_t)priority, "apply_to", apply_to, "operator", is_operator);
     return cli_finish_operation(self, &s, &put, session_arguments(&s, "policy", body));
@@ -225,7 +240,9 @@ static int delete_policy(const struct cli_command *self, int argc, char **argv)
     const struct cli_option options[] = {OPERATOR_OPTION(is_operator), DELETION_OPTIONS(d),
                                          QUEUE_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0)
+    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0 ||
+        (status = removals_confirm(self, &s, removals_change(&s, "delete", kind_of(is_operator), NULL),
+                                   d.yes)) >= 0)
         return status;
     json_t *arguments = session_arguments(&s, "policy", json_pack("{sb}", "operator", is_operator));
     return deletion_end(self, &s, &d, cli_call(&s, "deletePolicy", arguments, NULL));

@@ -3,6 +3,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
 #include "client/cli/usage/deletion.h"
+#include "client/cli/usage/removals.h"
 #include "client/cli/usage/settings.h"
 #include "client/cli/util/position.h"
 
@@ -141,11 +142,15 @@ static int create(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-/* Takes over `settings`. */
-static int change(const struct cli_command *self, struct cli_session *s, json_t *settings, const char *text)
+/* Takes over `settings`. `yes` is NULL for a change that cannot remove messages. */
+static int change(const struct cli_command *self, struct cli_session *s, json_t *settings, const char *text,
+                  const bool *yes)
 {
     const struct cli_operation operation = {"alterQueue", .text = text};
     int status = cli_open(self, s);
+    if (status < 0 && yes != NULL)
+        status =
+            removals_confirm(self, s, removals_change(s, "change", "queue", json_incref(settings)), *yes);
     if (status < 0)
         return cli_finish_operation(self, s, &operation, settings_arguments(s, settings));
     json_decref(settings);
@@ -169,7 +174,7 @@ static bool has_fixed_option(const struct cli_command *self, int argc, char **ar
 }
 
 static int alter_settings(const struct cli_command *self, struct cli_session *s,
-                          const struct setting_options *o, const struct cli_list *reset)
+                          const struct setting_options *o, const struct cli_list *reset, bool yes)
 {
     if (count_given(o) + reset->count == 0) {
         cli_error(self, "nothing to change: give a setting, such as --rate 100, or --reset NAME");
@@ -178,7 +183,7 @@ static int alter_settings(const struct cli_command *self, struct cli_session *s,
     json_t *settings = given_settings(o);
     for (size_t i = 0; i < reset->count; i++)
         settings = with_setting(settings, reset->items[i], json_null());
-    return change(self, s, settings, "altered %s");
+    return change(self, s, settings, "altered %s", &yes);
 }
 
 static int alter_replicas(const struct cli_command *self, struct cli_placed *placed, int64_t replicas,
@@ -198,11 +203,13 @@ static int alter(const struct cli_command *self, int argc, char **argv)
     struct cli_list reset = {NULL, 0};
     struct cli_placed placed = {.session = &s, .is_queue = true, .partition = CLI_ALL_PARTITIONS};
     int64_t replicas = 0;
+    bool yes = false;
     struct cli_option others[] = {
         {"replicas", 'r', CLI_NUMBER, &replicas, "N",
          "change the number of replicas of the queue's own storage", 1, CLI_REPLICAS_MAX},
         CLI_NO_WAIT_OPTION(placed),
         {"reset", 0, CLI_LIST, &reset, "NAME", "reset a setting, or remove label.KEY; repeatable", 0, 0},
+        YES_OPTION(yes),
         QUEUE_TARGET_OPTIONS(s.target),
     };
     struct setting_options o = {0};
@@ -212,7 +219,7 @@ static int alter(const struct cli_command *self, int argc, char **argv)
     int status = parse_options(self, &s, &o, argc, argv);
     if (status < 0)
         status = replicas != 0 ? alter_replicas(self, &placed, replicas, &o, &reset)
-                               : alter_settings(self, &s, &o, &reset);
+                               : alter_settings(self, &s, &o, &reset, yes);
     cli_list_free(&reset);
     cli_list_free(&o.labels);
     return status;
@@ -227,7 +234,7 @@ static int pause_or_resume(const struct cli_command *self, int argc, char **argv
     if (status >= 0)
         return status;
     return change(self, &s, json_pack("{ss?}", "paused", pauses ? "true" : NULL),
-                  pauses ? "paused %s" : "resumed %s");
+                  pauses ? "paused %s" : "resumed %s", NULL);
 }
 
 static int purge(const struct cli_command *self, int argc, char **argv)

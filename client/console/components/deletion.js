@@ -28,11 +28,22 @@ export async function nameQueues(effect, isSelected) {
   return names.length ? ` ${effect}: ${names.join(', ')}.` : '';
 }
 
-/** The values of `fields` become parameters of the request. */
-export function askToDelete(kind, url, text, fields = []) {
+/** Returns a sentence for each queue that would lose messages by a change of a queue or a policy in the current virtual host. */
+export async function previewRemovals(change) {
+  try {
+    const body = { changes: [{ vhost: route.query.vhost || '/', ...change }] };
+    const { items, unknown_queues: further } = await request('POST', 'removal-previews', { body });
+    return [...items.map(item => item.text), ...(further ? [`It may remove an unknown number of messages in ${further} further queues.`] : [])];
+  } catch (error) {
+    return error.status === 400 ? [] : [`It is unknown whether this removes messages: ${error.message}`];
+  }
+}
+
+/** The values of `fields` become parameters of the request. `warn` is as for a form. */
+export function askToDelete(kind, url, text, fields = [], warn = undefined) {
   const { section, name } = route;
   ask({
-    title: `Delete the ${kind} ${name}?`, text, fields, action: 'Delete', danger: true,
+    title: `Delete the ${kind} ${name}?`, text, fields, warn, action: 'Delete', danger: true,
     retype: /^[!-~]{1,64}$/.test(name) ? name : 'delete',
     async submit(values) {
       await request('DELETE', fields.length ? withQuery(url, values) : url);

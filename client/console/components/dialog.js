@@ -15,6 +15,7 @@ let openForm = null, notice = '', noticeTimer;
  *   element, "textarea", or "pairs" for lines of NAME=VALUE. `options` is a list of values, or {value: label}.
  * - `danger` marks a destructive action. With `retype`, the user must also enter that name.
  * - `preview(values)` returns {columns, rows}, which the user must see before submitting.
+ * - `warn(values)` returns sentences. If there are any, the user must see them, and submit again.
  * - `check(values)` adds a button that tests the values without a change. It returns the verdict, or throws.
  * - `wide` makes room for source text.
  * - `submit(values, {signal, progress})` gets the values that are not empty, and returns the notice. If it throws, the
@@ -63,7 +64,7 @@ function control(field, texts, busy) {
 const ModalForm = component(({ form }) => {
   const texts = Object.fromEntries(form.fields.map(f => [f.name, f.value ?? choices(f)[0]?.[0] ?? '']));
   const confirmation = { text: '' }, controller = new AbortController(), { signal } = controller;
-  let dialog, preview = null, verdict = '', error = null, busy = false, progress = '';
+  let dialog, preview = null, warnings = [], verdict = '', error = null, busy = false, progress = '';
   const fields = () => form.fields.filter(field => field.when?.(texts) ?? true);
   const needsPreview = () => Boolean(form.preview) && !preview;
 
@@ -87,7 +88,7 @@ const ModalForm = component(({ form }) => {
         verdict = await form.check(values);
       } else if (needsPreview()) {
         preview = await form.preview(values);
-      } else {
+      } else if (warnings.length || !(warnings = await form.warn?.(values) ?? []).length) {
         notify(await form.submit(values, { signal, progress: text => { progress = text; redraw(); } }));
         dialog.close();
       }
@@ -98,7 +99,7 @@ const ModalForm = component(({ form }) => {
     busy = false;
   }
 
-  watch(() => Object.values(texts), () => { [preview, verdict] = [null, '']; });
+  watch(() => Object.values(texts), () => { [preview, verdict, warnings] = [null, '', []]; });
   onRemove(closed);
   return () => html`
     <dialog aria-labelledby="dialog-title" class=${form.wide && 'wide'} ref=${open} onclose=${closed}>
@@ -114,12 +115,13 @@ const ModalForm = component(({ form }) => {
         ${form.retype && html`<label class="field"><span>Type <code>${form.retype}</code> to confirm</span><input ${bind(confirmation, 'text')}></label>`}
         ${preview && dataTable({ ...preview, cells: row => row.map((cell, i) => html`<td class=${i > 0 && 'number'}>${cell}</td>`) })}
         ${verdict && html`<p class="note good" role="status">${verdict}</p>`}
+        ${warnings.length > 0 && html`<p class="note warn" role="alert">${warnings.join(' ')} Choose ${form.action} again to continue.</p>`}
         ${errorNote(error)}
         <div class="actions end">
           <span class="muted" role="status">${progress}</span>
           <button type="button" onclick=${() => dialog.close()}>${busy ? 'Close' : 'Cancel'}</button>
           ${form.check && html`<button name="check" disabled=${busy}>Check</button>`}
-          <button class="primary ${form.danger && !needsPreview() && 'danger'}" disabled=${busy || confirmation.text !== (form.retype || '')}>
+          <button class="primary ${(form.danger || warnings.length > 0) && !needsPreview() && 'danger'}" disabled=${busy || confirmation.text !== (form.retype || '')}>
             ${needsPreview() ? 'Preview' : form.action}
           </button>
         </div>

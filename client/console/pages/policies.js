@@ -1,5 +1,5 @@
 // The list of policies, and one policy.
-import { askToDelete } from '../components/deletion.js';
+import { askToDelete, previewRemovals } from '../components/deletion.js';
 import { ask } from '../components/dialog.js';
 import { dataTable, emptyState, keyFigure, pageHeader, SearchBox, VhostSelect, whenLoaded } from '../components/widgets.js';
 import { change, path } from '../core/api.js';
@@ -13,6 +13,7 @@ const KINDS = { policy: 'Policy: gives settings', operator: 'Operator policy: ca
 
 const pairsOf = settings => Object.entries(settings).map(([name, value]) => `${name}=${value}`);
 const urlOf = ({ name, operator }) => inVhost(path`policies/${name}`, { operator: operator || '' });
+const kindOf = operator => (operator ? 'operator-policy' : 'policy');
 
 /** Creates a policy, or replaces `policy`. */
 const askToSet = policy => ask({
@@ -26,6 +27,10 @@ const askToSet = policy => ask({
     { name: 'priority', label: 'Priority', type: 'number', value: String(policy?.priority ?? 0), hint: 'Of the policies that match, only the highest one applies.' },
     { name: 'settings', label: 'Settings', type: 'pairs', rows: 4, value: pairsOf(policy?.settings ?? {}).join('\n'), hint: 'One per line, such as max-length=10000 or alternate=unrouted.' },
   ],
+  warn: ({ name = policy.name, kind, pattern = '', apply_to: targets, priority = 0, settings }) => previewRemovals({
+    action: 'create', kind: kindOf(policy?.operator ?? kind === 'operator'), name,
+    settings: { ...settings, pattern, priority: String(priority), 'apply-to': targets },
+  }),
   async submit({ name = policy.name, kind, pattern = '', ...rest }) {
     const operator = policy?.operator ?? kind === 'operator';
     const { warning } = await change('PUT', urlOf({ name, operator }), { pattern, ...rest, rabbitmq: policy?.rabbitmq });
@@ -76,7 +81,8 @@ function holderTable({ queues, exchanges, conflicts }) {
 export const Policy = component(({ name }) => {
   const url = () => urlOf({ name, operator: route.query.operator === 'true' });
   const policy = resource(url, { everyMs: 5000 });
-  const remove = () => askToDelete('policy', url(), 'Its queues and exchanges get the next policy that matches, or lose its settings.');
+  const remove = () => askToDelete('policy', url(), 'Its queues and exchanges get the next policy that matches, or lose its settings.', [],
+    () => previewRemovals({ action: 'delete', kind: kindOf(route.query.operator === 'true'), name }));
   const summary = ({ operator, apply_to: targets, pattern }) => `${operator ? 'An operator policy' : 'A policy'} for ${targets}, with the pattern ${pattern}`;
   return () => html`
     ${pageHeader({ parent: 'Policies', title: name, summary: policy.data && summary(policy.data) }, policy.data && html`

@@ -3,7 +3,7 @@ import { holdsDeadLetters, lacksConsumer } from '../components/backlog.js';
 import { BindingTable } from '../components/bindings.js';
 import { ConsumerTable } from '../components/consumers.js';
 import { contractNote, queueContract, topicContract } from '../components/contract.js';
-import { askToDelete } from '../components/deletion.js';
+import { askToDelete, previewRemovals } from '../components/deletion.js';
 import { ask } from '../components/dialog.js';
 import { HistoryCharts } from '../components/history.js';
 import { askToPublish, MessageList, textField } from '../components/messages.js';
@@ -162,6 +162,7 @@ export const Queue = component(({ name }) => {
       case 'partitions': return PartitionTable({ owner: topic() ? { topic: topic() } : compact({ queue: name, vhost: route.query.vhost }) });
       case 'settings': return settingsTable({
         url: inVhost(url), settings, overridden: Object.keys(settings), manual: 'reference/queue-settings.md', sourceOf: id => sourceOf(data, id),
+        warn: changes => previewRemovals({ action: 'change', kind: 'queue', name, settings: changes }),
       });
       default: return data.stream ? html`<p class="note">The messages are in the topic <a href=${link('topics', data.topic)}>${data.topic}</a>.</p>` : MessageBrowser({ url });
     }

@@ -4,6 +4,8 @@
 #include "node/frontend/management/resources.h"
 #include "node/monitor/objects.h"
 #include "node/service/queues/definitions/default_queue_type.h"
+#include "node/service/queues/definitions/policies.h"
+#include "proto/amqp/policy.h"
 #include <math.h>
 #include <stdio.h>
 
@@ -232,6 +234,27 @@ static json_t *describe_definition(const struct queue_meta *q)
     return object;
 }
 
+/* `arguments` must stay as declared, or a client could not declare the queue with them. So what Flotilla's
+ * own interfaces have changed since appears where RabbitMQ shows its overrides. */
+static void add_alterations(json_t *definition, const struct queue_meta *q)
+{
+    struct queue_settings own;
+    struct policy_outcome outcome;
+    if (q->declaration.size == 0 || q->changed_ms == q->created_ms)
+        return;
+    (void)view_inheritance(q, &outcome);
+    (void)queue_settings_parse(&own, q->set, q->set_count, NULL, 0);
+    json_t *names = rabbitmq_altered_settings(q->declaration.data, q->declaration.size, &own);
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *name = json_string_value(json_array_get(names, i));
+        const char *value = queue_setting_value(q->set, q->set_count, name);
+        if (queue_settings_agree(&own, &outcome.settings, name))
+            rabbitmq_definition_set(definition, name,
+                                    value != NULL ? value : queue_setting_find(name)->default_value);
+    }
+    json_decref(names);
+}
+
 static json_t *describe(struct api_call *call, json_t *item)
 {
     const struct queue_meta *q = management_find_queue(call, item);
@@ -241,6 +264,7 @@ static json_t *describe(struct api_call *call, json_t *item)
         json_pack("{ss ss}", "name", management_text(item, "name"), "vhost", management_text(item, "vhost"));
     json_object_update_new(object, describe_definition(q));
     management_set_policies(object, q->policy, q->operator_policy);
+    add_alterations(json_object_get(object, "effective_policy_definition"), q);
     json_int_t node_id = is_measured(item) ? row_integer(item, "leader") : q->owner.node_id;
     if (node_id > 0) {
         json_object_set_new(object, "node", management_node_name(node_id));

@@ -197,6 +197,82 @@ static void test_ttl_of_a_new_policy_spares_the_backlog_and_an_own_one_does_not(
     expect("getQueue", "{'queue': 'q'}", "'ready':0");
 }
 
+/* ---- previews of removals ---- */
+
+/* Gives the queue 4 messages that are 10 s old, and then 6 new ones. Each has 2 bytes. */
+static void fill_queue(void)
+{
+    for (int i = 0; i < 10; i++) {
+        sim_run_for(nodes.sim, i == 4 ? 10000 * NS_PER_MS : 0);
+        expect("publishToQueue", "{'queue': 'q', 'value': 'vv'}", "'duplicate'");
+    }
+}
+
+static void preview(const struct session *session, const char *action, const char *kind, const char *name,
+                    const char *settings, const char *part)
+{
+    char text[400];
+    snprintf(text, sizeof text,
+             "{'changes': [{'action': '%s', 'kind': '%s', 'name': '%s', 'settings': {%s}}]}", action, kind,
+             name, settings);
+    assert_int_equal(call(session, "previewRemovals", text), 0);
+    assert_has(part);
+}
+
+static void test_preview_counts_what_the_change_then_removes(void **state)
+{
+    static const struct {
+        const char *settings;
+        int count;
+    } cases[] = {{"'ttl': '8s'", 4},
+                 {"'ttl': '1h'", 0},
+                 {"'max-length': '3'", 7},
+                 {"'max-length': '10'", 0},
+                 {"'max-bytes': '5'", 8},
+                 {"'ttl': '8s', 'max-length': '5'", 5},
+                 {"'max-length': '3', 'overflow': 'reject-publish'", 0},
+                 {"'max-attempts': '1'", 0}};
+    char text[200];
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        apply("queues: {q: {dead-letter: drop}}", false);
+        fill_queue();
+        snprintf(text, sizeof text, "'count':%d,'is_upper_limit':false", cases[i].count);
+        preview(&admin, "change", "queue", "q", cases[i].settings,
+                cases[i].count > 0 ? text : "'items':[],'unknown_queues':0");
+        snprintf(text, sizeof text, "{'queue': 'q', 'settings': {%s}}", cases[i].settings);
+        assert_int_equal(call(&admin, "alterQueue", text), 0);
+        sim_run_for(nodes.sim, 1500 * NS_PER_MS);
+        snprintf(text, sizeof text, "'ready':%d,", 10 - cases[i].count);
+        expect("getQueue", "{'queue': 'q'}", text);
+        assert_int_equal(call(&admin, "deleteQueue", "{'queue': 'q'}"), 0);
+    }
+}
+
+static void test_preview_follows_the_precedence_of_policies(void **state)
+{
+    (void)state;
+    apply("queues: {q: }\npolicies: {exempt: {pattern: q, priority: 1}, low: {pattern: q, max-length: 3}}",
+          false);
+    fill_queue();
+    preview(&admin, "change", "policy", "low", "'max-length': '1'", "'items':[]");
+    preview(&admin, "delete", "policy", "exempt", "",
+            "This makes dead letters of 7 messages in queue q (max-length).");
+    preview(&admin, "change", "policy", "low", "'priority': '2'", "'count':7");
+    preview(&admin, "create", "operator-policy", "cap", "'pattern': '', 'max-bytes': '2'", "'count':9");
+    preview(&admin, "create", "operator-policy", "cap", "'pattern': '', 'ttl': '1ms'", "'items':[]");
+    preview(&admin, "create", "operator-policy", "cap", "'pattern': '', 'expires': '1h'",
+            "deletes up to 10 messages");
+}
+
+static void test_preview_without_the_right_to_read_gives_an_upper_limit(void **state)
+{
+    (void)state;
+    apply("queues: {q: }\nacls: [{user: bob, queue: q, allow: [describe]}]", false);
+    fill_queue();
+    preview(&bob, "change", "queue", "q", "'ttl': '8s'", "'count':10,'is_upper_limit':true");
+}
+
 /* ---- what 1.0.0-rc.1 has stored as text ---- */
 
 #define OLD_TEXT                                                                                             \
@@ -585,6 +661,9 @@ int main(void)
         TEST(test_ttl_of_a_new_policy_spares_the_backlog_and_an_own_one_does_not),
         TEST(test_old_policy_keeps_its_meaning_until_its_settings_are_removed),
         TEST(test_old_declaration_keeps_its_meaning_until_its_settings_are_removed),
+        TEST(test_preview_counts_what_the_change_then_removes),
+        TEST(test_preview_follows_the_precedence_of_policies),
+        TEST(test_preview_without_the_right_to_read_gives_an_upper_limit),
         TEST(test_inherited_expiry_starts_when_it_is_set),
         TEST(test_only_an_administrator_of_the_vhost_sets_policies),
         TEST(test_destination_of_a_policy_does_not_let_a_user_read_a_queue),

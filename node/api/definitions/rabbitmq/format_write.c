@@ -1,4 +1,5 @@
 /* Writes a cluster's definitions in RabbitMQ's format. */
+#include "node/api/definitions/check.h"
 #include "node/api/definitions/policies.h"
 #include "node/api/definitions/rabbitmq/format.h"
 #include "node/api/definitions/rabbitmq/permissions.h"
@@ -15,7 +16,7 @@
 struct writer {
     json_t *root;
     bool names_vhosts;
-    size_t undeclared_count; /* Of the queues whose settings are omitted. */
+    size_t undeclared_count, altered_count; /* Of the queues whose settings are omitted. */
 };
 
 static void append(struct writer *w, const char *section, const struct definition *d, json_t *item)
@@ -50,6 +51,19 @@ static json_t *undeclared_queue(struct writer *w, const struct definition *d)
                      "x-queue-type", is_true(d, "stream") ? "stream" : definition_get(d, "amqp-type"));
 }
 
+static bool is_altered(const struct definition *d)
+{
+    struct queue_settings own;
+    char reason[512];
+    if (d->kind != KIND_QUEUE || d->amqp.declaration.size == 0 ||
+        !check_queue_settings(d, &own, reason, sizeof(reason)))
+        return false;
+    json_t *names = rabbitmq_altered_settings(d->amqp.declaration.data, d->amqp.declaration.size, &own);
+    bool has_names = json_array_size(names) > 0;
+    json_decref(names);
+    return has_names;
+}
+
 static void put_declared(struct writer *w, const struct definition *d)
 {
     json_t *item = json_pack("{ss}", "name", d->name);
@@ -57,6 +71,7 @@ static void put_declared(struct writer *w, const struct definition *d)
                                  : d->kind == KIND_QUEUE      ? undeclared_queue(w, d)
                                                               : undeclared_exchange(d));
     json_object_del(item, "exclusive");
+    w->altered_count += is_altered(d);
     append(w, d->kind == KIND_QUEUE ? "queues" : "exchanges", d, item);
 }
 
@@ -149,6 +164,11 @@ char *rabbitmq_write(const struct definitions *set, const char *vhost, const cha
                               json_sprintf("the settings of %zu queues are omitted, because they were "
                                            "not declared with AMQP's arguments",
                                            w.undeclared_count));
+    if (w.altered_count > 0)
+        json_array_append_new(warnings,
+                              json_sprintf("%zu queues have the arguments of their declaration, without the "
+                                           "settings that were changed later; `flotilla export` has those",
+                                           w.altered_count));
     if (json_array_size(warnings) > 0)
         json_object_set(w.root, "flotilla_warnings", warnings);
     char *text = memory_checked(json_dumps(w.root, JSON_COMPACT));

@@ -198,6 +198,8 @@ static const struct rule_row native_rows[] = {
     {CALL("putPolicy", "{'policy': 'p', 'pattern': '^none$', 'operator': true}"), {CLUSTER(ALTER)}},
     {CALL("deletePolicy", "{'policy': 'missing'}"), {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
     {CALL("getPolicy", "{'policy': 'missing'}"), {CLUSTER(MONITOR)}, .result = ERR_NOT_FOUND},
+    {CALL("previewRemovals", "{'changes': [{'action': 'change', 'kind': 'queue', 'name': '$TOPIC'}]}"),
+     {QUEUE(DESCRIBE)}},
     {CALL("listPolicies", "{}"), LOGIN_ONLY},
     {CALL("putVhost", "{'vhost': '$TOPIC'}"), {CLUSTER(ALTER)}},
     {CALL("deleteVhost", "{'vhost': '$TOPIC'}"), {CLUSTER(ALTER)}, .result = ERR_UNKNOWN_VHOST},

@@ -195,6 +195,24 @@ static void test_every_argument_changes_a_setting(void **state)
     }
 }
 
+static void test_altered_queue_differs_from_its_declaration(void **state)
+{
+    struct amqp_queue_plan plan = {0};
+    struct amqp_argument_error error;
+    struct queue_settings own;
+    json_t *queue = parse("{'arguments': {%s}}", QUORUM ", 'x-max-length': 5, 'x-delayed-retry-min': 5");
+    (void)state;
+    assert_true(amqp_plan_queue_json(&plan, queue, &error));
+    assert_int_equal(queue_settings_parse(&own, plan.settings, plan.setting_count, NULL, 0), 0);
+    own.max_length = 6;
+    json_t *names = rabbitmq_altered_settings(plan.declaration.data, plan.declaration.size, &own);
+    assert_int_equal(json_array_size(names), 1);
+    assert_string_equal(json_string_value(json_array_get(names, 0)), "max-length");
+    json_decref(names);
+    json_decref(queue);
+    amqp_queue_plan_close(&plan);
+}
+
 static void test_definitions_that_cannot_be_honoured_are_rejected(void **state)
 {
     static const char *const cases[][2] = {{"", "at least one key"},
@@ -307,6 +325,7 @@ int main(void)
         cmocka_unit_test(test_every_key_keeps_its_effect_through_every_edit),
         cmocka_unit_test(test_written_back_policy_selects_the_same_queues),
         cmocka_unit_test(test_every_argument_changes_a_setting),
+        cmocka_unit_test(test_altered_queue_differs_from_its_declaration),
         cmocka_unit_test(test_definitions_that_cannot_be_honoured_are_rejected),
         cmocka_unit_test(test_arguments_and_policies_combine_as_in_rabbitmq),
     };
