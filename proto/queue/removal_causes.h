@@ -5,7 +5,7 @@
 
 #include "proto/queue/settings.h"
 
-enum removal_cause {
+enum {
     CAUSE_TTL = 1 << 0,
     CAUSE_MAX_LENGTH = 1 << 1,
     CAUSE_MAX_BYTES = 1 << 2,
