@@ -36,6 +36,16 @@ static bool next_departure(void *data, uint64_t queue_id, int64_t offset, struct
     return leader_next_departure(leader_of(data), queue_id, offset, departure);
 }
 
+static bool find_departure(void *data, uint64_t queue_id, int64_t offset, struct departure *departure)
+{
+    return leader_find_departure(leader_of(data), queue_id, offset, departure);
+}
+
+static void mark_waiting(void *data, uint64_t queue_id, int64_t offset)
+{
+    leader_mark_waiting(leader_of(data), queue_id, offset);
+}
+
 static void finish_move(void *data, uint64_t queue_id, int64_t offset, enum move_result result)
 {
     leader_finish_move(leader_of(data), queue_id, offset, result);
@@ -80,10 +90,10 @@ static struct mover *mover_of(struct queue_engine *e)
 {
     struct queue_replica *r = &e->replica;
     if (r->mover == NULL)
-        r->mover =
-            mover_create(r->log, r->runtime,
-                         &(struct mover_engine){e, next_departure, finish_move, record_move, count_fitting,
-                                                awaits_moves, record_tied, reopen, engine_wake});
+        r->mover = mover_create(r->log, r->runtime,
+                                &(struct mover_engine){e, next_departure, find_departure, mark_waiting,
+                                                       finish_move, record_move, count_fitting, awaits_moves,
+                                                       record_tied, reopen, engine_wake});
     return r->mover;
 }
 

@@ -27,6 +27,8 @@ enum {
     X(DELAYED, "flotilla_queue_delayed_messages", "Messages that are not due yet, or wait for a retry.",     \
       s->delayed)                                                                                            \
     X(MOVING, "flotilla_queue_moving_messages", "Messages on their way to another queue.", s->moving)        \
+    X(WAITING, "flotilla_queue_waiting_dead_letters",                                                        \
+      "Moving dead letters that a target could not take yet.", s->waiting)                                   \
     X(DEAD, "flotilla_queue_dead_messages",                                                                  \
       "Messages in this queue if it is a dead-letter queue, otherwise 0.",                                   \
       holds_dead_letters ? s->ready + s->in_flight + s->delayed : 0)                                         \

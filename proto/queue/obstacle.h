@@ -8,7 +8,7 @@
 /* X(NAME, number, cause, remedy). Nodes exchange the numbers, which both tables share without gaps. */
 #define MOVE_OBSTACLE_TABLE(X)                                                                               \
     X(TARGET_FULL, 1, "the target is full",                                                                  \
-      "consume or purge its messages, or raise its max-length, max-bytes or retention limits")               \
+      "consume or purge its messages, raise its length or retention limits, or unbind or delete it")         \
     X(TARGET_OVERLOADED, 2, "the target is overloaded", "consume its messages, or publish less to it")       \
     X(TARGET_DISK_FULL, 3, "the target's disks are full", "free disk space on its nodes")                    \
     X(TARGET_OVER_QUOTA, 4, "the target's owner has reached the storage quota",                              \

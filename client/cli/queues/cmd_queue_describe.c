@@ -67,6 +67,8 @@ static void note_cell(struct cli_table *table, const json_t *q)
         cli_table_cell(table, "%s cannot move to another queue", count_of(text, q, "moving"));
     else if (cli_member(q, "transaction_stuck") != NULL)
         cli_table_cell(table, "a transaction is stuck");
+    else if (cli_member_integer(q, "waiting_dead_letters") > 0)
+        cli_table_cell(table, "%s dead, waiting for a target", count_of(text, q, "waiting_dead_letters"));
     else if (cli_member_integer(q, "moving") > 0)
         cli_table_cell(table, "%s moving to another queue", count_of(text, q, "moving"));
     else if (may_share_dead_letters(q))
@@ -216,6 +218,9 @@ static void print_counts(const json_t *q)
     display_field("Delayed", "%s", count_of(text, q, "delayed"));
     if (cli_member_integer(q, "moving") > 0)
         display_field("Moving", "%s, until their target queues accept them", count_of(text, q, "moving"));
+    if (cli_member_integer(q, "waiting_dead_letters") > 0)
+        display_field("Waiting", "%s of those, as dead letters that a target could not take yet",
+                      count_of(text, q, "waiting_dead_letters"));
     if (cli_member(q, "dead_letter_queue") != NULL)
         display_field("Dead", "%s (in %s)",
                       cli_member(q, "dead_letters") != NULL ? count_of(text, q, "dead_letters") : "unknown",

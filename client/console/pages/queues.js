@@ -204,6 +204,7 @@ export const Queue = component(({ name }) => {
       ${lacksConsumer(data, queue.rate(q => q.acknowledged)) && html`<p class="note bad">Messages are waiting, but the queue has no consumer.</p>`}
       ${contractNote(topic() ? topicContract(topic(), source.data?.settings) : queueContract(name, settingsInEffect(data)))}
       ${data.redrive && route.query.tab !== 'dead' && taskNote(url, data.redrive)}
+      ${data.waiting_dead_letters > 0 && html`<p class="note info">Dead letters that wait for a target: ${fmt.count(data.waiting_dead_letters)}.</p>`}
       ${data.move_blocked && html`<p class="note warn">Blocked: ${data.move_blocked}.</p>`}
       ${data.transaction_stuck && html`<p class="note warn">Blocked: ${data.transaction_stuck}.</p>`}
       ${data.policy_conflict && html`<p class="note warn">${data.policy_conflict}</p>`}

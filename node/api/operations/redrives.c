@@ -55,7 +55,7 @@ json_t *redrive_describe(const Flotilla__MoveTaskRecord *task, const struct queu
     if (task->state <= MOVE_TASK_CANCELING && stats != NULL)
         json_object_update_new(result,
                                json_pack("{sI sI}", "moved", (json_int_t)move_task_progress(task, stats),
-                                         "moving", (json_int_t)stats->moving));
+                                         "moving", (json_int_t)(stats->moving - stats->waiting)));
     return result;
 }
 

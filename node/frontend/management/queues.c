@@ -276,6 +276,7 @@ static json_t *describe(struct api_call *call, json_t *item)
     struct figures f = figures_of(call, q, item);
     management_copy(object, "consumers", item, "consumers");
     management_copy(object, "messages_delayed", item, "delayed");
+    management_copy(object, "messages_dlx", item, "waiting_dead_letters");
     json_object_set_new(object, "message_stats", write_figures(&f, object));
     return object;
 }

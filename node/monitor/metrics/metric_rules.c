@@ -121,6 +121,7 @@ const struct metric_rule_row metric_rule_rows[] = {
     {"queue_ready_messages", RULE_MAX},
     {"queue_state_full", RULE_MAX},
     {"queue_transaction_stuck", RULE_MAX},
+    {"queue_waiting_dead_letters", RULE_MAX},
     /* These counters are replicated, so a new leader continues with the value of the old one. */
     {"queue_acknowledged_total", RULE_MAX},
     {"queue_dead_lettered_total", RULE_MAX},

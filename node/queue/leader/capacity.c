@@ -6,6 +6,7 @@
  * the limits. A successor with less memory keeps the state, and opens no messages until enough are settled.
  */
 #include "node/env/limit_usage.h"
+#include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/queue/leader/served_queue.h"
 #include "proto/util/units.h"
@@ -83,12 +84,33 @@ bool served_queue_is_at_blocked_limit(const struct served_queue *q)
     return blocked_usage(q) >= limit_value(q->leader->log->env, LIMIT_BLOCKED_MESSAGES);
 }
 
+/* Dead letters that cannot share their ranges reach the limit early, while the consumers still have half of
+ * the pools. */
+static uint64_t waiting_usage(const struct served_queue *q)
+{
+    const struct env *env = q->leader->log->env;
+    const uint64_t waiting = q->state->open.waiting;
+    const bool lacks_memory = (waiting >= assured_messages(env) && served_queue_pool_is_half_full(q)) ||
+                              (waiting > 0 && mover_is_at_run_limit(q->leader->replica->mover));
+    return lacks_memory ? max_u64(waiting, limit_value(env, LIMIT_WAITING_DEAD_LETTERS)) : waiting;
+}
+
+bool served_queue_is_at_waiting_limit(const struct served_queue *q)
+{
+    const struct env *env = q->leader->log->env;
+    return waiting_usage(q) >= limit_value(env, LIMIT_WAITING_DEAD_LETTERS) &&
+           !env_sabotaged(env, SABOTAGE_WAITING_COPIES_UNLIMITED);
+}
+
 uint64_t served_queue_capacity(const struct served_queue *q)
 {
     struct env *env = q->leader->log->env;
-    const uint64_t open = q->state->open.messages;
-    const uint64_t capacity = min_u64(max_u64(free_ranges(q, 1), left_of(assured_messages(env), open)),
-                                      left_of(open_messages_limit(env), open));
+    /* Waiting dead letters have their own limit, and take from the consumers only the ranges that they use.
+     */
+    const uint64_t open = q->state->open.messages, waiting = q->state->open.waiting;
+    const uint64_t assured = assured_messages(env) + min_u64(waiting, assured_messages(env));
+    const uint64_t capacity = min_u64(max_u64(free_ranges(q, 1), left_of(assured, open)),
+                                      left_of(open_messages_limit(env), open - waiting));
     if (capacity > 0 && !served_queue_is_at_blocked_limit(q))
         return capacity;
     env_threshold_exceeded(env, THRESHOLD_OPEN_MESSAGES);
@@ -116,7 +138,7 @@ static void report(struct served_queue *q, enum limit_id id, uint64_t used)
 void served_queue_withdraw_usage(struct served_queue *q)
 {
     static const enum limit_id ids[] = {LIMIT_OPEN_RANGES, LIMIT_PARTITION_RANGES, LIMIT_BLOCKED_MESSAGES,
-                                        LIMIT_SKIPPED_RANGES};
+                                        LIMIT_SKIPPED_RANGES, LIMIT_WAITING_DEAD_LETTERS};
     for (size_t i = 0; q->reports_usage && i < sizeof ids / sizeof ids[0]; i++)
         report(q, ids[i], 0);
     q->reports_usage = false;
@@ -127,7 +149,7 @@ void served_queue_report_usage(struct served_queue *q)
     fair_hold_set(&q->core_ranges, queue_state_ranges(q->state));
     fair_hold_set(&q->log_ranges, q->core_ranges.amount);
     const bool is_full = served_queue_capacity(q) == 0;
-    if (!is_full &&
+    if (!is_full && q->state->open.waiting == 0 &&
         q->state->open.messages + q->state->skipped.count < assured_messages(q->leader->log->env) / 2) {
         served_queue_withdraw_usage(q);
         return;
@@ -137,6 +159,8 @@ void served_queue_report_usage(struct served_queue *q)
     report(q, LIMIT_PARTITION_RANGES, usage_of(q).log);
     report(q, LIMIT_BLOCKED_MESSAGES, blocked_usage(q));
     report(q, LIMIT_SKIPPED_RANGES, q->state->skipped.count);
+    if (q->leader->log->is_private) /* The publishers of a topic do not wait for one of its queues. */
+        report(q, LIMIT_WAITING_DEAD_LETTERS, waiting_usage(q));
     if (is_full ||
         served_queue_pool_is_half_full(q)) /* Other logs free their ranges without an event here. */
         leader_wake_in(q->leader, NS_PER_S);

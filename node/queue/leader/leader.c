@@ -756,7 +756,8 @@ int32_t leader_count_fitting(struct leader *l, const struct batch_header *header
 bool leader_awaits_moves(const struct leader *l)
 {
     const struct served_queue *q = private_queue(l);
-    return q != NULL && (q->settings.ordered_by_key || served_queue_capacity(q) == 0);
+    return q != NULL && (q->settings.ordered_by_key || served_queue_capacity(q) == 0 ||
+                         served_queue_is_at_waiting_limit(q));
 }
 
 int leader_record_tied(struct leader *l, const void *operations, size_t size, const struct slice *batch)

@@ -126,6 +126,8 @@ void leader_wake_at(struct leader *l, int64_t time_ms);
 int leader_propose_tied(struct leader *l, const struct state_entry *tied, const struct slice *batch);
 
 /* These implement struct mover_engine. */
+bool leader_find_departure(struct leader *l, uint64_t queue_id, int64_t offset, struct departure *departure);
+void leader_mark_waiting(struct leader *l, uint64_t queue_id, int64_t offset);
 bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, struct departure *departure);
 void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enum move_result result);
 int leader_reopen(struct leader *l, uint64_t queue_id, int64_t offset, const struct record *letter,

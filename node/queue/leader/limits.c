@@ -511,9 +511,19 @@ static struct message_facts *facts_of_batch(const struct batch_header *header, c
     return NULL;
 }
 
-/* Marks the records that do not fit, and returns their number or an error. */
+/* Returns the waiting dead letters that count against the length. With another `overflow`, they would only
+ * cause more dead letters. */
+static struct length waiting_length(const struct served_queue *q)
+{
+    if (q->settings.overflow != OVERFLOW_REJECT_PUBLISH ||
+        env_sabotaged(q->leader->log->env, SABOTAGE_WAITING_COPIES_UNLIMITED))
+        return (struct length){0};
+    return (struct length){(int64_t)q->state->open.waiting, (int64_t)q->state->open.waiting_bytes};
+}
+
+/* Marks the records that do not fit beside `waiting`, and returns their number or an error. */
 static int64_t find_overflow(struct served_queue *q, const struct batch_header *header,
-                             const struct slice *batch, unsigned char *verdicts)
+                             const struct slice *batch, struct length waiting, unsigned char *verdicts)
 {
     if (q->limits->counted_end < served_queue_end(q))
         return ERR_QUEUE_LOADING;
@@ -529,6 +539,8 @@ static int64_t find_overflow(struct served_queue *q, const struct batch_header *
         min_i64((int64_t)dispatch_demand(q), (int64_t)served_queue_capacity(q)) - length.messages;
     if (demand >= 0)
         length = (struct length){0};
+    if (waiting.messages > 0 && exceeds(q, (struct length){waiting.messages + 1, waiting.bytes + 1}))
+        demand = 0;
     int64_t count = 0;
     for (int32_t i = 0; i < header->record_count; i++) {
         if (verdicts[i] != FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED || facts[i].due_ms != 0)
@@ -538,9 +550,10 @@ static int64_t find_overflow(struct served_queue *q, const struct batch_header *
             continue;
         }
         add(&length, &facts[i], 1);
-        if (exceeds(q, length)) {
+        if (exceeds(q, (struct length){length.messages + waiting.messages, length.bytes + waiting.bytes})) {
+            verdicts[i] = exceeds(q, length) ? FLOTILLA__APPEND_VERDICT__VERDICT_FULL
+                                             : FLOTILLA__APPEND_VERDICT__VERDICT_WAITING_LENGTH;
             add(&length, &facts[i], -1);
-            verdicts[i] = FLOTILLA__APPEND_VERDICT__VERDICT_FULL;
             count++;
         }
     }
@@ -552,11 +565,14 @@ int32_t limits_count_fitting(struct served_queue *q, const struct batch_header *
                              const struct slice *batch, bool breaks_cycle)
 {
     q->limits->is_overfilled |= breaks_cycle;
+    if (!breaks_cycle && served_queue_is_at_waiting_limit(q))
+        return 0;
     if (!screens_length(q) || breaks_cycle)
         return header->record_count;
     size_t size = (size_t)header->record_count;
     unsigned char *verdicts = memset(memory_alloc(size), FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED, size);
-    bool is_screened = find_overflow(q, header, batch, verdicts) >= 0;
+    /* The consumers cannot remove waiting dead letters, so a retry must not wait for that. */
+    bool is_screened = find_overflow(q, header, batch, (struct length){0}, verdicts) >= 0;
     int32_t count = 0;
     while (is_screened && count < header->record_count &&
            verdicts[count] == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
@@ -595,17 +611,22 @@ static int await_transactions(struct served_queue *q, unsigned char *verdicts, s
 int limits_admit(struct served_queue *q, const struct batch_header *header, const struct slice *batch,
                  struct screening *screening)
 {
+    size_t size = (size_t)header->record_count;
+    if (served_queue_is_at_waiting_limit(q)) {
+        memset(bytes_extend(&screening->verdicts, size), FLOTILLA__APPEND_VERDICT__VERDICT_WAITING_LIMIT,
+               size);
+        return ERR_QUEUE_FULL;
+    }
     if (!screens_length(q))
         return 0;
     if (batch_codec_of(header) != BATCH_NONE)
         return ERR_INVALID_ARGUMENT;
-    size_t size = (size_t)header->record_count;
     unsigned char *each =
         memset(bytes_extend(&screening->verdicts, size), FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED, size);
     bool is_stable = served_queue_end(q) >= leader_log_end(q->leader);
     if (is_stable)
         q->limits->wait_end_ms = 0;
-    int64_t overflow = find_overflow(q, header, batch, each);
+    int64_t overflow = find_overflow(q, header, batch, waiting_length(q), each);
     if (overflow <= 0) {
         screening_clear(screening);
         return (int)overflow;

@@ -152,6 +152,7 @@ static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
     out->in_flight = stats->in_flight;
     out->delayed = stats->delayed;
     out->moving = stats->moving;
+    out->waiting = stats->waiting;
     out->is_estimate = stats->is_estimate;
     out->oldest_age_ms = stats->oldest_age_ms;
     out->consumers = stats->consumers;

@@ -150,7 +150,7 @@ static int remove_message(struct served_queue *q, const struct leader_scan *scan
                           const struct message_facts *facts, bool is_open)
 {
     bool is_redrive = scan->action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE;
-    if (is_redrive && q->state->open.messages_in[MESSAGE_MOVING] >= REDRIVE_WINDOW)
+    if (is_redrive && q->state->open.messages_in[MESSAGE_MOVING] - q->state->open.waiting >= REDRIVE_WINDOW)
         return ERR_OVERLOADED;
     if (scan->edited.size > 0 &&
         (q->state->open.detail_bytes + scan->edited.size > DETAIL_BYTES_MAX || served_queue_table_is_full(q)))

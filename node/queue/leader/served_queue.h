@@ -288,6 +288,8 @@ void served_queue_reset_position(struct served_queue *q);
 uint64_t served_queue_capacity(const struct served_queue *q);
 /* Returns true if order by key has opened as many ready messages as it may. */
 bool served_queue_is_at_blocked_limit(const struct served_queue *q);
+/* Returns true if so many dead letters wait for their targets that the queue must accept no messages. */
+bool served_queue_is_at_waiting_limit(const struct served_queue *q);
 /* Returns a number of open messages that no queue exceeds. */
 uint64_t open_messages_limit(const struct env *env);
 /* Returns the number of messages that a queue may open, however full the pools of ranges are. */

@@ -94,7 +94,10 @@ enum { MOVE_BLOCKED_MS = 10000, CHECKED_LEASES_MAX = 64 };
  * cannot move becomes the first once the others have left. */
 static enum queue_obstacle find_blocked_move(const struct served_queue *q, uint64_t *target_queue_id)
 {
-    const struct range *r = range_set_first(&q->state->open, RANGES_MOVING);
+    const struct range *r =
+        range_set_seek(&q->state->open, RANGES_MOVING, &(struct range){.is_waiting = true});
+    if (r == NULL)
+        r = range_set_first(&q->state->open, RANGES_MOVING);
     if (r == NULL || !q->leader->is_primary || q->leader->now_ms - r->time_ms < MOVE_BLOCKED_MS)
         return OBSTACLE_NONE;
     return mover_obstacle(q->leader->replica->mover, q->id, r->first, target_queue_id);
@@ -161,6 +164,7 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
         .in_flight = s->open.messages_in[MESSAGE_LEASED],
         .delayed = delayed_backlog + s->open.messages_in[MESSAGE_DELAYED],
         .moving = s->open.messages_in[MESSAGE_MOVING],
+        .waiting = s->open.waiting,
         .is_estimate = backlog.is_estimate || omits_removals || timer_count_is_partial(q),
         .oldest_age_ms = age_ms,
         .consumers = inactivity_count_consumers(q) + (uint32_t)q->line->receives_with_room,

@@ -50,12 +50,12 @@ static int compose(struct mover *m, const struct leg *leg)
                                                   .target = target});
 }
 
-static bool awaits_advisory(const struct move *move)
+static bool may_await_advisory(const struct mover *m, const struct move *move)
 {
     for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
         if (leg->is_advisory && !list_empty(&leg->node))
             return true;
-    return false;
+    return move_table_next_wait(&m->ahead, move->key, NULL) != NULL;
 }
 
 /* Abandons the target's first legs while their messages no longer exist. */
@@ -63,7 +63,7 @@ static void abort_lost(struct mover *m, struct move_target *target)
 {
     for (struct leg *leg;
          (leg = first_leg(target)) != NULL && mover_has_capacity(m) && compose(m, leg) < 0;) {
-        if (!leg->is_advisory && awaits_advisory(leg->move)) {
+        if (!leg->is_advisory && may_await_advisory(m, leg->move)) {
             leg->move->has_lost_record = true;
             move_table_confirm(&m->ahead, target, leg->sequence);
         } else {

@@ -1,6 +1,7 @@
 /* An operation is a type byte followed by varints (docs/internals/queues.md). */
 #include "node/queue/move/move_table.h"
 
+#include "node/base/assert.h"
 #include "node/queue/move/letter.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -16,8 +17,146 @@ enum move_operation {
     OP_SOURCE = 6,        /* log, sequence */
     OP_REMOVE_SOURCE = 7, /* log */
     OP_REJECT = 8,        /* log, sequence */
+    OP_WAIT = 9,          /* queue, offset, count, target queue, log */
+    OP_END_WAIT = 10,     /* queue, offset, count, target queue, log */
+    OP_DELIVERED = 11,    /* queue, offset, count, enum delivered */
+    OP_FINISHED = 12,     /* queue, offset */
 };
 enum leg_kind { LEG_COPY = 0, LEG_ADVISORY = 1, LEG_REOPENING = 2 };
+
+static void check_move(const struct state_machine *state)
+{
+    const struct move *move = container_of(state, struct move, state);
+    ASSERT(sm_is(state, MOVE_ENDED) == !list_empty(&move->node));
+    ASSERT(sm_is(state, MOVE_NEEDS_ROUTE) || sm_is(state, MOVE_ENDED) == (move->unconfirmed == 0));
+}
+
+/* Stored operations cause the transitions, so each must be possible in every state. */
+enum { ANY_MOVE_STATE = SM_BIT(MOVE_SENDING) | SM_BIT(MOVE_NEEDS_ROUTE) | SM_BIT(MOVE_ENDED) };
+static const struct sm_state move_states[] = {
+    [MOVE_SENDING] = {"sending", ANY_MOVE_STATE},
+    [MOVE_NEEDS_ROUTE] = {"needs route", ANY_MOVE_STATE},
+    [MOVE_ENDED] = {"ended", ANY_MOVE_STATE},
+};
+static const struct sm_type move_type = SM_TYPE("move", move_states, check_move);
+
+static void check_wait_list(const struct state_machine *state)
+{
+    const struct wait_list *list = container_of(state, struct wait_list, state);
+    ASSERT(list->offsets.offsets > 0);
+    ASSERT(sm_is(state, WAIT_DRAINING) ||
+           sm_is(state, WAIT_EXAMINED) == (offset_set_end(&list->offsets) <= list->cursor));
+    ASSERT(!sm_is(state, WAIT_OBSTRUCTED) || list->obstacle != OBSTACLE_NONE);
+}
+
+static const struct sm_state wait_states[] = {
+    [WAIT_DRAINING] = {"draining", SM_BIT(WAIT_FOR_ROOM) | SM_BIT(WAIT_OBSTRUCTED) | SM_BIT(WAIT_EXAMINED)},
+    [WAIT_FOR_ROOM] = {"waiting for room", SM_BIT(WAIT_DRAINING)},
+    [WAIT_OBSTRUCTED] = {"obstructed", SM_BIT(WAIT_DRAINING)},
+    [WAIT_EXAMINED] = {"examined", SM_BIT(WAIT_DRAINING)},
+};
+static const struct sm_type wait_type = SM_TYPE("wait list", wait_states, check_wait_list);
+
+/* ---- waiting messages ---- */
+
+static struct waiting_queue *find_waiting(const struct move_table *t, uint64_t queue_id)
+{
+    struct waiting_queue *queue;
+    HASH_FIND(hh, t->waiting, &queue_id, sizeof(queue_id), queue);
+    return queue;
+}
+
+struct wait_list *move_table_wait_list(const struct move_table *t, uint64_t queue_id, struct wait_key key)
+{
+    const struct waiting_queue *queue = find_waiting(t, queue_id);
+    struct wait_list *list = NULL;
+    if (queue != NULL)
+        HASH_FIND(hh, queue->lists, &key, sizeof(key), list);
+    return list;
+}
+
+struct wait_list *move_table_next_wait(const struct move_table *t, struct move_key key,
+                                       const struct wait_list *previous)
+{
+    const struct waiting_queue *queue = find_waiting(t, key.queue_id);
+    struct wait_list *list = previous != NULL ? previous->hh.next : queue != NULL ? queue->lists : NULL;
+    while (list != NULL && !offset_set_has(&list->offsets, key.offset))
+        list = list->hh.next;
+    return list;
+}
+
+bool move_table_has_delivered(const struct move_table *t, struct move_key key, enum delivered kind)
+{
+    const struct waiting_queue *queue = find_waiting(t, key.queue_id);
+    return queue != NULL && offset_set_has(&queue->delivered[kind], key.offset);
+}
+
+static struct waiting_queue *ensure_waiting(struct move_table *t, uint64_t queue_id)
+{
+    struct waiting_queue *queue = find_waiting(t, queue_id);
+    if (queue == NULL) {
+        queue = memory_zalloc(sizeof(*queue));
+        queue->queue_id = queue_id;
+        HASH_ADD(hh, t->waiting, queue_id, sizeof(queue_id), queue);
+    }
+    return queue;
+}
+
+static void add_waits(struct move_table *t, uint64_t queue_id, struct wait_key key, struct offset_run run)
+{
+    struct wait_list *list = move_table_wait_list(t, queue_id, key);
+    if (list == NULL) {
+        list = memory_zalloc(sizeof(*list));
+        list->key = key;
+        list->queue = ensure_waiting(t, queue_id);
+        sm_init(&list->state, &wait_type);
+        HASH_ADD(hh, list->queue->lists, key, sizeof(key), list);
+        list_push(&t->wait_lists, &list->node);
+        t->wait_list_count++;
+    }
+    t->waiting_runs -= list->offsets.runs;
+    offset_set_add(&list->offsets, run.first, run.end);
+    t->waiting_runs += list->offsets.runs;
+}
+
+static void remove_waits(struct move_table *t, struct wait_list *list, struct offset_run run)
+{
+    t->waiting_runs -= list->offsets.runs;
+    offset_set_remove(&list->offsets, run.first, run.end);
+    t->waiting_runs += list->offsets.runs;
+    if (list->offsets.runs > 0)
+        return;
+    offset_set_clear(&list->offsets);
+    list_remove(&list->node);
+    t->wait_list_count--;
+    HASH_DEL(list->queue->lists, list);
+    free(list);
+}
+
+static void remove_if_empty(struct move_table *t, struct waiting_queue *queue)
+{
+    if (queue == NULL || queue->lists != NULL ||
+        queue->delivered[DELIVERED_COPY].runs + queue->delivered[DELIVERED_ADVISORY].runs > 0)
+        return;
+    for (enum delivered kind = 0; kind < DELIVERED_KINDS; kind++)
+        offset_set_clear(&queue->delivered[kind]);
+    HASH_DEL(t->waiting, queue);
+    free(queue);
+}
+
+static void remove_waiting_messages(struct move_table *t, uint64_t queue_id, struct offset_run run)
+{
+    struct waiting_queue *queue = find_waiting(t, queue_id);
+    if (queue == NULL)
+        return;
+    for (struct wait_list *list = queue->lists, *next; list != NULL; list = next) {
+        next = list->hh.next;
+        remove_waits(t, list, run);
+    }
+    for (enum delivered kind = 0; kind < DELIVERED_KINDS; kind++)
+        offset_set_remove(&queue->delivered[kind], run.first, run.end);
+    remove_if_empty(t, queue);
+}
 
 /* ---- the table ---- */
 
@@ -26,6 +165,7 @@ void move_table_init(struct move_table *t)
     *t = (struct move_table){0};
     list_init(&t->busy_targets);
     list_init(&t->ended);
+    list_init(&t->wait_lists);
 }
 
 struct move *move_table_move(const struct move_table *t, struct move_key key)
@@ -60,6 +200,7 @@ static struct move *ensure_move(struct move_table *t, struct move_key key, struc
     struct move *move = move_table_move(t, key);
     if (move == NULL) {
         move = memory_zalloc(sizeof(*move));
+        sm_init(&move->state, &move_type);
         move->key = key;
         move->envelope = slice_ref(envelope);
         list_init(&move->node);
@@ -93,11 +234,15 @@ static struct move_source *ensure_source(struct move_table *t, uint64_t log_id)
     return source;
 }
 
-static void update_ended(struct move_table *t, struct move *move)
+static void update_state(struct move_table *t, struct move *move, bool needs_route)
 {
+    const enum move_state state = needs_route             ? MOVE_NEEDS_ROUTE
+                                  : move->unconfirmed > 0 ? MOVE_SENDING
+                                                          : MOVE_ENDED;
     list_remove(&move->node);
-    if (move->unconfirmed == 0 && !move->needs_route)
+    if (state == MOVE_ENDED)
         list_push(&t->ended, &move->node);
+    sm_move(&move->state, state);
 }
 
 static void add_leg(struct move_table *t, struct move *move, const struct leg_assignment *assignment)
@@ -168,8 +313,7 @@ static void remove_target(struct move_table *t, struct move_target *target)
         next = move->hh.next;
         if (!remove_legs(t, move, target))
             continue;
-        move->needs_route = true;
-        update_ended(t, move);
+        update_state(t, move, true);
         if (move->legs == NULL)
             remove_move(t, move);
     }
@@ -192,6 +336,8 @@ void move_table_clear(struct move_table *t)
         remove_target(t, t->targets);
     while (t->sources != NULL)
         remove_source(t, t->sources);
+    while (t->waiting != NULL)
+        move_table_drop_queue(t, t->waiting->queue_id);
 }
 
 void move_table_drop_queue(struct move_table *t, uint64_t queue_id)
@@ -201,6 +347,7 @@ void move_table_drop_queue(struct move_table *t, uint64_t queue_id)
         if (move->key.queue_id == queue_id)
             remove_move(t, move);
     }
+    remove_waiting_messages(t, queue_id, (struct offset_run){0, INT64_MAX});
 }
 
 void move_table_confirm(struct move_table *t, struct move_target *target, uint64_t sequence)
@@ -210,7 +357,7 @@ void move_table_confirm(struct move_table *t, struct move_target *target, uint64
         if (leg->sequence > sequence)
             break;
         unlink_leg(leg);
-        update_ended(t, leg->move);
+        update_state(t, leg->move, sm_is(&leg->move->state, MOVE_NEEDS_ROUTE));
     }
 }
 
@@ -283,6 +430,60 @@ void move_put_remove_source(struct bytes *out, uint64_t log_id)
     put_log_operation(out, OP_REMOVE_SOURCE, log_id);
 }
 
+static void put_waits(struct bytes *out, enum move_operation type, struct move_key first, int64_t count,
+                      struct wait_key wait)
+{
+    put_move_operation(out, type, first);
+    put_number(out, (uint64_t)count);
+    put_number(out, wait.target_queue_id);
+    put_log(out, wait.log_id);
+}
+
+void move_put_wait(struct bytes *out, struct move_key key, struct wait_key wait)
+{
+    put_waits(out, OP_WAIT, key, 1, wait);
+}
+
+void move_put_end_wait(struct bytes *out, struct move_key key, struct wait_key wait)
+{
+    put_waits(out, OP_END_WAIT, key, 1, wait);
+}
+
+void move_put_reroute(struct bytes *out, const struct wait_list *list, struct offset_run run)
+{
+    const struct move_key first = {list->queue->queue_id, run.first};
+    put_waits(out, OP_WAIT, first, run.end - run.first, (struct wait_key){0});
+    put_waits(out, OP_END_WAIT, first, run.end - run.first, list->key);
+}
+
+static void put_delivered(struct bytes *out, struct move_key first, int64_t count, enum delivered kind)
+{
+    put_move_operation(out, OP_DELIVERED, first);
+    put_number(out, (uint64_t)count);
+    put_number(out, kind);
+}
+
+void move_put_delivered(struct bytes *out, struct move_key key, enum delivered kind)
+{
+    put_delivered(out, key, 1, kind);
+}
+
+void move_put_finished(struct bytes *out, struct move_key key)
+{
+    put_move_operation(out, OP_FINISHED, key);
+}
+
+static void snapshot_waiting(const struct waiting_queue *queue, struct bytes *out)
+{
+    for (const struct wait_list *list = queue->lists; list != NULL; list = list->hh.next)
+        OFFSET_SET_FOR_EACH (run, &list->offsets, 0, INT64_MAX)
+            put_waits(out, OP_WAIT, (struct move_key){queue->queue_id, run.first}, run.end - run.first,
+                      list->key);
+    for (enum delivered kind = 0; kind < DELIVERED_KINDS; kind++)
+        OFFSET_SET_FOR_EACH (run, &queue->delivered[kind], 0, INT64_MAX)
+            put_delivered(out, (struct move_key){queue->queue_id, run.first}, run.end - run.first, kind);
+}
+
 /* Writes the legs oldest first, so a restored table produces the same snapshot. */
 static void snapshot_move(const struct move *move, struct bytes *out)
 {
@@ -296,7 +497,7 @@ static void snapshot_move(const struct move *move, struct bytes *out)
     bool is_repeated = previous != NULL && envelope_equals(&previous->envelope, &move->envelope);
     move_put_assign(out, move->key, is_repeated ? NULL : &move->envelope, legs, count);
     free(legs);
-    if (move->needs_route)
+    if (sm_is(&move->state, MOVE_NEEDS_ROUTE))
         put_move_operation(out, OP_NEEDS_ROUTE, move->key);
 }
 
@@ -310,6 +511,8 @@ void move_table_snapshot(const struct move_table *t, struct bytes *out)
     }
     for (const struct move *move = t->moves; move != NULL; move = move->hh.next)
         snapshot_move(move, out);
+    for (const struct waiting_queue *queue = t->waiting; queue != NULL; queue = queue->hh.next)
+        snapshot_waiting(queue, out);
 }
 
 /* ---- applying ---- */
@@ -361,8 +564,7 @@ static bool apply_assign(struct move_table *t, struct reader *r, struct slice *e
         leg.reopens = kind == LEG_REOPENING;
         add_leg(t, move, &leg);
     }
-    move->needs_route = false;
-    update_ended(t, move);
+    update_state(t, move, false);
     return move->legs != NULL;
 }
 
@@ -374,9 +576,36 @@ static void apply_move_operation(struct move_table *t, enum move_operation type,
     if (type == OP_REMOVE) {
         remove_move(t, move);
     } else {
-        move->needs_route = true;
-        update_ended(t, move);
+        update_state(t, move, true);
     }
+}
+
+static bool apply_wait_operation(struct move_table *t, enum move_operation type, struct reader *r)
+{
+    const struct move_key key = read_key(r);
+    const int64_t count = type == OP_FINISHED ? 1 : reader_varint(r);
+    const uint64_t kind = type == OP_DELIVERED ? read_number(r) : 0;
+    struct wait_key wait = {0};
+    if (type == OP_WAIT || type == OP_END_WAIT) {
+        wait.target_queue_id = read_number(r);
+        wait.log_id = read_log(r);
+    }
+    if (r->failed || key.offset < 0 || count <= 0 || count >= INT64_MAX - key.offset ||
+        kind >= DELIVERED_KINDS)
+        return false;
+    const struct offset_run run = {key.offset, key.offset + count};
+    struct wait_list *list;
+    if (type == OP_WAIT)
+        add_waits(t, key.queue_id, wait, run);
+    else if (type == OP_DELIVERED)
+        offset_set_add(&ensure_waiting(t, key.queue_id)->delivered[kind], run.first, run.end);
+    else if (type == OP_FINISHED)
+        remove_waiting_messages(t, key.queue_id, run);
+    else if ((list = move_table_wait_list(t, key.queue_id, wait)) != NULL)
+        remove_waits(t, list, run);
+    if (type == OP_END_WAIT)
+        remove_if_empty(t, find_waiting(t, key.queue_id));
+    return true;
 }
 
 static void set_source(struct move_source *source, uint64_t sequence, bool is_rejected)
@@ -415,6 +644,11 @@ static int apply_operation(struct move_table *t, struct reader *r, struct slice 
     case OP_REMOVE_SOURCE:
         apply_log_operation(t, type, r);
         return 0;
+    case OP_WAIT:
+    case OP_END_WAIT:
+    case OP_DELIVERED:
+    case OP_FINISHED:
+        return apply_wait_operation(t, type, r) ? 0 : ERR_CORRUPT;
     }
     return ERR_UNSUPPORTED_VERSION;
 }

@@ -6,15 +6,19 @@
  *      source log C, highest stored sequence 41
  *
  * A move is a departing message that has been routed, and a leg is one copy of it. The table has a target for
- * each log to which this log has sent, and a source for each log from which it has received. A snapshot is a
- * list of operations that rebuilds the table. Internal to node/queue/move. */
+ * each log to which this log has sent, and a source for each log from which it has received. A copy that
+ * cannot get a leg yet is only an offset in a wait list, and a message has a move only while it has legs. A
+ * snapshot is a list of operations that rebuilds the table. Internal to node/queue/move. */
 #ifndef QUEUE_MOVE_MOVE_TABLE_H
 #define QUEUE_MOVE_MOVE_TABLE_H
 
 #include "node/base/buf.h"
 #include "node/base/hash.h"
 #include "node/base/list.h"
+#include "node/base/state_machine.h"
+#include "node/partition/removal/offset_set.h"
 #include "node/queue/engine.h"
+#include "proto/queue/obstacle.h"
 
 enum { MOVE_LEGS_MAX = 10000 /* Limit on the legs of one operation, which must fit into a state entry. */ };
 
@@ -23,12 +27,18 @@ struct move_key {
     int64_t offset;
 };
 
+enum move_state {
+    MOVE_SENDING,
+    MOVE_NEEDS_ROUTE, /* It has lost a leg, because that target was deleted. */
+    MOVE_ENDED,       /* All its legs are confirmed. A copy that has waited can still add one. */
+};
+
 struct move {
+    struct state_machine state;
     struct move_key key;
     struct slice envelope; /* See letter.h. */
     struct leg *legs;
     unsigned unconfirmed; /* The number of legs that are in a target's list. */
-    bool needs_route;     /* True if the move has lost a leg, because its target was deleted. */
     bool has_lost_record; /* Not replicated. Only the advisory of the move is left to send. */
     bool is_rejected;     /* Not replicated. The target has no record to reopen. */
     struct list node;     /* In move_table.ended, or unlinked. */
@@ -53,7 +63,8 @@ struct target_progress {
     struct queue_log_leader sent_to; /* The recipient of the last frame. */
     uint64_t sent_sequence;          /* The last sequence number in that frame. */
     size_t in_flight_bytes;          /* The size of that frame, or 0 if no response is expected. */
-    bool is_passed_over;             /* True if routing has left out a message because of this target. */
+    uint64_t marked_sequence;        /* The dead letters of the legs up to this one are marked as waiting. */
+    uint64_t recheck_ms;             /* When to check again whether a full target is still bound. */
     int error;                       /* The response to the last frame that has had one. */
 };
 
@@ -80,7 +91,47 @@ struct move_source {
     UT_hash_handle hh;
 };
 
-/* The fields are read-only, except for those that are not replicated and the order of `busy_targets`. */
+/* What the messages of a wait list wait for. A copy has a queue, and a log unless that is missing. An
+ * advisory has only a log. A message that waits for its route has neither. */
+struct wait_key {
+    uint64_t target_queue_id, log_id;
+};
+
+/* The leader's progress with a wait list. It is not replicated. */
+enum wait_state {
+    WAIT_DRAINING,
+    WAIT_FOR_ROOM,   /* The target takes no further leg. */
+    WAIT_OBSTRUCTED, /* The message at the cursor has an obstacle that all later ones share. */
+    WAIT_EXAMINED,   /* Each message has an obstacle of its own, so new copies may pass them. */
+};
+
+struct wait_list {
+    struct wait_key key;
+    struct waiting_queue *queue;
+    struct offset_set offsets; /* Never empty. */
+    UT_hash_handle hh;
+    /* These fields are not replicated. */
+    struct list node; /* In move_table.wait_lists. */
+    struct state_machine state;
+    int64_t cursor;               /* The messages below it have obstacles of their own. */
+    uint64_t retry_ms;            /* When to drain again, at the latest. */
+    enum queue_obstacle obstacle; /* The last one that was found. */
+    uint64_t obstacle_queue_id;   /* The queue that it concerns, or 0. */
+};
+
+/* What a waiting message has delivered with moves that were removed. It must not get such legs again. */
+enum delivered { DELIVERED_COPY, DELIVERED_ADVISORY, DELIVERED_KINDS };
+
+/* A source queue with waiting messages. */
+struct waiting_queue {
+    uint64_t queue_id;
+    struct wait_list *lists;
+    struct offset_set delivered[DELIVERED_KINDS];
+    UT_hash_handle hh;
+};
+
+/* The fields are read-only, except for those that are not replicated, and the order of `busy_targets` and
+ * `wait_lists`. */
 struct move_table {
     struct move *moves;
     struct move_target *targets;
@@ -88,6 +139,10 @@ struct move_table {
     struct list busy_targets;
     struct list ended; /* Moves whose legs are all confirmed. */
     size_t leg_count;
+    struct waiting_queue *waiting;
+    struct list wait_lists;
+    size_t wait_list_count;
+    uint64_t waiting_runs; /* Of all wait lists. */
 };
 
 void move_table_init(struct move_table *t);
@@ -97,6 +152,11 @@ struct move_target *move_table_target(const struct move_table *t, uint64_t log_i
 struct move_source *move_table_source(const struct move_table *t, uint64_t log_id);
 /* Returns 0 for an unknown source. */
 uint64_t move_table_source_sequence(const struct move_table *t, uint64_t log_id);
+struct wait_list *move_table_wait_list(const struct move_table *t, uint64_t queue_id, struct wait_key key);
+/* Returns the first list after `previous`, which may be NULL, that has the message, or NULL. */
+struct wait_list *move_table_next_wait(const struct move_table *t, struct move_key key,
+                                       const struct wait_list *previous);
+bool move_table_has_delivered(const struct move_table *t, struct move_key key, enum delivered kind);
 
 /* Applies a list of operations. Returns 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int move_table_apply(struct move_table *t, const void *operations, size_t size);
@@ -114,7 +174,7 @@ struct leg_assignment {
     bool is_advisory, reopens;
 };
 
-/* Creates the move if necessary, adds the legs and clears `needs_route`. */
+/* Creates the move if necessary, adds the legs and ends MOVE_NEEDS_ROUTE. */
 void move_put_assign(struct bytes *out, struct move_key key, const struct slice *envelope,
                      const struct leg_assignment *legs, size_t count);
 /* Removes the move, if it exists. */
@@ -124,5 +184,13 @@ void move_put_remove_target(struct bytes *out, uint64_t log_id);
 /* Sets the highest sequence number that is stored or rejected from a source. */
 void move_put_source(struct bytes *out, uint64_t log_id, uint64_t sequence, bool is_rejected);
 void move_put_remove_source(struct bytes *out, uint64_t log_id);
+/* These two add the message to a wait list, and remove it. */
+void move_put_wait(struct bytes *out, struct move_key key, struct wait_key wait);
+void move_put_end_wait(struct bytes *out, struct move_key key, struct wait_key wait);
+/* Passes a run of one list to the list of messages that wait for a route. */
+void move_put_reroute(struct bytes *out, const struct wait_list *list, struct offset_run run);
+void move_put_delivered(struct bytes *out, struct move_key key, enum delivered kind);
+/* Removes a finished message from the wait lists and from `delivered`. */
+void move_put_finished(struct bytes *out, struct move_key key);
 
 #endif

@@ -1,11 +1,12 @@
 /* Explains what a move waits for, and finds the cycles of full queues.
  *
- * A moving message can keep its queue from delivering: it blocks its key, and counts as open. Full queues
- * that move messages to each other can therefore deadlock. Definitions do not show that, because routes
- * depend on the messages and on redrives, so the movers detect it by path pushing (Obermarck, "Distributed
- * Deadlock Detection Algorithm", 1982). A full target responds with the path of logs that it waits for. A log
- * that finds itself in such a path accepts the letters of its predecessor beyond its limits. It takes the
- * excess itself, because it could otherwise go on filling its target, which might never notice the cycle.
+ * A moving message can keep its queue from delivering or accepting others: it blocks its key, or counts
+ * against a limit. Full queues that move messages to each other can therefore deadlock. Definitions do not
+ * show that, because routes depend on the messages and on redrives, so the movers detect it by path pushing
+ * (Obermarck, "Distributed Deadlock Detection Algorithm", 1982). A full target responds with the path of logs
+ * that it waits for. A log that finds itself in such a path accepts the letters of its predecessor beyond its
+ * limits. It takes the excess itself, because it could otherwise go on filling its target, which might never
+ * notice the cycle.
  *
  * A log follows only one of its full targets, for as long as that stays full. That suffices, because in a
  * deadlock every path leads into a cycle. Nothing is replicated: the probes of full targets renew the paths.
@@ -84,8 +85,7 @@ bool move_waits_for_source(const struct mover *m, uint64_t source_log_id)
 
 /* ---- obstacles ---- */
 
-/* Returns 0 if the log belongs to a topic that is not a stream. */
-static uint64_t queue_of_log(const struct metadata *metadata, uint64_t log_id)
+uint64_t move_waits_queue_of_log(const struct metadata *metadata, uint64_t log_id)
 {
     if (log_id & QUEUE_LOG_TRANSIENT)
         return log_id & ~QUEUE_LOG_TRANSIENT;
@@ -97,10 +97,10 @@ static uint64_t queue_of_log(const struct metadata *metadata, uint64_t log_id)
     return stream != NULL ? stream->id : topic->queue_id;
 }
 
-enum queue_obstacle move_waits_obstacle(const struct mover *m, const struct move_target *target,
-                                        uint64_t *target_queue_id)
+static enum queue_obstacle obstacle_of_target(const struct mover *m, const struct move_target *target,
+                                              uint64_t *target_queue_id)
 {
-    *target_queue_id = queue_of_log(mover_stale_metadata(m), target->log_id);
+    *target_queue_id = move_waits_queue_of_log(mover_stale_metadata(m), target->log_id);
     if (m->runtime->leader(m->runtime->data, target->log_id).node_id == 0)
         return OBSTACLE_TARGET_UNAVAILABLE;
     switch (target->progress.error) {
@@ -118,15 +118,32 @@ enum queue_obstacle move_waits_obstacle(const struct mover *m, const struct move
     }
 }
 
+static enum queue_obstacle obstacle_of_list(const struct mover *m, const struct wait_list *list,
+                                            int64_t offset, uint64_t *target_queue_id)
+{
+    const struct move_target *target = move_table_target(&m->ahead, list->key.log_id);
+    if (list->obstacle != OBSTACLE_NONE && (!sm_is(&list->state, WAIT_FOR_ROOM) || offset < list->cursor)) {
+        *target_queue_id = list->obstacle_queue_id;
+        return list->obstacle;
+    }
+    return target != NULL && target->unconfirmed_count > 0 ? obstacle_of_target(m, target, target_queue_id)
+                                                           : OBSTACLE_NOT_ROUTED;
+}
+
 enum queue_obstacle mover_obstacle(const struct mover *m, uint64_t queue_id, int64_t offset,
                                    uint64_t *target_queue_id)
 {
-    const struct move *move = move_table_move(&m->ahead, (struct move_key){queue_id, offset});
-    if (move == NULL || move->needs_route)
-        return move_route_obstacle(m, queue_id, target_queue_id);
+    const struct move_key key = {queue_id, offset};
+    const struct move *move = move_table_move(&m->ahead, key);
+    const struct wait_list *list = move_table_next_wait(&m->ahead, key, NULL);
+    if (list == NULL && (move == NULL || sm_is(&move->state, MOVE_NEEDS_ROUTE)))
+        return OBSTACLE_NOT_ROUTED;
     enum queue_obstacle found = OBSTACLE_NONE;
-    for (const struct leg *leg = move->legs; leg != NULL && found == OBSTACLE_NONE; leg = leg->next)
+    for (const struct leg *leg = move != NULL ? move->legs : NULL; leg != NULL && found == OBSTACLE_NONE;
+         leg = leg->next)
         if (!list_empty(&leg->node))
-            found = move_waits_obstacle(m, leg->target, target_queue_id);
+            found = obstacle_of_target(m, leg->target, target_queue_id);
+    for (; list != NULL && found == OBSTACLE_NONE; list = move_table_next_wait(&m->ahead, key, list))
+        found = obstacle_of_list(m, list, offset, target_queue_id);
     return found;
 }

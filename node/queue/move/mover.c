@@ -3,9 +3,11 @@
 #include "node/base/assert.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/topic_subjects.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/queue/edit.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum {
@@ -41,6 +43,12 @@ void mover_destroy(struct mover *m)
     free(m);
 }
 
+static void report_usage(struct mover *m)
+{
+    limit_report(m->log->env, LIMIT_WAITING_RUNS, m, m->ahead.waiting_runs);
+    limit_report(m->log->env, LIMIT_MOVE_LEGS, m, m->ahead.leg_count);
+}
+
 /* ---- on every replica ---- */
 
 int mover_apply(struct mover *m, const void *operations, size_t size)
@@ -58,6 +66,7 @@ void mover_queue_dropped(struct mover *m, uint64_t queue_id)
 {
     move_table_drop_queue(&m->committed, queue_id);
     move_table_drop_queue(&m->ahead, queue_id);
+    report_usage(m);
 }
 
 void mover_snapshot(const struct mover *m, struct bytes *out)
@@ -86,10 +95,10 @@ void mover_apply_ahead(struct mover *m)
 static void clear_operations(struct mover *m)
 {
     bytes_close(&m->operations);
-    m->operations_applied = 0;
+    m->operations_applied = m->marked_bytes = 0;
 }
 
-static enum move_result result_of(const struct move *move)
+static enum move_result result_of(const struct mover *m, const struct move *move)
 {
     if (move->is_rejected)
         return MOVE_REJECTED;
@@ -98,7 +107,12 @@ static enum move_result result_of(const struct move *move)
     for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
         if (!leg->is_advisory)
             return MOVE_COMPLETED;
-    return MOVE_DISCARDED;
+    return move_table_has_delivered(&m->ahead, move->key, DELIVERED_COPY) ? MOVE_COMPLETED : MOVE_DISCARDED;
+}
+
+bool mover_is_at_run_limit(const struct mover *m)
+{
+    return m->ahead.waiting_runs >= limit_value(m->log->env, LIMIT_WAITING_RUNS);
 }
 
 void mover_start(struct mover *m, uint64_t term, struct record_cache *records)
@@ -111,7 +125,7 @@ void mover_start(struct mover *m, uint64_t term, struct record_cache *records)
     for (struct move_target *target = m->ahead.targets; target != NULL; target = target->hh.next)
         target->progress.progress_ms = mover_now_ms(m);
     for (struct move *move = m->ahead.moves; move != NULL; move = move->hh.next)
-        if (result_of(move) == MOVE_DISCARDED && env_sabotaged(m->log->env, SABOTAGE_ADVISORY_UNSTORED))
+        if (result_of(m, move) == MOVE_DISCARDED && env_sabotaged(m->log->env, SABOTAGE_ADVISORY_UNSTORED))
             move_table_confirm(&m->ahead, move->legs->target, move->legs->sequence);
     m->cleanup_ms = 0;
 }
@@ -120,9 +134,13 @@ void mover_stop(struct mover *m)
 {
     m->records = NULL;
     env_timer_stop(m->log->env, &m->timer);
-    move_route_stop(m);
+    move_sweep_stop(m);
+    move_targets_stop(m);
+    bytes_close(&m->copies);
+    bytes_close(&m->legs);
     move_reopen_stop(m);
     move_table_clear(&m->ahead);
+    report_usage(m);
     env_task_stop(m->log->env, &m->release_letter);
     letter_close(&m->letter);
     bytes_close(&m->advised.text);
@@ -131,7 +149,7 @@ void mover_stop(struct mover *m)
 
 bool mover_has_capacity(const struct mover *m)
 {
-    if (m->operations.size < MOVE_PLAN_BYTES)
+    if (m->operations.size + m->marked_bytes < MOVE_PLAN_BYTES)
         return true;
     mover_wake(m);
     return false;
@@ -139,19 +157,46 @@ bool mover_has_capacity(const struct mover *m)
 
 bool mover_find_departure(const struct mover *m, struct move_key key, struct departure *departure)
 {
-    return m->engine.next_departure(m->engine.data, key.queue_id, key.offset, departure) &&
-           departure->queue_id == key.queue_id && departure->offset == key.offset;
+    return m->engine.find_departure(m->engine.data, key.queue_id, key.offset, departure);
 }
 
 void mover_finish(struct mover *m, struct move_key key, enum move_result result)
 {
     struct departure departure;
-    if (mover_find_departure(m, key, &departure))
+    const bool exists = mover_find_departure(m, key, &departure);
+    if (exists)
         m->engine.finish(m->engine.data, key.queue_id, key.offset, result);
-    if (move_table_move(&m->ahead, key) != NULL) {
+    if (move_table_move(&m->ahead, key) != NULL)
         move_put_remove(&m->operations, key);
-        mover_apply_ahead(m);
-    }
+    if (m->ahead.waiting != NULL && (!exists || departure.is_waiting))
+        move_put_finished(&m->operations, key);
+    mover_apply_ahead(m);
+}
+
+void mover_mark_waiting(struct mover *m, const struct departure *departure)
+{
+    enum { RANGE_BYTES = 48 };
+    if (departure->is_waiting)
+        return;
+    m->marked_bytes += RANGE_BYTES + strlen(departure->error) + departure->edited_size;
+    m->engine.mark_waiting(m->engine.data, departure->queue_id, departure->offset);
+}
+
+/* Applies an operation that adds the message to a wait list, and makes sure that the list visits it. */
+static struct wait_list *apply_wait(struct mover *m, struct move_key key, struct wait_key wait)
+{
+    mover_apply_ahead(m);
+    struct wait_list *list = move_table_wait_list(&m->ahead, key.queue_id, wait);
+    if (sm_is(&list->state, WAIT_EXAMINED))
+        sm_move(&list->state, WAIT_DRAINING);
+    list->cursor = min_i64(list->cursor, key.offset);
+    return list;
+}
+
+struct wait_list *mover_add_wait(struct mover *m, struct move_key key, struct wait_key wait)
+{
+    move_put_wait(&m->operations, key, wait);
+    return apply_wait(m, key, wait);
 }
 
 static void on_release_letter(struct env_task *task)
@@ -200,29 +245,91 @@ int mover_compose(struct mover *m, struct letter_input input)
     return 0;
 }
 
+/* Removes the move of a message that still waits for other targets. */
+static void suspend(struct mover *m, const struct move *move)
+{
+    bool has[DELIVERED_KINDS] = {0};
+    for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
+        has[leg->is_advisory ? DELIVERED_ADVISORY : DELIVERED_COPY] = true;
+    has[DELIVERED_COPY] &= !move->has_lost_record;
+    for (enum delivered kind = 0; kind < DELIVERED_KINDS; kind++)
+        if (has[kind])
+            move_put_delivered(&m->operations, move->key, kind);
+    move_put_remove(&m->operations, move->key);
+    mover_apply_ahead(m);
+}
+
 static void finish_ended_moves(struct mover *m)
 {
-    for (unsigned i = 0; i < FINISHES_PER_PLAN && !list_empty(&m->ahead.ended); i++) {
+    for (unsigned i = 0; i < FINISHES_PER_PLAN && !list_empty(&m->ahead.ended) && mover_has_capacity(m);
+         i++) {
         const struct move *move = LIST_ITEM(list_first(&m->ahead.ended), struct move, node);
-        mover_finish(m, move->key, result_of(move));
+        if (move_table_next_wait(&m->ahead, move->key, NULL) != NULL)
+            suspend(m, move);
+        else
+            mover_finish(m, move->key, result_of(m, move));
     }
     if (!list_empty(&m->ahead.ended))
         mover_wake(m);
 }
 
+/* No sweep visits a waiting message, so one that is about to lose a leg must wait for a route. Returns false
+ * if the plan is too large for all of them. */
+static bool prepare_removal(struct mover *m, const struct move_target *target)
+{
+    for (const struct move *move = m->ahead.moves; move != NULL; move = move->hh.next) {
+        const struct leg *leg = move->legs;
+        while (leg != NULL && leg->target != target)
+            leg = leg->next;
+        struct departure departure;
+        if (leg == NULL || !mover_find_departure(m, move->key, &departure) || !departure.is_waiting)
+            continue;
+        const struct wait_list *list =
+            move_table_wait_list(&m->ahead, move->key.queue_id, (struct wait_key){0});
+        if (list != NULL && offset_set_has(&list->offsets, move->key.offset))
+            continue;
+        if (!mover_has_capacity(m))
+            return false;
+        mover_add_wait(m, move->key, (struct wait_key){0});
+    }
+    return true;
+}
+
 static void remove_deleted_busy_targets(struct mover *m)
 {
+    uint64_t deleted[TARGET_REMOVALS_PER_PLAN];
     unsigned count = 0;
     LIST_FOR_EACH (node, &m->ahead.busy_targets) {
-        uint64_t log_id = LIST_ITEM(node, struct move_target, node)->log_id;
-        if (count < TARGET_REMOVALS_PER_PLAN && mover_log_was_deleted(m, log_id)) {
-            move_put_remove_target(&m->operations, log_id);
-            count++;
-        }
+        const struct move_target *target = LIST_ITEM(node, struct move_target, node);
+        if (count < TARGET_REMOVALS_PER_PLAN && mover_log_was_deleted(m, target->log_id) &&
+            mover_has_capacity(m) && prepare_removal(m, target))
+            deleted[count++] = target->log_id;
     }
+    for (unsigned i = 0; i < count; i++)
+        move_put_remove_target(&m->operations, deleted[i]);
     if (count > 0) {
         mover_apply_ahead(m);
-        move_route_restart(m);
+        move_sweep_restart(m);
+    }
+}
+
+/* The copies for a deleted target join the messages that have lost their legs to it. New departures queue up
+ * behind both, so a successor gets all in order. */
+static void reroute_deleted_lists(struct mover *m)
+{
+    LIST_FOR_EACH (node, &m->ahead.wait_lists) {
+        const struct wait_list *list = LIST_ITEM(node, struct wait_list, node);
+        if (list->key.log_id == 0 || !mover_log_was_deleted(m, list->key.log_id))
+            continue;
+        const struct move_key first = {list->queue->queue_id, offset_set_from(&list->offsets, 0).first};
+        if (!mover_has_capacity(m))
+            return;
+        for (struct offset_run run = offset_set_from(&list->offsets, 0);
+             run.first < INT64_MAX && mover_has_capacity(m); run = offset_set_from(&list->offsets, run.end))
+            move_put_reroute(&m->operations, list, run);
+        apply_wait(m, first, (struct wait_key){0});
+        mover_wake(m);
+        return; /* The list may be freed. */
     }
 }
 
@@ -251,18 +358,21 @@ void mover_plan(struct mover *m)
 {
     finish_ended_moves(m);
     remove_deleted_busy_targets(m);
+    reroute_deleted_lists(m);
     if (mover_now_ms(m) >= m->cleanup_ms)
         remove_deleted_idle_logs(m);
     move_reopen_plan(m);
     move_send_plan(m);
-    move_route_plan(m);
+    move_sweep_plan(m);
     m->has_lease = false;
 
     if (m->operations.size > 0) {
         m->engine.record(m->engine.data, m->operations.data, m->operations.size);
-        clear_operations(m);
+        report_usage(m);
     }
-    if ((m->sweeps != NULL || m->ahead.moves != NULL) && !env_timer_running(&m->timer))
+    clear_operations(m);
+    if ((m->sweeps != NULL || m->ahead.moves != NULL || m->ahead.waiting != NULL) &&
+        !env_timer_running(&m->timer))
         env_timer_start(m->log->env, &m->timer, POLL_INTERVAL_MS * UINT64_C(1000000), on_timer);
 }
 

@@ -25,6 +25,7 @@ struct departure {
     int64_t offset;
     int64_t relocated_by;     /* As in struct range. */
     enum death_reason reason; /* 0 for a redrive. */
+    bool is_waiting;          /* As in struct range. */
     uint64_t target_queue_id; /* Only for a redrive. */
     int64_t time_ms;
     uint32_t deliveries, failures;
@@ -68,9 +69,14 @@ enum move_result {
  * uncommitted entries. */
 struct mover_engine {
     void *data;
-    /* Finds the first message in the state `moving` at or after (queue_id, offset), in that order. Returns
-     * false if there is none. The pointers in `departure` are valid until the next call to the engine. */
+    /* Finds the first message in the state `moving` at or after (queue_id, offset), in that order, that is
+     * not waiting. Returns false if there is none. The pointers in `departure` are valid until the next call
+     * to the engine. */
     bool (*next_departure)(void *data, uint64_t queue_id, int64_t offset, struct departure *departure);
+    /* Finds exactly this moving message, even if it is waiting. */
+    bool (*find_departure)(void *data, uint64_t queue_id, int64_t offset, struct departure *departure);
+    /* Makes a moving message a waiting one, until it is finished. */
+    void (*mark_waiting)(void *data, uint64_t queue_id, int64_t offset);
     /* Adds operations to the state entry that is being built. Those of one mover_plan commit atomically. */
     void (*finish)(void *data, uint64_t queue_id, int64_t offset, enum move_result result);
     void (*record)(void *data, const void *operations,
@@ -126,6 +132,8 @@ void mover_link_reset(struct mover *m, uint32_t node_id);
  * storing earlier ones. Sets `target_queue_id` if the reason concerns a queue. */
 enum queue_obstacle mover_obstacle(const struct mover *m, uint64_t queue_id, int64_t offset,
                                    uint64_t *target_queue_id);
+/* Returns true if no further copy can wait, because of LIMIT_WAITING_RUNS. */
+bool mover_is_at_run_limit(const struct mover *m);
 
 /* Finishes a batch in the form of a `move` frame's payload. The caller owns the reference. */
 struct slice move_batch_finish(struct batch_builder *builder);

@@ -2,7 +2,8 @@
  *
  *      mover.c          the life cycle, and the steps of a plan
  *      move_targets.c   the source chooses the targets of a departure
- *      move_route.c     it visits the departures, and assigns sequence numbers
+ *      move_route.c     it gives each copy a leg, or lets it wait
+ *      move_sweep.c     it visits the new departures and the waiting ones
  *      move_advisory.c  the target and the letter of a JetStream advisory
  *      move_send.c      the source sends the committed legs
  *      move_receive.c   the target stores them
@@ -22,8 +23,6 @@
 enum {
     /* A plan starts no further operation beyond this size. With the largest one, it stays below 256 KiB. */
     MOVE_PLAN_BYTES = 64 * 1024,
-    /* Limit on the unconfirmed legs of one target. */
-    TARGET_LEGS_MAX = 2048,
 };
 
 /* Each term begins a new range of sequence numbers. A log that has lost its end in a recovery therefore
@@ -41,6 +40,7 @@ struct mover {
     struct move_table ahead;      /* The committed table, with the recorded operations applied. */
     struct bytes operations;      /* Those of the current plan. */
     size_t operations_applied;    /* The size of the prefix that `ahead` includes. */
+    size_t marked_bytes;          /* An estimate of what the plan has added by marking messages as waiting. */
     bool has_lease;               /* The current plan has checked the routing lease. */
     struct env_timer timer;       /* Runs while a message is moving. */
     uint64_t cleanup_ms;          /* When to check again for deleted logs. */
@@ -48,13 +48,14 @@ struct mover {
     struct env_task release_letter;
     struct letter letter;
 
-    struct sweep *sweeps;   /* See move_route.c. */
+    struct sweep *sweeps;      /* See move_sweep.c. */
+    bool drains_first;         /* The wait lists and the sweeps take turns at the start of a plan. */
     struct route_result route; /* The result of the last route_message. */
     struct bytes chosen;    /* An array of struct chosen_target. */
     struct pace pace;
     uint64_t unpaid_cost; /* Of the routing so far, which the next visit waits for. */
     uint64_t next_warning_ms;
-    struct bytes legs; /* An array of struct leg_assignment. */
+    struct bytes copies, legs; /* The memory of move_route.c. */
 
     struct {
         char subject[ADVISORY_SUBJECT_SIZE]; /* The last search for a target, and its result. */
@@ -114,6 +115,10 @@ bool mover_has_capacity(const struct mover *m);
 bool mover_find_departure(const struct mover *m, struct move_key key, struct departure *departure);
 /* Removes the message's move, if it has one, and reports the result to the engine. */
 void mover_finish(struct mover *m, struct move_key key, enum move_result result);
+/* Marks the message as waiting, if it is not. That invalidates the pointers of `departure`. */
+void mover_mark_waiting(struct mover *m, const struct departure *departure);
+/* Adds a message to a wait list, which it returns. The caller marks the message. */
+struct wait_list *mover_add_wait(struct mover *m, struct move_key key, struct wait_key wait);
 enum letter_target mover_target_of(const struct mover *m, uint64_t log_id);
 /* Composes `m->letter`, with the departure's record, or its edited form, in place of `input.record`. Returns
  * the results of record_cache_get. */
@@ -161,12 +166,32 @@ void move_targets_stop(struct mover *m);
 
 /* Returns true, at a limited rate, if the caller may log a warning. */
 bool mover_may_warn(struct mover *m);
-void move_route_plan(struct mover *m);
-/* Makes routing visit every departure again, because one that it has passed can now be routed. */
-void move_route_restart(struct mover *m);
-void move_route_stop(struct mover *m);
-/* Works like mover_obstacle, for the first departure of the queue that routing has left behind. */
-enum queue_obstacle move_route_obstacle(const struct mover *m, uint64_t queue_id, uint64_t *target_queue_id);
+/* Returns true if the target's legs will not be confirmed soon, so that nothing else may wait for them. */
+bool move_route_is_stalled(const struct mover *m, const struct move_target *target);
+/* Returns true if the log may get another leg. */
+bool move_route_has_room(const struct mover *m, uint64_t log_id);
+
+enum visit {
+    VISIT_DONE,        /* Each copy has a leg or a place in a wait list, or the message is finished. */
+    VISIT_LATER,       /* Nothing has changed, and the same visit will soon succeed. */
+    VISIT_NO_ROOM,     /* The message stays in its list, because the target takes no leg. */
+    VISIT_OBSTRUCTED,  /* It stays because of the list's `obstacle`, which the later messages share. */
+    VISIT_PASSED_OVER, /* It stays because of an obstacle of its own. */
+};
+/* Routes a message of a wait list, or a new departure if `list` is NULL. That gets one of the first two
+ * results. VISIT_DONE can free the list. */
+enum visit move_route_visit(struct mover *m, const struct departure *departure,
+                            const struct queue_meta *source, struct wait_list *list);
+/* Abandons the target's first leg if its route is gone and another target has stored the message. Returns
+ * VISIT_DONE if it did, VISIT_LATER, or VISIT_NO_ROOM. */
+enum visit move_route_withdraw(struct mover *m, struct move_target *target);
+
+/* ---- move_sweep.c ---- */
+
+void move_sweep_plan(struct mover *m);
+/* Makes the sweeps visit every departure again, because one that they have passed needs a route. */
+void move_sweep_restart(struct mover *m);
+void move_sweep_stop(struct mover *m);
 
 /* ---- move_advisory.c ---- */
 
@@ -205,8 +230,7 @@ void move_waits_note_response(struct mover *m, const Flotilla__QueueMoved *moved
 /* Returns true if this log must accept the source's letters beyond its limits, because it waits for that
  * source. */
 bool move_waits_for_source(const struct mover *m, uint64_t source_log_id);
-/* Works like mover_obstacle, for the legs of one target. */
-enum queue_obstacle move_waits_obstacle(const struct mover *m, const struct move_target *target,
-                                        uint64_t *target_queue_id);
+/* Returns 0 if the log belongs to a topic that is not a stream. */
+uint64_t move_waits_queue_of_log(const struct metadata *metadata, uint64_t log_id);
 
 #endif

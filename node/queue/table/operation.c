@@ -37,8 +37,9 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     X(20, is_failure_reported, bool, 1)                                                                      \
     X(21, worker, uint64_t, UINT64_MAX)                                                                      \
     X(22, overdue_s, uint32_t, UINT32_MAX)                                                                   \
-    X(23, reopened_ms, int64_t, INT64_MAX)
-enum { RANGE_FIELD_COUNT = 24 };
+    X(23, reopened_ms, int64_t, INT64_MAX)                                                                   \
+    X(24, is_waiting, bool, 1)
+enum { RANGE_FIELD_COUNT = 25 };
 
 static bool has_range(enum operation_type type)
 {

@@ -42,6 +42,8 @@ static int compare(enum range_order order, const struct range *a, const struct r
         result = COMPARE(a->worker, b->worker);
     else if (order == RANGES_BY_HOLDER)
         result = holder_id_compare(&a->holder, &b->holder);
+    else if (order == RANGES_MOVING)
+        result = COMPARE(a->is_waiting, b->is_waiting);
     else if (order == RANGES_READY && a->level != b->level)
         result = COMPARE(a->level, b->level);
     else if (order == RANGES_READY || order == RANGES_RETURNED || order == RANGES_BY_TIME)
@@ -359,6 +361,10 @@ static void account(struct range_set *set, const struct range *r, int sign)
         set->ready_bytes += messages * r->body_size;
     if (r->state == MESSAGE_READY && r->deliveries > 0)
         set->returned += messages;
+    if (r->is_waiting && r->reason != 0) {
+        set->waiting += messages;
+        set->waiting_bytes += messages * r->body_size;
+    }
     if (r->state != MESSAGE_MOVING) {
         set->attempted += r->deliveries > 0 ? messages : 0;
         set->redelivered += r->deliveries > 1 ? messages : 0;
@@ -449,7 +455,7 @@ void range_set_copy(struct range_set *to, const struct range_set *from)
 static bool can_merge(const struct range *a, const struct range *b)
 {
     return a->state == b->state && a->affinity_hash == b->affinity_hash && a->level == b->level &&
-           a->reason == b->reason && a->is_visibility == b->is_visibility &&
+           a->reason == b->reason && a->is_visibility == b->is_visibility && a->is_waiting == b->is_waiting &&
            a->is_acknowledged == b->is_acknowledged && a->deliveries == b->deliveries &&
            a->failures == b->failures && a->body_size == b->body_size &&
            a->sequence_base == b->sequence_base && a->relocated_by == b->relocated_by && a->key_hash == 0 &&

@@ -27,6 +27,8 @@ struct range {
      * delayed: such a lease has ended without success. */
     bool is_visibility;
     bool is_acknowledged; /* Moving: a consumer has settled the message after its last attempt had ended. */
+    /* Moving: the message has had to wait for a target. A dead letter then has no key hash. */
+    bool is_waiting;
     uint32_t deliveries, failures;
     /* RULE_NUMBERS_DELIVERIES records it. Adding a message's offset, modulo 2^64, gives the queue's
      * total of deliveries after its first one. Moving: after the one that the consumer has rejected.
@@ -88,7 +90,7 @@ enum range_order {
     RANGES_BY_HOLDER,     /* Leased ones. */
     RANGES_READY,    /* Ready ones that no earlier or leased range of their key blocks, by level and time. */
     RANGES_RETURNED, /* Ready ones that only the visibility timeouts of later ranges of their key block. */
-    RANGES_MOVING,
+    RANGES_MOVING,   /* The waiting ones come last. */
     RANGE_ORDERS,
 };
 
@@ -100,6 +102,7 @@ struct range_set {
     uint64_t returned;                        /* The ready messages that have been delivered before. */
     uint64_t attempted, redelivered; /* The messages with at least one and two deliveries, unless moving. */
     uint64_t ready_bytes;            /* Sum of the recorded body sizes of the ready messages. */
+    uint64_t waiting, waiting_bytes; /* The dead letters with `is_waiting`. */
     uint64_t detail_bytes;
 };
 

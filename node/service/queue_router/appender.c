@@ -339,6 +339,15 @@ static struct append_outcome rejection_of(struct env *env, const Flotilla__Queue
             .status = ERR_LIMIT_REACHED, .text = limit_message(env, LIMIT_IDS_IN_MEMORY), .offset = -1};
     if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNCHECKED)
         return id_unchecked;
+    if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_WAITING_LIMIT)
+        return (struct append_outcome){
+            .status = ERR_QUEUE_FULL, .text = limit_message(env, LIMIT_WAITING_DEAD_LETTERS), .offset = -1};
+    if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_WAITING_LENGTH)
+        return (struct append_outcome){
+            .status = ERR_QUEUE_FULL,
+            .text = "the queue has reached max-length or max-bytes with dead letters that wait for a target; "
+                    "consume, purge, unbind or delete the target that queue describe names",
+            .offset = -1};
     enum stream_rejection rejection = result->verdicts.data[index];
     if (rejection < REJECTED_END || rejection > REJECTED_SUBJECT_LIMIT)
         return queue_full;

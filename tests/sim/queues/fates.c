@@ -29,7 +29,8 @@ static void check_key(struct queue_model *q, int64_t offset)
     uint64_t key = replay_record(q->log, offset)->facts.key_hash;
     for (int64_t earlier = q->unsettled_from; key != 0 && earlier < offset;
          earlier = replay_next(q->log, earlier))
-        if (replay_record(q->log, earlier)->facts.key_hash == key && replay_is_unsettled(q, earlier))
+        if (replay_record(q->log, earlier)->facts.key_hash == key && replay_is_unsettled(q, earlier) &&
+            !replay_copy(q, earlier)->has_freed_key)
             replay_fail(q, offset, "is leased ahead of offset %" PRId64 ", which has the same key", earlier);
     /* A redrive reopens a message behind the later ones of its key. */
     for (int64_t later = offset; key != 0 && (later = replay_next(q->log, later)) < replay_end(q->log);)
@@ -532,7 +533,13 @@ void fates_open(struct queue_model *q, int64_t offset, const struct range *range
     if (was_leased && range->state != MESSAGE_LEASED)
         end_lease(q, offset);
 
-    if (range->state == MESSAGE_MOVING)
+    if (range->is_waiting && c->fate != MESSAGE_MOVING)
+        replay_fail(q, offset, "waits for a target, but has not departed");
+    c->has_freed_key = range->is_waiting && range->reason != 0;
+
+    if (range->is_waiting)
+        count(q, "queue_moves_waiting", true);
+    else if (range->state == MESSAGE_MOVING)
         depart(q, offset, range);
     else if (range->state != MESSAGE_LEASED)
         put_back(q, offset, range);

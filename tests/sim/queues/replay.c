@@ -301,7 +301,7 @@ static void check_queue(struct queue_model *q)
     bool has_keys = q->definition->settings.ordered_by_key ||
                     q->definition->settings.key_affinity != KEY_AFFINITY_NONE || q->had_affinity ||
                     holders_model_had_affinity(&log->holders, q->definition->id);
-    if (s->open.messages >
+    if (s->open.messages - s->open.waiting >
         log->open_limit + (has_keys || q->had_selector) + ((s->flags & QUEUE_IGNORED_DELAYS) != 0))
         replay_fail(q, q->unsettled_from, "is one of %" PRIu64 " open messages", s->open.messages);
     int64_t in_flight = (int64_t)s->open.messages_in[MESSAGE_LEASED],

@@ -56,6 +56,7 @@ struct copy {
     bool is_acknowledged, is_rejected;       /* By an application. */
     struct tracked_transaction *transaction; /* It plans to acknowledge the current lease. May be NULL. */
     bool has_ended_key;                      /* A message has ended its key during the current lease. */
+    bool has_freed_key;                      /* It is a dead letter that has waited for a target. */
     bool has_settlement;                     /* A router has sent one during the current lease. */
     uint32_t deliveries_before_seek; /* The highest such number. An application may still receive them. */
     const char *client_id;           /* Of the application that has received the current lease, or NULL. */

@@ -277,6 +277,7 @@ static void set_queue_figures(json_t *item, const struct inspect_req *described)
     row_set_integer(item, "in_flight", (int64_t)s->in_flight);
     row_set_integer(item, "delayed", (int64_t)s->delayed);
     row_set_integer(item, "moving", (int64_t)s->moving);
+    row_set_integer(item, "waiting_dead_letters", (int64_t)s->waiting);
     row_set_integer(item, "oldest_age_ms", (int64_t)s->oldest_age_ms);
     row_set_integer(item, "published", (int64_t)s->published);
     row_set_integer(item, "acknowledged", (int64_t)s->acknowledged);

@@ -45,6 +45,7 @@ extern const struct field queue_removed_fields[];
         INTEGER("in_flight", OPTIONAL, "Messages that a consumer holds."),                                   \
         INTEGER("delayed", OPTIONAL, "Messages that are not due yet, or wait for a retry."),                 \
         INTEGER("moving", OPTIONAL, "Messages on the way to another queue."),                                \
+        INTEGER("waiting_dead_letters", OPTIONAL, "The part of moving that a target could not take yet."),   \
         INTEGER("oldest_age_ms", OPTIONAL, "The age of the oldest message that is ready or in flight."),     \
         INTEGER("published", OPTIONAL,                                                                       \
                 "Messages that have come in since the queue's creation. Each is in one of ready, "           \

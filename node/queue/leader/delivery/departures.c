@@ -7,36 +7,68 @@
 #include "node/queue/leader/totals.h"
 #include "proto/queue/edit.h"
 #include "proto/util/memory.h"
+#include <stdlib.h>
+
+static const struct range *find_moving(const struct queue_state *q, int64_t offset)
+{
+    const struct range *r = q != NULL ? range_set_at(&q->open, offset) : NULL;
+    return r != NULL && r->state == MESSAGE_MOVING ? r : NULL;
+}
+
+bool leader_find_departure(struct leader *l, uint64_t queue_id, int64_t offset, struct departure *departure)
+{
+    const struct queue_state *q = queue_table_find(&l->plan.ahead, queue_id);
+    const struct range *r = find_moving(q, offset);
+    if (r == NULL)
+        return false;
+    const struct served_queue *served = leader_find_queue(l, q->id);
+    const struct range *edit = r->reason == 0 && r->detail_size > 0 ? r : range_set_at(&q->edits, offset);
+    *departure = (struct departure){.queue_id = q->id,
+                                    .records = served != NULL ? served->records : NULL,
+                                    .offset = offset,
+                                    .relocated_by = r->relocated_by,
+                                    .reason = r->reason,
+                                    .is_waiting = r->is_waiting,
+                                    .target_queue_id = r->target_queue_id,
+                                    .time_ms = r->time_ms,
+                                    .deliveries = r->deliveries,
+                                    .failures = r->failures,
+                                    .sequence = r->sequence_base + (uint64_t)offset,
+                                    .error = r->reason != 0 && r->detail != NULL ? r->detail : "",
+                                    .edited = edit != NULL ? edit->detail : NULL,
+                                    .edited_size = edit != NULL ? edit->detail_size : 0};
+    return true;
+}
 
 bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, struct departure *departure)
 {
     const struct queue_state *q = queue_table_moving_from(&l->plan.ahead, queue_id);
     for (; q != NULL; q = queue_table_moving_from(&l->plan.ahead, q->id + 1)) {
         int64_t from = q->id == queue_id ? offset : 0;
-        const struct range *r = range_set_at(&q->open, from);
-        if (r == NULL || r->state != MESSAGE_MOVING)
+        const struct range *r = find_moving(q, from);
+        if (r == NULL || r->is_waiting)
             r = range_set_seek(&q->open, RANGES_MOVING, &(struct range){.first = from});
-        if (r == NULL)
-            continue;
-        const struct served_queue *served = leader_find_queue(l, q->id);
-        const struct range *edit =
-            r->reason == 0 && r->detail_size > 0 ? r : range_set_at(&q->edits, max_i64(from, r->first));
-        *departure = (struct departure){.queue_id = q->id,
-                                        .records = served != NULL ? served->records : NULL,
-                                        .offset = max_i64(from, r->first),
-                                        .relocated_by = r->relocated_by,
-                                        .reason = r->reason,
-                                        .target_queue_id = r->target_queue_id,
-                                        .time_ms = r->time_ms,
-                                        .deliveries = r->deliveries,
-                                        .failures = r->failures,
-                                        .sequence = r->sequence_base + (uint64_t)max_i64(from, r->first),
-                                        .error = r->reason != 0 && r->detail != NULL ? r->detail : "",
-                                        .edited = edit != NULL ? edit->detail : NULL,
-                                        .edited_size = edit != NULL ? edit->detail_size : 0};
-        return true;
+        if (r != NULL && !r->is_waiting)
+            return leader_find_departure(l, q->id, max_i64(from, r->first), departure);
     }
     return false;
+}
+
+void leader_mark_waiting(struct leader *l, uint64_t queue_id, int64_t offset)
+{
+    struct operation op = {OPERATION_PUT, queue_id,
+                           .range = *find_moving(queue_table_find(&l->plan.ahead, queue_id), offset)};
+    op.range.first = offset;
+    op.range.end = offset + 1;
+    op.range.is_waiting = true;
+    if (op.range.reason !=
+        0) /* A redriven message may return, so it keeps its place among those of its key. */
+        op.range.key_hash = op.range.affinity_hash = 0;
+    char *detail = op.range.detail_size > 0 ? memory_dup(op.range.detail, op.range.detail_size) : NULL;
+    op.range.detail = detail; /* The operation frees the original. */
+    plan_add(&l->plan, &op);
+    free(detail);
+    leader_wake(l);
 }
 
 /* A message that returns from a redrive continues the wait that the redrive interrupted. */
@@ -61,7 +93,7 @@ static struct output *create_announcement(struct leader *l, uint64_t queue_id, i
     struct departure departure;
     struct advisory advisory;
     char subject[ADVISORY_SUBJECT_SIZE];
-    if (q == NULL || l->log->is_private || !leader_next_departure(l, queue_id, offset, &departure) ||
+    if (q == NULL || l->log->is_private || !leader_find_departure(l, queue_id, offset, &departure) ||
         !departure_advisory(&departure, q, &advisory, subject))
         return NULL;
     struct recipient to = {.peer.node_id = runtime->leader(runtime->data, l->log->id).node_id};
@@ -85,9 +117,8 @@ static unsigned total_of(const struct leader *l, const struct range *r, int64_t 
 
 void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enum move_result result)
 {
-    const struct queue_state *q = queue_table_find(&l->plan.ahead, queue_id);
-    const struct range *r = q != NULL ? range_set_at(&q->open, offset) : NULL;
-    if (r == NULL || r->state != MESSAGE_MOVING)
+    const struct range *r = find_moving(queue_table_find(&l->plan.ahead, queue_id), offset);
+    if (r == NULL)
         return;
     struct operation op = {OPERATION_SETTLE, queue_id,
                            .settle = {offset, offset + 1, total_of(l, r, offset, result)}};

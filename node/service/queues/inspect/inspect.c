@@ -176,6 +176,7 @@ static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
     sum->in_flight += part->in_flight;
     sum->delayed += part->delayed;
     sum->moving += part->moving;
+    sum->waiting += part->waiting;
     sum->is_estimate |= part->is_estimate != 0;
     if (part->oldest_age_ms > sum->oldest_age_ms)
         sum->oldest_age_ms = part->oldest_age_ms;

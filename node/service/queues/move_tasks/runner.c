@@ -159,7 +159,7 @@ static void store_result(struct task_run *r, Flotilla__MoveTaskRecord *task)
 {
     check_last_target(r);
     /* The count is final when the moving messages have arrived, or have returned from a deleted target. */
-    if (r->inspection.stats.moving > 0 && task->state == MOVE_TASK_RUNNING &&
+    if (r->inspection.stats.moving > r->inspection.stats.waiting && task->state == MOVE_TASK_RUNNING &&
         (r->error == 0 || r->error == ERR_UNKNOWN_QUEUE)) {
         r->arrival_poll_ms = backoff_next(ARRIVAL_POLL_MS, RETRY_DELAY_MS, r->arrival_poll_ms);
         continue_in(r, r->arrival_poll_ms * NS_PER_MS);

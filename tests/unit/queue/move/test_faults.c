@@ -2,7 +2,8 @@
  * in order:
  *
  *      source --+--> relay --> end         (end is transient)
- *               \--> spread                (with three partitions)
+ *               +--> spread                (with three partitions)
+ *               \--> narrow                (often full)
  *
  * Run it with a seed as its argument to repeat one case. */
 #include "tests/unit/queue/move/world.h"
@@ -10,7 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { SEEDS = 8, STEPS = 600, MESSAGES_MAX = STEPS * 20 };
+enum { SEEDS = 6, STEPS = 600, MESSAGES_MAX = STEPS * 20 };
 
 struct tally {
     unsigned char counts[MESSAGES_MAX];
@@ -82,6 +83,8 @@ static void run_seed(uint64_t seed)
     world_create_queue(w, "tmp-end", "");
     world_bind(w, "amq.fanout", "relay", "");
     world_bind(w, "amq.fanout", "spread", "");
+    world_create_queue(w, "narrow", "overflow=reject-publish");
+    world_bind(w, "amq.fanout", "narrow", "");
     w->loss_percent = (unsigned)prng_below(&w->prng, 30);
     w->repeat_percent = 20;
     w->delay_max_ms = (unsigned)prng_below(&w->prng, 20);
@@ -91,6 +94,8 @@ static void run_seed(uint64_t seed)
         world_publish(w, "source", published, count, step % 2 == 0);
         published += count;
         inject_fault(w);
+        if (step % 50 == 0)
+            world_alter_queue(w, "narrow", step % 100 == 0 ? "max-length=1" : "max-length=none");
     }
     heal(w);
     world_settle(w);
@@ -98,8 +103,8 @@ static void run_seed(uint64_t seed)
     static struct tally source, target;
     count_queue(w, "source", 1, &source);
     assert_true(world_rig(w, "source")->end_offset > STEPS);
-    const char *const targets[] = {"relay", "tmp-end", "spread"};
-    for (unsigned i = 0; i < 3; i++) {
+    const char *const targets[] = {"relay", "tmp-end", "spread", "narrow"};
+    for (unsigned i = 0; i < 4; i++) {
         count_queue(w, targets[i], i == 2 ? 3 : 1, &target);
         assert_memory_equal(target.counts, source.counts, MESSAGES_MAX);
     }

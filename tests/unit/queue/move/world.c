@@ -312,6 +312,14 @@ void world_delete_queue(struct world *w, const char *name)
     report_definitions(w);
 }
 
+void world_unbind(struct world *w, const char *exchange, const char *queue, const char *routing_key)
+{
+    Flotilla__BindingRecord binding =
+        RECORD(BindingRecord, binding_record, .vhost = VHOST_DEFAULT, .source = (char *)exchange,
+               .destination = (char *)queue, .routing_key = (char *)routing_key);
+    change(w, CHANGE(REMOVE_BINDING, remove_binding, &binding));
+}
+
 void world_bind(struct world *w, const char *exchange, const char *queue, const char *routing_key)
 {
     world_bind_with(w, exchange, queue, routing_key, "");

@@ -56,6 +56,7 @@ void world_bind(struct world *w, const char *exchange, const char *queue, const 
 /* `arguments` has the form of settings, in the order of a stored binding: by the names' lengths. */
 void world_bind_with(struct world *w, const char *exchange, const char *queue, const char *routing_key,
                      const char *arguments);
+void world_unbind(struct world *w, const char *exchange, const char *queue, const char *routing_key);
 uint64_t world_queue_id(const struct world *w, const char *queue);
 
 /* ---- messages ---- */
