@@ -235,6 +235,9 @@ static void test_import_delays_of_each_broker_are_obeyed_or_rejected(void **stat
     ADD(APPLICATION, "{SS}", "AMQ_SCHEDULED_DELAY", "60");
     assert_int_equal(convert(), 0);
     assert_int_equal(import.delay_ms, 60);
+    ADD(ANNOTATIONS, "{si}", "x-delay", 70);
+    assert_int_equal(convert(), 0);
+    assert_header("flotilla-x-delay", "70");
     ADD(APPLICATION, "{SS}", "AMQ_SCHEDULED_DELAY", "soon");
     assert_int_equal(convert(), ERR_PROTOCOL);
     ADD(APPLICATION, "{SS}", "AMQ_SCHEDULED_CRON", "0 * * * *");

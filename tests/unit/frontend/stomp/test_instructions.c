@@ -5,6 +5,7 @@
 #include "node/rpc/rpc.h"
 #include "node/service/queue_router/router.h"
 #include "node/service/queues/definitions/definitions.h"
+#include "node/service/queues/inspect/inspect.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/protocols/stomp_client.h"
 #include <stdio.h>
@@ -261,6 +262,51 @@ static void declare(const char *name, const char *partitions)
         run_loop_for(cluster.env, 10);
 }
 
+static void on_purged(struct inspect_req *req, int status)
+{
+    assert_int_equal(status, 0);
+    req->data = req;
+}
+
+static void await_call(void **data)
+{
+    while (*data == NULL)
+        run_loop_for(cluster.env, 10);
+    *data = NULL;
+}
+
+static void test_purge_spares_x_delay_only_behind_a_delayed_exchange(void **state)
+{
+    (void)state;
+    struct definition_req req = {0};
+    struct inspect_req purge = {0};
+    struct session session;
+    session_init_internal(&session, &service()->sessions);
+    begin_case("queue");
+    declare("reminders", "1");
+    exchange_declare(&session, &req,
+                     &(struct exchange_meta){VHOST_DEFAULT, "later", EXCHANGE_FANOUT, .is_delayed = true},
+                     on_declared);
+    await_call(&req.data);
+    binding_add(&session, &req, VHOST_DEFAULT,
+                &(struct binding_meta){"later", "reminders", .routing_key = ""}, on_declared);
+    await_call(&req.data);
+    strcpy(to, "/exchange/later/k");
+    publish("x-delay:3000\n\n1");
+    strcpy(to, "/queue/reminders");
+    publish("x-delay:3000\n\n2");
+    queue_purge(&session, &purge,
+                metadata_queue(cluster_metadata(service()->cluster), VHOST_DEFAULT, "reminders")->id,
+                on_purged);
+    await_call(&purge.data);
+    assert_true(purge.count == 1 && purge.spared == 1);
+    subscribe(&a, "\n");
+    expect_bodies(&a, "");
+    run_loop_for(cluster.env, 3000);
+    assert_true(a.input.size > 1); /* The two delays do not add up. */
+    expect_bodies(&a, "1");
+}
+
 static void test_queue_of_a_topic_subscribes_when_it_is_created(void **state)
 {
     (void)state;
@@ -473,6 +519,7 @@ int main(void)
         cmocka_unit_test(test_topic_rejects_a_duplicate_id),
         cmocka_unit_test(test_duplicate_id_is_selected_and_delivered),
         cmocka_unit_test(test_duplicate_id_fails_its_entire_transaction),
+        cmocka_unit_test(test_purge_spares_x_delay_only_behind_a_delayed_exchange),
         cmocka_unit_test(test_queue_of_a_topic_subscribes_when_it_is_created),
         cmocka_unit_test(test_selector_sees_the_headers_that_a_browser_shows),
         cmocka_unit_test(test_selector_of_a_topic_sees_what_the_node_adds),
