@@ -1,5 +1,6 @@
 #include "node/queue/move/letter.h"
 
+#include "proto/queue/exchange_delay.h"
 #include "proto/queue/expiry.h"
 #include "proto/reserved_headers.h"
 #include "proto/util/memory.h"
@@ -7,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { ADDED_HEADERS_MAX = 12 };
+enum { ADDED_HEADERS_MAX = 12 + EXCHANGE_DELAY_HEADERS };
 
 /* ---- envelopes ---- */
 
@@ -253,6 +254,20 @@ static void add_bcc(struct letter *letter, const struct letter_input *input)
         letter->headers[letter->record.header_count++] = input->bcc;
 }
 
+static void add_delay(struct letter *letter, struct letter_delay delay)
+{
+    int64_t due_ms;
+    if (__builtin_add_overflow(letter->record.timestamp_ms, delay.duration_ms, &due_ms))
+        due_ms = INT64_MAX;
+    if (delay.is_of_exchange) {
+        letter->record.header_count =
+            exchange_delay_mark(letter->headers, letter->record.header_count, due_ms, letter->due);
+    } else {
+        snprintf(letter->due, sizeof(letter->due), "%" PRId64, due_ms);
+        add_text(letter, HEADER_DUE, letter->due);
+    }
+}
+
 static void remove_subject(struct letter *letter)
 {
     size_t count = 0;
@@ -286,6 +301,8 @@ void letter_compose(struct letter *letter, const struct letter_input *input)
             letter->headers[letter->record.header_count++] = record->headers[i];
     if (input->departure->reason != 0)
         add_dead_letter_headers(letter, input);
+    if (input->delay.duration_ms > 0)
+        add_delay(letter, input->delay);
     add_bcc(letter, input);
     if (input->target == LETTER_TO_GUARDED_SUBJECTS)
         remove_subject(letter);

@@ -27,6 +27,12 @@ enum letter_target {
     LETTER_TO_UNKNOWN, /* This node's metadata lacks the target, so the letter cannot be composed. */
 };
 
+/* The delay that routing has given one copy. It counts from the departure. */
+struct letter_delay {
+    int64_t duration_ms; /* 0 if there is none. */
+    bool is_of_exchange; /* Otherwise it is the target queue's setting. */
+};
+
 struct letter_input {
     const struct record *record;
     const struct departure *departure;
@@ -36,6 +42,7 @@ struct letter_input {
     enum letter_target target;
     bool is_from_topic; /* The record stays in this partition of a topic. */
     uint32_t partition;
+    struct letter_delay delay;
 };
 
 /* Start with a zeroed struct, and reuse it. The public fields point into the input and into the struct. */
@@ -50,7 +57,7 @@ struct letter {
     size_t capacity;               /* Of `headers` and `routing_keys`. */
     struct bytes keys, newest_death;
     unsigned chain_length; /* The value of HEADER_DEAD_CHAIN. */
-    char deliveries[24], chain[48], position[MESSAGE_POSITION_SIZE];
+    char deliveries[24], due[24], chain[48], position[MESSAGE_POSITION_SIZE];
 };
 
 void letter_compose(struct letter *letter, const struct letter_input *input);

@@ -317,7 +317,8 @@ static void assign(struct mover *m, const struct routed *r)
     for (const struct copy *c = copies_of(m), *end = c + copy_count(m); c != end; c++)
         if (c->fate == COPY_SENT)
             bytes_append(&m->legs,
-                         &(struct leg_assignment){c->target.log_id, 0, c->target.queue_id == 0, c->reopens},
+                         &(struct leg_assignment){c->target.log_id, 0, c->target.queue_id == 0, c->reopens,
+                                                  c->target.delay},
                          sizeof(struct leg_assignment));
     struct leg_assignment *legs = (struct leg_assignment *)(void *)m->legs.data;
     const size_t count = m->legs.size / sizeof(*legs);

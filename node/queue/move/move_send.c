@@ -47,7 +47,8 @@ static int compose(struct mover *m, const struct leg *leg)
     return mover_compose(m, (struct letter_input){.departure = &departure,
                                                   .queue = source->name,
                                                   .envelope = &move->envelope,
-                                                  .target = target});
+                                                  .target = target,
+                                                  .delay = leg->delay});
 }
 
 static bool may_await_advisory(const struct mover *m, const struct move *move)

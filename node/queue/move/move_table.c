@@ -22,7 +22,13 @@ enum move_operation {
     OP_DELIVERED = 11,    /* queue, offset, count, enum delivered */
     OP_FINISHED = 12,     /* queue, offset */
 };
-enum leg_kind { LEG_COPY = 0, LEG_ADVISORY = 1, LEG_REOPENING = 2 };
+enum leg_kind {
+    LEG_COPY = 0,
+    LEG_ADVISORY = 1,
+    LEG_REOPENING = 2,
+    LEG_DELAYED_BY_QUEUE = 3, /* The delay follows these two. */
+    LEG_DELAYED_BY_EXCHANGE = 4,
+};
 
 static void check_move(const struct state_machine *state)
 {
@@ -254,6 +260,7 @@ static void add_leg(struct move_table *t, struct move *move, const struct leg_as
                         .sequence = assignment->sequence,
                         .is_advisory = assignment->is_advisory,
                         .reopens = assignment->reopens,
+                        .delay = assignment->delay,
                         .next = move->legs};
     move->legs = leg;
     move->unconfirmed++;
@@ -405,7 +412,12 @@ void move_put_assign(struct bytes *out, struct move_key key, const struct slice 
     for (size_t i = 0; i < count; i++) {
         put_log(out, legs[i].log_id);
         put_number(out, legs[i].sequence);
-        put_number(out, legs[i].is_advisory ? LEG_ADVISORY : legs[i].reopens ? LEG_REOPENING : LEG_COPY);
+        if (legs[i].delay.duration_ms == 0) {
+            put_number(out, legs[i].is_advisory ? LEG_ADVISORY : legs[i].reopens ? LEG_REOPENING : LEG_COPY);
+        } else {
+            put_number(out, legs[i].delay.is_of_exchange ? LEG_DELAYED_BY_EXCHANGE : LEG_DELAYED_BY_QUEUE);
+            put_number(out, (uint64_t)legs[i].delay.duration_ms);
+        }
     }
 }
 
@@ -492,7 +504,8 @@ static void snapshot_move(const struct move *move, struct bytes *out)
         count++;
     struct leg_assignment *legs = memory_alloc(count * sizeof(*legs)), *at = legs + count;
     for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
-        *--at = (struct leg_assignment){leg->target->log_id, leg->sequence, leg->is_advisory, leg->reopens};
+        *--at = (struct leg_assignment){leg->target->log_id, leg->sequence, leg->is_advisory, leg->reopens,
+                                        leg->delay};
     const struct move *previous = move->hh.prev;
     bool is_repeated = previous != NULL && envelope_equals(&previous->envelope, &move->envelope);
     move_put_assign(out, move->key, is_repeated ? NULL : &move->envelope, legs, count);
@@ -562,6 +575,9 @@ static bool apply_assign(struct move_table *t, struct reader *r, struct slice *e
         const uint64_t kind = read_number(r);
         leg.is_advisory = kind == LEG_ADVISORY;
         leg.reopens = kind == LEG_REOPENING;
+        leg.delay.is_of_exchange = kind == LEG_DELAYED_BY_EXCHANGE;
+        leg.delay.duration_ms =
+            leg.delay.is_of_exchange || kind == LEG_DELAYED_BY_QUEUE ? reader_varint(r) : 0;
         add_leg(t, move, &leg);
     }
     update_state(t, move, false);

@@ -18,6 +18,7 @@
 #include "node/base/state_machine.h"
 #include "node/partition/removal/offset_set.h"
 #include "node/queue/engine.h"
+#include "node/queue/move/letter.h"
 #include "proto/queue/obstacle.h"
 
 enum { MOVE_LEGS_MAX = 10000 /* Limit on the legs of one operation, which must fit into a state entry. */ };
@@ -52,6 +53,7 @@ struct leg {
     uint64_t sequence;
     bool is_advisory; /* The target gets the message's advisory instead of a copy. */
     bool reopens;     /* The target reopens the record that the letter names. */
+    struct letter_delay delay;
     struct list node; /* In target->unconfirmed, or unlinked. */
 };
 
@@ -172,6 +174,7 @@ struct leg_assignment {
     uint64_t log_id;
     uint64_t sequence;
     bool is_advisory, reopens;
+    struct letter_delay delay; /* Only for a copy. */
 };
 
 /* Creates the move if necessary, adds the legs and ends MOVE_NEEDS_ROUTE. */

@@ -137,7 +137,8 @@ static void add_target(struct choosing *c, const struct route_target *routed, en
     const bool is_dead = r->departure->reason != 0, is_own = have_same_owner(mover_metadata(m), r->source, q);
     if (is_dead && is_off_route(c, q))
         return;
-    struct chosen_target t = {q->id, routed->log_id, TARGET_WAITS, obstacle};
+    struct chosen_target t = {
+        q->id, routed->log_id, TARGET_WAITS, obstacle, {routed->delay_ms, routed->is_exchange_delay}};
     if (is_dead && is_withheld(m, r->source, q)) {
         t.obstacle = OBSTACLE_SOURCE_DENIES;
     } else if (routed->verdict == ROUTE_REJECT) {

@@ -141,6 +141,7 @@ struct chosen_target {
     uint64_t log_id;   /* Whatever the verdict, it is 0 only while the log does not exist. */
     enum target_verdict verdict;
     enum queue_obstacle obstacle; /* Unless it accepts. */
+    struct letter_delay delay;
 };
 
 struct target_choice {

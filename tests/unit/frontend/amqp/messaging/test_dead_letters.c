@@ -60,6 +60,49 @@ static void test_retry_loop_counts_deaths_also_after_republishing(void **state)
     }
 }
 
+static void declare_delayed(const char *name, const char *queue)
+{
+    amqp_client_call(c, METHOD(EXCHANGE_DECLARE, .exchange = amqp_text_of(name),
+                               .type = TEXT("x-delayed-message"),
+                               .arguments = amqp_client_table(c, "x-delayed-type=fanout")));
+    amqp_client_bind(c, queue, name, "");
+}
+
+/* RabbitMQ's plugin negates the header for the same effect. */
+static void test_delayed_exchange_delays_a_dead_letter_once_and_purge_spares_it(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "work", "x-dead-letter-exchange=later");
+    declare_delayed("later", "work");
+    amqp_client_consume(c, "work", "t");
+    publish_with("", "work",
+                 &(struct amqp_content){.properties[AMQP_HEADERS] = amqp_client_table(c, "x-delay=5000")},
+                 "m");
+    amqp_client_send(c, METHOD(BASIC_REJECT, .delivery_tag = amqp_client_delivery(c, "m")));
+    amqp_client_expect_nothing(c, 2000);
+    amqp_client_call(c, METHOD(QUEUE_PURGE, .queue = TEXT("work")));
+    amqp_client_expect_nothing(c, 2500);
+    amqp_client_send(c, METHOD(BASIC_REJECT, .delivery_tag = amqp_client_delivery(c, "m")));
+    run_loop_for(node.cluster.env, 1000);
+    assert_true(amqp_client_has_frame(c));
+}
+
+static void test_message_in_a_delayed_exchange_has_no_age_and_takes_no_space(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "small", "x-message-ttl=2000 x-max-length=1");
+    declare_delayed("later", "small");
+    publish_with("later", "",
+                 &(struct amqp_content){.properties[AMQP_HEADERS] = amqp_client_table(c, "x-delay=5000")},
+                 "held");
+    amqp_client_publish(c, "", "small", "expires");
+    run_loop_for(node.cluster.env, 4000);
+    assert_int_equal(amqp_client_count(c, "small"), 0);
+    run_loop_for(node.cluster.env, 2000);
+    amqp_client_consume(c, "small", "t");
+    amqp_client_delivery(c, "held");
+}
+
 static void test_message_published_again_with_its_history_is_no_cycle(void **state)
 {
     (void)state;
@@ -254,6 +297,8 @@ int main(void)
         TEST(test_ttl_of_zero_delivers_immediately_or_expires),
         TEST(test_expiry_is_precise_and_dead_letter_has_history),
         TEST(test_retry_loop_counts_deaths_also_after_republishing),
+        TEST(test_delayed_exchange_delays_a_dead_letter_once_and_purge_spares_it),
+        TEST(test_message_in_a_delayed_exchange_has_no_age_and_takes_no_space),
         TEST(test_message_published_again_with_its_history_is_no_cycle),
         TEST(test_dead_letter_cycle_without_rejection_ends),
         TEST(test_dead_letter_without_a_route_is_reported_as_such),
