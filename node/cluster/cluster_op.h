@@ -34,6 +34,7 @@ struct cluster_op {
     const char *owner; /* For create: see struct topic_meta. It is copied too. */
     /* For creating a topic, and for altering a topic, a queue or an exchange. It is copied too. */
     struct management management;
+    uint64_t chosen; /* For altering a queue: see proto/queue/dependencies.h. */
     /* For topics, queues, exchanges, bindings and policies: the client that sets them up, or NULL. It is
      * copied too. */
     Flotilla__Author *author;

@@ -1,14 +1,15 @@
 /* Encodes the changes of queue_changes.h, and deletes the transient queues of ended processes.
  * queue_batches.c sends them. */
+#include "node/cluster/queue_changes.h"
 #include "node/base/assert.h"
 #include "node/cluster/clock/served_time.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/removals.h"
-#include "node/cluster/queue_changes.h"
 #include "node/security/user_tag.h"
 #include "proto/error.h"
+#include "proto/queue/dependencies.h"
 #include "proto/queue/policy.h"
 #include <stdlib.h>
 
@@ -33,6 +34,12 @@ static Flotilla__QueueSettingRecord **encode_settings(const struct queue_setting
     return list;
 }
 
+static void mark_chosen(Flotilla__QueueSettingRecord **list, size_t count, uint64_t chosen)
+{
+    for (size_t i = 0; chosen != 0 && i < count; i++)
+        list[i]->is_chosen = (chosen & queue_setting_bit(list[i]->name)) != 0;
+}
+
 static Flotilla__BindingRecord encode_new_binding(const struct cluster_op *op, const char *vhost,
                                                   const struct binding_meta *binding);
 
@@ -44,6 +51,8 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
     record.name = (char *)spec->name;
     record.settings = encode_settings(spec->settings, spec->setting_count);
     record.n_settings = spec->setting_count;
+    mark_chosen(record.settings, record.n_settings, spec->chosen);
+    record.has_default_deadline = true;
     record.management = management_encode(&spec->management);
     if (spec->user != NULL)
         record.user = (char *)spec->user;
@@ -101,6 +110,7 @@ void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queu
     alter.time_ms = cluster_time_ms(c);
     alter.settings = encode_settings(changes, count);
     alter.n_settings = count;
+    mark_chosen(alter.settings, count, op->chosen);
     alter.management = management_encode(&op->management);
     cluster_submit(c, op, METADATA_COMMAND(ALTER_QUEUE, .alter_queue = &alter), cb);
     free(alter.management);
@@ -377,6 +387,7 @@ void cluster_put_policy(struct cluster *c, struct cluster_op *op, const struct p
         record.settings = encode_settings(policy->settings, policy->setting_count);
         record.n_settings = policy->setting_count;
         record.rabbitmq = (char *)policy->rabbitmq;
+        record.implies = policy->implies;
     }
     cluster_submit(c, op, METADATA_COMMAND(PUT_POLICY, .put_policy = &record), cb);
     free(record.settings);

@@ -26,6 +26,7 @@ struct queue_spec {
     struct management management;
     uint32_t unsubscribed_partitions; /* See struct queue_meta. */
     const struct binding_meta *binding; /* Is added atomically with the queue. May be NULL. */
+    uint64_t chosen;                    /* See proto/queue/dependencies.h. */
 };
 
 /* Fails with ERR_EXISTS if the name is taken. Then, and after a success, op->queue_id is the id of the queue

@@ -246,7 +246,9 @@ static json_t *import_definition(const json_t *policy, const char *pattern, bool
         return NULL;
     }
     remove_idle_settings(settings, targets);
-    return json_pack("{ss so}", "apply_to", policy_targets_text(targets, text), "settings", settings);
+    /* RabbitMQ drops a message at its delivery-limit, and has no wait between the attempts. */
+    return json_pack("{ss so so*}", "apply_to", policy_targets_text(targets, text), "settings", settings,
+                     "implies", json_object_get(settings, "max-attempts") != NULL ? json_false() : NULL);
 }
 
 static json_t *derive_definition(const json_t *item);
@@ -324,6 +326,8 @@ json_t *rabbitmq_policy_entry(const json_t *body)
         json_sprintf("%" JSON_INTEGER_FORMAT, json_integer_value(json_object_get(body, "priority"))),
         "apply-to", text_of(body, "apply_to", "queues"));
     json_object_update_new(entry, json_deep_copy(json_object_get(body, "settings")));
+    if (json_is_false(json_object_get(body, "implies")))
+        json_object_set_new(entry, "implies", json_string("false"));
     if (text_of(body, "rabbitmq", NULL) != NULL)
         json_object_set_new(entry, "rabbitmq", json_string(text_of(body, "rabbitmq", NULL)));
     return entry;

@@ -3,6 +3,7 @@
 #include "proto/amqp/table.h"
 #include "proto/error.h"
 #include "proto/management.h"
+#include "proto/queue/dependencies.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -202,7 +203,8 @@ const char *policy_value(const struct policy *p, const char *name)
 bool policies_are_equal(const struct policy *a, const struct policy *b)
 {
     bool are_equal = a->priority == b->priority && a->targets == b->targets && is(a->pattern, b->pattern) &&
-                     is(a->rabbitmq, b->rabbitmq) && a->setting_count == b->setting_count;
+                     is(a->rabbitmq, b->rabbitmq) && a->setting_count == b->setting_count &&
+                     (a->implies == b->implies || !policy_can_imply(a));
     for (size_t i = 0; are_equal && i < a->setting_count; i++)
         are_equal = is(policy_value(b, a->settings[i].name), a->settings[i].value);
     return are_equal;
@@ -223,7 +225,7 @@ static bool find_argument(const struct policy_subject *q, const char *name, stru
 }
 
 /* A queue from before the setting has only its declaration, and one from an export has only the setting. */
-static enum queue_amqp_type amqp_type_of(const struct policy_subject *q)
+enum queue_amqp_type policy_amqp_type(const struct policy_subject *q)
 {
     const char *setting = own_value(q, "amqp-type");
     struct amqp_value argument;
@@ -239,7 +241,7 @@ enum policy_target policy_target_of(const struct policy_subject *q)
 {
     if (is(own_value(q, "stream"), "true"))
         return POLICY_STREAMS;
-    enum queue_amqp_type type = amqp_type_of(q);
+    enum queue_amqp_type type = policy_amqp_type(q);
     bool is_classic = type == AMQP_TYPE_NONE ? q->is_transient : type == AMQP_TYPE_CLASSIC;
     return is_classic ? POLICY_CLASSIC_QUEUES : POLICY_QUORUM_QUEUES;
 }
@@ -261,9 +263,10 @@ bool policy_is_amqp_default(const struct policy_subject *q, const char *name)
     for (size_t i = 0; i < COUNT_OF(defaults); i++) {
         if (!is(name, defaults[i].name) || !is(own_value(q, name), defaults[i].value))
             continue;
-        enum queue_amqp_type type = amqp_type_of(q);
+        enum queue_amqp_type type = policy_amqp_type(q);
         return type != AMQP_TYPE_NONE && (type == AMQP_TYPE_QUORUM || !defaults[i].is_only_for_quorum) &&
-               !find_argument(q, defaults[i].argument, &argument);
+               !find_argument(q, defaults[i].argument, &argument) &&
+               (q->chosen == 0 || (q->chosen & queue_setting_bit(name)) == 0);
     }
     return false;
 }
@@ -326,7 +329,7 @@ static bool prevails(const struct policy_subject *q, struct policy_outcome *o, c
         return true;
     if (limit != NULL)
         return current == NULL || is_lower(limit, s->value, current);
-    if (is(s->name, "overflow") && amqp_type_of(q) == AMQP_TYPE_QUORUM)
+    if (is(s->name, "overflow") && policy_amqp_type(q) == AMQP_TYPE_QUORUM)
         return true;
     return chosen == NULL && (!is_destination(s->name) || fits_destination(q, p, s->name));
 }
@@ -462,9 +465,36 @@ static void isolate_conflicts(const struct policy_subject *q, struct policy_outc
     (void)parse_combined(q, o, NULL, 0);
 }
 
-void policy_resolve(const struct policy_subject *q, const struct policy *policy,
+/* A lease that the user has set is for all consumers, including those that cannot extend it. */
+static void imply_deadline(const struct policy_subject *q, struct policy_outcome *o)
+{
+    const struct inherited_setting *lease = find_inherited(o, "lease");
+    const bool follows_lease =
+        lease != NULL ? lease->from->implies
+                      : own_value(q, "lease") != NULL && (q->chosen & queue_setting_bit("lease")) != 0;
+    const struct inherited_setting *timeout = find_inherited(o, "consumer-timeout");
+    const bool is_below_cap = follows_lease && timeout != NULL && timeout->from->is_operator &&
+                              own_value(q, "consumer-timeout") == NULL &&
+                              o->settings.lease_ms < o->settings.consumer_timeout_ms;
+    o->has_implied_deadline = (follows_lease || q->has_default_deadline) && !o->settings.is_stream &&
+                              (is_below_cap || current_value(q, o, "consumer-timeout") == NULL);
+    if (o->has_implied_deadline)
+        o->settings.consumer_timeout_ms = follows_lease ? o->settings.lease_ms : AMQP_CONSUMER_TIMEOUT_MS;
+}
+
+void policy_resolve(const struct policy_subject *stored, const struct policy *policy,
                     const struct policy *operator_policy, struct policy_outcome *outcome)
 {
+    struct policy_subject remaining = *stored, *q = &remaining;
+    struct queue_setting *set = NULL;
+    outcome->lifted = queue_settings_lifted(stored, policy, operator_policy);
+    if (outcome->lifted != 0) {
+        q->set = set = memory_alloc(stored->set_count * sizeof *set);
+        q->set_count = 0;
+        for (size_t i = 0; i < stored->set_count; i++)
+            if ((outcome->lifted & queue_setting_bit(stored->set[i].name)) == 0)
+                set[q->set_count++] = stored->set[i];
+    }
     outcome->count = 0;
     outcome->conflict[0] = '\0';
     inherit_all(q, outcome, policy);
@@ -473,6 +503,8 @@ void policy_resolve(const struct policy_subject *q, const struct policy *policy,
     end_dead_letter_chain(q, outcome);
     if (!parse_combined(q, outcome, NULL, 0))
         isolate_conflicts(q, outcome);
+    imply_deadline(q, outcome);
+    free(set);
 }
 
 bool policy_is_in_conflict(const struct policy_outcome *outcome, const struct policy *p)

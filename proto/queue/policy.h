@@ -47,6 +47,8 @@ struct policy {
 
     /* Only in the metadata: the objects that have this policy, and the queues among them with a conflict. */
     size_t queue_count, exchange_count, conflict_count;
+
+    bool implies; /* Its settings count as chosen (dependencies.h). Otherwise they mean what RabbitMQ's do. */
 };
 
 /* Returns 0, or ERR_INVALID_CONFIG or ERR_INVALID_PATTERN with a reason. It ignores the virtual host. */
@@ -69,7 +71,11 @@ struct policy_subject {
     size_t declaration_size;
     bool is_only_compacted; /* A stream whose topic deletes nothing by age or size. */
     uint32_t rules;         /* See proto/management.h. */
+    const char *manager;    /* Likewise. */
+    uint64_t chosen;        /* See dependencies.h. */
+    bool has_default_deadline; /* Without another value, consumer-timeout is 30m. */
 };
+enum queue_amqp_type policy_amqp_type(const struct policy_subject *q);
 /* Returns the one target under which policies select the queue. */
 enum policy_target policy_target_of(const struct policy_subject *q);
 /* Returns true if the queue has this setting only as the default of an AMQP declaration. */
@@ -88,8 +94,11 @@ struct policy_outcome {
     struct inherited_setting items[POLICY_SETTINGS_MAX + 2];
     size_t count;
     char conflict[POLICY_REASON_SIZE]; /* Explains the first conflict, or is empty. */
+    uint64_t lifted;                   /* The queue's own settings that do not count; see dependencies.h. */
+    bool has_implied_deadline;         /* consumer-timeout is the lease, or the default of a new queue. */
 };
-/* Combines a queue's settings with valid policies, each of which may be NULL. */
+/* Combines a queue's settings with those that they imply, and with valid policies, each of which may be NULL.
+ */
 void policy_resolve(const struct policy_subject *q, const struct policy *policy,
                     const struct policy *operator_policy, struct policy_outcome *outcome);
 /* Returns true if a value of this policy is in conflict. */

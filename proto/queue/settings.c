@@ -82,9 +82,9 @@ static const struct key keys[] = {
      CHOICE, FIELD(hold), WHOLE_QUEUE, BOOLEAN},
     {{"read-uncommitted", "false", "An attached queue also delivers the records of open and aborted transactions.", false},
      CHOICE, FIELD(reads_uncommitted), WHOLE_QUEUE, BOOLEAN},
-    {{"lease", "30s", "The time that a consumer has to settle a message or to extend its lease.", false},
+    {{"lease", "30s", "The time that a consumer has to settle a message or to extend its lease. If it is set, consumer-timeout follows it.", false},
      DURATION, FIELD(lease_ms), WHOLE_QUEUE, RANGE(1, DURATION_MAX_MS)},
-    {{"consumer-timeout", "none", "The lease for protocols that cannot extend one, such as AMQP.", false},
+    {{"consumer-timeout", "none", "The lease for protocols that cannot extend one, such as AMQP. Unless it or lease is set, a new queue has 30m.", false},
      DURATION, FIELD(consumer_timeout_ms), WHOLE_QUEUE, LIMIT(1, DURATION_MAX_MS)},
     {{"max-attempts", "10", "The number of failures after which a message becomes a dead letter.", false},
      NUMBER, FIELD(max_attempts), WHOLE_QUEUE, LIMIT(1, INT64_MAX)},
@@ -176,6 +176,7 @@ static const struct key keys[] = {
 /* clang-format on */
 
 enum { KEY_COUNT = sizeof keys / sizeof keys[0] };
+_Static_assert(KEY_COUNT <= 64, "a set of settings is a mask of 64 bits");
 _Static_assert(KEY_COUNT + 2 * LABELS_MAX <= QUEUE_SETTINGS_MAX, "a queue must be able to set every setting");
 
 const struct queue_setting_key *queue_setting_key(size_t index)

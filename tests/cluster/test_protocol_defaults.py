@@ -35,11 +35,12 @@ def stated(text):
 
 # Only a value that turns a feature off belongs here, and the parameters of such a feature. Any other is stated for each protocol.
 QUEUE = stated("""topic= filter= start-time=none start-offsets= latest-before=none partitions=1 replicas=0 priorities=1 default-priority=0
-    order=none auto-delete=false stream=false subscription-of= subjects= deliver-subject= consumer-timeout=none delay=0s ttl=none expires=none
+    order=none auto-delete=false stream=false subscription-of= subjects= deliver-subject= delay=0s ttl=none expires=none
     max-length=none max-bytes=none overflow=drop-head max-message-bytes=none schema-validation=none schema-subject= max-in-flight=none
     count-backlog=false single-active-consumer=false key-affinity=none rate=none dedup-window=none dead-letter-queue= dead-letter-exchange=
     dead-letter-routing-key= breaker=none breaker-window paused=false amqp-type=none access-policy= redrive-allow-policy= require-encryption=false
-    webhook-url= webhook-secret= webhook-timeout webhook-concurrency callback-secret=""")
+    webhook-url= webhook-secret= webhook-timeout webhook-concurrency callback-secret= dead-letter-strategy=at-most-once amqp-nack=failed""")
+QUEUE |= stated("consumer-timeout=30m")  # It holds only for consumers that cannot extend a lease.
 OWN_STORAGE = QUEUE | stated("start hold read-uncommitted")
 NO_BACKOFF = stated("backoff-on=none backoff backoff-min backoff-max jitter")
 DROPS = stated("dead-letter=drop dead-letter-on")
@@ -50,7 +51,7 @@ CLASSIC = OWN_STORAGE | NO_BACKOFF | DROPS | stated("amqp-type=classic lease con
 # RabbitMQ drops a message at this limit. The user has not chosen that, so the message is kept, where no consumer of the queue sees it.
 QUORUM = CLASSIC | stated("amqp-type=quorum max-attempts=21 priorities=32 default-priority=4 dead-letter=queue dead-letter-on=exhausted")
 AMQP_STREAM = QUEUE | stated("stream=true max-age=none segment-bytes=none")
-JMS = OWN_STORAGE | NO_BACKOFF | stated("lease max-attempts=10 priorities=10 default-priority=4 dead-letter=queue dead-letter-on=all")  # Artemis
+JMS = OWN_STORAGE | NO_BACKOFF | stated("lease consumer-timeout=none max-attempts=10 priorities=10 default-priority=4 dead-letter=queue dead-letter-on=all")  # Artemis
 # Without a limit on attempts, an SQS client cannot cause a dead letter.
 SQS = OWN_STORAGE | NO_BACKOFF | stated("lease=30s ttl=4d max-message-bytes=1MiB max-attempts=none dead-letter dead-letter-on=failed")
 # The subscription's DeliveryPolicy selects the attempts and their delays.
@@ -60,7 +61,7 @@ JETSTREAM_CONSUMER = QUEUE | NO_BACKOFF | DROPS | stated("""topic=@ start=earlie
     max-in-flight=1000 backoff-on backoff-min=0ms""")
 SHARE_GROUP = QUEUE | NO_BACKOFF | DROPS | stated("topic=@ start=latest hold=false read-uncommitted=true lease=30000ms max-attempts=5 max-in-flight=2000")
 # Pulsar's clients implement timeouts, attempts and dead letters.
-PULSAR_SUBSCRIPTION = QUEUE | NO_BACKOFF | stated("topic=@ start=latest hold=true read-uncommitted=false lease max-attempts=none dead-letter dead-letter-on")
+PULSAR_SUBSCRIPTION = QUEUE | NO_BACKOFF | stated("topic=@ start=latest hold=true read-uncommitted=false lease consumer-timeout=none max-attempts=none dead-letter dead-letter-on")
 
 # ---- topics ----
 

@@ -269,9 +269,13 @@ static int execute_rest(struct run *r, const json_t *latest)
             return rc;
         remaining = cli_member_integer(outcome, "remaining");
         r->done = total - remaining;
-        for (size_t i = 0; (step = json_array_get(cli_member(outcome, "steps"), i)) != NULL; i++)
+        for (size_t i = 0; (step = json_array_get(cli_member(outcome, "steps"), i)) != NULL; i++) {
             if (r->failed_step == NULL && cli_member(step, "error") != NULL)
                 r->failed_step = json_incref(step);
+            if (!r->s.target.json && cli_member(step, "on_failure") != NULL)
+                cli_line(stdout, "on failure in %s: %s", cli_member_text(step, "name"),
+                         cli_member_text(step, "on_failure"));
+        }
         json_object_set(r->arguments, "digest", cli_member(outcome, "digest"));
         json_decref(outcome);
     }

@@ -142,11 +142,17 @@ static int create(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
+static void print_on_failure(const json_t *result)
+{
+    if (cli_member(result, "on_failure") != NULL)
+        cli_line(stdout, "on failure: %s", cli_member_text(result, "on_failure"));
+}
+
 /* Takes over `settings`. `yes` is NULL for a change that cannot remove messages. */
 static int change(const struct cli_command *self, struct cli_session *s, json_t *settings, const char *text,
                   const bool *yes)
 {
-    const struct cli_operation operation = {"alterQueue", .text = text};
+    const struct cli_operation operation = {"alterQueue", .text = text, .print = print_on_failure};
     int status = cli_open(self, s);
     if (status < 0 && yes != NULL)
         status =

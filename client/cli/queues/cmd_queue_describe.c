@@ -281,6 +281,7 @@ static void print_description(const json_t *q, const json_t *consumers)
         display_field("Counts", "unknown, because a leader did not respond; see `flotilla cluster status`");
     if (cli_member(q, "redrive") != NULL)
         print_redrive(cli_member(q, "redrive"));
+    display_field("On failure", "%s", cli_member_text(q, "on_failure"));
     print_policies(q);
     display_management(q);
     if (cli_member(q, "owner") != NULL)

@@ -74,6 +74,8 @@ static void source_cell(struct cli_table *table, const json_t *q, const char *so
         cli_table_cell(table, "%s", source != NULL ? "set" : "default");
     else if (strcmp(source, "amqp-default") == 0)
         cli_table_cell(table, "default of AMQP");
+    else if (strcmp(source, "implied") == 0)
+        cli_table_cell(table, "implied");
     else if (strcmp(source, "policy") == 0)
         cli_table_cell(table, "policy %s", cli_member_text(q, "policy"));
     else

@@ -102,6 +102,7 @@ function sourceOf(queue, name) {
     case 'policy': return html`<a class="badge" href=${link('policies', queue.policy)}>policy ${queue.policy}</a>`;
     case 'operator-policy': return html`<a class="badge" href=${link('policies', queue.operator_policy, { operator: true })}>operator policy ${queue.operator_policy}</a>`;
     case 'amqp-default': return html`<span class="muted">default of AMQP</span>`;
+    case 'implied': return html`<span class="muted">implied by another setting</span>`;
     default: return null;
   }
 }
@@ -209,6 +210,7 @@ export const Queue = component(({ name }) => {
       ${data.transaction_stuck && html`<p class="note warn">Blocked: ${data.transaction_stuck}.</p>`}
       ${data.policy_conflict && html`<p class="note warn">${data.policy_conflict}</p>`}
       ${data.stream ? streamFigures(data) : queueFigures(data)}
+      <p class="muted">On failure: ${data.on_failure}.</p>
       ${pageTabs({ '': 'Messages', consumers: 'Consumers', ...!data.stream && { dead: 'Dead letters', totals: 'Totals' }, bindings: 'Bindings', ...!data.transient && { partitions: 'Partitions' }, settings: 'Settings' })}
       ${currentTab(data)}
       ${!data.stream && HistoryCharts({ url: `${url}/history`, parameters: { vhost: route.query.vhost }, charts: CHARTS })}`)}`;

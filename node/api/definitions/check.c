@@ -10,6 +10,7 @@
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "proto/amqp/default_type.h"
+#include "proto/queue/dependencies.h"
 #include "proto/security/imported_password.h"
 #include "proto/util/memory.h"
 #include "proto/util/nearest.h"
@@ -121,6 +122,12 @@ bool check_queue_settings(const struct definition *queue, struct queue_settings 
                           size_t reason_size)
 {
     return parse_queue(queue, NULL, settings, reason, reason_size);
+}
+
+bool check_presence_matters(const struct definition *queue, const char *name, const char *value)
+{
+    return strcmp(name, "lease") == 0 || strcmp(name, "consumer-timeout") == 0 ||
+           (definition_get(queue, PROPERTY_MANAGER) != NULL && queue_setting_lifts(name, value) != 0);
 }
 
 /* A managed queue inherits its topic, which only the plan can know. The plan checks the settings again. */

@@ -9,6 +9,7 @@
 #include "node/api/operations/queues.h"
 #include "node/api/problem.h"
 #include "node/api/values.h"
+#include "proto/queue/dependencies.h"
 #include "proto/security/access_json.h"
 #include <inttypes.h>
 #include <string.h>
@@ -174,6 +175,20 @@ static json_t *queue_arguments(const struct definition *d)
     return json_pack("{ss ss}", "queue", d->name, "vhost", d->vhost);
 }
 
+/* The file's own values must prevail over what its changes imply, so the node has to receive them. */
+static void add_explicit_settings(json_t *settings, const struct step *step)
+{
+    const struct definition *d = step->definition;
+    uint64_t lifted = 0;
+    for (size_t i = 0; i < step->change_count; i++)
+        lifted |= queue_setting_lifts(step->changes[i].name, step->changes[i].new_value);
+    for (size_t i = 0; lifted != 0 && i < d->property_count; i++) {
+        const struct property *p = &d->properties[i];
+        if ((lifted & ~d->inherited_settings & queue_setting_bit(p->name)) != 0)
+            json_object_set_new(settings, p->name, json_string(p->value));
+    }
+}
+
 /* Adds the changes of a topic or a queue. Returns false if there are none, other than of the replicas. */
 static bool add_changes(json_t *arguments, const struct step *step)
 {
@@ -190,6 +205,12 @@ static bool add_changes(json_t *arguments, const struct step *step)
             json_object_set_new(settings, c->name,
                                 c->new_value != NULL ? json_string(c->new_value) : json_null());
     }
+    if (!is_topic) {
+        add_explicit_settings(settings, step);
+        json_object_set_new(arguments, "literal",
+                            json_boolean(step->action == STEP_CREATE ||
+                                         definition_get(step->definition, PROPERTY_MANAGER) == NULL));
+    }
     bool has_settings = json_object_size(settings) > 0;
     if (has_settings)
         json_object_set(arguments, "settings", settings);
@@ -202,6 +223,9 @@ static bool add_changes(json_t *arguments, const struct step *step)
 static void on_altered(struct apply_task *task, int error, json_t *body)
 {
     const struct definition *d = step_of(task)->definition;
+    if (json_object_get(body, "on_failure") != NULL)
+        step_of(task)->on_failure =
+            definitions_format(&task->job->current, "%s", member_text(body, "on_failure"));
     if (error != 0 || !apply_step_changes(step_of(task), "replicas")) {
         on_step_done(task, error, body);
         return;

@@ -1,5 +1,6 @@
 #include "node/api/definitions/managed.h"
 #include "proto/queue/binding_filter.h"
+#include "proto/queue/dependencies.h"
 #include <string.h>
 
 #define PROPERTY_RULES   "rules"
@@ -70,8 +71,10 @@ void managed_inherit(struct definitions *set, struct definition *d, const struct
     for (size_t i = 0; can_be_managed(present) && i < present->property_count; i++) {
         const struct property *p = &present->properties[i];
         if (definition_get(d, p->name) == NULL &&
-            (managed_is_property(p->name) || management_keeps_setting(manager_of(present), p->name)))
+            (managed_is_property(p->name) || management_keeps_setting(manager_of(present), p->name))) {
             add(set, d, p->name, p->value);
+            d->inherited_settings |= queue_setting_bit(p->name);
+        }
     }
 }
 

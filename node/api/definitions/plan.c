@@ -7,6 +7,7 @@
 #include "node/config/webhook_hosts.h"
 #include "node/selector/selector.h"
 #include "proto/amqp/arguments.h"
+#include "proto/queue/dependencies.h"
 #include "proto/queue/exchange_type.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -19,6 +20,7 @@ struct planner {
     struct step *step;            /* The step that is being made. */
     const struct definition *old; /* The cluster's counterpart of its definition, or NULL. */
     char title[DEFINITION_TEXT_SIZE];
+    bool has_policies; /* In the file or in the cluster. */
 };
 
 static void push_change(struct step *step, struct property_change change)
@@ -168,6 +170,52 @@ static bool compare_declarations(struct planner *p)
     return true;
 }
 
+/* Returns true for the priorities that a protocol gives a queue by itself. A document that was written
+ * without them must not depend on whether the application has started first. */
+static bool keeps_priorities(const struct planner *p, const struct queue_settings *present, const char *name)
+{
+    return (strcmp(name, "priorities") == 0 || strcmp(name, "default-priority") == 0) &&
+           definition_get(p->step->definition, "priorities") == NULL &&
+           definition_get(p->step->definition, name) == NULL && present->default_priority == 4 &&
+           (present->priorities == 10 || p->old->amqp.declaration.size > 0);
+}
+
+static bool setting_differs(const struct planner *p, const struct queue_settings *wanted,
+                            const struct queue_settings *present, const char *name)
+{
+    const struct definition *d = p->step->definition;
+    const char *value = definition_get(d, name), *old = definition_get(p->old, name);
+    if (strcmp(name, "replicas") == 0)
+        return count_differs(p, name);
+    if (keeps_priorities(p, present, name) ||
+        (value == NULL && queue_setting_idle_reason(wanted, name, old) != NULL &&
+         queue_setting_idle_reason(present, name, old) != NULL))
+        return false;
+    return !queue_settings_agree(wanted, present, name) ||
+           ((value == NULL) != (old == NULL) && d->amqp.json == NULL &&
+            check_presence_matters(d, name, value));
+}
+
+/* Reports the settings that a step would make in vain. A policy may supply a limit, and the copy of a
+ * protocol's queue has what its client has declared. */
+static void check_effects(struct planner *p)
+{
+    const struct definition *d = p->step->definition;
+    struct queue_settings wanted;
+    char ignored[8];
+    if (d->amqp.json != NULL || !check_queue_settings(d, &wanted, ignored, sizeof(ignored)) ||
+        (p->old == NULL && wanted.amqp_type != AMQP_TYPE_NONE))
+        return;
+    if (definition_get(d, PROPERTY_MANAGER) != NULL) /* The node checks, and knows the manager's defaults. */
+        return;
+    for (size_t i = 0; i < p->step->change_count; i++) {
+        const struct property_change *c = &p->step->changes[i];
+        const char *reason = queue_setting_idle_reason(&wanted, c->name, c->new_value);
+        if (reason != NULL && !(p->has_policies && policy_allows_setting(c->name, false)))
+            mistake(p->mistakes, definition_line(d, c->name), "%s: %s %s", p->title, c->name, reason);
+    }
+}
+
 static void compare_queue(struct planner *p)
 {
     const struct definition *d = p->step->definition;
@@ -188,7 +236,7 @@ static void compare_queue(struct planner *p)
     const struct queue_setting_key *key;
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
         bool is_replicas = strcmp(key->name, "replicas") == 0;
-        if (is_replicas ? !count_differs(p, key->name) : queue_settings_agree(&wanted, &present, key->name))
+        if (!setting_differs(p, &wanted, &present, key->name))
             continue;
         if (d->amqp.json != NULL && definition_get(d, key->name) == NULL)
             continue;
@@ -392,6 +440,9 @@ void apply_plan_make(struct apply_plan *plan, struct definitions *wanted, struct
     struct planner p = {.wanted = wanted, .current = current, .mistakes = mistakes};
     for (size_t i = 0; i < wanted->count; i++)
         managed_inherit(wanted, wanted->items[i], definitions_find(current, wanted->items[i]));
+    for (size_t i = 0; i < wanted->count + current->count; i++)
+        p.has_policies |=
+            definition_is_policy(i < wanted->count ? wanted->items[i] : current->items[i - wanted->count]);
     *plan = (struct apply_plan){0};
     /* The schemas come first, each after those to which it refers. */
     for (unsigned depth = 0; depth <= SCHEMA_DEPTH_LIMIT; depth++) {
@@ -401,6 +452,8 @@ void apply_plan_make(struct apply_plan *plan, struct definitions *wanted, struct
                 definition_is_predefined(d))
                 continue;
             make_step(&p, apply_plan_add(plan, STEP_CREATE, d));
+            if (d->kind == KIND_QUEUE)
+                check_effects(&p);
             d->schema.is_planned = d->kind == KIND_SCHEMA && apply_step_changes(p.step, "schema");
             plan->totals[p.step->action]++;
         }

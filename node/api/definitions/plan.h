@@ -25,6 +25,7 @@ struct step {
     bool has_run;
     int error; /* The outcome, once it has run. */
     const char *error_detail;
+    const char *on_failure; /* What now happens to a failing message of the queue, if that has changed. */
 };
 
 /* A plan points into both sets from which it was made. */

@@ -1,6 +1,7 @@
 /* Converts between policies and definitions; see policies.h. */
 #include "node/api/definitions/policies.h"
 #include "proto/amqp/policy.h"
+#include "proto/queue/dependencies.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -9,7 +10,7 @@
 static bool is_setting(const char *name)
 {
     return strcmp(name, "pattern") != 0 && strcmp(name, "priority") != 0 && strcmp(name, "apply-to") != 0 &&
-           strcmp(name, "rabbitmq") != 0;
+           strcmp(name, "rabbitmq") != 0 && strcmp(name, "implies") != 0;
 }
 
 static const char *value_or(const struct definition *d, const char *name, const char *fallback)
@@ -31,6 +32,7 @@ static void add_properties(struct definitions *set, struct definition *d, const 
         {"pattern", p->pattern},
         {"priority", p->priority != 0 ? priority : NULL},
         {"apply-to", p->targets != POLICY_QUEUES ? policy_targets_text(p->targets, targets) : NULL},
+        {"implies", !p->implies && policy_can_imply(p) ? "false" : NULL},
         {"rabbitmq", p->rabbitmq[0] != 0 ? p->rabbitmq : NULL}};
     for (size_t i = 0; i < COUNT_OF(own) + p->setting_count; i++) {
         const struct queue_setting *s = i < COUNT_OF(own) ? &own[i] : &p->settings[i - COUNT_OF(own)];
@@ -59,6 +61,8 @@ static bool read_selection(struct mistakes *m, const struct definition *d, struc
         mistake(m, definition_line(d, "priority"), "priority=%s is invalid; allowed: an integer", text);
     else if (!policy_targets_parse(value_or(d, "apply-to", "queues"), &p->targets))
         mistake(m, definition_line(d, "apply-to"), "apply-to is invalid; allowed: " POLICY_TARGET_NAMES);
+    else if (!p->implies && strcmp(value_or(d, "implies", ""), "false") != 0)
+        mistake(m, definition_line(d, "implies"), "implies is invalid; allowed: true, false");
     else
         return true;
     return false;
@@ -84,7 +88,8 @@ void policy_definition_check(struct mistakes *m, struct definitions *set, struct
                        .is_operator = d->kind == KIND_OPERATOR_POLICY,
                        .pattern = definition_get(d, "pattern"),
                        .settings = settings,
-                       .rabbitmq = value_or(d, "rabbitmq", "")};
+                       .rabbitmq = value_or(d, "rabbitmq", ""),
+                       .implies = strcmp(value_or(d, "implies", "true"), "true") == 0};
     for (size_t i = 0; i < d->property_count; i++)
         if (is_setting(d->properties[i].name))
             settings[p.setting_count++] =
@@ -112,6 +117,8 @@ json_t *policy_definition_arguments(const struct definition *d, bool has_body)
                                                 "priority", (json_int_t)priority_of(d), "apply_to",
                                                 value_or(d, "apply-to", "queues"), "settings", settings,
                                                 "rabbitmq", definition_get(d, "rabbitmq")));
+    if (definition_get(d, "implies") != NULL)
+        json_object_set_new(arguments, "implies", json_false());
     return arguments;
 }
 

@@ -357,10 +357,10 @@ static json_t *describe_step(const struct step *step)
                                         optional_text(c.old_value), "new", optional_text(c.new_value)));
     }
     return json_pack(
-        "{ss ss so* so sI so so* so* so*}", "action", action_names[step->action], "kind",
+        "{ss ss so* so sI so so* so* so* so*}", "action", action_names[step->action], "kind",
         definition_kind_name(d->kind), "vhost", optional_text(definition_has_vhost(d) ? d->vhost : NULL),
         "name", value_of_text(definition_label(d, label)), "line", (json_int_t)d->line, "changes", changes,
-        "contents", optional_text(step->contents), "reason",
+        "contents", optional_text(step->contents), "on_failure", optional_text(step->on_failure), "reason",
         optional_text(step->action == STEP_KEEP ? d->kept_because : NULL), "error",
         step->error != 0 ? problem_create(problem_status(step->error), step->error, step->error_detail)
                          : NULL);

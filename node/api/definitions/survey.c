@@ -1,5 +1,6 @@
 /* Reads the definitions of the cluster from this node's metadata. Each virtual host is read in one piece, so
  * that pruning sees a consistent state of it. */
+#include "node/api/definitions/check.h"
 #include "node/api/definitions/job.h"
 #include "node/api/definitions/managed.h"
 #include "node/api/definitions/policies.h"
@@ -16,6 +17,7 @@
 #include "node/service/queues/definitions/policies.h"
 #include "node/session/authorize.h"
 #include "proto/kafka/migration.h"
+#include "proto/queue/dependencies.h"
 #include "proto/util/memory.h"
 #include <openssl/crypto.h>
 #include <string.h>
@@ -323,9 +325,11 @@ const struct apply_stage stage_read_cluster = {.start = read_cluster};
 
 /* ---- queues ---- */
 
-static bool is_default(const char *name, const char *value)
+static bool is_default(const struct definition *d, const char *name, const char *value)
 {
     const struct queue_setting_key *key = queue_setting_find(name);
+    if (check_presence_matters(d, name, value))
+        return false;
     /* An empty value is never a default: as dead-letter-exchange, it selects the default exchange.
      * The default of dead-letter depends on that setting. */
     return key != NULL && value[0] != 0 && strcmp(name, "dead-letter") != 0 &&
@@ -345,8 +349,8 @@ static void read_setting(struct survey *v, struct definitions *set, struct defin
             CRYPTO_memcmp(given, value, strlen(value)) == 0)
             add_text(set, d, s->name, given);
     } else if (strcmp(s->name, "replicas") == 0) {
-        d->has_default_replicas = is_default(s->name, s->value);
-    } else if (strcmp(s->name, "paused") != 0 && !is_default(s->name, s->value)) {
+        d->has_default_replicas = is_default(d, s->name, s->value);
+    } else if (strcmp(s->name, "paused") != 0 && !is_default(d, s->name, s->value)) {
         add_text(set, d, s->name, value != NULL ? value : QUEUE_SETTING_HIDDEN);
     }
 }
@@ -363,8 +367,17 @@ static void read_queue(void *data, const struct queue_meta *q)
     d->is_temporary = q->storage == QUEUE_TRANSIENT || definition_name_is_reserved(q->name);
     d->has_default_replicas = true;
     managed_add_properties(set, d, &q->management);
-    for (size_t i = 0; i < q->set_count; i++)
-        read_setting(v, set, d, q, &q->set[i]);
+    /* A document could not create a queue with a setting that has lost its effect, and needs none that is
+     * lifted. */
+    const struct policy_subject subject = view_subject(q);
+    const uint64_t lifted = queue_settings_lifted(&subject, NULL, NULL);
+    const bool hides_idle = definitions_find(&v->job->wanted, d) == NULL;
+    for (const struct queue_setting *s = q->set; s < q->set + q->set_count; s++) {
+        const uint64_t bit = q->chosen != 0 ? queue_setting_bit(s->name) : 0;
+        if ((lifted & bit) == 0 && !(hides_idle && (q->chosen & bit) != 0 &&
+                                     queue_setting_idle_reason(&q->settings, s->name, s->value) != NULL))
+            read_setting(v, set, d, q, s);
+    }
     /* The setting holds only the initial number of replicas. */
     const struct topic_meta *topic;
     const char *reason;

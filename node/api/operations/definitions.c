@@ -90,6 +90,7 @@ static const struct field step_fields[] = {
     INTEGER("line", REQUIRED, "The line in the document, or 0."),
     OBJECT("changes", REQUIRED | LIST, change_fields, "The settings that change."),
     STRING("contents", OPTIONAL, "What a deletion would destroy. It then needs delete_data."),
+    STRING("on_failure", OPTIONAL, "What now happens to a failing message, if the step has changed that."),
     STRING("reason", OPTIONAL, "Why pruning keeps the definition."),
     OBJECT("error", OPTIONAL, problem_fields, "Present if the step has failed."),
     {0},

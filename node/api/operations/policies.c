@@ -1,6 +1,7 @@
 /* The operations on policies, and the origin of a queue's settings. */
 #include "node/api/operations/policies.h"
 #include "node/api/values.h"
+#include "proto/queue/dependencies.h"
 
 /* ---- the policies of a queue ---- */
 
@@ -27,9 +28,10 @@ void api_set_setting_sources(json_t *item, const struct queue_meta *q)
     struct policy_outcome outcome;
     const struct policy_subject subject = view_inheritance(q, &outcome);
     for (const struct queue_setting *s = q->set; s < q->set + q->set_count; s++)
-        json_object_set_new(
-            sources, s->name,
-            json_string(policy_is_amqp_default(&subject, s->name) ? "amqp-default" : "queue"));
+        json_object_set_new(sources, s->name,
+                            json_string((outcome.lifted & queue_setting_bit(s->name)) != 0 ? "implied"
+                                        : policy_is_amqp_default(&subject, s->name)        ? "amqp-default"
+                                                                                           : "queue"));
     for (const struct inherited_setting *s = outcome.items; s < outcome.items + outcome.count; s++) {
         if (s->is_in_conflict)
             continue;
@@ -38,6 +40,13 @@ void api_set_setting_sources(json_t *item, const struct queue_meta *q)
             value_of_text(s->value != NULL ? s->value : queue_setting_find(s->name)->default_value));
         json_object_set_new(sources, s->name,
                             json_string(s->from->is_operator ? "operator-policy" : "policy"));
+    }
+    if (outcome.has_implied_deadline && q->settings.consumer_timeout_ms == q->settings.lease_ms) {
+        json_object_set(effective, "consumer-timeout", json_object_get(effective, "lease"));
+        json_object_set_new(sources, "consumer-timeout", json_string("implied"));
+    } else if (outcome.has_implied_deadline) {
+        json_object_set_new(effective, "consumer-timeout",
+                            json_sprintf("%dm", AMQP_CONSUMER_TIMEOUT_MS / 60000));
     }
     if (q->settings.dead_letter == DEAD_LETTER_EXCHANGE) /* An exchange changes the default. */
         json_object_set_new(effective, "dead-letter", json_string("exchange"));
@@ -57,6 +66,8 @@ void api_set_setting_sources(json_t *item, const struct queue_meta *q)
                    "Of the policies that match, the highest one applies. The default is 0."),                \
         STRING("apply_to", flags, POLICY_TARGET_NAMES ", or several with commas. The default is queues."),   \
         MAP("settings", flags, "Queue settings, and alternate for exchanges."),                              \
+        BOOLEAN("implies", OPTIONAL,                                                                         \
+                "If false, the settings imply no others, as in RabbitMQ. The default is true."),             \
         STRING_IN("rabbitmq", OPTIONAL, 0, POLICY_RABBITMQ_MAX,                                              \
                   "The spelling and the hints that RabbitMQ's management API shows. It has no effect.")
 #define SUMMARY_FIELDS                                                                                       \
@@ -90,10 +101,11 @@ json_t *api_summarize_policy(const struct policy *p)
     json_t *settings = json_object();
     for (size_t i = 0; i < p->setting_count; i++)
         json_object_set_new(settings, p->settings[i].name, value_of_text(p->settings[i].value));
-    return json_pack("{so sb so si ss so so* sI sI sI}", "name", value_of_text(p->name), "operator",
+    return json_pack("{so sb so si ss so so* so* sI sI sI}", "name", value_of_text(p->name), "operator",
                      p->is_operator, "pattern", value_of_text(p->pattern), "priority", (int)p->priority,
                      "apply_to", policy_targets_text(p->targets, targets), "settings", settings, "rabbitmq",
-                     p->rabbitmq[0] != '\0' ? value_of_text(p->rabbitmq) : NULL, "queue_count",
+                     p->rabbitmq[0] != '\0' ? value_of_text(p->rabbitmq) : NULL, "implies",
+                     !p->implies && policy_can_imply(p) ? json_false() : NULL, "queue_count",
                      (json_int_t)p->queue_count, "exchange_count", (json_int_t)p->exchange_count,
                      "conflict_count", (json_int_t)p->conflict_count);
 }
@@ -219,6 +231,7 @@ static void put_policy(struct api_call *call)
         if (!json_is_null(value))
             settings[p->setting_count++] = (struct queue_setting){name, json_string_value(value)};
     p->settings = settings;
+    p->implies = !json_is_false(json_object_get(call->arguments, "implies"));
     p->priority = (int32_t)api_integer(call, "priority", 0);
     if (policy_targets_parse(api_string(call, "apply_to", "queues"), &p->targets))
         policy_put(call->session, api_definition_req(call), p, on_put);

@@ -16,7 +16,8 @@ void api_set_queue_policies(json_t *item, const struct queue_meta *q);
 
 #define SETTING_SOURCES_FIELD                                                                                \
     MAP("setting_sources", REQUIRED,                                                                         \
-        "The origin of each value that is not a default: queue, policy, operator-policy or amqp-default.")
+        "The origin of each value that is not a default: queue, policy, operator-policy, amqp-default or "   \
+        "implied.")
 /* Sets that field, and adds the values of the policies to the item's "effective_settings". */
 void api_set_setting_sources(json_t *item, const struct queue_meta *q);
 

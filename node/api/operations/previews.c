@@ -6,6 +6,7 @@
 #include "node/api/operations/policies.h"
 #include "node/api/values.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "proto/queue/dependencies.h"
 #include "proto/queue/removal_causes.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -160,8 +161,8 @@ static bool parse_policies(struct preview *p, char reason[POLICY_REASON_SIZE])
         json_object_foreach (kinds, kind, policies) {
             json_object_foreach (policies, name, properties) {
                 struct future_policy *f = &p->policies[p->policy_count++];
-                f->policy =
-                    (struct policy){vhost, name, .rabbitmq = "", .is_operator = strcmp(kind, "policy") != 0};
+                f->policy = (struct policy){vhost, name, .rabbitmq = "", .implies = true,
+                                            .is_operator = strcmp(kind, "policy") != 0};
                 f->properties = properties;
                 if (!parse_policy(f, reason))
                     return false;
@@ -208,10 +209,19 @@ static uint64_t derive(struct worker *w, const struct queue_meta *q)
     const char *name;
     memcpy(all, q->set, q->set_count * sizeof(all[0]));
     subject.set = all;
+    struct queue_setting given[QUEUE_SETTINGS_MAX - 1];
+    struct merged_settings merged;
+    size_t count = 0;
     json_object_foreach (json_object_get(w->preview->changes, json_string_value(key)), name, value)
-        if (subject.set_count < sizeof all / sizeof all[0])
-            all[subject.set_count++] = (struct queue_setting){name, json_string_value(value)};
+        if (count < sizeof given / sizeof given[0])
+            given[count++] = (struct queue_setting){name, json_string_value(value)};
     json_decref(key);
+    queue_settings_merge(&merged, &subject, given, count, false);
+    for (size_t i = 0; i < merged.count; i++) {
+        all[subject.set_count++] = merged.changes[i];
+        subject.chosen &= ~queue_setting_bit(merged.changes[i].name);
+    }
+    subject.chosen |= merged.chosen;
     uint64_t steps = QUEUE_STEPS;
     if (json_object_get(w->preview->vhosts, q->vhost) != NULL && !queue_name_is_internal(q->name))
         steps += match(w->preview, q, policy_target_of(&subject), policies);

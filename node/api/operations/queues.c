@@ -9,6 +9,7 @@
 #include "node/service/access/access_admin.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/default_queue_type.h"
+#include "proto/queue/dependencies.h"
 #include "proto/util/memory.h"
 #include "schema/json_text.h"
 #include <openssl/crypto.h>
@@ -197,6 +198,7 @@ static const struct field queue_fields[] = {
     SUMMARY_FIELDS,
     MAP("effective_settings", REQUIRED, "All settings, with the values of policies and the defaults."),
     SETTING_SOURCES_FIELD,
+    STRING("on_failure", REQUIRED, "What happens to a failing message, in one sentence."),
     BINDING_LIST_FIELDS,
     QUEUE_FIGURE_FIELDS,
     OBJECT("positions", OPTIONAL | LIST, position_fields, "The progress in each partition."),
@@ -217,8 +219,12 @@ static json_t *summarize(const struct session *session, const struct queue_meta 
 {
     char dead[QUEUE_NAME_MAX + 1];
     json_t *settings = json_object();
+    const struct policy_subject subject = view_subject(q);
+    const uint64_t lifted = queue_settings_lifted(&subject, q->policy, q->operator_policy);
     for (const struct queue_setting *s = q->set; s < q->set + q->set_count; s++) {
         char decrypted[SECRET_TEXT_SIZE];
+        if (lifted != 0 && (lifted & queue_setting_bit(s->name)) != 0)
+            continue;
         const char *value =
             queue_setting_is_secret(s->name) ? NULL : view_queue_setting(session, q, s->name, decrypted);
         json_object_set_new(settings, s->name, value_of_text(value != NULL ? value : QUEUE_SETTING_HIDDEN));
@@ -377,6 +383,9 @@ static void on_found_for_describe(struct definition_req *req, int status)
     json_object_set_new(result, "effective_settings",
                         with_defaults(json_object_get(result, "settings"), q->storage == QUEUE_STREAM));
     api_set_setting_sources(result, q);
+    char summary[FAILURE_SUMMARY_SIZE];
+    json_object_set_new(result, "on_failure",
+                        value_of_text(queue_failure_summary(q->name, &q->settings, summary)));
     api_set_bindings(call, result);
     figures_respond_queues(call, items, result, add_progress);
 }
@@ -414,11 +423,26 @@ static const struct field settings_body[] = {
     MAP("settings", OPTIONAL, "Queue settings, such as max-attempts. A null value selects the default."),
     {0}};
 
+#define LITERAL_FIELD                                                                                        \
+    BOOLEAN(                                                                                                 \
+        "literal", OPTIONAL,                                                                                 \
+        "Accepts settings that have no effect yet, and a null value never restores a protocol's default.")
+
 static const struct field change_body[] = {
-    MAP("settings", OPTIONAL, "The settings to change. A null value selects the default."), {0}};
+    MAP("settings", OPTIONAL, "The settings to change. A null value selects the default."),
+    LITERAL_FIELD,
+    {0}};
+static const struct field change_result[] = {
+    STRING("on_failure", OPTIONAL, "What now happens to a failing message, if that has changed."), {0}};
+
+static enum settings_origin origin_of(const struct api_call *call)
+{
+    return api_boolean(call, "literal") ? SETTINGS_OF_DOCUMENT : SETTINGS_OF_API;
+}
 
 static const struct field creation_body[] = {
     MAP("settings", OPTIONAL, "Queue settings, such as max-attempts. A null value selects the default."),
+    LITERAL_FIELD,
     MANAGEMENT_FIELDS,
     AMQP_FIELD("durable, auto_delete and arguments"),
     {0}};
@@ -507,6 +531,7 @@ static void put_queue(struct api_call *call)
     d->name = api_string(call, "queue", NULL);
     d->settings = api_setting_list(call, "settings", &d->setting_count);
     d->compared_count = d->setting_count;
+    d->origin = origin_of(call);
     if (api_string(call, "amqp", NULL) != NULL && !declare_like_amqp(call, d))
         return;
     if (!api_management(call, &d->management))
@@ -517,12 +542,35 @@ static void put_queue(struct api_call *call)
     queue_declare(call->session, &c->declared, d, on_declared);
 }
 
+struct alteration {
+    struct definition_req req;
+    char former_summary[FAILURE_SUMMARY_SIZE];
+};
+
+static void on_altered(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    char summary[FAILURE_SUMMARY_SIZE];
+    if (api_definition_failed(req, status))
+        return;
+    const struct queue_meta *q = view_queue(call->session, req->queue_id);
+    bool has_changed = q != NULL && strcmp(queue_failure_summary(q->name, &q->settings, summary),
+                                           container_of(req, struct alteration, req)->former_summary) != 0;
+    api_respond(call, json_pack("{so*}", "on_failure", has_changed ? value_of_text(summary) : NULL));
+}
+
 static void alter_queue(struct api_call *call)
 {
     size_t count;
     const struct queue_setting *settings = api_setting_list(call, "settings", &count);
-    queue_alter(call->session, api_definition_req(call), api_vhost(call), api_string(call, "queue", NULL),
-                settings, count, api_finish_definition);
+    const char *name = api_string(call, "queue", NULL);
+    const struct queue_meta *q;
+    struct alteration *a = api_allocate(call, sizeof(*a));
+    *a = (struct alteration){.req.data = call};
+    if (view_queue_by_name(call->session, api_vhost(call), name, &q) && q != NULL)
+        (void)queue_failure_summary(q->name, &q->settings, a->former_summary);
+    queue_alter_from(call->session, &a->req, api_vhost(call), name, settings, count, origin_of(call),
+                     on_altered);
 }
 
 static const struct field comparison_fields[] = {
@@ -631,7 +679,8 @@ const struct api_operation queue_operations[] = {
      "Create a queue, unless it exists with these settings, and wait for its leaders", "create on the queue",
      .parameters = queue_parameters, .body = creation_body, .result = creation_fields, .run = put_queue},
     {"alterQueue", "PATCH", "/v1/queues/{queue}", "Change a queue's settings, or pause or resume it",
-     "alter on the queue", .parameters = queue_parameters, .body = change_body, .run = alter_queue},
+     "alter on the queue", .parameters = queue_parameters, .body = change_body, .result = change_result,
+     .run = alter_queue},
     {"checkQueueSecrets", "POST", "/v1/queues/{queue}/secrets/check",
      "Test whether a queue has these secrets", "describe on the queue", .parameters = queue_parameters,
      .body = settings_body, .result = comparison_fields, .is_read = true, .run = check_secrets},

@@ -4,9 +4,11 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/cluster/recovery/loss.h"
 #include "proto/kafka/migration.h"
+#include "proto/queue/dependencies.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdio.h>
@@ -181,8 +183,12 @@ static bool is_omitted(const struct queue_setting *s)
 static int define_queue_settings(struct clone_definition *d, const struct queue_meta *source)
 {
     struct settings kept = {0}, omitted = {0};
+    const struct policy_subject subject = queue_policy_subject(source);
+    const uint64_t lifted = queue_settings_lifted(&subject, NULL, NULL);
     int rc = 0;
     for (const struct queue_setting *s = source->set; s < source->set + source->set_count; s++) {
+        if ((lifted & queue_setting_bit(s->name)) != 0) /* The clone may have no manager. */
+            continue;
         bool is_secret = queue_setting_is_encrypted(s->name, s->value) ||
                          queue_setting_needs_encryption(s->name, s->value);
         settings_set(is_omitted(s) ? &omitted : &kept, s->name, is_secret ? "..." : s->value);
@@ -192,6 +198,11 @@ static int define_queue_settings(struct clone_definition *d, const struct queue_
     if (source->settings.schema_validation != CONTRACT_NONE)
         rc |= keep_subject(&kept, "schema-subject", source->name, "value");
     d->job->queue->settings = queue_records(d, &kept, &d->job->queue->n_settings);
+    for (size_t i = 0; i < d->job->queue->n_settings; i++) {
+        Flotilla__QueueSettingRecord *s = d->job->queue->settings[i];
+        s->is_chosen = (source->chosen & queue_setting_bit(s->name)) != 0;
+    }
+    d->job->queue->has_default_deadline = source->has_default_deadline;
     d->job->omitted_queue_settings = queue_records(d, &omitted, &d->job->n_omitted_queue_settings);
     return rc;
 }

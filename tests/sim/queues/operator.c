@@ -196,6 +196,7 @@ static void create_queue(struct queue_operator *o, struct slot *s)
     }
     char rules[RULES_TEXT_SIZE];
     json_t *arguments = queue_arguments(o, s->name, settings, s->setting_count);
+    json_object_set_new(arguments, "literal", json_true()); /* A plan may draw settings without effect. */
     json_object_set_new(arguments, "rules", json_string(rules_format(s->rules, rules)));
     if (o->workload->verbose)
         fprintf(stderr, "    rules=%s\n", rules);
@@ -306,7 +307,18 @@ static void alter(struct queue_operator *o, const struct definition *d)
         return;
     }
     begin(o, strcmp(change.value, "true") == 0 ? "queues_paused" : "queues_altered", d->name, NULL);
-    change_queue(o, "alterQueue", d->name, &change, 1);
+    /* The checkers judge by the first settings, so a limit must not lift the defaults of a protocol. */
+    struct queue_setting changes[4] = {change};
+    size_t count = 1;
+    if (strcmp(change.name, "max-attempts") == 0) {
+        if (d->settings.dead_letter == DEAD_LETTER_DROP)
+            changes[count++] = (struct queue_setting){"dead-letter", "drop"};
+        else if (d->settings.dead_letter_on == DEAD_LETTER_ON_EXHAUSTED)
+            changes[count++] = (struct queue_setting){"dead-letter-on", "exhausted"};
+        if (d->settings.backoff_on == BACKOFF_ON_NONE)
+            changes[count++] = (struct queue_setting){"backoff-on", "none"};
+    }
+    change_queue(o, "alterQueue", d->name, changes, count);
 }
 
 static json_t *select_messages(struct queue_operator *o, const struct definition *d)

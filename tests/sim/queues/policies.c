@@ -1,6 +1,7 @@
 #include "tests/sim/queues/policies.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "proto/error.h"
+#include "proto/queue/dependencies.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -89,6 +90,17 @@ static void check_queue(void *data, const struct queue_meta *q)
         if (ms != QUEUE_NO_LIMIT && (expected_ms == QUEUE_NO_LIMIT || ms < expected_ms))
             expected_ms = ms;
     }
+    /* Without another value, the deadline is the lease that a user has set, or the default of a new queue. */
+    const bool has_own = queue_setting_value(q->set, q->set_count, "consumer-timeout") != NULL,
+               has_lease = (q->chosen & queue_setting_bit("lease")) != 0;
+    const bool is_capped =
+        m.best[1] != NULL && (m.best[0] == NULL || atoll(policy_value(m.best[1], "consumer-timeout")) <
+                                                       atoll(policy_value(m.best[0], "consumer-timeout")));
+    if (!has_own && !own.is_stream &&
+        (expected_ms == QUEUE_NO_LIMIT || (has_lease && is_capped && own.lease_ms < expected_ms)))
+        expected_ms = has_lease                 ? own.lease_ms
+                      : q->has_default_deadline ? AMQP_CONSUMER_TIMEOUT_MS
+                                                : expected_ms;
     if (q->settings.consumer_timeout_ms != expected_ms || q->policy != m.best[0] ||
         q->operator_policy != m.best[1])
         VERIFIER_FAIL(m.verifier,

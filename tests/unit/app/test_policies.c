@@ -386,8 +386,8 @@ static void test_destination_of_a_policy_does_not_let_a_user_read_a_queue(void *
     assert_int_equal(call(&bob, "alterQueue", settings), ERR_QUEUE_DENIED);
     assert_int_equal(
         call(&bob, "putQueue", "{'queue': 'q2', 'settings': {'dead-letter': 'drop', 'ttl': '0ms'}}"), 0);
-    assert_int_equal(call(&bob, "alterQueue", "{'queue': 'q2', 'settings': {'amqp-type': 'classic'}}"),
-                     ERR_QUEUE_DENIED);
+    assert_int_equal(call(&bob, "alterQueue", "{'queue': 'q2', 'settings': {'amqp-type': 'classic'}}"), 0);
+    assert_int_equal(settings_of("q2")->dead_letter, DEAD_LETTER_DROP); /* It is no default of AMQP. */
 }
 
 static void test_export_and_snapshot_keep_inherited_values_apart(void **state)
@@ -650,6 +650,98 @@ static void test_streams_have_a_lower_limit_on_matching(void **state)
     expect("putQueue", "{'queue': 'q'}", "'created':true");
 }
 
+#define THREE_ATTEMPTS "'on_failure':'3 attempts, 1 s to 5 min apart, then to q.dead'"
+
+static void declare_like_amqp(const char *arguments)
+{
+    char *text = requote(arguments);
+    assert_int_equal(run(&admin, "putQueue", json_pack("{ss ss}", "queue", "q", "amqp", text)), 0);
+    free(text);
+}
+
+/* Also creates the queue anew from the export, which must then behave the same. */
+static void expect_after_export(const char *part)
+{
+    expect("getQueue", "{'queue': 'q'}", part);
+    assert_int_equal(call(&admin, "exportDefinitions", "{}"), 0);
+    char *document = strdup(json_string_value(json_object_get(body, "document")));
+    const int64_t timeout_ms = settings_of("q")->consumer_timeout_ms;
+    apply(document, false);
+    assert_has("'done':0");
+    assert_int_equal(call(&admin, "deleteQueue", "{'queue': 'q'}"), 0);
+    (void)call(&admin, "deletePolicy", "{'policy': 'p'}");
+    apply(document, false);
+    expect("getQueue", "{'queue': 'q'}", part);
+    assert_int_equal(settings_of("q")->consumer_timeout_ms, timeout_ms);
+    free(document);
+    assert_int_equal(call(&admin, "deleteQueue", "{'queue': 'q'}"), 0);
+    (void)call(&admin, "deletePolicy", "{'policy': 'p'}");
+}
+
+static void test_limit_on_a_declared_queue_makes_dead_letters_in_every_way(void **state)
+{
+    static const char *const declarations[] = {"{'durable': true}",
+                                               "{'durable': true, 'arguments': {'x-queue-type': 'quorum'}}"};
+    (void)state;
+    for (size_t i = 0; i < 2 * 3; i++) {
+        declare_like_amqp(declarations[i % 2]);
+        if (i / 2 == 0) {
+            expect("alterQueue", "{'queue': 'q', 'settings': {'max-attempts': '3', 'lease': '1s'}}",
+                   THREE_ATTEMPTS);
+            assert_int_equal(settings_of("q")->consumer_timeout_ms, 1000);
+        } else if (i / 2 == 1) {
+            apply("queues: {q: {max-attempts: 3}}", false);
+            assert_has(THREE_ATTEMPTS);
+        } else {
+            expect("putPolicy", "{'policy': 'p', 'pattern': '^q$', 'settings': {'max-attempts': '3'}}", "");
+        }
+        declare_like_amqp(declarations[i % 2]);
+        expect_after_export(THREE_ATTEMPTS);
+    }
+}
+
+static void test_limit_drops_only_on_request(void **state)
+{
+    (void)state;
+    declare_like_amqp("{'durable': true}");
+    expect("alterQueue", "{'queue': 'q', 'settings': {'dead-letter': 'drop'}}", "{}");
+    expect("alterQueue", "{'queue': 'q', 'settings': {'max-attempts': '3'}}", "apart, then dropped");
+    expect_after_export("apart, then dropped");
+
+    declare_like_amqp("{'durable': true}");
+    apply("queues: {q: {max-attempts: 3, dead-letter: drop}}", false);
+    expect_after_export("apart, then dropped");
+
+    declare_like_amqp("{'durable': true}");
+    apply("policies: {p: {pattern: q, max-attempts: 3, implies: false}}", false);
+    expect_after_export("3 attempts without a wait, then dropped");
+
+    declare_like_amqp("{'durable': true, 'arguments': {'x-delivery-limit': 1}}");
+    expect("alterQueue", "{'queue': 'q', 'settings': {'max-attempts': '3'}}", THREE_ATTEMPTS);
+    expect("alterQueue", "{'queue': 'q', 'settings': {'max-attempts': null}}", "2 attempts without a wait");
+    expect_after_export("2 attempts without a wait, then dropped");
+}
+
+static void test_setting_without_effect_is_rejected_and_not_exported(void **state)
+{
+    (void)state;
+    assert_int_equal(call(&admin, "putQueue", "{'queue': 'q', 'settings': {'overflow': 'reject-publish'}}"),
+                     ERR_INVALID_CONFIG);
+    assert_has("set max-length or max-bytes too");
+    expect("planDefinitions", "{'document': 'queues: {q: {breaker-window: 5}}'}", "set breaker too");
+    apply("queues: {q: {overflow: reject-publish, max-length: 5}}", false);
+    assert_int_equal(settings_of("q")->consumer_timeout_ms, AMQP_CONSUMER_TIMEOUT_MS);
+    assert_int_equal(call(&admin, "alterQueue", "{'queue': 'q', 'settings': {'breaker-window': '5'}}"),
+                     ERR_INVALID_CONFIG);
+    expect("alterQueue", "{'queue': 'q', 'settings': {'max-length': null, 'consumer-timeout': 'none'}}",
+           "{}");
+    expect_after_export("'consumer-timeout':'none'");
+
+    declare_like_amqp("{'durable': true}"); /* The value is the default, but the queue has no back-off. */
+    assert_int_equal(call(&admin, "putQueue", "{'queue': 'q', 'settings': {'backoff-min': '1s'}}"),
+                     ERR_DEFINITION_DIFFERS);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -679,6 +771,9 @@ int main(void)
         TEST(test_many_names_limit_the_cost_of_patterns),
         TEST(test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh),
         TEST(test_streams_have_a_lower_limit_on_matching),
+        TEST(test_limit_on_a_declared_queue_makes_dead_letters_in_every_way),
+        TEST(test_limit_drops_only_on_request),
+        TEST(test_setting_without_effect_is_rejected_and_not_exported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

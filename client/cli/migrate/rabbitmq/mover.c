@@ -433,8 +433,8 @@ static bool set_overflow(struct mover *v, const char *value)
 {
     json_t *setting = strcmp(value, "default") == 0 ? json_null() : json_string(value);
     return check_target(v, target_call(&v->m->target, "alterQueue",
-                                       json_pack("{ss ss s{so}}", "vhost", v->vhost, "queue", v->name,
-                                                 "settings", "overflow", setting),
+                                       json_pack("{ss ss sb s{so}}", "vhost", v->vhost, "queue", v->name,
+                                                 "literal", true, "settings", "overflow", setting),
                                        false, NULL));
 }
 

@@ -84,6 +84,8 @@ struct queue_meta {
     struct queue_settings settings;
     const struct queue_setting *set; /* The explicit settings and the labels, in name order. */
     size_t set_count;
+    uint64_t chosen; /* This field and the next are those of struct policy_subject. */
+    bool has_default_deadline;
     struct management management;
     struct declaration declaration;
     uint64_t changed; /* The metadata_queues_version in which the queue last changed. */

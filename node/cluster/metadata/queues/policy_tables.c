@@ -135,7 +135,10 @@ struct policy_subject queue_policy_subject(const struct queue_meta *q)
                                    q->declaration.size,
                                    q->storage == QUEUE_STREAM &&
                                        ((const struct queue_entry *)q)->is_only_compacted,
-                                   q->management.rules};
+                                   q->management.rules,
+                                   q->management.manager,
+                                   q->chosen,
+                                   q->has_default_deadline};
 }
 
 void metadata_resolve_policies(const struct metadata *m, const char *vhost, const struct policy_subject *q,
@@ -229,8 +232,10 @@ static void mark_removed(struct vhost_entry *vhost, uint64_t generation)
 void tables_match_queue(struct queue_tables *t, struct queue_entry *q)
 {
     mark_current(q->vhost, &q->generation);
-    if (q->vhost->policies.count == 0 && q->meta.policy == NULL && q->meta.operator_policy == NULL)
+    if (q->vhost->policies.count == 0) { /* The queue's own settings may imply others. */
+        (void)link_queue(t, q, NULL, NULL);
         return;
+    }
     const struct policy_subject subject = subject_of(q);
     struct candidate c;
     candidate_init(&c, subject.name, policy_target_of(&subject));
@@ -473,6 +478,7 @@ static struct policy_entry *entry_create(const Flotilla__PolicyRecord *original)
     p->meta = (struct policy){r->vhost,    r->name,       r->is_operator,
                               r->pattern,  r->priority,   r->targets,
                               p->settings, r->n_settings, .rabbitmq = r->rabbitmq};
+    p->meta.implies = r->implies;
     if (policy_check(&p->meta, NULL, 0) == 0) {
         p->pattern = pattern_create(r->pattern, NULL, 0);
         p->upgraded_text = rabbitmq_policy_upgrade(&p->meta, p->settings);

@@ -9,6 +9,7 @@
 #include "proto/amqp/arguments.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
+#include "proto/queue/dependencies.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -608,6 +609,10 @@ static void adopt_record(struct queue_tables *t, struct queue_entry *q, const Fl
     q->meta.dead_letter_author = q->record->dead_letter_author;
     q->meta.set = set;
     q->meta.set_count = record->n_settings;
+    q->meta.chosen = 0;
+    for (size_t i = 0; i < record->n_settings; i++)
+        q->meta.chosen |= q->record->settings[i]->is_chosen ? queue_setting_bit(set[i].name) : 0;
+    q->meta.has_default_deadline = record->has_default_deadline;
     q->meta.declaration = (struct declaration){q->record->declaration.data, q->record->declaration.len};
     q->meta.move_tasks = (const Flotilla__MoveTaskRecord *const *)q->record->move_tasks;
     q->meta.move_task_count = q->record->n_move_tasks;

@@ -79,7 +79,7 @@ struct destination_op {
     /* The arguments of the pending step. */
     char address[DESTINATION_TEXT_SIZE], key[QUEUE_NAME_MAX + 1], origin[2 * ORIGIN_PART_SIZE + 1];
     char vhost[QUEUE_NAME_MAX + 1];
-    struct queue_setting settings[6], attributes[3];
+    struct queue_setting settings[7], attributes[3];
     struct record_header arguments[5];
     struct binding_meta binding;
 };
@@ -240,6 +240,7 @@ static void declare_queue(struct destination_op *op, step_cb next)
     *s++ = (struct queue_setting){"priorities", "10"};
     *s++ = (struct queue_setting){"default-priority", "4"};
     *s++ = (struct queue_setting){"backoff-on", "none"};
+    *s++ = (struct queue_setting){"consumer-timeout", "none"}; /* ActiveMQ has no deadline. */
     bool is_volatile = op->is_named && !op->is_durable;
     if (is_volatile) { /* `expires` covers a crash before the first consumer. */
         *s++ = (struct queue_setting){"auto-delete", "true"};

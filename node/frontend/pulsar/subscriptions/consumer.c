@@ -44,7 +44,7 @@ struct creation {
     int64_t start;
     int status;
     char topic[QUEUE_NAME_MAX + 1], name[QUEUE_NAME_MAX + 1];
-    struct queue_setting settings[4];
+    struct queue_setting settings[5];
     void (*cb)(void *data, int status, const char *message);
     void *data;
     struct topic_consumer *consumer; /* May be NULL. */
@@ -95,7 +95,8 @@ static void create(const struct creation *arguments, const struct topic_consumer
     const struct queue_setting settings[] = {{"topic", n->topic},
                                              {"start", o->start == STREAM_START_NEXT ? "latest" : "earliest"},
                                              {"max-attempts", "none"},
-                                             {"backoff-on", "none"}};
+                                             {"backoff-on", "none"},
+                                             {"consumer-timeout", "none"}};
     /* A client has only prefetched most of its messages, so its loss is no failure. */
     const uint32_t rules = RULE_FORGIVES_DISCONNECTS | RULE_KEEPS_BATCHES | RULE_KEEPS_OVERDUE_IN_PLACE |
                            RULE_AWAITS_BEST_CONSUMER | RULE_RESETS_FAILURES;

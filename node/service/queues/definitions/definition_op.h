@@ -32,6 +32,8 @@ struct definition_op {
             const struct queue_setting *changes;
             size_t count;
             struct management management;
+            enum settings_origin origin;
+            uint64_t chosen; /* Set while the changes are merged. */
         } alter;
         struct {
             const struct share_settings_change *change;

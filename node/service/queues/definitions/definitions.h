@@ -48,6 +48,12 @@ void vhost_find(const struct session *session, struct definition_req *req, const
 
 /* ---- queues ---- */
 
+enum settings_origin {
+    SETTINGS_OF_PROTOCOL, /* They are stored as they are. */
+    SETTINGS_OF_API,      /* They imply what they need, or are rejected (proto/queue/dependencies.h). */
+    SETTINGS_OF_DOCUMENT, /* They imply it too, but a plan has checked them, and a reset is literal. */
+};
+
 struct queue_declaration {
     const char *vhost;
     const char *name; /* If empty, the node chooses a name. */
@@ -67,6 +73,7 @@ struct queue_declaration {
     /* A new queue is atomically bound to amq.topic with this key. If NULL, virtual_topic_of its name applies.
      */
     const char *topic_key;
+    enum settings_origin origin;
 };
 
 /* Creates the queue, unless an equivalent one exists. A queue that is about to end by itself is replaced. The
@@ -88,6 +95,10 @@ void queue_find_deduplicating(const struct session *session, struct definition_r
                               const char *name, definition_cb cb);
 void queue_alter(const struct session *session, struct definition_req *req, const char *vhost,
                  const char *name, const struct queue_setting *changes, size_t count, definition_cb cb);
+/* Works like queue_alter, which is for SETTINGS_OF_PROTOCOL. */
+void queue_alter_from(const struct session *session, struct definition_req *req, const char *vhost,
+                      const char *name, const struct queue_setting *changes, size_t count,
+                      enum settings_origin origin, definition_cb cb);
 /* Also applies a change of the management, atomically. */
 void queue_alter_managed(const struct session *session, struct definition_req *req, const char *vhost,
                          const char *name, const struct queue_setting *changes, size_t count,

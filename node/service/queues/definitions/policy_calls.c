@@ -263,6 +263,11 @@ void view_each_policy(const struct session *session, const char *vhost,
         metadata_each_policy(view_metadata(session->service), vhost, each, data);
 }
 
+struct policy_subject view_subject(const struct queue_meta *q)
+{
+    return queue_policy_subject(q);
+}
+
 struct policy_subject view_inheritance(const struct queue_meta *q, struct policy_outcome *outcome)
 {
     const struct policy_subject subject = queue_policy_subject(q);

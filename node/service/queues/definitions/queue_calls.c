@@ -7,6 +7,7 @@
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/removal/removal.h"
 #include "proto/error.h"
+#include "proto/queue/dependencies.h"
 #include "proto/queue/virtual_topic.h"
 #include <stdio.h>
 #include <string.h>
@@ -61,6 +62,34 @@ static int check_list(struct definition_op *op, const struct queue_setting *set,
                            "%s is invalid; send its clear value, which the node encrypts", set[i].name);
     int rc = check_count(op, count);
     return rc != 0 ? rc : op_require_deliver_subject(op, set, count);
+}
+
+static int check_effects(struct definition_op *op, const struct queue_settings *in_effect,
+                         const struct queue_setting *set, size_t count, uint64_t chosen)
+{
+    for (size_t i = 0; i < count; i++) {
+        const char *reason = queue_setting_idle_reason(in_effect, set[i].name, set[i].value);
+        if (reason != NULL && (chosen & queue_setting_bit(set[i].name)) != 0)
+            return op_fail(op, ERR_INVALID_CONFIG, "queue '%s' in vhost '%s': %s %s", op->name, op->vhost,
+                           set[i].name, reason);
+    }
+    return 0;
+}
+
+static struct policy_subject declared_subject(const struct definition_op *op)
+{
+    const struct queue_declaration *d = &op->queue;
+    struct policy_subject q = {op->name,
+                               d->settings,
+                               d->setting_count,
+                               d->is_transient || d->is_exclusive,
+                               d->declaration.data,
+                               d->declaration.size,
+                               .rules = d->management.rules,
+                               .manager = d->management.manager,
+                               .has_default_deadline = true};
+    q.chosen = d->origin != SETTINGS_OF_PROTOCOL ? queue_settings_chosen_at_creation(&q) : 0;
+    return q;
 }
 
 /* A client's settings in the form that the metadata stores. */
@@ -223,13 +252,7 @@ static int require_dead_letters_of_new_queue(struct definition_op *op, const str
 static int require_inherited_dead_letters(struct definition_op *op)
 {
     const struct queue_declaration *d = &op->queue;
-    struct policy_subject q = {op->name,
-                               d->settings,
-                               d->setting_count,
-                               d->is_transient || d->is_exclusive,
-                               d->declaration.data,
-                               d->declaration.size,
-                               .rules = d->management.rules};
+    struct policy_subject q = declared_subject(op);
     struct policy_outcome chosen, plain;
     metadata_resolve_policies(op_metadata(op), op->vhost, &q, &chosen);
     if (chosen.count == 0 || chosen.settings.dead_letter == DEAD_LETTER_DROP)
@@ -277,6 +300,15 @@ static bool has_value(const struct definition_op *op, const struct queue_meta *q
     return value != NULL && strcmp(value, setting->value) == 0;
 }
 
+/* Returns true if the queue has the value only as a default, and choosing it would imply something. */
+static bool would_lift_more(const struct policy_subject *q, uint64_t lifted, const struct queue_setting *s)
+{
+    if (queue_setting_value(q->set, q->set_count, s->name) != NULL)
+        return false;
+    const struct policy choice = {.settings = s, .setting_count = 1, .implies = true};
+    return queue_settings_lifted(q, &choice, NULL) != lifted;
+}
+
 /* Returns the name of the first of `count` declared settings in which the queue differs, or NULL. Only its
  * own settings count, so that a policy does not make a repeated declaration fail. */
 static const char *find_difference(const struct definition_op *op, const struct queue_meta *q,
@@ -285,6 +317,15 @@ static const char *find_difference(const struct definition_op *op, const struct 
 {
     struct queue_settings own;
     (void)queue_settings_parse(&own, q->set, q->set_count, NULL, 0);
+    if (d->origin != SETTINGS_OF_PROTOCOL) {
+        const struct policy_subject subject = queue_policy_subject(q);
+        struct policy_outcome implied;
+        policy_resolve(&subject, NULL, NULL, &implied);
+        own = implied.settings;
+        for (size_t i = 0; i < count && i < d->setting_count; i++)
+            if (would_lift_more(&subject, implied.lifted, &d->settings[i]))
+                return d->settings[i].name;
+    }
     for (size_t i = 0; i < count && i < d->setting_count; i++)
         if (label_key(d->settings[i].name) != NULL ||
                     (d->settings[i].value != NULL &&
@@ -390,6 +431,12 @@ static int check_new_queue(struct definition_op *op, const struct queue_settings
     int rc = op->queue.name[0] != '\0' ? op_check_new_name(op) : 0;
     if (rc == 0)
         rc = check_management(op, NULL, &op->queue.management, settings, &rules);
+    if (rc == 0 && op->queue.origin == SETTINGS_OF_API) {
+        const struct policy_subject q = declared_subject(op);
+        struct policy_outcome outcome;
+        metadata_resolve_policies(op_metadata(op), op->vhost, &q, &outcome);
+        rc = check_effects(op, &outcome.settings, q.set, q.set_count, UINT64_MAX);
+    }
     if (rc == 0)
         rc = prepare_binding(op);
     if (rc == 0)
@@ -474,7 +521,8 @@ static int create_queue(struct definition_op *op, const struct queue_settings *s
                               .unsubscribed_partitions = d->unsubscribed_partitions,
                               .binding = op->binding.source != NULL ? &op->binding : NULL,
                               .user = session_owner(op->session),
-                              .topic_id = topic != NULL ? topic->id : NULL};
+                              .topic_id = topic != NULL ? topic->id : NULL,
+                              .chosen = declared_subject(op).chosen};
     if (is_transient(d))
         spec.owner = (struct queue_owner){cluster_self(s->cluster), rpc_session(s->rpc),
                                           d->is_exclusive ? op->session->id : 0};
@@ -606,6 +654,7 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
     int rc = check_list(op, op->alter.changes, op->alter.count);
     if (rc != 0)
         return rc;
+    uint64_t chosen = q->chosen;
     memcpy(all, q->set, q->set_count * sizeof(all[0]));
     for (size_t i = 0; i < op->alter.count; i++) {
         const struct queue_setting_key *key = queue_setting_find(op->alter.changes[i].name);
@@ -614,6 +663,7 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
                            "the setting %s of queue '%s' is fixed; create a new queue instead", key->name,
                            op->name);
         all[q->set_count + i] = op->alter.changes[i];
+        chosen &= ~queue_setting_bit(op->alter.changes[i].name);
     }
     rc = parse_settings(op, all, q->set_count + op->alter.count, &settings);
     if (rc == 0 && settings.topic != NULL && !queue_settings_agree(&q->settings, &settings, "subjects"))
@@ -638,11 +688,15 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
     enum policy_target target = policy_target_of(&changed);
     changed.set = all;
     changed.set_count = q->set_count + op->alter.count;
+    changed.chosen = chosen | op->alter.chosen;
     /* Another type could take the queue out of its operator policy. */
     if (q->operator_policy != NULL && policy_target_of(&changed) != target &&
         (rc = op_require(op, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME)) != 0)
         return rc;
     metadata_resolve_policies(op_metadata(op), q->vhost, &changed, &after);
+    if (op->alter.origin == SETTINGS_OF_API &&
+        (rc = check_effects(op, &after.settings, op->alter.changes, op->alter.count, op->alter.chosen)) != 0)
+        return rc;
     if (adds_dead_letters(&q->settings, &after.settings) &&
         (rc = require_dead_letter_flow(op, &after.settings)) != 0)
         return rc;
@@ -671,15 +725,17 @@ static bool changes_anything(const struct definition_op *op, const struct queue_
     for (size_t i = 0; i < op->alter.count; i++)
         if (!has_value(op, q, &op->alter.changes[i]))
             return true;
+    for (size_t i = 0; op->alter.origin != SETTINGS_OF_PROTOCOL && i < op->alter.count; i++)
+        if (((q->chosen ^ op->alter.chosen) & queue_setting_bit(op->alter.changes[i].name)) != 0)
+            return true;
     return management_differs(&q->management, &op->alter.management);
 }
 
-static int evaluate_alter(struct definition_op *op)
+static int alter_queue(struct definition_op *op, const struct queue_meta *q)
 {
-    const struct queue_meta *q;
     char detail[AUDITED_DETAIL_SIZE];
-    int rc = find_queue(op, ACL_ALTER, &q);
-    if (rc != 0 || (rc = check_changes(op, q)) != 0)
+    int rc = check_changes(op, q);
+    if (rc != 0)
         return rc;
     uint32_t abandoned = abandoned_parts(op, q, op->alter.changes, op->alter.count);
     op->change.authored |= abandoned;
@@ -693,8 +749,40 @@ static int evaluate_alter(struct definition_op *op)
     management_describe(&op->alter.management, detail, sizeof(detail));
     op_begin_change(op, "alter-queue", detail);
     op->change.management = op->alter.management;
+    op->change.chosen = op->alter.chosen;
     cluster_alter_queue(op->service->cluster, &op->change, q->id, stored.items, stored.count, op_on_changed);
     return OP_PENDING;
+}
+
+static int evaluate_alter(struct definition_op *op)
+{
+    const struct queue_meta *q;
+    const struct queue_setting *given = op->alter.changes;
+    const size_t count = op->alter.count;
+    int rc = find_queue(op, ACL_ALTER, &q);
+    if (rc != 0 || (rc = check_count(op, count)) != 0)
+        return rc;
+    if (op->alter.origin == SETTINGS_OF_PROTOCOL)
+        return alter_queue(op, q);
+    const struct policy_subject subject = queue_policy_subject(q);
+    struct merged_settings merged;
+    queue_settings_merge(&merged, &subject, given, count, op->alter.origin == SETTINGS_OF_DOCUMENT);
+    op->alter.changes = merged.changes;
+    op->alter.count = merged.count;
+    op->alter.chosen = merged.chosen;
+    rc = alter_queue(op, q);
+    op->alter.changes = given; /* The call may be evaluated again. */
+    op->alter.count = count;
+    return rc;
+}
+
+void queue_alter_from(const struct session *session, struct definition_req *req, const char *vhost,
+                      const char *name, const struct queue_setting *changes, size_t count,
+                      enum settings_origin origin, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_alter, "queue", vhost, name,
+                                       .alter = {changes, count, .origin = origin}};
+    definition_op_start(session, req, &call, cb);
 }
 
 void queue_alter(const struct session *session, struct definition_req *req, const char *vhost,
@@ -708,7 +796,7 @@ void queue_alter_managed(const struct session *session, struct definition_req *r
                          const struct management *management, definition_cb cb)
 {
     const struct definition_op call = {evaluate_alter, "queue", vhost, name,
-                                       .alter = {changes, count, *management}};
+                                       .alter = {changes, count, .management = *management}};
     definition_op_start(session, req, &call, cb);
 }
 
