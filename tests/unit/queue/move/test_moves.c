@@ -545,7 +545,8 @@ static void test_operations_truncated_are_corrupt(void **state)
 {
     (void)state;
     struct bytes operation = {0};
-    struct leg_assignment legs[] = {{QUEUE_LOG_TRANSIENT | 300, 1, false, false}, {4, 1000, true, false}};
+    struct leg_assignment legs[] = {{QUEUE_LOG_TRANSIENT | 300, 1, .delay = {5000, true}},
+                                    {4, 1000, .is_advisory = true}};
     move_put_assign(&operation, (struct move_key){1, 2}, &(struct slice){NULL, (unsigned char *)"x", 2}, legs,
                     2);
     struct move_table table;
@@ -584,6 +585,25 @@ static struct rig *route_without_sending(struct world *w)
     world_run(w, 200);
     world_log(w, "late", 0)->has_no_leader = false;
     return world_rig(w, "q");
+}
+
+static void test_leg_keeps_its_delay_through_a_snapshot_and_an_election(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "q", "max-length=0;" FANOUT);
+    create_bound(w, "amq.fanout", "late", "", "");
+    world_alter_queue(w, "late", "delay=1h");
+    world_log(w, "late", 0)->has_no_leader = true;
+    world_publish(w, "q", 0, 3, false);
+    world_run(w, 200);
+    world_alter_queue(w, "late", "delay=1ms");
+    rig_restart_from_snapshot(world_rig(w, "q"), 1);
+    rig_elect(world_rig(w, "q"), 1);
+    world_log(w, "late", 0)->has_no_leader = false;
+    world_settle(w);
+    world_run(w, 1000);
+    assert_int_equal(rig_describe(world_rig(w, "late"))->delayed, 3);
+    assert_null(world_last_header(w, "late", "flotilla-delayed-until"));
 }
 
 static void test_routed_letter_waits_for_current_metadata(void **state)
@@ -810,6 +830,7 @@ int main(void)
         TEST(test_move_frame_malformed_is_rejected),
         TEST(test_operations_truncated_are_corrupt),
         TEST(test_dead_letter_without_route_waits_for_current_metadata),
+        TEST(test_leg_keeps_its_delay_through_a_snapshot_and_an_election),
         TEST(test_routed_letter_waits_for_current_metadata),
         TEST(test_routed_letter_waits_until_its_target_is_known),
         TEST(test_dead_letter_with_too_costly_routing_waits_for_simpler_bindings),
