@@ -5,7 +5,6 @@
  * unknown. */
 #include "node/api/operations/policies.h"
 #include "node/api/values.h"
-#include "node/cluster/metadata/queues/policies.h"
 #include "proto/queue/dependencies.h"
 #include "proto/queue/removal_causes.h"
 #include "proto/util/memory.h"
@@ -20,7 +19,8 @@ enum {
     EXAMINATION_MS = 2000,       /* Limit on one wait for a queue's leaders. */
     LISTED_BYTES_MAX = 64 << 20, /* Limit on the messages that one call reads. */
     MESSAGE_COST_BYTES = 256,
-    QUEUE_STEPS = 2000, /* The cost of deriving the settings, as in pattern_steps. */
+    QUEUE_STEPS = 2000,  /* The cost of deriving the settings, as in pattern_steps. */
+    SLICE_STEPS = 60000, /* Limit for a worker in one loop iteration. */
     NEEDS_LIST = CAUSE_TTL | CAUSE_MAX_BYTES | CAUSE_MAX_ATTEMPTS,
 };
 
@@ -223,7 +223,7 @@ static uint64_t derive(struct worker *w, const struct queue_meta *q)
     }
     subject.chosen |= merged.chosen;
     uint64_t steps = QUEUE_STEPS;
-    if (json_object_get(w->preview->vhosts, q->vhost) != NULL && !queue_name_is_internal(q->name))
+    if (json_object_get(w->preview->vhosts, q->vhost) != NULL && view_admits_policies(q))
         steps += match(w->preview, q, policy_target_of(&subject), policies);
     (void)queue_settings_parse(&own, q->set, q->set_count, NULL, 0);
     before.ttl_ms = own.ttl_ms;
@@ -424,7 +424,7 @@ static void examine_next(struct env_task *task)
     struct preview *p = w->preview;
     const size_t count = p->queue_ids.size / sizeof(uint64_t);
     for (uint64_t steps = 0; p->next_queue < count && !is_overdue(p);) {
-        if (steps >= POLICY_SLICE_STEPS / WORKERS) {
+        if (steps >= SLICE_STEPS) {
             end_examination(w);
             return;
         }

@@ -274,3 +274,8 @@ struct policy_subject view_inheritance(const struct queue_meta *q, struct policy
     policy_resolve(&subject, q->policy, q->operator_policy, outcome);
     return subject;
 }
+
+bool view_admits_policies(const struct queue_meta *q)
+{
+    return !queue_name_is_internal(q->name);
+}
