@@ -2,6 +2,7 @@
 #include "proto/amqp/policy.h"
 #include "proto/amqp/arguments.h"
 #include "proto/amqp/json.h"
+#include "proto/queue/dependencies.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -14,6 +15,7 @@
 #define NO_KEYS         "definition must be an object with at least one key"
 #define RETRY_PREFIX    "delayed-retry-"
 #define OWN_TARGETS     OWN_PREFIX "apply-to"
+#define OWN_IMPLIES     OWN_PREFIX "implies"
 #define SPELLING        "spelling"
 
 enum { USUAL_REPLICAS = 3 };
@@ -178,21 +180,30 @@ static void remove_idle_settings(json_t *settings, unsigned targets)
             json_object_del(settings, name);
 }
 
-static bool is_valid(json_t *settings, const char *pattern, bool is_operator, char *reason)
+static struct policy policy_of(json_t *settings, struct queue_setting set[POLICY_SETTINGS_MAX + 1])
 {
-    struct queue_setting set[POLICY_SETTINGS_MAX + 1];
-    struct policy p = {.name = "-",
-                       .is_operator = is_operator,
-                       .pattern = pattern,
-                       .targets = POLICY_ALL,
-                       .settings = set,
-                       .rabbitmq = ""};
+    struct policy p = {.name = "-", .targets = POLICY_ALL, .settings = set, .rabbitmq = ""};
     const char *name;
     json_t *value;
     json_object_foreach (settings, name, value)
-        if (p.setting_count < COUNT_OF(set))
+        if (p.setting_count <= POLICY_SETTINGS_MAX)
             set[p.setting_count++] = (struct queue_setting){name, json_string_value(value)};
+    return p;
+}
+
+static bool is_valid(json_t *settings, const char *pattern, bool is_operator, char *reason)
+{
+    struct queue_setting set[POLICY_SETTINGS_MAX + 1];
+    struct policy p = policy_of(settings, set);
+    p.is_operator = is_operator;
+    p.pattern = pattern;
     return policy_check(&p, reason, POLICY_REASON_SIZE) == 0;
+}
+
+/* RabbitMQ drops a message at its delivery-limit, and has no wait between the attempts. */
+static const char *usual_implies(const json_t *settings)
+{
+    return json_object_get(settings, "max-attempts") != NULL ? "false" : "true";
 }
 
 static const char *scope_of(const json_t *policy)
@@ -225,12 +236,13 @@ static json_t *import_definition(const json_t *policy, const char *pattern, bool
     }
     json_t *settings = json_object();
     json_object_foreach (definition, name, value) {
-        if (strcmp(name, OWN_TARGETS) != 0)
+        const char *word = text_of(definition, name, "");
+        if (strcmp(name, OWN_IMPLIES) == 0)
+            fault = strcmp(word, "true") == 0 || strcmp(word, "false") == 0 ? NULL : "must be true or false";
+        else if (strcmp(name, OWN_TARGETS) != 0)
             fault = import_key(settings, &targets, name, value);
         else
-            fault = policy_targets_parse(text_of(definition, name, ""), &own_targets)
-                        ? NULL
-                        : "must be " POLICY_TARGET_NAMES;
+            fault = policy_targets_parse(word, &own_targets) ? NULL : "must be " POLICY_TARGET_NAMES;
         if (fault != NULL) {
             snprintf(reason, POLICY_REASON_SIZE, "%.64s %s", name, fault);
             json_decref(settings);
@@ -246,9 +258,9 @@ static json_t *import_definition(const json_t *policy, const char *pattern, bool
         return NULL;
     }
     remove_idle_settings(settings, targets);
-    /* RabbitMQ drops a message at its delivery-limit, and has no wait between the attempts. */
+    const bool implies = strcmp(text_of(definition, OWN_IMPLIES, usual_implies(settings)), "true") == 0;
     return json_pack("{ss so so*}", "apply_to", policy_targets_text(targets, text), "settings", settings,
-                     "implies", json_object_get(settings, "max-attempts") != NULL ? json_false() : NULL);
+                     "implies", implies ? NULL : json_false());
 }
 
 static json_t *derive_definition(const json_t *item);
@@ -428,6 +440,11 @@ static json_t *derive_definition(const json_t *item)
             export_setting(&e, name, json_string_value(value));
     if (e.has_retries && !has_retry_key(e.definition))
         json_object_set_new(e.definition, RETRY_PREFIX "type", json_string("all"));
+    struct queue_setting set[POLICY_SETTINGS_MAX + 1];
+    const struct policy p = policy_of(settings, set);
+    const char *implies = json_is_false(json_object_get(item, "implies")) ? "false" : "true";
+    if (policy_can_imply(&p) && strcmp(implies, usual_implies(settings)) != 0)
+        json_object_set_new(e.definition, OWN_IMPLIES, json_string(implies));
     const char *scope = export_scope(&e, text_of(original, "apply-to", ""));
     json_t *result = json_pack("{ss so}", "apply-to", scope, "definition", e.definition);
     json_decref(e.missing);
@@ -462,6 +479,8 @@ json_t *rabbitmq_policy_merge(const json_t *item, const json_t *operator_item)
         }
         json_decref(policy);
     }
+    json_object_del(merged, OWN_TARGETS);
+    json_object_del(merged, OWN_IMPLIES);
     return merged;
 }
 

@@ -29,11 +29,11 @@ const askToSet = policy => ask({
   ],
   warn: ({ name = policy.name, kind, pattern = '', apply_to: targets, priority = 0, settings }) => previewRemovals({
     action: 'create', kind: kindOf(policy?.operator ?? kind === 'operator'), name,
-    settings: { ...settings, pattern, priority: String(priority), 'apply-to': targets },
+    settings: { ...settings, pattern, priority: String(priority), 'apply-to': targets, implies: String(policy?.implies ?? true) },
   }),
   async submit({ name = policy.name, kind, pattern = '', ...rest }) {
     const operator = policy?.operator ?? kind === 'operator';
-    const { warning } = await change('PUT', urlOf({ name, operator }), { pattern, ...rest, rabbitmq: policy?.rabbitmq });
+    const { warning } = await change('PUT', urlOf({ name, operator }), { pattern, ...rest, rabbitmq: policy?.rabbitmq, implies: policy?.implies });
     go('policies', name, { operator: operator || '' });
     return warning ? `Saved ${name}, with conflicts.` : `Saved ${name}.`;
   },

@@ -92,6 +92,8 @@ static void copy_policy(void *data, const struct policy *p)
     json_t *properties = json_pack("{so so ss}", "pattern", json_string_nocheck(p->pattern), "priority",
                                    json_sprintf("%" PRId32, p->priority), "apply-to",
                                    policy_targets_text(p->targets, targets));
+    if (!p->implies)
+        json_object_set_new(properties, "implies", json_string("false"));
     for (size_t i = 0; i < p->setting_count; i++)
         json_object_set_new(properties, p->settings[i].name, json_string_nocheck(p->settings[i].value));
     json_object_set_new_nocheck(json_object_get(data, p->is_operator ? "operator-policy" : "policy"), p->name,
@@ -161,7 +163,8 @@ static bool parse_policies(struct preview *p, char reason[POLICY_REASON_SIZE])
         json_object_foreach (kinds, kind, policies) {
             json_object_foreach (policies, name, properties) {
                 struct future_policy *f = &p->policies[p->policy_count++];
-                f->policy = (struct policy){vhost, name, .rabbitmq = "", .implies = true,
+                f->policy = (struct policy){vhost, name, .rabbitmq = "",
+                                            .implies = !is(properties, "implies", "false"),
                                             .is_operator = strcmp(kind, "policy") != 0};
                 f->properties = properties;
                 if (!parse_policy(f, reason))

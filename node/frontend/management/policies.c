@@ -72,13 +72,6 @@ static void put_policy(struct api_call *call)
         api_fail(call, ERR_INVALID_ARGUMENT, reason);
         return;
     }
-    /* Writing back what was read must not make Flotilla's own limit on attempts drop messages. */
-    const struct policy *former =
-        view_policy(call->session, api_vhost(call), api_string(call, "policy", ""), is_operator(call));
-    const char *limit = former != NULL && former->implies ? policy_value(former, "max-attempts") : NULL;
-    const json_t *given = json_object_get(json_object_get(arguments, "settings"), "max-attempts");
-    if (limit != NULL && json_is_string(given) && strcmp(limit, json_string_value(given)) == 0)
-        json_object_del(arguments, "implies");
     json_object_update_new(arguments, name_policy(call));
     management_run(call, "putPolicy", arguments, management_respond_put);
 }

@@ -164,6 +164,23 @@ static void test_written_back_policy_selects_the_same_queues(void **state)
     }
 }
 
+static void test_written_back_policy_implies_as_much_as_before(void **state)
+{
+    static const char *const cases[] = {
+        "'settings': {'max-attempts': '5'}", "'settings': {'max-attempts': '5'}, 'implies': false",
+        "'settings': {'backoff-min': '5ms'}", "'settings': {'backoff-min': '5ms'}, 'implies': false"};
+    (void)state;
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        json_t *body = parse("{%s}", cases[i]), *read = rabbitmq_policy_export(body);
+        json_t *written = rabbitmq_policy_import(read, false, reason);
+        assert_non_null(written);
+        assert_int_equal(json_is_false(json_object_get(written, "implies")), i % 2);
+        json_decref(written);
+        json_decref(read);
+        json_decref(body);
+    }
+}
+
 static void test_every_argument_changes_a_setting(void **state)
 {
     static const char *const values[] = {
@@ -324,6 +341,7 @@ int main(void)
         cmocka_unit_test(test_edited_policy_shows_its_new_value_and_its_hints),
         cmocka_unit_test(test_every_key_keeps_its_effect_through_every_edit),
         cmocka_unit_test(test_written_back_policy_selects_the_same_queues),
+        cmocka_unit_test(test_written_back_policy_implies_as_much_as_before),
         cmocka_unit_test(test_every_argument_changes_a_setting),
         cmocka_unit_test(test_altered_queue_differs_from_its_declaration),
         cmocka_unit_test(test_definitions_that_cannot_be_honoured_are_rejected),
