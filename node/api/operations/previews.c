@@ -463,15 +463,15 @@ static int read_changes(struct preview *p, char reason[POLICY_REASON_SIZE])
         if (is(c, "kind", "queue") && is(c, "action", "change"))
             continue;
         snprintf(reason, POLICY_REASON_SIZE,
-                 "each item must change a queue, or create, change or delete a policy or an operator-policy");
-        if ((!is(c, "kind", "policy") && !is(c, "kind", "operator-policy")) ||
-            (!is(c, "action", "create") && !is(c, "action", "change") && !is(c, "action", "delete")))
-            return ERR_INVALID_ARGUMENT;
-        snprintf(reason, POLICY_REASON_SIZE,
                  "the preview of a policy needs the right to monitor the cluster, or all queues of the "
                  "virtual host");
         if (!view_shows_policies(p->call->session, vhost_of(c)))
             return ERR_CLUSTER_DENIED;
+        snprintf(reason, POLICY_REASON_SIZE,
+                 "each item must change a queue, or create, change or delete a policy or an operator-policy");
+        if ((!is(c, "kind", "policy") && !is(c, "kind", "operator-policy")) ||
+            (!is(c, "action", "create") && !is(c, "action", "change") && !is(c, "action", "delete")))
+            return ERR_INVALID_ARGUMENT;
         change_policy(p, vhost_of(c), c);
     }
     for (size_t i = 0; (c = json_array_get(changes, i)) != NULL; i++) {
