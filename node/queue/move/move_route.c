@@ -105,11 +105,7 @@ static void choose_queues(struct mover *m, struct routed *r, const struct queue_
                                                  : ROUTE_FOUND;
     r->obstacle = choice.obstacle;
     r->has_lost_record = choice.result == CHOICE_RECORD_GONE;
-    if (choice.count > MOVE_LEGS_MAX && mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN, "dead letter matches too many queues; the others get no copy",
-            "log=%s offset=%lld queues=%zu limit=%d", m->log->name, (long long)r->key.offset, choice.count,
-            MOVE_LEGS_MAX);
-    for (size_t i = 0; i < choice.count && i < MOVE_LEGS_MAX; i++)
+    for (size_t i = 0; i < choice.count; i++)
         add_copy(m, choice.targets[i], false);
 }
 
@@ -420,6 +416,8 @@ enum visit move_route_visit(struct mover *m, const struct departure *departure,
         /* A target declines only if another one takes the message, which must then get its copy. */
         if (c != NULL && (is_served || c->target.verdict != TARGET_DECLINES))
             return visit_copy(m, &r, c);
+        if (c != NULL)
+            c->fate = COPY_DECLINED;
         if (is_served) {
             if (!r.has_lost_record)
                 warn_withdrawn(m, &r);
@@ -431,7 +429,8 @@ enum visit move_route_visit(struct mover *m, const struct departure *departure,
 
 enum visit move_route_withdraw(struct mover *m, struct move_target *target)
 {
-    if (target->progress.error != ERR_QUEUE_FULL || list_empty(&target->unconfirmed))
+    const int error = target->progress.error;
+    if ((error != ERR_QUEUE_FULL && error != ERR_STORAGE_QUOTA_EXCEEDED) || list_empty(&target->unconfirmed))
         return VISIT_NO_ROOM;
     const struct leg *leg = LIST_ITEM(list_first(&target->unconfirmed), struct leg, node);
     const struct queue_meta *source = metadata_queue_by_id(mover_metadata(m), leg->move->key.queue_id);
@@ -443,10 +442,13 @@ enum visit move_route_withdraw(struct mover *m, struct move_target *target)
     choose(m, &r, &departure, source);
     if (r.outcome == ROUTE_PENDING)
         return VISIT_LATER;
-    if (r.outcome != ROUTE_FOUND || r.has_lost_record ||
-        find_copy(m, move_waits_queue_of_log(mover_metadata(m), target->log_id)) != NULL)
+    const struct copy *c = find_copy(m, move_waits_queue_of_log(mover_metadata(m), target->log_id));
+    if (r.outcome != ROUTE_FOUND || r.has_lost_record || (c != NULL && c->target.verdict != TARGET_DECLINES))
         return VISIT_NO_ROOM;
-    warn_withdrawn(m, &r);
+    if (c != NULL)
+        move_targets_decided(m, &departure, &c->target);
+    else
+        warn_withdrawn(m, &r);
     move_table_confirm(&m->ahead, target, leg->sequence);
     return VISIT_DONE;
 }

@@ -22,6 +22,7 @@ enum {
 struct choosing {
     struct mover *mover;
     const struct target_request *request;
+    bool may_decline;
     bool has_taker, has_own_taker; /* A queue accepts the message, and one of the source's owner does. */
 };
 
@@ -128,6 +129,14 @@ static size_t chosen_count(const struct mover *m)
     return m->chosen.size / sizeof(struct chosen_target);
 }
 
+/* Returns true while the log's last rejection for its owner's storage quota holds. */
+static bool is_over_quota(const struct mover *m, uint64_t log_id)
+{
+    const struct move_target *t = move_table_target(&m->ahead, log_id);
+    return t != NULL && t->progress.error == ERR_STORAGE_QUOTA_EXCEEDED &&
+           (t->unconfirmed_count > 0 || mover_now_ms(m) < t->progress.retry_ms);
+}
+
 /* Gives a queue that rejects the message TARGET_DECLINES, which keep_last_copies may take back. */
 static void add_target(struct choosing *c, const struct route_target *routed, enum queue_obstacle obstacle)
 {
@@ -148,6 +157,9 @@ static void add_target(struct choosing *c, const struct route_target *routed, en
     } else if (lacks_subject_for(m, r, routed)) {
         t.verdict = TARGET_DECLINES;
         t.obstacle = OBSTACLE_TARGET_NEEDS_SUBJECT;
+    } else if (!is_own && c->may_decline && is_over_quota(m, t.log_id)) {
+        t.verdict = TARGET_DECLINES;
+        t.obstacle = OBSTACLE_TARGET_OVER_QUOTA;
     } else {
         t.verdict = TARGET_ACCEPTS;
         c->has_taker = true;
@@ -157,22 +169,40 @@ static void add_target(struct choosing *c, const struct route_target *routed, en
 }
 
 /* No client could be told that a letter was lost, so a copy is dropped only behind an exchange that has
- * another taker. Another user's queue does not count for one of the source's owner. */
-static void keep_last_copies(const struct choosing *c, enum route_origin origin)
+ * another taker. Another user's queue does not count for one of the source's owner. A last copy for a log
+ * over its quota keeps its leg, because only that finds out when the quota has room. */
+static void keep_last_copies(const struct choosing *c)
 {
     struct mover *m = c->mover;
-    const bool may_decline =
-        origin == FROM_DEAD_LETTER_EXCHANGE && !env_sabotaged(m->log->env, SABOTAGE_DECLINE_BLOCKS_MOVE);
     for (struct chosen_target *t = chosen_targets(m); t < chosen_targets(m) + chosen_count(m); t++) {
         if (t->verdict == TARGET_ACCEPTS)
             continue;
         const struct queue_meta *q = metadata_queue_by_id(mover_metadata(m), t->queue_id);
         bool survives =
             have_same_owner(mover_metadata(m), c->request->source, q) ? c->has_own_taker : c->has_taker;
-        if (!may_decline || !survives)
-            t->verdict = TARGET_WAITS;
+        if (!c->may_decline || !survives)
+            t->verdict = t->obstacle == OBSTACLE_TARGET_OVER_QUOTA ? TARGET_ACCEPTS : TARGET_WAITS;
         if (t->verdict == TARGET_WAITS && t->obstacle != OBSTACLE_TARGET_MISSING)
             warn(m, c->request, t->obstacle, t->obstacle != OBSTACLE_SOURCE_DENIES ? q->name : NULL);
+    }
+}
+
+/* The copies of a message and its advisory are recorded in one state entry. The queues beyond that limit
+ * decline: the newest first, and those of the source's owner last. */
+static void limit_copies(const struct choosing *c)
+{
+    const struct mover *m = c->mover;
+    size_t count = 1;
+    for (int is_own = 1; is_own >= 0 && chosen_count(m) >= MOVE_LEGS_MAX; is_own--) {
+        for (struct chosen_target *t = chosen_targets(m); t < chosen_targets(m) + chosen_count(m); t++) {
+            const struct queue_meta *q = metadata_queue_by_id(mover_metadata(m), t->queue_id);
+            if (t->verdict != TARGET_DECLINES &&
+                have_same_owner(mover_metadata(m), c->request->source, q) == is_own &&
+                ++count > MOVE_LEGS_MAX) {
+                t->verdict = TARGET_DECLINES;
+                t->obstacle = OBSTACLE_ROUTE_TOO_COSTLY;
+            }
+        }
     }
 }
 
@@ -237,6 +267,8 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
         .record = letter,
         .size = batch_record_size_bound(letter->key_size, letter->value_size, letter->headers,
                                         letter->header_count)};
+    c.may_decline = request.origin == FROM_DEAD_LETTER_EXCHANGE &&
+                    !env_sabotaged(m->log->env, SABOTAGE_DECLINE_BLOCKS_MOVE);
     m->route.walk.guard = m->runtime->guard;
     int status = route_message(&m->route, &request);
     m->unpaid_cost += m->route.walk.cost + m->route.count * (LEG_COST + letter->header_count * 10);
@@ -245,12 +277,11 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
     for (size_t i = 0; i < m->route.count; i++)
         add_target(&c, &m->route.targets[i], route_rules[m->route.targets[i].rule].obstacle);
     add_subscriptions(&c, &request);
-    keep_last_copies(&c, request.origin);
+    keep_last_copies(&c);
+    limit_copies(&c);
     if (m->chosen.size > 0 || r->has_copies || r->target != NULL)
         return OBSTACLE_NONE;
-    return queue_keeps_unroutable(&source->settings)
-               ? OBSTACLE_ROUTE_MISSING
-               : OBSTACLE_NONE;
+    return queue_keeps_unroutable(&source->settings) ? OBSTACLE_ROUTE_MISSING : OBSTACLE_NONE;
 }
 
 /* ---- the interface ---- */

@@ -1,7 +1,9 @@
 /* Tests the routing function for every origin, and what the mover makes of its verdicts. */
 #include "tests/unit/queue/move/world.h"
 
+#include "node/queue/move/move_table.h"
 #include "node/queue/routing/route.h"
+#include <stdio.h>
 
 #define FANOUT   "max-length=0;dead-letter-exchange=amq.fanout"
 #define DENY_ALL "redrive-allow-policy={\"redrivePermission\":\"denyAll\"}"
@@ -235,6 +237,76 @@ static void test_copy_of_another_user_does_not_replace_the_owners(void **state)
     assert_int_equal(w->declines, 0);
 }
 
+static void test_subscriber_over_its_quota_declines_until_it_has_room(void **state)
+{
+    struct world *w = *state;
+    subscribe(w, "reader", "analytics", "");
+    subscribe(w, "team", "tasks", "");
+    w->log_over_quota = world_rig(w, "analytics")->leader->log.id;
+    let_die(w, "team");
+    world_publish(w, "q", 3, 3000, false);
+    world_settle(w);
+    assert_string_equal(world_ids(w, "tasks"), "0-3002");
+    assert_int_equal(w->declines, 3003);
+    w->log_over_quota = 0;
+    world_run(w, 1000);
+    world_publish(w, "q", 3003, 1, false);
+    world_settle(w);
+    assert_string_equal(world_ids(w, "analytics"), "3003");
+}
+
+static void test_last_copy_waits_for_the_quota_of_another_user(void **state)
+{
+    struct world *w = *state;
+    subscribe(w, "reader", "analytics", "");
+    w->log_over_quota = world_rig(w, "analytics")->leader->log.id;
+    let_die(w, "team");
+    world_publish(w, "q", 3, 3, false);
+    world_run(w, 1000);
+    w->log_over_quota = 0;
+    world_settle(w);
+    assert_string_equal(world_ids(w, "analytics"), "0-5");
+    assert_int_equal(w->declines, 0);
+}
+
+static void test_waiting_copy_is_not_dropped_for_a_queue_that_has_declined(void **state)
+{
+    struct world *w = *state;
+    subscribe(w, "reader", "small", "max-message-bytes=5");
+    subscribe(w, "reader", "late", "");
+    world_log(w, "late", 0)->has_no_leader = true;
+    let_die(w, "team");
+    world_run(w, 1500);
+    world_publish(w, "q", 3, 1, false); /* The target has stalled, so this copy gets no leg. */
+    world_run(w, 100);
+    world_alter_queue(w, "small", "max-message-bytes=100");
+    world_alter_queue(w, "late", "max-message-bytes=5");
+    world_log(w, "late", 0)->has_no_leader = false;
+    world_settle(w);
+    assert_string_equal(world_ids(w, "late"), "0-2");
+    assert_string_equal(world_ids(w, "small"), "3");
+    assert_int_equal(w->declines, 5);
+}
+
+static void test_queues_beyond_the_limit_on_copies_decline_but_not_the_owners(void **state)
+{
+    struct world *w = *state;
+    w->user = "team";
+    world_create_queue(w, "q", FANOUT);
+    w->omits_engines = true;
+    for (unsigned i = 0; i < MOVE_LEGS_MAX; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "tmp%u", i);
+        subscribe(w, "reader", name, "");
+    }
+    w->omits_engines = false;
+    subscribe(w, "team", "tasks", "");
+    world_publish(w, "q", 0, 1, false);
+    world_run(w, 100);
+    assert_string_equal(world_ids(w, "tasks"), "0");
+    assert_int_equal(w->declines, 2);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -245,6 +317,10 @@ int main(void)
         TEST(test_subscribers_decline_by_policy_and_size_and_stop_no_other),
         TEST(test_last_copy_waits_until_its_queue_takes_it),
         TEST(test_copy_of_another_user_does_not_replace_the_owners),
+        TEST(test_subscriber_over_its_quota_declines_until_it_has_room),
+        TEST(test_last_copy_waits_for_the_quota_of_another_user),
+        TEST(test_waiting_copy_is_not_dropped_for_a_queue_that_has_declined),
+        TEST(test_queues_beyond_the_limit_on_copies_decline_but_not_the_owners),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -122,6 +122,8 @@ static bool runtime_queue_was_deleted(void *rig, uint64_t queue_id)
 static struct queue_log_leader runtime_leader(void *rig, uint64_t log_id)
 {
     const struct world_log *log = find_log(world_of(rig), log_id);
+    if (log == NULL)
+        return (struct queue_log_leader){0};
     return (struct queue_log_leader){log->has_no_leader ? 0 : NODE, log->rig->term};
 }
 
@@ -138,9 +140,14 @@ static void runtime_create_inbox(void *rig, uint64_t queue_id)
 
 static void runtime_declined(void *rig, uint64_t queue_id, const char *reason)
 {
-    (void)reason;
+    (void)queue_id, (void)reason;
     world_of(rig)->declines++;
-    world_of(rig)->declined_by = queue_id;
+}
+
+static int runtime_admit_move(void *rig, uint64_t log_id, size_t size)
+{
+    (void)size;
+    return log_id == world_of(rig)->log_over_quota ? ERR_STORAGE_QUOTA_EXCEEDED : 0;
 }
 
 static void add_log(struct world *w, uint64_t id, uint32_t partition, bool is_private)
@@ -155,6 +162,7 @@ static void add_log(struct world *w, uint64_t id, uint32_t partition, bool is_pr
     r->runtime.queue_was_deleted = runtime_queue_was_deleted;
     r->runtime.leader = runtime_leader;
     r->runtime.create_dead_letter_queue = runtime_create_dead_letter_queue;
+    r->runtime.admit_move = runtime_admit_move;
     r->runtime.declined = runtime_declined;
     r->runtime.create_inbox = runtime_create_inbox;
     for (unsigned i = 0; i < RIG_REPLICAS; i++) {
@@ -187,6 +195,8 @@ static void change(struct world *w, Flotilla__MetadataCommand *one)
 
 static void report_definitions(struct world *w)
 {
+    if (w->omits_engines)
+        return;
     FOR_EACH_LOG (w, log)
         for (unsigned i = 0; i < RIG_REPLICAS; i++)
             queue_engine_definitions_changed(log->rig->replicas[i].engine);
@@ -261,7 +271,7 @@ void world_create_queue(struct world *w, const char *name, const char *settings)
         create.topic = &topic.record;
     }
     change(w, CHANGE(CREATE_QUEUE, create_queue, &create));
-    if (is_transient)
+    if (is_transient && !w->omits_engines)
         add_log(w, world_queue_id(w, name) | QUEUE_LOG_TRANSIENT, 0, true);
     report_definitions(w);
 }

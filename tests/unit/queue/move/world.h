@@ -25,12 +25,13 @@ struct world {
     unsigned dead_letter_queue_requests, move_frames;
     uint64_t requested_inbox; /* The id of the queue for which a mover last requested one. */
     unsigned declines;        /* The copies that movers have reported as declined. */
-    uint64_t declined_by;     /* The queue of the last one. */
     struct bytes text;
 
     /* The test sets these fields. */
     unsigned loss_percent, repeat_percent, delay_max_ms;
     bool loses_responses;
+    uint64_t log_over_quota; /* This log rejects moves. */
+    bool omits_engines;      /* New transient queues get none, and no engine learns of changes. */
     const char *user; /* The owner of new queues, or NULL. */
     uint64_t creator; /* That of new bindings. */
 };
