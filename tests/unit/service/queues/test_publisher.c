@@ -272,6 +272,26 @@ static void test_publish_to_full_queue_dead_letters_the_excess(void **state)
     assert_int_equal(r->messages[0].number, 2);
 }
 
+static void test_publish_behind_waiting_dead_letters_names_the_limit(void **state)
+{
+    (void)state;
+    visitor_declare(&f.at[0], "full", "max-length=0 overflow=reject-publish");
+    router_fixture_declare(&f, "ttl=10ms max-length=2 overflow=reject-publish dead-letter-queue=full");
+    test_publish(p, "q", 2);
+    test_publisher_confirm(p);
+    router_fixture_run(&f, 1500);
+    assert_int_equal(visitor_describe(&f.at[0], f.queue_id).waiting, 2);
+    test_publish(p, "q", 1);
+    assert_int_equal(test_publisher_await(p), ERR_QUEUE_FULL);
+    assert_non_null(strstr(p->error, "max-length or max-bytes with dead letters that wait"));
+
+    for (unsigned node = 0; node < 3; node++)
+        limit_override(local_nodes_env(cluster, node), LIMIT_WAITING_DEAD_LETTERS, 2);
+    test_publish(p, "q", 1);
+    assert_int_equal(test_publisher_await(p), ERR_QUEUE_FULL);
+    assert_non_null(strstr(p->error, "waiting_dead_letters"));
+}
+
 static void test_publish_with_repeated_id_is_stored_once(void **state)
 {
     (void)state;
@@ -722,6 +742,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_publish_to_full_queue_rejects_the_excess, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_to_full_queue_dead_letters_the_excess, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_behind_waiting_dead_letters_names_the_limit, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_with_repeated_id_is_stored_once, set_up,
                                         router_fixture_tear_down),
