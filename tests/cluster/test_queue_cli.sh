@@ -64,6 +64,11 @@ exits 1 'max-attempts.*flotilla queue alter' queue create jobs --max-attempts 3
 exits 1 'rate=fast is invalid' queue create other --rate fast
 exits 2 'fixed when a queue is created' queue alter jobs --partitions 2
 exits 2 'nothing to change' queue alter jobs
+flotilla queue create limited >/dev/null
+prints 'on failure: 3 attempts, 1 s to 5 min apart, then to limited.dead' queue alter limited --max-attempts 3
+prints 'On failure:* *3 attempts' queue describe limited
+prints 'on failure in limited: 1 attempt' apply -f - <<<'queues: {limited: {max-attempts: 1}}'
+flotilla queue delete limited --yes >/dev/null
 prints 'altered jobs' queue alter jobs --rate 1000
 prints 'max-attempts 2 set .* rate 1000 set' queue describe jobs
 prints 'altered' queue alter jobs --reset rate

@@ -34,8 +34,9 @@ FORMATS = {
     "proto/queue/message.h": {"amqp1"},
     "proto/queue/notification.h": {"sns", "sqs"},
     "proto/queue/obstacle.h": {"sns"},
-    # The one table of what the original brokers disagree on (decision 169).
+    # The tables of what the original brokers disagree on (decision 169), and of their defaults (decision 135).
     "proto/queue/profile.c": {"jetstream", "pulsar", "sqs"},
+    "proto/queue/dependencies.c": {"jetstream", "jms", "pulsar", "sqs"},
     "proto/queue/profile.h": {"sqs"},
     "proto/queue/stream_record.c": {"nats"},  # The size that a stream counts for a record.
     "proto/queue/stream_record.h": {"nats"},
