@@ -40,7 +40,7 @@ bool rabbitmq_policy_limit_replicas(json_t *definition);
 /* Returns the entry of a document of definitions for such a body. */
 json_t *rabbitmq_policy_entry(const json_t *body);
 /* Returns RabbitMQ's form, without "vhost", of an ITEM or a body. A setting that RabbitMQ lacks appears as
- * "flotilla-NAME", and targets that it cannot express as "flotilla-apply-to", so that
+ * "flotilla-NAME", and targets that it cannot express as flotilla-apply-to, so that
  * rabbitmq_policy_import restores the same effect. */
 json_t *rabbitmq_policy_export(const json_t *item);
 /* Returns the effective_policy_definition of a queue from the ITEMs of its policies, which may be NULL. */
