@@ -53,7 +53,8 @@ static json_t *summarize(const struct exchange_meta *e)
         json_pack("{so ss sb sb so* si}", "name", value_of_text(e->name), "type", exchange_type_name(e->type),
                   "internal", e->is_internal, "auto_delete", e->auto_delete, "alternate",
                   e->alternate ? value_of_text(e->alternate) : NULL, "binding_count", 0);
-    json_object_set_new(item, "delayed", json_boolean(e->is_delayed));
+    if (e->is_delayed)
+        json_object_set_new(item, "delayed", json_true());
     if (e->policy != NULL)
         json_object_set_new(item, "policy", value_of_text(e->policy->name));
     if (view_alternate(e) != NULL)
