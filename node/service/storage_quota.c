@@ -10,6 +10,7 @@
 #include "node/session/authorize.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -22,6 +23,7 @@ enum {
     US_PER_LOG = 10, /* Lengthens both intervals, so that measuring takes a small share of the loop. */
     /* Readers' holds end when this part of a quota is left, which must last until retention has run. */
     HEADROOM_DIVISOR = 8,
+    OVERDRAFT_TURN_MS = 500, /* Longer than the time between two attempts of a move. */
     REPORT_TIMEOUT_MS = 2000,
     REPORT_ROW_SIZE =
         16, /* A report's payload has the id and the bytes of each log, as two big-endian numbers. */
@@ -29,13 +31,16 @@ enum {
 
 /* Marks the bytes of a row whose sender does not lead the log. */
 #define SIZE_IS_RELAYED (UINT64_C(1) << 63)
+/* Marks those of the log that its account's `is_overdrawn` refers to. */
+#define SIZE_IS_OVERDRAWN (UINT64_C(1) << 62)
 
 struct account {
     char *user;
     uint64_t used_bytes;
     uint64_t admitted_bytes; /* By this node since its last report. */
-    uint64_t moved_bytes;    /* The part of that which has come from other logs. */
-    uint64_t overdrawn_log_id; /* The last log into which this node has let a move exceed the ceiling. */
+    uint64_t moved_bytes, moves_began_ms; /* The moves that this node has admitted since that time. */
+    uint64_t overdrawn_log_id;            /* The last log that has taken a move beyond the ceiling. */
+    bool is_overdrawn;                    /* It has not been empty since. */
     size_t logs, unknown_logs;
     UT_hash_handle hh;
 };
@@ -86,9 +91,19 @@ static void set_bytes(struct sized_log *log, uint64_t bytes)
     for (struct account **a = log->accounts; *a != NULL; a++) {
         (*a)->used_bytes += bytes - log->bytes;
         (*a)->unknown_logs -= !log->is_known;
+        if (bytes == 0 && (*a)->overdrawn_log_id == log->id)
+            (*a)->is_overdrawn = false;
     }
     log->bytes = bytes;
     log->is_known = true;
+}
+
+static void set_overdrawn(const struct sized_log *log)
+{
+    for (struct account *const *a = log->accounts; *a != NULL; a++) {
+        (*a)->overdrawn_log_id = log->id;
+        (*a)->is_overdrawn = true;
+    }
 }
 
 /* Returns the account, with one more log of unknown size. */
@@ -220,8 +235,10 @@ static int64_t measure(const struct service *s, uint64_t id)
     if ((id & QUEUE_LOG_TRANSIENT) != 0)
         return queue_runtime_spilled_bytes(s->queue_runtime, id);
     const struct partition *p = broker_partition(s->broker, id);
-    return p != NULL && raft_group_is_ready_leader(partition_group(p)) ? (int64_t)partition_retained_bytes(p)
-                                                                       : -1;
+    if (p == NULL || !raft_group_is_ready_leader(partition_group(p)))
+        return -1;
+    /* A batch that was charged must not vanish from the sum while it waits for the disk. */
+    return (int64_t)max_u64(partition_retained_bytes(p), partition_in_flight_bytes(p));
 }
 
 static void update(struct storage_quotas *q, struct sized_log *log)
@@ -267,8 +284,12 @@ static void report_to(struct storage_quotas *q, uint32_t node_id)
         /* A node that has restarted would otherwise not count a log whose leader is down. */
         bool is_relayed = r->sent == 0 && log->changed == 0 && log->is_known;
         if (log->changed > r->sent || is_relayed) {
+            bool is_overdrawn =
+                log->accounts[0]->is_overdrawn && log->accounts[0]->overdrawn_log_id == log->id;
             bytes_put_u64(&rows, log->id);
-            bytes_put_u64(&rows, log->bytes | (is_relayed ? SIZE_IS_RELAYED : 0));
+            bytes_put_u64(&rows, log->bytes | (is_relayed     ? SIZE_IS_RELAYED
+                                               : is_overdrawn ? SIZE_IS_OVERDRAWN
+                                                              : 0));
         }
     }
     if (rows.size == 0)
@@ -295,8 +316,10 @@ static void on_report(void *data, struct rpc_call *call, const struct rpc_receiv
             status = ERR_NOT_FOUND;
         } else if (measure(q->service, id) < 0) { /* A former leader's report may arrive late. */
             struct sized_log *log = log_of(q, id, facts.owner);
+            if ((bytes & SIZE_IS_OVERDRAWN) != 0)
+                set_overdrawn(log);
             if ((bytes & SIZE_IS_RELAYED) == 0 || !log->is_known)
-                set_bytes(log, bytes & ~SIZE_IS_RELAYED);
+                set_bytes(log, bytes & ~(SIZE_IS_RELAYED | SIZE_IS_OVERDRAWN));
         }
     }
     rpc_respond(call, status, NULL);
@@ -318,7 +341,7 @@ static void on_tick(struct env_timer *timer)
     for (struct sized_log *log = q->logs; log != NULL; log = log->hh.next)
         update(q, log);
     for (struct account *a = q->accounts; a != NULL; a = a->hh.next)
-        a->admitted_bytes = a->moved_bytes = 0;
+        a->admitted_bytes = 0;
     q->ticks++;
     for (unsigned i = 0; q->logs != NULL && i < cluster_peer_count(cluster); i++) {
         uint32_t node_id = cluster_peer_at(cluster, i).id;
@@ -390,28 +413,27 @@ static struct account *tightest_account(const struct storage_quotas *q, const st
 
 /* Waiting letters may hold the very space that they wait for, so an empty log takes a move beyond the
  * ceiling. Only one does at a time, because an exchange can copy a letter into any number of empty queues. */
-static bool may_overdraw(struct storage_quotas *q, const struct account *a, const struct sized_log *log)
+static bool may_overdraw(const struct storage_quotas *q, const struct account *a, const struct sized_log *log)
 {
-    const struct sized_log *last;
-    HASH_FIND(hh, q->logs, &a->overdrawn_log_id, sizeof a->overdrawn_log_id, last);
-    return log->bytes == 0 && (last == NULL || last->bytes == 0);
+    struct cluster *cluster = q->service->cluster;
+    const unsigned nodes = cluster_peer_count(cluster);
+    if (log->bytes > 0 || a->is_overdrawn)
+        return false;
+    /* The nodes take turns to choose the next one, so that each has received the others' reports. */
+    return a->overdrawn_log_id == log->id || nodes < 2 ||
+           cluster_peer_at(cluster,
+                           (unsigned)((uint64_t)cluster_time_ms(cluster) / OVERDRAFT_TURN_MS % nodes))
+                   .id == cluster_self(cluster);
 }
 
-/* The copies of a letter reach all nodes at the same time. Beyond its first move since the last report, a
- * node therefore admits only its share of the free space. */
+/* The copies of a letter reach all nodes at the same time, and delay their reports. Beyond its first move in
+ * TICK_MS, a node therefore admits only its share of the free space. */
 static bool exceeds_share(const struct storage_quotas *q, const struct account *a, uint64_t bytes,
                           uint64_t ceiling_bytes)
 {
     uint64_t nodes = cluster_peer_count(q->service->cluster);
     return a->moved_bytes > 0 &&
            a->used_bytes + nodes * (a->moved_bytes + bytes) > ceiling_bytes + a->moved_bytes;
-}
-
-static void hurry(struct storage_quotas *q)
-{
-    if (!q->is_hurried)
-        start_timer(q, HURRY_MS);
-    q->is_hurried = true;
 }
 
 int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpose, size_t size,
@@ -436,20 +458,25 @@ int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpo
         a = tightest_account(q, log, purpose, &facts.limit_bytes);
     }
     uint64_t ceiling_bytes = ceiling_of(facts.limit_bytes, purpose);
+    if (env_now_ms(s->env) - a->moves_began_ms >= TICK_MS) {
+        a->moves_began_ms = env_now_ms(s->env);
+        a->moved_bytes = 0;
+    }
     if (a->used_bytes + bytes > ceiling_bytes) {
         if (purpose != BATCH_MOVES || !may_overdraw(q, a, log))
             return reject(q, a, facts.limit_bytes, message, message_size);
-        a->overdrawn_log_id = log_id;
+        set_overdrawn(log);
     } else if (purpose == BATCH_MOVES && exceeds_share(q, a, bytes, ceiling_bytes)) {
-        hurry(q);
         return ERR_OVERLOADED;
     }
     set_bytes(log, log->bytes + bytes);
     log->changed = q->ticks + 1;
     a->admitted_bytes += bytes;
     a->moved_bytes += purpose == BATCH_MOVES ? bytes : 0;
-    if (a->used_bytes + a->admitted_bytes * HURRY_SHARE > ceiling_bytes)
-        hurry(q);
+    if (!q->is_hurried && a->used_bytes + a->admitted_bytes * HURRY_SHARE > ceiling_bytes) {
+        q->is_hurried = true;
+        start_timer(q, HURRY_MS);
+    }
     return 0;
 }
 

@@ -203,8 +203,8 @@ static void test_copies_of_one_dead_letter_for_empty_queues_stay_near_the_ceilin
     test_publish(p, "q", 1);
     assert_int_equal(test_publisher_await(p), 0);
     router_fixture_run(f, 3000);
-    /* Each node may take one copy while it does not know of the others', and one for an empty queue. */
-    assert_in_range(used_bytes(0), 2 * LIMIT_BYTES, (3 + NODES) * LIMIT_BYTES);
+    /* Each node may take a copy while it does not know of the others', and one empty queue takes another. */
+    assert_in_range(used_bytes(0), 2 * LIMIT_BYTES, 3 * LIMIT_BYTES + (NODES + 1) * LIMIT_BYTES / 2);
 
     for (unsigned received = 0, round = 0; received < QUEUES; round++) {
         const unsigned i = round % QUEUES;
