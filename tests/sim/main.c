@@ -32,6 +32,7 @@ static const char help[] =
     "  --protocols        add AMQP, NATS, SQS and HTTP clients to every run, in place of --queues and "
     "--secure\n"
     "  --no-protocols     add them to no run (default: an eighth of the seeds)\n"
+    "  --exchanges        route through exchanges in every run, in place of the seed's other workloads\n"
     "  --transactions     add a transaction workload to every run (default: a third of the seeds)\n"
     "  --no-transactions  add a transaction workload to no run\n"
     "  --compaction       add a compacted topic to every run (default: a third of the seeds)\n"
@@ -186,6 +187,7 @@ static bool parse_switch(struct command *c, const char *name)
                   : strcmp(name, "--pauses") == 0        ? &o->run.judges_pauses
                   : strcmp(name, "--clients-ahead") == 0 ? &o->run.has_clients_ahead
                   : strcmp(name, "--tiny-limits") == 0   ? &o->run.has_tiny_limits
+                  : strcmp(name, "--exchanges") == 0     ? &o->run.has_only_exchanges
                   : strcmp(name, "--twice") == 0         ? &o->twice
                   : strcmp(name, "--counters") == 0      ? &o->counters
                   : strcmp(name, "--list") == 0          ? &o->list
@@ -247,6 +249,10 @@ int main(int argc, char **argv)
     }
     if (c.suite.run.has_tiny_limits && (c.suite.run.backup == RUN_BACKUP_ON || c.suite.run.judges_pauses)) {
         fputs("sim: --tiny-limits excludes --backup and --pauses\n", stderr);
+        return 2;
+    }
+    if (c.suite.run.has_only_exchanges && !run_has_exchanges(&c.suite.run)) {
+        fputs("sim: --exchanges excludes --queues, --backup, --remote, --tiny-limits and --pauses\n", stderr);
         return 2;
     }
     choose_runs(&c);

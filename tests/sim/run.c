@@ -10,6 +10,7 @@
 #include "tests/sim/checkers/level_checks.h"
 #include "tests/sim/clocks/wrong_clocks.h"
 #include "tests/sim/compaction/compaction_workload.h"
+#include "tests/sim/exchanges/exchange_workload.h"
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/migration/migration_workload.h"
@@ -44,7 +45,7 @@ void run_init_node_checks(struct run *r)
     time_checks_init(&r->time_checks, &r->cluster, &r->history);
     votes_init(&r->votes, &r->cluster, &r->history);
     r->checks.has_remote_logs = r->remote != NULL;
-    if (r->queues != NULL || r->protocols != NULL)
+    if (r->queues != NULL || r->protocols != NULL || r->exchanges != NULL)
         r->checks.queue_bytes = 1024 * 1024;
 }
 
@@ -77,6 +78,7 @@ bool run_step(struct run *r)
     removal_workload_step(r->removals);
     webhook_workload_step(r->webhooks);
     checked_queues_step(r->checked_queues);
+    exchange_workload_step(r->exchanges);
     subject_workload_step(r->subjects);
     schema_workload_step(r->schemas);
     migration_workload_step(r->migration);

@@ -32,6 +32,7 @@ struct run {
     struct queue_workload *queues;          /* NULL if the run has no queues. */
     struct webhook_workload *webhooks;      /* NULL if the run has no webhooks. */
     struct checked_queues *checked_queues;  /* NULL if the run has none. */
+    struct exchange_workload *exchanges;    /* NULL if the run has none. */
     struct subject_workload *subjects;      /* NULL if the run has no subjects. */
     struct schema_workload *schemas;        /* NULL if the run has no schemas. */
     struct migration_workload *migration;   /* NULL if the run has none. */

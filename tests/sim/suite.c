@@ -225,6 +225,8 @@ void suite_print_replay(const struct run_options *o)
         printf(o->remote == RUN_REMOTE_ON ? " --remote" : " --no-remote");
     if (o->has_clients_ahead)
         printf(" --clients-ahead");
+    if (o->has_only_exchanges)
+        printf(" --exchanges");
     if (o->has_tiny_limits)
         printf(" --tiny-limits");
     if (o->judges_pauses)

@@ -25,12 +25,18 @@ static bool needs_remote(enum sabotage sabotage)
     return is_between(sabotage, SABOTAGE_CHUNK_UNVERIFIED, SABOTAGE_REMOTE_SWEPT_EARLY);
 }
 
+/* Returns true if the seed selects the workloads. Otherwise the run has only those that it needs. */
+static bool is_mixed(const struct run_options *o)
+{
+    return o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && !o->has_only_exchanges;
+}
+
 /* Returns true if the run loses its site. By default, one in eleven without a deliberate bug does. */
 bool run_is_disaster(const struct run_options *o)
 {
     if (o->judges_pauses || o->backup != RUN_BACKUP_OF_SEED)
         return !o->judges_pauses && o->backup == RUN_BACKUP_ON;
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+    if (!is_mixed(o))
         return is_between(o->sabotage, SABOTAGE_CUT_STAGGERED, SABOTAGE_SWEPT_TOO_EARLY);
     return o->seed % 11 == 3 && !o->has_tiny_limits && o->scenario != SCENARIO_LOST_MAJORITY;
 }
@@ -43,8 +49,7 @@ bool run_has_backup(const struct run_options *o)
         return true;
     if (o->backup != RUN_BACKUP_OF_SEED)
         return o->backup == RUN_BACKUP_ON;
-    return run_is_disaster(o) ||
-           (o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && !o->judges_pauses && o->seed % 11 >= 9);
+    return run_is_disaster(o) || (is_mixed(o) && !o->judges_pauses && o->seed % 11 >= 9);
 }
 
 /* Returns true if the run is kept short and small, so that thousands of seeds are affordable. */
@@ -89,7 +94,7 @@ bool run_has_remote(const struct run_options *o)
 {
     if (o->remote != RUN_REMOTE_OF_SEED)
         return o->remote == RUN_REMOTE_ON;
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+    if (!is_mixed(o))
         return needs_remote(o->sabotage);
     return run_has_backup(o) && !o->judges_pauses && !o->has_clients_ahead && o->seed / 11 % 2 == 0;
 }
@@ -99,9 +104,7 @@ unsigned run_member_count(const struct run_options *o)
 {
     if (o->members != 0)
         return o->members - 1;
-    return o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && takes_part(o, MEMBERS)
-               ? members_of_seed(o->seed)
-               : 0;
+    return is_mixed(o) && takes_part(o, MEMBERS) ? members_of_seed(o->seed) : 0;
 }
 
 /* Returns true if the run has Kafka clients. By default, runs with an even seed and no deliberate bug have
@@ -110,7 +113,7 @@ bool run_has_kafka_clients(const struct run_options *o)
 {
     if (o->kafka != RUN_KAFKA_OF_SEED)
         return o->kafka == RUN_KAFKA_ON;
-    return o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && o->seed % 2 == 0 && takes_part(o, KAFKA);
+    return is_mixed(o) && o->seed % 2 == 0 && takes_part(o, KAFKA);
 }
 
 /* Returns true if the run has queues. By default, half of the runs without a deliberate bug have them, in a
@@ -121,8 +124,9 @@ bool run_has_queues(const struct run_options *o)
         return false;
     if (o->queues != RUN_QUEUES_OF_SEED)
         return o->queues == RUN_QUEUES_ON;
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
-        return is_between(o->sabotage, SABOTAGE_LEASE_UNCOMMITTED, SABOTAGE_PUBLISH_REPEATED) ||
+    if (!is_mixed(o))
+        return is_between(o->sabotage, SABOTAGE_LEASE_UNCOMMITTED, SABOTAGE_MOVE_REPEATED) ||
+               is_between(o->sabotage, SABOTAGE_POLICY_TTL_TAKES_BACKLOG, SABOTAGE_PUBLISH_REPEATED) ||
                is_between(o->sabotage, SABOTAGE_QUEUE_TXN_SENDS_EARLY, SABOTAGE_QUEUE_TXN_ACKS_LOST) ||
                is_between(o->sabotage, SABOTAGE_IN_FLIGHT_UNLIMITED, SABOTAGE_POLICY_ONLY_FOR_NEW) ||
                is_between(o->sabotage, SABOTAGE_EDIT_CONFLICT_HIDDEN, SABOTAGE_TAIL_SKIPS) ||
@@ -139,7 +143,7 @@ bool run_has_removals(const struct run_options *o)
 {
     if (run_has_queues(o) || run_is_short(o) || o->judges_pauses)
         return false;
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+    if (!is_mixed(o))
         return is_between(o->sabotage, SABOTAGE_OUTAGE_IS_INACTIVITY, SABOTAGE_ABANDONED_REVIVES) ||
                is_between(o->sabotage, SABOTAGE_REMOVAL_UNFENCED, SABOTAGE_REMOVAL_IGNORES_LEASES) ||
                o->sabotage == SABOTAGE_PURGE_TAKES_HELD;
@@ -153,9 +157,7 @@ bool run_has_webhooks(const struct run_options *o)
     const bool is_own = o->sabotage == SABOTAGE_WEBHOOK_UNCONFIRMED || o->sabotage == SABOTAGE_RESULT_SKIPPED;
     if (run_has_queues(o))
         return false;
-    return o->sabotage != SABOTAGE_NONE || o->guards_off != 0
-               ? is_own
-               : o->seed / 2 % 2 == 0 && takes_part(o, WEBHOOKS);
+    return !is_mixed(o) ? is_own : o->seed / 2 % 2 == 0 && takes_part(o, WEBHOOKS);
 }
 
 /* Returns true if the run has a queue with a contract, as two sevenths of those without the queue workload
@@ -167,9 +169,19 @@ bool run_has_checked_queues(const struct run_options *o)
                         o->sabotage == SABOTAGE_SUBSCRIBER_VETOES;
     if (run_has_queues(o))
         return false;
-    return o->sabotage != SABOTAGE_NONE || o->guards_off != 0
-               ? is_own
-               : o->seed % 7 >= 5 && takes_part(o, CHECKED_QUEUES);
+    return !is_mixed(o) ? is_own : o->seed % 7 >= 5 && takes_part(o, CHECKED_QUEUES);
+}
+
+/* Returns true if the run routes through exchanges, as a third of the full-length runs do that have neither
+ * the queue workload nor a deliberate bug. */
+bool run_has_exchanges(const struct run_options *o)
+{
+    unsigned choice = FIRST_OTHER_CHOICE + 18; /* Beyond those of run_choose_upgrade. */
+    if (run_has_queues(o) || run_is_short(o) || o->judges_pauses || o->has_tiny_limits)
+        return false;
+    return is_mixed(o) ? one_run_in(o, 3, choice)
+                       : o->has_only_exchanges || is_between(o->sabotage, SABOTAGE_FULL_TARGET_BLOCKS,
+                                                             SABOTAGE_WAITING_COPIES_UNLIMITED);
 }
 
 /* Returns true if the run has subjects, as two fifths of those without a deliberate bug do. */
@@ -180,7 +192,7 @@ bool run_has_subjects(const struct run_options *o)
                         o->sabotage == SABOTAGE_GROUP_MESSAGE_DROPPED;
     if (o->protocols == RUN_PROTOCOLS_ON || run_is_short(o)) /* Subjects store nothing. */
         return false;
-    return o->sabotage != SABOTAGE_NONE || o->guards_off != 0 ? is_own : o->seed % 5 >= 3;
+    return !is_mixed(o) ? is_own : o->seed % 5 >= 3;
 }
 
 /* Returns true if the run has schemas, as two sevenths of those without a deliberate bug do. */
@@ -188,14 +200,13 @@ bool run_has_schemas(const struct run_options *o)
 {
     const bool is_own =
         o->sabotage == SABOTAGE_SCHEMA_REVISION_IGNORED || o->sabotage == SABOTAGE_STALE_CONTRACT;
-    return o->sabotage != SABOTAGE_NONE || o->guards_off != 0 ? is_own
-                                                              : o->seed % 7 < 2 && takes_part(o, SCHEMAS);
+    return !is_mixed(o) ? is_own : o->seed % 7 < 2 && takes_part(o, SCHEMAS);
 }
 
 /* Returns true if the run migrates a topic, as two sevenths of those without a deliberate bug do. */
 bool run_has_migration(const struct run_options *o)
 {
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+    if (!is_mixed(o))
         return is_between(o->sabotage, SABOTAGE_COPY_MISPLACED, SABOTAGE_MIGRATION_UNGUARDED);
     return (o->seed % 7 == 2 || o->seed % 7 == 3) && !o->judges_pauses && !run_is_short(o);
 }
@@ -205,7 +216,7 @@ bool run_has_transactions(const struct run_options *o)
 {
     if (o->transactions != RUN_TRANSACTIONS_OF_SEED)
         return o->transactions == RUN_TRANSACTIONS_ON;
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+    if (!is_mixed(o))
         return is_between(o->sabotage, SABOTAGE_BATCH_UNVERIFIED, SABOTAGE_PENDING_OFFSET_VISIBLE) ||
                is_between(o->sabotage, SABOTAGE_QUEUE_TXN_SENDS_EARLY, SABOTAGE_QUEUE_TXN_ACKS_LOST) ||
                o->sabotage == SABOTAGE_ABORTED_QUEUED || o->sabotage == SABOTAGE_REMOTE_ABORTS_LOST;
@@ -217,7 +228,7 @@ bool run_has_compaction(const struct run_options *o)
 {
     if (o->compaction != RUN_COMPACTION_OF_SEED)
         return o->compaction == RUN_COMPACTION_ON;
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+    if (!is_mixed(o))
         return is_between(o->sabotage, SABOTAGE_HORIZON_BY_TIME, SABOTAGE_TOMBSTONE_REMOVED_EARLY) ||
                is_between(o->sabotage, SABOTAGE_COMPRESSED_UNTRACED, SABOTAGE_TRACE_FAILURE_HIDDEN) ||
                o->sabotage == SABOTAGE_REMOTE_HOLE_FAILS || o->sabotage == SABOTAGE_WAL_OLD_SEGMENT_REPLAYED;
@@ -227,7 +238,7 @@ bool run_has_compaction(const struct run_options *o)
 /* Returns true if the run uses the HTTP API, as two fifths of those without a deliberate bug do. */
 bool run_has_api(const struct run_options *o)
 {
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+    if (!is_mixed(o))
         return is_between(o->sabotage, SABOTAGE_KEY_NOT_REPLICATED, SABOTAGE_CANCEL_NOT_RELAYED) ||
                is_between(o->sabotage, SABOTAGE_NAMES_UNGATED, SABOTAGE_TOPIC_CHANGE_UNAWAITED);
     return o->seed % 5 < 2 && takes_part(o, API);
@@ -239,7 +250,7 @@ bool run_has_membership(const struct run_options *o)
 {
     if (o->membership != RUN_MEMBERSHIP_OF_SEED)
         return o->membership == RUN_MEMBERSHIP_ON;
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+    if (!is_mixed(o))
         return is_between(o->sabotage, SABOTAGE_NEWCOMER_BOOTSTRAPS, SABOTAGE_RETIRED_ACCEPTED) ||
                needs_cores(o->sabotage);
     return o->seed % 7 % 2 == o->seed / 32 % 2 && o->scenario != SCENARIO_LOST_MAJORITY &&
@@ -250,7 +261,7 @@ bool run_has_membership(const struct run_options *o)
 bool run_has_events(const struct run *r)
 {
     const struct run_options *o = r->options;
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+    if (!is_mixed(o))
         return o->sabotage == SABOTAGE_EVENTS_UNREAD;
     return !o->judges_pauses && !o->has_tiny_limits && !run_is_short(o) && !run_has_membership(o) &&
            r->cluster.count >= 3 && r->scenario != SCENARIO_LOST_MAJORITY;
@@ -266,7 +277,7 @@ bool run_has_trial(const struct run *r, enum trial_focus *focus)
     const bool is_own = is_between(o->sabotage, SABOTAGE_WAITER_NOT_OFFERED, SABOTAGE_POISON_STAYS_FIRST);
     *focus = is_own ? exposing[o->sabotage - SABOTAGE_WAITER_NOT_OFFERED]
                     : (enum trial_focus)(o->seed % 97 % FOCUSES);
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+    if (!is_mixed(o))
         return is_own;
     return !run_has_backup(o) && !o->judges_pauses && !o->has_tiny_limits && !run_is_secure(o) &&
            !run_changes_access(o) && r->scenario != SCENARIO_LOST_MAJORITY &&
@@ -280,8 +291,7 @@ bool run_is_secure(const struct run_options *o)
         return false;
     if (o->security != RUN_SECURITY_OF_SEED)
         return o->security == RUN_SECURITY_ON;
-    return o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && (o->seed % 3 == 1 || o->seed % 21 == 0) &&
-           takes_part(o, SECURITY);
+    return is_mixed(o) && (o->seed % 3 == 1 || o->seed % 21 == 0) && takes_part(o, SECURITY);
 }
 
 /* Returns true if the run has the clients of the other protocols, which do not log in, and whose queues and
@@ -295,7 +305,7 @@ bool run_has_protocols(const struct run_options *o)
         is_between(o->sabotage, SABOTAGE_STREAM_READ_UNCONFIRMED, SABOTAGE_STREAM_CONDITION_STALE) ||
         is_between(o->sabotage, SABOTAGE_PULSAR_RECEIPT_EARLY, SABOTAGE_PULSAR_ACK_TOO_FAR))
         return true;
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+    if (!is_mixed(o))
         return is_between(o->sabotage, SABOTAGE_FIFO_DUPLICATE_ROUTED, SABOTAGE_SUBSCRIPTION_SKIPPED) ||
                o->sabotage == SABOTAGE_STOMP_RECEIPT_EARLY || o->sabotage == SABOTAGE_AMQP1_ACCEPTED_EARLY ||
                (is_between(o->sabotage, SABOTAGE_ROUTING_UNLEASED, SABOTAGE_CLEANUP_UNFENCED) &&
@@ -460,6 +470,8 @@ static void choose_for_tiny_limits(struct run_options *o)
 void run_complete_options(struct run_options *o)
 {
     o->has_tiny_limits |= o->sabotage == SABOTAGE_LIMIT_RETRIED;
+    if (o->has_only_exchanges && o->clients == 0)
+        o->clients = 1;
     if (o->has_tiny_limits)
         choose_for_tiny_limits(o);
     if (o->judges_pauses)

@@ -20,6 +20,7 @@ bool run_has_queues(const struct run_options *o);
 bool run_has_removals(const struct run_options *o);
 bool run_has_webhooks(const struct run_options *o);
 bool run_has_checked_queues(const struct run_options *o);
+bool run_has_exchanges(const struct run_options *o);
 bool run_has_subjects(const struct run_options *o);
 bool run_has_schemas(const struct run_options *o);
 bool run_has_migration(const struct run_options *o);

@@ -6,6 +6,7 @@
 #include "tests/sim/checkers/pauses.h"
 #include "tests/sim/clocks/wrong_clocks.h"
 #include "tests/sim/compaction/compaction_workload.h"
+#include "tests/sim/exchanges/exchange_workload.h"
 #include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
@@ -151,6 +152,8 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
         r->compaction = compaction_workload_create(&r->cluster, &r->workload);
     if (run_has_webhooks(r->options))
         r->webhooks = webhook_workload_create(&r->cluster, &r->history);
+    if (run_has_exchanges(r->options))
+        r->exchanges = exchange_workload_create(&r->cluster, &r->history, r->options->verbose);
     /* A recovery may lose changes, and the model of the queue workload knows only its own policies. */
     bool checks_names =
         !run_is_disaster(r->options) && r->scenario != SCENARIO_LOST_MAJORITY && r->queues == NULL;

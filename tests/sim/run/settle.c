@@ -8,6 +8,7 @@
 #include "tests/sim/checkers/level_checks.h"
 #include "tests/sim/clients/search_audit.h"
 #include "tests/sim/compaction/compaction_workload.h"
+#include "tests/sim/exchanges/exchange_workload.h"
 #include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/protocols/protocol_workload.h"
@@ -77,6 +78,7 @@ static void heal(struct run *r)
     queue_workload_end(r->queues);
     webhook_workload_end(r->webhooks);
     checked_queues_end(r->checked_queues);
+    exchange_workload_end(r->exchanges);
     subject_workload_end(r->subjects);
     schema_workload_end(r->schemas);
     migration_workload_end(r->migration);
@@ -162,6 +164,7 @@ static void converge(struct run *r)
         else if (queue_workload_is_drained(r->queues, why, sizeof(why)) &&
                  webhook_workload_is_settled(r->webhooks, why, sizeof(why)) &&
                  checked_queues_are_settled(r->checked_queues, why, sizeof(why)) &&
+                 exchange_workload_is_settled(r->exchanges, why, sizeof(why)) &&
                  protocol_workload_is_settled(r->protocols, why, sizeof(why)) &&
                  subject_workload_is_settled(r->subjects, why, sizeof(why)) &&
                  removal_workload_is_settled(r->removals, why, sizeof(why)) &&

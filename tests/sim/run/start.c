@@ -2,6 +2,7 @@
 #include "proto/util/units.h"
 #include "tests/sim/api/api_workload.h"
 #include "tests/sim/compaction/compaction_workload.h"
+#include "tests/sim/exchanges/exchange_workload.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/remote/remote_workload.h"
@@ -65,6 +66,16 @@ static void await_queues(struct run *r)
         if (queue_workload_set_up(r->queues))
             return;
     history_fail(&r->history, "no progress: the queues do not exist after %d s", START_MS / 1000);
+}
+
+static void await_exchanges(struct run *r)
+{
+    char why[256];
+    for (uint64_t end_ms = run_now_ms(r) + START_MS; run_now_ms(r) < end_ms && run_step(r);)
+        if (exchange_workload_set_up(r->exchanges))
+            return;
+    exchange_workload_is_settled(r->exchanges, why, sizeof(why));
+    history_fail(&r->history, "no progress: the exchanges do not exist after %d s: %s", START_MS / 1000, why);
 }
 
 static void prepare_for_transactions(struct run *r)
@@ -146,4 +157,6 @@ void run_start(struct run *r)
         prepare_for_protocols(r);
     if (r->remote != NULL)
         turn_remote_storage_on(r);
+    if (r->exchanges != NULL)
+        await_exchanges(r);
 }

@@ -1,6 +1,7 @@
 /* Tests that the simulator draws each setting and rule of a queue, and each option of a consumer, or that a
  * list below gives the reason why it does not. A new row in one of those tables fails until it does. */
 #include "node/queue/link.h"
+#include "tests/sim/exchanges/topology.h"
 #include "tests/sim/queues/plan.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -26,7 +27,7 @@ static const struct listed undrawn_settings[] = {
     {"hold", "Without it, a wrong clock lets retention delete messages, which the checkers take for a loss."},
     {"read-uncommitted", "The checkers know only the records of committed transactions."},
     {"max-message-bytes access-policy redrive-allow-policy require-encryption",
-     "They reject a request before it reaches the queue's leader."},
+     "They reject a request before it reaches the queue's leader. exchanges/ has a target that declines."},
     {NULL},
 };
 
@@ -62,7 +63,7 @@ static bool is_listed(const struct listed *list, const char *name)
     return list->names != NULL;
 }
 
-enum { PLANS = 300 };
+enum { PLANS = 300, TOPOLOGIES = 10000 };
 static struct plan plans[PLANS];
 
 static int draw_plans(void **state)
@@ -135,12 +136,42 @@ static void test_each_option_of_a_consumer_is_listed(void **state)
                      d->fields[i].name);
 }
 
+/* Returns true if a message of the exchange workload is routed by an exchange like this. */
+static bool is_passed(struct sim *sim, int source, enum exchange_type type, bool is_delayed)
+{
+    for (unsigned i = 0; i < TOPOLOGIES; i++) {
+        struct topology t;
+        struct shape shape;
+        struct modeled_route route;
+        topology_draw(&t, sim);
+        if (!topology_draw_message(&t, sim, source, &shape, &route) || (is_delayed && route.delayed == 0))
+            continue;
+        for (unsigned e = 0; e < t.router_count; e++)
+            if ((route.matched >> e & 1) != 0 && t.exchanges[e].type == type)
+                return true;
+    }
+    return false;
+}
+
+static void test_messages_and_dead_letters_pass_each_type_of_exchange(void **state)
+{
+    struct sim *sim = sim_create(1);
+    (void)state;
+    for (enum exchange_type type = EXCHANGE_DIRECT; exchange_type_name(type) != NULL; type++)
+        for (int source = TOPOLOGY_NONE; source < TOPOLOGY_SOURCES; source++)
+            if (!is_passed(sim, source, type, false) || !is_passed(sim, source, type, true))
+                fail_msg("tests/sim/exchanges/topology.c routes nothing of source %d through the type %s",
+                         source, exchange_type_name(type));
+    sim_destroy(sim);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_each_setting_is_drawn_or_listed),
         cmocka_unit_test(test_each_rule_is_drawn_or_listed),
         cmocka_unit_test(test_each_option_of_a_consumer_is_listed),
+        cmocka_unit_test(test_messages_and_dead_letters_pass_each_type_of_exchange),
     };
     return cmocka_run_group_tests(tests, draw_plans, NULL);
 }

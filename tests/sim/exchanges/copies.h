@@ -1,0 +1,56 @@
+/* Compares the copies that the targets of the exchange workload deliver with the routes of topology.h.
+ *
+ * A message is *stored* once it is confirmed or, for a dead letter, once any target has delivered it. Each
+ * target of a stored message *owes* a copy. Any other message may arrive, but at most once in each target. */
+#ifndef SIM_EXCHANGES_COPIES_H
+#define SIM_EXCHANGES_COPIES_H
+
+#include "proto/queue/stats.h"
+#include "tests/sim/checkers/history.h"
+#include "tests/sim/cluster.h"
+#include "tests/sim/exchanges/topology.h"
+
+enum { COPIES_MESSAGES_MAX = 6000 };
+
+struct routed_message {
+    struct shape shape;
+    struct modeled_route route;
+    unsigned publisher; /* Unique for each publisher. */
+    int64_t sent_ms;    /* The true time. */
+    bool is_stored;
+    int64_t source_offset; /* -1 unless it is confirmed. */
+    unsigned delivered;    /* A mask of queues. */
+    int64_t offsets[TOPOLOGY_QUEUES];
+};
+
+/* The owner sets the first three fields, and zeroes the others. */
+struct copies {
+    struct sim_cluster *cluster;
+    struct history *history;
+    const struct topology *topology;
+    /* The true time after which no purge takes effect. INT64_MAX if the outcome of one is unknown. */
+    int64_t purged_ms;
+    bool is_released;    /* The declining target may have lost its rule. */
+    bool has_new_leader; /* A source has had an election, which may omit or repeat the count of a decline. */
+    unsigned hashed[TOPOLOGY_KEYS]; /* The bit of the target that each key has selected, or 0. */
+    unsigned count;
+    struct routed_message messages[COPIES_MESSAGES_MAX];
+};
+
+/* Returns the number of the new message. */
+unsigned copies_sent(struct copies *c, const struct shape *shape, const struct modeled_route *route,
+                     unsigned publisher);
+void copies_confirmed(struct copies *c, unsigned number, int64_t offset);
+void copies_delivered(struct copies *c, unsigned number, enum topology_queue queue, int64_t offset);
+
+/* Returns the number of copies that the queue owes or has delivered. */
+unsigned copies_expected(const struct copies *c, enum topology_queue queue);
+/* Returns true if the targets in the mask have delivered all that they owe. Otherwise writes why not. */
+bool copies_are_delivered(const struct copies *c, unsigned targets, char *why, size_t why_size);
+/* Returns true if the totals of the queues account for the declined and the purged copies. */
+bool copies_are_counted(const struct copies *c, const struct queue_stats stats[TOPOLOGY_QUEUES], char *why,
+                        size_t why_size);
+/* Checks the order of the copies, and counts the routes that the run has covered. */
+void copies_finish(const struct copies *c);
+
+#endif
