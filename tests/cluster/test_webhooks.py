@@ -133,7 +133,7 @@ def check_hanging_endpoints_do_not_stop_others(c, api):
 
 
 def check_queue_for_alerts_can_be_applied(c, api):
-    text = f"queues:\n  alerts:\n    topic: __events\n    webhook-secret: {new_secret()}\n"
+    text = f"queues:\n  alerts:\n    topic: __events\n    webhook-url: {Endpoint().url}\n    webhook-secret: {new_secret()}\n"
     assert "1 created" in c.tool("apply", "-f", "-", input=text)
     assert "0 created, 0 changed" in c.tool("apply", "-f", "-", input=text)
     assert "0 created, 0 changed" in c.tool("apply", "-f", "-", input=c.tool("export"))
@@ -148,7 +148,7 @@ def check_attached_queue_keeps_its_secret(c, api):
     shown = [c.tool("queue", "describe", "attached", "--json"), api("GET", "/queues/attached"),
              api("PUT", "/queues/attached", {"settings": {"webhook-secret": new_secret()}}, 409),
              api("PATCH", "/queues/attached", {"settings": {"webhook-secret": secret + "!"}}, 400)]
-    for text in (f"queues:\n  new:\n    webhook-secret: {secret}\n", exported):
+    for text in (f"queues:\n  new:\n    webhook-url: {endpoint.url}\n    webhook-secret: {secret}\n", exported):
         with open(file, "w") as out:
             out.write(text)
         shown += [c.tool("apply", "-f", file, "--dry-run", "--json"), c.tool("apply", "-f", file)]

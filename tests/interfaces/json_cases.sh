@@ -98,9 +98,9 @@ groups_and_transactions() {
 
 queues() {
     prints putQueue queue create q
-    prints - queue alter q --max-attempts 5
-    prints - queue pause q
-    prints - queue resume q
+    prints alterQueue queue alter q --max-attempts 5
+    prints alterQueue queue pause q
+    prints alterQueue queue resume q
     prints - queue send q a b c d --key k --header h=v
     prints listQueues queue list
     prints getQueue queue describe q
