@@ -77,6 +77,8 @@ static void detach(struct connection *base)
     env_timer_stop(env, &c->ping);
     env_task_stop(env, &c->close_slow);
     list_remove(&c->informed_node);
+    if (list_empty(&c->frontend->informed)) /* A node that stops frees its metadata before the frontend. */
+        env_timer_stop(env, &c->frontend->info_poll);
 }
 
 /* ---- pings ---- */
