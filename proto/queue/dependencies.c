@@ -298,8 +298,6 @@ uint64_t queue_settings_chosen_at_creation(const struct policy_subject *q)
 
 static const char *needs_backoff(const struct queue_settings *s)
 {
-    if (s->subscription_of != NULL)
-        return "has no effect on a subscription's queue; set its DeliveryPolicy instead";
     return s->backoff_on == BACKOFF_ON_NONE ? "has no effect with backoff-on=none; set backoff-on=failed too"
            : s->backoff_min_ms == 0         ? "has no effect with a backoff-min of 0; set backoff-min too"
                                             : NULL;
@@ -337,6 +335,11 @@ static const char *needs_webhook(const struct queue_settings *s)
     return s->webhook_url == NULL ? "has no effect without a webhook; set webhook-url too" : NULL;
 }
 
+static const char *needs_consumers(const struct queue_settings *s)
+{
+    return s->webhook_url != NULL ? "has no effect on a webhook; set webhook-timeout instead" : NULL;
+}
+
 static const char *needs_validation(const struct queue_settings *s)
 {
     return s->schema_validation == CONTRACT_NONE ? "has no effect by itself; set schema-validation too"
@@ -351,6 +354,7 @@ static const struct {
              {"backoff-min", needs_backoff},
              {"backoff-max", needs_backoff},
              {"jitter", needs_backoff},
+             {"lease", needs_consumers},
              {"dead-letter-on", needs_dead_letters},
              {"dead-letter-strategy", needs_rejection},
              {"overflow", needs_limit},
@@ -368,6 +372,8 @@ const char *queue_setting_idle_reason(const struct queue_settings *s, const char
     for (size_t i = 0; value != NULL && i < COUNT_OF(needs); i++) {
         if (!is(name, needs[i].name))
             continue;
+        if (needs[i].check == needs_backoff && s->subscription_of != NULL)
+            return "has no effect on a subscription's queue; set its DeliveryPolicy instead";
         /* These values ask for nothing. */
         const bool is_zero = needs[i].check == needs_backoff && value[0] == '0' && strchr(value, '.') == NULL;
         if (is_zero || (is(name, "backoff-on") && is(value, "none")) ||

@@ -126,7 +126,10 @@ bool check_queue_settings(const struct definition *queue, struct queue_settings 
 
 bool check_presence_matters(const struct definition *queue, const char *name, const char *value)
 {
-    return strcmp(name, "lease") == 0 || strcmp(name, "consumer-timeout") == 0 ||
+    const char *stream = definition_get(queue, "stream");
+    if (stream != NULL && strcmp(stream, "true") == 0) /* A stream rejects these, also with their defaults. */
+        return queue_setting_idle_reason(&(struct queue_settings){.is_stream = true}, name, value) != NULL;
+    return strcmp(name, "hold") == 0 || strcmp(name, "lease") == 0 || strcmp(name, "consumer-timeout") == 0 ||
            (definition_get(queue, PROPERTY_MANAGER) != NULL && queue_setting_lifts(name, value) != 0);
 }
 

@@ -137,6 +137,23 @@ struct policy_targets {
     json_t *queues, *exchanges, *conflicts;
 };
 
+/* Returns the reason why a value of the policy does nothing for this queue, or NULL. RabbitMQ's policies
+ * commonly give overflow and dead-letter-strategy to all queues, for those that have a limit or an exchange.
+ */
+static json_t *describe_idle_value(const struct policy *p, const struct queue_meta *q)
+{
+    for (size_t i = 0; i < p->setting_count; i++) {
+        const struct queue_setting *s = &p->settings[i];
+        if (strcmp(s->name, "overflow") == 0 || strcmp(s->name, "dead-letter-strategy") == 0 ||
+            !queue_setting_fits(s->name, q->settings.is_stream))
+            continue;
+        const char *reason = queue_setting_idle_reason(&q->settings, s->name, s->value);
+        if (reason != NULL)
+            return json_sprintf("%s %s", s->name, reason);
+    }
+    return NULL;
+}
+
 static void add_queue(void *data, const struct queue_meta *q)
 {
     struct policy_targets *h = data;
@@ -145,12 +162,16 @@ static void add_queue(void *data, const struct queue_meta *q)
         return;
     if (json_array_size(h->queues) < API_PAGE_MAX)
         json_array_append_new(h->queues, value_of_text(q->name));
-    if (!q->has_policy_conflict || json_array_size(h->conflicts) == API_PAGE_MAX)
+    if (json_array_size(h->conflicts) == API_PAGE_MAX)
         return;
-    (void)view_inheritance(q, &outcome);
-    if (policy_is_in_conflict(&outcome, h->policy))
-        json_array_append_new(h->conflicts, json_pack("{so so}", "queue", value_of_text(q->name), "reason",
-                                                      value_of_text(outcome.conflict)));
+    if (q->has_policy_conflict)
+        (void)view_inheritance(q, &outcome);
+    json_t *reason = q->has_policy_conflict && policy_is_in_conflict(&outcome, h->policy)
+                         ? value_of_text(outcome.conflict)
+                         : describe_idle_value(h->policy, q);
+    if (reason != NULL)
+        json_array_append_new(h->conflicts,
+                              json_pack("{so so}", "queue", value_of_text(q->name), "reason", reason));
 }
 
 static void add_exchange(void *data, const struct exchange_meta *e)
@@ -213,11 +234,17 @@ static void on_put(struct definition_req *req, int status)
         return;
     json_t *result = api_summarize_policy(p);
     json_object_set_new(result, "created", json_boolean(req->created));
-    if (p->conflict_count > 0)
+    struct policy_targets h = {p, json_array(), NULL, json_array()};
+    const struct api_call *call = req->data;
+    view_each_queue(call->session, p->vhost, add_queue, &h);
+    const size_t listed = json_array_size(h.conflicts);
+    json_decref(h.queues);
+    json_decref(h.conflicts);
+    if (p->conflict_count > 0 || listed > 0)
         json_object_set_new(result, "warning",
                             json_sprintf("policy %s is not completely in effect for %zu of its queues; "
                                          "`flotilla policy describe` shows why",
-                                         p->name, p->conflict_count));
+                                         p->name, listed > p->conflict_count ? listed : p->conflict_count));
     api_respond(req->data, result);
 }
 

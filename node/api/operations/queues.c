@@ -383,6 +383,10 @@ static void on_found_for_describe(struct definition_req *req, int status)
     json_object_set_new(result, "effective_settings",
                         with_defaults(json_object_get(result, "settings"), q->storage == QUEUE_STREAM));
     api_set_setting_sources(result, q);
+    const struct topic_meta *topic =
+        q->storage == QUEUE_ATTACHED ? view_visible_topic_by_id(call->session, q->topic_id) : NULL;
+    if (topic != NULL && topic_config_is_indexed(&topic->config)) /* Its expiry asks no queue. */
+        json_object_set_new(json_object_get(result, "effective_settings"), "hold", json_string("false"));
     char summary[FAILURE_SUMMARY_SIZE];
     json_object_set_new(result, "on_failure",
                         value_of_text(queue_failure_summary(q->name, &q->settings, summary)));

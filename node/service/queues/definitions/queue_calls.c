@@ -76,6 +76,21 @@ static int check_effects(struct definition_op *op, const struct queue_settings *
     return 0;
 }
 
+/* The index of a topic removes each message at its age, and asks no queue. */
+static int check_hold(struct definition_op *op, const struct queue_settings *settings,
+                      const struct queue_setting *set, size_t count)
+{
+    if (settings->topic == NULL || !settings->hold || queue_setting_value(set, count, "hold") == NULL)
+        return 0;
+    const struct topic_meta *topic = metadata_topic(op_metadata(op), settings->topic);
+    return topic != NULL && topic_config_is_indexed(&topic->config)
+               ? fail_for_queue(
+                     op, ERR_INVALID_CONFIG,
+                     "hold has no effect on a topic with an index by subject; remove it, and raise the "
+                     "topic's retention.ms instead")
+               : 0;
+}
+
 static struct policy_subject declared_subject(const struct definition_op *op)
 {
     const struct queue_declaration *d = &op->queue;
@@ -364,7 +379,9 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
     if (settings->is_stream != q->settings.is_stream)
         name = "stream";
     if (has_declarations ? declarations_equal(d->declaration, q->declaration) : name == NULL)
-        return 0;
+        return d->origin == SETTINGS_OF_API && d->declaration.size == 0
+                   ? check_effects(op, &q->settings, d->settings, d->setting_count, UINT64_MAX)
+                   : 0;
     if (name == NULL)
         return fail_for_queue(op, ERR_DEFINITION_DIFFERS, "it exists with inequivalent flags or arguments");
     const char *value = queue_setting_shown(name, queue_setting_value(q->set, q->set_count, name));
@@ -395,6 +412,9 @@ static int check_attachment(struct definition_op *op, const struct queue_setting
     if (topic == NULL)
         return op_confirm(
             op, op_fail(op, ERR_UNKNOWN_TOPIC, "no topic '%s' for queue '%s'", settings->topic, op->name));
+    if (op->queue.origin != SETTINGS_OF_PROTOCOL &&
+        (rc = check_hold(op, settings, op->queue.settings, op->queue.setting_count)) != 0)
+        return rc;
     if (settings->latest_before != QUEUE_NO_LIMIT && !topic_config_is_indexed(&topic->config))
         return fail_for_queue(op, ERR_INVALID_CONFIG, "latest-before needs a topic with an index by subject");
     return topic->internal && !topic_holds_events(topic)
@@ -696,6 +716,9 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
     metadata_resolve_policies(op_metadata(op), q->vhost, &changed, &after);
     if (op->alter.origin == SETTINGS_OF_API &&
         (rc = check_effects(op, &after.settings, op->alter.changes, op->alter.count, op->alter.chosen)) != 0)
+        return rc;
+    if (op->alter.origin != SETTINGS_OF_PROTOCOL &&
+        (rc = check_hold(op, &after.settings, op->alter.changes, op->alter.count)) != 0)
         return rc;
     if (adds_dead_letters(&q->settings, &after.settings) &&
         (rc = require_dead_letter_flow(op, &after.settings)) != 0)
