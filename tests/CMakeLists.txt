@@ -191,6 +191,7 @@ foreach(name keys restore topic_copy)
   test(unit/archive/remote/${name}_long LONG SIMULATED COMMAND unit_archive_remote_${name} --long)
 endforeach()
 test(unit/frontend/access/work_shares_long LONG COMMAND unit_frontend_access_work_shares --long)
+test(unit/frontend/all_protocols/queue_settings_long LONG COMMAND unit_frontend_all_protocols_queue_settings --long)
 test(scale/syncs LONG SIMULATED COMMAND unit_app_small_appends_syncs --long)
 add_library(login_attempt OBJECT unit/session/login/attempt.c)
 target_link_libraries(login_attempt PRIVATE test_support)
@@ -199,7 +200,7 @@ foreach(name imported passwords sessions signatures tokens)
 endforeach()
 # All programs in each of these folders share its fixture.c.
 set(fixture_folders app/definitions app/remote app/removal app/small_appends archive/backup archive/remote archive/restore
-                    frontend/access/all_protocols frontend/amqp/messaging frontend/amqp1/links frontend/pulsar/consumers
+                    frontend/access/all_protocols frontend/all_protocols frontend/amqp/messaging frontend/amqp1/links frontend/pulsar/consumers
                     frontend/pulsar/producers frontend/sqs/sns)
 drop_omitted_protocols(fixture_folders)
 foreach(folder ${fixture_folders})
