@@ -1,6 +1,7 @@
 /* Tests core NATS on simulated nodes: operations, errors, flow control and INFO. */
 #include "node/app/node_internal.h"
 #include "node/frontend/nats/nats_connection.h"
+#include "node/frontend/nats/nats_frontend.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/protocols/nats_client.h"
 #include "tests/unit/support/protocols/sasl_client.h"
@@ -360,6 +361,19 @@ static void test_info_announces_a_stop_and_a_changed_address(void **state)
     assert_non_null(strstr(a->info, ":4333\""));
 }
 
+/* The poll reads the metadata, which a stopping node frees soon after its connections have closed. */
+static void test_poll_for_info_ends_with_the_last_connection(void **state)
+{
+    (void)state;
+    start(1, nats_enable);
+    struct nats_frontend *f = server_connection_state(&cluster.nodes[0]->server, &nats_protocol);
+    reconnect(b);
+    assert_true(env_timer_running(&f->info_poll));
+    reconnect(a);
+    run_loop_for(cluster.env, 100);
+    assert_false(env_timer_running(&f->info_poll));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -392,6 +406,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_publisher_over_its_quota_is_delayed_without_loss, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_info_announces_a_stop_and_a_changed_address, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_poll_for_info_ends_with_the_last_connection, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
