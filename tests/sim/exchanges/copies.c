@@ -64,7 +64,7 @@ void copies_delivered(struct copies *c, unsigned number, enum topology_queue que
     const int key = m->route.hashed_key;
     if (key != TOPOLOGY_NONE && c->hashed[key] == 0 && has(HASH_TARGETS & ~m->route.targets, queue))
         c->hashed[key] = 1u << queue;
-    if (!has(targets_of(c, m), queue))
+    if (!has(targets_of(c, m), queue) && !(m->may_be_late && queue == TARGET_DECLINING))
         history_fail(c->history, "routing: queue %s must not get %s", name, describe(c, m));
     if (has(m->delivered, queue) && m->offsets[queue] != offset)
         history_fail(c->history, "routing: queue %s has %s twice", name, describe(c, m));
@@ -74,6 +74,13 @@ void copies_delivered(struct copies *c, unsigned number, enum topology_queue que
     m->is_stored |= m->route.source != TOPOLOGY_NONE;
     m->delivered |= 1u << queue;
     m->offsets[queue] = offset;
+}
+
+void copies_release(struct copies *c)
+{
+    c->is_released = true;
+    for (struct routed_message *m = c->messages; m < c->messages + c->count; m++)
+        m->may_be_late = m->delivered == 0 && has(m->route.declined, TARGET_DECLINING);
 }
 
 unsigned copies_expected(const struct copies *c, enum topology_queue queue)
@@ -112,7 +119,7 @@ static bool counts_declines(const struct copies *c, enum topology_queue queue,
     for (const struct routed_message *m = c->messages; m < c->messages + c->count; m++) {
         if (!has(m->route.declined, queue))
             continue;
-        least += m->is_stored && (m->route.source == TOPOLOGY_NONE || !c->has_new_leader);
+        least += m->is_stored && !m->may_be_late && (m->route.source == TOPOLOGY_NONE || !c->has_new_leader);
         most++;
     }
     if (counted >= least &&
@@ -156,7 +163,7 @@ static void check_order(const struct copies *c, enum topology_queue queue)
 {
     const struct routed_message *previous[1 + TOPOLOGY_SOURCES] = {NULL};
     for (const struct routed_message *m = c->messages; m < c->messages + c->count; m++) {
-        if (!has(m->delivered & ~m->route.delayed, queue) || m->route.is_held)
+        if (!has(m->delivered & ~m->route.delayed, queue) || m->route.is_held || m->may_be_late)
             continue;
         const struct routed_message *p = previous[1 + m->route.source];
         previous[1 + m->route.source] = m;

@@ -18,6 +18,7 @@ struct routed_message {
     unsigned publisher; /* Unique for each publisher. */
     int64_t sent_ms;    /* The true time. */
     bool is_stored;
+    bool may_be_late;      /* It may have been routed after the declining target has lost its rule. */
     int64_t source_offset; /* -1 unless it is confirmed. */
     unsigned delivered;    /* A mask of queues. */
     int64_t offsets[TOPOLOGY_QUEUES];
@@ -42,6 +43,8 @@ unsigned copies_sent(struct copies *c, const struct shape *shape, const struct m
                      unsigned publisher);
 void copies_confirmed(struct copies *c, unsigned number, int64_t offset);
 void copies_delivered(struct copies *c, unsigned number, enum topology_queue queue, int64_t offset);
+/* Call it before the declining target loses its rule. */
+void copies_release(struct copies *c);
 
 /* Returns the number of copies that the queue owes or has delivered. */
 unsigned copies_expected(const struct copies *c, enum topology_queue queue);

@@ -478,7 +478,9 @@ static uint64_t source_terms(const struct exchange_workload *w)
 {
     uint64_t terms[TOPOLOGY_SOURCES] = {0};
     CLUSTER_FOR_EACH_NODE (n, w->cluster) {
-        for (unsigned s = 0; s < TOPOLOGY_SOURCES && cluster_node_is_up(n); s++) {
+        if (!cluster_node_is_up(n) || n->node->cluster == NULL || n->node->cluster->is_opening)
+            continue;
+        for (unsigned s = 0; s < TOPOLOGY_SOURCES; s++) {
             const struct metadata *m = cluster_metadata(n->node->cluster);
             const struct queue_meta *q = metadata_queue_by_id(m, w->queue_ids[s]);
             const struct raft_group *g = q != NULL ? cluster_replica_on(n, queue_log_id(m, q, 0)) : NULL;
@@ -506,6 +508,14 @@ static bool are_accounted_for(struct exchange_workload *w)
            copies_are_counted(&w->copies, w->stats, w->why, sizeof w->why);
 }
 
+/* Each step repeats this for the nodes that have restarted. 0 restores the default. */
+static void limit_nodes(struct exchange_workload *w, uint64_t limit)
+{
+    CLUSTER_FOR_EACH_NODE (n, w->cluster)
+        if (w->mode == LIMITED_BY_NODES && cluster_node_is_up(n))
+            limit_override(n->node->env, LIMIT_WAITING_DEAD_LETTERS, limit);
+}
+
 static void judge_survey(struct exchange_workload *w)
 {
     if (w->stage == QUIET && is_quiet(w)) {
@@ -519,9 +529,10 @@ static void judge_survey(struct exchange_workload *w)
     } else if (w->stage >= DRAINING && are_accounted_for(w)) {
         if (w->stage == RELEASED && are_empty(w)) {
             copies_finish(&w->copies);
+            limit_nodes(w, 0);
             w->stage = DONE;
         } else if (w->stage < RELEASED) {
-            w->copies.is_released = true;
+            copies_release(&w->copies);
             w->stage = RELEASED;
         }
     } else if (w->stage == DRAINING && w->stats[TARGET_FULL].published > w->stored_while_full) {
@@ -570,9 +581,7 @@ void exchange_workload_step(struct exchange_workload *w)
         receive(w, queue);
     if (w->stage >= LIFTED)
         pursue(w, w->stage - LIFTED);
-    CLUSTER_FOR_EACH_NODE (n, w->cluster)
-        if (w->mode == LIMITED_BY_NODES && cluster_node_is_up(n))
-            limit_override(n->node->env, LIMIT_WAITING_DEAD_LETTERS, SOURCE_LENGTH);
+    limit_nodes(w, SOURCE_LENGTH);
     if (w->source_terms == 0)
         w->source_terms = source_terms(w);
     if (w->stage > LOADING) {
@@ -628,7 +637,7 @@ static void print_topology(const struct topology *t)
 }
 
 struct exchange_workload *exchange_workload_create(struct sim_cluster *cluster, struct history *history,
-                                                   bool is_verbose)
+                                                   bool may_lower_limits, bool is_verbose)
 {
     struct exchange_workload *w = memory_zalloc(sizeof *w);
     w->cluster = w->copies.cluster = cluster;
@@ -636,9 +645,9 @@ struct exchange_workload *exchange_workload_create(struct sim_cluster *cluster, 
     w->copies.topology = &w->topology;
     w->reads_full_target = draw(w, 3) == 0;
     w->mode = (enum mode)draw(w, MODES);
-    /* A flood would be slow with few open messages, and the clients of the protocols expect no rejection. */
+    /* A flood would be slow with few open messages. */
     if ((w->mode == FLOODED && (cluster->small_thresholds >> THRESHOLD_OPEN_MESSAGES & 1) != 0) ||
-        (w->mode == LIMITED_BY_NODES && cluster->options.has_protocols))
+        (w->mode == LIMITED_BY_NODES && !may_lower_limits))
         w->mode = PLAIN;
     w->flood_left = w->mode == FLOODED ? FLOOD : 0;
     w->probes_left = w->mode == LIMITED_BY_LENGTH || w->mode == LIMITED_BY_NODES ? PROBES_MAX : 0;

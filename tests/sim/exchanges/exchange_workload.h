@@ -7,8 +7,9 @@
 #include "tests/sim/checkers/history.h"
 #include "tests/sim/cluster.h"
 
+/* With `may_lower_limits`, some runs lower the limit on waiting dead letters for all queues. */
 struct exchange_workload *exchange_workload_create(struct sim_cluster *cluster, struct history *history,
-                                                   bool is_verbose);
+                                                   bool may_lower_limits, bool is_verbose);
 /* Call it after each step until it returns true, which means that the definitions exist. The load then
  * begins. */
 bool exchange_workload_set_up(struct exchange_workload *w);

@@ -176,12 +176,14 @@ struct walk {
     struct modeled_route *route;
     unsigned entered[2], reached[2]; /* Exchanges and queues, before and after a delay. */
     unsigned bound, subscribed, wrapped;
+    unsigned repeated; /* These queues could get a second copy, because each subscription has its own. */
 };
 
 static void reach(struct walk *w, const struct topology_binding *b, bool is_delayed)
 {
     const unsigned bit = 1u << b->destination;
     w->reached[is_delayed] |= bit;
+    w->repeated |= bit & (b->kind->type == EXCHANGE_NOTIFICATION ? w->subscribed | w->bound : w->subscribed);
     *(b->kind->type == EXCHANGE_NOTIFICATION ? &w->subscribed : &w->bound) |= bit;
     if (b->kind->type == EXCHANGE_NOTIFICATION && b->kind->arguments[0].value[0] == 'f')
         w->wrapped |= bit;
@@ -243,7 +245,7 @@ static bool find_route(const struct topology *t, int source, const struct shape 
     if (route->is_held)
         route->declined = 0;
     route->targets &= ~route->declined;
-    return (w.bound & w.subscribed) == 0 &&
+    return w.repeated == 0 &&
            (route->hashed_key == TOPOLOGY_NONE || (w.reached[false] & w.reached[true]) == 0);
 }
 

@@ -77,9 +77,9 @@ struct modeled_route {
 void topology_draw(struct topology *t, struct sim *sim);
 /* Returns the binding as a client would add it. The result points into `t`, and to constants. */
 struct binding_meta topology_binding(const struct topology *t, unsigned index);
-/* Draws a message, and returns its route. `source` may be TOPOLOGY_NONE. No target is reached both by a
- * subscription and a binding, which gives it two copies, and no delay depends on a hash. Returns false if it
- * has found no such message. */
+/* Draws a message, and returns its route. `source` may be TOPOLOGY_NONE. No target could get two copies, no
+ * delay depends on a hash, and no dead letter waits forever. Returns false if it has found no such message.
+ */
 bool topology_draw_message(const struct topology *t, struct sim *sim, int source, struct shape *shape,
                            struct modeled_route *route);
 

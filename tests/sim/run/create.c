@@ -152,8 +152,11 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
         r->compaction = compaction_workload_create(&r->cluster, &r->workload);
     if (run_has_webhooks(r->options))
         r->webhooks = webhook_workload_create(&r->cluster, &r->history);
-    if (run_has_exchanges(r->options))
-        r->exchanges = exchange_workload_create(&r->cluster, &r->history, r->options->verbose);
+    if (run_has_exchanges(r->options)) {
+        bool has_other_dead_letters = options.has_protocols || run_has_api(r->options) || r->webhooks != NULL;
+        r->exchanges =
+            exchange_workload_create(&r->cluster, &r->history, !has_other_dead_letters, r->options->verbose);
+    }
     /* A recovery may lose changes, and the model of the queue workload knows only its own policies. */
     bool checks_names =
         !run_is_disaster(r->options) && r->scenario != SCENARIO_LOST_MAJORITY && r->queues == NULL;
