@@ -10,7 +10,7 @@ static const struct queue_profile profiles[] = {
     [NATIVE]           = {.back_after = {10,    10,    10,    10,    10}},
     [NATIVE_UNLIMITED] = {.back_after = {3,     3,     3,     3,     3}},
     [CLASSIC]          = {.back_after = {FRONT, FRONT, FRONT, FRONT, FRONT},
-                          .bars_exhausted = true, .keeps_active_consumer = true,
+                          .bars_exhausted = true, .keeps_active_consumer = true, .polls_pass_consumers = true,
                           .expires_with_leases = true, .drops_returned = true},
     [QUORUM]           = {.back_after = {FRONT, 21,    FRONT, FRONT, 21},
                           .bars_exhausted = true, .rules = RULE_REDELIVERS_IN_ORDER},

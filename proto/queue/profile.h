@@ -36,6 +36,7 @@ struct queue_profile {
     bool forgives_loss; /* A retry and an expiry are always failures, and a release never is. */
     bool
         keeps_active_consumer; /* A consumer with a higher priority does not replace the single active one. */
+    bool polls_pass_consumers; /* A single active consumer and a poll do not hold each other up. */
     bool expires_with_leases;  /* For `expires`, a lease alone is no use of the queue. */
     /* Under `drop-head`, a returned message overflows before a waiting consumer gets it, unless the queue
      * ends with that message's consumer. */

@@ -22,6 +22,7 @@ struct worker_terms {
     enum key_affinity affinity;
     bool is_failover;
     bool ignores_delays; /* The native client has no such option, so taps.c adds it. */
+    bool is_consumer;    /* Only in the terms that the engine has received. A cancellation clears it. */
 };
 
 /* The selectors of workers. The last one also matches the records without a color. */

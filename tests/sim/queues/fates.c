@@ -47,7 +47,12 @@ static void check_single_consumer(const struct queue_model *q, int64_t offset, c
 {
     const struct queue_state *s = queue_table_find(&q->log->table, q->definition->id);
     const struct range *other = range_set_first(&s->open, RANGES_BY_HOLDER);
-    if (other != NULL && other->holder.node_id != 0 && holder_id_compare(&other->holder, holder) != 0)
+    if (other == NULL || other->holder.node_id == 0 || holder_id_compare(&other->holder, holder) == 0)
+        return;
+    const bool only_among_consumers =
+        q->definition->settings.amqp_type == AMQP_TYPE_CLASSIC && !q->definition->settings.ordered_by_key;
+    if (!only_among_consumers || (holders_model_terms(&q->log->holders, holder).is_consumer &&
+                                  holders_model_terms(&q->log->holders, &other->holder).is_consumer))
         replay_fail(q, offset, "is leased while another consumer holds offset %" PRId64, other->first);
 }
 

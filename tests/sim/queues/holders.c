@@ -67,7 +67,7 @@ void holders_model_request(struct holder_models *hs, struct queue_peer from,
         h->may_lose_leases |= h->is_consumer && !frame->attach->is_consumer;
         h->is_consumer = frame->attach->is_consumer;
         h->terms = (struct worker_terms){-1, frame->attach->affinity, frame->attach->is_failover,
-                                         frame->attach->ignores_delays};
+                                         frame->attach->ignores_delays, frame->attach->is_consumer};
         if (h->terms.affinity != KEY_AFFINITY_NONE)
             h->affinity_queue_id = frame->queue_id;
         for (int color = 0; color < COLORS; color++)
@@ -80,6 +80,7 @@ void holders_model_request(struct holder_models *hs, struct queue_peer from,
     } else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DETACH ||
                frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_CANCEL) {
         h->may_lose_leases = true;
+        h->terms.is_consumer = false;
     }
 }
 

@@ -599,6 +599,7 @@ static void on_poll(struct served_queue *q, struct holder *h, const struct recip
         .messages = poll->messages, .bytes = add_credit(0, poll->bytes), .min_rank = poll->min_rank};
     h->poll.request_id = from->request_id;
     h->poll.after_append = q->leader->replica->appends_received;
+    owner_note_poll(h);
     inactivity_note_use(q);
     holder_update(q, h);
 }

@@ -74,9 +74,17 @@ uint32_t owner_failover_count(const struct served_queue *q)
     return q->holders->owner->failovers;
 }
 
+/* Order by key, and failover without the setting, promise more than the profile does. */
+static bool is_bystander(const struct served_queue *q, const struct holder *h)
+{
+    return q->profile.polls_pass_consumers && h->candidate.is_poller && q->settings.single_active_consumer &&
+           !q->settings.ordered_by_key;
+}
+
 bool owner_admits(const struct served_queue *q, const struct holder *h)
 {
-    return !owner_is_single_active(q) || (owner_active(q) != NULL ? h == owner_active(q) : !h->is_consumer);
+    return !owner_is_single_active(q) || is_bystander(q, h) ||
+           (owner_active(q) != NULL ? h == owner_active(q) : !h->is_consumer);
 }
 
 bool owner_excludes_takes(const struct served_queue *q)
@@ -92,8 +100,8 @@ bool owner_is_changing(const struct served_queue *q)
 static bool delays_successor(const struct served_queue *q, const struct holder_id *id)
 {
     const struct holder *h = holders_find(q, id);
-    return h == NULL ||
-           (h != owner_active(q) && (!h->candidate.has_handed_over || q->settings.ordered_by_key));
+    return h == NULL || (h != owner_active(q) && !is_bystander(q, h) &&
+                         (!h->candidate.has_handed_over || q->settings.ordered_by_key));
 }
 
 bool owner_awaits_predecessor(struct served_queue *q)
@@ -247,6 +255,12 @@ void owner_note_attach(struct served_queue *q, struct holder *h, const Flotilla_
     o->spread.partition = attach->spread->partition;
     /* After an election, the consumers return one by one, which must not move the partition among them. */
     o->spread.is_due |= !attach->spread->is_returning;
+}
+
+/* A cancelled consumer never polls. Its leases must delay its successor until they have returned. */
+void owner_note_poll(struct holder *h)
+{
+    h->candidate.is_poller = !h->is_consumer;
 }
 
 void owner_note_disconnect(struct served_queue *q, struct holder *h)

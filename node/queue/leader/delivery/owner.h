@@ -12,6 +12,7 @@ struct holder;
 struct owner_candidate {
     uint64_t arrival;     /* Orders the consumers by the time of their attachment. */
     bool has_handed_over; /* It has canceled, and its leases do not delay the next single active consumer. */
+    bool is_poller;       /* It has polled, and is no consumer. */
     bool is_failover;     /* Only of a consumer that is attached or in its grace period. */
     enum { FAILOVER_UNREPORTED, FAILOVER_ACTIVE, FAILOVER_STANDBY } reported_role;
     char spread_name[96]; /* The start of the name in its FailoverSpread. */
@@ -31,6 +32,7 @@ void owner_note_disconnect(struct served_queue *q, struct holder *h);
 void owner_note_grace(struct served_queue *q, struct holder *h);
 /* Chooses a successor if the disconnected holder needs one. The holder may then be freed. */
 void owner_note_removal(struct served_queue *q, struct holder *h);
+void owner_note_poll(struct holder *h);
 /* Chooses and records the owner. If the active consumer changes, it calls holder_update for all holders. */
 void owner_choose(struct served_queue *q);
 /* Sends a failover consumer its role, unless it has received that already. */

@@ -325,6 +325,31 @@ static void test_higher_priority_replaces_the_active_consumer_except_in_a_classi
     }
 }
 
+static void test_poll_and_single_active_consumer_pass_each_other_only_in_a_classic_queue(void **state)
+{
+    (void)state;
+    const char *const settings[] = {"single-active-consumer=true;amqp-type=classic",
+                                    "single-active-consumer=true;amqp-type=classic;order=key",
+                                    "single-active-consumer=true;amqp-type=quorum"};
+    for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++) {
+        struct rig *r = rig_start(settings[i]);
+        publish(r, "rrr");
+        rig_attach(r, 1, ATTACH(.is_consumer = false));
+        rig_poll(r, 1, 1, false);
+        assert_received(r, 1, "0");
+        rig_consume(r, 2, 1);
+        assert_received(r, 2, i == 0 ? "1" : "");
+        rig_poll(r, 1, 1, false);
+        assert_received(r, 1, i == 0 ? "2" : "");
+        /* The successor of a consumer still waits for that one's messages. */
+        rig_consume(r, 3, 1);
+        publish(r, "r");
+        rig_cancel(r, 2);
+        assert_received(r, 3, "");
+        rig_stop(r);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -336,6 +361,7 @@ int main(void)
         cmocka_unit_test(test_message_that_a_node_gives_back_stays_at_the_front),
         cmocka_unit_test(test_poisons_beyond_the_window_of_the_timer_let_a_delayed_message_pass),
         cmocka_unit_test(test_higher_priority_replaces_the_active_consumer_except_in_a_classic_queue),
+        cmocka_unit_test(test_poll_and_single_active_consumer_pass_each_other_only_in_a_classic_queue),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
