@@ -150,6 +150,14 @@ static bool is_abandoned(const struct served_queue *q)
     return q->settings.auto_delete && (q->state->flags & QUEUE_HAD_CONSUMER) != 0 && inactivity_is_vacant(q);
 }
 
+bool inactivity_ends_with_returned(const struct served_queue *q)
+{
+    return q->profile.drops_returned && q->settings.auto_delete && q->partitions <= 1 &&
+           q->state->open.returned > 0 &&
+           (q->state->flags & (QUEUE_HAD_CONSUMER | QUEUE_REDECLARED)) == QUEUE_HAD_CONSUMER &&
+           !inactivity_has_consumers(q);
+}
+
 void inactivity_note_declaration(struct served_queue *q)
 {
     if (!q->settings.auto_delete || (q->state->flags & QUEUE_HAD_CONSUMER) == 0 ||

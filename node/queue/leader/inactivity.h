@@ -24,6 +24,9 @@ const struct holder_id *inactivity_awaited_consumer(const struct served_queue *q
 uint32_t inactivity_count_consumers(const struct served_queue *q);
 /* Returns true if no consumer is attached, absent, or expected after a declaration. */
 bool inactivity_is_vacant(const struct served_queue *q);
+/* Returns true if an auto-delete queue's last consumer has returned messages. As in RabbitMQ, they end with
+ * the queue, so they neither expire nor displace others. */
+bool inactivity_ends_with_returned(const struct served_queue *q);
 /* Returns true if the log has the only copy of a message that it owes to another queue. */
 bool inactivity_awaits_moves(const struct served_queue *q);
 

@@ -461,16 +461,6 @@ void limits_drop_requeued(struct served_queue *q)
     leases_dead_letter(q, &run.range, DEATH_MAXLEN, NULL);
 }
 
-/* As in RabbitMQ, the messages of an auto-delete queue's last consumer end with the queue, and displace none.
- */
-static bool ends_with_returned(const struct served_queue *q)
-{
-    return q->profile.drops_returned && q->settings.auto_delete && q->partitions <= 1 &&
-           q->state->open.returned > 0 &&
-           (q->state->flags & (QUEUE_HAD_CONSUMER | QUEUE_REDECLARED)) == QUEUE_HAD_CONSUMER &&
-           !inactivity_has_consumers(q);
-}
-
 void limits_enforce(struct served_queue *q)
 {
     if (!limits_are_set(q))
@@ -479,7 +469,7 @@ void limits_enforce(struct served_queue *q)
     bool is_counted = limits_count_backlog(q);
     q->limits->is_overfilled &= !is_counted || exceeds(q, ready_length(q));
     /* A partial count is too low, so it never drops too much. */
-    if (q->settings.overflow == OVERFLOW_DROP_HEAD && !ends_with_returned(q)) {
+    if (q->settings.overflow == OVERFLOW_DROP_HEAD && !inactivity_ends_with_returned(q)) {
         served_queue_begin_step(q, reads);
         drop_head(q);
     }

@@ -315,7 +315,8 @@ void served_queue_plan(struct served_queue *q, unsigned records)
         q->last_pass_ms = q->leader->now_ms;
     }
     if (!unused_is_awaited(q) && !rate_is_pending(q)) {
-        is_waiting |= run_step(q, records, backlog_expire);
+        if (!inactivity_ends_with_returned(q))
+            is_waiting |= run_step(q, records, backlog_expire);
         is_waiting |= run_step(q, records, limits_enforce);
     }
     const bool had_moves = q->has_moves;

@@ -193,6 +193,22 @@ static void test_declaration_by_the_consumer_does_not_delay_cleanup(void **state
     stop();
 }
 
+static void test_last_consumer_returns_no_expired_message_to_an_auto_delete_queue(void **state)
+{
+    (void)state;
+    start(METHOD(QUEUE_DECLARE, Q, .auto_delete = true, .durable = true,
+                 .arguments = TEXT("\15x-message-ttlb\0\26x-dead-letter-exchangeS\0\0\0\12amq.fanout")));
+    amqp_client_declare(&second, "dead", "");
+    amqp_client_bind(&second, "dead", "amq.fanout", "");
+    amqp_client_consume(&second, "dead", "tag");
+    amqp_client_publish(&first, "", "q", "m");
+    amqp_client_delivery(&first, "m");
+    run_loop_for(client_env, 1000);
+    close_socket();
+    amqp_client_expect_nothing(&second, 10000);
+    stop();
+}
+
 static void test_last_consumer_returns_no_overflow_to_an_auto_delete_queue(void **state)
 {
     (void)state;
@@ -289,6 +305,7 @@ int main(void)
         cmocka_unit_test(test_cancel_deletes_what_a_publisher_has_declared_before),
         cmocka_unit_test(test_exchange_declared_after_a_delayed_cancel_lasts),
         cmocka_unit_test(test_declaration_by_the_consumer_does_not_delay_cleanup),
+        cmocka_unit_test(test_last_consumer_returns_no_expired_message_to_an_auto_delete_queue),
         cmocka_unit_test(test_last_consumer_returns_no_overflow_to_an_auto_delete_queue),
         cmocka_unit_test(test_channel_returns_messages_by_consumer_and_then_those_of_get),
         cmocka_unit_test(test_rejected_declaration_does_not_delay_cleanup),
