@@ -58,7 +58,8 @@ def require(options, install_original, *packages):
 
 class Comparison:
     """A subclass names the `original` broker, its reference `page`, the `variable` with Flotilla's addresses, and the classes `generator`
-    and `session`. Its start_original(stack) returns an address. `competing` maps names to scenarios (competing.py)."""
+    and `session`. Its start_original(stack) returns an address, which that of an administrative API may follow after a comma.
+    `competing` maps names to scenarios (competing.py)."""
     competing = {}
 
     def __init__(self, options):
@@ -94,8 +95,8 @@ class Comparison:
 
     def check_competing(self):
         def check(name):
-            nodes = [self.twin] if self.twin else list(self.cluster.addresses.values())
-            expected, actual = (dict(self.competing[name](addresses)) for addresses in ([self.address], nodes))
+            nodes = self.twin.split(",")[:1] if self.twin else list(self.cluster.addresses.values())
+            expected, actual = (dict(self.competing[name](addresses)) for addresses in (self.address.split(",")[:1], nodes))
             fields = differing(name, expected, actual)
             self.problems += ["%s: %s %r, Flotilla %r" % (field.path, self.original, field.expected, field.actual) for field in fields]
             print("Competing consumers %s: %s" % ("differ" if fields else "agree", name), flush=True)
