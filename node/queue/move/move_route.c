@@ -413,7 +413,7 @@ enum visit move_route_visit(struct mover *m, const struct departure *departure,
     if (list != NULL && !awaits_route(list)) {
         struct copy *c = find_copy(m, list->key.target_queue_id);
         const bool is_served = has_copy(m, &r, true);
-        /* A target declines only if another one takes the message, which must then get its copy. */
+        /* A target may decline because another one takes the message, which must then get its copy. */
         if (c != NULL && (is_served || c->target.verdict != TARGET_DECLINES))
             return visit_copy(m, &r, c);
         if (c != NULL)
@@ -427,6 +427,14 @@ enum visit move_route_visit(struct mover *m, const struct departure *departure,
     return decide_all(m, &r) ? record(m, &r) : VISIT_LATER;
 }
 
+static bool is_declined_by_all(const struct mover *m)
+{
+    for (const struct copy *c = copies_of(m), *end = c + copy_count(m); c != end; c++)
+        if (c->target.queue_id != 0 && c->target.verdict != TARGET_DECLINES)
+            return false;
+    return true;
+}
+
 enum visit move_route_withdraw(struct mover *m, struct move_target *target)
 {
     const int error = target->progress.error;
@@ -436,8 +444,7 @@ enum visit move_route_withdraw(struct mover *m, struct move_target *target)
     const struct queue_meta *source = metadata_queue_by_id(mover_metadata(m), leg->move->key.queue_id);
     struct departure departure;
     struct routed r = {.key = leg->move->key, .move = leg->move};
-    if (leg->is_advisory || source == NULL || !has_copy(m, &r, false) ||
-        !mover_find_departure(m, r.key, &departure))
+    if (leg->is_advisory || source == NULL || !mover_find_departure(m, r.key, &departure))
         return VISIT_NO_ROOM;
     choose(m, &r, &departure, source);
     if (r.outcome == ROUTE_PENDING)
@@ -445,6 +452,11 @@ enum visit move_route_withdraw(struct mover *m, struct move_target *target)
     const struct copy *c = find_copy(m, move_waits_queue_of_log(mover_metadata(m), target->log_id));
     if (r.outcome != ROUTE_FOUND || r.has_lost_record || (c != NULL && c->target.verdict != TARGET_DECLINES))
         return VISIT_NO_ROOM;
+    if (!has_copy(m, &r, false)) {
+        if (c == NULL || !is_declined_by_all(m))
+            return VISIT_NO_ROOM;
+        leg->move->has_lost_record = true;
+    }
     if (c != NULL)
         move_targets_decided(m, &departure, &c->target);
     else

@@ -1,6 +1,6 @@
 /* Chooses the targets of a departure. The verdicts come from routing (node/queue/routing/route.h). This file
  * adds the rights of a source queue, the check for cycles, and the reaction to a rejection: the queue
- * declines its copy if the message survives elsewhere, and otherwise the copy waits. */
+ * declines its copy unless the message needs it (keep_last_copies), and otherwise the copy waits. */
 #include "node/queue/move/mover_internal.h"
 
 #include "node/cluster/metadata/access/metadata_access.h"
@@ -23,6 +23,7 @@ struct choosing {
     struct mover *mover;
     const struct target_request *request;
     bool may_decline;
+    bool may_vanish;               /* The queues of other users may decline the last copy too. */
     bool has_taker, has_own_taker; /* A queue accepts the message, and one of the source's owner does. */
 };
 
@@ -168,9 +169,9 @@ static void add_target(struct choosing *c, const struct route_target *routed, en
     bytes_append(&m->chosen, &t, sizeof(t));
 }
 
-/* No client could be told that a letter was lost, so a copy is dropped only behind an exchange that has
- * another taker. Another user's queue does not count for one of the source's owner. A last copy for a log
- * over its quota keeps its leg, because only that finds out when the quota has room. */
+/* A copy waits where a publisher would get an error. So does one for the source's owner, unless another queue
+ * of that user takes the message. A last copy for a log over its quota keeps its leg, because only that finds
+ * out when the quota has room. */
 static void keep_last_copies(const struct choosing *c)
 {
     struct mover *m = c->mover;
@@ -178,8 +179,9 @@ static void keep_last_copies(const struct choosing *c)
         if (t->verdict == TARGET_ACCEPTS)
             continue;
         const struct queue_meta *q = metadata_queue_by_id(mover_metadata(m), t->queue_id);
-        bool survives =
-            have_same_owner(mover_metadata(m), c->request->source, q) ? c->has_own_taker : c->has_taker;
+        bool survives = have_same_owner(mover_metadata(m), c->request->source, q)
+                            ? c->has_own_taker
+                            : c->has_taker || c->may_vanish;
         if (!c->may_decline || !survives)
             t->verdict = t->obstacle == OBSTACLE_TARGET_OVER_QUOTA ? TARGET_ACCEPTS : TARGET_WAITS;
         if (t->verdict == TARGET_WAITS && t->obstacle != OBSTACLE_TARGET_MISSING)
@@ -269,6 +271,10 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
                                         letter->header_count)};
     c.may_decline = request.origin == FROM_DEAD_LETTER_EXCHANGE &&
                     !env_sabotaged(m->log->env, SABOTAGE_DECLINE_BLOCKS_MOVE);
+    const struct exchange_meta *exchange =
+        c.may_decline ? metadata_exchange(request.metadata, source->vhost, m->letter.exchange) : NULL;
+    c.may_vanish = exchange != NULL && route_is_publish_subscribe(exchange->type) &&
+                   !queue_keeps_unroutable(&source->settings);
     m->route.walk.guard = m->runtime->guard;
     int status = route_message(&m->route, &request);
     m->unpaid_cost += m->route.walk.cost + m->route.count * (LEG_COST + letter->header_count * 10);

@@ -183,8 +183,8 @@ enum visit {
  * results. VISIT_DONE can free the list. */
 enum visit move_route_visit(struct mover *m, const struct departure *departure,
                             const struct queue_meta *source, struct wait_list *list);
-/* Abandons the target's first leg if another target has stored the message, and its route is gone or its
- * queue declines it. Returns VISIT_DONE if it did, VISIT_LATER, or VISIT_NO_ROOM. */
+/* Abandons the target's first leg if all queues decline the message, or if another target has stored it and
+ * this one is off its route or declines it. Returns VISIT_DONE if it did, VISIT_LATER, or VISIT_NO_ROOM. */
 enum visit move_route_withdraw(struct mover *m, struct move_target *target);
 
 /* ---- move_sweep.c ---- */

@@ -200,6 +200,12 @@ struct route_target route_to_queue(const struct route_request *r, const struct q
 
 /* ---- all targets ---- */
 
+bool route_is_publish_subscribe(enum exchange_type type)
+{
+    return type == EXCHANGE_FANOUT || type == EXCHANGE_TOPIC || type == EXCHANGE_SELECTOR ||
+           type == EXCHANGE_NOTIFICATION;
+}
+
 static int walk(struct route_result *route, const struct route_request *r)
 {
     const struct record_header *death =

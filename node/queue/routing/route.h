@@ -105,6 +105,10 @@ struct route_result {
 int route_message(struct route_result *route, const struct route_request *request);
 void route_close(struct route_result *route);
 
+/* Returns true if a message that enters such an exchange may be declined by all its queues. The other types
+ * distribute work, which one queue must take. */
+bool route_is_publish_subscribe(enum exchange_type type);
+
 /* The steps of route_message, for a destination that the caller has found. A topic's target has no queue. */
 struct route_target route_to_queue(const struct route_request *request, const struct queue_meta *q,
                                    int64_t exchange_delay_ms);

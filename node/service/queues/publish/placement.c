@@ -169,12 +169,6 @@ static uint64_t sender_of(struct placement_attempt *a)
     return a->rights->sender;
 }
 
-static bool is_publish_subscribe(enum exchange_type type)
-{
-    return type == EXCHANGE_FANOUT || type == EXCHANGE_TOPIC || type == EXCHANGE_SELECTOR ||
-           type == EXCHANGE_NOTIFICATION;
-}
-
 /* The right to write to an exchange covers its queues, but does not override their policies. */
 static bool permits(void *attempt, const struct queue_meta *q)
 {
@@ -190,7 +184,7 @@ static int route(struct placement_attempt *a)
         return attempt_reject(a, ERR_RESERVED_NAME, "cannot publish to internal exchange '%s' in vhost '%s'",
                               in->exchange, in->vhost);
     if (exchange != NULL) {
-        a->placement->is_publish_subscribe = is_publish_subscribe(exchange->type);
+        a->placement->is_publish_subscribe = route_is_publish_subscribe(exchange->type);
         a->placement->needs_queue = a->publication->is_mandatory || !a->placement->is_publish_subscribe;
         a->request.permits = permits;
         a->request.input.sender = sender_of(a);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #define FANOUT   "max-length=0;dead-letter-exchange=amq.fanout"
+#define DIRECT   "max-length=0;dead-letter-exchange=amq.direct"
 #define DENY_ALL "redrive-allow-policy={\"redrivePermission\":\"denyAll\"}"
 #define HEADER(name, value)                                                                                  \
     {                                                                                                        \
@@ -190,12 +191,17 @@ static void subscribe(struct world *w, const char *user, const char *queue, cons
     world_bind(w, "amq.fanout", queue, "");
 }
 
-static void let_die(struct world *w, const char *user)
+static void let_die_with(struct world *w, const char *user, const char *settings)
 {
     w->user = user;
-    world_create_queue(w, "q", FANOUT);
+    world_create_queue(w, "q", settings);
     world_publish(w, "q", 0, 3, false);
     world_run(w, 300);
+}
+
+static void let_die(struct world *w, const char *user)
+{
+    let_die_with(w, user, FANOUT);
 }
 
 static void test_subscribers_decline_by_policy_and_size_and_stop_no_other(void **state)
@@ -212,16 +218,43 @@ static void test_subscribers_decline_by_policy_and_size_and_stop_no_other(void *
     assert_int_equal(w->declines, 6);
 }
 
-static void test_last_copy_waits_until_its_queue_takes_it(void **state)
+static void test_last_copy_waits_unless_a_publisher_would_lose_it_to_another_user(void **state)
+{
+    static const struct {
+        const char *user, *settings;
+        bool waits;
+    } cases[] = {
+        {"reader", FANOUT, false},
+        {"team", FANOUT, true},
+        {"reader", DIRECT, true},
+        {"reader",
+         "ttl=1ms;overflow=reject-publish;dead-letter-strategy=at-least-once;dead-letter-exchange=amq.fanout",
+         true},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct world *w = world_start(1);
+        subscribe(w, cases[i].user, "small", "max-message-bytes=5");
+        world_bind(w, "amq.direct", "small", "q");
+        let_die_with(w, "team", cases[i].settings);
+        assert_int_equal(world_moving(w, "q"), cases[i].waits ? 3 : 0);
+        world_alter_queue(w, "small", "max-message-bytes=100");
+        world_settle(w);
+        assert_string_equal(world_ids(w, "small"), cases[i].waits ? "0-2" : "");
+        assert_int_equal(w->declines, cases[i].waits ? 0 : 3);
+        world_stop(w);
+    }
+}
+
+static void test_only_subscriber_over_its_quota_holds_no_dead_letter(void **state)
 {
     struct world *w = *state;
-    subscribe(w, "reader", "small", "max-message-bytes=5");
+    subscribe(w, "reader", "analytics", "");
+    w->log_over_quota = world_rig(w, "analytics")->leader->log.id;
     let_die(w, "team");
-    assert_int_equal(world_moving(w, "q"), 3);
-    world_alter_queue(w, "small", "max-message-bytes=100");
     world_settle(w);
-    assert_string_equal(world_ids(w, "small"), "0-2");
-    assert_int_equal(w->declines, 0);
+    assert_int_equal(w->declines, 3);
+    assert_int_equal(rig_describe(world_rig(w, "q"))->dead_lettered, 0);
 }
 
 static void test_copy_of_another_user_does_not_replace_the_owners(void **state)
@@ -260,7 +293,8 @@ static void test_last_copy_waits_for_the_quota_of_another_user(void **state)
     struct world *w = *state;
     subscribe(w, "reader", "analytics", "");
     w->log_over_quota = world_rig(w, "analytics")->leader->log.id;
-    let_die(w, "team");
+    world_bind(w, "amq.direct", "analytics", "q");
+    let_die_with(w, "team", DIRECT);
     world_publish(w, "q", 3, 3, false);
     world_run(w, 1000);
     w->log_over_quota = 0;
@@ -315,7 +349,8 @@ int main(void)
         TEST(test_each_rule_holds_for_each_origin_unless_exempt),
         TEST(test_bindings_see_the_first_and_the_last_death),
         TEST(test_subscribers_decline_by_policy_and_size_and_stop_no_other),
-        TEST(test_last_copy_waits_until_its_queue_takes_it),
+        TEST(test_last_copy_waits_unless_a_publisher_would_lose_it_to_another_user),
+        TEST(test_only_subscriber_over_its_quota_holds_no_dead_letter),
         TEST(test_copy_of_another_user_does_not_replace_the_owners),
         TEST(test_subscriber_over_its_quota_declines_until_it_has_room),
         TEST(test_last_copy_waits_for_the_quota_of_another_user),
