@@ -183,6 +183,7 @@ struct route_target route_to_queue(const struct route_request *r, const struct q
                                                            window_ms > 0 || r->needs_dedup),
                              .delay_ms = is_held ? exchange_delay_ms : queue_delay_ms(r, q),
                              .is_exchange_delay = is_held,
+                             .checks_contract = applies(r, ROUTE_CONTRACT),
                              .dedup_window_ms = dedup_window(r, window_ms)};
     t.is_window_implied = r->needs_dedup && applies(r, ROUTE_DEDUP) && t.dedup_window_ms == 0;
     if (t.is_window_implied && stream != NULL && t.rule == ROUTE_NO_RULE)
@@ -306,8 +307,9 @@ int route_explain(const struct route_request *r, const struct route_target *targ
         break;
     case ROUTE_NO_RULE:
     case ROUTE_QUEUE_DELAY:
+    case ROUTE_CONTRACT:
     case ROUTE_RULES:
-        ASSERT(false); /* These reject nothing. */
+        ASSERT(false); /* No target has these as its reason. */
     }
     return route_rules[target->rule].error;
 }

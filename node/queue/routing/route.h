@@ -39,6 +39,8 @@ enum route_origin {
     X(QUEUE_DELAY, 0, NONE, FROM_NAMING_SOURCE)                                                              \
     /* The stream's leader answers a publisher. A move that it rejected would block those behind it. */      \
     X(RETENTION_BYTES, ERR_TOO_LARGE, TARGET_TOO_SMALL, FROM_PUBLISHER)                                      \
+    /* The check needs a worker. Rejecting all dead letters instead would break each loop of retries. */     \
+    X(CONTRACT, ERR_CONTRACT_VIOLATED, NONE, FROM_DEAD_LETTER_EXCHANGE | FROM_DEAD_LETTER)                   \
     /* A move is exactly once, and a message that returns for a retry is no duplicate of itself. */          \
     X(DEDUP, ERR_UNSUPPORTED, NONE, FROM_ANY_SOURCE)
 
@@ -87,6 +89,7 @@ struct route_target {
     bool is_exchange_delay;  /* That delay is an exchange's, so the copy needs exchange_delay_mark. */
     int64_t dedup_window_ms; /* 0 unless the log must check the message's id. */
     bool is_window_implied;  /* That window is not a setting of the queue. */
+    bool checks_contract;    /* If the queue has a contract, the message must pass that too. */
 };
 
 /* The result, and the memory that routing reuses. Start with a zeroed struct. */

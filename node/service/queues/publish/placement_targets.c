@@ -80,7 +80,7 @@ int attempt_add_target(struct placement_attempt *a, const struct route_target *r
                      ? attempt_fit_to_topic(a, metadata_topic_by_id(a->metadata, q->topic_id), &target)
                      : 0;
     struct contract_owner owner;
-    if (status == 0 && contract_of_queue(a->metadata, q, &owner))
+    if (status == 0 && routed->checks_contract && contract_of_queue(a->metadata, q, &owner))
         status = attempt_add_contract(a, &owner);
     if (status != 0)
         return status;

@@ -90,6 +90,8 @@ static bool has_effect(struct probe *p, enum route_rule rule)
     case ROUTE_QUEUE_DELAY:
         p->queue.settings.delay_ms = 7;
         return route_to_queue(&p->request, q, 0).delay_ms == 7;
+    case ROUTE_CONTRACT:
+        return route_to_queue(&p->request, q, 0).checks_contract;
     case ROUTE_DEDUP:
         p->queue.settings.dedup_window_ms = 7;
         p->record = (struct record){.headers = &id, .header_count = 1};
