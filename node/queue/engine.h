@@ -77,7 +77,8 @@ struct queue_engine_runtime {
     bool (*is_current)(void *data, struct queue_peer process);
     /* Returns 0 if the log may store `size` bytes of another log's messages now. May be NULL. */
     int (*admit_move)(void *data, uint64_t log_id, size_t size);
-    /* Has the queue count a copy that it has declined, and logs the reason. May be NULL. */
+    /* Has the queue, or this node for the id 0, count a dropped copy, and logs the reason. Without a reason,
+     * it marks the queue's totals as estimates instead. May be NULL. */
     void (*declined)(void *data, uint64_t queue_id, const char *reason);
     /* Returns true if an attached queue's `hold` has no effect now. May be NULL. */
     bool (*hold_yields)(void *data, uint64_t log_id, uint64_t queue_id);

@@ -10,6 +10,7 @@
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/queue/policy.h"
+#include <stdio.h>
 
 enum {
     STALL_MS = 1000,
@@ -295,14 +296,26 @@ static enum visit stay(struct wait_list *list, enum queue_obstacle obstacle, uin
     return is_about_message(obstacle) ? VISIT_PASSED_OVER : VISIT_OBSTRUCTED;
 }
 
-static void warn_withdrawn(struct mover *m, const struct routed *r)
+static void count_declined(struct mover *m, const struct chosen_target *t)
 {
-    char queue[2 * QUEUE_NAME_MAX];
-    if (mover_may_warn(m))
-        LOG(m->runtime->logger, LOG_WARN,
-            "waiting copies of dead letters are dropped, because their target is no longer on their route",
-            "queue=%s offset=%lld", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->key.offset);
+    char text[OBSTACLE_TEXT_SIZE];
+    mover_count_dropped(m, t->queue_id, queue_obstacle_text(t->obstacle, NULL, text));
+}
+
+static void count_withdrawn(struct mover *m, const struct routed *r, uint64_t queue_id)
+{
+    char text[OBSTACLE_TEXT_SIZE];
+    snprintf(text, sizeof(text), "the target was unbound or deleted while a dead letter of queue '%s' waited",
+             r->source->name);
+    mover_count_dropped(m, queue_id, text);
+}
+
+/* Returns true if the message is routed again because a target was deleted, and another one has it. */
+static bool has_lost_target(const struct mover *m, const struct routed *r)
+{
+    return has_copy(m, r, true) &&
+           (r->list != NULL ? awaits_route(r->list)
+                            : r->move != NULL && sm_is(&r->move->state, MOVE_NEEDS_ROUTE));
 }
 
 /* ---- recording the decisions ---- */
@@ -354,10 +367,12 @@ static enum visit record(struct mover *m, const struct routed *r)
             struct wait_list *list = mover_add_wait(m, r->key, wait_key_of(m, r, &c->target));
             if (c->target.verdict == TARGET_WAITS)
                 note_obstacle(list, c->target.obstacle, c->target.queue_id);
-        } else if (c->fate != COPY_SKIPPED && c->target.queue_id != 0) {
-            move_targets_decided(m, r->departure, &c->target);
+        } else if (c->fate == COPY_DECLINED) {
+            count_declined(m, &c->target);
         }
     }
+    if (has_lost_target(m, r))
+        count_withdrawn(m, r, 0);
     assign(m, r);
     if (r->list != NULL) {
         if (offset_set_count(&r->list->offsets, 0, r->list->cursor) == 0)
@@ -419,8 +434,8 @@ enum visit move_route_visit(struct mover *m, const struct departure *departure,
         if (c != NULL)
             c->fate = COPY_DECLINED;
         if (is_served) {
-            if (!r.has_lost_record)
-                warn_withdrawn(m, &r);
+            if (!r.has_lost_record && list->key.target_queue_id != 0)
+                count_withdrawn(m, &r, list->key.target_queue_id);
             return record(m, &r);
         }
     }
@@ -449,7 +464,8 @@ enum visit move_route_withdraw(struct mover *m, struct move_target *target)
     choose(m, &r, &departure, source);
     if (r.outcome == ROUTE_PENDING)
         return VISIT_LATER;
-    const struct copy *c = find_copy(m, move_waits_queue_of_log(mover_metadata(m), target->log_id));
+    const uint64_t queue_id = move_waits_queue_of_log(mover_metadata(m), target->log_id);
+    const struct copy *c = find_copy(m, queue_id);
     if (r.outcome != ROUTE_FOUND || r.has_lost_record || (c != NULL && c->target.verdict != TARGET_DECLINES))
         return VISIT_NO_ROOM;
     if (!has_copy(m, &r, false)) {
@@ -458,9 +474,9 @@ enum visit move_route_withdraw(struct mover *m, struct move_target *target)
         leg->move->has_lost_record = true;
     }
     if (c != NULL)
-        move_targets_decided(m, &departure, &c->target);
+        count_declined(m, &c->target);
     else
-        warn_withdrawn(m, &r);
+        count_withdrawn(m, &r, queue_id);
     move_table_confirm(&m->ahead, target, leg->sequence);
     return VISIT_DONE;
 }

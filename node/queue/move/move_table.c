@@ -21,6 +21,7 @@ enum move_operation {
     OP_END_WAIT = 10,     /* queue, offset, count, target queue, log */
     OP_DELIVERED = 11,    /* queue, offset, count, enum delivered */
     OP_FINISHED = 12,     /* queue, offset */
+    OP_DECLINER = 13,     /* queue, 1 to add it or 0 to remove it */
 };
 enum leg_kind {
     LEG_COPY = 0,
@@ -345,6 +346,7 @@ void move_table_clear(struct move_table *t)
         remove_source(t, t->sources);
     while (t->waiting != NULL)
         move_table_drop_queue(t, t->waiting->queue_id);
+    offset_set_clear(&t->decliners);
 }
 
 void move_table_drop_queue(struct move_table *t, uint64_t queue_id)
@@ -419,6 +421,13 @@ void move_put_assign(struct bytes *out, struct move_key key, const struct slice 
             put_number(out, (uint64_t)legs[i].delay.duration_ms);
         }
     }
+}
+
+void move_put_decliner(struct bytes *out, uint64_t queue_id, bool adds)
+{
+    bytes_put_u8(out, OP_DECLINER);
+    put_number(out, queue_id);
+    put_number(out, adds);
 }
 
 void move_put_remove(struct bytes *out, struct move_key key)
@@ -526,6 +535,9 @@ void move_table_snapshot(const struct move_table *t, struct bytes *out)
         snapshot_move(move, out);
     for (const struct waiting_queue *queue = t->waiting; queue != NULL; queue = queue->hh.next)
         snapshot_waiting(queue, out);
+    OFFSET_SET_FOR_EACH (run, &t->decliners, 0, INT64_MAX)
+        for (int64_t id = run.first; id < run.end; id++)
+            move_put_decliner(out, (uint64_t)id, true);
 }
 
 /* ---- applying ---- */
@@ -643,6 +655,15 @@ static void apply_log_operation(struct move_table *t, enum move_operation type, 
         remove_source(t, ensure_source(t, log_id));
 }
 
+static bool apply_decliner(struct move_table *t, struct reader *r)
+{
+    const int64_t id = reader_varint(r), adds = reader_varint(r);
+    if (r->failed || id < 0 || id >= INT64_MAX - 1)
+        return false;
+    (adds != 0 ? offset_set_add : offset_set_remove)(&t->decliners, id, id + 1);
+    return true;
+}
+
 static int apply_operation(struct move_table *t, struct reader *r, struct slice *envelope)
 {
     enum move_operation type = reader_u8(r);
@@ -665,6 +686,8 @@ static int apply_operation(struct move_table *t, struct reader *r, struct slice 
     case OP_DELIVERED:
     case OP_FINISHED:
         return apply_wait_operation(t, type, r) ? 0 : ERR_CORRUPT;
+    case OP_DECLINER:
+        return apply_decliner(t, r) ? 0 : ERR_CORRUPT;
     }
     return ERR_UNSUPPORTED_VERSION;
 }

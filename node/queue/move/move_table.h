@@ -145,6 +145,7 @@ struct move_table {
     struct list wait_lists;
     size_t wait_list_count;
     uint64_t waiting_runs; /* Of all wait lists. */
+    struct offset_set decliners; /* The ids of the queues that were asked to count a copy. */
 };
 
 void move_table_init(struct move_table *t);
@@ -193,6 +194,7 @@ void move_put_end_wait(struct bytes *out, struct move_key key, struct wait_key w
 /* Passes a run of one list to the list of messages that wait for a route. */
 void move_put_reroute(struct bytes *out, const struct wait_list *list, struct offset_run run);
 void move_put_delivered(struct bytes *out, struct move_key key, enum delivered kind);
+void move_put_decliner(struct bytes *out, uint64_t queue_id, bool adds);
 /* Removes a finished message from the wait lists and from `delivered`. */
 void move_put_finished(struct bytes *out, struct move_key key);
 

@@ -310,15 +310,6 @@ struct target_choice move_targets_choose(struct mover *m, const struct target_re
     return (struct target_choice){.result = CHOICE_WAITS, .obstacle = obstacle};
 }
 
-void move_targets_decided(struct mover *m, const struct departure *d, const struct chosen_target *target)
-{
-    char text[OBSTACLE_TEXT_SIZE];
-    (void)d;
-    if (target->verdict == TARGET_DECLINES && m->runtime->declined != NULL)
-        m->runtime->declined(m->runtime->data, target->queue_id,
-                             queue_obstacle_text(target->obstacle, NULL, text));
-}
-
 void move_targets_stop(struct mover *m)
 {
     route_close(&m->route);

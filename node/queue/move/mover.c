@@ -128,6 +128,7 @@ void mover_start(struct mover *m, uint64_t term, struct record_cache *records)
         if (result_of(m, move) == MOVE_DISCARDED && env_sabotaged(m->log->env, SABOTAGE_ADVISORY_UNSTORED))
             move_table_confirm(&m->ahead, move->legs->target, move->legs->sequence);
     m->cleanup_ms = 0;
+    m->owes_estimates = m->ahead.decliners.offsets > 0;
 }
 
 void mover_stop(struct mover *m)
@@ -197,6 +198,27 @@ struct wait_list *mover_add_wait(struct mover *m, struct move_key key, struct wa
 {
     move_put_wait(&m->operations, key, wait);
     return apply_wait(m, key, wait);
+}
+
+void mover_count_dropped(struct mover *m, uint64_t queue_id, const char *reason)
+{
+    if (queue_id != 0 && !offset_set_has(&m->ahead.decliners, (int64_t)queue_id)) {
+        move_put_decliner(&m->operations, queue_id, true);
+        mover_apply_ahead(m);
+    }
+    if (m->runtime->declined != NULL)
+        m->runtime->declined(m->runtime->data, queue_id, reason);
+}
+
+/* No move waits for its count, so the previous leader may have failed before it had sent the last ones. */
+static void mark_estimates(struct mover *m)
+{
+    if (!m->owes_estimates || !mover_check_lease(m))
+        return;
+    m->owes_estimates = false;
+    OFFSET_SET_FOR_EACH (run, &m->ahead.decliners, 0, INT64_MAX)
+        for (int64_t id = run.first; id < run.end && m->runtime->declined != NULL; id++)
+            m->runtime->declined(m->runtime->data, (uint64_t)id, NULL);
 }
 
 static void on_release_letter(struct env_task *task)
@@ -345,6 +367,10 @@ static void remove_deleted_idle_logs(struct mover *m)
             move_put_remove_source(&m->operations, source->log_id);
         source->was_seen_deleted = mover_log_was_deleted(m, source->log_id);
     }
+    OFFSET_SET_FOR_EACH (run, &m->ahead.decliners, 0, INT64_MAX)
+        for (uint64_t id = (uint64_t)run.first; id < (uint64_t)run.end; id++)
+            if (metadata_queue_was_deleted(mover_stale_metadata(m), id) && mover_has_capacity(m))
+                move_put_decliner(&m->operations, id, false);
     mover_apply_ahead(m);
     m->cleanup_ms = mover_now_ms(m) + CLEANUP_INTERVAL_MS;
 }
@@ -361,6 +387,7 @@ void mover_plan(struct mover *m)
     reroute_deleted_lists(m);
     if (mover_now_ms(m) >= m->cleanup_ms)
         remove_deleted_idle_logs(m);
+    mark_estimates(m);
     move_reopen_plan(m);
     move_send_plan(m);
     move_sweep_plan(m);
@@ -371,7 +398,7 @@ void mover_plan(struct mover *m)
         report_usage(m);
     }
     clear_operations(m);
-    if ((m->sweeps != NULL || m->ahead.moves != NULL || m->ahead.waiting != NULL) &&
+    if ((m->sweeps != NULL || m->ahead.moves != NULL || m->ahead.waiting != NULL || m->owes_estimates) &&
         !env_timer_running(&m->timer))
         env_timer_start(m->log->env, &m->timer, POLL_INTERVAL_MS * UINT64_C(1000000), on_timer);
 }

@@ -44,6 +44,7 @@ struct mover {
     bool has_lease;               /* The current plan has checked the routing lease. */
     struct env_timer timer;       /* Runs while a message is moving. */
     uint64_t cleanup_ms;          /* When to check again for deleted logs. */
+    bool owes_estimates;          /* The decliners have not yet been told of this election. */
     uint64_t sequence_base;       /* The sequence numbers of this term's legs are above it. */
     struct env_task release_letter;
     struct letter letter;
@@ -119,6 +120,8 @@ void mover_finish(struct mover *m, struct move_key key, enum move_result result)
 void mover_mark_waiting(struct mover *m, const struct departure *departure);
 /* Adds a message to a wait list, which it returns. The caller marks the message. */
 struct wait_list *mover_add_wait(struct mover *m, struct move_key key, struct wait_key wait);
+/* Has the queue count a copy that it does not get. The id is 0 for a deleted one. */
+void mover_count_dropped(struct mover *m, uint64_t queue_id, const char *reason);
 enum letter_target mover_target_of(const struct mover *m, uint64_t log_id);
 /* Composes `m->letter`, with the departure's record, or its edited form, in place of `input.record`. Returns
  * the results of record_cache_get. */
@@ -159,8 +162,6 @@ struct target_choice {
 /* Composes `m->letter`, and adds its work to `m->unpaid_cost`. It must count and charge nothing, because it
  * runs again for a message whose copies wait. */
 struct target_choice move_targets_choose(struct mover *m, const struct target_request *r);
-/* Reports, once for each copy, that a target of the last choice has got its leg or has declined. */
-void move_targets_decided(struct mover *m, const struct departure *d, const struct chosen_target *target);
 void move_targets_stop(struct mover *m);
 
 /* ---- move_route.c ---- */

@@ -12,6 +12,7 @@ enum { SWEEP_MS = 1000 };
 struct decline_wait {
     struct append_req *req; /* NULL for dead letters. */
     uint32_t count;
+    bool is_estimate;
 };
 
 /* It exists while it has waiters. */
@@ -35,16 +36,23 @@ static struct decline_wait *waiters_of(const struct decline_counter *c)
     return (struct decline_wait *)c->waiters.data;
 }
 
-/* Completes the first `count` waiters. Returns false if that has destroyed the counter. */
+/* Completes the first `count` waiters. No caller could learn that the count of a dead letter has failed, so
+ * that is sent again. Returns false if the counter is destroyed. */
 static bool complete(struct decline_counter *c, size_t count, int status, const char *text)
 {
     struct queue_router *r = c->client.router;
     struct decline_wait *waiters = waiters_of(c);
-    for (size_t i = 0; i < count; i++)
+    struct decline_wait again = {0};
+    for (size_t i = 0; i < count; i++) {
         if (waiters[i].req != NULL)
             waiters[i].req->done(waiters[i].req, &(struct append_outcome){status, text, .offset = -1});
+        else if (status != 0 && status != ERR_SHUTTING_DOWN)
+            again = (struct decline_wait){NULL, again.count + waiters[i].count, true};
+    }
     c->waiters.size -= count * sizeof *waiters;
     memmove(waiters, waiters + count, c->waiters.size);
+    if (again.is_estimate)
+        bytes_append(&c->waiters, &again, sizeof again);
     if (c->waiters.size > 0)
         return true;
     HASH_DEL(r->decline_counters, c);
@@ -68,7 +76,11 @@ static void on_result(struct log_request *req, const Flotilla__QueueResult *resu
         log_client_retry(&c->client);
     } else if (complete(c, c->sent, failure, log_result_text(result))) {
         req->may_have_effect = false;
-        send_count(&c->client);
+        c->sent = 0;
+        if (failure != 0)
+            log_client_retry(&c->client);
+        else
+            send_count(&c->client);
     }
 }
 
@@ -77,8 +89,10 @@ static void send_count(struct log_client *client)
     struct decline_counter *c = container_of(client, struct decline_counter, client);
     Flotilla__QueueDecline decline = FLOTILLA__QUEUE_DECLINE__INIT;
     decline.is_repeated = c->request.may_have_effect;
-    for (c->sent = 0; c->sent < waiter_count(c); c->sent++)
+    for (c->sent = 0; c->sent < waiter_count(c); c->sent++) {
         decline.count += waiters_of(c)[c->sent].count;
+        decline.is_repeated |= waiters_of(c)[c->sent].is_estimate;
+    }
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.queue_id = c->queue_id;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_DECLINE;
@@ -122,16 +136,23 @@ bool declines_add(struct queue_router *r, uint64_t queue_id, uint32_t count, str
     }
     struct decline_wait *last = waiter_count(c) > c->sent ? &waiters_of(c)[waiter_count(c) - 1] : NULL;
     if (req == NULL && last != NULL && last->req == NULL)
-        last->count += count;
+        *last = (struct decline_wait){NULL, last->count + count, last->is_estimate || count == 0};
     else
-        bytes_append(&c->waiters, &(struct decline_wait){req, count}, sizeof(struct decline_wait));
+        bytes_append(&c->waiters, &(struct decline_wait){req, count, req == NULL && count == 0},
+                     sizeof(struct decline_wait));
     return true;
 }
 
 void declines_add_moved(struct queue_router *r, uint64_t queue_id, const char *reason)
 {
-    declines_log(r, queue_id, reason);
-    declines_add(r, queue_id, 1, NULL);
+    char quoted[512];
+    if (reason != NULL && metadata_queue_by_id(router_metadata(r), queue_id) == NULL)
+        LOG_LIMITED(&r->decline_log, env_now_ms(r->env), "", r->service->logger, LOG_WARN,
+                    "dropped the copy of a dead letter for a deleted queue", "detail=%s",
+                    logger_quote(quoted, sizeof quoted, reason));
+    else if (reason != NULL)
+        declines_log(r, queue_id, reason);
+    declines_add(r, queue_id, reason != NULL, NULL);
 }
 
 bool declines_may_hide(const struct queue_router *r, const struct append_outcome *outcome,

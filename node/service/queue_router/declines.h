@@ -11,7 +11,8 @@ void declines_log(struct queue_router *r, uint64_t queue_id, const char *reason)
 /* Counts messages. If it returns true, it calls `req->done` once, never from inside this call, after the
  * commit or with an error of the leader. An appender's callback may call it. */
 bool declines_add(struct queue_router *r, uint64_t queue_id, uint32_t count, struct append_req *req);
-/* Logs and counts the copy of a dead letter, for which no caller waits. */
+/* Logs and counts the copy of a dead letter, for which no caller waits. Without a reason, it only marks the
+ * totals of the queue as estimates. */
 void declines_add_moved(struct queue_router *r, uint64_t queue_id, const char *reason);
 
 /* Completes the requests for the queue if that has been deleted. */

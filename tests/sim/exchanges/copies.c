@@ -119,7 +119,8 @@ static bool counts_declines(const struct copies *c, enum topology_queue queue,
     for (const struct routed_message *m = c->messages; m < c->messages + c->count; m++) {
         if (!has(m->route.declined, queue))
             continue;
-        least += m->is_stored && !m->may_be_late && (m->route.source == TOPOLOGY_NONE || !c->has_new_leader);
+        least += m->is_stored && !m->may_be_late &&
+                 (m->route.source == TOPOLOGY_NONE || !stats->has_estimated_totals);
         most++;
     }
     if (counted >= least &&

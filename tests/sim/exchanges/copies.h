@@ -32,7 +32,7 @@ struct copies {
     /* The true time after which no purge takes effect. INT64_MAX if the outcome of one is unknown. */
     int64_t purged_ms;
     bool is_released;    /* The declining target may have lost its rule. */
-    bool has_new_leader; /* A source has had an election, which may omit or repeat the count of a decline. */
+    bool has_new_leader; /* A source has had an election, which may repeat the count of a decline. */
     unsigned hashed[TOPOLOGY_KEYS]; /* The bit of the target that each key has selected, or 0. */
     unsigned count;
     struct routed_message messages[COPIES_MESSAGES_MAX];

@@ -164,8 +164,29 @@ static void test_deleted_or_unbound_target_releases_its_copies_and_repeats_no_ot
         world_settle(w);
         assert_string_equal(world_ids(w, "open"), "0-99");
         assert_int_equal(stats_of(w, "q")->dead_lettered, 100);
+        assert_int_equal(w->declines, 90);
+        assert_int_equal(w->last_decliner, unbinds ? world_queue_id(w, "full") : 0);
         world_stop(w);
     }
+}
+
+static void test_election_marks_the_totals_of_the_queues_that_have_declined(void **state)
+{
+    struct world *w = create_fanout(state, "max-length=0;" FANOUT);
+    create_bound(w, "small", "max-message-bytes=5");
+    fail_over(w, "q");
+    world_publish(w, "q", 0, 2, false);
+    world_settle(w);
+    assert_int_equal(w->estimates, 0);
+    fail_over(w, "q");
+    world_run(w, 100);
+    assert_int_equal(w->estimates, 1);
+    assert_int_equal(w->last_decliner, world_queue_id(w, "small"));
+    world_delete_queue(w, "small");
+    fail_over(w, "q");
+    world_run(w, 100);
+    assert_int_equal(w->estimates, 1);
+    assert_int_equal(w->declines, 2);
 }
 
 static void test_target_deleted_after_its_copies_got_legs_repeats_no_other(void **state)
@@ -179,6 +200,7 @@ static void test_target_deleted_after_its_copies_got_legs_repeats_no_other(void 
     world_settle(w);
     assert_string_equal(world_ids(w, "open"), "0-99");
     assert_int_equal(stats_of(w, "q")->dead_lettered, 100);
+    assert_int_equal(w->declines, 70);
 }
 
 static void test_only_target_deleted_leaves_the_messages_to_its_successor(void **state)
@@ -294,6 +316,7 @@ int main(void)
         TEST(test_target_without_inbox_stops_no_other),
         TEST(test_retry_loop_continues_beside_a_full_target_and_frees_its_key),
         TEST(test_deleted_or_unbound_target_releases_its_copies_and_repeats_no_other),
+        TEST(test_election_marks_the_totals_of_the_queues_that_have_declined),
         TEST(test_target_deleted_after_its_copies_got_legs_repeats_no_other),
         TEST(test_only_target_deleted_leaves_the_messages_to_its_successor),
         TEST(test_waiting_copy_that_is_declined_goes_to_the_new_taker),

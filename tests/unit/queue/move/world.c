@@ -140,8 +140,9 @@ static void runtime_create_inbox(void *rig, uint64_t queue_id)
 
 static void runtime_declined(void *rig, uint64_t queue_id, const char *reason)
 {
-    (void)queue_id, (void)reason;
-    world_of(rig)->declines++;
+    world_of(rig)->declines += reason != NULL;
+    world_of(rig)->estimates += reason == NULL;
+    world_of(rig)->last_decliner = queue_id;
 }
 
 static int runtime_admit_move(void *rig, uint64_t log_id, size_t size)

@@ -25,6 +25,8 @@ struct world {
     unsigned dead_letter_queue_requests, move_frames;
     uint64_t requested_inbox; /* The id of the queue for which a mover last requested one. */
     unsigned declines;        /* The copies that movers have reported as declined. */
+    unsigned estimates;       /* How often they have marked the totals of a queue as estimates. */
+    uint64_t last_decliner;   /* The queue of the last of these calls. */
     struct bytes text;
 
     /* The test sets these fields. */
