@@ -10,6 +10,7 @@
 #include "node/service/queue_router/declines.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/move_tasks/runner.h"
+#include "node/service/queues/publish/fan_out.h"
 #include "node/service/removal/removal.h"
 #include "node/service/storage_quota.h"
 #include "node/service/webhooks/webhooks.h"
@@ -195,6 +196,13 @@ void node_on_copy_declined(void *data, uint64_t queue_id, const char *reason)
     struct node *n = data;
     if (n->serves_queues)
         declines_add_moved(n->service.queue_router, queue_id, reason);
+}
+
+const struct record *node_notify(void *data, const struct subscription *s, const struct queue_meta *q,
+                                 const struct record *letter)
+{
+    struct node *n = data;
+    return n->serves_queues ? fan_out_letter(&n->service, s, q, letter) : NULL;
 }
 
 void node_describe_space(void *data, char *text, size_t size)

@@ -7,6 +7,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct queue_meta;
+struct record;
+struct subscription;
+
 void node_on_journal_durable(void *data, uint64_t sequence);
 void node_on_journal_failed(void *data, int status);
 void node_on_wal_failed(void *data, int status);
@@ -22,6 +26,8 @@ void node_on_metadata_changed(void *data);
 void node_on_exclusive_queue_lost(void *data, uint64_t session_id);
 void node_on_queue_unused(void *data, uint64_t queue_id, uint64_t cause_version);
 void node_on_copy_declined(void *data, uint64_t queue_id, const char *reason);
+const struct record *node_notify(void *data, const struct subscription *s, const struct queue_meta *q,
+                                 const struct record *letter);
 void node_describe_space(void *data, char *text, size_t size);
 void node_on_cluster_started(void *data, int status, const char *message);
 void node_on_expelled(void *data, int status, const char *reason);

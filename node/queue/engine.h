@@ -28,6 +28,7 @@ enum { FENCE_MS = 3000 };
 
 struct queue_engine;
 struct record_budget;
+struct subscription;
 
 struct queue_log_leader {
     uint32_t node_id; /* 0 if no leader is known. */
@@ -80,6 +81,9 @@ struct queue_engine_runtime {
     /* Has the queue, or this node for the id 0, count a dropped copy, and logs the reason. Without a reason,
      * it marks the queue's totals as estimates instead. May be NULL. */
     void (*declined)(void *data, uint64_t queue_id, const char *reason);
+    /* Works like fan_out_letter. May be NULL. */
+    const struct record *(*notify)(void *data, const struct subscription *s, const struct queue_meta *q,
+                                   const struct record *letter);
     /* Returns true if an attached queue's `hold` has no effect now. May be NULL. */
     bool (*hold_yields)(void *data, uint64_t log_id, uint64_t queue_id);
     /* Works like queue_link_backlog_bytes. May be NULL. */

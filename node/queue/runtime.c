@@ -350,6 +350,13 @@ static void declined(void *data, uint64_t queue_id, const char *reason)
         o->declined(o->data, queue_id, reason);
 }
 
+static const struct record *notify(void *data, const struct subscription *s, const struct queue_meta *q,
+                                   const struct record *letter)
+{
+    const struct queue_runtime_options *o = &((struct queue_runtime *)data)->options;
+    return o->notify != NULL ? o->notify(o->data, s, q, letter) : NULL;
+}
+
 static bool hold_yields(void *data, uint64_t log_id, uint64_t queue_id)
 {
     const struct queue_runtime_options *o = &((struct queue_runtime *)data)->options;
@@ -564,6 +571,7 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
                                       .is_current = is_current,
                                       .admit_move = admit_move,
                                       .declined = declined,
+                                      .notify = notify,
                                       .hold_yields = hold_yields,
                                       .backlog_bytes = backlog_bytes,
                                       .send = send_frame,

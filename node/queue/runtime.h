@@ -42,8 +42,10 @@ struct queue_runtime_options {
     void (*exclusive_queue_lost)(void *data, uint64_t session_id);
     /* Works like `delete_unused` of struct queue_engine_runtime. */
     void (*queue_unused)(void *data, uint64_t queue_id, uint64_t cause_version);
-    /* Works like `declined` of that struct, and may be NULL. */
+    /* These work like the callbacks of that struct, and may be NULL. */
     void (*declined)(void *data, uint64_t queue_id, const char *reason);
+    const struct record *(*notify)(void *data, const struct subscription *s, const struct queue_meta *q,
+                                   const struct record *letter);
     void *data;
 };
 

@@ -235,6 +235,7 @@ static int create_queue_runtime(struct module_start *s)
                                                   .exclusive_queue_lost = node_on_exclusive_queue_lost,
                                                   .queue_unused = node_on_queue_unused,
                                                   .declined = node_on_copy_declined,
+                                                  .notify = node_notify,
                                                   .data = n};
     n->service.queue_runtime = queue_runtime_create(&options);
     return 0;

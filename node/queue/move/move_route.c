@@ -323,12 +323,18 @@ static bool has_lost_target(const struct mover *m, const struct routed *r)
 static void assign(struct mover *m, const struct routed *r)
 {
     bytes_clear(&m->legs);
-    for (const struct copy *c = copies_of(m), *end = c + copy_count(m); c != end; c++)
+    for (const struct copy *c = copies_of(m), *end = c + copy_count(m); c != end; c++) {
+        const struct subscription *s = c->target.wrapped_for;
+        const struct leg_assignment leg = {c->target.log_id,
+                                           0,
+                                           c->target.queue_id == 0,
+                                           c->reopens,
+                                           c->target.delay,
+                                           s != NULL ? s->topic : NULL,
+                                           s != NULL ? s->queue : NULL};
         if (c->fate == COPY_SENT)
-            bytes_append(&m->legs,
-                         &(struct leg_assignment){c->target.log_id, 0, c->target.queue_id == 0, c->reopens,
-                                                  c->target.delay},
-                         sizeof(struct leg_assignment));
+            bytes_append(&m->legs, &leg, sizeof(leg));
+    }
     struct leg_assignment *legs = (struct leg_assignment *)(void *)m->legs.data;
     const size_t count = m->legs.size / sizeof(*legs);
     if (count == 0 && (r->move == NULL || !sm_is(&r->move->state, MOVE_NEEDS_ROUTE)))

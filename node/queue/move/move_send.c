@@ -31,6 +31,20 @@ static struct leg *first_leg(const struct move_target *target)
                                             : LIST_ITEM(list_first(&target->unconfirmed), struct leg, node);
 }
 
+/* Puts `m->letter` into the envelope of the leg's subscription, which may have been removed since. */
+static int wrap(struct mover *m, const struct leg *leg, const char *vhost)
+{
+    struct subscription removed = {
+        .vhost = vhost, .topic = leg->subscription, .queue = leg_wrapping_queue(leg)};
+    const struct subscription *s =
+        metadata_subscription(mover_metadata(m), vhost, removed.topic, removed.queue);
+    const struct record *wrapped = mover_notify(m, s != NULL ? s : &removed, NULL);
+    if (wrapped == NULL)
+        return RECORD_LOADING;
+    m->letter.record = *wrapped;
+    return 0;
+}
+
 /* Composes the leg's letter. Returns 0, RECORD_LOADING, or an error if the message no longer exists. */
 static int compose(struct mover *m, const struct leg *leg)
 {
@@ -44,11 +58,12 @@ static int compose(struct mover *m, const struct leg *leg)
         return RECORD_LOADING; /* The metadata is behind, or a deletion is about to end the leg. */
     if (leg->is_advisory)
         return move_advisory_compose(m, &departure, source);
-    return mover_compose(m, (struct letter_input){.departure = &departure,
-                                                  .queue = source->name,
-                                                  .envelope = &move->envelope,
-                                                  .target = target,
-                                                  .delay = leg->delay});
+    int status = mover_compose(m, (struct letter_input){.departure = &departure,
+                                                        .queue = source->name,
+                                                        .envelope = &move->envelope,
+                                                        .target = target,
+                                                        .delay = leg->delay});
+    return status == 0 && leg_wrapping_queue(leg) != NULL ? wrap(m, leg, source->vhost) : status;
 }
 
 static bool may_await_advisory(const struct mover *m, const struct move *move)

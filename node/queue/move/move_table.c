@@ -29,6 +29,7 @@ enum leg_kind {
     LEG_REOPENING = 2,
     LEG_DELAYED_BY_QUEUE = 3, /* The delay follows these two. */
     LEG_DELAYED_BY_EXCHANGE = 4,
+    LEG_WRAPPED = 5, /* The topic and the queue of a subscription follow, and then another kind. */
 };
 
 static void check_move(const struct state_machine *state)
@@ -255,7 +256,8 @@ static void update_state(struct move_table *t, struct move *move, bool needs_rou
 static void add_leg(struct move_table *t, struct move *move, const struct leg_assignment *assignment)
 {
     struct move_target *target = ensure_target(t, assignment->log_id);
-    struct leg *leg = memory_alloc(sizeof(*leg));
+    const char *topic = assignment->wrapping_topic, *queue = assignment->wrapping_queue;
+    struct leg *leg = memory_alloc(sizeof(*leg) + (topic != NULL ? strlen(topic) + strlen(queue) + 2 : 1));
     *leg = (struct leg){.move = move,
                         .target = target,
                         .sequence = assignment->sequence,
@@ -263,6 +265,9 @@ static void add_leg(struct move_table *t, struct move *move, const struct leg_as
                         .reopens = assignment->reopens,
                         .delay = assignment->delay,
                         .next = move->legs};
+    leg->subscription[0] = '\0';
+    if (topic != NULL)
+        strcpy(stpcpy(leg->subscription, topic) + 1, queue);
     move->legs = leg;
     move->unconfirmed++;
 
@@ -405,6 +410,12 @@ static void put_envelope(struct bytes *out, const struct slice *envelope)
         bytes_append(out, envelope->data, envelope->size);
 }
 
+static void put_name(struct bytes *out, const char *name)
+{
+    put_number(out, strlen(name) + 1);
+    bytes_append(out, name, strlen(name) + 1);
+}
+
 void move_put_assign(struct bytes *out, struct move_key key, const struct slice *envelope,
                      const struct leg_assignment *legs, size_t count)
 {
@@ -414,6 +425,11 @@ void move_put_assign(struct bytes *out, struct move_key key, const struct slice 
     for (size_t i = 0; i < count; i++) {
         put_log(out, legs[i].log_id);
         put_number(out, legs[i].sequence);
+        if (legs[i].wrapping_topic != NULL) {
+            put_number(out, LEG_WRAPPED);
+            put_name(out, legs[i].wrapping_topic);
+            put_name(out, legs[i].wrapping_queue);
+        }
         if (legs[i].delay.duration_ms == 0) {
             put_number(out, legs[i].is_advisory ? LEG_ADVISORY : legs[i].reopens ? LEG_REOPENING : LEG_COPY);
         } else {
@@ -513,8 +529,10 @@ static void snapshot_move(const struct move *move, struct bytes *out)
         count++;
     struct leg_assignment *legs = memory_alloc(count * sizeof(*legs)), *at = legs + count;
     for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
-        *--at = (struct leg_assignment){leg->target->log_id, leg->sequence, leg->is_advisory, leg->reopens,
-                                        leg->delay};
+        *--at = (struct leg_assignment){
+            leg->target->log_id,    leg->sequence, leg->is_advisory,
+            leg->reopens,           leg->delay,    leg->subscription[0] != '\0' ? leg->subscription : NULL,
+            leg_wrapping_queue(leg)};
     const struct move *previous = move->hh.prev;
     bool is_repeated = previous != NULL && envelope_equals(&previous->envelope, &move->envelope);
     move_put_assign(out, move->key, is_repeated ? NULL : &move->envelope, legs, count);
@@ -574,6 +592,14 @@ static bool read_envelope(struct reader *r, struct slice *envelope)
     return true;
 }
 
+/* Returns NULL if the name is invalid. */
+static const char *read_name(struct reader *r)
+{
+    const uint64_t size = read_number(r);
+    const char *name = size >= 2 && size <= QUEUE_NAME_MAX + 1 ? (const char *)reader_bytes(r, size) : NULL;
+    return name != NULL && !r->failed && strnlen(name, size) == size - 1 ? name : NULL;
+}
+
 static bool apply_assign(struct move_table *t, struct reader *r, struct slice *envelope)
 {
     struct move_key key = read_key(r);
@@ -581,10 +607,17 @@ static bool apply_assign(struct move_table *t, struct reader *r, struct slice *e
         return false;
     struct move *move = ensure_move(t, key, *envelope);
     for (uint64_t count = read_number(r); count > 0 && !r->failed; count--) {
-        struct leg_assignment leg;
+        struct leg_assignment leg = {0};
         leg.log_id = read_log(r);
         leg.sequence = read_number(r);
-        const uint64_t kind = read_number(r);
+        uint64_t kind = read_number(r);
+        if (kind == LEG_WRAPPED) {
+            leg.wrapping_topic = read_name(r);
+            leg.wrapping_queue = read_name(r);
+            kind = read_number(r);
+            r->failed |= leg.wrapping_topic == NULL || leg.wrapping_queue == NULL;
+            leg.wrapping_topic = r->failed ? NULL : leg.wrapping_topic;
+        }
         leg.is_advisory = kind == LEG_ADVISORY;
         leg.reopens = kind == LEG_REOPENING;
         leg.delay.is_of_exchange = kind == LEG_DELAYED_BY_EXCHANGE;

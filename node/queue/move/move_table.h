@@ -20,6 +20,7 @@
 #include "node/queue/engine.h"
 #include "node/queue/move/letter.h"
 #include "proto/queue/obstacle.h"
+#include <string.h>
 
 enum { MOVE_LEGS_MAX = 10000 /* Limit on the legs of one operation, which must fit into a state entry. */ };
 
@@ -55,6 +56,9 @@ struct leg {
     bool reopens;     /* The target reopens the record that the letter names. */
     struct letter_delay delay;
     struct list node; /* In target->unconfirmed, or unlinked. */
+    /* Empty, unless the copy is in the envelope of a subscription. Then its topic and its queue follow each
+     * other, both with a zero byte. */
+    char subscription[];
 };
 
 /* The leader's progress with one target. It is not replicated. */
@@ -161,6 +165,12 @@ struct wait_list *move_table_next_wait(const struct move_table *t, struct move_k
                                        const struct wait_list *previous);
 bool move_table_has_delivered(const struct move_table *t, struct move_key key, enum delivered kind);
 
+/* Returns the queue of the leg's subscription, or NULL if it has none. */
+static inline const char *leg_wrapping_queue(const struct leg *leg)
+{
+    return leg->subscription[0] != '\0' ? leg->subscription + strlen(leg->subscription) + 1 : NULL;
+}
+
 /* Applies a list of operations. Returns 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int move_table_apply(struct move_table *t, const void *operations, size_t size);
 void move_table_snapshot(const struct move_table *t, struct bytes *out);
@@ -176,6 +186,7 @@ struct leg_assignment {
     uint64_t sequence;
     bool is_advisory, reopens;
     struct letter_delay delay; /* Only for a copy. */
+    const char *wrapping_topic, *wrapping_queue; /* The subscription whose envelope the copy gets, or NULL. */
 };
 
 /* Creates the move if necessary, adds the legs and ends MOVE_NEEDS_ROUTE. */

@@ -5,7 +5,6 @@
 
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/queues/policies.h"
-#include "node/cluster/metadata/queues/subscription.h"
 #include "node/env/sabotage.h"
 #include "node/security/access_policy.h"
 #include "proto/error.h"
@@ -15,6 +14,7 @@
 enum {
     LEG_COST = 500,
     PARSE_BYTE_COST = 20,
+    LEG_BYTES = 16, /* About the size of a leg in a state entry. */
     /* Messages without a key go to the same partition in runs of this length, which makes larger batches. */
     KEYLESS_RUN = 64,
 };
@@ -42,15 +42,36 @@ static void warn(struct mover *m, const struct target_request *r, enum queue_obs
 
 /* The client that sent a dead letter is unknown, so only a denial for clients with TLS can apply. `topic` is
  * the SNS topic on whose behalf the letter moves, or NULL. */
-static bool denies(struct mover *m, const struct queue_meta *q, enum acl_operation operation,
-                   const char *topic)
+static bool policy_denies(struct mover *m, struct access_policy policy, enum acl_operation operation,
+                          const char *topic)
 {
-    const struct access_policy policy = {ACCESS_POLICY_QUEUE, q->name, q->settings.access_policy};
     if (policy.text == NULL)
         return false;
     m->unpaid_cost += strlen(policy.text) * PARSE_BYTE_COST;
     const struct access_policy_caller caller = {.is_encrypted = true, .source_topic = topic};
     return (access_policy_denied(&policy, &caller) & 1u << operation) != 0;
+}
+
+static bool denies(struct mover *m, const struct queue_meta *q, enum acl_operation operation,
+                   const char *topic)
+{
+    return policy_denies(m, (struct access_policy){ACCESS_POLICY_QUEUE, q->name, q->settings.access_policy},
+                         operation, topic);
+}
+
+static bool topic_denies(struct mover *m, const struct subscription *s)
+{
+    const struct exchange_meta *e = metadata_exchange(mover_metadata(m), s->vhost, s->topic);
+    const char *text = queue_setting_value(e->set, e->set_count, SETTING_ACCESS_POLICY);
+    return policy_denies(m, (struct access_policy){ACCESS_POLICY_TOPIC, s->topic, text}, ACL_WRITE, NULL);
+}
+
+static bool allows_source(void *choosing, const struct queue_meta *q)
+{
+    const struct choosing *c = choosing;
+    const char *sources = q->settings.redrive_allow_policy;
+    c->mover->unpaid_cost += sources != NULL ? strlen(sources) * PARSE_BYTE_COST : 0;
+    return redrive_policy_allows(sources, c->request->source->name);
 }
 
 /* A definition that names the queue is rejected, but its policies may be newer, and anybody who may write to
@@ -59,14 +80,11 @@ static bool permits(void *choosing, const struct queue_meta *q)
 {
     struct mover *m = ((struct choosing *)choosing)->mover;
     const struct target_request *r = ((struct choosing *)choosing)->request;
-    const char *sources = q->settings.redrive_allow_policy;
-    m->unpaid_cost += sources != NULL ? strlen(sources) * PARSE_BYTE_COST : 0;
     const char *topic = r->source->settings.subscription_of;
     bool is_from_topic =
         topic != NULL && r->envelope.size == 0 &&
         metadata_subscription(mover_metadata(m), r->source->vhost, topic, r->source->name) != NULL;
-    return redrive_policy_allows(sources, r->source->name) &&
-           (is_from_topic || !denies(m, q, ACL_WRITE, NULL)) &&
+    return allows_source(choosing, q) && (is_from_topic || !denies(m, q, ACL_WRITE, NULL)) &&
            (topic == NULL || !denies(m, q, ACL_WRITE, topic));
 }
 
@@ -139,7 +157,8 @@ static bool is_over_quota(const struct mover *m, uint64_t log_id)
 }
 
 /* Gives a queue that rejects the message TARGET_DECLINES, which keep_last_copies may take back. */
-static void add_target(struct choosing *c, const struct route_target *routed, enum queue_obstacle obstacle)
+static void add_target(struct choosing *c, const struct route_target *routed, enum queue_obstacle obstacle,
+                       const struct subscription *wrapped_for)
 {
     struct mover *m = c->mover;
     const struct target_request *r = c->request;
@@ -148,7 +167,8 @@ static void add_target(struct choosing *c, const struct route_target *routed, en
     if (is_dead && is_off_route(c, q))
         return;
     struct chosen_target t = {
-        q->id, routed->log_id, TARGET_WAITS, obstacle, {routed->delay_ms, routed->is_exchange_delay}};
+        q->id,      routed->log_id, TARGET_WAITS, obstacle, {routed->delay_ms, routed->is_exchange_delay},
+        wrapped_for};
     if (is_dead && is_withheld(m, r->source, q)) {
         t.obstacle = OBSTACLE_SOURCE_DENIES;
     } else if (routed->verdict == ROUTE_REJECT) {
@@ -189,18 +209,23 @@ static void keep_last_copies(const struct choosing *c)
     }
 }
 
-/* The copies of a message and its advisory are recorded in one state entry. The queues beyond that limit
- * decline: the newest first, and those of the source's owner last. */
+/* The copies of a message and its advisory are recorded in one state entry, in which the names of a
+ * subscription take the room of several legs. The queues beyond that limit decline: the newest first, and
+ * those of the source's owner last. */
 static void limit_copies(const struct choosing *c)
 {
     const struct mover *m = c->mover;
+    const bool may_exceed = chosen_count(m) >= MOVE_LEGS_MAX || m->route.walk.subscription_count > 0;
     size_t count = 1;
-    for (int is_own = 1; is_own >= 0 && chosen_count(m) >= MOVE_LEGS_MAX; is_own--) {
+    for (int is_own = 1; is_own >= 0 && may_exceed; is_own--) {
         for (struct chosen_target *t = chosen_targets(m); t < chosen_targets(m) + chosen_count(m); t++) {
             const struct queue_meta *q = metadata_queue_by_id(mover_metadata(m), t->queue_id);
-            if (t->verdict != TARGET_DECLINES &&
-                have_same_owner(mover_metadata(m), c->request->source, q) == is_own &&
-                ++count > MOVE_LEGS_MAX) {
+            const struct subscription *s = t->wrapped_for;
+            if (t->verdict == TARGET_DECLINES ||
+                have_same_owner(mover_metadata(m), c->request->source, q) != is_own)
+                continue;
+            count += s != NULL ? 2 + (strlen(s->topic) + strlen(s->queue)) / LEG_BYTES : 1;
+            if (count > MOVE_LEGS_MAX) {
                 t->verdict = TARGET_DECLINES;
                 t->obstacle = OBSTACLE_ROUTE_TOO_COSTLY;
             }
@@ -216,19 +241,54 @@ static bool is_chosen(const struct mover *m, uint64_t queue_id)
     return false;
 }
 
-/* A move has no envelope for a subscription (decision 147), so its queue rejects the letter. */
+/* Returns the verdict of a queue, which may be missing, on the walk's subscription with this index. A
+ * rejection by the subscription or its topic has no rule. */
+static struct route_target route_subscription(struct mover *m, struct route_request request, size_t index,
+                                              const char *queue)
+{
+    const struct routing *walk = &m->route.walk;
+    const struct subscription *s = walk->subscriptions[index];
+    const struct queue_meta *q = queue != NULL ? metadata_queue(request.metadata, s->vhost, queue) : NULL;
+    if (q == NULL)
+        return (struct route_target){.verdict = ROUTE_REJECT};
+    const bool is_undecided = index >= walk->subscription_count - walk->undecided_subscriptions;
+    const struct record *copy = is_undecided || topic_denies(m, s) ? NULL : mover_notify(m, s, q);
+    m->unpaid_cost += LEG_COST + chosen_count(m) + (s->is_raw ? 0 : request.size * PARSE_BYTE_COST);
+    request.permits = allows_source; /* The queue's Policy sees the topic as the sender. */
+    if (copy != NULL) {
+        request.record = copy;
+        request.size =
+            batch_record_size_bound(copy->key_size, copy->value_size, copy->headers, copy->header_count);
+    }
+    struct route_target t = route_to_queue(&request, q, routing_subscription_delay_ms(walk, index));
+    if (copy == NULL) {
+        t.verdict = ROUTE_REJECT;
+        t.rule = is_undecided ? ROUTE_DECIDED : ROUTE_NO_RULE;
+    }
+    return t;
+}
+
+/* As for a publish, a subscription's dead-letter queue takes what its own queue does not. A queue gets one
+ * copy, in the form of the first way that leads to it. */
 static void add_subscriptions(struct choosing *c, const struct route_request *request)
 {
     struct mover *m = c->mover;
+    char queue[2 * QUEUE_NAME_MAX];
     for (size_t i = 0; i < m->route.walk.subscription_count; i++) {
         const struct subscription *s = m->route.walk.subscriptions[i];
-        const struct queue_meta *q = metadata_queue(request->metadata, s->vhost, s->queue);
-        m->unpaid_cost += LEG_COST + chosen_count(m);
-        if (q == NULL || is_chosen(m, q->id))
-            continue;
-        struct route_target routed = route_to_queue(request, q, 0);
-        routed.verdict = ROUTE_REJECT;
-        add_target(c, &routed, OBSTACLE_ROUTE_TO_SUBSCRIPTION);
+        struct route_target t = route_subscription(m, *request, i, s->queue);
+        if (t.verdict == ROUTE_REJECT) {
+            const struct route_target rescue = route_subscription(m, *request, i, s->dead_letter_queue);
+            t = rescue.verdict != ROUTE_REJECT || t.queue == NULL ? rescue : t;
+        }
+        if (t.queue == NULL && mover_may_warn(m))
+            LOG(m->runtime->logger, LOG_WARN,
+                "dropped a subscription's message, because its queue is missing", "topic=%s queue=%s",
+                s->topic, logger_quote(queue, sizeof(queue), s->queue));
+        const bool has_rule = t.verdict != ROUTE_REJECT || t.rule != ROUTE_NO_RULE;
+        if (t.queue != NULL && !is_chosen(m, t.queue->id))
+            add_target(c, &t, has_rule ? route_rules[t.rule].obstacle : OBSTACLE_ROUTE_TO_SUBSCRIPTION,
+                       s->is_raw ? NULL : s);
     }
 }
 
@@ -281,7 +341,7 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
     if (status == ERR_TOO_LARGE)
         return OBSTACLE_ROUTE_TOO_COSTLY;
     for (size_t i = 0; i < m->route.count; i++)
-        add_target(&c, &m->route.targets[i], route_rules[m->route.targets[i].rule].obstacle);
+        add_target(&c, &m->route.targets[i], route_rules[m->route.targets[i].rule].obstacle, NULL);
     add_subscriptions(&c, &request);
     keep_last_copies(&c);
     limit_copies(&c);

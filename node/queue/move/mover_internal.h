@@ -14,6 +14,7 @@
 #define QUEUE_MOVE_MOVER_INTERNAL_H
 
 #include "node/base/assert.h"
+#include "node/cluster/metadata/queues/subscription.h"
 #include "node/env/work/pace.h"
 #include "node/queue/move/letter.h"
 #include "node/queue/move/move_table.h"
@@ -108,6 +109,12 @@ static inline void mover_wake(const struct mover *m)
 {
     m->engine.wake(m->engine.data);
 }
+/* Passes `m->letter` to the runtime's `notify`. */
+static inline const struct record *mover_notify(const struct mover *m, const struct subscription *s,
+                                                const struct queue_meta *q)
+{
+    return m->runtime->notify != NULL ? m->runtime->notify(m->runtime->data, s, q, &m->letter.record) : NULL;
+}
 /* Applies to `ahead` the operations that were appended to `operations` since the last call. */
 void mover_apply_ahead(struct mover *m);
 /* Returns true if the plan may record more. Otherwise it schedules another plan. */
@@ -145,6 +152,7 @@ struct chosen_target {
     enum target_verdict verdict;
     enum queue_obstacle obstacle; /* Unless it accepts. */
     struct letter_delay delay;
+    const struct subscription *wrapped_for; /* NULL unless the copy gets its envelope. */
 };
 
 struct target_choice {

@@ -237,11 +237,7 @@ static bool find_route(const struct topology *t, int source, const struct shape 
     const bool is_large = shape->is_large || (w.wrapped & declining) != 0; /* An envelope is large. */
     if (t->decline_rule == DECLINES_LARGE ? is_large : t->decline_rule == DECLINES_ALL || s != NULL)
         route->declined = reached & declining;
-    if (s != NULL) /* A subscription takes no dead letters. */
-        route->declined |= w.subscribed;
     route->is_held = s != NULL && reached != 0 && reached == route->declined;
-    if (route->is_held && w.subscribed != 0) /* It would wait forever. */
-        return false;
     if (route->is_held)
         route->declined = 0;
     route->targets &= ~route->declined;

@@ -296,11 +296,12 @@ int op_require_dead_letter_exchange(struct definition_op *op, const char *exchan
 {
     int rc = op_require_exchange_target(op, exchange, routing_key);
     const struct exchange_meta *e = metadata_exchange(op_metadata(op), op->vhost, exchange);
-    if (rc != 0 || e == NULL || e->type != EXCHANGE_NOTIFICATION)
+    /* A period in a topic's name begins ".fifo". */
+    if (rc != 0 || e == NULL || e->type != EXCHANGE_NOTIFICATION || strchr(exchange, '.') == NULL)
         return rc;
     return op_fail(op, ERR_INVALID_CONFIG,
-                   "the " EXCHANGE_NOTIFICATION_NAME
-                   " exchange '%s' cannot be a dead-letter exchange; use a queue or another type",
+                   "FIFO topic '%s' cannot order dead letters, so it cannot be a dead-letter exchange; use a "
+                   "queue or a standard topic",
                    exchange);
 }
 

@@ -139,17 +139,31 @@ static int add_copy(struct placing *p, const struct subscription *s, const struc
     return status;
 }
 
+/* Returns why the queue cannot get the message in an envelope, or NULL. */
+static const char *check_wrapping(const struct service *service, const struct queue_meta *q, size_t body_size)
+{
+    struct contract_owner owner;
+    if (contract_of_queue(cluster_metadata(service->cluster), q, &owner))
+        return "the queue has a contract";
+    return body_size > WRAPPED_BODY_MAX ? "the body is larger than 1 MiB" : NULL;
+}
+
+static bool policies_admit(const struct service *service, const struct subscription *s,
+                           const struct queue_meta *q)
+{
+    return queue_admits_topic(service, q, s->topic) &&
+           topic_admits_receiver(service, s->vhost, s->topic, true);
+}
+
 static int add_wrapped(struct placing *p, const struct subscription *s, const struct queue_meta *q)
 {
     struct placement *placement = p->placement;
     const size_t body_size = placement->record.value_size, size = placement->size;
-    struct contract_owner owner;
-    bool has_contract = contract_of_queue(cluster_metadata(p->f->service->cluster), q, &owner);
-    if (has_contract || body_size > WRAPPED_BODY_MAX)
+    const char *reason = check_wrapping(p->f->service, q, body_size);
+    if (reason != NULL)
         return attempt_reject(p->attempt, ERR_INVALID_ARGUMENT,
                               "%s, so the subscription of queue '%s' to topic '%s' needs RawMessageDelivery",
-                              has_contract ? "the queue has a contract" : "the body is larger than 1 MiB",
-                              q->name, s->topic);
+                              reason, q->name, s->topic);
     if (!p->f->is_measured)
         placement->routing_cost +=
             ENVELOPE_BYTE_COST * size + ENVELOPE_HEADER_COST * placement->record.header_count;
@@ -172,8 +186,7 @@ static int add_queue(struct placing *p, const struct subscription *s, const stru
     const struct service *service = p->f->service;
     if (q == NULL)
         return ERR_NO_ROUTE;
-    if (!queue_admits_topic(service, q, s->topic) ||
-        !topic_admits_receiver(service, s->vhost, s->topic, true))
+    if (!policies_admit(service, s, q))
         return attempt_reject(p->attempt, ERR_QUEUE_DENIED,
                               "a Policy keeps the messages of topic '%s' from queue '%s'", s->topic, q->name);
     return s->is_raw ? add_copy(p, s, q, 0) : add_wrapped(p, s, q);
@@ -285,6 +298,22 @@ int fan_out_place(struct placement_attempt *a)
         qsort(f->recipients.data, f->recipients.size / RECIPIENT_SIZE, RECIPIENT_SIZE, compare_recipients);
     a->placement->recipients = f->recipients;
     return 0;
+}
+
+const struct record *fan_out_letter(struct service *service, const struct subscription *s,
+                                    const struct queue_meta *q, const struct record *letter)
+{
+    struct notifier *n = service->extensions.notifier;
+    if (n == NULL)
+        return NULL;
+    if (q != NULL && (subscription_withholds(service, s) || fan_out_needs_claim(s->topic, letter) ||
+                      !policies_admit(service, s, q) ||
+                      (!s->is_raw && check_wrapping(service, q, letter->value_size) != NULL)))
+        return NULL;
+    if (q != NULL && s->is_raw)
+        return letter;
+    n->measure(n, letter, s, true);
+    return n->wrap(n, letter, s);
 }
 
 void fan_out_count(struct fan_out *f)

@@ -36,4 +36,10 @@ const struct record *fan_out_scope_id(struct fan_out *f, const struct record *me
 const struct record *fan_out_redriven_id(struct fan_out *f, const struct record *message,
                                          const struct subscription *s);
 
+/* Returns a dead letter in the form in which the queue stores it for the subscription, or NULL if a publish
+ * could not reach the queue either. It is valid until the next call of the notifier. If `q` is NULL, the
+ * letter was admitted earlier, and the call fails only without a notifier. */
+const struct record *fan_out_letter(struct service *service, const struct subscription *s,
+                                    const struct queue_meta *q, const struct record *letter);
+
 #endif

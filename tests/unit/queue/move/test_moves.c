@@ -545,7 +545,7 @@ static void test_operations_truncated_are_corrupt(void **state)
 {
     (void)state;
     struct bytes operation = {0};
-    struct leg_assignment legs[] = {{QUEUE_LOG_TRANSIENT | 300, 1, .delay = {5000, true}},
+    struct leg_assignment legs[] = {{QUEUE_LOG_TRANSIENT | 300, 1, .delay = {5000, true}, "topic", "queue"},
                                     {4, 1000, .is_advisory = true}};
     move_put_assign(&operation, (struct move_key){1, 2}, &(struct slice){NULL, (unsigned char *)"x", 2}, legs,
                     2);

@@ -141,35 +141,75 @@ static void test_topic_gets_no_alternate_exchange(void **state)
     assert_int_equal(client_run(&native, NULL, "deletePolicy", "{'policy':'p'}"), 0);
 }
 
-static void test_topic_is_no_dead_letter_exchange(void **state)
+static void test_fifo_topic_is_no_dead_letter_exchange(void **state)
 {
     (void)state;
-    create_sns_topic("named", "");
-    assert_int_equal(
-        client_run(&native, NULL, "putQueue", "{'queue':'n','settings':{'dead-letter-exchange':'named'}}"),
-        ERR_INVALID_CONFIG);
-    assert_int_equal(client_run(&native, NULL, "putPolicy",
-                                "{'policy':'p','pattern':'^n$','settings':{'dead-letter-exchange':'named'}}"),
+    create_sns_topic("named.fifo", FIFO_TOPIC);
+    assert_int_equal(client_run(&native, NULL, "putQueue",
+                                "{'queue':'n','settings':{'dead-letter-exchange':'named.fifo'}}"),
                      ERR_INVALID_CONFIG);
+    assert_int_equal(
+        client_run(&native, NULL, "putPolicy",
+                   "{'policy':'p','pattern':'^n$','settings':{'dead-letter-exchange':'named.fifo'}}"),
+        ERR_INVALID_CONFIG);
 }
 
-static void test_topic_behind_a_dead_letter_exchange_stops_no_other_queue(void **state)
+static void test_subscriptions_get_dead_letters_like_publishes(void **state)
 {
+    static const char *const queues[] = {"dl-raw", "dl-wrapped", "dl-filtered", "dl-rescue", "dl-bound"};
     static const char binding[] = "{'exchange':'dlx','destination':'behind','to_exchange':true}";
     (void)state;
     create_sns_topic("behind", "");
-    create_queue("subscriber", "");
-    create_queue("bound", "");
-    subscribe("subscriber", "");
+    for (size_t i = 0; i < sizeof queues / sizeof *queues; i++)
+        create_queue(queues[i], "");
+    create_queue("dl-closed", SEND_POLICY("elsewhere"));
+    subscribe("dl-raw", RAW);
+    subscribe("dl-wrapped", "");
+    subscribe("dl-filtered", RAW ENTRY(1, "FilterPolicy", "{'total':[1]}"));
+    subscribe("dl-closed", RAW ENTRY(1, "RedrivePolicy", REDRIVE("dl-rescue")));
     assert_int_equal(client_run(&native, NULL, "putExchange", "{'exchange':'dlx','type':'fanout'}"), 0);
     assert_int_equal(client_run(&native, NULL, "bind", "%s", binding), 0);
-    assert_int_equal(client_run(&native, NULL, "bind", "{'exchange':'dlx','destination':'bound'}"), 0);
-    assert_int_equal(client_run(&native, NULL, "putQueue",
-                                "{'queue':'dying','settings':{'ttl':'1ms','dead-letter-exchange':'dlx'}}"),
-                     0);
-    OK(sqs_client_call(&c, "SendMessage", "{'QueueUrl':'dying','MessageBody':'d'}"));
-    assert_string_equal(drain("subscriber"), "");
-    assert_string_equal(drain("bound"), "d;");
+    assert_int_equal(client_run(&native, NULL, "bind", "{'exchange':'dlx','destination':'dl-bound'}"), 0);
+    for (int is_first = 0; is_first < 2; is_first++) {
+        assert_int_equal(
+            client_run(&native, NULL, "putQueue",
+                       "{'queue':'dying%d','settings':{'ttl':'1ms','dead-letter-exchange':'%s'}}", is_first,
+                       is_first ? "behind" : "dlx"),
+            0);
+        OK(sqs_client_call(&c, "SendMessage", "{'QueueUrl':'dying%d','MessageBody':'d'}", is_first));
+        assert_string_equal(drain("dl-filtered"), "");
+        assert_string_equal(drain("dl-closed"), "");
+        assert_string_equal(drain("dl-raw"), "d;");
+        assert_string_equal(drain("dl-rescue"), "d;");
+        assert_string_equal(drain("dl-bound"), is_first ? "" : "d;");
+        const char *envelope = drain("dl-wrapped");
+        assert_has(envelope, "\"Message\":\"d\"");
+        assert_has(envelope, ARN "behind");
+    }
+}
+
+static void test_waiting_dead_letter_keeps_its_envelope_after_an_unsubscribe(void **state)
+{
+    (void)state;
+    create_sns_topic("left", "");
+    create_queue("dl-full", "");
+    subscribe("dl-full", "");
+    assert_int_equal(
+        client_run(&native, NULL, "alterQueue",
+                   "{'queue':'dl-full','settings':{'max-length':'1','overflow':'reject-publish'}}"),
+        0);
+    assert_int_equal(
+        client_run(&native, NULL, "putQueue",
+                   "{'queue':'dl-source','settings':{'ttl':'1ms','dead-letter-exchange':'left'}}"),
+        0);
+    OK(sqs_client_call(&c, "SendMessage", "{'QueueUrl':'dl-full','MessageBody':'first'}"));
+    OK(sqs_client_call(&c, "SendMessage", "{'QueueUrl':'dl-source','MessageBody':'d'}"));
+    sim_run_until(cluster.sim, 100 * NS_PER_MS, never, NULL);
+    OK(FORM("Action=Unsubscribe&SubscriptionArn=%s", subscription));
+    assert_int_equal(
+        client_run(&native, NULL, "alterQueue", "{'queue':'dl-full','settings':{'max-length':'5'}}"), 0);
+    sim_run_until(cluster.sim, 1000 * NS_PER_MS, never, NULL);
+    assert_has(drain("dl-full"), ARN "left\"}"); /* It has no UnsubscribeURL. */
 }
 
 static void test_invalid_request_gets_the_error_of_sns(void **state)
@@ -287,8 +327,9 @@ int main(void)
         cmocka_unit_test(test_undeliverable_message_is_redriven_or_declined),
         cmocka_unit_test(test_policies_of_the_topic_and_the_queue_are_enforced),
         cmocka_unit_test(test_topic_gets_no_alternate_exchange),
-        cmocka_unit_test(test_topic_is_no_dead_letter_exchange),
-        cmocka_unit_test(test_topic_behind_a_dead_letter_exchange_stops_no_other_queue),
+        cmocka_unit_test(test_fifo_topic_is_no_dead_letter_exchange),
+        cmocka_unit_test(test_subscriptions_get_dead_letters_like_publishes),
+        cmocka_unit_test(test_waiting_dead_letter_keeps_its_envelope_after_an_unsubscribe),
         cmocka_unit_test(test_invalid_request_gets_the_error_of_sns),
         cmocka_unit_test(test_list_continues_at_another_node),
     };
