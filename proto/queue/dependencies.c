@@ -31,7 +31,7 @@ uint64_t queue_setting_bit(const char *name)
 
 /* ---- the defaults of protocols ---- */
 
-enum creator {
+enum queue_creator {
     CLASSIC = 1 << 0,
     QUORUM = 1 << 1,
     SQS = 1 << 2,
@@ -61,7 +61,7 @@ static unsigned creator_of(const struct policy_subject *q)
 }
 
 /* The ways in which a default can be in the way. */
-enum obstacle {
+enum default_obstacle {
     DROPS = 1 << 0,
     DROPS_REJECTED = 1 << 1,
     NO_BACKOFF = 1 << 2,

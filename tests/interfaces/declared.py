@@ -18,7 +18,7 @@ GROWING = r"(?!FLOTILLA_|ERR_)\w+_(ARGUMENTS|CAUSES|KINDS|MODES|REASONS|ROLES|RU
 EXEMPT_ENUMS = set("""
     command_kind consensus_guard definition_kind disk_limit disk_space env_open_flag fetch_state field_flag heap_kind
     figure inspect_journal_type instruction_place lookup nats_wait pool_kind producer_verdict pulsar_wait space_demand stomp_wait
-    confluent_error js_error_code outcome""".split())
+    confluent_error js_error_code outcome queue_creator default_obstacle route_origin""".split())
 STORED_SCHEMAS = "archive classic group metadata remote restore storage transaction".split()
 POSITIONAL_ENUMS = {"queue_rule"}  # The order of its table is stored.
 # This code runs while a replica applies a metadata command or an entry, so its constants can change the result.
@@ -26,7 +26,8 @@ APPLYING_CODE = """
     node/cluster/metadata/**/*.c node/security/acl_table.c node/security/names.c node/security/scopes.c proto/security/acl.c
     node/selector/filter_policy.c node/selector/json_reader.c node/selector/selector_lexer.c node/selector/selector_parser.c
     node/selector/selector_tree.c proto/label.c proto/subject.c proto/queue/pattern.c proto/queue/policy.c proto/queue/settings.c
-    proto/queue/subjects.c node/coordinator/*/*_table.c node/transaction/id_table.c node/queue/table/*.c node/queue/move/move_table.c
+    proto/queue/dependencies.c proto/queue/subjects.c
+    node/coordinator/*/*_table.c node/transaction/id_table.c node/queue/table/*.c node/queue/move/move_table.c
     node/queue/dedup/recent_ids.c node/partition/cleaner/compaction.c node/partition/producers/producer_state.c
     node/partition/removal/removal_state.c node/partition/skips.c node/remote/remote_log.c""".split()
 # These files among them only decide what a node proposes, routes or caches.
