@@ -127,9 +127,9 @@ static const struct limit_spec table[LIMIT_IDS] = {
     /* Queues. */
     FIXED(WAITING_DEAD_LETTERS, "waiting_dead_letters", "dead letters that wait for a target",
           "partition of a queue", REJECTS, OBJECT, 1000000, 0, 0,
-          "consume, purge, unbind or delete the target that queue describe names"),
+          "consume or purge the target that queue describe names"),
     FIXED(WAITING_RUNS, "waiting_runs", "runs of copies that wait for a target", "partition", REJECTS, OBJECT,
-          1048576, 0, 0, "consume, purge, unbind or delete the targets that queue describe names"),
+          1048576, 0, 0, "consume or purge the targets that queue describe names"),
     FIXED(MOVE_LEGS, "move_legs", "copies on their way to other queues", "partition", WAITS, OBJECT, 65536, 0,
           0, "bind fewer queues to the dead-letter exchange"),
 

@@ -120,6 +120,18 @@ def check_move_keeps_messages_and_their_order(c, api):
         assert text in tool.communicate()[0] and tool.returncode == status, arguments
 
 
+def check_move_harms_no_message_unannounced(c, api):
+    api("PUT", "/queues/due", {})
+    api("POST", "/queues/due/messages", {"value": "later", "delay_ms": 3600000})
+    for n, (settings, options, status, text) in enumerate((({"order": "key"}, [], 1, "not due yet"), ({"max-bytes": "2"}, [], 1, "max-bytes"),
+                                                           ({"max-length": "0"}, ["--dry-run"], 0, "wait until it has room"),
+                                                           ({"ttl": "1s"}, ["--dry-run"], 0, "removes up to 1 message"))):
+        api("PUT", f"/queues/harm{n}", {"settings": settings})
+        tool = move(c, "due", f"harm{n}", *options)
+        assert text in tool.communicate()[0] and tool.returncode == status, settings
+    assert waiting(api, "due") == ["later"] and "harm1" in c.tool("queue", "dead", "status", "due")
+
+
 def check_interrupted_move_prints_how_to_cancel_it(c, api):
     for queue in "from%20here", "there":
         api("PUT", "/queues/" + queue, {})
@@ -194,11 +206,8 @@ def check_attached_queue_and_its_inbox(c, api):
     api("POST", "/topics", {"name": "events", "partitions": 2})
     api("PUT", "/queues/reader", {"settings": {"topic": "events"}})
     make_dead_letters(c, api, "first", "first.dead", list("abc"))
-    assert "attached to a topic" in api.redrive("/queues/first.dead", {"to": "reader"})["error"]
-    c.tool("queue", "send", "reader", "creates the inbox")
-    c.tool("queue", "receive", "reader")
-    assert "has an inbox" in str(api("PATCH", "/queues/reader", {"settings": {"key-affinity": "sticky"}}, 400))
     assert api.redrive("/queues/first.dead", {"to": "reader"})["moved"] == 3
+    assert "has an inbox" in str(api("PATCH", "/queues/reader", {"settings": {"key-affinity": "sticky"}}, 400))
     one = api("GET", "/queues/reader/messages")["messages"][1]
     task = api.redrive("/queues/reader", {"to": "first", "messages": [{"partition": one["partition"], "offset": one["offset"]}]})
     assert (task["moved"], waiting(api, "first")) == (1, ["b"])
@@ -275,10 +284,8 @@ def check_edit_meets_the_limits_of_its_target(c, api):
     api("POST", "/topics", {"name": "shared", "partitions": 1})
     for reader in "one", "two":
         api("PUT", "/queues/" + reader, {"settings": {"topic": "shared"}})
-    edit(api, "raw.dead", 2, 400, value="C", to="one")
-    c.tool("queue", "send", "one", "B")
     edit(api, "raw.dead", 2, value="C", to="one")
-    eventually(lambda: [waiting(api, q) for q in ("typed", "raw", "one", "two", "raw.dead")] == [['{"id": 1}'], ["x" * 500000], ["B", "C"], [], []])
+    eventually(lambda: [waiting(api, q) for q in ("typed", "raw", "one", "two", "raw.dead")] == [['{"id": 1}'], ["x" * 500000], ["C"], [], []])
 
 
 def check_edit_keeps_the_encoding(c, api):

@@ -5,6 +5,7 @@
 #include "client/cli/queues/redrive.h"
 #include "client/cli/schemas/encoding.h"
 #include "client/cli/usage/deletion.h"
+#include "client/cli/usage/removals.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/progress.h"
 #include "client/cli/util/record_json.h"
@@ -305,6 +306,7 @@ static void print_advice(const struct dead_letters *d, FILE *out, const char *st
 static void print_continuation(const struct dead_letters *d, FILE *out, const char *id)
 {
     cli_line(out, "the %s continues in the cluster", d->is_move ? "move" : "redrive");
+    print_advice(d, out, "  show it:   flotilla queue dead status", NULL);
     print_advice(d, out, "  follow it: flotilla queue dead wait", id);
     print_advice(d, out, "  cancel it: flotilla queue dead cancel", id);
 }
@@ -356,7 +358,23 @@ static int finish_redrive(const struct cli_command *self, struct dead_letters *d
     return status;
 }
 
-/* Returns -1 to continue, or an exit status. */
+/* Ranks the queue's tasks, or only the one with `id`: -1 without any, and otherwise by the latest start, with
+ * an active one first. */
+static int64_t rank_tasks(struct cli_session *s, const char *queue, const char *id)
+{
+    json_t *list = NULL, *task;
+    int64_t rank = -1;
+    (void)cli_call(s, "listRedrives", json_pack("{ss ss*}", "queue", queue, "vhost", s->target.vhost), &list);
+    for (size_t i = 0; (task = json_array_get(cli_member(list, "items"), i)) != NULL; i++)
+        if (id == NULL || strcmp(cli_member_text(task, "id"), id) == 0)
+            rank =
+                max_i64(rank, redrive_is_active(task) ? INT64_MAX : cli_member_integer(task, "started_ms"));
+    json_decref(list);
+    return rank;
+}
+
+/* Selects the queue whose tasks the user means: the holder of the dead letters, or the source of a move.
+ * Returns -1 to continue, or an exit status. */
 static int open_holder(const struct cli_command *self, struct dead_letters *d, int argc, char **argv,
                        int count)
 {
@@ -364,8 +382,21 @@ static int open_holder(const struct cli_command *self, struct dead_letters *d, i
     int status = cli_begin(self, &d->session, options, CLI_COUNT(options), argc, argv, count, count);
     if (status >= 0)
         return status;
+    struct cli_session *s = &d->session;
+    const bool has_source = d->selection.queue != NULL;
+    const char *id = count == 2 ? s->rest[1] : NULL;
+    char error[sizeof s->error];
     status = locate(d);
-    return status != 0 ? cli_end(self, &d->session, status) : -1;
+    memcpy(error, s->error, sizeof error);
+    const bool may_be_move = !has_source && (status == 0 || status == FLOTILLA_ERR_INVALID_ARGUMENT);
+    const int64_t own = may_be_move ? rank_tasks(s, s->rest[0], id) : -1;
+    if (own >= 0 && (status != 0 || d->is_absent || own > rank_tasks(s, d->holder, id))) {
+        d->selection.queue = s->rest[0];
+        d->is_absent = false;
+        return -1;
+    }
+    memcpy(s->error, error, sizeof error);
+    return status != 0 ? cli_end(self, s, status) : -1;
 }
 
 static int wait_or_cancel(const struct cli_command *self, int argc, char **argv)
@@ -421,7 +452,7 @@ static int list_redrives(const struct cli_command *self, int argc, char **argv)
 
 struct change {
     struct dead_letters d;
-    bool selects_all, is_dry_run;
+    bool selects_all, is_dry_run, yes;
     int64_t rate;  /* Messages per second; 0 for no limit. */
     int64_t count; /* The messages that have been counted or discarded, also after an error. */
 };
@@ -496,13 +527,54 @@ static int finish_scan(const struct cli_command *self, struct change *c, const c
     return status >= 0 ? status : interrupt_count() > 0 ? CLI_INTERRUPTED : CLI_OK;
 }
 
+static const char *limit_of(const struct flotilla_queue_info *q, const char *name)
+{
+    const char *value = setting_of(q, name);
+    return value != NULL && strcmp(value, "none") != 0 ? value : NULL;
+}
+
+/* Prints what the target's limits will do to the selection. Returns true if they may remove messages. Dead
+ * letters that return to their queue have been under its ttl before. The move itself reports errors. */
+static bool warn_of_target(const struct change *c)
+{
+    struct change counted = *c;
+    struct cli_session *s = &counted.d.session;
+    const char *name = c->d.selection.target;
+    const struct flotilla_queue_info *q = NULL;
+    if (flotilla_queue_describe(s->client, name, session_timeout(s), &q, CLI_ERROR(*s)) != 0)
+        return false;
+    const char *ttl = strcmp(name, s->rest[0]) != 0 ? limit_of(q, "ttl") : NULL;
+    const char *length = limit_of(q, "max-length");
+    counted.is_dry_run = true;
+    if ((ttl == NULL && length == NULL) || count_or_discard(&counted) != 0)
+        counted.count = 0;
+    const int64_t ready = q->stats != NULL ? (int64_t)q->stats->ready : 0;
+    if (length != NULL && counted.count > 0 &&
+        (ready + counted.count - 1) / max_i64(q->partition_count, 1) >= strtoll(length, NULL, 10))
+        cli_line(stderr, "Queue %s has max-length=%s. The messages that do not fit wait until it has room.",
+                 name, length);
+    const bool removes = ttl != NULL && counted.count > 0;
+    if (removes)
+        cli_line(stderr,
+                 "This removes up to %" PRId64 " message%s in queue %s, unless consumed within its ttl=%s.",
+                 counted.count, plural((uint64_t)counted.count), name, ttl);
+    flotilla_result_free(q);
+    return removes;
+}
+
 /* Moves the selection to its target, and ends the session. Returns the exit status. */
 static int run_redrive(const struct cli_command *self, struct change *c, bool no_wait)
 {
+    const bool asks = !c->d.is_absent && warn_of_target(c) && !c->is_dry_run;
+    int status = asks ? removals_ask(self, c->yes) : -1;
+    if (status >= 0) {
+        (void)cli_end(self, &c->d.session, 0);
+        return status;
+    }
     if (c->is_dry_run || c->d.is_absent)
         return finish_scan(self, c, c->is_dry_run ? "would move" : "moved");
     json_t *task;
-    int status = redrive_start(&c->d.session, &c->d.selection, c->rate, &task);
+    status = redrive_start(&c->d.session, &c->d.selection, c->rate, &task);
     bool may_be_active = status == FLOTILLA_ERR_IN_USE || status == FLOTILLA_ERR_TIMED_OUT ||
                          status == FLOTILLA_ERR_OUTCOME_UNKNOWN;
     status = finish_redrive(self, &c->d, status, task, no_wait ? GOAL_STARTED : GOAL_COMPLETED);
@@ -520,6 +592,7 @@ static int redrive(const struct cli_command *self, int argc, char **argv)
         {"to", 0, CLI_TEXT, &c.d.selection.target, "QUEUE", "move them to this queue instead of their own", 0,
          0},
         {"no-wait", 0, CLI_FLAG, &no_wait, NULL, "return when the redrive has started", 0, 0},
+        YES_OPTION(c.yes),
         CHANGE_OPTIONS(c),
     };
     int status = parse(self, &c.d, options, CLI_COUNT(options), argc, argv, 1);
@@ -540,6 +613,7 @@ static int move(const struct cli_command *self, int argc, char **argv)
         {"dry-run", 0, CLI_FLAG, &c.is_dry_run, NULL, "only count the selected messages", 0, 0},
         {"rate", 0, CLI_NUMBER, &c.rate, "N", "at most N messages per second", 1, 1000000000},
         {"no-wait", 0, CLI_FLAG, &no_wait, NULL, "return when the move has started", 0, 0},
+        YES_OPTION(c.yes),
         QUEUE_TARGET_OPTIONS(s->target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s->rest, 2, &s->rest_count, 2);

@@ -764,5 +764,8 @@ int leader_record_tied(struct leader *l, const void *operations, size_t size, co
 {
     if (fence_stops_appends(l))
         return ERR_QUEUE_LOADING;
-    return leader_propose_tied(l, &(struct state_entry){true, NULL, 0, operations, size}, batch);
+    const struct state_entry entry = {true, NULL, 0, operations, size};
+    struct served_queue *q = private_queue(l);
+    read_clock(l);
+    return q != NULL ? limits_propose_move(q, &entry, batch) : leader_propose_tied(l, &entry, batch);
 }

@@ -44,6 +44,7 @@ struct limits {
     struct offset_run untracked; /* It contains the counted records that `counted` lacks. */
     uint32_t settings_hash;      /* Of those that the count depends on; 0 at first. */
     bool is_stored_stale;
+    struct batch_header *tied_header; /* During limits_propose_move: receives the header with its offset. */
 };
 
 struct limits *limits_create(void)
@@ -551,27 +552,9 @@ static int64_t find_overflow(struct served_queue *q, const struct batch_header *
     return count > 0 && line_is_in_grace(q) ? ERR_QUEUE_LOADING : count;
 }
 
-int32_t limits_count_fitting(struct served_queue *q, const struct batch_header *header,
-                             const struct slice *batch, bool breaks_cycle)
+static bool dead_letters_overflow(const struct served_queue *q)
 {
-    q->limits->is_overfilled |= breaks_cycle;
-    if (!breaks_cycle && served_queue_is_at_waiting_limit(q))
-        return 0;
-    if (!screens_length(q) || breaks_cycle)
-        return header->record_count;
-    size_t size = (size_t)header->record_count;
-    unsigned char *verdicts = memset(memory_alloc(size), FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED, size);
-    /* The consumers cannot remove waiting dead letters, so a retry must not wait for that. */
-    bool is_screened = find_overflow(q, header, batch, (struct length){0}, verdicts) >= 0;
-    int32_t count = 0;
-    while (is_screened && count < header->record_count &&
-           verdicts[count] == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
-        count++;
-    free(verdicts);
-    /* A message above `max-bytes` enters an empty queue. It would otherwise block the later moves forever. */
-    if (is_screened && count == 0 && ready_length(q).messages == 0 && !exceeds(q, (struct length){1, 1}))
-        return 1;
-    return count;
+    return q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX && q->settings.dead_letter != DEAD_LETTER_DROP;
 }
 
 static bool can_dead_letter(const struct served_queue *q, int64_t count)
@@ -580,6 +563,92 @@ static bool can_dead_letter(const struct served_queue *q, int64_t count)
         return false;
     return count <= REJECTED_DEAD_LETTERS_MAX && (uint64_t)count <= served_queue_capacity(q) &&
            q->state->skipped.count + (uint64_t)count <= skipped_ranges_limit(q);
+}
+
+static bool has_died_here(const struct served_queue *q, const struct record *letter)
+{
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
+    const struct queue_meta *own = metadata_queue_by_id(runtime->metadata(runtime->data), q->id);
+    struct death death;
+    for (const struct record_header *h = letter->headers; h < letter->headers + letter->header_count; h++)
+        if (message_header_has_name(h, HEADER_DEATH) && death_decode(h->value, h->value_size, &death) &&
+            (own == NULL || strcmp(death.queue, own->name) == 0))
+            return true;
+    return false;
+}
+
+/* Returns true if `overflow` acts on a moved record that does not fit, the `count`th of its batch. Otherwise
+ * the record waits in its source. A redriven message always waits, because a redrive must remove nothing. So
+ * does a dead letter that has come back, which would circulate or be dropped as a cycle. */
+static bool may_overflow(const struct served_queue *q, const struct record *record, int64_t count)
+{
+    if (message_header(record, HEADER_DEAD_REASON) == NULL)
+        return false;
+    return q->settings.overflow == OVERFLOW_DROP_HEAD ||
+           (dead_letters_overflow(q) && can_dead_letter(q, count) &&
+            served_queue_end(q) >= leader_log_end(q->leader) && !has_died_here(q, record));
+}
+
+/* Returns how many of a move's first records the queue takes. Fills `verdicts`, which was empty. */
+static int32_t screen_move(struct served_queue *q, const struct batch_header *header,
+                           const struct slice *batch, struct bytes *verdicts)
+{
+    const size_t size = (size_t)header->record_count;
+    unsigned char *each =
+        memset(bytes_extend(verdicts, size), FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED, size);
+    /* The consumers cannot remove waiting dead letters, so a retry must not wait for that. */
+    const int64_t overflow = find_overflow(q, header, batch, (struct length){0}, each);
+    struct batch_reader reader;
+    if (overflow == 0)
+        return header->record_count;
+    if ((overflow < 0 && screens_length(q)) || batch_reader_init(&reader, batch->data, batch->size, 0) != 0)
+        return 0;
+    struct record record;
+    int32_t count = 0;
+    for (int64_t excess = 0; batch_reader_next(&reader, &record) == 1; count++)
+        if ((overflow < 0 || each[count] != FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED) &&
+            !may_overflow(q, &record, ++excess))
+            break;
+    batch_reader_close(&reader);
+    return count;
+}
+
+int32_t limits_count_fitting(struct served_queue *q, const struct batch_header *header,
+                             const struct slice *batch, bool breaks_cycle)
+{
+    q->limits->is_overfilled |= breaks_cycle;
+    if (!breaks_cycle && served_queue_is_at_waiting_limit(q))
+        return 0;
+    if (!limits_are_set(q) || breaks_cycle)
+        return header->record_count;
+    struct bytes verdicts = {0};
+    const int32_t count = screen_move(q, header, batch, &verdicts);
+    const bool is_full = verdicts.data[0] != FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED;
+    bytes_close(&verdicts);
+    /* A message above `max-bytes` enters an empty queue. It would otherwise block the later moves forever. */
+    if (count == 0 && is_full && !line_is_in_grace(q) && ready_length(q).messages == 0 &&
+        !exceeds(q, (struct length){1, 1}))
+        return 1;
+    return count;
+}
+
+int limits_propose_move(struct served_queue *q, const struct state_entry *entry, const struct slice *batch)
+{
+    struct batch_header header;
+    struct bytes verdicts = {0};
+    char reason[128];
+    const bool is_screened = limits_are_set(q) && dead_letters_overflow(q) &&
+                             batch_validate(batch->data, batch->size, &header, reason, sizeof reason) == 0 &&
+                             screen_move(q, &header, batch, &verdicts) == header.record_count;
+    /* The dead letters belong in the entry after the tied one, so the batch is counted afterwards. */
+    q->limits->tied_header = is_screened ? &header : NULL;
+    const int status = leader_propose_tied(q->leader, entry, batch);
+    const bool is_proposed = is_screened && q->limits->tied_header == NULL;
+    q->limits->tied_header = NULL;
+    if (status == 0 && is_proposed)
+        limits_batch_proposed(q, &header, batch, &verdicts);
+    bytes_close(&verdicts);
+    return status;
 }
 
 /* A record cannot depart before it is stable. Its batch waits only for as long as an ordinary commit takes,
@@ -621,9 +690,7 @@ int limits_admit(struct served_queue *q, const struct batch_header *header, cons
         screening_clear(screening);
         return (int)overflow;
     }
-    bool is_dead_lettering =
-        q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX && q->settings.dead_letter != DEAD_LETTER_DROP;
-    if (!is_dead_lettering || batch_is_transactional(header) || !can_dead_letter(q, overflow))
+    if (!dead_letters_overflow(q) || batch_is_transactional(header) || !can_dead_letter(q, overflow))
         return ERR_QUEUE_FULL;
     return is_stable ? 0 : await_transactions(q, each, size);
 }
@@ -632,6 +699,11 @@ void limits_batch_proposed(struct served_queue *q, const struct batch_header *he
                            const struct slice *batch, const struct bytes *verdicts)
 {
     struct limits *limits = q->limits;
+    if (limits->tied_header != NULL) {
+        *limits->tied_header = *header;
+        limits->tied_header = NULL;
+        return;
+    }
     bool is_stable = served_queue_end(q) >= batch_next_offset(header);
     /* The next batch can be admitted before the next pass, so this one is counted here. */
     if (!screens_length(q) || (is_stable && limits->counted_end != header->base_offset))

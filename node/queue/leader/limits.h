@@ -49,6 +49,9 @@ void limits_batch_proposed(struct served_queue *q, const struct batch_header *he
 /* Implements `count_fitting` of struct mover_engine. */
 int32_t limits_count_fitting(struct served_queue *q, const struct batch_header *header,
                              const struct slice *batch, bool breaks_cycle);
+/* Works like leader_propose_tied for the records that limits_count_fitting has accepted, and makes dead
+ * letters of those that overflow with `reject-publish-dlx`. */
+int limits_propose_move(struct served_queue *q, const struct state_entry *entry, const struct slice *batch);
 /* Makes a queue count its backlog from the first transaction in its private log on. */
 void limits_note_markers(struct served_queue *q);
 

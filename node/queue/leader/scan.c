@@ -176,6 +176,20 @@ static int remove_message(struct served_queue *q, const struct leader_scan *scan
     return 0;
 }
 
+/* Returns why the target would deliver the message too early or remove it on arrival, or NULL. */
+static const char *harm_of(const struct queue_meta *target, const struct message_facts *facts, int64_t now_ms)
+{
+    const struct queue_settings *s = &target->settings;
+    if (facts->due_ms > now_ms && target->storage == QUEUE_STREAM)
+        return "it is a stream, and the message is not due yet";
+    if (facts->due_ms > now_ms && s->ordered_by_key)
+        return "it is ordered by key, and the message is not due yet";
+    if (target->storage != QUEUE_STREAM && s->overflow == OVERFLOW_DROP_HEAD &&
+        s->max_bytes != QUEUE_NO_LIMIT && (int64_t)facts->body_size > s->max_bytes)
+        return "the message alone exceeds its max-bytes";
+    return NULL;
+}
+
 /* Returns 0, or ERR_INVALID_ARGUMENT with a text in `result` if the target cannot take the message. */
 static int check_redrive(struct served_queue *q, const struct leader_scan *scan, const struct range *message,
                          const struct cached_record *cached, struct output *result)
@@ -183,26 +197,30 @@ static int check_redrive(struct served_queue *q, const struct leader_scan *scan,
     const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
     const struct metadata *m = runtime->metadata(runtime->data);
     const struct queue_meta *target = metadata_queue_by_id(m, scan->target_queue_id);
-    if (scan->action != FLOTILLA__SCAN_ACTION__SCAN_REDRIVE || target == NULL ||
-        target->storage != QUEUE_ATTACHED)
+    if (scan->action != FLOTILLA__SCAN_ACTION__SCAN_REDRIVE || target == NULL)
         return 0;
     struct run_reader reader = {0};
     struct record record;
     if (scan->edited.size == 0 || !edited_decode(&reader, scan->edited.data, scan->edited.size, &record))
         record_cache_decode(q->leader->records, cached, &record);
     struct redrive_route route = redrive_route_of(m, target, &record);
+    struct message_facts facts;
+    message_facts_of(&record, &facts);
     run_reader_close(&reader);
+    const char *advice = "redrive it to a queue with its own storage, or publish it again and purge it";
+    if (route.rejection == NULL && route.reopening_log_id == 0) {
+        route.rejection = harm_of(target, &facts, q->leader->now_ms);
+        advice = "choose another target, or select only the other messages";
+    }
     if (route.reopening_log_id != 0 && message->target_queue_id == target->id)
         route.rejection = "its topic no longer has the record";
     if (route.rejection == NULL)
         return 0;
-    char id[MESSAGE_POSITION_SIZE], text[512];
+    char id[MESSAGE_POSITION_SIZE], text[512 + QUEUE_NAME_MAX];
     message_position_format(id, q->leader->log->partition,
                             message->first + (q->is_inbox ? INBOX_FIRST_OFFSET : 0));
-    snprintf(text, sizeof text,
-             "message %s cannot be redriven to queue '%s', because %s; redrive it to a queue with its own "
-             "storage, or publish it again and purge it",
-             id, target->name, route.rejection);
+    snprintf(text, sizeof text, "message %s cannot be redriven to queue '%s', because %s; %s", id,
+             target->name, route.rejection, advice);
     if (result->result.count == 0) /* Otherwise the next step reports it. */
         result->message = memory_strdup(text);
     return ERR_INVALID_ARGUMENT;

@@ -49,7 +49,7 @@ struct redrive_route redrive_route_of(const struct metadata *m, const struct que
         memcmp(origin->value, target->name, origin->value_size) == 0 &&
         read_position(message, &partition, &offset) && partition < queue_partition_count(m, target))
         return (struct redrive_route){.reopening_log_id = queue_log_id(m, target, partition)};
-    if (target->inbox != NULL && !queue_inbox_breaks_order(target, message))
+    if (!queue_inbox_breaks_order(target, message))
         return (struct redrive_route){0};
     return (struct redrive_route){
         .rejection = has_new_key

@@ -96,6 +96,14 @@ static bool has_copy(const struct mover *m, const struct routed *r, bool counts_
     return move_table_has_delivered(&m->ahead, r->key, DELIVERED_COPY);
 }
 
+/* A dead letter that has waited for a target outlasts the target and its binding, because nobody who removes
+ * those can see it. */
+static bool needs_route(const struct mover *m, const struct routed *r)
+{
+    return r->departure->is_waiting && r->envelope.size > 0 && !has_copy(m, r, true) &&
+           !move_table_has_delivered(&m->ahead, r->key, KEPT_BY_STRATEGY);
+}
+
 /* Chooses `target`, or the queues of the envelope if that is NULL. */
 static void choose_queues(struct mover *m, struct routed *r, const struct queue_meta *target)
 {
@@ -106,6 +114,10 @@ static void choose_queues(struct mover *m, struct routed *r, const struct queue_
                                                  : ROUTE_FOUND;
     r->obstacle = choice.obstacle;
     r->has_lost_record = choice.result == CHOICE_RECORD_GONE;
+    if (choice.result == CHOICE_MADE && choice.count == 0 && needs_route(m, r)) {
+        r->outcome = ROUTE_OBSTRUCTED;
+        r->obstacle = OBSTACLE_ROUTE_MISSING;
+    }
     for (size_t i = 0; i < choice.count; i++)
         add_copy(m, choice.targets[i], false);
 }
@@ -406,6 +418,18 @@ static enum visit wait_for_route(struct mover *m, const struct routed *r)
     return VISIT_DONE;
 }
 
+static enum visit visit_obstructed(struct mover *m, const struct routed *r)
+{
+    const enum visit visit = r->list != NULL ? stay(r->list, r->obstacle, 0) : wait_for_route(m, r);
+    if (visit != VISIT_LATER && r->obstacle == OBSTACLE_ROUTE_MISSING &&
+        queue_keeps_unroutable(&r->source->settings) &&
+        !move_table_has_delivered(&m->ahead, r->key, KEPT_BY_STRATEGY)) {
+        move_put_delivered(&m->operations, r->key, KEPT_BY_STRATEGY);
+        mover_apply_ahead(m);
+    }
+    return visit;
+}
+
 static enum visit visit_copy(struct mover *m, const struct routed *r, struct copy *c)
 {
     if (c->target.verdict == TARGET_WAITS)
@@ -428,8 +452,9 @@ enum visit move_route_visit(struct mover *m, const struct departure *departure,
         return VISIT_DONE;
     }
     if (r.outcome == ROUTE_OBSTRUCTED)
-        return list != NULL ? stay(list, r.obstacle, 0) : wait_for_route(m, &r);
-    if (list == NULL && departure->reason != 0 && has_earlier(m, &r, (struct wait_key){0}))
+        return visit_obstructed(m, &r);
+    const bool has_target = copy_count(m) > 0 && copies_of(m)[0].target.queue_id != 0;
+    if (list == NULL && departure->reason != 0 && has_target && has_earlier(m, &r, (struct wait_key){0}))
         return wait_for_route(m, &r);
     if (list != NULL && !awaits_route(list)) {
         struct copy *c = find_copy(m, list->key.target_queue_id);

@@ -143,7 +143,7 @@ static void remove_waits(struct move_table *t, struct wait_list *list, struct of
 
 static void remove_if_empty(struct move_table *t, struct waiting_queue *queue)
 {
-    if (queue == NULL || queue->lists != NULL ||
+    if (queue == NULL || queue->lists != NULL || queue->delivered[KEPT_BY_STRATEGY].runs > 0 ||
         queue->delivered[DELIVERED_COPY].runs + queue->delivered[DELIVERED_ADVISORY].runs > 0)
         return;
     for (enum delivered kind = 0; kind < DELIVERED_KINDS; kind++)

@@ -125,8 +125,9 @@ struct wait_list {
     uint64_t obstacle_queue_id;   /* The queue that it concerns, or 0. */
 };
 
-/* What a waiting message has delivered with moves that were removed. It must not get such legs again. */
-enum delivered { DELIVERED_COPY, DELIVERED_ADVISORY, DELIVERED_KINDS };
+/* What a waiting message has delivered with moves that were removed. It must not get such legs again.
+ * KEPT_BY_STRATEGY marks one that has had no route under `at-least-once`, and so ends with that strategy. */
+enum delivered { DELIVERED_COPY, DELIVERED_ADVISORY, KEPT_BY_STRATEGY, DELIVERED_KINDS };
 
 /* A source queue with waiting messages. */
 struct waiting_queue {

@@ -52,7 +52,7 @@ struct redrive_route {
     uint64_t reopening_log_id; /* If not 0, the target reopens the message's record in this log. */
     const char *rejection;     /* If not NULL, why the target cannot take the message. */
 };
-/* `message` still has the headers of a dead letter. A redrive never needs a new log. */
+/* `message` still has the headers of a dead letter. */
 struct redrive_route redrive_route_of(const struct metadata *m, const struct queue_meta *target,
                                       const struct record *message);
 

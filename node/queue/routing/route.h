@@ -31,7 +31,7 @@ enum route_origin {
     X(INBOX_ORDER, ERR_INVALID_ARGUMENT, TARGET_ORDERS_KEYS, 0)                                              \
     X(INTERNAL_TOPIC, ERR_INVALID_TOPIC, TARGET_DENIES, 0)                                                   \
     X(COMPACTION_KEY, ERR_INVALID_ARGUMENT, TARGET_NEEDS_KEY, 0)                                             \
-    /* An operator has asked for a redrive, and the message could not lose its delay by waiting. */          \
+    /* The scan of a redrive checks this, because the message could not lose its delay by waiting. */        \
     X(NO_DELAY, ERR_INVALID_ARGUMENT, TARGET_TAKES_NO_DELAY, FROM_REDRIVE)                                   \
     /* A queue that is named for failed messages is there to keep them, as in SQS. */                        \
     X(BODY_BYTES, ERR_TOO_LARGE, TARGET_TOO_SMALL, FROM_NAMING_SOURCE)                                       \

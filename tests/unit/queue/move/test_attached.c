@@ -140,13 +140,23 @@ static void test_redrive_to_attached_queue_reaches_no_other_reader_and_restarts_
     assert_int_equal(stats_of(w, "q.dead")->ready, 2);
 }
 
-static void test_redrive_to_another_attached_queue_is_rejected(void **state)
+static void test_redrive_to_another_attached_queue_needs_an_inbox_that_takes_it(void **state)
 {
     struct world *w = *state;
     attach_and_reject(w, "topic=t", 1);
-    world_create_queue(w, "other", "topic=t");
+    world_create_queue(w, "other", "topic=t;order=key");
     assert_int_equal(redrive_error(w, "q.dead", "other"), ERR_INVALID_ARGUMENT);
     assert_int_equal(stats_of(w, "q.dead")->ready, 1);
+
+    world_create_queue(w, "unordered", "topic=t");
+    assert_int_equal(world_redrive(w, "q.dead", "unordered"), 1);
+    world_run(w, 100);
+    world_create_inbox(w, "unordered");
+    world_settle(w);
+    struct rig *inbox = w->logs[w->log_count - 1].rig;
+    inbox->queue_id = world_queue_id(w, "unordered");
+    rig_consume(inbox, 1, 100);
+    assert_received(inbox, 1, "0");
 }
 
 static void test_redrive_reopens_or_returns_each_message_once_whatever_fails(void **state)
@@ -185,7 +195,7 @@ int main(void)
         TEST(test_keys_in_the_inbox_of_an_ordered_queue_are_still_delivered),
         TEST(test_redrive_to_attached_queue_waits_for_the_lease_of_its_key),
         TEST(test_redrive_to_attached_queue_reaches_no_other_reader_and_restarts_the_ttl),
-        TEST(test_redrive_to_another_attached_queue_is_rejected),
+        TEST(test_redrive_to_another_attached_queue_needs_an_inbox_that_takes_it),
         TEST(test_redrive_reopens_or_returns_each_message_once_whatever_fails),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

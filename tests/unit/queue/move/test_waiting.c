@@ -216,6 +216,92 @@ static void test_only_target_deleted_leaves_the_messages_to_its_successor(void *
     assert_string_equal(world_ids(w, "successor"), "10-100");
 }
 
+static void test_last_copies_outlast_their_target_until_a_route_or_a_drop(void **state)
+{
+    (void)state;
+    for (int variant = 0; variant < 4; variant++) {
+        struct world *w = world_start(1);
+        world_put_policy(w, "^q$", FANOUT);
+        world_create_queue(w, "q", "max-length=0");
+        create_bound(w, "full", FULL);
+        publish_past_full(w, 100);
+        if (variant == 0)
+            world_unbind(w, "amq.fanout", "full", "");
+        else
+            world_delete_queue(w, "full");
+        world_run(w, 2000);
+        fail_over(w, "q");
+        world_publish(w, "q", 100, 1, false); /* It has never had a target. */
+        world_run(w, 11000);
+        assert_int_equal(stats_of(w, "q")->waiting, 90);
+        if (variant == 1) {
+            assert_int_equal(stats_of(w, "q")->move_obstacle, OBSTACLE_ROUTE_MISSING);
+            create_bound(w, "successor", "");
+        } else if (variant == 2) {
+            world_create_queue(w, "successor", "");
+            world_alter_queue(w, "q", "dead-letter-exchange=amq.direct;dead-letter-routing-key=k");
+            world_bind(w, "amq.direct", "successor", "k");
+        } else if (variant == 3) {
+            world_alter_queue(w, "q", "dead-letter=drop");
+        }
+        if (variant != 0)
+            world_settle(w);
+        if (variant == 1 || variant == 2)
+            assert_string_equal(world_ids(w, "successor"), "10-99");
+        world_stop(w);
+    }
+}
+
+static void test_letters_that_only_the_strategy_has_kept_end_with_it(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "q", "ttl=0;" FULL ";dead-letter-strategy=at-least-once;" FANOUT);
+    world_publish(w, "q", 0, 5, false);
+    world_run(w, 500);
+    assert_int_equal(stats_of(w, "q")->waiting, 5);
+    fail_over(w, "q");
+    world_alter_queue(w, "q", "dead-letter-strategy=at-most-once");
+    world_settle(w);
+}
+
+static void test_redrive_waits_at_the_limit_whatever_the_overflow(void **state)
+{
+    (void)state;
+    static const char *const limits[] = {"max-length=2", "max-length=2;overflow=reject-publish",
+                                         "max-length=2;overflow=reject-publish-dlx"};
+    for (size_t i = 0; i < 3; i++) {
+        struct world *w = world_start(1);
+        world_create_queue(w, "q", "");
+        world_create_queue(w, "target", limits[i]);
+        world_publish(w, "q", 0, 6, false);
+        assert_int_equal(world_redrive(w, "q", "target"), 6);
+        world_run(w, 2000);
+        assert_string_equal(world_ids(w, "target"), "0-1");
+        world_alter_queue(w, "target", "max-length=6");
+        world_settle(w);
+        assert_int_equal(stats_of(w, "target")->ready, 6);
+        world_stop(w);
+    }
+}
+
+static void test_full_target_passes_dead_letters_on_unless_they_have_died_there(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "last", "");
+    world_create_queue(w, "full", "max-length=1;overflow=reject-publish-dlx;dead-letter-queue=last");
+    world_create_queue(w, "q", "max-length=0;dead-letter-queue=full");
+    world_publish(w, "q", 0, 4, false);
+    world_settle(w);
+    world_run(w, 100);
+    assert_string_equal(world_ids(w, "last"), "1-3");
+    assert_int_equal(stats_of(w, "full")->ready, 1);
+
+    world_alter_queue(w, "last", "dead-letter-queue=full");
+    world_reject(w, "last", "again");
+    world_run(w, 2000);
+    assert_int_equal(stats_of(w, "last")->waiting, 3);
+}
+
 static void test_waiting_copy_that_is_declined_goes_to_the_new_taker(void **state)
 {
     struct world *w = *state;
@@ -319,6 +405,10 @@ int main(void)
         TEST(test_election_marks_the_totals_of_the_queues_that_have_declined),
         TEST(test_target_deleted_after_its_copies_got_legs_repeats_no_other),
         TEST(test_only_target_deleted_leaves_the_messages_to_its_successor),
+        TEST(test_last_copies_outlast_their_target_until_a_route_or_a_drop),
+        TEST(test_letters_that_only_the_strategy_has_kept_end_with_it),
+        TEST(test_redrive_waits_at_the_limit_whatever_the_overflow),
+        TEST(test_full_target_passes_dead_letters_on_unless_they_have_died_there),
         TEST(test_waiting_copy_that_is_declined_goes_to_the_new_taker),
         TEST(test_waiting_dead_letters_count_against_a_length_that_rejects),
         TEST(test_waiting_limit_rejects_publishes_and_moves_until_the_target_drains),
