@@ -159,6 +159,25 @@ static bool has_default(const struct policy_subject *q, unsigned creator, const 
                                                              : (q->chosen & queue_setting_bit(d->name)) == 0;
 }
 
+/* Returns the row with this value for such a queue, or NULL. */
+static const struct protocol_default *find_default(unsigned creator, const char *name, const char *value)
+{
+    for (const struct protocol_default *d = defaults; d < defaults + COUNT_OF(defaults); d++)
+        if ((d->creators & creator) != 0 && is(d->name, name) && is(d->value, value))
+            return d;
+    return NULL;
+}
+
+/* Returns the obstacles that these of the queue's own settings lift. */
+static unsigned own_obstacles(const struct policy_subject *q, uint64_t settings)
+{
+    unsigned obstacles = 0;
+    for (const struct dependency *d = dependencies; d < dependencies + COUNT_OF(dependencies); d++)
+        if (own_value(q, d->name) != NULL && (settings & queue_setting_bit(d->name)) != 0)
+            obstacles |= obstacles_of(d->name, own_value(q, d->name));
+    return obstacles;
+}
+
 uint64_t queue_settings_lifted(const struct policy_subject *q, const struct policy *policy,
                                const struct policy *operator_policy)
 {
@@ -169,10 +188,7 @@ uint64_t queue_settings_lifted(const struct policy_subject *q, const struct poli
     const unsigned creator = q->chosen != 0 || has_policy ? creator_of(q) : 0;
     if (creator == 0)
         return 0;
-    unsigned obstacles = 0;
-    for (const struct dependency *d = dependencies; d < dependencies + COUNT_OF(dependencies); d++)
-        if (own_value(q, d->name) != NULL && (q->chosen & queue_setting_bit(d->name)) != 0)
-            obstacles |= obstacles_of(d->name, own_value(q, d->name));
+    unsigned obstacles = own_obstacles(q, q->chosen);
     for (size_t i = 0; i < COUNT_OF(policies); i++)
         obstacles |= policies[i] != NULL ? policy_obstacles(policies[i]) : 0;
     if (policy_value(policies[0], "dead-letter-exchange") != NULL)
@@ -196,6 +212,38 @@ uint64_t queue_settings_lifted(const struct policy_subject *q, const struct poli
             lifted |= queue_setting_bit(d->name);
     }
     return lifted;
+}
+
+uint64_t queue_settings_of_protocol(const struct policy_subject *q)
+{
+    const unsigned creator = creator_of(q);
+    const uint64_t lifted = queue_settings_lifted(q, NULL, NULL);
+    uint64_t liftable = 0, lifting = 0;
+    for (const struct protocol_default *d = defaults; d < defaults + COUNT_OF(defaults); d++)
+        if (d->obstacle != 0 && has_default(q, creator, d))
+            liftable |= queue_setting_bit(d->name) & ~lifted;
+    for (size_t i = 0; liftable != 0 && i < q->set_count; i++)
+        if ((queue_setting_lifts(q->set[i].name, q->set[i].value) & liftable) != 0)
+            lifting |= queue_setting_bit(q->set[i].name) & ~q->chosen;
+    return liftable | lifting;
+}
+
+bool queue_limit_is_native(const struct policy_subject *q, const struct policy *policy,
+                           const struct policy *operator_policy)
+{
+    const uint64_t bit = queue_setting_bit("max-attempts");
+    const struct policy *policies[] = {policy, operator_policy};
+    bool is_native = (q->chosen & bit) != 0, is_inherited = false;
+    for (size_t i = 0; i < COUNT_OF(policies); i++) {
+        const bool has_limit = policy_value(policies[i], "max-attempts") != NULL;
+        is_native |= has_limit && policies[i]->implies;
+        is_inherited |= has_limit;
+    }
+    if (is_native || is_inherited)
+        return is_native;
+    /* With "none", the message has died of a limit that was removed since. */
+    const char *own = own_value(q, "max-attempts");
+    return own == NULL || is(own, "none") || (queue_settings_lifted(q, policy, operator_policy) & bit) != 0;
 }
 
 /* ---- requests ---- */
@@ -254,6 +302,27 @@ static bool is_given(const struct queue_setting *given, size_t count, const char
     return false;
 }
 
+/* A document that takes a choice back has the defaults that the choice had lifted. Returns those. */
+static uint64_t restored_defaults(const struct policy_subject *q, const struct queue_setting *given,
+                                  size_t count)
+{
+    const unsigned creator = creator_of(q);
+    uint64_t untouched = q->chosen, restored = 0;
+    unsigned remaining = 0;
+    for (size_t i = 0; i < count; i++) {
+        untouched &= ~queue_setting_bit(given[i].name);
+        if (find_default(creator, given[i].name, given[i].value) == NULL)
+            remaining |= obstacles_of(given[i].name, given[i].value);
+    }
+    remaining |= own_obstacles(q, untouched);
+    for (size_t i = 0; (own_obstacles(q, q->chosen) & ~remaining) != 0 && i < count; i++) {
+        const struct protocol_default *d = find_default(creator, given[i].name, given[i].value);
+        if (d != NULL && (d->obstacle & remaining) == 0)
+            restored |= queue_setting_bit(d->name);
+    }
+    return restored;
+}
+
 void queue_settings_merge(struct merged_settings *result, const struct policy_subject *q,
                           const struct queue_setting *given, size_t count, bool is_literal)
 {
@@ -272,6 +341,8 @@ void queue_settings_merge(struct merged_settings *result, const struct policy_su
             s.value = original_value(q, s.name, result);
         result->changes[result->count++] = s;
     }
+    if (is_literal)
+        result->chosen &= ~restored_defaults(q, given, count);
     /* The stored settings must be valid by themselves, so this default cannot stay beside a target. */
     if (is_given(given, count, "dead-letter"))
         return;
@@ -291,7 +362,13 @@ uint64_t queue_settings_chosen_at_creation(const struct policy_subject *q)
     for (size_t i = 0; i < q->set_count; i++)
         if (!is_copy || (is(q->set[i].name, "lease") && own_value(q, "consumer-timeout") == NULL))
             chosen |= queue_setting_bit(q->set[i].name);
-    return chosen;
+    /* Likewise, a limit has been chosen if the copy lacks all that it lifts. */
+    const char *limit = own_value(q, "max-attempts");
+    struct policy_subject limited = *q;
+    limited.chosen = chosen | queue_setting_bit("max-attempts");
+    const bool has_own_limit = q->declaration_size == 0 && obstacles_of("max-attempts", limit) != 0 &&
+                               find_default(creator_of(q), "max-attempts", limit) == NULL;
+    return has_own_limit && queue_settings_lifted(&limited, NULL, NULL) == 0 ? limited.chosen : chosen;
 }
 
 /* ---- the needs that no default can meet ---- */
@@ -439,8 +516,11 @@ const char *queue_failure_summary(const char *queue, const struct queue_settings
     if (is_limited && s->amqp_nack == AMQP_NACK_RELEASED)
         end = stpcpy(end, "; basic.nack uses no attempt");
     if (drops ? !is_limited : s->dead_letter_on == DEAD_LETTER_ON_EXHAUSTED)
-        (void)stpcpy(end, "; a rejected message is dropped");
+        end = stpcpy(end, "; a rejected message is dropped");
     else if (!is_limited)
-        (void)write_target(stpcpy(end, "; a rejected message goes "), queue, s);
+        end = write_target(stpcpy(end, "; a rejected message goes "), queue, s);
+    if (s->max_attempts != 1 && s->backoff_min_ms > 0 && s->webhook_url == NULL &&
+        (s->backoff_on == BACKOFF_ON_FAILED || s->backoff_on == BACKOFF_ON_ALL))
+        (void)stpcpy(end, "; no wait after a consumer disconnects");
     return out;
 }

@@ -19,6 +19,13 @@ uint64_t queue_setting_lifts(const char *name, const char *value);
 /* Returns the queue's own settings that are lifted. Each policy may be NULL. */
 uint64_t queue_settings_lifted(const struct policy_subject *q, const struct policy *policy,
                                const struct policy *operator_policy);
+/* Returns the settings that a copy of the queue must not take for chosen: the defaults that can still be
+ * lifted, and the arguments of its protocol that would lift them. */
+uint64_t queue_settings_of_protocol(const struct policy_subject *q);
+/* Returns true unless the limit on attempts comes from a protocol or from one of RabbitMQ's policies. Only
+ * those may drop a message for want of a route. Each policy may be NULL. */
+bool queue_limit_is_native(const struct policy_subject *q, const struct policy *policy,
+                           const struct policy *operator_policy);
 /* Returns true if the policy has a setting whose meaning depends on `implies`. */
 bool policy_can_imply(const struct policy *p);
 

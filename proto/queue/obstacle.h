@@ -27,7 +27,7 @@
     X(SOURCE_DENIES, 11, "this queue's Policy denies reading, or its dead letters' author may not read it",  \
       "change that Policy, or set dead-letter again as an administrator")                                    \
     X(ROUTE_MISSING, 12,                                                                                     \
-      "a dead letter has no route, or only a cycle; it has lost its target, or at-least-once keeps it",      \
+      "a dead letter has no route, or only a cycle; it has lost its target, or its settings keep it",        \
       "declare the dead-letter exchange, and bind another queue with the dead letter's routing key")         \
     X(ROUTE_TOO_COSTLY, 13, "routing a message takes too long",                                              \
       "simplify the bindings of the dead-letter exchange")                                                   \

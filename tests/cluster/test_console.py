@@ -1083,7 +1083,7 @@ def test_policies():
         tab.submit("Save", {"Settings": "ttl=2m\nmax-length=9\ndead-letter-queue=orders"})
         expect(tab.row("another queue")).to_contain_text("orders")
         tab.open("queues/orders?tab=settings")
-        tab.shows("On failure: 10 attempts, 1 s to 5 min apart, then to orders.dead.")
+        tab.shows("On failure: 10 attempts, 1 s to 5 min apart, then to orders.dead; no wait after a consumer disconnects.")
         expect(tab.row("ttl")).to_contain_text(re.compile(r"2m\s*policy p"))
         expect(tab.row("max-length")).to_contain_text("operator policy cap")
         described = c.tool("queue", "describe", "orders")

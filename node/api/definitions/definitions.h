@@ -64,7 +64,7 @@ struct definition {
         const char *vhost, *name;
     } stream; /* Of a cluster's topic: the stream that owns it. Both are NULL if there is none. */
     bool has_default_replicas; /* True if a cluster's queue has "replicas" without having chosen it. */
-    uint64_t inherited_settings; /* The queue_setting_bit of those that managed_inherit has added. */
+    uint64_t inherited_settings; /* The queue_setting_bit of those that the file has not chosen. */
     struct {
         enum definition_kind kind; /* KIND_QUEUE or KIND_EXCHANGE. */
         const char *name;

@@ -10,8 +10,10 @@
 
 bool managed_is_property(const char *name);
 void managed_add_properties(struct definitions *set, struct definition *d, const struct management *m);
-/* Checks those properties of a file's definition, and puts its rules in order. `allowed` is one of
- * RULES_OF_*. */
+/* Adds from-protocol to an exported queue, with the values of these settings (queue_settings_of_protocol). */
+void managed_add_origins(struct definitions *set, struct definition *d, uint64_t settings);
+/* Checks those properties of a file's definition, and puts its rules in order. It removes from-protocol, and
+ * the defaults in it that the other settings lift. `allowed` is one of RULES_OF_*. */
 void managed_check(struct mistakes *mistakes, struct definitions *set, struct definition *d,
                    uint32_t allowed);
 /* Adds the properties of the cluster's definition that stay although the file omits them. */

@@ -378,6 +378,8 @@ static void read_queue(void *data, const struct queue_meta *q)
                                      queue_setting_idle_reason(&q->settings, s->name, s->value) != NULL))
             read_setting(v, set, d, q, s);
     }
+    if (hides_idle)
+        managed_add_origins(set, d, queue_settings_of_protocol(&subject));
     /* The setting holds only the initial number of replicas. */
     const struct topic_meta *topic;
     const char *reason;

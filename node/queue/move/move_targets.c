@@ -8,7 +8,7 @@
 #include "node/env/sabotage.h"
 #include "node/security/access_policy.h"
 #include "proto/error.h"
-#include "proto/queue/policy.h"
+#include "proto/queue/dependencies.h"
 #include "proto/queue/profile.h"
 
 enum {
@@ -114,11 +114,24 @@ static bool is_withheld(const struct mover *m, const struct queue_meta *source,
     return guard_stops(m->runtime->guard, &own) || guard_stops(m->runtime->guard, &inherited);
 }
 
+static bool has_native_limit(const struct queue_meta *q)
+{
+    const struct policy_subject subject = queue_policy_subject(q);
+    return queue_limit_is_native(&subject, q->policy, q->operator_policy);
+}
+
+/* Returns true if the letter waits when no queue takes it. */
+static bool needs_route(const struct target_request *r)
+{
+    return queue_keeps_unroutable(&r->source->settings) ||
+           (r->departure->reason == DEATH_DELIVERY_LIMIT && has_native_limit(r->source));
+}
+
 static bool readmits_exhausted(const void *choosing, const char *queue)
 {
     const struct choosing *c = choosing;
     const struct queue_meta *q = metadata_queue(mover_metadata(c->mover), c->request->source->vhost, queue);
-    return q == NULL || !queue_profile_of(&q->management, &q->settings).bars_exhausted;
+    return q == NULL || !queue_profile_of(&q->management, &q->settings).bars_exhausted || has_native_limit(q);
 }
 
 /* Returns true if the route of a dead letter does not count the queue as a target. The cluster trusts what is
@@ -333,8 +346,7 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
                     !env_sabotaged(m->log->env, SABOTAGE_DECLINE_BLOCKS_MOVE);
     const struct exchange_meta *exchange =
         c.may_decline ? metadata_exchange(request.metadata, source->vhost, m->letter.exchange) : NULL;
-    c.may_vanish = exchange != NULL && route_is_publish_subscribe(exchange->type) &&
-                   !queue_keeps_unroutable(&source->settings);
+    c.may_vanish = exchange != NULL && route_is_publish_subscribe(exchange->type) && !needs_route(r);
     m->route.walk.guard = m->runtime->guard;
     int status = route_message(&m->route, &request);
     m->unpaid_cost += m->route.walk.cost + m->route.count * (LEG_COST + letter->header_count * 10);
@@ -347,7 +359,7 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
     limit_copies(&c);
     if (m->chosen.size > 0 || r->has_copies || r->target != NULL)
         return OBSTACLE_NONE;
-    return queue_keeps_unroutable(&source->settings) ? OBSTACLE_ROUTE_MISSING : OBSTACLE_NONE;
+    return needs_route(r) ? OBSTACLE_ROUTE_MISSING : OBSTACLE_NONE;
 }
 
 /* ---- the interface ---- */

@@ -298,8 +298,10 @@ static void alter(struct queue_operator *o, const struct definition *d)
     else if (d->settings.rate != QUEUE_NO_LIMIT && draw(o, 2) == 0)
         change = (struct queue_setting){"rate", number};
     else if (is_planned && !plan_is_sink(o->plan, d->name) && draw(o, 2) == 0)
-        change = draw(o, 2) == 0 ? (struct queue_setting){"ttl", ttls[draw(o, 3)]}
-                                 : (struct queue_setting){"max-attempts", attempts[draw(o, 3)]};
+        /* The letters of a chosen limit would wait for a binding, which a run need not have. */
+        change = draw(o, 2) == 0 || d->settings.dead_letter == DEAD_LETTER_EXCHANGE
+                     ? (struct queue_setting){"ttl", ttls[draw(o, 3)]}
+                     : (struct queue_setting){"max-attempts", attempts[draw(o, 3)]};
     else if (is_planned && d->storage != QUEUE_ATTACHED && draw(o, 3) == 0)
         change = (struct queue_setting){"key-affinity", affinities[draw(o, 3)]};
     if (strcmp(change.name, "ttl") == 0 && d->rules == 0 && draw(o, 2) == 0) {

@@ -7,6 +7,7 @@
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/limit_usage.h"
 #include "proto/amqp/json.h"
+#include "proto/queue/dependencies.h"
 #include "proto/util/units.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/proto/helper_cmocka.h"
@@ -75,8 +76,8 @@ static void expect(const char *id, const char *arguments, const char *part)
 
 static void apply(const char *document, bool prunes)
 {
-    assert_int_equal(
-        run(&admin, "applyDefinitions", json_pack("{ss sb}", "document", document, "prune", prunes)), 0);
+    if (run(&admin, "applyDefinitions", json_pack("{ss sb}", "document", document, "prune", prunes)) != 0)
+        fail_msg("%s\nis rejected: %s", document, json_dumps(body, JSON_COMPACT));
     assert_has("'remaining':0");
 }
 
@@ -650,7 +651,7 @@ static void test_streams_have_a_lower_limit_on_matching(void **state)
     expect("putQueue", "{'queue': 'q'}", "'created':true");
 }
 
-#define THREE_ATTEMPTS "'on_failure':'3 attempts, 1 s to 5 min apart, then to q.dead'"
+#define THREE_ATTEMPTS "'on_failure':'3 attempts, 1 s to 5 min apart, then to q.dead; no wait"
 
 static void declare_like_amqp(const char *arguments)
 {
@@ -698,6 +699,90 @@ static void test_limit_on_a_declared_queue_makes_dead_letters_in_every_way(void 
         declare_like_amqp(declarations[i % 2]);
         expect_after_export(THREE_ATTEMPTS);
     }
+}
+
+/* Returns the export without the line of this setting, and with the new one. The caller frees it. */
+static char *edit_export(const char *name, const char *value)
+{
+    char key[64], *edited;
+    assert_int_equal(call(&admin, "exportDefinitions", "{}"), 0);
+    const char *text = json_string_value(json_object_get(body, "document"));
+    snprintf(key, sizeof key, "\n    %s:", name);
+    const char *old = strstr(text, key), *at = old != NULL ? old : strchr(strstr(text, "\n  q:") + 1, '\n');
+    assert_true(asprintf(&edited, "%.*s%s %s%s", (int)(at - text), text, key, value,
+                         old != NULL ? strchr(old + 1, '\n') : at) > 0);
+    return edited;
+}
+
+static const char *behavior(char out[FAILURE_SUMMARY_SIZE + 32])
+{
+    const struct queue_settings *s = settings_of("q");
+    snprintf(out + strlen(queue_failure_summary("q", s, out)), 32, " %lld",
+             (long long)s->consumer_timeout_ms);
+    return out;
+}
+
+static void test_edited_export_works_like_the_same_alteration(void **state)
+{
+    static const char *const creators[] = {
+        "{'durable': true}",
+        "{'durable': true, 'arguments': {'x-queue-type': 'quorum'}}",
+        "{'durable': true, 'arguments': {'x-queue-type': 'quorum', 'x-delivery-limit': 1}}",
+        "{'durable': true, 'arguments': {'x-dead-letter-exchange': ''}}",
+        "queues: {q: {priorities: 10, default-priority: 4, backoff-on: none, consumer-timeout: none}}",
+        "queues: {q: {managed-by: sqs, max-attempts: none, backoff-on: none, dead-letter-on: failed}}",
+        "queues: {q: {managed-by: share-group, max-attempts: 5, backoff-on: none, dead-letter: drop}}"};
+    static const char *const edits[][2] = {{"max-attempts", "3"},
+                                           {"max-attempts", "10"},
+                                           {"backoff", "linear"},
+                                           {"backoff-on", "all"},
+                                           {"backoff-min", "1s"},
+                                           {"backoff-max", "2h"},
+                                           {"jitter", "50"},
+                                           {"breaker", "50"},
+                                           {"dead-letter-on", "all"},
+                                           {"dead-letter-exchange", "x"},
+                                           {"lease", "1s"}};
+    char expected[FAILURE_SUMMARY_SIZE + 32], actual[sizeof expected], alter[128];
+    (void)state;
+    for (size_t c = 0; c < sizeof creators / sizeof *creators; c++) {
+        for (size_t e = 0; e < sizeof edits / sizeof *edits; e++) {
+            char *edited = NULL;
+            snprintf(alter, sizeof alter, "{'queue': 'q', 'settings': {'%s': '%s'}}", edits[e][0],
+                     edits[e][1]);
+            enum { ALTERED, EDITED, COPIED };
+            for (int way = ALTERED; way <= COPIED; way++) {
+                if (way != COPIED)
+                    creators[c][0] == '{' ? declare_like_amqp(creators[c]) : apply(creators[c], false);
+                if (way == ALTERED) {
+                    edited = edit_export(edits[e][0], edits[e][1]);
+                    expect("alterQueue", alter, "");
+                    (void)behavior(expected);
+                } else {
+                    apply(edited, false);
+                    if (strcmp(behavior(actual), expected) != 0)
+                        fail_msg("%s\ngives \"%s\" in way %d, not \"%s\"", edited, actual, way, expected);
+                    apply(edited, false);
+                    assert_has("'done':0");
+                }
+                assert_int_equal(call(&admin, "deleteQueue", "{'queue': 'q'}"), 0);
+            }
+            free(edited);
+        }
+    }
+}
+
+static void test_former_export_restores_defaults_as_defaults(void **state)
+{
+    (void)state;
+    declare_like_amqp("{'durable': true}");
+    char *former = edit_export("max-attempts", "none"), *edited = edit_export("max-attempts", "3");
+    apply(edited, false);
+    apply(former, false);
+    assert_has("unlimited attempts without a wait; a rejected message is dropped");
+    expect("alterQueue", "{'queue': 'q', 'settings': {'max-attempts': '3'}}", THREE_ATTEMPTS);
+    free(former);
+    free(edited);
 }
 
 static void test_limit_drops_only_on_request(void **state)
@@ -772,6 +857,8 @@ int main(void)
         TEST(test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh),
         TEST(test_streams_have_a_lower_limit_on_matching),
         TEST(test_limit_on_a_declared_queue_makes_dead_letters_in_every_way),
+        TEST(test_edited_export_works_like_the_same_alteration),
+        TEST(test_former_export_restores_defaults_as_defaults),
         TEST(test_limit_drops_only_on_request),
         TEST(test_setting_without_effect_is_rejected_and_not_exported),
     };

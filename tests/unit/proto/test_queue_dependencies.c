@@ -160,12 +160,38 @@ static void test_entries_without_marks_imply_nothing(void **state)
     assert_int_equal(outcome.settings.consumer_timeout_ms, QUEUE_NO_LIMIT);
 }
 
+static void test_only_a_protocols_limit_is_not_native(void **state)
+{
+    const struct queue_setting limit = {"max-attempts", "2"};
+    struct policy policy = {"/", "p", .settings = &limit, .setting_count = 1};
+    (void)state;
+    for (const struct creator *c = creators; c < creators + COUNT_OF(creators); c++) {
+        create(c);
+        policy.implies = false;
+        assert_false(queue_limit_is_native(&queue, &policy, NULL));
+        policy.implies = true;
+        assert_true(queue_limit_is_native(&queue, NULL, &policy));
+        store("max-attempts", "2");
+        assert_false(queue_limit_is_native(&queue, NULL, NULL));
+        alter("max-attempts", "2");
+        assert_true(queue_limit_is_native(&queue, NULL, NULL));
+    }
+    create(&creators[1]);
+    alter("breaker", "50");
+    assert_true(queue_limit_is_native(&queue, NULL, NULL));
+    create(&(struct creator){.settings = "amqp-type=classic max-attempts=2 dead-letter-exchange=x"});
+    assert_int_equal(queue_settings_chosen_at_creation(&queue), queue_setting_bit("max-attempts"));
+    store("backoff-on", "none");
+    assert_int_equal(queue_settings_chosen_at_creation(&queue), 0);
+}
+
 static void test_summary_covers_each_kind_of_queue(void **state)
 {
     static const char *const cases[][2] = {
         {"max-attempts=1", "1 attempt, then to q.dead"},
         {"max-attempts=none backoff-min=1500ms backoff-max=1500ms",
-         "unlimited attempts, 1500 ms apart; a rejected message goes to q.dead"},
+         "unlimited attempts, 1500 ms apart; a rejected message goes to q.dead; no wait after a consumer "
+         "disconnects"},
         {"max-attempts=none backoff-on=none dead-letter=drop",
          "unlimited attempts without a wait; a rejected message is dropped"},
         {"max-attempts=21 backoff-on=none dead-letter-on=exhausted",
@@ -189,6 +215,7 @@ int main(void)
         cmocka_unit_test(test_setting_has_its_effect_with_every_creator_until_it_is_reset),
         cmocka_unit_test(test_order_of_two_changes_does_not_matter),
         cmocka_unit_test(test_entries_without_marks_imply_nothing),
+        cmocka_unit_test(test_only_a_protocols_limit_is_not_native),
         cmocka_unit_test(test_summary_covers_each_kind_of_queue),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

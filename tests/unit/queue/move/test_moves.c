@@ -128,6 +128,16 @@ static void test_cycle_with_rejection_returns_to_own_log_and_counts(void **state
     assert_non_null(strstr(world_last_header(w, "q", HEADER_DEATH), "queue=q&reason=rejected&count=3&"));
 }
 
+static void let_lease_end(struct world *w, const char *queue)
+{
+    Flotilla__QueueTake take = FLOTILLA__QUEUE_TAKE__INIT;
+    take.bytes = take.lease_ms = take.messages = 1;
+    Flotilla__QueueFrame frame = FRAME(TAKE, take, &take);
+    frame.queue_id = world_queue_id(w, queue);
+    rig_send(world_rig(w, queue), 0, &frame, NULL);
+    world_run(w, 1000);
+}
+
 static void test_cycle_through_delivery_limit_is_dropped_only_for_amqp_queue(void **state)
 {
     struct world *w = *state;
@@ -135,13 +145,8 @@ static void test_cycle_through_delivery_limit_is_dropped_only_for_amqp_queue(voi
     world_create_queue(w, "native", "max-attempts=1;dead-letter-exchange=");
     world_create_queue(w, "quorum", "max-attempts=1;dead-letter-exchange=;amqp-type=quorum");
     for (size_t i = 0; i < 2; i++) {
-        Flotilla__QueueTake take = FLOTILLA__QUEUE_TAKE__INIT;
-        take.bytes = take.lease_ms = take.messages = 1;
-        Flotilla__QueueFrame frame = FRAME(TAKE, take, &take);
-        frame.queue_id = world_queue_id(w, names[i]);
         world_publish(w, names[i], 7, 1, false);
-        rig_send(world_rig(w, names[i]), 0, &frame, NULL);
-        world_run(w, 1000);
+        let_lease_end(w, names[i]);
         world_settle(w);
     }
     assert_string_equal(world_ids(w, "native"), "7 7");
@@ -157,15 +162,25 @@ static void test_native_queue_retries_through_an_amqp_queue(void **state)
                        "ttl=10ms;dead-letter-exchange=;dead-letter-routing-key=native;amqp-type=classic");
     world_publish(w, "native", 7, 1, false);
     for (size_t i = 0; i < 2; i++) {
-        Flotilla__QueueTake take = FLOTILLA__QUEUE_TAKE__INIT;
-        take.bytes = take.lease_ms = take.messages = 1;
-        Flotilla__QueueFrame frame = FRAME(TAKE, take, &take);
-        frame.queue_id = world_queue_id(w, "native");
-        rig_send(world_rig(w, "native"), 0, &frame, NULL);
-        world_run(w, 1000);
+        let_lease_end(w, "native");
         world_settle(w);
     }
     assert_string_equal(world_ids(w, "native"), "7 7 7");
+}
+
+static void test_chosen_limit_drops_nothing_for_a_cycle_or_a_missing_route(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(
+        w, "q", "!max-attempts=1;dead-letter-exchange=;dead-letter-routing-key=wait;amqp-type=classic");
+    world_publish(w, "q", 7, 1, false);
+    let_lease_end(w, "q");
+    assert_int_equal(world_moving(w, "q"), 1);
+    world_create_queue(w, "wait",
+                       "ttl=10ms;dead-letter-exchange=;dead-letter-routing-key=q;amqp-type=classic");
+    world_settle(w);
+    world_run(w, 1000);
+    assert_string_equal(world_ids(w, "q"), "7 7");
 }
 
 struct partition_check {
@@ -801,6 +816,7 @@ int main(void)
         TEST(test_cycle_without_rejection_is_dropped),
         TEST(test_cycle_through_delivery_limit_is_dropped_only_for_amqp_queue),
         TEST(test_native_queue_retries_through_an_amqp_queue),
+        TEST(test_chosen_limit_drops_nothing_for_a_cycle_or_a_missing_route),
         TEST(test_cycle_with_rejection_returns_to_own_log_and_counts),
         TEST(test_target_with_partitions_gets_each_key_where_kafka_puts_it),
         TEST(test_redrive_keeps_history_and_removes_dead_headers),

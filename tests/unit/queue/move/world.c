@@ -248,7 +248,9 @@ static void split_settings(struct setting_list *s, const char *text)
     snprintf(s->text, sizeof(s->text), "%s", text);
     for (char *item = strtok_r(s->text, ";", &rest); item != NULL; item = strtok_r(NULL, ";", &rest)) {
         char *name = strsep(&item, "=");
-        s->records[s->count] = RECORD(QueueSettingRecord, queue_setting_record, .name = name, .value = item);
+        s->records[s->count] =
+            RECORD(QueueSettingRecord, queue_setting_record, .name = name + (name[0] == '!'), .value = item,
+                   .is_chosen = name[0] == '!');
         s->pointers[s->count] = &s->records[s->count];
         s->count++;
     }

@@ -45,7 +45,7 @@ void world_run(struct world *w, uint64_t duration_ms);
 /* Runs until no queue has a moving message. Fails the test if that takes more than a simulated minute. */
 void world_settle(struct world *w);
 
-/* ---- definitions. Settings have the form "name=value;name=value". ---- */
+/* ---- definitions. Settings have the form "name=value;name=value", and "!name" is chosen. ---- */
 
 void world_create_topic(struct world *w, const char *name);
 /* Creates the queue, and a log for each of its own partitions. A name that starts with "tmp" is transient. */
