@@ -356,9 +356,8 @@ static void test_waiting_limit_rejects_publishes_and_moves_until_the_target_drai
     assert_string_equal(world_ids(w, "full"), "0-99 999-1000");
 }
 
-static void test_cycle_of_queues_at_their_waiting_limits_drains(void **state)
+static void fill_cycle_to_its_waiting_limits(struct world *w)
 {
-    struct world *w = *state;
     static const char *const names[] = {"a", "b"};
     world_create_queue(w, "a", "dead-letter-exchange=;dead-letter-routing-key=b");
     world_create_queue(w, "b", "dead-letter-exchange=;dead-letter-routing-key=a");
@@ -374,8 +373,23 @@ static void test_cycle_of_queues_at_their_waiting_limits_drains(void **state)
         assert_verdict(w, names[i], WAITING_LIMIT);
         world_log(w, names[i], 0)->has_no_leader = false;
     }
-    world_settle(w);
-    assert_string_equal(world_ids(w, "b"), "10-19 0-9");
+}
+
+static void test_cycle_of_queues_at_their_waiting_limits_drains(void **state)
+{
+    fill_cycle_to_its_waiting_limits(*state);
+    world_settle(*state);
+    assert_string_equal(world_ids(*state, "b"), "10-19 0-9");
+}
+
+static void test_sabotage_cycle_unbroken_never_drains(void **state)
+{
+    struct world *w = *state;
+    fill_cycle_to_its_waiting_limits(w);
+    rig_sabotage(world_rig(w, "a"), SABOTAGE_CYCLE_UNBROKEN);
+    rig_sabotage(world_rig(w, "b"), SABOTAGE_CYCLE_UNBROKEN);
+    world_run(w, 20000);
+    assert_int_equal(world_moving(w, "a") + world_moving(w, "b"), 20);
 }
 
 static void test_wait_operations_truncated_are_corrupt(void **state)
@@ -413,6 +427,7 @@ int main(void)
         TEST(test_waiting_dead_letters_count_against_a_length_that_rejects),
         TEST(test_waiting_limit_rejects_publishes_and_moves_until_the_target_drains),
         TEST(test_cycle_of_queues_at_their_waiting_limits_drains),
+        TEST(test_sabotage_cycle_unbroken_never_drains),
         TEST(test_wait_operations_truncated_are_corrupt),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
