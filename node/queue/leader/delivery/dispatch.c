@@ -510,6 +510,7 @@ static enum turn_outcome deal_to_holder(struct served_queue *q, struct deal *d, 
         affinity_target(q, d->congested, &run.record, run.range.first) == d->congested)
         return TURN_PASSED;
     h = prefer_idle(q, h, &run);
+    h->searching_since_ns = 0;
     struct line_waiter *w = &h->waiter;
     const uint64_t spare = w->has_credit && q->line->set_aside == 0 ? UINT64_MAX : count_spare(q, d, w, &run);
     if (spare == 0)
@@ -556,7 +557,10 @@ static void serve_claim(struct served_queue *q, struct deal *d, struct line_wait
         plan_checkpoint(&q->leader->plan);
         holder_update(q, h);
     }
-    if (!w->may_lease || (w->has_credit && !q->is_waiting))
+    /* If the search must read the message again, the next waiter would be offered it, and fare no better. */
+    const bool is_searching = h != NULL && w->set_aside > 0 && w->has_credit &&
+                              search_is_waiting(q, h->search) && await_search(q, d, h);
+    if (!w->may_lease || (w->has_credit && !q->is_waiting && !is_searching))
         waiter_release(q, w);
 }
 

@@ -57,6 +57,34 @@ static void test_poll_waits_for_a_match_behind_a_large_backlog(void **state)
     rig_stop(r);
 }
 
+/* Each claim used to pass its offer on to the next waiter, whose record then evicted its own. */
+static void test_claim_keeps_its_offer_while_its_record_is_read_again(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start(NULL);
+    record_budget_destroy(r->runtime.records);
+    r->runtime.records = record_budget_create(1); /* The cache keeps only one batch. */
+    rig_define(r, 1, "topic=t");
+    rig_attach(r, 1, ATTACH(.selector = (char *)RED));
+    rig_attach(r, 2, ATTACH(.selector = (char *)BLUE));
+    rig_poll(r, 1, 1, true);
+    rig_poll(r, 2, 1, true);
+    rig_run(r, 5);
+    rig_publish(r, 1, MESSAGE(.color = "red", .body_size = 100000));
+    rig_run(r, 5);
+    rig_publish(r, 1, MESSAGE(.color = "blue", .body_size = 100000));
+    rig_run(r, 5);
+    assert_int_equal(r->offers, 1);
+    const unsigned reads = r->log_reads;
+    rig_poll(r, 1, 1, true);
+    assert_received(r, 1, "0");
+    assert_true(r->log_reads > reads);
+    assert_int_equal(r->offers, 2);
+    rig_poll(r, 2, 1, true);
+    assert_received(r, 2, "1");
+    rig_stop(r);
+}
+
 static void test_later_requesters_do_not_read_the_backlog_again(void **state)
 {
     (void)state;
@@ -281,6 +309,7 @@ int main(void)
         cmocka_unit_test(test_selector_leaves_other_messages_unchanged_and_in_order),
         cmocka_unit_test(test_selector_gets_a_message_that_returns_behind_its_search),
         cmocka_unit_test(test_poll_waits_for_a_match_behind_a_large_backlog),
+        cmocka_unit_test(test_claim_keeps_its_offer_while_its_record_is_read_again),
         cmocka_unit_test(test_later_requesters_do_not_read_the_backlog_again),
         cmocka_unit_test(test_unwanted_message_does_not_stop_the_cursor),
         cmocka_unit_test(test_selector_respects_priorities_delays_and_expiry),
