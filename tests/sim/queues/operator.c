@@ -237,16 +237,19 @@ static bool is_ready(struct queue_operator *o)
     return !o->is_busy && verifier_now_ns(o->verifier) >= o->next_ns;
 }
 
+static bool is_missing(struct queue_operator *o, struct slot *s)
+{
+    const struct definition *first = catalog_first_named(&o->verifier->catalog, s->name);
+    if (first != NULL && first->is_deleted)
+        plan_renew(o->plan, s);
+    return !s->is_created;
+}
+
 static struct slot *missing_slot(struct queue_operator *o)
 {
-    const struct catalog *c = &o->verifier->catalog;
-    for (struct slot *s = o->plan->slots; s < o->plan->slots + o->plan->count; s++) {
-        const struct definition *first = catalog_first_named(c, s->name);
-        if (first != NULL && first->is_deleted)
-            plan_renew(o->plan, s);
-        if (!s->is_created)
+    for (struct slot *s = o->plan->slots; s < o->plan->slots + o->plan->count; s++)
+        if (is_missing(o, s))
             return s;
-    }
     return NULL;
 }
 
@@ -298,10 +301,8 @@ static void alter(struct queue_operator *o, const struct definition *d)
     else if (d->settings.rate != QUEUE_NO_LIMIT && draw(o, 2) == 0)
         change = (struct queue_setting){"rate", number};
     else if (is_planned && !plan_is_sink(o->plan, d->name) && draw(o, 2) == 0)
-        /* The letters of a chosen limit would wait for a binding, which a run need not have. */
-        change = draw(o, 2) == 0 || d->settings.dead_letter == DEAD_LETTER_EXCHANGE
-                     ? (struct queue_setting){"ttl", ttls[draw(o, 3)]}
-                     : (struct queue_setting){"max-attempts", attempts[draw(o, 3)]};
+        change = draw(o, 2) == 0 ? (struct queue_setting){"ttl", ttls[draw(o, 3)]}
+                                 : (struct queue_setting){"max-attempts", attempts[draw(o, 3)]};
     else if (is_planned && d->storage != QUEUE_ATTACHED && draw(o, 3) == 0)
         change = (struct queue_setting){"key-affinity", affinities[draw(o, 3)]};
     if (strcmp(change.name, "ttl") == 0 && d->rules == 0 && draw(o, 2) == 0) {
@@ -528,4 +529,30 @@ void operator_release(struct queue_operator *o, const char *queue)
         return;
     begin(o, "queues_altered", queue, NULL);
     change_queue(o, "alterQueue", queue, changes, sizeof(changes) / sizeof(changes[0]));
+}
+
+static void count_binding(void *count, const struct binding_meta *binding)
+{
+    (void)binding;
+    ++*(unsigned *)count;
+}
+
+void operator_route_dead_letters(struct queue_operator *o, const struct metadata *m)
+{
+    const struct exchange_meta *e = metadata_exchange(m, VHOST_DEFAULT, sim_exchange_name(BY_DEAD_LETTERS));
+    struct slot *sink = &o->plan->slots[0];
+    unsigned bindings = 0;
+    if (e != NULL)
+        metadata_each_binding(m, e, count_binding, &bindings);
+    if (e == NULL || bindings > 0 || !is_ready(o))
+        return;
+    if (is_missing(o, sink)) {
+        create_queue(o, sink);
+        return;
+    }
+    struct destination to = {.exchange = BY_DEAD_LETTERS};
+    memcpy(to.queue, sink->name, sizeof(sink->name));
+    catalog_add_route(&o->verifier->catalog, &to);
+    begin(o, "queue_bindings_added", sink->name, NULL);
+    change_binding(o, "bind", &to);
 }

@@ -43,5 +43,8 @@ void operator_step(struct queue_operator *o);
 void operator_delete(struct queue_operator *o, const char *queue);
 /* Resumes a queue and removes its rate limit, unless a request is in flight. */
 void operator_release(struct queue_operator *o, const char *queue);
+/* Follows the advice for dead letters that wait for a route: takes the next step towards a binding of their
+ * exchange, unless `m` has one or a request is in flight. */
+void operator_route_dead_letters(struct queue_operator *o, const struct metadata *m);
 
 #endif

@@ -189,10 +189,12 @@ static void add_workers(struct queue_workload *q)
         return;
     q->staffing_ns = verifier_now_ns(&q->verifier) + sim_random(q->plan.sim, STAFFING_MS * NS_PER_MS);
     const struct sim_node *controller = cluster_controller_node(q->verifier.cluster);
-    if (!q->publishing.has_ended)
+    if (!q->publishing.has_ended) {
         add_any_worker(q);
-    else if (controller != NULL)
+    } else if (controller != NULL) {
         metadata_each_queue(cluster_metadata(controller->node->cluster), release_queue, q);
+        operator_route_dead_letters(&q->operator, cluster_metadata(controller->node->cluster));
+    }
 }
 
 /* ---- phases ---- */
