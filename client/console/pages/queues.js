@@ -210,7 +210,7 @@ export const Queue = component(({ name }) => {
       ${data.transaction_stuck && html`<p class="note warn">Blocked: ${data.transaction_stuck}.</p>`}
       ${data.policy_conflict && html`<p class="note warn">${data.policy_conflict}</p>`}
       ${data.stream ? streamFigures(data) : queueFigures(data)}
-      <p class="muted">On failure: ${data.on_failure}.</p>
+      ${route.query.tab !== 'dead' && html`<p class="muted">On failure: ${data.on_failure}.</p>`}
       ${pageTabs({ '': 'Messages', consumers: 'Consumers', ...!data.stream && { dead: 'Dead letters', totals: 'Totals' }, bindings: 'Bindings', ...!data.transient && { partitions: 'Partitions' }, settings: 'Settings' })}
       ${currentTab(data)}
       ${!data.stream && HistoryCharts({ url: `${url}/history`, parameters: { vhost: route.query.vhost }, charts: CHARTS })}`)}`;
