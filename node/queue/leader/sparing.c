@@ -35,11 +35,28 @@ static bool has_waited(const struct served_queue *q, const struct sparing *s, ui
 
 enum finding { FOUND_NOTHING, FOUND_SPARED, FOUND_PURGED, FOUND_LATER };
 
+/* Returns an offset of at least `offset` such that no message between the two can be held. The side index
+ * need not cover the open ranges, but a held message has never been ready. */
+static int64_t skip_unheld(struct served_queue *q, int64_t offset)
+{
+    const struct range *open = range_set_from(&q->state->open, offset);
+    if (open != NULL && open->first <= offset)
+        return open->state == MESSAGE_DELAYED && open->deliveries == 0 ? offset : open->end;
+    const struct side_index *index = served_queue_index(q);
+    const int64_t end = index != NULL ? side_index_skip_unheld(index, offset, q->leader->now_ms) : offset;
+    return open != NULL ? min_i64(end, open->first) : end;
+}
+
 /* Finds the next message below `end` that is neither leased nor moving, and leaves `s->offset` at it. */
 static enum finding find_next(struct served_queue *q, struct sparing *s, int64_t end,
                               struct cached_record *cached)
 {
     while ((s->offset = min_i64(scan_next_unsettled(q, s->offset), end)) < end) {
+        const int64_t next = sm_is(&s->machine, SPARING_SEARCHING) ? skip_unheld(q, s->offset) : s->offset;
+        if (next > s->offset) {
+            s->offset = next;
+            continue;
+        }
         const struct range *open = range_set_at(&q->state->open, s->offset);
         if (open != NULL && open->state != MESSAGE_READY && open->state != MESSAGE_DELAYED) {
             s->offset = open->end;
@@ -62,24 +79,10 @@ static enum finding find_next(struct served_queue *q, struct sparing *s, int64_t
     return FOUND_NOTHING;
 }
 
-/* Returns an offset below which all messages are known to be due. */
-static int64_t due_end(struct served_queue *q)
-{
-    struct side_index *index = served_queue_index(q);
-    const struct due_position now = {q->leader->now_ms, INT64_MAX};
-    uint64_t count;
-    return index != NULL && q->state->open.messages_in[MESSAGE_DELAYED] == 0 &&
-                   side_index_count_due(index, now, queue_state_backlog_offset(q->state), &count) == 0 &&
-                   count == 0
-               ? side_index_end(index)
-               : 0;
-}
-
 static void search(struct served_queue *q, struct sparing *s)
 {
     struct cached_record record;
     enum finding finding;
-    s->offset = max_i64(s->offset, due_end(q));
     while ((finding = find_next(q, s, served_queue_end(q), &record)) == FOUND_PURGED)
         s->offset++;
     if (finding == FOUND_NOTHING) {

@@ -1,7 +1,7 @@
-/* A purge spares the messages that an exchange still delays (proto/queue/exchange_delay.h). Only a record
- * shows that, so the purge first searches for one. If there is none, OPERATION_PURGE removes everything at
- * once. Otherwise this module settles the other messages one by one, in steps, as a discarding scan does. The
- * progress is not replicated: the router repeats the request after an election. */
+/* A purge spares the messages that an exchange still delays (proto/queue/exchange_delay.h). The purge
+ * first searches for one, where the side index does not rule that out. If there is none, OPERATION_PURGE
+ * removes everything at once. Otherwise this module settles the other messages one by one, in steps, as a
+ * discarding scan does. The progress is not replicated: the router repeats the request after an election. */
 #ifndef QUEUE_LEADER_SPARING_H
 #define QUEUE_LEADER_SPARING_H
 

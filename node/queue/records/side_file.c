@@ -15,11 +15,13 @@
 enum {
     RANK_BITS = 64 - SIDE_OFFSET_BITS,
     HEADER_SIZE = 40,
+    HOLD_SIZE = 8,
+    HAS_HOLD = 1 << 30, /* In the number of marks: `held_until_ms` follows the header. */
     MARK_SIZE = 16,
     ENTRY_SIZE = 28,
     CRC_SIZE = 4,
     BLOCK_SIZE = SIDE_BLOCK_ENTRIES * ENTRY_SIZE + CRC_SIZE,
-    SUMMARY_SIZE_MAX = HEADER_SIZE + SIDE_RUN_MARKS_MAX * MARK_SIZE +
+    SUMMARY_SIZE_MAX = HEADER_SIZE + HOLD_SIZE + SIDE_RUN_MARKS_MAX * MARK_SIZE +
                        SIDE_RUN_ENTRIES_MAX / SIDE_BLOCK_ENTRIES * ENTRY_SIZE + CRC_SIZE,
     NAME_DIGITS = 20,
 };
@@ -31,9 +33,10 @@ static void format_path(char path[PATH_MAX], const struct side_directory *direct
 }
 
 /* The summary is the part of the file before the blocks. */
-static size_t summary_size(size_t marks, size_t blocks)
+static size_t summary_size(const struct side_run *run, size_t marks, size_t blocks)
 {
-    return HEADER_SIZE + marks * MARK_SIZE + blocks * ENTRY_SIZE + CRC_SIZE;
+    const size_t hold_size = run->held_until_ms != 0 ? HOLD_SIZE : 0;
+    return HEADER_SIZE + hold_size + marks * MARK_SIZE + blocks * ENTRY_SIZE + CRC_SIZE;
 }
 
 static size_t entries_in_block(const struct side_run *run, size_t block)
@@ -68,13 +71,15 @@ static void put_entries(struct bytes *out, const struct side_entry *entries, siz
 static void encode(struct bytes *out, const struct side_directory *directory, const struct side_run *run)
 {
     size_t blocks = run->block_ends.count;
-    bytes_reserve(out, summary_size(run->mark_count, blocks) + blocks * BLOCK_SIZE);
+    bytes_reserve(out, summary_size(run, run->mark_count, blocks) + blocks * BLOCK_SIZE);
     file_signature_put(out, FILE_SIDE_INDEX);
     bytes_put_u64(out, directory->log_id);
     bytes_put_u64(out, (uint64_t)run->first_offset);
     bytes_put_u64(out, (uint64_t)run->end_offset);
-    bytes_put_u32(out, (uint32_t)run->mark_count);
+    bytes_put_u32(out, (uint32_t)run->mark_count | (run->held_until_ms != 0 ? HAS_HOLD : 0));
     bytes_put_u32(out, (uint32_t)run->entry_count);
+    if (run->held_until_ms != 0)
+        bytes_put_u64(out, (uint64_t)run->held_until_ms);
     for (size_t i = 0; i < run->mark_count; i++) {
         bytes_put_u64(out, (uint64_t)run->marks[i].offset);
         bytes_put_u64(out, run->marks[i].priorities);
@@ -151,7 +156,8 @@ int side_reader_append(struct side_reader *r, size_t block, struct side_list *li
 {
     unsigned char bytes[BLOCK_SIZE];
     size_t count = entries_in_block(r->run, block), size = count * ENTRY_SIZE;
-    uint64_t position = summary_size(r->run->mark_count, r->run->block_ends.count) + block * BLOCK_SIZE;
+    uint64_t position =
+        summary_size(r->run, r->run->mark_count, r->run->block_ends.count) + block * BLOCK_SIZE;
     ssize_t n = env_file_read(r->file, bytes, size + CRC_SIZE, position);
     if (n < 0)
         return (int)n;
@@ -194,8 +200,11 @@ static bool decode_summary(const unsigned char *bytes, size_t size, uint64_t log
     run->end_offset = (int64_t)reader_u64(&r);
     size_t marks = reader_u32(&r);
     run->entry_count = reader_u32(&r);
+    if ((marks & HAS_HOLD) != 0 && (run->held_until_ms = (int64_t)reader_u64(&r)) <= 0)
+        return false;
+    marks &= ~(size_t)HAS_HOLD;
     size_t blocks = (run->entry_count + SIDE_BLOCK_ENTRIES - 1) / SIDE_BLOCK_ENTRIES;
-    size_t crc_position = summary_size(marks, blocks) - CRC_SIZE;
+    size_t crc_position = summary_size(run, marks, blocks) - CRC_SIZE;
     if (run->end_offset <= run->first_offset || marks == 0 || run->entry_count > SIDE_RUN_ENTRIES_MAX ||
         crc_position + CRC_SIZE > size || load_be32(bytes + crc_position) != crc32c(0, bytes, crc_position))
         return false;

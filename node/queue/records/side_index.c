@@ -4,6 +4,8 @@
 #include "node/base/assert.h"
 #include "node/env/thresholds.h"
 #include "node/queue/log/batch_walk.h"
+#include "proto/queue/exchange_delay.h"
+#include "proto/record.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -170,6 +172,22 @@ static void add_hole(struct side_index *index, int64_t end, size_t entries_max)
     }
 }
 
+/* Notes the mark of a delayed exchange, if the next record has one. */
+static void add_hold(struct side_index *index, const unsigned char *record, size_t size)
+{
+    struct reader r;
+    struct record_fields fields;
+    struct record_header header;
+    int64_t until_ms;
+    reader_init(&r, record, size);
+    if (!record_read(&r, &fields))
+        return;
+    for (size_t i = 0; i < fields.header_count && record_header_read(&fields.headers, &header); i++)
+        if (message_header_has_name(&header, HEADER_DELAYED_UNTIL) &&
+            message_header_number(&header, &until_ms))
+            side_run_hold(index->open, until_ms);
+}
+
 /* Indexes a batch from the end of the open run on, if the batch contains that offset. `skipped_bytes` is as
  * in log_scan.h. */
 static void add_batch(struct side_index *index, const struct batch_header *header, const struct slice *batch,
@@ -198,10 +216,12 @@ static void add_batch(struct side_index *index, const struct batch_header *heade
         if (offset < index->open->end_offset)
             continue;
         struct log_fragment record = {.size = (uint32_t)(run_reader_position(&reader) - before)};
-        if (is_valid && facts.due_ms != 0)
+        if (is_valid && facts.due_ms != 0) {
+            add_hold(index, before, record.size);
             record = log_fragment_of(&(struct record_run){offset, 1, run.base_timestamp_ms,
                                                           run.is_log_append_time, run.time_fraction},
                                      records, (size_t)(before - records), record.size);
+        }
         record.position += (uint32_t)skipped_bytes;
         side_run_add(index->open, is_valid ? &facts : NULL, &record);
         finish_addition(index, entries_max);
@@ -601,4 +621,17 @@ int64_t side_index_skip(struct side_index *index, int64_t offset, uint64_t prior
             return offset;
     }
     return offset < index->open->end_offset ? side_run_skip(index->open, offset, priorities) : offset;
+}
+
+int64_t side_index_skip_unheld(const struct side_index *index, int64_t offset, int64_t now_ms)
+{
+    if (offset < index->start_offset)
+        return offset;
+    for (size_t i = find_run(index, index->active, offset); i <= index->active; i++) {
+        const struct side_run *run = i < index->active ? index->runs[i] : index->open;
+        if (run->held_until_ms > now_ms || offset >= run->end_offset)
+            break;
+        offset = run->end_offset;
+    }
+    return offset;
 }

@@ -60,6 +60,10 @@ int side_index_next_due(struct side_index *index, struct due_position after, str
  * SIDE_INDEX_LOADING. */
 int side_index_count_due(struct side_index *index, struct due_position after, int64_t from_offset,
                          uint64_t *count);
+/* Returns an offset of at least `offset` such that no exchange delays a record between the two beyond
+ * `now_ms` (proto/queue/exchange_delay.h). It reads nothing, skips whole runs, and does not go beyond
+ * side_index_end. */
+int64_t side_index_skip_unheld(const struct side_index *index, int64_t offset, int64_t now_ms);
 
 /* ---- priorities ---- */
 

@@ -129,6 +129,13 @@ void side_run_add(struct side_run *run, const struct message_facts *facts, const
     run->end_offset++;
 }
 
+void side_run_hold(struct side_run *run, int64_t until_ms)
+{
+    run->held_end = run->end_offset + 1;
+    if (run->held_until_ms < until_ms)
+        run->held_until_ms = until_ms;
+}
+
 void side_run_add_hole(struct side_run *run, int64_t end_offset)
 {
     side_run_add(run, &(struct message_facts){.priority = 0}, &(struct log_fragment){0});
@@ -156,6 +163,8 @@ void side_run_trim(struct side_run *run, int64_t offset)
         return;
     run->first_offset = offset;
     run->was_trimmed = true;
+    if (offset >= run->held_end)
+        run->held_until_ms = 0;
     size_t obsolete = find_mark(run, offset);
     run->mark_count -= obsolete;
     if (obsolete > 0)
@@ -203,6 +212,7 @@ struct side_run *side_run_copy(const struct side_run *run, int64_t end_offset)
     copy->marks = memory_dup(run->marks, copy->mark_count * sizeof *run->marks);
     copy->list = copy_below(run->list, end_offset);
     copy->newest = copy_below(run->newest, end_offset);
+    copy->held_until_ms = run->held_until_ms;
     copy->was_trimmed = run->was_trimmed;
     side_run_seal(copy);
     return copy;

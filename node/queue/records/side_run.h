@@ -74,10 +74,12 @@ struct side_run {
     size_t mark_count;
     /* The entries. The list of a stored run is empty, unless it was loaded again. */
     struct side_list list;
+    int64_t held_until_ms; /* No exchange delays a record of the run beyond this time. May be 0. */
 
     /* ---- while the run is built ---- */
     struct side_list newest; /* Further entries. A short list keeps insertion cheap. */
     size_t mark_bytes;       /* The size of the records since the last mark. */
+    int64_t held_end;        /* The offset after the last record that an exchange has delayed. */
     bool was_trimmed;        /* The lists may have entries below `first_offset`. */
 
     /* ---- once it is sealed ---- */
@@ -93,6 +95,8 @@ void side_run_unref(struct side_run *run);
 /* Adds the record at run->end_offset. `facts` is NULL for a record that cannot be parsed. Without a due
  * time, only the size of the fragment is used. */
 void side_run_add(struct side_run *run, const struct message_facts *facts, const struct log_fragment *record);
+/* Notes that an exchange delays the record at run->end_offset, before that is added. */
+void side_run_hold(struct side_run *run, int64_t until_ms);
 /* Adds the offsets up to `end_offset`, which have no record. They count as priority 0, because the cursor of
  * the lowest level must visit them. */
 void side_run_add_hole(struct side_run *run, int64_t end_offset);

@@ -103,6 +103,26 @@ static void test_purge_of_many_other_delayed_messages_fails_only_beside_a_spared
     }
 }
 
+static void test_purge_reads_no_delayed_message_unless_one_is_still_held(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 1, HELD(HOUR_MS));
+    send_purge(r, true);
+    rig_await(r);
+    rig_publish(r, 1, HELD(100));
+    for (unsigned batch = 0; batch < 20; batch++)
+        rig_publish(r, 500, MESSAGE(.due_in_ms = HOUR_MS));
+    rig_run(r, 200);
+    rig_restart_from_snapshot(r, 1);
+    rig_elect(r, 1);
+    rig_run(r, 1000);
+    r->log_reads = 0;
+    assert_int_equal(rig_purge(r), 10001);
+    assert_int_equal(r->log_reads, 0);
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -110,6 +130,7 @@ int main(void)
         cmocka_unit_test(test_purge_with_delayed_spares_nothing),
         cmocka_unit_test(test_purge_of_long_mixed_backlog_continues_after_an_election),
         cmocka_unit_test(test_purge_of_many_other_delayed_messages_fails_only_beside_a_spared_one),
+        cmocka_unit_test(test_purge_reads_no_delayed_message_unless_one_is_still_held),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /* Tests the side index against a plain array of all records. */
 #include "node/queue/records/side_index.h"
 #include "node/queue/records/side_internal.h"
+#include "proto/queue/exchange_delay.h"
 #include "proto/util/memory.h"
 #include "tests/unit/queue/helper_array_log.h"
 #include "tests/unit/seed.h"
@@ -407,6 +408,42 @@ static void test_restart_below_checkpoint_keeps_only_its_committed_part(void **s
     stop(f);
 }
 
+static void append_held(struct fixture *f, int64_t until_ms, enum batch_codec codec)
+{
+    struct record_header headers[EXCHANGE_DELAY_HEADERS];
+    char text[EXCHANGE_DELAY_TEXT_SIZE];
+    batch_builder_add(&f->log.builder, 1, NULL, 0, NULL, 0, headers,
+                      exchange_delay_mark(headers, 0, until_ms, text));
+    commit(f, codec, true);
+}
+
+static void test_holds_of_exchanges_are_known_from_files_and_from_the_log(void **state)
+{
+    (void)state;
+    struct fixture *f = start(1, true);
+    append(f, 80000, BATCH_NONE, true);
+    append_held(f, 500, BATCH_NONE);
+    append(f, 80000, BATCH_NONE, true);
+    append_held(f, 900, BATCH_LZ4);
+    append(f, 10, BATCH_NONE, true);
+    for (int round = 0; round < 3; round++) {
+        catch_up(f);
+        assert_in_range(side_index_skip_unheld(f->index, 0, 499), SIDE_RUN_ENTRIES_MAX, 80000);
+        assert_in_range(side_index_skip_unheld(f->index, 0, 500), 2 * SIDE_RUN_ENTRIES_MAX, 160001);
+        assert_int_equal(side_index_skip_unheld(f->index, 0, 900), f->log.end_offset);
+        array_log_run(&f->log, 2000);
+        struct due_entry entry;
+        f->log.reads = 0;
+        assert_int_equal(next_due(f, beginning, &entry), 0);
+        assert_int_equal(f->log.reads, 0); /* No file was taken for corrupt. */
+        for (unsigned i = round == 1 ? list_files(f) : 0; i > 0; i--)
+            env_remove(f->log.log.env, f->files[i - 1]);
+        restart(f);
+        assert_int_equal(side_index_skip_unheld(f->index, 0, 900), 0);
+    }
+    stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -418,6 +455,7 @@ int main(void)
         cmocka_unit_test(test_memory_with_million_delayed_records_stays_small),
         cmocka_unit_test(test_large_batch_is_indexed_in_several_steps),
         cmocka_unit_test(test_restart_below_checkpoint_keeps_only_its_committed_part),
+        cmocka_unit_test(test_holds_of_exchanges_are_known_from_files_and_from_the_log),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
