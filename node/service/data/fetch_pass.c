@@ -116,8 +116,8 @@ int fetch_resolve(struct fetch_item *item, struct partition **partition)
     return p->expected_epoch >= 0 && p->expected_epoch != p->route.leader_epoch ? ERR_FENCED_EPOCH : 0;
 }
 
-/* Checks the offset on a follower, which reports it as out of range only if it cannot exist on the leader
- * either, because the error makes the client reset its position. */
+/* Checks the offset on a follower, which never reports it as out of range. The client would reset its
+ * position to the leader's start offset, which is lower if the follower has learned of a deletion first. */
 static int check_on_follower(struct fetch_item *item, struct partition *partition, int64_t offset)
 {
     struct fetch_partition *p = item->partition;
@@ -125,8 +125,6 @@ static int check_on_follower(struct fetch_item *item, struct partition *partitio
     /* This status does not end the wait, and the next pass clears it if the records have arrived. */
     if (offset > p->high_watermark && p->size_bytes == 0)
         p->status = offset <= partition_end_offset(partition) ? ERR_OFFSET_NOT_AVAILABLE : ERR_NOT_LEADER;
-    if (offset_set_skip(partition_skips(partition), offset) < partition_committed_start_offset(partition))
-        return ERR_OFFSET_OUT_OF_RANGE;
     return partition_has_overtaken(partition, offset) ? ERR_NOT_LEADER : 0;
 }
 

@@ -184,12 +184,13 @@ static void test_follower_serves_offset_in_deleted_skip(void **state)
     assert_records(fetch(&to_follower, (struct query){follower, .offset = RECORDS}), floor + RECORDS);
 }
 
-static void test_follower_reports_deleted_offset_as_out_of_range(void **state)
+static void test_follower_leaves_deleted_offset_to_leader(void **state)
 {
     (void)state;
     delete_before(5);
-    assert_int_equal(fetch(&to_follower, (struct query){follower, .offset = 4})->error_code,
-                     KAFKA_ERR_OFFSET_OUT_OF_RANGE);
+    const struct query q = {follower, .offset = 4};
+    assert_int_equal(fetch(&to_follower, q)->error_code, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(fetch(&to_leader, q)->error_code, KAFKA_ERR_OFFSET_OUT_OF_RANGE);
     assert_records(fetch(&to_follower, (struct query){follower, .offset = 5}), RECORDS);
 }
 
@@ -278,7 +279,7 @@ int main(void)
         TEST(test_client_outside_rack_of_follower_reads_from_leader),
         TEST(test_follower_leaves_offset_beyond_its_log_to_leader),
         TEST(test_follower_serves_offset_in_deleted_skip),
-        TEST(test_follower_reports_deleted_offset_as_out_of_range),
+        TEST(test_follower_leaves_deleted_offset_to_leader),
         TEST(test_follower_checks_leader_epoch),
         TEST(test_follower_learns_commits_promptly_only_while_it_has_readers),
         TEST(test_follower_waits_for_offset_that_it_has_not_reached),
