@@ -309,7 +309,7 @@ def check_dead_letters(c, nodes):
     dead = "/queues/" + api("GET", "/queues/mail")["dead_letter_queue"]
     eventually(lambda: api("GET", "/queues/mail")["dead_lettered"] == 3)
     change = {"action": "change", "kind": "queue", "name": "mail", "settings": {"ttl": None}}
-    assert api("POST", "/removal-previews", {"changes": [change]}) == {"items": [], "unknown_queues": 0}
+    assert api("POST", "/removal-previews", {"changes": [change]})["items"] == []
     api("PATCH", "/queues/mail", {"settings": {"ttl": None}})
     assert api("POST", dead + "/discard", {"filter": "n = '0'"}) == {"count": 1}
     assert api("POST", dead + "/count", {"reason": "expired"}) == {"count": 2}

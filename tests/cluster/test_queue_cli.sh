@@ -68,6 +68,9 @@ flotilla queue create limited >/dev/null
 prints 'on failure: 3 attempts, 1 s to 5 min apart, then to limited.dead' queue alter limited --max-attempts 3
 prints 'On failure:* *3 attempts' queue describe limited
 prints 'on failure in limited: 1 attempt' apply -f - <<<'queues: {limited: {max-attempts: 1}}'
+prints 'on failure in limited: 1 attempt, then to graveyard' \
+    apply -f - <<<'policies: {graves: {pattern: ^limited$, dead-letter-queue: graveyard}}'
+prints 'on failure in limited: 1 attempt, then to limited.dead' policy delete graves --yes
 flotilla queue delete limited --yes >/dev/null
 prints 'altered jobs' queue alter jobs --rate 1000
 prints 'max-attempts 2 set .* rate 1000 set' queue describe jobs

@@ -13,6 +13,18 @@ json_t *removals_change(const struct cli_session *s, const char *action, const c
                      s->rest[0], "settings", settings);
 }
 
+static void print_retry_changes(const json_t *result)
+{
+    const int64_t further = cli_member_integer(result, "further_retry_changes");
+    json_t *item;
+    for (size_t i = 0; (item = json_array_get(cli_member(result, "retry_changes"), i)) != NULL; i++)
+        cli_line(stderr, "on failure in %s: %s", cli_member_text(item, "queue"),
+                 cli_member_text(item, "on_failure"));
+    if (further > 0)
+        cli_line(stderr, "This changes the retries of %" PRId64 " further queue%s.", further,
+                 further == 1 ? "" : "s");
+}
+
 static bool warn(struct cli_session *s, json_t *changes)
 {
     json_t *result = NULL, *item;
@@ -21,6 +33,8 @@ static bool warn(struct cli_session *s, json_t *changes)
     bool is_unknown = rc != 0 && rc != ERR_INVALID_CONFIG && rc != ERR_INVALID_ARGUMENT;
     int64_t further = cli_member_integer(result, "unknown_queues");
     size_t count = 0;
+    if (!s->target.json)
+        print_retry_changes(result);
     for (; (item = json_array_get(cli_member(result, "items"), count)) != NULL; count++)
         cli_line(stderr, "%s", cli_member_text(item, "text"));
     if (further > 0)

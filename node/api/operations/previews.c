@@ -19,6 +19,7 @@ enum {
     EXAMINATION_MS = 2000,       /* Limit on one wait for a queue's leaders. */
     LISTED_BYTES_MAX = 64 << 20, /* Limit on the messages that one call reads. */
     MESSAGE_COST_BYTES = 256,
+    SUMMARIES_MAX = 20,
     QUEUE_STEPS = 2000,  /* The cost of deriving the settings, as in pattern_steps. */
     SLICE_STEPS = 60000, /* Limit for a worker in one loop iteration. */
     NEEDS_LIST = CAUSE_TTL | CAUSE_MAX_BYTES | CAUSE_MAX_ATTEMPTS,
@@ -57,8 +58,8 @@ struct preview {
     struct bytes queue_ids;
     size_t next_queue, listed_bytes;
     uint64_t deadline_ms;
-    json_t *items;
-    json_int_t omitted;
+    json_t *items, *summaries;
+    json_int_t omitted, omitted_summaries;
     unsigned running;
     struct worker workers[WORKERS];
 };
@@ -199,6 +200,20 @@ static uint64_t match(const struct preview *p, const struct queue_meta *q, unsig
     return steps;
 }
 
+static void note_summary(struct preview *p, const struct queue_meta *q, const struct queue_settings *future)
+{
+    char before[FAILURE_SUMMARY_SIZE], after[FAILURE_SUMMARY_SIZE];
+    if (strcmp(queue_failure_summary(q->name, &q->settings, before),
+               queue_failure_summary(q->name, future, after)) == 0)
+        return;
+    if (json_array_size(p->summaries) == SUMMARIES_MAX)
+        p->omitted_summaries++;
+    else
+        json_array_append_new(p->summaries,
+                              json_pack("{so so so}", "vhost", value_of_text(q->vhost), "queue",
+                                        value_of_text(q->name), "on_failure", value_of_text(after)));
+}
+
 /* Sets `after` and `causes`. An invalid change has no cause, because it will be rejected. Returns the number
  * of steps. */
 static uint64_t derive(struct worker *w, const struct queue_meta *q)
@@ -234,6 +249,8 @@ static uint64_t derive(struct worker *w, const struct queue_meta *q)
     if (queue_settings_parse(&own, all, subject.set_count, NULL, 0) != 0)
         return steps;
     policy_resolve(&subject, policies[0], policies[1], &outcome);
+    if (count == 0) /* A queue's own change reports its summary itself. */
+        note_summary(w->preview, q, &outcome.settings);
     w->after = outcome.settings;
     w->after.ttl_ms = own.ttl_ms;
     w->causes = removal_causes_of(&before, &w->after);
@@ -443,8 +460,9 @@ static void examine_next(struct env_task *task)
     if (--p->running > 0)
         return;
     close_preview(p);
-    api_respond(p->call, json_pack("{sO sI}", "items", p->items, "unknown_queues",
-                                   p->omitted + (json_int_t)(count - p->next_queue)));
+    api_respond(p->call, json_pack("{sO sI sO sI}", "items", p->items, "unknown_queues",
+                                   p->omitted + (json_int_t)(count - p->next_queue), "retry_changes",
+                                   p->summaries, "further_retry_changes", p->omitted_summaries));
 }
 
 /* ---- the operation ---- */
@@ -501,6 +519,7 @@ static void preview_removals(struct api_call *call)
     p->changes = api_keep(call, json_object());
     p->vhosts = api_keep(call, json_object());
     p->items = api_keep(call, json_array());
+    p->summaries = api_keep(call, json_array());
     p->deadline_ms = env_now_ms(call->service->env) + PREVIEW_MS;
     int rc = read_changes(p, reason);
     if (rc != 0) {
@@ -529,6 +548,11 @@ static const struct field removal_fields[] = {
     BOOLEAN("is_upper_limit", REQUIRED, "True if they may be fewer."),
     STRING("text", REQUIRED, "A sentence with the count, the messages' fate and the settings that cause it."),
     {0}};
+static const struct field summary_fields[] = {
+    STRING("vhost", REQUIRED, "The virtual host."),
+    STRING("queue", REQUIRED, "The queue's name."),
+    STRING("on_failure", REQUIRED, "What would happen to a failing message."),
+    {0}};
 
 const struct api_operation preview_operations[] = {
     {"previewRemovals", "POST", "/v1/removal-previews",
@@ -539,6 +563,9 @@ const struct api_operation preview_operations[] = {
          (const struct field[]){OBJECT("items", REQUIRED | LIST, removal_fields,
                                        "The first 1,000 queues that would lose messages."),
                                 INTEGER("unknown_queues", REQUIRED, "The further queues that may lose some."),
+                                OBJECT("retry_changes", REQUIRED | LIST, summary_fields,
+                                       "The first 20 queues whose retries the policies would change."),
+                                INTEGER("further_retry_changes", REQUIRED, "The number of the others."),
                                 {0}},
      .is_read = true, .run = preview_removals},
     {0},
