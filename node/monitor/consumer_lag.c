@@ -6,6 +6,7 @@
 #include "node/env/limit_usage.h"
 #include "node/partition/removal/removal.h"
 #include "node/partition/skips.h"
+#include "node/partition/transactions/transactions.h"
 #include "node/queue/runtime_figures.h"
 #include "node/rpc/rpc.h"
 #include "node/security/fair_pool.h"
@@ -112,6 +113,9 @@ static bool measure_range(const struct service *s, struct lag_range_key key, int
         return false;
     *start = f->first_unsettled_offset;
     *end = *start + (int64_t)f->unsettled;
+    const struct queue_meta *q = metadata_queue_by_id(view_metadata(s), key.queue_id);
+    if (q != NULL && !q->settings.reads_uncommitted) /* It counts nothing behind an open transaction. */
+        *end += partition_count_offsets(p, partition_last_stable_offset(p), partition_high_watermark(p));
     return true;
 }
 

@@ -111,11 +111,21 @@ static void print_lag(const json_t *group)
              lag >= 0 ? " records" : "");
     putchar('\n');
     if (json_array_size(rows) == 0) {
-        printf("The group has no committed offsets and no assigned partitions.\n");
+        printf("The group has no committed offsets and no subscribed partitions.\n");
         return;
     }
     add_owners(rows, cli_member(group, "members"));
     cli_print_table(rows, lag_columns);
+    const json_t *row;
+    for (size_t i = 0; (row = json_array_get(rows, i)) != NULL; i++) {
+        if (cli_member(row, "blocking_producer_id") != NULL) {
+            cli_line(stdout,
+                     "%s/%" PRId64 " waits for the open transaction of producer %" PRId64
+                     "; see flotilla transaction describe --topic %s",
+                     cli_member_text(row, "topic"), cli_member_integer(row, "partition"),
+                     cli_member_integer(row, "blocking_producer_id"), cli_member_text(row, "topic"));
+        }
+    }
 }
 
 static const struct cli_operation describe = {"getGroup", {"group"}, .print = print_lag};

@@ -52,7 +52,8 @@ function ownerOf({ member, other_members: others }, members) {
 const offsetTable = ({ members, partitions }) => dataTable({
   columns: 'Topic, #Partition, #Committed, #End, #Lag in records, #Lag in time, Client', ...onPage(partitions),
   cells: row => html`
-    <td class="name"><a href=${link('topics', row.topic)}>${row.topic}</a> ${row.error && html`<span class="badge bad">${row.error.title}</span>`}</td>
+    <td class="name"><a href=${link('topics', row.topic)}>${row.topic}</a> ${row.error && html`<span class="badge bad">${row.error.title}</span>`}
+      ${row.blocking_producer_id >= 0 && html`<span class="badge warn">open transaction of producer ${row.blocking_producer_id}</span>`}</td>
     <td class="number">${row.partition}</td>
     <td class="number">${fmt.count(row.committed_offset)}</td>
     <td class="number">${fmt.count(row.end_offset)}</td>

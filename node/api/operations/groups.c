@@ -59,7 +59,7 @@ static void finish_or_forward(struct group_req *req, int status)
 #define FIGURE_FIELDS                                                                                        \
     INTEGER("lag", OPTIONAL, "The sum of the partitions' lags. It is absent if one of them is unknown."),    \
         INTEGER("lag_ms", OPTIONAL, "The age of the oldest unread record. It is absent if one is unknown."), \
-        STRING("topics", OPTIONAL | LIST, "The topics in which the group has an offset or an owner.")
+        STRING("topics", OPTIONAL | LIST, "The topics in which the group has an offset or a subscriber.")
 
 static const struct field summary_fields[] = {SUMMARY_FIELDS, FIGURE_FIELDS, {0}};
 static const struct field list_fields[] = {
@@ -192,7 +192,8 @@ static const struct field progress_fields[] = {
     INTEGER("commit_time_ms", OPTIONAL, "The time of the commit."),
     STRING("metadata", OPTIONAL, "The text that the client has committed with the offset."),
     INTEGER("lag", OPTIONAL, "The offsets that remain to be read, or a share group's unsettled records."),
-    INTEGER("lag_ms", OPTIONAL, "The age of the oldest unread record, or 0."),
+    INTEGER("lag_ms", OPTIONAL, "The age of the oldest unread record; 0 only if there is none."),
+    INTEGER("blocking_producer_id", OPTIONAL, "The producer whose open transaction holds the next record."),
     {0},
 };
 
@@ -200,7 +201,7 @@ static const struct field group_fields[] = {
     SUMMARY_FIELDS,
     OBJECT("members", REQUIRED | LIST, member_fields, "The members."),
     OBJECT("partitions", REQUIRED | LIST, progress_fields,
-           "The partitions with a committed offset or an owner."),
+           "The partitions with a committed offset or a subscriber."),
     FIGURE_FIELDS,
     {0},
 };
@@ -322,6 +323,8 @@ static json_t *describe_member(struct collector *c, const struct group_summary *
     partition_set_sort(&decoded);
     json_t *assigned = list_partitions(c, is_classic ? &decoded : m->assigned, id);
     json_t *target = is_classic ? json_incref(assigned) : list_partitions(c, m->target, NULL);
+    if (m->revoking != NULL)
+        json_decref(list_partitions(c, m->revoking, id));
     partition_set_close(&decoded);
     return json_pack("{so so* so so sI sI so* so so* so so}", "id", id, "instance",
                      text_unless_empty(m->instance_id), "client_id", value_of_text(m->client_id), "host",
@@ -358,9 +361,23 @@ struct describing {
     struct group_read_req req;
     json_t *result;
     /* A share group settles records in any order, so its lag does not follow from its offsets. This array has
-     * the `row` and the `lag` of each of its partitions. */
+     * the `row`, the `lag` and the counted `end` of each of its partitions. */
     json_t *share_lags;
+    bool is_partial; /* True if the group subscribes to more partitions than a response may have. */
 };
+
+/* Returns false if there are too many partitions. */
+static bool add_subscribed_rows(struct collector *c, const struct group_summary *group)
+{
+    struct partition_set all = {0};
+    size_t budget = 4 * view_max_partitions_per_response(c->session->service);
+    bool is_complete = group_find_subscribed(c->session->service, group, &budget, &all);
+    for (size_t i = 0; is_complete && i < all.count; i++)
+        (void)find_or_add_row(c, view_visible_topic_by_id(c->session, all.items[i].topic_id),
+                              all.items[i].partition);
+    partition_set_close(&all);
+    return is_complete;
+}
 
 static void add_share_lag(void *data, const uint8_t *topic_id, const struct share_offset *offset)
 {
@@ -368,7 +385,8 @@ static void add_share_lag(void *data, const uint8_t *topic_id, const struct shar
     json_t *row = find_or_add_row(c, view_visible_topic_by_id(c->session, topic_id), offset->partition);
     if (row != NULL)
         json_array_append_new(c->share_lags,
-                              json_pack("{sO sI}", "row", row, "lag", (json_int_t)offset->lag));
+                              json_pack("{sO sI sI}", "row", row, "lag", (json_int_t)offset->lag, "end",
+                                        (json_int_t)offset->counted_end));
 }
 
 static void add_initial_offsets(const struct monitor *m, const char *group, json_t *rows)
@@ -387,10 +405,12 @@ static void respond_with_lag(struct api_call *call, json_t *rows)
 {
     const struct describing *d = call->state;
     json_t *result = d->result, *topics = json_array();
-    int64_t total = 0, oldest_ms = 0;
+    int64_t total = d->is_partial ? -1 : 0, oldest_ms = total;
     for (size_t i = 0; i < json_array_size(d->share_lags); i++) {
         const json_t *item = json_array_get(d->share_lags, i);
-        row_set_integer(json_object_get(item, "row"), "lag", row_integer(item, "lag"));
+        json_t *row = json_object_get(item, "row");
+        int64_t uncounted = MAX(0, row_integer(row, "end_offset") - row_integer(item, "end"));
+        row_set_integer(row, "lag", row_integer(item, "lag") + uncounted);
     }
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
@@ -421,6 +441,7 @@ static void on_described(struct group_req *base, int status)
     json_t *members = api_keep(call, json_array()), *result = d->result = summarize(&group->summary);
     for (size_t i = 0; i < group->summary.member_count; i++)
         json_array_append_new(members, describe_member(&c, &group->summary, &group->members[i]));
+    d->is_partial = !add_subscribed_rows(&c, &group->summary);
     group_each_offset(&d->req, add_offset, &c);
     add_initial_offsets(call->monitoring->monitor, base->group, c.rows);
     d->share_lags = c.share_lags = api_keep(call, json_array());

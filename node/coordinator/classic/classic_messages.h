@@ -54,6 +54,9 @@ struct classic_view_member {
     const char *client_id, *client_host;
     struct classic_bytes subscription, assignment;
     uint64_t last_seen_ms; /* Monotonic time of the member's last activity. */
+    /* Set only by classic_get_view: the subscription for the member's first protocol, which is known even
+     * before the group has chosen one. */
+    struct classic_bytes preferred_subscription;
 };
 
 struct classic_joined {

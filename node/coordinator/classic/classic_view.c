@@ -23,6 +23,8 @@ static void view_member(const struct classic_group *g, const struct classic_memb
     out->last_seen_ms = m->last_seen_ms;
     if (metadata != NULL)
         out->subscription = owned_bytes_view(metadata);
+    if (m->protocol_count > 0)
+        out->preferred_subscription = owned_bytes_view(&m->protocols[0].metadata);
     out->assignment = owned_bytes_view(&m->assignment);
 }
 

@@ -150,12 +150,12 @@ static void add_commits_of_group(void *data, const struct group_summary *group)
 {
     struct group_walk *walk = data;
     struct node_search *n = walk->search;
-    struct partition_set owned = {0};
+    struct partition_set subscribed = {0};
     walk->lookups += n->request->n_partitions;
     if (walk->lookups > OFFSET_LOOKUPS_PER_LOG_MAX ||
         !authorize_permits(&n->session, ACL_DESCRIBE, ACL_GROUP, group->name))
         return;
-    walk->is_truncated |= !group_find_owned(n->session.service, group, &walk->owner_budget, &owned);
+    walk->is_truncated |= !group_find_subscribed(n->session.service, group, &walk->owner_budget, &subscribed);
     for (uint32_t i = 0; i < n->request->n_partitions; i++) {
         const Flotilla__Trace__Partition *p = n->request->partitions[i];
         const struct topic_meta *topic = metadata_topic(view_metadata(n->session.service), p->topic);
@@ -166,10 +166,10 @@ static void add_commits_of_group(void *data, const struct group_summary *group)
         memcpy(key.topic_id, topic->id, TOPIC_ID_SIZE);
         if (offsets_find(group->replica, group->name, topic->id, p->index, &commit))
             findings_add_commit(&n->findings, group->name, i, commit.offset);
-        else if (partition_set_has(&owned, &key))
+        else if (partition_set_has(&subscribed, &key))
             findings_add_commit(&n->findings, group->name, i, -1);
     }
-    partition_set_close(&owned);
+    partition_set_close(&subscribed);
 }
 
 static void add_commits(struct node_search *n, uint64_t log_id)

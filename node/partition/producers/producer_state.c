@@ -498,6 +498,11 @@ int64_t producer_table_first_unstable(const struct producer_table *t)
     return t->open_count > 0 ? first_of(&t->open)->committed.first_offset : INT64_MAX;
 }
 
+int64_t producer_table_oldest_open_id(const struct producer_table *t)
+{
+    return t->open_count > 0 ? first_of(&t->open)->committed.id : -1;
+}
+
 size_t producer_table_open_count(const struct producer_table *t)
 {
     return t->open_count;

@@ -146,6 +146,8 @@ void producer_table_apply_marker(struct producer_table *t, const struct marker *
                                  uint64_t now_ns);
 /* Returns the first offset of the oldest committed open transaction, or INT64_MAX if there is none. */
 int64_t producer_table_first_unstable(const struct producer_table *t);
+/* Returns the id of that transaction's producer, or -1. */
+int64_t producer_table_oldest_open_id(const struct producer_table *t);
 size_t producer_table_open_count(const struct producer_table *t);
 /* Returns the time since this table applied or loaded its oldest open transaction, or 0 if there is none. */
 uint64_t producer_table_oldest_open_ns(const struct producer_table *t, uint64_t now_ns);

@@ -23,6 +23,11 @@ int64_t partition_last_stable_offset(const struct partition *p)
     return first > start ? first : start;
 }
 
+int64_t partition_oldest_open_producer(const struct partition *p)
+{
+    return producer_table_oldest_open_id(p->producers);
+}
+
 struct viewer {
     void (*each)(void *data, const struct producer_view *producer);
     void *data;

@@ -20,6 +20,8 @@
 /* Returns the first offset of the oldest open transaction, or the high watermark if there is none. If that
  * transaction's first records have been deleted, it returns the log start offset. */
 int64_t partition_last_stable_offset(const struct partition *p);
+/* Returns the id of the producer whose transaction begins there, or -1 if none is open. */
+int64_t partition_oldest_open_producer(const struct partition *p);
 /* Returns true if a transaction has ever ended in the partition. */
 bool partition_has_had_markers(const struct partition *p);
 /* Returns a few runs of offsets in which this replica has applied or read only markers and aborted batches.

@@ -2,6 +2,7 @@
 #ifndef SERVICE_DATA_READER_POSITION_H
 #define SERVICE_DATA_READER_POSITION_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Returns a nonzero hash, which is equal on all nodes, of all that links a Kafka fetch to a member. */
@@ -19,7 +20,8 @@ struct group_position {
     uint32_t partition;
     int64_t committed;           /* -1 if the group has no offset in the partition. */
     uint64_t queue_id;           /* The queue that holds the progress of a share group; otherwise 0. */
-    struct position_owner owner; /* Zero if the position has an offset or a queue. */
+    struct position_owner owner; /* Zero if the position has an offset, a queue or no owner. */
+    bool is_subscribed;          /* True if a member of a consumer group should read the partition. */
 };
 
 #endif

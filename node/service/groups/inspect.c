@@ -186,6 +186,7 @@ uint32_t group_visible_coordinator(const struct session *session, const char *gr
 static void finish_description(struct group_read_req *req, struct group_summary summary,
                                struct group_member_view *members)
 {
+    summary.replica = summary.kind != GROUP_KIND_SHARE ? req->partition : NULL;
     const struct group_description description = {summary, members};
     req->description = &description;
     group_req_finish(&req->base, 0);
@@ -195,7 +196,7 @@ static void finish_description(struct group_read_req *req, struct group_summary 
 /* The topics and partitions of a native member that the session may describe. */
 struct visible_share {
     const char **topics;
-    struct partition_set assigned, target;
+    struct partition_set assigned, target, revoking;
 };
 
 static void copy_visible(const struct session *session, const struct partition_set *from,
@@ -221,6 +222,10 @@ static void hide_topics(const struct session *session, struct group_member_view 
     member->topic_count = count;
     member->assigned = &share->assigned;
     member->target = &share->target;
+    if (member->revoking != NULL) {
+        copy_visible(session, member->revoking, &share->revoking);
+        member->revoking = &share->revoking;
+    }
 }
 
 static void finish_native_description(struct group_read_req *req, struct group_summary summary,
@@ -235,6 +240,7 @@ static void finish_native_description(struct group_read_req *req, struct group_s
         free(shares[i].topics);
         partition_set_close(&shares[i].assigned);
         partition_set_close(&shares[i].target);
+        partition_set_close(&shares[i].revoking);
     }
     free(shares);
 }
@@ -264,7 +270,8 @@ static void describe_native(struct group_read_req *req, const struct group_coord
             .is_classic = m->value->classic != NULL,
             .is_away = m->value->is_away,
             .assigned = &m->share.assigned,
-            .target = &m->share.target};
+            .target = &m->share.target,
+            .revoking = &m->share.revoking};
     }
     summary.member_count = count;
     finish_native_description(req, summary, members);

@@ -33,7 +33,7 @@ struct group_summary {
     const char *assignor;      /* May be empty. */
     int64_t epoch;             /* The group epoch, or the generation of a classic group. */
     size_t member_count;
-    struct partition *replica; /* Private to the service: the argument of group_each_stored, or NULL. */
+    struct partition *replica; /* Private to the service: the replica that stores the group, or NULL. */
 };
 
 struct group_member_view {
@@ -54,6 +54,7 @@ struct group_member_view {
     bool is_away;    /* True if a static member has stopped, and its partitions wait for its successor. */
     const struct partition_set *assigned;
     const struct partition_set *target;
+    const struct partition_set *revoking; /* Those that it must release. NULL in a share group. */
 
     /* These fields are set only in a classic group. Their encoding depends on the protocol type. */
     struct classic_bytes subscription;

@@ -5,6 +5,7 @@
 #include "node/partition/removal/removal.h"
 #include "node/partition/skips.h"
 #include "node/partition/tiering/known_times.h"
+#include "node/partition/transactions/transactions.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
@@ -16,6 +17,7 @@ enum {
     ONE_BATCH = 1, /* A read returns at least one batch, regardless of the size limit. */
     READS_MAX = 8, /* Limits the search for a record behind markers and aborted batches. */
     LAG_BUCKET_WAIT_MS = 200,
+    CLOCK_TOLERANCE_MS = 1000, /* A record whose time is further ahead has an unknown age. */
 };
 
 struct age_lookup {
@@ -45,7 +47,23 @@ static int64_t batch_time_ms(struct slice batch)
 static void set_age(struct lag_call *call, int64_t time_ms)
 {
     int64_t now_ms = service_time_ms(call->partition.service);
-    call->lag_ms = time_ms < 0 ? -1 : time_ms < now_ms ? now_ms - time_ms : 0;
+    call->has_record = true;
+    call->lag_ms = time_ms < 0 || time_ms > now_ms + CLOCK_TOLERANCE_MS ? -1 : max_i64(now_ms - time_ms, 1);
+}
+
+static void on_read(struct fetch_req *fetch, int status);
+
+/* Reads the first batch at or after `offset`, which may lie behind the last stable offset. */
+static void read_from(struct age_lookup *lookup, struct partition *partition, int64_t offset)
+{
+    struct offset_run hidden = offset_set_from(partition_known_hidden(partition), offset);
+    if (hidden.first <= offset && offset < hidden.end)
+        offset = hidden.end;
+    int64_t stable = partition_last_stable_offset(partition);
+    if (offset == stable)
+        lookup->call->blocking_producer_id = partition_oldest_open_producer(partition);
+    lookup->fetch.isolation = (struct isolation){.read_committed = offset < stable, .is_filtered = true};
+    partition_fetch(partition, &lookup->fetch, offset, ONE_BATCH, NULL, on_read);
 }
 
 /* A failed read leaves the age unknown, and the other results stay valid. */
@@ -57,12 +75,12 @@ static void on_read(struct fetch_req *fetch, int status)
     if (fetch->read.n > 0) {
         int64_t time_ms = batch_time_ms(fetch->read.slices[0]);
         set_age(call, time_ms);
-        if (partition != NULL)
+        if (partition != NULL && fetch->isolation.read_committed) /* Otherwise it may yet be aborted. */
             partition_note_time(partition, first_unread(call), time_ms);
-    } else if (status == 0 && fetch->read.next_offset >= fetch->readable_end) {
+    } else if (status == 0 && fetch->read.next_offset >= call->end_offset) {
         call->lag_ms = 0;
     } else if (status == 0 && partition != NULL && ++lookup->reads < READS_MAX) {
-        partition_fetch(partition, fetch, fetch->read.next_offset, ONE_BATCH, NULL, on_read);
+        read_from(lookup, partition, fetch->read.next_offset);
         return;
     }
     for (unsigned i = 0; i < fetch->read.n; i++)
@@ -80,8 +98,10 @@ static void run(struct partition_call *base, struct partition *partition)
     call->lag =
         lag_offsets(partition_skips(partition), call->committed_offset, call->start_offset, call->end_offset);
     call->lag_ms = call->lag == 0 ? 0 : -1;
+    call->has_record = false;
+    call->blocking_producer_id = -1;
     int64_t time_ms;
-    bool is_known = partition_known_time(partition, first_unread(call), &time_ms);
+    bool is_known = call->lag > 0 && partition_known_time(partition, first_unread(call), &time_ms);
     if (is_known)
         set_age(call, time_ms);
     if (call->lag == 0 || is_known || !call->may_read) {
@@ -93,8 +113,7 @@ static void run(struct partition_call *base, struct partition *partition)
     lookup->fetch.read.owner = turn_owner_of(base->session->account);
     lookup->fetch.is_probe = true;
     lookup->fetch.source.bucket_wait_ms = LAG_BUCKET_WAIT_MS;
-    lookup->fetch.isolation = (struct isolation){.read_committed = true, .is_filtered = true};
-    partition_fetch(partition, &lookup->fetch, first_unread(call), ONE_BATCH, NULL, on_read);
+    read_from(lookup, partition, first_unread(call));
 }
 
 static void done(struct partition_call *base, int status)

@@ -11,9 +11,9 @@
 struct offset_set;
 
 /* Defines the lag for the operations, the metrics, the alerts and the history. A group has a lag in each
- * partition in which it has a committed offset or an owner. `start` and `end` are the log start offset and
- * the high watermark of the partition's leader. Before the first commit, consumer_lag_initial_offset takes
- * the place of `committed`. A group with neither (-1), or whose next records were deleted, reads from
+ * partition in which it has a committed offset or a subscriber. `start` and `end` are the log start offset
+ * and the high watermark of the partition's leader. Before the first commit, consumer_lag_initial_offset
+ * takes the place of `committed`. A group with neither (-1), or whose next records were deleted, reads from
  * `start`. Returns the number of unread offsets that are not in `skips`, or -1 if `end` is unknown
  * (negative). */
 int64_t lag_offsets(const struct offset_set *skips, int64_t committed, int64_t start, int64_t end);
@@ -29,9 +29,12 @@ struct lag_call {
     /* Results. */
     int64_t start_offset, end_offset, lag;
     uint64_t size_bytes;
-    /* The age of the batch that holds the oldest unread record; 0 if there is none, and -1 if it is unknown.
-     */
+    /* The age of the batch that holds the oldest unread record, even one of an open transaction. It is 0 only
+     * if there is none, and -1 if it is unknown. */
     int64_t lag_ms;
+    bool has_record; /* True if an unread record was found, even one without a usable time. */
+    /* The producer whose open transaction stops a read_committed consumer at that record, or -1. */
+    int64_t blocking_producer_id;
 
     void (*cb)(struct lag_call *call, int status); /* Private. */
 };

@@ -25,16 +25,21 @@ struct assignment_reader {
     bool is_complete;
 };
 
+static const struct topic_meta *find_topic(const struct metadata *m, const struct consumer_topic *named)
+{
+    char name[TOPIC_NAME_MAX + 1] = "";
+    if (named->name.size <= TOPIC_NAME_MAX)
+        memcpy(name, named->name.data, (size_t)named->name.size);
+    return metadata_topic(m, name);
+}
+
 static bool add_assigned(void *data, const struct consumer_topic *assigned)
 {
     struct assignment_reader *r = data;
-    char name[TOPIC_NAME_MAX + 1] = "";
     r->is_complete = spend(r->budget, 1 + (size_t)assigned->partition_count);
     if (!r->is_complete)
         return false;
-    if (assigned->name.size <= TOPIC_NAME_MAX)
-        memcpy(name, assigned->name.data, (size_t)assigned->name.size);
-    const struct topic_meta *topic = metadata_topic(r->metadata, name);
+    const struct topic_meta *topic = find_topic(r->metadata, assigned);
     for (uint32_t i = 0; topic != NULL && i < assigned->partition_count; i++)
         if (consumer_topic_partition(assigned, i) < topic->partition_count)
             partition_set_append(r->owned, topic->id, consumer_topic_partition(assigned, i));
@@ -59,12 +64,24 @@ static struct position_owner owner_of(const char *host, const char *client_id, c
 /* `assigned` may be unsorted. */
 typedef void (*owner_cb)(void *data, struct position_owner owner, const struct partition_set *assigned);
 
+static bool get_classic_view(const struct group_summary *group, struct classic_view *view)
+{
+    struct classic_coordinator *coordinator = coordinator_classic(coordinator_of(group->replica));
+    return classic_get_view(classic_coordinator_groups(coordinator), group->name, view);
+}
+
+static const struct consumer_member *native_members(const struct group_summary *group)
+{
+    struct group_info info;
+    (void)coordinator_find_group(coordinator_of(group->replica), group->name, &info);
+    return info.group->members;
+}
+
 static bool each_classic_owner(const struct service *s, const struct group_summary *group, size_t *budget,
                                owner_cb each, void *data)
 {
-    struct classic_coordinator *coordinator = coordinator_classic(coordinator_of(group->replica));
     struct classic_view view = {0};
-    bool is_complete = classic_get_view(classic_coordinator_groups(coordinator), group->name, &view);
+    bool is_complete = get_classic_view(group, &view);
     for (size_t i = 0; is_complete && i < view.member_count; i++) {
         const struct classic_view_member *m = &view.members[i];
         struct partition_set assigned = {0};
@@ -78,15 +95,14 @@ static bool each_classic_owner(const struct service *s, const struct group_summa
 
 static bool each_native_owner(const struct group_summary *group, size_t *budget, owner_cb each, void *data)
 {
-    struct group_info info;
-    (void)coordinator_find_group(coordinator_of(group->replica), group->name, &info);
-    for (const struct consumer_member *m = info.group->members; m != NULL; m = m->hh.next) {
+    for (const struct consumer_member *m = native_members(group); m != NULL; m = m->hh.next) {
         struct position_owner owner = {0};
-        if (!spend(budget, m->share.assigned.count))
+        if (!spend(budget, m->share.assigned.count + m->share.revoking.count))
             return false;
         if (m->value != NULL)
             owner = owner_of(m->value->host, m->value->client_id, m->id);
         each(data, owner, &m->share.assigned);
+        each(data, owner, &m->share.revoking);
     }
     return true;
 }
@@ -106,6 +122,8 @@ static bool each_owner(const struct service *s, const struct group_summary *grou
     return true;
 }
 
+/* ---- subscriptions ---- */
+
 static void add_owned(void *owned, struct position_owner owner, const struct partition_set *assigned)
 {
     (void)owner;
@@ -113,11 +131,77 @@ static void add_owned(void *owned, struct position_owner owner, const struct par
         partition_set_append(owned, assigned->items[i].topic_id, assigned->items[i].partition);
 }
 
-bool group_find_owned(const struct service *s, const struct group_summary *group, size_t *budget,
-                      struct partition_set *owned)
+/* The targets of a native group cover what its members subscribe to and may read, including patterns. */
+static bool add_targets(const struct group_summary *group, size_t *budget, struct partition_set *subscribed)
 {
-    bool is_complete = each_owner(s, group, budget, add_owned, owned);
-    partition_set_sort(owned);
+    for (const struct consumer_member *m = native_members(group); m != NULL; m = m->hh.next) {
+        if (member_assignment_is_settled(&m->share))
+            continue;
+        if (!spend(budget, m->share.target.count))
+            return false;
+        add_owned(subscribed, (struct position_owner){0}, &m->share.target);
+    }
+    return true;
+}
+
+struct subscription_reader {
+    const struct metadata *metadata;
+    size_t *budget;
+    struct partition_set topics; /* Each with partition 0. */
+    const char *end;             /* Of the last name that was read. */
+    bool is_complete;
+};
+
+static bool add_subscribed(void *data, const struct consumer_topic *subscribed)
+{
+    struct subscription_reader *r = data;
+    r->is_complete = spend(r->budget, 1);
+    r->end = subscribed->name.data + subscribed->name.size;
+    const struct topic_meta *topic = find_topic(r->metadata, subscribed);
+    if (topic != NULL)
+        partition_set_append(&r->topics, topic->id, 0);
+    return r->is_complete;
+}
+
+/* A classic group has no assignment during a rebalance, and its leader learns of new partitions late. */
+static bool add_classic_subscriptions(const struct service *s, const struct group_summary *group,
+                                      size_t *budget, struct partition_set *subscribed)
+{
+    struct classic_view view = {0};
+    if (strcmp(group->protocol_type, CONSUMER_PROTOCOL_TYPE) != 0)
+        return true;
+    struct subscription_reader r = {view_metadata(s), budget, .is_complete = get_classic_view(group, &view)};
+    struct classic_bytes names = {0}; /* The last subscription that was read, up to the end of its names. */
+    for (size_t i = 0; r.is_complete && i < view.member_count; i++) {
+        struct classic_bytes next = view.members[i].preferred_subscription;
+        /* Most members name the same topics, which then count against the budget once. */
+        if (names.size > 0 && next.size >= names.size && memcmp(next.data, names.data, names.size) == 0)
+            continue;
+        r.end = NULL;
+        if (consumer_subscription_read(next.data, next.size, add_subscribed, &r) && r.end != NULL)
+            names = (struct classic_bytes){next.data, (size_t)(r.end - (const char *)next.data)};
+    }
+    classic_view_close(&view);
+    partition_set_sort(&r.topics);
+    for (size_t i = 0; r.is_complete && i < r.topics.count; i++) {
+        const struct topic_meta *topic = metadata_topic_by_id(r.metadata, r.topics.items[i].topic_id);
+        r.is_complete = spend(budget, topic->partition_count);
+        for (uint32_t k = 0; r.is_complete && k < topic->partition_count; k++)
+            partition_set_append(subscribed, topic->id, k);
+    }
+    partition_set_close(&r.topics);
+    return r.is_complete;
+}
+
+bool group_find_subscribed(const struct service *s, const struct group_summary *group, size_t *budget,
+                           struct partition_set *subscribed)
+{
+    bool is_complete = each_owner(s, group, budget, add_owned, subscribed);
+    if (is_complete && group->kind == GROUP_KIND_NATIVE)
+        is_complete = add_targets(group, budget, subscribed);
+    if (is_complete && group->kind == GROUP_KIND_CLASSIC)
+        is_complete = add_classic_subscriptions(s, group, budget, subscribed);
+    partition_set_sort(subscribed);
     return is_complete;
 }
 
@@ -129,56 +213,54 @@ struct position_walk {
     void (*each)(void *data, const struct group_position *position);
     void *data;
     bool is_complete;
+
+    /* Not for a share group. */
+    struct partition_set subscribed;
+    bool *is_visited; /* For each item of `subscribed`. A classic leader can assign a partition twice. */
 };
 
-static void visit_partition(const struct position_walk *w, const uint8_t *topic_id, uint32_t partition,
-                            int64_t committed, struct position_owner owner)
+static void visit_partition(const struct position_walk *w, const struct topic_partition *p, int64_t committed,
+                            struct position_owner owner)
 {
-    const struct topic_meta *topic = metadata_topic_by_id(view_metadata(w->service), topic_id);
-    if (topic != NULL && partition < topic->partition_count)
-        w->each(w->data, &(struct group_position){topic, partition, .committed = committed, .owner = owner});
+    const struct topic_meta *topic = metadata_topic_by_id(view_metadata(w->service), p->topic_id);
+    const struct topic_partition *subscribed = partition_set_find(&w->subscribed, p);
+    if (subscribed != NULL)
+        w->is_visited[subscribed - w->subscribed.items] = true;
+    if (topic != NULL && p->partition < topic->partition_count)
+        w->each(w->data, &(struct group_position){topic, p->partition, .committed = committed, .owner = owner,
+                                                  .is_subscribed = subscribed != NULL});
 }
 
 static void visit_offset(void *data, const struct offset_commit *commit)
 {
     struct position_walk *w = data;
+    struct topic_partition p = {.partition = commit->partition};
+    memcpy(p.topic_id, commit->topic_id, TOPIC_ID_SIZE);
     w->is_complete &= spend(w->budget, 1);
     if (w->is_complete && commit->offset >= 0)
-        visit_partition(w, commit->topic_id, commit->partition, commit->offset, (struct position_owner){0});
+        visit_partition(w, &p, commit->offset, (struct position_owner){0});
 }
 
-struct owner_walk {
-    const struct position_walk *positions;
-    const struct group_summary *group;
-    struct partition_set owned;
-    bool *is_visited; /* For each item of `owned`. A classic leader can assign a partition twice. */
-};
-
-static void visit_uncommitted(void *data, struct position_owner owner, const struct partition_set *assigned)
+static void visit_uncommitted(void *data, struct position_owner owner, const struct partition_set *set)
 {
-    struct owner_walk *o = data;
-    for (size_t i = 0; i < assigned->count; i++) {
-        const struct topic_partition *p = partition_set_find(&o->owned, &assigned->items[i]);
-        struct offset_commit commit;
-        if (p == NULL || o->is_visited[p - o->owned.items])
-            continue;
-        o->is_visited[p - o->owned.items] = true;
-        if (!offsets_find(o->group->replica, o->group->name, p->topic_id, p->partition, &commit) ||
-            commit.offset < 0)
-            visit_partition(o->positions, p->topic_id, p->partition, -1, owner);
+    const struct position_walk *w = data;
+    for (size_t i = 0; w->is_complete && i < set->count; i++) {
+        const struct topic_partition *p = partition_set_find(&w->subscribed, &set->items[i]);
+        if (p != NULL && !w->is_visited[p - w->subscribed.items])
+            visit_partition(w, p, -1, owner);
     }
 }
 
-static void visit_offsets_and_owners(struct position_walk *w, const struct group_summary *group)
+static void visit_offsets_and_subscriptions(struct position_walk *w, const struct group_summary *group)
 {
-    struct owner_walk o = {.positions = w, .group = group};
+    size_t budget = *w->budget; /* Both passes over the owners cover the same partitions. */
+    w->is_complete = group_find_subscribed(w->service, group, w->budget, &w->subscribed);
+    w->is_visited = memory_zalloc((w->subscribed.count + 1) * sizeof(*w->is_visited));
     (void)offsets_each(group->replica, group->name, NULL, visit_offset, w);
-    size_t budget = *w->budget; /* Both passes cover the same partitions. */
-    w->is_complete &= group_find_owned(w->service, group, w->budget, &o.owned);
-    o.is_visited = memory_zalloc((o.owned.count + 1) * sizeof(*o.is_visited));
-    (void)each_owner(w->service, group, &budget, visit_uncommitted, &o);
-    free(o.is_visited);
-    partition_set_close(&o.owned);
+    (void)each_owner(w->service, group, &budget, visit_uncommitted, w);
+    visit_uncommitted(w, (struct position_owner){0}, &w->subscribed);
+    free(w->is_visited);
+    partition_set_close(&w->subscribed);
 }
 
 static void visit_queue(void *data, const struct queue_meta *q)
@@ -202,7 +284,7 @@ bool group_each_position(const struct service *s, const struct group_summary *gr
     case GROUP_KIND_OFFSETS_ONLY:
     case GROUP_KIND_NATIVE:
     case GROUP_KIND_CLASSIC:
-        visit_offsets_and_owners(&w, group);
+        visit_offsets_and_subscriptions(&w, group);
         break;
     case GROUP_KIND_SHARE:
         (void)share_each_queue(s, group->name, visit_queue, &w);

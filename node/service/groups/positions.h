@@ -1,7 +1,7 @@
 /* Finds the partitions that a group reads, whatever its kind. The monitor, the traces and the lists of a
  * topic's readers use this module, and so need not know how each kind stores its progress.
  *
- * A summary must come from an enumeration of inspect.h in the same loop iteration. The results are for
+ * A summary must come from inspect.h in the same loop iteration. The results are for
  * display, and are not confirmed with a quorum. A `budget` is the number of topics and partitions that may
  * still be examined, which limits the time on the event loop. A function returns false if the budget did not
  * suffice, and its result is then incomplete. */
@@ -11,13 +11,14 @@
 #include "node/service/data/reader_position.h"
 #include "node/service/groups/inspect.h"
 
-/* Visits each existing partition in which the group has an offset, an owner or a queue, exactly once. Checks
- * no right. */
+/* Visits each existing partition in which the group has an offset, a subscriber or a queue, exactly once.
+ * Checks no right. */
 bool group_each_position(const struct service *s, const struct group_summary *group, size_t *budget,
                          void (*each)(void *data, const struct group_position *position), void *data);
-/* Stores the partitions that the group's members own in `owned`, which must be empty. */
-bool group_find_owned(const struct service *s, const struct group_summary *group, size_t *budget,
-                      struct partition_set *owned);
+/* Stores the partitions that the members own or subscribe to in `subscribed`, which must be empty. It stays
+ * empty for a share group. Checks no right. */
+bool group_find_subscribed(const struct service *s, const struct group_summary *group, size_t *budget,
+                           struct partition_set *subscribed);
 /* Appends the existing partitions in the assignment of a classic member to `owned`, without sorting it. Only
  * the assignments of consumers can be decoded. */
 bool group_read_assignment(const struct service *s, const char *protocol_type,

@@ -102,6 +102,7 @@ static void on_described(struct inspect_req *inspect, int status)
         const struct queue_stats *stats = &inspect->partitions[o->partition];
         o->start_offset = stats->position.ack_floor;
         o->lag = (int64_t)(stats->ready + stats->in_flight + stats->delayed + stats->moving);
+        o->counted_end = stats->position.end_offset;
         (void)view_leader(s, &topic->partitions[o->partition], &o->leader_epoch);
     }
     next_topic(job);

@@ -15,6 +15,7 @@ struct share_offset {
     int64_t lag; /* The number of unsettled records. */
     int32_t leader_epoch;
     int status;
+    int64_t counted_end; /* Set with `lag`, which omits the later records, behind an open transaction. */
 };
 
 struct share_topic_offsets {

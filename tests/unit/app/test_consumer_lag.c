@@ -14,6 +14,7 @@
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/kafka_client.h"
 #include "tests/unit/support/router_clients.h"
+#include "tests/unit/support/transaction_producer.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -263,15 +264,16 @@ static uint32_t coordinator_index(const char *group)
            1;
 }
 
-static void join_native(const char *group)
+static void join_native_as(struct client *c, const char *group, const char *member)
 {
     Flotilla__JoinGroupRequest join = FLOTILLA__JOIN_GROUP_REQUEST__INIT;
-    join.group = join.member_id = (char *)(uintptr_t)group;
+    join.group = (char *)(uintptr_t)group;
+    join.member_id = (char *)(uintptr_t)member;
     join.topics = (char *[]){(char[]){"orders"}};
     join.n_topics = 1;
     join.session_timeout_ms = SESSION_MS;
-    local_nodes_connect(&cluster, coordinator_index(group), &native_member);
-    assert_int_equal(client_call_status(&native_member, FRAME_JOIN_GROUP, &join.base), 0);
+    local_nodes_connect(&cluster, coordinator_index(group), c);
+    assert_int_equal(client_call_status(c, FRAME_JOIN_GROUP, &join.base), 0);
 }
 
 static void join_classic(const char *group)
@@ -316,7 +318,7 @@ static void start_group(const char *name, enum group_kind kind)
     case GROUP_KIND_OFFSETS_ONLY:
         break;
     case GROUP_KIND_NATIVE:
-        join_native(name);
+        join_native_as(&native_member, name, name);
         break;
     case GROUP_KIND_CLASSIC:
         join_classic(name);
@@ -501,6 +503,120 @@ static void test_initial_offset_outlasts_the_leader_and_hides_no_earlier_reader(
     client_close(&admin);
 }
 
+/* ---- partitions without an owner ---- */
+
+static void test_partition_that_is_being_revoked_keeps_its_lag(void **state)
+{
+    struct client second;
+    (void)state;
+    create_orders(2, NODES);
+    produce_records(0, 10);
+    produce_records(1, 20);
+    local_nodes_connect(&cluster, 0, &admin);
+    join_native_as(&native_member, "g", "first");
+    join_native_as(&second, "g", "second"); /* The first never releases a partition. */
+    assert_lag("g", 0, 10);
+    assert_lag("g", 1, 20);
+    assert_true(result_has("getGroup", "{'group': 'g'}", "'reconciling'"));
+    assert_true(result_has("listGroups", "{'figures': true}", "'lag':30"));
+    assert_true(result_has("getGroup", "{'group': 'g'}", "'partition':0,'member':'first'"));
+    assert_true(result_has("getGroup", "{'group': 'g'}", "'partition':1,'member':'first'"));
+    client_close(&second);
+    client_close(&native_member);
+    client_close(&admin);
+}
+
+static void test_classic_group_without_an_assignment_has_the_lag_of_its_subscription(void **state)
+{
+    /* The version, one topic, and no user data. */
+    static const char subscription[] = "\0\0\0\0\0\1\0\6orders\0\0\0\0";
+    const struct text_variable variables[] = {{"$TOPICS", subscription, sizeof(subscription) - 1}, {0}};
+    struct kafka_client c;
+    struct kafka_join_group_response joined;
+    (void)state;
+    create_orders(1, NODES);
+    produce_records(0, 10);
+    local_nodes_connect(&cluster, 0, &admin);
+    uint32_t index = coordinator_index("g");
+    kafka_client_open(&c, local_nodes_env(&cluster, index), node_kafka_port(cluster.nodes[index]));
+    const void *join =
+        kafka_request_from_text(&c.arena, KAFKA_API_JOIN_GROUP, 3,
+                                "group_id=g session_timeout_ms=60000 rebalance_timeout_ms=60000 "
+                                "protocol_type=consumer protocols.name=range protocols.metadata=$TOPICS",
+                                variables);
+    kafka_client_call(&c, KAFKA_API_JOIN_GROUP, 3, join, &joined);
+    assert_lag_everywhere("g", 10);
+    assert_true(result_has("getGroup", "{'group': 'g'}", "'completing-rebalance'"));
+    kafka_client_close(&c);
+    client_close(&admin);
+}
+
+/* ---- transactions ---- */
+
+static struct test_producer producer;
+
+static void begin_transaction(void)
+{
+    assert_int_equal(test_producer_add(&producer, "orders", 0), 0);
+    assert_int_equal(test_producer_send(&producer, "orders", 0), 0);
+}
+
+static void open_producer(void)
+{
+    test_producer_open(&producer, &cluster, "payments", TRANSACTION_V1);
+    assert_int_equal(test_producer_init(&producer, 900000), 0);
+}
+
+/* Returns a member of the group's first partition, or -1. */
+static int64_t figure_of(const char *group, const char *name)
+{
+    json_t *result;
+    assert_int_equal(client_run(&admin, &result, "getGroup", "{'group': '%s'}", group), 0);
+    const json_t *value = json_object_get(json_array_get(json_object_get(result, "partitions"), 0), name);
+    int64_t figure = value != NULL ? json_integer_value(value) : -1;
+    json_decref(result);
+    return figure;
+}
+
+static void test_lag_of_every_kind_of_group_includes_an_open_transaction(void **state)
+{
+    (void)state;
+    create_orders(1, NODES);
+    local_nodes_connect(&cluster, 0, &admin);
+    assert_int_equal(
+        client_run(&admin, NULL, "alterTopic",
+                   "{'topic': 'orders', 'settings': {'message.timestamp.type': 'LogAppendTime'}}"),
+        0);
+    open_producer();
+    for (int i = 0; i < 2; i++) { /* Four offsets that no consumer receives. */
+        begin_transaction();
+        assert_int_equal(test_producer_end(&producer, false), 0);
+    }
+    for (const struct test_group *g = groups; g < groups + GROUPS; g++) {
+        if (g->committed != 0)
+            commit(g->name, 1, g->committed);
+        start_group(g->name, g->kind);
+    }
+    sim_run_for(cluster.sim, 20 * NS_PER_S);
+    for (const struct test_group *g = groups; g < groups + GROUPS; g++)
+        assert_int_equal(figure_of(g->name, "lag_ms"), 0);
+    begin_transaction();
+    produce_records(0, 100);
+    sim_run_for(cluster.sim, 10 * NS_PER_S);
+    for (const struct test_group *g = groups; g < groups + GROUPS; g++) {
+        assert_in_range(figure_of(g->name, "lag_ms"), 9000, 12000);
+        assert_in_range(figure_of(g->name, "lag"), 101, 105);
+        assert_int_equal(figure_of(g->name, "blocking_producer_id"), producer.req.producer_id);
+    }
+    for (const struct test_group *g = groups; g < groups + GROUPS; g++)
+        assert_lag(g->name, 0, (unsigned)figure_of(g->name, "lag"));
+    commit("uncommitted", 1, 50); /* It reads past open transactions. */
+    assert_true(figure_of("uncommitted", "lag_ms") >= 9000);
+    assert_int_equal(figure_of("uncommitted", "blocking_producer_id"), -1);
+    client_close(&native_member);
+    client_close(&admin);
+}
+
 static void test_share_group_lag_counts_unsettled_records_on_other_nodes(void **state)
 {
     json_t *taken;
@@ -632,6 +748,9 @@ int main(void)
         TEST(test_group_with_the_name_of_readers_has_its_own_series),
         TEST(test_lag_without_a_commit_counts_from_the_first_fetch),
         TEST(test_initial_offset_outlasts_the_leader_and_hides_no_earlier_reader),
+        TEST(test_partition_that_is_being_revoked_keeps_its_lag),
+        TEST(test_classic_group_without_an_assignment_has_the_lag_of_its_subscription),
+        TEST(test_lag_of_every_kind_of_group_includes_an_open_transaction),
         TEST(test_share_group_lag_counts_unsettled_records_on_other_nodes),
         TEST(test_group_name_with_quotes_and_invalid_utf8_is_encoded),
         TEST(test_lag_series_are_limited_in_number_and_removed_with_their_topic),

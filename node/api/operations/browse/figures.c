@@ -168,6 +168,8 @@ static void on_lag(struct lag_call *lag, int status)
             json_pack("{sI sI sI sI so*}", "start_offset", (json_int_t)lag->start_offset, "end_offset",
                       (json_int_t)lag->end_offset, "size_bytes", (json_int_t)lag->size_bytes, "lag",
                       (json_int_t)lag->lag, "lag_ms", lag->lag_ms >= 0 ? json_integer(lag->lag_ms) : NULL);
+        if (lag->blocking_producer_id >= 0)
+            row_set_integer(result, "blocking_producer_id", lag->blocking_producer_id);
     }
     json_array_append_new(m->results, result);
     measure_next(m);
