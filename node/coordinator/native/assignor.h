@@ -2,10 +2,10 @@
  * owner of each partition into it. It is deterministic, so the same input gives the same result on every
  * node.
  *
- * - sticky: Spreads each topic evenly over its subscribers (at most one partition apart) and places the
- *   remainders to even out the members' totals. Within those rules it keeps the current owners, and it breaks
- *   ties in favor of members whose rack has a replica. The totals may stay uneven if hundreds of members
- *   subscribe to different sets of thousands of topics.
+ * - sticky: Makes the members' totals as even as their subscriptions allow, with the fewest moves. Among such
+ *   results it spreads each topic most evenly, and then prefers partitions with a replica in the member's
+ *   rack. Its work is limited, so it may miss the optimum if hundreds of members have different
+ *   subscriptions.
  * - range: Splits each topic into contiguous ranges and assigns them in order of member name.
  * - round-robin: Assigns all partitions to the members in rotation. */
 #ifndef COORDINATOR_NATIVE_ASSIGNOR_H

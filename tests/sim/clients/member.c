@@ -394,6 +394,14 @@ bool member_owns(const struct sim_member *m, unsigned topic, unsigned partition)
     return p != NULL && p->hold == HOLD_OWNED;
 }
 
+unsigned member_owned_count(const struct sim_member *m)
+{
+    unsigned count = 0;
+    for (size_t i = 0; i < m->core->partition_count; i++)
+        count += m->core->partitions[i]->hold == HOLD_OWNED;
+    return count;
+}
+
 bool member_zombie(struct sim_member *m, struct member_zombie *out)
 {
     take_rebalances(m); /* Otherwise a partition that was lost could appear to be still owned. */

@@ -25,6 +25,8 @@ bool member_is_broken(const struct sim_member *m);
 /* Returns true if the member has joined the group and knows of no rebalance in progress. */
 bool member_is_stable(const struct sim_member *m);
 bool member_owns(const struct sim_member *m, unsigned topic, unsigned partition);
+/* Returns the number of partitions that the member owns, including those of untracked topics. */
+unsigned member_owned_count(const struct sim_member *m);
 
 /* The information needed to send a commit on behalf of a member after it has been killed. */
 struct member_zombie {

@@ -317,28 +317,19 @@ void members_end(struct members *m)
 
 /* ---- convergence ---- */
 
-static const struct member_slot *owner_of(const struct members *m, unsigned group, unsigned topic,
-                                          unsigned partition, unsigned *owners)
+static unsigned owner_count(const struct members *m, unsigned group, unsigned topic, unsigned partition)
 {
-    const struct member_slot *owner = NULL;
-    *owners = 0;
-    for (unsigned i = 0; i < m->count; i++) {
-        const struct member_slot *slot = &m->slots[i];
-        if (slot->group != group || !slot_owns(slot, topic, partition))
-            continue;
-        owner = slot;
-        ++*owners;
-    }
-    return owner;
+    unsigned owners = 0;
+    for (unsigned i = 0; i < m->count; i++)
+        owners += m->slots[i].group == group && slot_owns(&m->slots[i], topic, partition);
+    return owners;
 }
 
 static bool topic_is_settled(const struct members *m, unsigned group, unsigned topic, char *why, size_t size)
 {
     const char *name = m->groups[group].name;
-    unsigned shares[MEMBERS_SLOTS] = {0}, low = UINT32_MAX, high = 0;
     for (unsigned p = 0; p < HISTORY_PARTITIONS; p++) {
-        unsigned owners;
-        const struct member_slot *owner = owner_of(m, group, topic, p, &owners);
+        unsigned owners = owner_count(m, group, topic, p);
         int64_t at = group_history_prefix(&m->groups[group], topic, p),
                 end = history_end(m->history, topic, p);
         if (owners > 1 || (owners == 0 && p < m->workload->partitions[topic])) {
@@ -350,21 +341,32 @@ static bool topic_is_settled(const struct members *m, unsigned group, unsigned t
                      (long long)at, (long long)end);
             return false;
         }
-        if (owner != NULL)
-            shares[owner - m->slots]++;
-    }
-    for (unsigned i = 0; i < m->count; i++) {
-        if (m->slots[i].group != group)
-            continue;
-        low = shares[i] < low ? shares[i] : low;
-        high = shares[i] > high ? shares[i] : high;
-    }
-    if (low != UINT32_MAX && high > low + 1) {
-        snprintf(why, size, "group %s: one member has %u partitions of topic%u, another %u", name, high,
-                 topic, low);
-        return false;
     }
     return true;
+}
+
+/* Returns true if no owner of a tracked partition has two partitions more than another member, since all
+ * members subscribe to those. The classic members' own assignor spreads each topic instead. */
+static bool group_is_balanced(const struct members *m, unsigned group, char *why, size_t size)
+{
+    unsigned low = UINT32_MAX, high = 0, allowed = group == MEMBERS_KAFKA_GROUP ? GROUP_TOPICS : 1;
+    for (unsigned i = 0; i < m->count; i++) {
+        const struct member_slot *slot = &m->slots[i];
+        unsigned tracked = 0;
+        if (slot->group != group)
+            continue;
+        for (unsigned t = 0; t < GROUP_TOPICS; t++)
+            for (unsigned p = 0; p < HISTORY_PARTITIONS; p++)
+                tracked += slot_owns(slot, t, p);
+        unsigned total = slot->kafka != NULL ? tracked : member_owned_count(slot->member);
+        low = total < low ? total : low;
+        high = tracked > 0 && total > high ? total : high;
+    }
+    if (low == UINT32_MAX || high <= low + allowed)
+        return true;
+    snprintf(why, size, "group %s: one member has %u partitions, another %u", m->groups[group].name, high,
+             low);
+    return false;
 }
 
 static bool has_members(const struct members *m, unsigned group)
@@ -389,6 +391,9 @@ bool members_are_settled(const struct members *m, char *why, size_t why_size)
         for (unsigned t = 0; t < GROUP_TOPICS && has_members(m, g); t++)
             if (!topic_is_settled(m, g, t, why, why_size))
                 return false;
+    for (unsigned g = 0; g < MEMBERS_GROUPS; g++)
+        if (!group_is_balanced(m, g, why, why_size))
+            return false;
     return m->monitor == NULL || lag_monitor_is_current(m->monitor, why, why_size);
 }
 

@@ -1,6 +1,7 @@
 /* Implements the simulated log, clients and invariant checks for engine tests. */
 #include "tests/unit/coordinator/helper_world.h"
 
+#include "node/coordinator/native/assignor.h"
 #include "node/env/env.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -466,25 +467,32 @@ static bool is_subscribed(const struct world *w, const struct client *c, const s
     return c->pattern[0] != '\0' && !topic->internal;
 }
 
+static bool reads_topic(const struct client *c, const struct engine_topic *topic, uint32_t *count)
+{
+    uint32_t before = *count;
+    for (size_t i = 0; i < c->reading.count; i++)
+        *count += memcmp(c->reading.items[i].topic_id, topic->id, TOPIC_ID_SIZE) == 0;
+    return *count > before;
+}
+
 static void check_topic(const struct world *w, const char *group, const struct engine_topic *topic)
 {
-    uint32_t subscribers = 0, read = 0, least = UINT32_MAX, most = 0;
+    uint32_t read = 0;
+    size_t least = SIZE_MAX, most = 0; /* Totals of the topic's subscribers and of its readers. */
     for (unsigned i = 0; i < WORLD_CLIENTS; i++) {
         const struct client *c = &w->clients[i];
         if (c->world == NULL || !c->joined || strcmp(c->group, group) != 0 || !is_subscribed(w, c, topic))
             continue;
-        uint32_t mine = 0;
-        for (size_t j = 0; j < c->reading.count; j++)
-            mine += memcmp(c->reading.items[j].topic_id, topic->id, TOPIC_ID_SIZE) == 0;
-        subscribers++;
-        read += mine;
-        least = mine < least ? mine : least;
-        most = mine > most ? mine : most;
+        if (c->reading.count < least)
+            least = c->reading.count;
+        if (reads_topic(c, topic, &read) && c->reading.count > most)
+            most = c->reading.count;
     }
-    if (subscribers == 0)
+    if (least == SIZE_MAX)
         return;
     assert_int_equal(read, topic->partition_count);
-    assert_true(most - least <= 1);
+    if (assignor_find(group_table_find(&w->table, group)->assignor) == assign_sticky)
+        assert_true(most <= least + 1);
 }
 
 void world_check_stable(const struct world *w, const char *group)

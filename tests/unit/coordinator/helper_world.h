@@ -103,7 +103,8 @@ void client_read(struct client *c, bool report);
 const struct consumer_member *world_member(const struct world *w, const struct client *c);
 /* Asserts that no partition has two owners and that every member reads only partitions that it owns. */
 void world_check_owners(const struct world *w);
-/* Asserts that every subscribed partition has exactly one reader and that each topic is spread evenly. */
+/* Asserts that every subscribed partition has exactly one reader and, with the sticky assignor, that no
+ * reader has two partitions more than another subscriber of its topic. */
 void world_check_stable(const struct world *w, const char *group);
 /* Serializes the table in a fixed order, so two tables can be compared. */
 void world_print_table(const struct group_table *t, struct bytes *out);

@@ -111,9 +111,9 @@ static void test_revocation_withholds_partitions_that_were_not_sent(void **state
     assert_int_equal(polling_member(a)->share.assigned.count, 16);
     beat(b);
     beat(a);
-    assert_int_equal(a->target.count, 6);
+    assert_int_equal(a->target.count, 4);
     polling_settle(a, 2);
-    assert_int_equal(a->target.count, 10);
+    assert_int_equal(a->target.count, 8);
 }
 
 static void test_partition_never_sent_moves_immediately(void **state)
@@ -129,8 +129,8 @@ static void test_partition_never_sent_moves_immediately(void **state)
     assert_int_equal(polling_member(a)->share.assigned.count, 20);
     b->topic = "returns";
     beat(b);
-    assert_int_equal(b->target.count + polling_member(a)->share.revoking.count, 4);
-    assert_int_not_equal(b->target.count, 0);
+    assert_int_equal(polling_member(a)->share.revoking.count, 4);
+    assert_int_equal(b->target.count, 4);
 }
 
 static void test_report_from_before_assignment_counts_only_after_session_timeout(void **state)
