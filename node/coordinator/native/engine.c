@@ -243,11 +243,10 @@ int engine_heartbeat(struct engine *e, const char *group, const char *member_id,
     struct member_session *s = g != NULL ? session_find(g, member_id) : NULL;
     const struct consumer_member *m = engine_find_member(e, group, member_id);
     bool is_known = s != NULL && m != NULL && !m->value->polls;
-    int status = !is_known ? ERR_UNKNOWN_MEMBER : epoch > m->share.epoch ? ERR_FENCED_MEMBER : 0;
-    if (status != 0) {
+    if (!is_known || epoch > m->share.epoch) {
         if (owned != NULL)
             partition_set_close(owned);
-        return status;
+        return ERR_UNKNOWN_MEMBER;
     }
     s->last_seen_ms = time.now_ms;
     if (owned != NULL)
@@ -469,6 +468,16 @@ static void end_session(struct engine_group *g, const struct event *event)
         session_free(s);
 }
 
+/* Ends the session of a member whose instance id another one has taken. Only this end forbids a new join. */
+static void fence_replaced(struct engine_group *g, const char *member_id)
+{
+    struct member_session *s = session_find(g, member_id);
+    if (s == NULL || engine_find_member(g->engine, g->name, member_id) != NULL)
+        return;
+    session_push_end(s, ERR_FENCED_MEMBER, "another member has joined with this group.instance.id");
+    session_free(s);
+}
+
 static void complete_event(struct engine_group *g, struct event *event, struct engine_time time)
 {
     const struct engine *e = g->engine;
@@ -477,6 +486,8 @@ static void complete_event(struct engine_group *g, struct event *event, struct e
     bool has_moved = event_is_classic(event) && group_table_find(e->table, g->name) == NULL;
     if (event->status == 0 && event->kind == EVENT_JOIN && !has_moved)
         epoch = admit(g, event, time);
+    if (event->replaced != NULL)
+        fence_replaced(g, event->replaced);
     if (event->status == 0 && event->kind == EVENT_LEAVE)
         end_session(g, event);
     if (event->status == 0 && event->kind != EVENT_HEARTBEAT)
@@ -504,10 +515,10 @@ static const char *reason_of(const struct engine_transition *transition, const c
     for (size_t i = 0; i < transition->dead_count; i++)
         if (strcmp(transition->dead[i], member_id) == 0)
             return transition->reasons[i];
-    return "the member was replaced or removed";
+    return "the member was removed";
 }
 
-/* Pushes the committed assignments to the members, and fences the members that were removed. */
+/* Pushes the committed assignments to the members, and ends the sessions of those that were removed. */
 static void notify_members(const struct engine_transition *transition, uint64_t now_ms)
 {
     struct engine_group *g = transition->group;
@@ -517,7 +528,7 @@ static void notify_members(const struct engine_transition *transition, uint64_t 
     HASH_ITER (hh, g->sessions, s, next) {
         const struct consumer_member *m = stored != NULL ? consumer_group_member(stored, s->member_id) : NULL;
         if (m == NULL) {
-            session_push_end(s, ERR_FENCED_MEMBER, reason_of(transition, s->member_id));
+            session_push_end(s, ERR_UNKNOWN_MEMBER, reason_of(transition, s->member_id));
             session_free(s);
             continue;
         }

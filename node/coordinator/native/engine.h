@@ -149,7 +149,7 @@ struct engine_join {
 };
 void engine_join(struct engine *e, struct engine_join *join, struct engine_time time);
 /* Records a heartbeat. `owned` is NULL if the member did not report its partitions; otherwise the engine
- * takes ownership of it. Returns 0, ERR_UNKNOWN_MEMBER or ERR_FENCED_MEMBER. */
+ * takes ownership of it. Returns 0 or ERR_UNKNOWN_MEMBER. */
 int engine_heartbeat(struct engine *e, const char *group, const char *member_id, int64_t epoch,
                      struct partition_set *owned, struct engine_time time);
 /* Queues the removal of the member with `member_id`, or with `instance_id` if `member_id` is empty. */

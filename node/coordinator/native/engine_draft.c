@@ -145,7 +145,7 @@ static void join_again(struct draft *d, struct draft_member *m, struct draft_mem
     event->value->joined_epoch = m->value->joined_epoch;
     if (event->poll != NULL)
         m->held = &event->owned;
-    describe(d, m, event, m->value->sequence, event->epoch);
+    describe(d, m, event, m->value->sequence, event->epoch > 0 ? event->epoch : 0);
 }
 
 /* Lets a restarted static member inherit its predecessor's partitions, without affecting other members. */
@@ -222,6 +222,17 @@ static int check_classic_id(const struct event *event, const struct draft_member
     return m == NULL && event->owned.count > 0 ? ERR_UNKNOWN_MEMBER : 0;
 }
 
+/* Returns true if a native member returns after it has lost its membership, and a running process has taken
+ * its instance id in the meantime. */
+static bool has_successor(const struct draft *d, const struct event *event, const struct draft_member *holder)
+{
+    if (event->value->polls || event->epoch >= 0 || holder == NULL ||
+        strcmp(holder->id, event->member_id) == 0)
+        return false;
+    const struct member_session *s = session_find(d->group, holder->id);
+    return s == NULL || s->connection != NULL; /* It has no session yet if it joins in this transition. */
+}
+
 static void on_join(struct draft *d, struct event *event)
 {
     struct draft_member *m = draft_find(d, event->member_id);
@@ -232,6 +243,8 @@ static void on_join(struct draft *d, struct event *event)
         reject(event, ERR_MIXED_PROTOCOLS, event->poll != NULL ? d->obstacle : NULL);
     } else if (id_error != 0) {
         reject(event, id_error, NULL);
+    } else if (has_successor(d, event, same_instance)) {
+        reject(event, ERR_FENCED_MEMBER, "another member has joined with this group.instance.id");
     } else if (m == NULL && event->epoch > 0) {
         reject(event, ERR_UNKNOWN_MEMBER, NULL);
     } else if (m != NULL && (m->value->polls != event->value->polls ||

@@ -13,7 +13,7 @@ struct engine_connection {
 };
 
 struct engine_push {
-    int status; /* 0, ERR_FENCED_MEMBER, or ERR_NOT_LEADER if the coordinator has moved. */
+    int status; /* 0, ERR_UNKNOWN_MEMBER (removed), ERR_FENCED_MEMBER (replaced) or ERR_NOT_LEADER. */
     const char *message;
     const char *group;
     const char *member_id;

@@ -81,8 +81,8 @@ static const char *check_join(const struct member_req *req)
     const char *problem = check_subscription(spec);
     if (problem != NULL)
         return problem;
-    if (req->epoch < 0)
-        return "member_epoch is negative";
+    if (req->epoch < -1)
+        return "member_epoch is below -1";
     if (strlen(spec->instance_id) > MEMBER_LABEL_MAX_BYTES || strlen(spec->rack) > MEMBER_LABEL_MAX_BYTES)
         return "instance_id and rack have at most 255 bytes";
     if (assignor_find(spec->assignor) == NULL)

@@ -57,7 +57,7 @@ struct member_req {
  * describe. Fails with ERR_TOPIC_DENIED if `spec.topics` names any other. */
 void group_join(const struct session *session, struct member_req *req, struct member_channel *channel,
                 group_cb cb);
-/* Renews the member's session. Can fail with ERR_UNKNOWN_MEMBER or ERR_FENCED_MEMBER. */
+/* Renews the member's session. Can fail with ERR_UNKNOWN_MEMBER. */
 void group_heartbeat(const struct session *session, struct member_req *req, group_cb cb);
 /* Removes the member with `member_id`, or if that is empty, the one with `spec.instance_id`. */
 void group_leave(const struct session *session, struct member_req *req, group_cb cb);

@@ -385,6 +385,7 @@ static void handle_push(struct client *c, const struct message *m, bool send_rep
         return;
     }
     if (m->status != 0) {
+        c->end_status = m->status;
         c->lost++;
         drop_membership(c);
         return;

@@ -32,6 +32,7 @@ struct client {
     bool connected, joined; /* `joined` is true if the last join succeeded. */
     bool joining;
     int status; /* Status of the last join response. */
+    int end_status; /* Status of the last push that ended the membership. */
     int64_t epoch;
     struct partition_set assigned; /* The last assignment that the coordinator sent. */
     struct partition_set reading;

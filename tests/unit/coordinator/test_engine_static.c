@@ -49,6 +49,42 @@ static void test_replaced_static_member_is_fenced(void **state)
     assert_int_equal(may_commit(w, after, 0), 0);
     client_read(before, true);
     assert_int_equal(before->lost, 1);
+    assert_int_equal(before->end_status, ERR_FENCED_MEMBER);
+}
+
+static void come_back(struct world *w, struct client *c)
+{
+    c->epoch = -1;
+    client_join(c);
+    world_settle(w, 20);
+}
+
+static void test_expired_static_member_is_not_fenced_and_rejoins(void **state)
+{
+    struct world *w = *state;
+    struct client *c = join_static(w, 0, "a");
+    world_settle(w, 20);
+    world_pass(w, world_member(w, c)->value->session_timeout_ms + 100);
+    world_commit(w, 0);
+    client_read(c, true);
+    assert_int_equal(c->end_status, ERR_UNKNOWN_MEMBER);
+    come_back(w, c);
+    assert_non_null(world_member(w, c));
+}
+
+static void test_returning_static_member_does_not_replace_running_successor(void **state)
+{
+    struct world *w = *state;
+    struct client *before = join_static(w, 0, "a");
+    world_settle(w, 20);
+    struct client *after = join_static(w, 1, "a");
+    world_settle(w, 20);
+    come_back(w, before);
+    assert_int_equal(before->status, ERR_FENCED_MEMBER);
+    assert_non_null(world_member(w, after));
+    client_disconnect(after);
+    come_back(w, before);
+    assert_non_null(world_member(w, before));
 }
 
 static void test_second_of_two_concurrent_joins_with_same_instance_id_wins(void **state)
@@ -86,6 +122,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_static_member_restart_moves_no_partitions),
         TEST(test_replaced_static_member_is_fenced),
+        TEST(test_expired_static_member_is_not_fenced_and_rejoins),
+        TEST(test_returning_static_member_does_not_replace_running_successor),
         TEST(test_second_of_two_concurrent_joins_with_same_instance_id_wins),
         TEST(test_leave_by_instance_id_removes_static_member),
     };
