@@ -232,24 +232,6 @@ int flotilla_consumer_resume(struct flotilla_consumer *consumer, const char *top
 
 /* ---- polling ---- */
 
-/* Starts an automatic commit if one is due. Returns the time in ms until the next one, or -1 if automatic
- * commits are off. */
-static int commit_when_due(struct flotilla_consumer *consumer)
-{
-    unsigned long long now = client_now_ns();
-    unsigned long long next = atomic_load(&consumer->next_commit_ns);
-    unsigned long long interval = (unsigned long long)consumer->settings.commit_interval_ms * 1000000;
-
-    if (!client_settings_auto_commit(&consumer->settings))
-        return -1;
-    if (now < next)
-        return (int)((next - now) / 1000000) + 1;
-    if (atomic_compare_exchange_strong(&consumer->next_commit_ns, &next, now + interval) && next != 0 &&
-        inbox_has_finished(consumer->inbox))
-        flotilla_consumer_commit_async(consumer, NULL, NULL, NULL, 0);
-    return (int)consumer->settings.commit_interval_ms;
-}
-
 static int remaining_ms(uint64_t end)
 {
     uint64_t now = client_now_ns();
@@ -257,19 +239,16 @@ static int remaining_ms(uint64_t end)
     return now < end ? (int)((end - now + 999999) / 1000000) : 0;
 }
 
-/* Waits for the next batch while running automatic commits and rebalance callbacks. Returns NULL if no batch
+/* Waits for the next batch while running rebalance callbacks. Returns NULL if no batch
  * arrives by `end`. Callbacks may extend the wait. */
 static struct flotilla_batch *next_batch(struct flotilla_consumer *consumer, uint64_t end, bool forever)
 {
     struct flotilla_batch *batch = NULL;
 
     while (batch == NULL) {
-        int until_commit = commit_when_due(consumer);
-        int left = remaining_ms(end);
-        bool is_last = until_commit < 0 || until_commit >= left;
         bool had_rebalance = consumer_run_rebalances(consumer, 0);
-        batch = inbox_poll(consumer->inbox, is_last ? left : until_commit);
-        if (batch == NULL && is_last && !forever && !had_rebalance && !consumer_run_rebalances(consumer, 0))
+        batch = inbox_poll(consumer->inbox, remaining_ms(end));
+        if (batch == NULL && !forever && !had_rebalance && !consumer_run_rebalances(consumer, 0))
             break;
     }
     return batch;

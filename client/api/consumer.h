@@ -12,7 +12,6 @@ struct flotilla_consumer {
     struct inbox *inbox;
     struct core_consumer *core; /* Used only on the background thread. */
     struct driver_source source;
-    atomic_ullong next_commit_ns;
     atomic_bool is_member;
     flotilla_rebalance_cb rebalance_cb;
     void *rebalance_data;

@@ -88,22 +88,27 @@ const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch)
     struct record record;
     int rc;
 
-    if (batch->kind != INBOX_RECORDS || batch->status != 0 || (!batch->is_reading && !start_reading(batch)))
+    if (batch->kind != INBOX_RECORDS || batch->status != 0)
         return NULL;
     if (batch->is_put_back) {
-        batch->is_put_back = false;
-        return &batch->record;
+        batch->is_put_back = !inbox_batch_may_continue(batch);
+        return batch->is_put_back ? NULL : &batch->record;
     }
     if (batch->record.topic != NULL)
-        atomic_store(&batch->finished, batch->record.offset + 1);
+        atomic_store_explicit(&batch->finished, batch->record.offset + 1, memory_order_release);
+    batch->record.topic = NULL;
+    bool has_unread = !batch->is_reading || batch->records_left > 0;
+    if ((has_unread && !inbox_batch_may_continue(batch)) || (!batch->is_reading && !start_reading(batch)))
+        return NULL;
     /* Skips records before the requested offset. */
     do {
         rc = batch_reader_next(&batch->reader, &record);
         batch->records_left -= rc > 0;
     } while (rc > 0 && record.offset < batch->first_offset);
-    if (rc > 0)
+    if (rc > 0) {
+        inbox_note_record(batch->inbox);
         return use_record(batch, &record);
-    batch->record.topic = NULL;
+    }
     if (rc < 0)
         batch->status = rc;
     else

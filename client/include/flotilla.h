@@ -236,9 +236,9 @@ const char *flotilla_version(void);
  *                                                   partitions and stops reading them.
  *     grace.ms              1000      0..3600000    Replaces session.timeout.ms after a dynamic member's connection
  *                                                   breaks. 0 selects the node's default.
- *     revocation.timeout.ms 60000     100..3600000  Time limit for processing a revoked partition's batches.
- *     max.poll.interval.ms  300000    100..86400000 A member that is not polled for this long leaves the group. It
- *                                                   joins again on the next poll. */
+ *     revocation.timeout.ms 60000     100..3600000  Time limit for releasing a revoked partition's batches.
+ *     max.poll.interval.ms  300000    100..86400000 A member that neither polls nor takes a new record for this
+ *                                                   long leaves the group. It joins again on the next poll. */
 /* clang-format on */
 struct flotilla_options;
 struct flotilla_client;
@@ -480,12 +480,13 @@ int flotilla_consumer_resume(struct flotilla_consumer *consumer, const char *top
 /* ---- consumer group membership ----
  *
  * The group coordinator distributes the topics' partitions over the members. When membership changes, only
- * the partitions that move are interrupted: the old owner is notified, processes and commits its records, and
- * releases the partition. The new owner starts at the committed offset. If all members leave cleanly, no
- * record is processed twice.
+ * the partitions that move are interrupted: the old owner is notified, completes its current record,
+ * commits, and releases the partition. The new owner starts at the committed offset. If all members leave
+ * cleanly, no record is processed twice.
  *
  * A member that misses its session timeout loses its partitions. It can no longer commit their offsets, so
- * the next owner processes the uncommitted records again. The member then rejoins automatically. */
+ * the next owner processes the uncommitted records again. The member then rejoins automatically. A static
+ * member does too, unless another process has taken its group.instance.id: FLOTILLA_ERR_FENCED_MEMBER. */
 
 struct flotilla_partition {
     const char *topic;
@@ -494,8 +495,8 @@ struct flotilla_partition {
 enum flotilla_rebalance {
     /* The consumer now reads these partitions from the committed offset, or from offset.reset. */
     FLOTILLA_ASSIGNED,
-    /* These partitions move to another member and deliver no more batches. Process the batches that you still
-     * hold, and commit them if commit.interval.ms=0. */
+    /* These partitions move to another member and deliver no more batches. Read the batches that you still
+     * hold until flotilla_batch_next returns NULL, release them, and commit if commit.interval.ms=0. */
     FLOTILLA_REVOKED,
     /* Another member may already own these partitions, so their offsets cannot be committed. */
     FLOTILLA_LOST
@@ -552,8 +553,7 @@ int flotilla_consumer_partition_error(struct flotilla_consumer *consumer, const 
                                       int32_t partition, char *error, size_t error_size);
 
 /* Returns a file descriptor for the application's event loop, or a negative error. It is readable while
- * flotilla_consumer_poll has a batch, an error or a rebalance event. The consumer owns the descriptor.
- * Automatic commits happen in poll, so call poll at least every commit.interval.ms. */
+ * flotilla_consumer_poll has a batch, an error or a rebalance event. The consumer owns the descriptor. */
 int flotilla_consumer_fd(struct flotilla_consumer *consumer, char *error, size_t error_size);
 
 enum flotilla_batch_kind {
@@ -586,7 +586,12 @@ struct flotilla_record {
 /* Returns the next record and marks the previous one as processed. Returns NULL at the end of the batch. It
  * also returns NULL if the batch is corrupt, and a poll after the release returns the error. The struct is
  * valid until the next call, and so is its array of headers. The bytes of all keys and values are valid until
- * the batch is released. */
+ * the batch is released.
+ *
+ * For a group member, it returns NULL early if the partition is revoked or lost, or if the next poll must
+ * report the revocation of another one. Release the batch then, and poll: the partition delivers nothing
+ * before the release. The unread records arrive again, or go to the next owner. Only a loss ends a batch
+ * early after a later one of its partition has been started. */
 const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch);
 /* Calls `cb` for the records after the one that flotilla_batch_next has returned last, until it returns 0.
  * Changes nothing: they are not marked as processed, and flotilla_batch_next returns them later. */
@@ -606,9 +611,10 @@ void flotilla_batch_release(struct flotilla_batch *batch);
 /* ---- committed offsets ----
  *
  * Only processed records are committed, which gives at-least-once processing. A record counts as processed
- * once the application requests the next one or releases the batch. With commit.interval.ms=0, a member must
- * commit before it polls again, because a revoked partition may move during the poll. If several threads
- * share a consumer, each must commit before it releases its batch. */
+ * once the application requests the next one or releases the batch. Automatic commits run in the background,
+ * also within a batch. With commit.interval.ms=0, a member must commit before it polls again, because a
+ * revoked partition may move during the poll. If several threads share a consumer, each must then commit
+ * before it releases its batch. */
 
 /* Commits the offsets of all records processed since the last commit, and waits for the result. Requires the
  * `group` option. The three functions for commits are not available with processing=exactly-once. */

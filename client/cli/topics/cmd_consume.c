@@ -15,7 +15,10 @@
 #include <errno.h>
 #include <fnmatch.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <poll.h>
+#include <stdatomic.h>
+#include <stdio_ext.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -24,6 +27,7 @@ enum {
     ERROR_SIZE = 512,
     LAST_MAX = 1000000,
     POLL_MS = 100,
+    FORMAT_BYTES = 256, /* An estimate of what the format adds to a record. */
     COMMIT_EVERY_NS = 1000000000,
     COMMIT_TIMEOUT_MS = 5000,
     PROBE_TIMEOUT_MS = 2000
@@ -54,6 +58,7 @@ struct consume {
     int64_t start_value;
     int64_t printed;
     uint64_t committed_ns;
+    atomic_bool is_committing; /* An asynchronous commit is pending. */
     int output_errno; /* The error that occurred on stdout, or 0. */
     bool joins;       /* Whether the consumer joins the group as a member. */
     bool is_leaving;
@@ -159,19 +164,90 @@ static void print_record(void *data, FILE *out, const struct flotilla_record *re
     format_record(out, c->format, &shown);
 }
 
-static void print_batch(struct consume *c, struct flotilla_batch *batch)
+static bool flush_output(struct consume *c)
+{
+    if (c->output_errno == 0 && (fflush(stdout) != 0 || ferror(stdout))) {
+        c->output_errno = errno != 0 ? errno : EIO;
+    }
+    return c->output_errno == 0;
+}
+
+static void on_committed(void *data, int status, const char *message)
+{
+    struct consume *c = data;
+    (void)status, (void)message;
+    atomic_store(&c->is_committing, false);
+}
+
+/* Commits at most once per second. Only records already flushed to stdout are committed, so a record that
+ * never reached the pipe is read again. */
+static void commit_periodically(struct consume *c, struct flotilla_consumer *consumer)
+{
+    if (c->group == NULL || cli_now_ns() - c->committed_ns < COMMIT_EVERY_NS ||
+        atomic_load(&c->is_committing) || !flush_output(c)) {
+        return;
+    }
+    c->committed_ns = cli_now_ns();
+    atomic_store(&c->is_committing, true);
+    if (flotilla_consumer_commit_async(consumer, on_committed, c, NULL, 0) != 0) {
+        atomic_store(&c->is_committing, false);
+    }
+}
+
+/* Returns true if a write of PIPE_BUF bytes would not block. */
+static bool output_is_ready(int timeout_ms)
+{
+    struct pollfd out = {.fd = STDOUT_FILENO, .events = POLLOUT};
+    return poll(&out, 1, timeout_ms) == 1;
+}
+
+/* Waits until stdout has space for the current record. A write that blocks could neither commit nor release a
+ * revoked partition. Returns false if the record must stay unread. */
+static bool await_output(struct consume *c, struct flotilla_consumer *consumer, struct flotilla_batch *batch,
+                         const struct flotilla_record *record)
+{
+    size_t pending = __fpending(stdout);
+    if (pending > 0 && pending + record->key_size + record->value_size + FORMAT_BYTES <= PIPE_BUF) {
+        return true;
+    }
+    while (flush_output(c) && !output_is_ready(POLL_MS)) {
+        commit_periodically(c, consumer);
+        flotilla_batch_put_back(batch);
+        if (interrupt_count() > 0 || flotilla_batch_next(batch) == NULL) {
+            return false;
+        }
+    }
+    return c->output_errno == 0;
+}
+
+/* Prints a record if it is selected. Returns false if it must stay unread. */
+static bool take_record(struct consume *c, struct flotilla_consumer *consumer, struct flotilla_batch *batch,
+                        const struct flotilla_record *record)
+{
+    commit_periodically(c, consumer);
+    if (!is_selected(c, record)) {
+        return c->output_errno == 0;
+    }
+    if (c->group != NULL && !await_output(c, consumer, batch, record)) {
+        return false;
+    }
+    print_record(c, stdout, record);
+    c->printed++;
+    /* A pending commit may include this record as soon as the next one is requested. */
+    return (!atomic_load(&c->is_committing) && !ferror(stdout)) || flush_output(c);
+}
+
+static void print_batch(struct consume *c, struct flotilla_consumer *consumer, struct flotilla_batch *batch)
 {
     const struct flotilla_record *record;
     errno = 0;
-    while (!reached_count(c) && (record = flotilla_batch_next(batch)) != NULL) {
-        if (is_selected(c, record)) {
-            print_record(c, stdout, record);
-            c->printed++;
+    while (!reached_count(c) && interrupt_count() == 0 && (record = flotilla_batch_next(batch)) != NULL) {
+        if (!take_record(c, consumer, batch, record)) {
+            flotilla_batch_put_back(batch);
+            break;
         }
     }
-    if (fflush(stdout) != 0 || ferror(stdout)) {
-        c->output_errno = errno != 0 ? errno : EIO;
-    }
+    flush_output(c);
 }
 
 /* Prints the valid range and returns true if the requested offset is out of range in this partition. */
@@ -205,17 +281,6 @@ static int poll_failed(const struct consume *c, struct flotilla_consumer *consum
         }
     }
     return cli_failed(c->command, c->target, status, error);
-}
-
-/* Commits at most once per second. Only records already flushed to stdout are committed, so a record that
- * never reached the pipe is read again. */
-static void commit_periodically(struct consume *c, struct flotilla_consumer *consumer)
-{
-    uint64_t now = cli_now_ns();
-    if (c->group != NULL && now - c->committed_ns >= COMMIT_EVERY_NS) {
-        c->committed_ns = now;
-        flotilla_consumer_commit_async(consumer, NULL, NULL, NULL, 0);
-    }
 }
 
 /* Returns true if stdout is a pipe whose reader has exited. This lets `consume | head -n 1` end on an idle
@@ -344,9 +409,15 @@ static int read_all(struct consume *c, struct flotilla_consumer *consumer)
            !(is_done = reached_count(c) || all_read(c, consumer))) {
         struct flotilla_batch *batch;
         char error[ERROR_SIZE];
+        /* A poll would rejoin the group, and take partitions from members that can print them. */
+        if (c->joins && !output_is_ready(0) && waits_for_group(c, consumer)) {
+            output_is_ready(POLL_MS);
+            active_ns = cli_now_ns();
+            continue;
+        }
         int polled = flotilla_consumer_poll(consumer, POLL_MS, &batch, error, sizeof(error));
         if (batch != NULL) {
-            print_batch(c, batch);
+            print_batch(c, consumer, batch);
             assignment_set_at_end(&c->assignment, flotilla_batch_topic(batch),
                                   flotilla_batch_partition(batch),
                                   flotilla_batch_kind(batch) == FLOTILLA_BATCH_END);

@@ -4,6 +4,8 @@
 #include "client/core/consumer/member.h"
 #include "proto/util/memory.h"
 
+enum { AUTO_COMMIT_TIMEOUT_MS = 60000 };
+
 struct core_commit_entry {
     uint8_t topic_id[CORE_TOPIC_ID_SIZE];
     struct inbox_partition *shared; /* NULL if this consumer does not read the partition. */
@@ -258,10 +260,31 @@ static void commits_expire(struct core *core, struct core_timer *timer)
     consumer->commits_end = at;
 }
 
+static void schedule_auto_commit(struct core_consumer *consumer)
+{
+    core_timer_set(&consumer->core->timers, &consumer->auto_commit_timer,
+                   consumer->core->now + (uint64_t)consumer->settings.commit_interval_ms * CORE_MS);
+}
+
+/* Runs on a timer and not in a poll, because the application may spend any time in one batch. */
+static void commit_automatically(struct core *core, struct core_timer *timer)
+{
+    struct core_consumer *consumer = container_of(timer, struct core_consumer, auto_commit_timer);
+    const struct core_commit commit = {.timeout_ns = AUTO_COMMIT_TIMEOUT_MS * CORE_MS};
+
+    (void)core;
+    schedule_auto_commit(consumer);
+    if (consumer->committing == NULL && inbox_has_finished(consumer->inbox))
+        core_consumer_commit_start(consumer, &commit);
+}
+
 void core_consumer_commits_init(struct core_consumer *consumer)
 {
     consumer->commits_end = &consumer->commits;
     consumer->commits_timer.cb = commits_expire;
+    consumer->auto_commit_timer.cb = commit_automatically;
+    if (client_settings_auto_commit(&consumer->settings))
+        schedule_auto_commit(consumer);
 }
 
 void core_consumer_commit_start(struct core_consumer *consumer, const struct core_commit *commit)
@@ -309,6 +332,7 @@ void core_consumer_commits_cancel(struct core_consumer *consumer)
     }
     consumer->committing = NULL;
     core_timer_clear(&consumer->core->timers, &consumer->commits_timer);
+    core_timer_clear(&consumer->core->timers, &consumer->auto_commit_timer);
     while ((commit = commits_pop(consumer)) != NULL)
         commit_drop(commit, ERR_CANCELED, "the consumer was destroyed");
 }

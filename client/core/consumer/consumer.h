@@ -110,6 +110,7 @@ struct core_consumer {
     struct core_commit *commits; /* Queued commits, oldest first. */
     struct core_commit **commits_end;
     struct core_timer commits_timer; /* Fires at the earliest deadline of the queued commits. */
+    struct core_timer auto_commit_timer;
     uint64_t fetches;                /* Number of FETCH_OFFSETS calls started so far. */
     struct core_member *member;      /* NULL if the consumer has never joined a group. */
     /* The commit in flight, or NULL. Allowing only one keeps commits in order. */
@@ -125,7 +126,7 @@ void core_consumer_partition_begin(struct core_consumer_partition *p, enum floti
 void core_consumer_partition_end(struct core_consumer_partition *p);
 /* Reads the partition again from `offset`, an earlier position in the same log. */
 void core_consumer_partition_rewind(struct core_consumer_partition *p, int64_t offset);
-/* Stops reading, but lets the application process and commit the batches that it already holds. */
+/* Stops reading, but lets the application commit the records that it has taken. */
 void core_consumer_partition_drain(struct core_consumer_partition *p);
 /* Returns a partition, creating it if necessary. Returns NULL if the consumer has CONSUMER_SLOTS
  * partitions. */

@@ -12,6 +12,7 @@ struct inbox *inbox_create(const struct inbox_hooks *hooks)
     struct inbox *inbox = memory_zalloc(sizeof(*inbox));
 
     inbox->hooks = *hooks;
+    atomic_init(&inbox->interrupts, 1);
     pthread_mutex_init(&inbox->lock, NULL);
     wait_condition_init(&inbox->changed);
     TAILQ_INIT(&inbox->partitions);
@@ -138,7 +139,7 @@ static void ready_update(struct inbox *inbox, struct inbox_partition *p)
 {
     /* A revoked partition keeps its unfinished batches only to limit the offset to commit. */
     bool has_next = TAILQ_EMPTY(&p->unfinished) ? !TAILQ_EMPTY(&p->queued) : !p->is_draining;
-    bool ready = has_next && !p->paused && !p->is_blocked && !p->is_withheld;
+    bool ready = has_next && !p->paused && !p->is_blocked && !p->is_withheld && p->cut_batches == 0;
 
     if (ready == p->is_ready)
         return;
@@ -170,6 +171,7 @@ void inbox_partition_reset(struct inbox *inbox, struct inbox_partition *p, int64
 
     pthread_mutex_lock(&inbox->lock);
     p->generation++;
+    p->cut_batches = 0;
     p->status = 0;
     p->is_draining = p->is_blocked = p->is_withheld = false;
     TAILQ_CONCAT(&p->queued, &p->unfinished, link);
@@ -177,13 +179,13 @@ void inbox_partition_reset(struct inbox *inbox, struct inbox_partition *p, int64
     while ((batch = TAILQ_FIRST(&p->handed_out)) != NULL)
         TAILQ_REMOVE(&p->handed_out, batch, link);
     p->start_offset = p->position = position;
-    if (p->has_unstaged)
+    if (p->unstaged_batches > 0)
         inbox->loss = LOSS_UNSTAGED;
     else if (p->staged >= 0 && inbox->loss == LOSS_NONE)
         inbox->loss = LOSS_STAGED;
     p->released_to = p->committing = p->staged = -1;
     p->hole_start = p->hole_end = 0;
-    p->has_unstaged = false;
+    p->unstaged_batches = 0;
     if (inbox->finish_waiters > 0)
         pthread_cond_broadcast(&inbox->changed);
     pthread_mutex_unlock(&inbox->lock);
@@ -202,7 +204,16 @@ void inbox_partition_drain(struct inbox *inbox, struct inbox_partition *p)
 {
     pthread_mutex_lock(&inbox->lock);
     p->is_draining = true;
+    inbox->interrupts++;
     drop_queued(inbox, p);
+    pthread_mutex_unlock(&inbox->lock);
+}
+
+void inbox_partition_disown(struct inbox *inbox, struct inbox_partition *p)
+{
+    pthread_mutex_lock(&inbox->lock);
+    p->owned_generation = p->generation;
+    inbox->interrupts++;
     pthread_mutex_unlock(&inbox->lock);
 }
 
@@ -366,7 +377,8 @@ static struct flotilla_batch *take_next(struct inbox *inbox)
     p->status = batch->status;
     if (batch->kind == INBOX_RECORDS) {
         insert_in_order(&p->handed_out, batch);
-        p->has_unstaged = true;
+        batch->interrupts_seen = 0;
+        p->unstaged_batches++;
         inbox->batches_out++;
         inbox_pass_hole(p);
     }
@@ -407,6 +419,72 @@ bool inbox_batch_is_current(struct flotilla_batch *batch)
     return current;
 }
 
+static bool has_queued_revocation(const struct inbox *inbox)
+{
+    const struct inbox_rebalance *r = TAILQ_FIRST(&inbox->rebalances);
+
+    while (r != NULL && r->event != FLOTILLA_REVOKED)
+        r = TAILQ_NEXT(r, link);
+    return r != NULL;
+}
+
+static bool must_cut(const struct flotilla_batch *batch)
+{
+    const struct inbox_partition *p = batch->partition;
+
+    /* The next owner starts after a batch that at-most-once has committed. */
+    if (batch->generation < p->owned_generation)
+        return !batch->is_committed;
+    /* No offset describes unread records before processed ones, so the next owner would repeat the latter. */
+    if (batch->generation == p->generation && batch->number < p->last_started)
+        return false;
+    /* Only a poll handles the event, so even the batch of another partition would delay the move. */
+    return p->is_draining || has_queued_revocation(batch->inbox);
+}
+
+/* Cuts a batch and the later ones that the application holds, which keeps the partition's records in order.
+ */
+static void cut_from(struct flotilla_batch *batch)
+{
+    struct inbox_partition *p = batch->partition;
+
+    if (batch->generation != p->generation) {
+        batch->is_cut = true;
+        return;
+    }
+    for (struct flotilla_batch *b = batch; b != NULL; b = TAILQ_NEXT(b, link)) {
+        p->cut_batches += !b->is_cut;
+        b->is_cut = true;
+    }
+    ready_update(batch->inbox, p);
+}
+
+bool inbox_batch_may_continue(struct flotilla_batch *batch)
+{
+    struct inbox *inbox = batch->inbox;
+    struct inbox_partition *p = batch->partition;
+
+    if (batch->interrupts_seen == atomic_load_explicit(&inbox->interrupts, memory_order_relaxed))
+        return true;
+    pthread_mutex_lock(&inbox->lock);
+    if (!batch->is_cut && must_cut(batch))
+        cut_from(batch);
+    bool may_continue = !batch->is_cut;
+    if (may_continue) {
+        batch->interrupts_seen = inbox->interrupts;
+        p->last_started = max_u64(p->last_started, batch->number);
+    }
+    pthread_mutex_unlock(&inbox->lock);
+    return may_continue;
+}
+
+void inbox_note_record(struct inbox *inbox)
+{
+    /* An unconditional store would move the cache line between the threads that read batches. */
+    if (!atomic_load_explicit(&inbox->was_polled, memory_order_relaxed))
+        atomic_store_explicit(&inbox->was_polled, true, memory_order_relaxed);
+}
+
 /* Records how far the application has processed a batch that it releases. Returns true if the batch is kept,
  * because it has unread records. */
 static bool take_back(struct inbox_partition *p, struct flotilla_batch *batch)
@@ -419,10 +497,16 @@ static bool take_back(struct inbox_partition *p, struct flotilla_batch *batch)
     }
     int64_t finished = (int64_t)atomic_load(&batch->finished);
     TAILQ_REMOVE(&p->handed_out, batch, link);
+    p->cut_batches -= batch->is_cut;
+    /* A batch that was cut before its first record is no input, and must not wait for a transaction. */
+    if (batch->is_cut && batch->interrupts_seen == 0 && p->unstaged_batches > 0)
+        p->unstaged_batches--;
+    batch->is_cut = false;
     if (finished > batch->first_offset)
         p->released_to = max_i64(p->released_to, finished);
     if (finished >= batch->next_offset && batch->status == 0) {
         inbox_pass_hole(p);
+        ready_update(batch->inbox, p);
         return false;
     }
     batch->first_offset = finished;
@@ -529,6 +613,7 @@ void inbox_push_rebalance(struct inbox *inbox, enum flotilla_rebalance event,
         partitions[i]->pending_callbacks += event == FLOTILLA_REVOKED;
     }
     TAILQ_INSERT_TAIL(&inbox->rebalances, r, link);
+    inbox->interrupts++;
     pthread_cond_broadcast(&inbox->changed);
     notify_update(inbox);
     pthread_mutex_unlock(&inbox->lock);
@@ -571,8 +656,7 @@ void inbox_end_rebalance(struct inbox *inbox, struct inbox_rebalance *r)
 bool inbox_was_polled(struct inbox *inbox)
 {
     pthread_mutex_lock(&inbox->lock);
-    bool polled = inbox->was_polled || inbox->pollers > 0;
-    inbox->was_polled = false;
+    bool polled = atomic_exchange(&inbox->was_polled, false) || inbox->pollers > 0;
     pthread_mutex_unlock(&inbox->lock);
     return polled;
 }

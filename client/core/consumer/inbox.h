@@ -8,6 +8,8 @@
  * any queued batch. The offset to commit never passes an unprocessed record of a held or unfinished batch. No
  * batch is returned while a rebalance event is pending or its callback is running.
  *
+ * A held batch is cut, which means that it returns no more records, when its rest would delay a rebalance.
+ *
  * Functions marked [app] run on application threads. Functions marked [io] run on the core's thread. */
 #ifndef CLIENT_CORE_CONSUMER_INBOX_H
 #define CLIENT_CORE_CONSUMER_INBOX_H
@@ -41,6 +43,8 @@ struct flotilla_batch {
     int64_t high_watermark;
     int32_t leader_epoch;
     atomic_llong finished; /* The offset after the last processed record. */
+    uint64_t interrupts_seen; /* inbox->interrupts at the last check, or 0 before the first. */
+    bool is_cut;              /* Protected by the inbox's lock. */
 
     struct batch_reader reader;
     bool is_reading;
@@ -127,9 +131,11 @@ void inbox_clear_loss(struct inbox *inbox); /* [io] Ends the loss, once the cons
 /* [io] Returns the offset from which an unsettled partition must be read again, or -1 if it is settled. */
 int64_t inbox_partition_unsettled_from(struct inbox *inbox, const struct inbox_partition *p);
 
-/* [io] Drops the queued batches of a revoked partition. The application can still process and commit the
- * batches that it holds. */
+/* [io] Drops the queued batches of a revoked partition, and cuts the held ones. The application can still
+ * commit the records that it has taken. */
 void inbox_partition_drain(struct inbox *inbox, struct inbox_partition *p);
+/* [io] Cuts all batches from before the partition's last reset, because another member may own it now. */
+void inbox_partition_disown(struct inbox *inbox, struct inbox_partition *p);
 /* [io] Returns true if the application holds no batch of the partition and has handled its revocation event.
  * The core is woken when a draining partition reaches this state. */
 bool inbox_partition_is_drained(struct inbox *inbox, const struct inbox_partition *p);
@@ -149,7 +155,8 @@ void inbox_push_rebalance(struct inbox *inbox, enum flotilla_rebalance event,
 struct inbox_rebalance *inbox_take_rebalance(struct inbox *inbox, int timeout_ms);
 void inbox_end_rebalance(struct inbox *inbox, struct inbox_rebalance *rebalance);
 
-/* [io] Returns true if the application is polling now or has polled since the last call. */
+/* [io] Returns true if the application is polling now, or has polled or taken a record since the last
+ * call. */
 bool inbox_was_polled(struct inbox *inbox);
 void inbox_wake_on_poll(struct inbox *inbox); /* [io] Makes the next poll wake the core, once. */
 /* [app] Waits until all records before `offset` are processed. Returns false on timeout. */
@@ -159,6 +166,11 @@ bool inbox_wait_finished(struct inbox *inbox, const char *topic, int32_t index, 
 int inbox_fd(struct inbox *inbox); /* [app] See flotilla_consumer_fd. */
 /* [app] Returns the next batch. Returns NULL on timeout, or if a rebalance event must be handled first. */
 struct flotilla_batch *inbox_poll(struct inbox *inbox, int timeout_ms);
+/* [app] Returns false if the batch is cut. It must precede each record, and takes the lock only for a batch's
+ * first record and after a change of the assignment. */
+bool inbox_batch_may_continue(struct flotilla_batch *batch);
+/* [app] Records that the application has taken a new record; see inbox_was_polled. Takes no lock. */
+void inbox_note_record(struct inbox *inbox);
 /* [app] Marks the records returned so far as processed. Frees the batch unless it has unread records. */
 void inbox_release(struct flotilla_batch *batch);
 /* [app] Returns true unless the partition was repositioned, unsubscribed or lost after the batch was

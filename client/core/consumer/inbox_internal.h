@@ -14,6 +14,7 @@ struct inbox_partition {
     int32_t index;
     void *owner;
     uint64_t generation;
+    uint64_t owned_generation; /* Batches of earlier generations belong to an ownership that has ended. */
     bool paused;
     bool is_ready;    /* In the ready list, which means that it has batches and is not paused. */
     bool is_released; /* In the released list. */
@@ -25,6 +26,8 @@ struct inbox_partition {
     struct flotilla_batch_list handed_out;
     struct flotilla_batch_list unfinished; /* Batches that were released with unread records, in order. */
     uint64_t batches_pushed;
+    uint64_t last_started; /* The highest number of a batch that the application has begun to read. */
+    unsigned cut_batches;  /* Number of cut batches in handed_out. Later batches must not overtake them. */
     int status;      /* The status of the last batch or event given to the application. */
     bool is_blocked; /* The first unfinished batch is corrupt, and the application has received the error. */
     size_t held_bytes;
@@ -38,7 +41,7 @@ struct inbox_partition {
     int64_t committing;  /* The highest offset that is committed or being committed. */
     int64_t committed;
     int64_t hole_start, hole_end; /* The latest range without records, or an empty range. */
-    bool has_unstaged;            /* The application has received records since the last inbox_stage. */
+    unsigned unstaged_batches;    /* Batches that the application has received since the last inbox_stage. */
     int64_t staged;               /* The offset that a transaction is committing, or -1. */
 };
 TAILQ_HEAD(inbox_partition_list, inbox_partition);
@@ -52,6 +55,8 @@ enum inbox_loss {
 
 struct inbox {
     struct inbox_hooks hooks;
+    atomic_ullong interrupts; /* Counts, from 1, the changes that may cut a batch. Written with the lock. */
+    atomic_bool was_polled;   /* The application was active since the last inbox_was_polled. */
     pthread_mutex_t lock; /* Protects all fields below. */
     pthread_cond_t changed;
     struct inbox_partition_list partitions;
@@ -60,7 +65,6 @@ struct inbox {
     TAILQ_HEAD(, inbox_rebalance) rebalances;
     struct notify notify;
     unsigned pollers;           /* Number of threads in inbox_poll. */
-    bool was_polled;            /* The application has polled since the last inbox_was_polled. */
     unsigned pending_callbacks; /* Number of threads that are running a rebalance callback. */
     unsigned finish_waiters;
     unsigned batches_out; /* Number of batches of records that the application holds. */

@@ -123,9 +123,9 @@ bool inbox_stage(struct inbox *inbox, void (*finished)(void *data, void *owner, 
     pthread_mutex_lock(&inbox->lock);
     bool has_gap = false;
     for (struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions); p != NULL; p = TAILQ_NEXT(p, link)) {
-        if (p->owner == NULL || !(p->has_unstaged || partition_has_finished(p)))
+        if (p->owner == NULL || !(p->unstaged_batches > 0 || partition_has_finished(p)))
             continue;
-        p->has_unstaged = false;
+        p->unstaged_batches = 0;
         p->staged = partition_finished(p);
         has_gap |= p->staged < p->released_to;
         finished(data, p->owner, p->staged);
@@ -165,7 +165,7 @@ void inbox_clear_loss(struct inbox *inbox)
 int64_t inbox_partition_unsettled_from(struct inbox *inbox, const struct inbox_partition *p)
 {
     pthread_mutex_lock(&inbox->lock);
-    int64_t offset = p->has_unstaged || p->staged >= 0 ? p->start_offset : -1;
+    int64_t offset = p->unstaged_batches > 0 || p->staged >= 0 ? p->start_offset : -1;
     pthread_mutex_unlock(&inbox->lock);
     return offset;
 }

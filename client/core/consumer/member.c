@@ -34,6 +34,7 @@ static void member_choose_id(struct core_member *m)
 void core_member_begin(struct core_member *m)
 {
     member_choose_id(m);
+    m->has_lost = false;
     m->state = MEMBER_JOINING;
     m->epoch = 0;
     m->target_count = 0; /* Discards the assignment of the previous membership. */
@@ -58,6 +59,7 @@ static void member_lose(struct core_member *m, const char *why)
              "msg=\"membership lost\" group=%s member=%s epoch=%lld reason=\"%s\"", settings_of(m)->group,
              m->id, (long long)m->epoch, why);
     core_member_detach(m);
+    m->has_lost |= m->epoch > 0;
     m->epoch = 0;
     m->is_stable = false;
     core_consumer_commits_fence(m->consumer);
@@ -188,7 +190,8 @@ static void member_on_poll_timeout(struct core_member *m)
     char why[CORE_MESSAGE_SIZE];
     bool was_known = m->epoch > 0 || m->endpoint != NULL;
 
-    snprintf(why, sizeof(why), "the application did not poll for max.poll.interval.ms=%lld",
+    snprintf(why, sizeof(why),
+             "the application neither polled nor took a record for max.poll.interval.ms=%lld",
              (long long)settings_of(m)->max_poll_interval_ms);
     member_lose(m, why);
     m->state = MEMBER_POLL_EXPIRED;
@@ -306,7 +309,8 @@ static void member_join(struct core_member *m)
     }
     join.group = (char *)s->group;
     join.member_id = m->id;
-    join.member_epoch = m->epoch;
+    /* A process that returns from a pause must not take its instance id back from its successor. */
+    join.member_epoch = m->epoch == 0 && m->has_lost && s->instance_id[0] != '\0' ? -1 : m->epoch;
     join.instance_id = (char *)s->instance_id;
     join.rack = (char *)s->rack;
     join.topics = m->topics;

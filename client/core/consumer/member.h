@@ -4,7 +4,7 @@
  * struct core_member holds the membership state and the target assignment. member.c implements the protocol
  * (join, heartbeat, leave), member_assignment.c applies assignments, and member_consumer.c connects the
  * member to its consumer. A member owns partitions only while its session lease is valid, and it releases a
- * revoked partition only after the application has processed that partition's batches. */
+ * revoked partition only after the application has released that partition's batches. */
 #ifndef CLIENT_CORE_CONSUMER_MEMBER_H
 #define CLIENT_CORE_CONSUMER_MEMBER_H
 
@@ -31,6 +31,7 @@ struct core_member {
     enum core_member_state state;
     char id[CORE_MEMBER_ID_SIZE];
     int64_t epoch; /* Epoch of the last handled assignment, or 0 without a membership. */
+    bool has_lost; /* An earlier membership under this id was lost. */
     char **topics;
     size_t topic_count;
     char *pattern;

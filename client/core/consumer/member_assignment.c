@@ -1,6 +1,6 @@
 /* Applies the coordinator's assignments to a member's partitions. Partitions that stay assigned are not
- * interrupted. A new partition starts at the committed offset. A revoked partition delivers no more batches,
- * and is released once the application has processed its batches and their offset is committed. */
+ * interrupted. A new partition starts at the committed offset. A revoked partition delivers no more records,
+ * and is released once the application has returned its batches and their offset is committed. */
 #include "client/core/consumer/member.h"
 #include "proto/util/memory.h"
 
@@ -128,14 +128,20 @@ static void assignment_acquire(struct core_member *m)
     change_report(m, &assigned, FLOTILLA_ASSIGNED);
 }
 
+static void disown(struct core_consumer_partition *p)
+{
+    p->hold = HOLD_NONE;
+    core_consumer_partition_end(p);
+    inbox_partition_disown(p->consumer->inbox, p->shared);
+}
+
 static void assignment_release(struct core_member *m)
 {
     for (uint64_t i = 0; i < m->consumer->partition_count; i++) {
         struct core_consumer_partition *p = m->consumer->partitions[i];
         if (p->hold != HOLD_COMMITTING)
             continue;
-        p->hold = HOLD_NONE;
-        core_consumer_partition_end(p);
+        disown(p);
         m->must_report_owned = true;
         m->targets_changed = true; /* The partition may have been assigned again in the meantime. */
     }
@@ -220,8 +226,7 @@ void core_member_drop_partitions(struct core_member *m)
         p->is_assigned = false;
         if (p->hold == HOLD_NONE)
             continue;
-        p->hold = HOLD_NONE;
-        core_consumer_partition_end(p);
+        disown(p);
         change_add(&lost, p);
     }
     m->target_count = 0;

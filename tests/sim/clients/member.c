@@ -103,6 +103,11 @@ static void finish(struct sim_member *m, struct flotilla_batch *batch)
     if (batch->status != 0)
         history_fail(m->group->history, "member %s received a corrupt batch: %s", m->name,
                      error_text(batch->status));
+    /* The rest of a batch that was cut is the next one to arrive. */
+    struct member_partition *p =
+        partition_of(m, flotilla_batch_topic(batch), flotilla_batch_partition(batch));
+    if (p != NULL && batch->is_cut && inbox_batch_is_current(batch) && batch->finished < p->expected)
+        p->expected = batch->finished;
     flotilla_batch_release(batch);
 }
 

@@ -105,7 +105,7 @@ static void test_member_reads_only_assigned_partitions(void **state)
     consumer_stop(c);
 }
 
-/* A revoked partition moves only after the application has processed its batch. The other partitions are not
+/* A revoked partition moves only after the application has released its batch. The other partitions are not
  * interrupted. */
 static void test_member_releases_revoked_partition_after_commit(void **state)
 {
@@ -127,15 +127,14 @@ static void test_member_releases_revoked_partition_after_commit(void **state)
     assert_int_equal(c->last[FLOTILLA_REVOKED], 1u << moving);
     assert_int_equal(member(c)->owned, 0xf); /* The application still holds a batch. */
     assert_int_equal(committed(c, (uint32_t)moving), -1);
-    c->next[moving] = 1;
-    consumer_take(c, held);
-    assert_int_equal(c->count, 39);
+    assert_null(flotilla_batch_next(held));
+    flotilla_batch_release(held);
     run(c, 20);
-    assert_int_equal(committed(c, (uint32_t)moving), 10);
+    assert_int_equal(committed(c, (uint32_t)moving), 1);
     assert_int_equal(member(c)->owned, staying);
     assert_int_equal(c->n.broker.subscribe_requests, subscriptions);
     run(c, 100);
-    assert_int_equal(c->count, 39);
+    assert_int_equal(c->count, 30);
     consumer_stop(c);
 }
 
@@ -151,6 +150,8 @@ static void test_member_keeps_revoked_partition_until_next_poll_with_manual_comm
     consumer_append(c, 0, 10);
     run(c, 20);
     struct flotilla_batch *held = assign_and_hold(c, 0x1);
+    for (int i = 0; i < 10; i++)
+        assert_non_null(flotilla_batch_next(held));
     assign(c, 0);
     network_run(&c->n, 20 * MS);
     consumer_take(c, held);
@@ -349,7 +350,7 @@ static void test_fenced_member_loses_partitions_and_rejoins(void **state)
     c->next[0] = 0;
     assign(c, 0x1);
     run(c, 20);
-    assert_int_equal(c->count, 20);
+    assert_int_equal(c->count, 10); /* The lost batch has returned no record. */
     consumer_stop(c);
 }
 
@@ -676,6 +677,98 @@ static void test_at_most_once_member_leaves_unread_records_to_the_next_owner(voi
     consumer_stop(c);
 }
 
+static void test_slow_member_commits_and_stays_within_one_batch(void **state)
+{
+    static const char *const options[] = {"group", "g1", "max.poll.interval.ms", "500", "commit.interval.ms",
+                                          "100",   NULL};
+    struct consumer *c = join(options, true);
+
+    (void)state;
+    consumer_append(c, 0, 10);
+    run(c, 20);
+    struct flotilla_batch *held = assign_and_hold(c, 0x1);
+    for (int64_t offset = 0; offset < 8; offset++) {
+        assert_non_null(flotilla_batch_next(held));
+        network_run(&c->n, 300 * MS);
+        assert_int_equal(committed(c, 0), offset);
+    }
+    assert_int_equal(owned(c), 0x1);
+    /* Taking the same record again is no progress, and the loss ends the batch. */
+    for (int i = 0; i < 10 && owned(c) != 0; i++) {
+        flotilla_batch_put_back(held);
+        assert_non_null(flotilla_batch_next(held));
+        network_run(&c->n, 300 * MS);
+    }
+    assert_int_equal(owned(c), 0);
+    assert_null(flotilla_batch_next(held));
+    flotilla_batch_release(held);
+    consumer_stop(c);
+}
+
+static void test_revocation_event_cuts_batches_of_other_partitions_and_keeps_their_order(void **state)
+{
+    struct consumer *c = join(default_options, true);
+
+    (void)state;
+    for (int i = 0; i < 3; i++)
+        consumer_append(c, 0, 10);
+    run(c, 20);
+    struct flotilla_batch *first = assign_and_hold(c, 0x3), *second = inbox_poll(c->n.inbox, 0);
+    assert_non_null(flotilla_batch_next(first));
+    assign(c, 0x1);
+    network_run(&c->n, 20 * MS);
+    assert_null(flotilla_batch_next(first));
+    flotilla_batch_release(first);
+    run(c, 20);
+    assert_int_equal(member(c)->owned, 0x1);
+    assert_int_equal(c->count, 0);
+    assert_null(flotilla_batch_next(second));
+    flotilla_batch_release(second);
+    c->next[0] = 1;
+    run(c, 20);
+    assert_int_equal(c->next[0], 30);
+    consumer_stop(c);
+}
+
+static void test_revoked_batch_continues_if_a_later_one_was_processed(void **state)
+{
+    struct consumer *c = join(default_options, true);
+
+    (void)state;
+    consumer_append(c, 0, 10);
+    consumer_append(c, 0, 10);
+    run(c, 20);
+    struct flotilla_batch *held = assign_and_hold(c, 0x1);
+    c->next[0] = 10;
+    consumer_take_all(c);
+    assign(c, 0);
+    run(c, 20);
+    c->next[0] = 0;
+    consumer_take(c, held);
+    run(c, 20);
+    assert_int_equal(c->count, 20);
+    assert_int_equal(committed(c, 0), 20);
+    consumer_stop(c);
+}
+
+static void test_batch_cut_before_its_first_record_needs_no_transaction(void **state)
+{
+    static const char *const options[] = {"group", "g1", "processing", "exactly-once", NULL};
+    struct consumer *c = join(options, true);
+
+    (void)state;
+    consumer_append(c, 0, 10);
+    run(c, 20);
+    struct flotilla_batch *held = assign_and_hold(c, 0x1);
+    assign(c, 0);
+    network_run(&c->n, 20 * MS);
+    assert_null(flotilla_batch_next(held));
+    flotilla_batch_release(held);
+    run(c, 20);
+    assert_int_equal(member(c)->owned, 0);
+    consumer_stop(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -702,6 +795,10 @@ int main(void)
         cmocka_unit_test(test_member_reads_from_seek_offset_and_commits_with_metadata),
         cmocka_unit_test(test_revoked_partition_is_committed_before_its_unread_records),
         cmocka_unit_test(test_at_most_once_member_leaves_unread_records_to_the_next_owner),
+        cmocka_unit_test(test_slow_member_commits_and_stays_within_one_batch),
+        cmocka_unit_test(test_revocation_event_cuts_batches_of_other_partitions_and_keeps_their_order),
+        cmocka_unit_test(test_revoked_batch_continues_if_a_later_one_was_processed),
+        cmocka_unit_test(test_batch_cut_before_its_first_record_needs_no_transaction),
     };
     return cmocka_run_group_tests_name("client/member", tests, NULL, NULL);
 }

@@ -38,7 +38,7 @@ enum { PIPE_REST_OF_BATCH = -1 };
 bool pipe_source_next(struct pipe_source *s, int wait_ms, struct pipe_input *input);
 /* Announces the inputs after the current one to the steps, as far as they are known. */
 void pipe_source_preview(const struct pipe_source *s, struct pipe_steps *steps);
-/* Ends the reading before a commit or an abort. The rest of a batch has to be fetched again. */
+/* Ends the reading before a commit or an abort. The rest of a batch is delivered again. */
 void pipe_source_stop(struct pipe_source *s);
 /* Takes the outcome of the transaction. */
 void pipe_source_settle(struct pipe_source *s, bool has_committed);
