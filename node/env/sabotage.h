@@ -277,6 +277,9 @@
     X(FRAME_UNGATED, "a peer frame is sent below its feature level")                                         \
     X(LEVEL_UNRECORDED, "a node confirms a feature level before its data directory has it")                  \
     X(OLD_PEER_ACCEPTED, "a node accepts peers that do not support the cluster's feature level")             \
+    X(OFFSET_STUCK, "a commit is acknowledged, but leaves an existing offset unchanged")                     \
+    X(RESUMED_EARLY, "a native consumer resumes one record before the committed offset")                     \
+    X(LAG_NEEDS_OWNER, "a group's lag omits the partitions without an offset or an owner")                   \
     X(LIMIT_RETRIED, "a router repeats a request that has met a limit, instead of reporting that")           \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \

@@ -33,6 +33,7 @@ static const char help[] =
     "--secure\n"
     "  --no-protocols     add them to no run (default: an eighth of the seeds)\n"
     "  --exchanges        route through exchanges in every run, in place of the seed's other workloads\n"
+    "  --groups           end every run with a trial of consumer groups, in place of those workloads\n"
     "  --transactions     add a transaction workload to every run (default: a third of the seeds)\n"
     "  --no-transactions  add a transaction workload to no run\n"
     "  --compaction       add a compacted topic to every run (default: a third of the seeds)\n"
@@ -188,6 +189,7 @@ static bool parse_switch(struct command *c, const char *name)
                   : strcmp(name, "--clients-ahead") == 0 ? &o->run.has_clients_ahead
                   : strcmp(name, "--tiny-limits") == 0   ? &o->run.has_tiny_limits
                   : strcmp(name, "--exchanges") == 0     ? &o->run.has_only_exchanges
+                  : strcmp(name, "--groups") == 0        ? &o->run.has_only_groups
                   : strcmp(name, "--twice") == 0         ? &o->twice
                   : strcmp(name, "--counters") == 0      ? &o->counters
                   : strcmp(name, "--list") == 0          ? &o->list
@@ -253,6 +255,10 @@ int main(int argc, char **argv)
     }
     if (c.suite.run.has_only_exchanges && !run_has_exchanges(&c.suite.run)) {
         fputs("sim: --exchanges excludes --queues, --backup, --remote, --tiny-limits and --pauses\n", stderr);
+        return 2;
+    }
+    if (c.suite.run.has_only_groups && !run_has_group_trial(&c.suite.run)) {
+        fputs("sim: --groups excludes --secure, --backup, --remote, --tiny-limits and --pauses\n", stderr);
         return 2;
     }
     choose_runs(&c);

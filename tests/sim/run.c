@@ -14,6 +14,7 @@
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/migration/migration_workload.h"
+#include "tests/sim/progress/group_trial.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/remote/remote_workload.h"
@@ -123,6 +124,18 @@ static void try_scheduler(struct run *r)
         continue;
 }
 
+static void try_groups(struct run *r)
+{
+    if (!run_has_group_trial(r->options) || r->scenario == SCENARIO_LOST_MAJORITY)
+        return;
+    run_note(r, "try the groups");
+    nemesis_calm(&r->nemesis);
+    struct group_trial *t =
+        group_trial_create(&r->cluster, &r->history, r->workload.nodes, r->options->verbose);
+    while (group_trial_step(t) && run_step(r))
+        continue;
+}
+
 static void lose_majority(struct run *r)
 {
     queue_workload_stop_checks(r->queues);
@@ -153,6 +166,7 @@ void run_seed(const struct run_options *options, struct run_result *result)
                                                      backup_check_archive,
                                                      backup_check_repair,
                                                      try_scheduler,
+                                                     try_groups,
                                                      run_audit_events,
                                                      lose_majority,
                                                      NULL};

@@ -46,6 +46,7 @@ struct run_options {
     /* If true, the clients of a disaster do not return to the restore point. Otherwise the seed decides. */
     bool has_clients_ahead;
     bool has_only_exchanges; /* If true, the exchange workload replaces those that the seed would select. */
+    bool has_only_groups;    /* Likewise for the trial of consumer groups. */
     bool has_tiny_limits; /* See faults/tiny_limits.h. */
     bool judges_pauses; /* If true, every kind of client runs under one long fault (faults/single_fault.h). */
     bool verbose;       /* If true, a timeline of faults and log messages is written to stderr. */

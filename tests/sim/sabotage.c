@@ -84,6 +84,9 @@ struct sabotage_test {
  * other failure says nothing about that checker. */
 static const char *const expected_violations[SABOTAGES] = {
     [SABOTAGE_LIMIT_RETRIED] = "has not answered",
+    [SABOTAGE_OFFSET_STUCK] = "stalled commit:",
+    [SABOTAGE_RESUMED_EARLY] = "repeat without a fault:",
+    [SABOTAGE_LAG_NEEDS_OWNER] = "wrong lag:",
     [SABOTAGE_WAITER_NOT_OFFERED] = "work conservation:",
     [SABOTAGE_TURN_NOT_ENDED] = "fairness:",
     [SABOTAGE_OFFER_PRIORITY_IGNORED] = "message priority:",
@@ -373,6 +376,9 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_FRAME_UNGATED, F(KILL_CLIENT), CALM, SCENARIO_UPGRADE, LONG_MS / 2},
         {SABOTAGE_LEVEL_UNRECORDED, F(KILL_CLIENT), CALM, SCENARIO_UPGRADE, LONG_MS / 2},
         {SABOTAGE_OLD_PEER_ACCEPTED, F(KILL_CLIENT), CALM, SCENARIO_UPGRADE, LONG_MS / 2},
+        {SABOTAGE_OFFSET_STUCK, 0, CALM, NO_SCENARIO, 0},
+        {SABOTAGE_RESUMED_EARLY, 0, CALM, NO_SCENARIO, 0},
+        {SABOTAGE_LAG_NEEDS_OWNER, 0, CALM, NO_SCENARIO, 0},
         {SABOTAGE_LIMIT_RETRIED, F(KILL_CLIENT), CALM, NO_SCENARIO, SHORT_MS},
         {SABOTAGE_FULL_TARGET_BLOCKS, F(KILL_CLIENT), CALM, NO_SCENARIO, LONG_MS / 2},
         {SABOTAGE_DECLINE_BLOCKS_MOVE, F(KILL_CLIENT), CALM, NO_SCENARIO, LONG_MS / 2},

@@ -227,6 +227,8 @@ void suite_print_replay(const struct run_options *o)
         printf(" --clients-ahead");
     if (o->has_only_exchanges)
         printf(" --exchanges");
+    if (o->has_only_groups)
+        printf(" --groups");
     if (o->has_tiny_limits)
         printf(" --tiny-limits");
     if (o->judges_pauses)

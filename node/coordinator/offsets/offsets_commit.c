@@ -140,6 +140,11 @@ static void add_record(struct offsets_commit_req *req, const char *group, const 
     Flotilla__GroupKey key = offsets_key(group, commit->topic_id, commit->partition);
     Flotilla__OffsetValue value = FLOTILLA__OFFSET_VALUE__INIT;
     value.offset = commit->offset;
+    struct offset_commit stored;
+    /* A native member's stuck offset would show as a repeat before it shows as a stall. */
+    if (env_sabotaged(req->env, SABOTAGE_OFFSET_STUCK) && req->member_id[0] == '\0' &&
+        offsets_find(req->partition, group, commit->topic_id, commit->partition, &stored))
+        value.offset = stored.offset;
     value.leader_epoch = commit->leader_epoch;
     value.commit_time_ms = now_ms;
     value.metadata = (ProtobufCBinaryData){commit->metadata_size, (uint8_t *)(uintptr_t)commit->metadata};

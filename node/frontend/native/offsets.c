@@ -1,4 +1,5 @@
 /* Handles COMMIT_OFFSETS and FETCH_OFFSETS. */
+#include "node/env/sabotage.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/groups.h"
 #include "proto/error.h"
@@ -107,6 +108,8 @@ static void add_offset(void *data, const struct offset_commit *commit)
     o->topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, id};
     o->partition = commit->partition;
     o->offset = commit->offset;
+    if (o->offset > 0 && env_sabotaged(request_session(list->request)->service->env, SABOTAGE_RESUMED_EARLY))
+        o->offset--;
     o->leader_epoch = commit->leader_epoch;
     o->commit_time_ms = commit->commit_time_ms;
     /* The native protocol has a string here, so metadata from a Kafka client ends at its first zero byte. */

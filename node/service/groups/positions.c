@@ -1,6 +1,7 @@
 /* Finds the partitions that a group reads; see positions.h. */
-#include "node/coordinator/coordinator.h"
 #include "node/service/groups/positions.h"
+#include "node/coordinator/coordinator.h"
+#include "node/env/sabotage.h"
 #include "node/service/groups/share_queues.h"
 #include "node/service/metadata_view.h"
 #include "proto/kafka/consumer_protocol.h"
@@ -197,9 +198,10 @@ bool group_find_subscribed(const struct service *s, const struct group_summary *
                            struct partition_set *subscribed)
 {
     bool is_complete = each_owner(s, group, budget, add_owned, subscribed);
-    if (is_complete && group->kind == GROUP_KIND_NATIVE)
+    bool adds_unowned = is_complete && !env_sabotaged(s->env, SABOTAGE_LAG_NEEDS_OWNER);
+    if (adds_unowned && group->kind == GROUP_KIND_NATIVE)
         is_complete = add_targets(group, budget, subscribed);
-    if (is_complete && group->kind == GROUP_KIND_CLASSIC)
+    if (adds_unowned && group->kind == GROUP_KIND_CLASSIC)
         is_complete = add_classic_subscriptions(s, group, budget, subscribed);
     partition_set_sort(subscribed);
     return is_complete;

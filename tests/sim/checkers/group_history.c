@@ -71,6 +71,7 @@ void group_history_processed(struct group_history *g, unsigned topic, unsigned p
     }
     counters_add(g->history->counters, "member_records", 1);
     counters_add(g->history->counters, "member_records_again", p->processed[rank]);
+    p->repeats += p->processed[rank];
     p->processed[rank] = 1;
     while (p->prefix < p->capacity && p->processed[p->prefix])
         p->prefix++;

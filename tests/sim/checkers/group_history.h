@@ -32,6 +32,7 @@ struct group_history {
         unsigned char *processed; /* One flag per rank, set once the record is processed. */
         int64_t capacity;
         int64_t prefix; /* First rank that has not been processed. */
+        unsigned repeats; /* Number of times that a record was processed again. */
     } partitions[GROUP_TOPICS][HISTORY_PARTITIONS];
 };
 

@@ -17,6 +17,7 @@ struct sim_producer {
     struct core_producer *core;
     struct env_timer timer;
     unsigned number;
+    unsigned accepted; /* Number of records that the library has accepted. */
     bool woken;
     bool paused;
     bool broken;
@@ -64,11 +65,13 @@ static bool produce_one(struct sim_producer *p)
     size_t limit = client_random(p->client, 300) == 0 ? 16 * 1024 : p->options.value_bytes;
     unsigned partition = (unsigned)client_random(p->client, p->options.partitions);
     history_topic_name(p->options.topic, topic);
-    size_t size = history_next_value(p->history, p->number, client_random(p->client, limit), value);
+    size_t padding = p->options.backlog != 0 ? 0 : client_random(p->client, limit);
+    size_t size = history_next_value(p->history, p->number, padding, value);
     int64_t now_ms = env_wall_ms(p->client->env);
     uint32_t sequence = history_sent(p->history, p->number, p->options.topic, partition, now_ms);
     struct record_header forged;
-    const struct accumulator_record record = {.topic = topic,
+    const struct accumulator_record record = {.topic = p->options.topic_name != NULL ? p->options.topic_name
+                                                                                     : topic,
                                               .partition = (int32_t)partition,
                                               .timestamp_ms = now_ms,
                                               .value = value,
@@ -91,9 +94,11 @@ static void on_timer(struct env_timer *timer)
     struct sim_producer *p = container_of(timer, struct sim_producer, timer);
     if (p->paused)
         return;
-    uint64_t n = 1 + client_random(p->client, p->options.burst);
-    while (n > 0 && produce_one(p))
-        n--;
+    unsigned backlog = p->options.backlog;
+    uint64_t n = backlog != 0 ? backlog - p->accepted : 1 + client_random(p->client, p->options.burst);
+    for (; n > 0 && produce_one(p); n--)
+        p->accepted++;
+    p->paused = backlog != 0 && n == 0;
     env_timer_start(p->client->env, &p->timer, client_random(p->client, 2 * p->options.pause_ns) + 1,
                     on_timer);
     client_wake(p->client);
@@ -133,6 +138,11 @@ const struct sim_producer_options *producer_options(const struct sim_producer *p
 void producer_pause(struct sim_producer *p)
 {
     p->paused = true;
+}
+
+bool producer_is_paused(const struct sim_producer *p)
+{
+    return p->paused;
 }
 
 uint64_t producer_pending(const struct sim_producer *p)

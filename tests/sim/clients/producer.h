@@ -16,6 +16,9 @@ struct sim_producer_options {
     uint64_t pause_ns;   /* Average interval between bursts. */
     unsigned burst;      /* Maximum number of records per burst. */
     size_t value_bytes;  /* Maximum padding of a value. A rare record is larger. */
+    const char *topic_name; /* NULL selects the history's name of `topic`. */
+    /* If not 0, the producer sends this many records without padding at once, and then pauses. */
+    unsigned backlog;
 };
 
 struct sim_producer *producer_create(struct sim_client *client, struct history *history,
@@ -23,6 +26,7 @@ struct sim_producer *producer_create(struct sim_client *client, struct history *
 const struct sim_producer_options *producer_options(const struct sim_producer *p);
 /* Stops creating records. Records that the library has accepted are still delivered. */
 void producer_pause(struct sim_producer *p);
+bool producer_is_paused(const struct sim_producer *p);
 uint64_t producer_pending(const struct sim_producer *p);
 /* Returns true if the library has reported a fatal error, such as fencing or a lost sequence. The caller must
  * then create a new producer. */

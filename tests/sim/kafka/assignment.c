@@ -3,30 +3,36 @@
 
 enum { PROTOCOL_VERSION = 1 };
 
-static void put_topic_name(struct bytes *out, unsigned topic)
+static const char *name_of(const char *const *names, unsigned topic, char buffer[16])
 {
-    char name[16];
-    history_topic_name(topic, name);
+    history_topic_name(topic, buffer);
+    return names != NULL ? names[topic] : buffer;
+}
+
+static void put_topic_name(struct bytes *out, const char *const *names, unsigned topic)
+{
+    char buffer[16];
+    const char *name = name_of(names, topic, buffer);
     bytes_put_u16(out, (uint16_t)strlen(name));
     bytes_append(out, name, strlen(name));
 }
 
-void model_subscription_encode(struct bytes *out)
+void model_subscription_encode(const char *const *names, struct bytes *out)
 {
     bytes_put_u16(out, PROTOCOL_VERSION);
     bytes_put_u32(out, GROUP_TOPICS);
     for (unsigned t = 0; t < GROUP_TOPICS; t++)
-        put_topic_name(out, t);
+        put_topic_name(out, names, t);
     bytes_put_u32(out, (uint32_t)KAFKA_NULL); /* There is no user data. */
     bytes_put_u32(out, 0);                    /* An eager member owns no partitions when it joins. */
 }
 
-void model_assignment_encode(const struct model_assignment *a, struct bytes *out)
+void model_assignment_encode(const char *const *names, const struct model_assignment *a, struct bytes *out)
 {
     bytes_put_u16(out, PROTOCOL_VERSION);
     bytes_put_u32(out, GROUP_TOPICS);
     for (unsigned t = 0; t < GROUP_TOPICS; t++) {
-        put_topic_name(out, t);
+        put_topic_name(out, names, t);
         bytes_put_u32(out, (uint32_t)__builtin_popcount(a->partitions[t]));
         for (unsigned p = 0; p < HISTORY_PARTITIONS; p++)
             if ((a->partitions[t] >> p & 1) != 0)
@@ -36,20 +42,19 @@ void model_assignment_encode(const struct model_assignment *a, struct bytes *out
     bytes_append(out, a->partition_counts, sizeof(a->partition_counts));
 }
 
-unsigned model_read_group_topic(struct reader *r)
+unsigned model_read_group_topic(const char *const *names, struct reader *r)
 {
     uint16_t size = reader_u16(r);
     const struct kafka_string read = {(const char *)reader_bytes(r, size), size};
     for (unsigned t = 0; t < GROUP_TOPICS && !r->failed; t++) {
-        char name[16];
-        history_topic_name(t, name);
-        if (kafka_string_is(read, name))
+        char buffer[16];
+        if (kafka_string_is(read, name_of(names, t, buffer)))
             return t;
     }
     return GROUP_TOPICS;
 }
 
-bool model_assignment_decode(struct kafka_bytes bytes, struct model_assignment *a)
+bool model_assignment_decode(const char *const *names, struct kafka_bytes bytes, struct model_assignment *a)
 {
     struct reader r;
     memset(a, 0, sizeof(*a));
@@ -59,7 +64,7 @@ bool model_assignment_decode(struct kafka_bytes bytes, struct model_assignment *
     if (reader_u16(&r) > PROTOCOL_VERSION)
         return false;
     for (uint32_t topics = reader_u32(&r); topics > 0 && !r.failed; topics--) {
-        unsigned t = model_read_group_topic(&r);
+        unsigned t = model_read_group_topic(names, &r);
         for (uint32_t left = reader_u32(&r); left > 0 && !r.failed; left--) {
             uint32_t partition = reader_u32(&r);
             if (t == GROUP_TOPICS || partition >= HISTORY_PARTITIONS)

@@ -15,11 +15,12 @@ struct model_assignment {
     uint8_t partition_counts[GROUP_TOPICS];
 };
 
-void model_subscription_encode(struct bytes *out);
-void model_assignment_encode(const struct model_assignment *a, struct bytes *out);
+/* In all functions, `names` are the `topics` of struct model_options. */
+void model_subscription_encode(const char *const *names, struct bytes *out);
+void model_assignment_encode(const char *const *names, const struct model_assignment *a, struct bytes *out);
 /* Reads a topic's name. Returns its index, or GROUP_TOPICS if the groups do not subscribe to it. */
-unsigned model_read_group_topic(struct reader *r);
+unsigned model_read_group_topic(const char *const *names, struct reader *r);
 /* Decodes an assignment. Returns false if the bytes are malformed. Empty input is an empty assignment. */
-bool model_assignment_decode(struct kafka_bytes bytes, struct model_assignment *a);
+bool model_assignment_decode(const char *const *names, struct kafka_bytes bytes, struct model_assignment *a);
 
 #endif

@@ -163,6 +163,8 @@ static bool consume_batch(struct model_fetcher *f, unsigned topic, unsigned part
     while ((rv = batch_reader_next(&reader, &record)) > 0) {
         if (record.offset < position->offset) /* A batch may start before the requested offset. */
             continue;
+        if (f->wants_record != NULL && !f->wants_record(f->data))
+            break;
         if (!history_is_same_position(f->client->options.history, topic, partition, record.offset,
                                       position->offset))
             model_fail(f->client, "Fetch of topic%u/%u skips from offset %" PRId64 " to %" PRId64, topic,
@@ -181,7 +183,7 @@ static bool consume_batch(struct model_fetcher *f, unsigned topic, unsigned part
         position->last_epoch = header->leader_epoch;
     }
     model_count(f->client, "model_batches_fetched");
-    return rv == 0;
+    return rv >= 0;
 }
 
 /* The protocol allows the last batch to be cut off. */

@@ -33,6 +33,8 @@ struct model_position {
 struct model_fetcher {
     struct model_position positions[HISTORY_TOPICS][HISTORY_PARTITIONS];
     bool may_be_ahead; /* The owner sets it if a restore may have lost records that the fetcher has read. */
+    /* The owner may set it. A record that it declines is fetched again, with all that follow. */
+    bool (*wants_record)(void *data);
     struct model_client *client; /* This and the following fields are private. */
     char name[48];
     int32_t partition_max_bytes;

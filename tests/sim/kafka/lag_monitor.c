@@ -39,7 +39,7 @@ static void skip_strings(struct reader *r, unsigned count)
 static void read_commit(struct lag_monitor *m, struct kafka_string group, struct reader *key,
                         struct reader *value)
 {
-    unsigned topic = model_read_group_topic(key);
+    unsigned topic = model_read_group_topic(NULL, key);
     uint32_t partition = reader_u32(key);
     int64_t offset = 0;
     if (value != NULL) {

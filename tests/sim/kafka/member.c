@@ -1,6 +1,7 @@
 /* Implements a model Kafka consumer: its coordinator, its offsets, and the classic group protocol. */
 #include "tests/sim/kafka/member.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include "tests/sim/checkers/pauses.h"
 #include "tests/sim/kafka/member_internal.h"
@@ -11,6 +12,7 @@ enum {
     COMMIT_INTERVAL_MS = 100,
     METADATA_MAX_AGE_MS = 1000,
     LEAVE_TIMEOUT_MS = 3000,
+    POLL_WORK_MS = 100, /* A slow application sets max.poll.records to this much work. */
 };
 
 void model_member_send(struct model_member *m, int16_t api_key, const void *request, uint64_t wait_ms,
@@ -189,7 +191,7 @@ static void join_group(struct model_member *m)
     struct kafka_join_group_request request = kafka_join_group_request_default;
     struct bytes subscription;
     bytes_init(&subscription);
-    model_subscription_encode(&subscription);
+    model_subscription_encode(m->client.options.topics, &subscription);
     struct kafka_join_group_request_protocol protocol = {kafka_string_of("roundrobin"),
                                                          {subscription.data, (int32_t)subscription.size}};
     request.group_id = kafka_string_of(m->group->name);
@@ -212,7 +214,7 @@ static void on_sync(void *data, const void *response)
     if (model_member_end_if_lost(m, response) ||
         !model_member_end_request(m, KAFKA_API_SYNC_GROUP, r->error_code))
         return;
-    if (!model_assignment_decode(r->assignment, &m->assignment))
+    if (!model_assignment_decode(m->client.options.topics, r->assignment, &m->assignment))
         model_fail(&m->client, "SyncGroup returns an assignment that no leader has sent");
     for (unsigned t = 0; t < GROUP_TOPICS; t++)
         for (unsigned p = 0; p < HISTORY_PARTITIONS; p++)
@@ -250,7 +252,7 @@ static void sync_group(struct model_member *m)
     for (unsigned i = 0; i < m->assignee_count; i++) {
         const struct model_assignment a = assign_partitions(m, i);
         bytes_init(&encoded[i]);
-        model_assignment_encode(&a, &encoded[i]);
+        model_assignment_encode(m->client.options.topics, &a, &encoded[i]);
         assignments[i] = (struct kafka_sync_group_request_assignment){
             kafka_string_of(m->assignees[i]), {encoded[i].data, (int32_t)encoded[i].size}};
     }
@@ -398,6 +400,7 @@ static void on_record(void *data, unsigned topic, unsigned partition, int64_t of
         group_history_first(m->group, m->fetcher.name, topic, partition, offset, p->known_commits);
     group_history_processed(m->group, topic, partition, offset);
     p->processed = offset + 1;
+    m->busy_until_ms = max_u64(m->busy_until_ms, model_now_ms(&m->client)) + m->record_ms;
 }
 
 static void record_commit(struct model_member *m, struct kafka_string name, int32_t index)
@@ -487,6 +490,14 @@ static bool must_revoke(const struct model_member *m)
     return m->needs_rejoin || m->leave_deadline_ms != 0 || must_assign_new_partitions(m);
 }
 
+/* The libraries return no records between the final commit and the revocation. */
+static bool wants_record(void *data)
+{
+    const struct model_member *m = data;
+    return m->busy_until_ms < model_now_ms(&m->client) + POLL_WORK_MS && !must_revoke(m) &&
+           !m->final_commit_sent && (!m->polls || polling_member_is_reconciled(m));
+}
+
 static void poll_stable(struct model_member *m)
 {
     uint64_t now_ms = model_now_ms(&m->client);
@@ -541,7 +552,8 @@ static void on_poll(void *data)
         m->state = MEMBER_LEFT;
     if (m->state == MEMBER_LEFT || m->state == MEMBER_FENCED || !knows_topics(m))
         return;
-    if (m->state == MEMBER_STABLE && !model_member_is_hanging(m) && !must_revoke(m))
+    if (m->state == MEMBER_STABLE && !model_member_is_hanging(m) && !must_revoke(m) &&
+        (m->record_ms == 0 || (now_ms >= m->busy_until_ms && wants_record(m))))
         model_fetcher_poll(&m->fetcher);
     if (m->in_flight || now_ms < m->retry_ms || !ensure_coordinator(m))
         return;
@@ -586,6 +598,12 @@ void model_member_start_zombie(const struct model_member *dead, struct sim_host 
     for (unsigned t = 0; t < GROUP_TOPICS; t++)
         for (unsigned p = 0; p < HISTORY_PARTITIONS; p++)
             m->partitions[t][p].committed = 0;
+}
+
+void model_member_slow_down(struct model_member *m, unsigned record_ms)
+{
+    m->record_ms = record_ms;
+    m->fetcher.wants_record = wants_record;
 }
 
 void model_member_hang(struct model_member *m, uint64_t duration_ns)

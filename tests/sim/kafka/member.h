@@ -26,6 +26,8 @@ void model_member_use_polling(struct model_member *m, bool by_pattern);
  * of one of its partitions has committed. It then sends its own last commit, which the coordinator must
  * reject. */
 void model_member_start_zombie(const struct model_member *dead, struct sim_host *host);
+/* Makes the application of a new member need `record_ms` for each record. */
+void model_member_slow_down(struct model_member *m, unsigned record_ms);
 /* Sends only heartbeats for `duration_ns`, as if the application had stopped polling. */
 void model_member_hang(struct model_member *m, uint64_t duration_ns);
 /* Commits, revokes all partitions and, unless `keeps_membership`, sends LeaveGroup. */

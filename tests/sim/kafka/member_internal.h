@@ -42,6 +42,8 @@ struct model_member {
     bool keeps_membership;
     uint64_t leave_deadline_ms; /* 0 unless the member is leaving. */
     uint64_t retry_ms, heartbeat_ms, commit_ms, hangs_until_ms, assigned_ms;
+    unsigned record_ms;     /* The time that the application needs for a record. */
+    uint64_t busy_until_ms; /* When it has finished the records that it has received. */
     struct model_assignment assignment;
     unsigned assignee_count; /* Number of members to which the leader assigns partitions in SyncGroup. */
     char assignees[MAX_MEMBERS][MEMBER_ID_SIZE];

@@ -28,7 +28,8 @@ static bool needs_remote(enum sabotage sabotage)
 /* Returns true if the seed selects the workloads. Otherwise the run has only those that it needs. */
 static bool is_mixed(const struct run_options *o)
 {
-    return o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && !o->has_only_exchanges;
+    return o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && !o->has_only_exchanges &&
+           !o->has_only_groups;
 }
 
 /* Returns true if the run loses its site. By default, one in eleven without a deliberate bug does. */
@@ -284,6 +285,17 @@ bool run_has_trial(const struct run *r, enum trial_focus *focus)
            (r->cluster.small_thresholds >> THRESHOLD_OPEN_MESSAGES & 1) == 0;
 }
 
+/* Returns true if the run ends with a trial of consumer groups. A third of those without a backup do, unless
+ * a limit or a quota could delay their clients. */
+bool run_has_group_trial(const struct run_options *o)
+{
+    unsigned choice = FIRST_OTHER_CHOICE + 19; /* Beyond that of run_has_exchanges. */
+    if (run_has_backup(o) || o->judges_pauses || o->has_tiny_limits || run_is_secure(o) ||
+        run_changes_access(o))
+        return false;
+    return is_mixed(o) ? one_run_in(o, 3, choice) : o->has_only_groups;
+}
+
 /* Returns true if access control is enforced. By default, it is in 8 of 21 runs without a deliberate bug. */
 bool run_is_secure(const struct run_options *o)
 {
@@ -344,6 +356,8 @@ bool run_changes_access(const struct run_options *o)
 {
     const bool is_own =
         o->sabotage == SABOTAGE_ACCESS_READY_EARLY || o->sabotage == SABOTAGE_ACCESS_CHANGE_REPEATED;
+    if (o->has_only_groups)
+        return false;
     return o->sabotage != SABOTAGE_NONE || o->guards_off != 0 ? is_own
                                                               : o->seed % 5 == 2 && !o->has_clients_ahead;
 }
@@ -470,8 +484,13 @@ static void choose_for_tiny_limits(struct run_options *o)
 void run_complete_options(struct run_options *o)
 {
     o->has_tiny_limits |= o->sabotage == SABOTAGE_LIMIT_RETRIED;
-    if (o->has_only_exchanges && o->clients == 0)
+    o->has_only_groups |= is_between(o->sabotage, SABOTAGE_OFFSET_STUCK, SABOTAGE_LAG_NEEDS_OWNER);
+    if ((o->has_only_exchanges || o->has_only_groups) && o->clients == 0)
         o->clients = 1;
+    if (o->has_only_groups && o->duration_ms == 0)
+        o->duration_ms = 300;
+    if (o->has_only_groups && o->scenario == SCENARIO_OF_SEED)
+        o->scenario = NO_SCENARIO;
     if (o->has_tiny_limits)
         choose_for_tiny_limits(o);
     if (o->judges_pauses)

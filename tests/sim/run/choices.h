@@ -33,6 +33,7 @@ bool run_has_protocols(const struct run_options *o);
 bool run_changes_access(const struct run_options *o);
 bool run_has_relay(const struct run_options *o);
 bool run_has_events(const struct run *r);
+bool run_has_group_trial(const struct run_options *o);
 bool run_has_trial(const struct run *r, enum trial_focus *focus);
 unsigned run_member_count(const struct run_options *o);
 unsigned run_small_limits(const struct run_options *o);

@@ -1,0 +1,25 @@
+/* A trial of the progress of consumer groups, on a cluster whose faults have ended. It fills new topics with
+ * batches that take a slow application longer than its timeouts. Groups of several kinds then read them,
+ * while members join and leave gracefully. The invariants are:
+ * - Progress: the commit of a partition follows its processing within a limit, and reaches the end.
+ * - Repeats: no record is processed twice.
+ * - Lag: getGroup reports the end offsets minus the commits whenever the group has a member.
+ *
+ * The true offsets are read from the leaders. A change of a leader is the only fault that can still occur,
+ * for example through the balancer. After one, the groups must only reach the end. */
+#ifndef SIM_PROGRESS_GROUP_TRIAL_H
+#define SIM_PROGRESS_GROUP_TRIAL_H
+
+#include "tests/sim/checkers/history.h"
+#include "tests/sim/cluster.h"
+
+struct group_trial;
+
+/* Starts a trial, which reports to `history`. Its clients have `nodes` bootstrap servers. Its memory is never
+ * freed. */
+struct group_trial *group_trial_create(struct sim_cluster *cluster, struct history *history, unsigned nodes,
+                                       bool verbose);
+/* Advances and checks the trial. Call it between events. Returns false once it has ended. */
+bool group_trial_step(struct group_trial *t);
+
+#endif
