@@ -3,6 +3,7 @@
 #include "node/base/feature_level.h"
 #include "node/env/activity.h"
 #include "node/env/env_ops.h"
+#include "node/env/half_close.h"
 #include "node/env/http/http_client.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
@@ -480,6 +481,12 @@ const char *env_stream_local_host(const struct env_stream *stream)
 bool env_stream_is_loopback(const struct env_stream *stream)
 {
     return stream->ops->is_loopback(stream);
+}
+
+void env_stream_half_close(struct env_stream *stream)
+{
+    if (stream->ops->half_close != NULL)
+        stream->ops->half_close(stream);
 }
 
 void env_stream_close(struct env_stream *stream, void (*cb)(void *data), void *data)

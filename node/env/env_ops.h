@@ -131,6 +131,7 @@ struct env_stream_ops {
     /* May be NULL if the address is unknown. */
     const char *(*local_host)(const struct env_stream *stream);
     bool (*is_loopback)(const struct env_stream *stream);
+    void (*half_close)(struct env_stream *stream); /* May be NULL. */
     void (*close)(struct env_stream *stream, void (*cb)(void *data), void *data);
     int (*detach)(struct env_stream *stream, struct env_socket *socket); /* NULL if it wraps another. */
 };

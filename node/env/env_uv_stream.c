@@ -388,6 +388,22 @@ static bool stream_is_loopback(const struct env_stream *stream)
 
 /* ---- close ---- */
 
+static void on_shut_down(uv_shutdown_t *req, int status)
+{
+    (void)status; /* The next read reports a broken stream. */
+    free(req);
+}
+
+static void stream_half_close(struct env_stream *stream)
+{
+    struct uv_stream *s = stream_of(stream);
+    if (s->closing || !s->connected)
+        return;
+    uv_shutdown_t *req = memory_alloc(sizeof(*req));
+    if (uv_shutdown(req, (uv_stream_t *)&s->socket->tcp, on_shut_down) != 0)
+        free(req);
+}
+
 /* Completes the close. libuv has already failed its queued writes with UV_ECANCELED. */
 static void close_finish(struct uv_stream *s)
 {
@@ -437,6 +453,7 @@ static const struct env_stream_ops stream_ops = {
     .peer = stream_peer,
     .local_host = stream_local_host,
     .is_loopback = stream_is_loopback,
+    .half_close = stream_half_close,
     .close = stream_close,
     .detach = stream_detach,
 };

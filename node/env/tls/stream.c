@@ -10,6 +10,7 @@
  * - The owner's callbacks never run from inside a call that the owner makes. */
 #include "node/base/assert.h"
 #include "node/env/env_ops.h"
+#include "node/env/half_close.h"
 #include "node/env/tls/internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -657,6 +658,16 @@ static void send_final_output(struct tls_stream *s)
         (void)send_output(s, &s->final_write, on_final_written);
 }
 
+static void stream_half_close(struct env_stream *stream)
+{
+    struct tls_stream *s = stream_of(stream);
+    if (!can_encrypt(s))
+        return;
+    send_final_output(s);
+    s->write_status = ERR_CLOSED; /* Nothing may follow close_notify. */
+    env_stream_half_close(s->inner);
+}
+
 static void on_inner_closed(void *data)
 {
     struct tls_stream *s = data;
@@ -783,6 +794,7 @@ static const struct env_stream_ops stream_ops = {
     .peer = stream_peer,
     .local_host = stream_local_host,
     .is_loopback = stream_is_loopback,
+    .half_close = stream_half_close,
     .close = stream_close,
 };
 

@@ -3,6 +3,7 @@
 #include "node/frontend/common/connection.h"
 #include "node/base/assert.h"
 #include "node/env/activity.h"
+#include "node/env/half_close.h"
 #include "node/env/limit_table.h"
 #include "node/frontend/common/user_stop.h"
 #include "node/security/keyring.h"
@@ -301,13 +302,23 @@ static void begin_leaving(struct connection *c)
     c->protocol->end_waits(c);
 }
 
+/* The input is discarded from here on, so the client must learn of the end now. Not every protocol has a
+ * frame for that, and a client would keep sending on a connection that looks open. */
+static void linger(struct connection *c)
+{
+    if (!c->output_failed)
+        env_stream_half_close(c->stream);
+    c->output_failed = c->session.is_output_dropped = true;
+    env_timer_start(c->server->env, &c->timer, CONNECTION_LINGER_MS * NS_PER_MS, on_finish_timeout);
+}
+
 void connection_output_drained(struct connection *c)
 {
     if (c->state == CONNECTION_FINISHING) {
         if (c->input_ended)
             connection_close(c);
         else
-            env_timer_start(c->server->env, &c->timer, CONNECTION_LINGER_MS * NS_PER_MS, on_finish_timeout);
+            linger(c);
     } else if (c->request_count == 0) {
         if (c->input_ended)
             connection_close(c);

@@ -168,7 +168,7 @@ struct connection {
     size_t unsent_bytes;         /* Bytes that are queued in `out` or belong to a write in flight. */
     size_t withheld_bytes;       /* See connection_withhold_output. */
     uint64_t output_progress_ms; /* When a write last completed, or `unsent_bytes` rose from 0. */
-    bool output_failed;          /* True after a write has failed. Further output is discarded. */
+    bool output_failed;          /* A write has failed, or the output has ended. The rest is discarded. */
     bool is_congested;           /* Deliveries wait for the output to fall to DELIVERY_RESUME_BYTES. */
     size_t split_bytes;          /* The part of out[0] that earlier writes have taken. */
     size_t pinned_bytes;         /* Written bytes that stay in memory with the rest of their slice. */
@@ -185,7 +185,7 @@ void connection_start_reading(struct connection *c);
 /* Closes the connection immediately and detaches its pending requests. The memory is freed once the stream
  * has closed. */
 void connection_close(struct connection *c);
-/* Sends the queued output, then closes the connection when the client closes its side or after a short
+/* Sends the queued output and the end of the stream, then closes when the client does or after a short
  * timeout. Input is read and discarded meanwhile: closing a socket with unread bytes would reset the
  * connection, and the client would lose the last responses. */
 void connection_finish(struct connection *c);

@@ -323,6 +323,14 @@ void sim_stream_connect_end(struct sim_stream *s, int status)
     sim_stream_wake(s);
 }
 
+/* If TLS's close_notify still waits for the window, it ends the stream for the peer. */
+static void stream_half_close(struct env_stream *stream)
+{
+    struct sim_stream *s = stream_of(stream);
+    if (!s->process->dead && s->side != NULL && !s->broken && s->writes == NULL)
+        sim_side_send(s->side, sim_segment_create(SEGMENT_END, 0));
+}
+
 static void stream_close(struct env_stream *stream, void (*cb)(void *data), void *data)
 {
     struct sim_stream *s = stream_of(stream);
@@ -386,6 +394,7 @@ static const struct env_stream_ops stream_ops = {
     .pending = stream_pending,
     .peer = stream_peer,
     .is_loopback = stream_is_loopback,
+    .half_close = stream_half_close,
     .close = stream_close,
     .detach = stream_detach,
 };

@@ -1,4 +1,5 @@
 /* Tests the TLS stream over loopback sockets. A bare OpenSSL object plays the misbehaving clients. */
+#include "node/env/half_close.h"
 #include "node/env/tls/tls.h"
 #include "proto/util/memory.h"
 #include "tests/unit/run_until.h"
@@ -463,6 +464,26 @@ static void test_writing_continues_after_close_notify(void **state)
     }
 }
 
+static void test_reading_continues_after_half_close(void **state)
+{
+    struct fixture *f = *state;
+    for (int version = TLS1_2_VERSION; version <= TLS1_3_VERSION; version++) {
+        char response[100];
+        connect_bare(f, version);
+        send_pattern(&f->server, 1, 50);
+        RUN_UNTIL(f->env, (pump_bare(f, 0), f->server.completed == f->server.write_count));
+        env_stream_half_close(f->server.stream);
+        RUN_UNTIL(f->env, f->client.status != 0);
+        assert_int_equal(f->client.status, ERR_CLOSED);
+        pump_bare(f, 0);
+        write_bare(f, 100);
+        RUN_UNTIL(f->env, (pump_bare(f, 0), f->server.received == 100));
+        assert_int_equal(SSL_read(f->bare, response, sizeof(response)), 50);
+        assert_int_equal(SSL_get_error(f->bare, SSL_read(f->bare, response, 1)), SSL_ERROR_ZERO_RETURN);
+        disconnect(f);
+    }
+}
+
 static void test_truncated_record_is_not_delivered(void **state)
 {
     struct fixture *f = *state;
@@ -743,6 +764,7 @@ int main(void)
         TEST(test_close_cancels_blocked_writes),
         TEST(test_close_in_read_callback_ends_delivery),
         TEST(test_writing_continues_after_close_notify),
+        TEST(test_reading_continues_after_half_close),
         TEST(test_truncated_record_is_not_delivered),
         TEST(test_altered_record_fails_stream),
         TEST(test_certificate_of_other_authority_is_rejected),

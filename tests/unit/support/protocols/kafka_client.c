@@ -79,17 +79,21 @@ int32_t kafka_client_send(struct kafka_client *c, int16_t key, int16_t version, 
     return header.correlation_id;
 }
 
-static bool has_frame(void *data)
+static bool has_frame(const struct kafka_client *c)
+{
+    return c->input.size >= LENGTH_SIZE && c->input.size - LENGTH_SIZE >= load_be32(c->input.data);
+}
+
+static bool has_frame_or_end(void *data)
 {
     struct kafka_client *c = data;
-    return c->wire.ended ||
-           (c->input.size >= LENGTH_SIZE && c->input.size - LENGTH_SIZE >= load_be32(c->input.data));
+    return c->wire.ended || has_frame(c);
 }
 
 void kafka_client_wait_frame(struct kafka_client *c)
 {
-    wire_wait(&c->wire, has_frame, c);
-    assert_false(c->wire.ended);
+    wire_wait(&c->wire, has_frame_or_end, c);
+    assert_true(has_frame(c));
     size_t size = load_be32(c->input.data), all = LENGTH_SIZE + size;
     bytes_clear(&c->frame);
     bytes_append(&c->frame, c->input.data + LENGTH_SIZE, size);
