@@ -77,8 +77,23 @@ uint32_t view_feature_level(const struct service *s)
 
 /* ---- topics and partitions ---- */
 
+bool view_awaits_definitions(const struct service *s)
+{
+    enum cluster_role role = cluster_role(s->cluster);
+    return role == ROLE_UNASSIGNED || role == ROLE_RESTORING || role == ROLE_STANDBY;
+}
+
+bool view_is_complete(const struct service *s)
+{
+    return view_is_current(s) && !view_awaits_definitions(s);
+}
+
 int view_missing_error(const struct service *s, int error)
 {
+    bool is_definition = error == ERR_UNKNOWN_TOPIC || error == ERR_UNKNOWN_QUEUE ||
+                         error == ERR_UNKNOWN_EXCHANGE || error == ERR_UNKNOWN_VHOST;
+    if (is_definition && view_awaits_definitions(s))
+        return ERR_NOT_PRIMARY;
     return view_is_loaded(s) && view_is_current(s) ? error : ERR_LEADER_NOT_AVAILABLE;
 }
 
@@ -434,12 +449,6 @@ const char *view_queue_setting(const struct session *session, const struct queue
 const char *view_write_rejection(const struct service *s)
 {
     return cluster_write_rejection(s->cluster);
-}
-
-bool view_is_switching_over(const struct service *s)
-{
-    enum cluster_role role = cluster_role(s->cluster);
-    return role == ROLE_DEMOTED || role == ROLE_RESUMING || role == ROLE_WAITING;
 }
 
 int64_t service_time_ms(const struct service *s)

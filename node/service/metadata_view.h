@@ -210,8 +210,10 @@ const char *view_queue_setting(const struct session *session, const struct queue
                                char out[SECRET_TEXT_SIZE]);
 /* Returns NULL on a primary, and otherwise the static message for ERR_NOT_PRIMARY. */
 const char *view_write_rejection(const struct service *s);
-/* Returns true if the cluster rejects writes only during a planned switchover, or until it has read its
- * archive. */
-bool view_is_switching_over(const struct service *s);
+/* Returns true until a restore or a promotion has brought the topics, queues and users to an empty cluster.
+ * view_missing_error then returns ERR_NOT_PRIMARY for a missing definition. */
+bool view_awaits_definitions(const struct service *s);
+/* Returns true if a name that the view lacks does not exist: the view is current, and awaits nothing. */
+bool view_is_complete(const struct service *s);
 
 #endif

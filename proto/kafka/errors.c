@@ -84,7 +84,7 @@
     X(CONTRACT_VIOLATED, INVALID_RECORD)                                                                     \
     X(STORAGE_QUOTA_EXCEEDED, POLICY_VIOLATION)                                                              \
     X(MIGRATING, POLICY_VIOLATION)                                                                           \
-    X(NOT_PRIMARY, POLICY_VIOLATION)                                                                         \
+    X(NOT_PRIMARY, REQUEST_TIMED_OUT)                                                                        \
     X(RESERVED_NAME, INVALID_REQUEST)                                                                        \
     X(DEFINITION_DIFFERS, INVALID_REQUEST)                                                                   \
     X(QUEUE_LOCKED, INVALID_REQUEST)                                                                         \

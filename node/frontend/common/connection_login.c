@@ -4,6 +4,7 @@
 #include "node/frontend/common/admission.h"
 #include "node/frontend/common/request.h"
 #include "node/security/keyring.h"
+#include "node/service/metadata_view.h"
 #include "proto/bytes.h"
 #include "proto/util/memory.h"
 
@@ -95,7 +96,13 @@ static void on_step_done(struct login *login, const struct login_result *result)
     /* If the connection is closing, the request is canceled with it. */
     if (!connection_is_open(c) || (result->is_done && !admission_confirm_login(c)))
         return;
-    c->protocol->send_login_result(c, r, result);
+    /* The user may arrive with the restore, and applications give up after a rejected login. Operators need
+     * the true result. */
+    struct login_result reported = *result;
+    if (result->status == ERR_AUTHENTICATION_FAILED && !c->protocol->has_admin_clients &&
+        view_awaits_definitions(c->server->service))
+        reported.status = ERR_NOT_READY;
+    c->protocol->send_login_result(c, r, &reported);
     if (result->status != 0)
         connection_finish(c);
     else

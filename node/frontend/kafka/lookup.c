@@ -35,13 +35,13 @@ struct kafka_uuid kafka_topic_uuid(const struct topic_meta *topic)
 
 int16_t kafka_unknown_topic(const struct server *s)
 {
-    return view_is_current(s->service) ? KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION
-                                       : KAFKA_ERR_LEADER_NOT_AVAILABLE;
+    return view_is_complete(s->service) ? KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION
+                                        : KAFKA_ERR_LEADER_NOT_AVAILABLE;
 }
 
 int16_t kafka_unknown_topic_id(const struct server *s)
 {
-    return view_is_current(s->service) ? KAFKA_ERR_UNKNOWN_TOPIC_ID : KAFKA_ERR_LEADER_NOT_AVAILABLE;
+    return view_is_complete(s->service) ? KAFKA_ERR_UNKNOWN_TOPIC_ID : KAFKA_ERR_LEADER_NOT_AVAILABLE;
 }
 
 int16_t kafka_missing_topic(struct request *r, struct kafka_string name)
@@ -49,6 +49,26 @@ int16_t kafka_missing_topic(struct request *r, struct kafka_string name)
     const char *text = kafka_request_text(r, name);
     bool possible = text != NULL && topic_name_check(text) == 0;
     return possible ? kafka_unknown_topic(r->server) : KAFKA_ERR_INVALID_TOPIC_EXCEPTION;
+}
+
+int16_t kafka_coordinator_error(int status)
+{
+    if (status == ERR_SHUTTING_DOWN || status == ERR_CANCELED ||
+        status == ERR_OUTCOME_UNKNOWN) /* Every request to a coordinator may be repeated. */
+        return KAFKA_ERR_NOT_COORDINATOR;
+    int16_t error = kafka_error_from(status);
+    switch (error) {
+    case KAFKA_ERR_NOT_LEADER_OR_FOLLOWER:
+        return KAFKA_ERR_NOT_COORDINATOR;
+    case KAFKA_ERR_LEADER_NOT_AVAILABLE:
+    case KAFKA_ERR_NOT_ENOUGH_REPLICAS:
+    case KAFKA_ERR_REQUEST_TIMED_OUT:
+    case KAFKA_ERR_NETWORK_EXCEPTION:
+    case KAFKA_ERR_KAFKA_STORAGE_ERROR:
+        return KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
+    default:
+        return error;
+    }
 }
 
 int32_t kafka_cluster_operations(const struct request *r)

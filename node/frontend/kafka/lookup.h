@@ -24,6 +24,10 @@ int16_t kafka_unknown_topic_id(const struct server *s);
  * kafka_unknown_topic. */
 int16_t kafka_missing_topic(struct request *r, struct kafka_string name);
 
+/* Works like kafka_error_from for a request to a group's or a transaction's coordinator. Clients retry those
+ * only after the coordinator's own codes, so every state that will end gets one of them. */
+int16_t kafka_coordinator_error(int status);
+
 /* Returns the value of an "authorized operations" field (KIP-430) for the cluster. As in Kafka, it is empty
  * unless the client may describe the cluster. */
 int32_t kafka_cluster_operations(const struct request *r);

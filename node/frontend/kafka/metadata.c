@@ -113,6 +113,8 @@ static int16_t missing_error(struct metadata_call *call, struct kafka_string nam
      * until they time out. */
     if (error == ERR_INVALID_PARTITIONS || error == ERR_TOO_LARGE)
         return KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION;
+    if (error == ERR_NOT_PRIMARY)
+        return KAFKA_ERR_LEADER_NOT_AVAILABLE;
     return error != 0 ? kafka_error_from(error) : kafka_missing_topic(call->request, name);
 }
 

@@ -129,6 +129,8 @@ Pulsar__Code pulsar_code_of(int status)
     case ERR_INVALID_SCHEMA:
     case ERR_INCOMPATIBLE_SCHEMA:
         return PULSAR__CODE__INCOMPATIBLE_SCHEMA;
+    case ERR_NOT_PRIMARY:
+        return PULSAR__CODE__NOT_READY;
     default:
         return error_class_of(status) == ERROR_RETRIABLE || error_class_of(status) == ERROR_OUTCOME_UNKNOWN
                    ? PULSAR__CODE__NOT_READY

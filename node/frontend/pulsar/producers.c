@@ -172,9 +172,8 @@ static void on_completed(void *data, const struct group_result *result)
     struct request *r = LIST_ITEM(list_first(&p->sends), struct request, node);
     bool is_last = r->node.next == &p->sends;
     /* A topic that was deleted may be created again. A topic's limit would not reject the reconnect. */
-    if (result->status == ERR_UNKNOWN_TOPIC || result->status == ERR_NOT_PRIMARY ||
-        (result->status != 0 && result->status != ERR_QUEUE_FULL &&
-         pulsar_code_of(result->status) == PULSAR__CODE__NOT_READY)) {
+    if (result->status == ERR_UNKNOWN_TOPIC || (result->status != 0 && result->status != ERR_QUEUE_FULL &&
+                                                pulsar_code_of(result->status) == PULSAR__CODE__NOT_READY)) {
         pulsar_note_rejection(c, PULSAR__CODE__PERSISTENCE, result->message);
         dismiss(p);
         return;

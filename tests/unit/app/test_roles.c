@@ -161,6 +161,26 @@ static void test_standby_manages_its_users(void **state)
     assert_int_equal(client_run(&client, NULL, "createUser", "{'name': 'u', 'password': 'any horse'}"), 0);
 }
 
+static void test_login_is_not_rejected_before_the_restore(void **state)
+{
+    const struct kafka_sasl_authenticate_request request = {{(const unsigned char *)"junk", 4}};
+    struct kafka_client c;
+    *state = cluster;
+    local_nodes_open_with_users(cluster, unit_seed(), 1, (const char *const[]){NULL}, NULL);
+    local_nodes_connect(cluster, 0, &client);
+    set_state(ROLE_RESTORING, false);
+    kafka_client_open(&c, cluster->env, node_kafka_port(cluster->nodes[0]));
+    assert_int_equal(kafka_client_handshake(&c, 1, "SCRAM-SHA-256"), KAFKA_ERR_NONE);
+    kafka_client_send(&c, KAFKA_API_SASL_AUTHENTICATE, 2, &request);
+    kafka_client_wait_end(&c);
+    assert_int_equal(c.input.size, 0); /* Clients connect again unless they get an error. */
+    kafka_client_close(&c);
+    set_state(ROLE_DEMOTED, false);
+    kafka_client_open(&c, cluster->env, node_kafka_port(cluster->nodes[0]));
+    assert_int_equal(kafka_client_login(&c, "later", NULL), KAFKA_ERR_SASL_AUTHENTICATION_FAILED);
+    kafka_client_close(&c);
+}
+
 static void test_restarted_nodes_stay_fenced_and_serve_reads(void **state)
 {
     struct client reader;
@@ -271,6 +291,23 @@ static void test_amqp_connections_close_with_the_role(void **state)
         assert_contains(c[i].error, "demoted");
         amqp_client_close(&c[i]);
     }
+}
+
+static void test_name_is_not_reported_missing_before_the_restore(void **state)
+{
+    (void)state;
+    set_state(ROLE_RESTORING, false);
+    assert_int_equal(client_run(&client, NULL, "getTopic", "{'topic': 'later'}"), ERR_NOT_PRIMARY);
+    assert_int_equal(count_messages("receiveMessages", "later"), ERR_NOT_PRIMARY);
+#if HAS_NATS
+    static struct nats_client nats;
+    nats_client_open(&nats, cluster, 0, NULL);
+    assert_contains(nats_client_request(&nats, "$JS.API.STREAM.INFO.later", NULL, ""), "restoring");
+    nats_client_close(&nats);
+#endif
+    set_state(ROLE_DEMOTED, false);
+    assert_int_equal(client_run(&client, NULL, "getTopic", "{'topic': 'later'}"), ERR_UNKNOWN_TOPIC);
+    assert_int_equal(count_messages("receiveMessages", "later"), ERR_UNKNOWN_QUEUE);
 }
 
 #if HAS_NATS
@@ -415,11 +452,13 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_only_primary_accepts_writes_and_changes),
         cmocka_unit_test_teardown(test_standby_manages_its_users, tear_down),
+        cmocka_unit_test_teardown(test_login_is_not_rejected_before_the_restore, tear_down),
         TEST(test_restarted_nodes_stay_fenced_and_serve_reads),
         TEST(test_consumer_ends_and_its_message_returns_after_resume),
         TEST(test_overdue_transaction_is_aborted_only_after_resume),
         TEST(test_kafka_clients_get_errors_that_they_retry),
         TEST(test_amqp_connections_close_with_the_role),
+        TEST(test_name_is_not_reported_missing_before_the_restore),
 #if HAS_NATS
         TEST(test_jetstream_reports_the_role),
 #endif

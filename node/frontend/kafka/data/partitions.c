@@ -14,7 +14,7 @@ int16_t kafka_partition_error(int status, const struct route *route, int32_t exp
 {
     /* Kafka returns NOT_LEADER_OR_FOLLOWER from any broker that is not the leader, even if the partition has
      * no leader. */
-    if (status == ERR_LEADER_NOT_AVAILABLE && route->kind != ROUTE_UNKNOWN)
+    if (status == ERR_NOT_PRIMARY || (status == ERR_LEADER_NOT_AVAILABLE && route->kind != ROUTE_UNKNOWN))
         return KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;
     if (status == ERR_FENCED_EPOCH && expected_epoch > route->leader_epoch)
         return KAFKA_ERR_UNKNOWN_LEADER_EPOCH;

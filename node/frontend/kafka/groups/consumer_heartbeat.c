@@ -68,7 +68,7 @@ static void respond_failure(struct group_req *base, int status)
     else
         respond_error(base->data,
                       status == ERR_INVALID_GROUP ? KAFKA_ERR_INVALID_REQUEST
-                                                  : kafka_join_error(base, status),
+                                                  : kafka_group_error(base, status),
                       has_message ? base->message : error_text(status));
 }
 

@@ -1,48 +1,22 @@
 /* Error translation, call tracking and encoding helpers for Kafka's consumer group requests. */
 #include "node/frontend/kafka/groups/groups.h"
-#include "node/service/metadata_view.h"
+#include "node/frontend/kafka/lookup.h"
 #include "proto/error.h"
 #include "proto/kafka/consumer_protocol.h"
 #include <string.h>
 
 int16_t kafka_group_error(const struct group_req *req, int status)
 {
-    switch (status) {
-    case ERR_NOT_LEADER:
-    case ERR_NOT_REPLICA:
-    case ERR_SHUTTING_DOWN:
-    case ERR_OUTCOME_UNKNOWN: /* Repeating a commit is harmless. */
-    case ERR_CANCELED:
-        return KAFKA_ERR_NOT_COORDINATOR;
-    case ERR_LEADER_NOT_AVAILABLE:
-        return group_req_found_loading_coordinator(req) ? KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS
-                                                        : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
-    case ERR_OVERLOADED:
-    case ERR_NOT_ENOUGH_REPLICAS:
-    case ERR_READ_ONLY:
-    case ERR_NOT_PRIMARY:
-        return KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
-    default:
-        return kafka_error_from(status);
-    }
-}
-
-int16_t kafka_join_error(const struct group_req *req, int status)
-{
-    bool is_final =
-        status == ERR_NOT_PRIMARY && !req->service->is_stopped && !view_is_switching_over(req->service);
-    return is_final ? kafka_error_from(status) : kafka_group_error(req, status);
+    if (status == ERR_LEADER_NOT_AVAILABLE && group_req_found_loading_coordinator(req))
+        return KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
+    return kafka_coordinator_error(status);
 }
 
 int16_t kafka_share_group_error(const struct group_req *req, int status)
 {
     if (status == ERR_TOO_LARGE || status == ERR_INVALID_CONFIG)
         return KAFKA_ERR_INVALID_REQUEST;
-    int16_t error = kafka_join_error(req, status);
-    /* Clients retry these requests only after an error of the coordinator. */
-    return error == KAFKA_ERR_REQUEST_TIMED_OUT || error == KAFKA_ERR_NOT_CONTROLLER
-               ? KAFKA_ERR_COORDINATOR_NOT_AVAILABLE
-               : error;
+    return kafka_group_error(req, status);
 }
 
 /* ---- requests about one group ---- */

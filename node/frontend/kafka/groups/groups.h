@@ -7,8 +7,6 @@
 
 /* Translates the status of a call about a group into a Kafka error code. */
 int16_t kafka_group_error(const struct group_req *req, int status);
-/* Works like kafka_group_error for a request that clients would repeat forever without reporting it. */
-int16_t kafka_join_error(const struct group_req *req, int status);
 /* Works like kafka_group_error for a call about a share group, which may have used the group's queues. */
 int16_t kafka_share_group_error(const struct group_req *req, int status);
 

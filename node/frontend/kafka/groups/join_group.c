@@ -108,7 +108,7 @@ static void on_joined(struct group_req *base, int status)
     if (status == ERR_UNKNOWN_GROUP) /* The id belongs to a share group. */
         respond_error(base->data, KAFKA_ERR_INCONSISTENT_GROUP_PROTOCOL);
     else if (status != 0)
-        respond_error(base->data, kafka_join_error(base, status));
+        respond_error(base->data, kafka_group_error(base, status));
     else
         respond(base->data, container_of(base, struct classic_join_req, base)->result);
 }

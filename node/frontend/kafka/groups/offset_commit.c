@@ -76,8 +76,8 @@ static void respond(struct group_req *base, int status)
  * treats LEADER_NOT_AVAILABLE in a commit as fatal. */
 static int16_t unknown_partition(const struct server *s)
 {
-    return view_is_current(s->service) ? KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION
-                                       : KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
+    return view_is_complete(s->service) ? KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION
+                                        : KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
 }
 
 static int16_t collect(struct commit_call *call, const struct topic_meta *topic,

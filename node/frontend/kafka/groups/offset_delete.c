@@ -43,7 +43,7 @@ static void collect(struct delete_call *call)
                 t->partitions.items[k].error_code = denial;
             else if (topic != NULL && index >= 0 && (uint32_t)index < topic->partition_count)
                 partition_set_append(&call->req.partitions, topic->id, (uint32_t)index);
-            else if (view_is_current(s->service))
+            else if (view_is_complete(s->service))
                 t->partitions.items[k].error_code = KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION;
             else
                 call->is_uncertain = true;

@@ -229,7 +229,7 @@ static void read_offsets(struct fetch_group *g)
     /* A topic is unknown either because it was deleted or because this node's metadata is stale. With stale
      * metadata, return a retriable error: "no committed offset" would make the consumers reset their
      * positions. */
-    if (g->unknown_topic && !view_is_current(g->request->server->service))
+    if (g->unknown_topic && !view_is_complete(g->request->server->service))
         set_error(g, KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS);
 }
 

@@ -1,5 +1,6 @@
 /* Call tracking and error translation for Kafka's transaction requests. */
 #include "node/frontend/kafka/transactions/transactions.h"
+#include "node/frontend/kafka/lookup.h"
 #include "proto/error.h"
 
 static void cancel_call(struct request *r)
@@ -31,22 +32,9 @@ int16_t kafka_transaction_error(const struct request *r, int status)
     switch (status) {
     case ERR_FENCED_PRODUCER:
         return knows_producer_fenced(r) ? KAFKA_ERR_PRODUCER_FENCED : KAFKA_ERR_INVALID_PRODUCER_EPOCH;
-    case ERR_NOT_LEADER:
-    case ERR_NOT_REPLICA:
-    case ERR_SHUTTING_DOWN:
-    case ERR_OUTCOME_UNKNOWN: /* Every request to the coordinator may be repeated. */
-    case ERR_CANCELED:
-        return KAFKA_ERR_NOT_COORDINATOR;
-    case ERR_LEADER_NOT_AVAILABLE:
-    case ERR_OVERLOADED:
-    case ERR_NOT_ENOUGH_REPLICAS:
-    case ERR_READ_ONLY:
-    case ERR_NOT_PRIMARY:
-    case ERR_TIMED_OUT:
-        return KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
     case ERR_TOO_LARGE:
         return KAFKA_ERR_POLICY_VIOLATION;
     default:
-        return kafka_error_from(status);
+        return kafka_coordinator_error(status);
     }
 }

@@ -16,7 +16,12 @@ const struct topic_meta *js_stream_require(struct js_request *r, enum acl_operat
                         acl_operation_name(operation), r->stream);
         return NULL;
     }
-    return js_request_failed(r, topic_captures(topic) ? 0 : ERR_UNKNOWN_TOPIC, NULL) ? NULL : topic;
+    const struct service *s = r->session.service;
+    if (topic == NULL && view_awaits_definitions(s))
+        js_request_failed(r, ERR_NOT_PRIMARY, view_write_rejection(s));
+    else if (!js_request_failed(r, topic_captures(topic) ? 0 : ERR_UNKNOWN_TOPIC, NULL))
+        return topic;
+    return NULL;
 }
 
 static json_t *server_name(uint32_t node_id)

@@ -1,5 +1,6 @@
 /* Runs the calls of definitions.h; see definition_op.h. */
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/metadata_view.h"
 #include "node/service/subject_access.h"
 #include "node/session/creators.h"
 #include "proto/amqp/arguments.h"
@@ -168,6 +169,8 @@ int op_create_events_topic(struct definition_op *op)
 
 int op_missing(struct definition_op *op, int error, const char *name)
 {
+    if (view_awaits_definitions(op->service))
+        return op_confirm(op, op_fail(op, ERR_NOT_PRIMARY, "%s", view_write_rejection(op->service)));
     if (error == ERR_UNKNOWN_VHOST)
         return op_confirm(op, op_fail(op, error, "no vhost '%s'", name));
     /* The caller has waited at the gate already. Without a controller, a catch-up would outlast its timeout.

@@ -1,7 +1,12 @@
-/* Tests the rights of every Kafka request at every version; see support/permissions/rights.h. */
+/* Tests the rights of every Kafka request at every version; see support/permissions/rights.h. The same table
+ * shows what each request gets from a cluster that is not the primary. */
+#include "node/app/node_internal.h"
+#include "node/cluster/archive_changes.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "proto/kafka/errors.h"
+#include "tests/unit/support/message_text.h"
 #include "tests/unit/support/permissions/rule_rows.h"
+#include "tests/unit/support/router_clients.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -173,10 +178,130 @@ static void test_every_request_type_has_a_documented_rule(void **state)
     }
 }
 
+/* ---- a cluster that is not the primary ---- */
+
+static void on_role_set(struct cluster_op *op)
+{
+    *(struct call_outcome *)op->data = (struct call_outcome){true, op->status};
+}
+
+static void set_role(struct local_nodes *nodes, enum cluster_role role)
+{
+    struct cluster *c = nodes->nodes[0]->cluster;
+    struct call_outcome outcome = {0};
+    struct cluster_op op = {.data = &outcome, .timeout_ms = AWAIT_MS};
+    struct archive_meta meta = *metadata_archive(cluster_metadata(c));
+    meta.role = role;
+    cluster_set_archive(c, &op, &meta, on_role_set);
+    assert_int_equal(await_call(nodes, &outcome), 0);
+    run_loop_for(nodes->env, SETTLE_MS);
+}
+
+/* Returns true if both librdkafka and Java's client survive the error in a response of this type. */
+static bool is_survived(int key, int16_t error)
+{
+    switch (key) {
+    case KAFKA_API_JOIN_GROUP:
+    case KAFKA_API_SYNC_GROUP:
+    case KAFKA_API_HEARTBEAT:
+    case KAFKA_API_CONSUMER_GROUP_HEARTBEAT:
+    case KAFKA_API_SHARE_GROUP_HEARTBEAT:
+    case KAFKA_API_OFFSET_COMMIT:
+    case KAFKA_API_OFFSET_FETCH:
+    case KAFKA_API_INIT_PRODUCER_ID:
+    case KAFKA_API_ADD_PARTITIONS_TO_TXN:
+    case KAFKA_API_ADD_OFFSETS_TO_TXN:
+    case KAFKA_API_TXN_OFFSET_COMMIT:
+    case KAFKA_API_END_TXN:
+        return error == KAFKA_ERR_COORDINATOR_NOT_AVAILABLE ||
+               error == KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
+    case KAFKA_API_FETCH:
+    case KAFKA_API_SHARE_FETCH:
+        return error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER || error == KAFKA_ERR_UNKNOWN_SERVER_ERROR;
+    case KAFKA_API_METADATA:
+        return error == KAFKA_ERR_LEADER_NOT_AVAILABLE;
+    default:
+        return error == KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION || error == KAFKA_ERR_REQUEST_TIMED_OUT ||
+               error == KAFKA_ERR_LEADER_NOT_AVAILABLE || error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER ||
+               error == KAFKA_ERR_NOT_ENOUGH_REPLICAS || error == KAFKA_ERR_COORDINATOR_NOT_AVAILABLE ||
+               error == KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
+    }
+}
+
+/* Sends the row's request at its newest version, and returns the first error of the response. */
+static int16_t send_row(struct local_nodes *nodes, const struct rule_row *row, const uint8_t id[16])
+{
+    static const uint8_t key[32];
+    const char *setting = "retention.ms", *topic = row->topic_is_new ? "new" : "t";
+    const int16_t type = (int16_t)row->type,
+                  version = row->until != NEWEST ? row->until : newest_version(type);
+    struct kafka_client c;
+    struct arena arena;
+    struct bytes batch = {0};
+    make_batch(&batch, "r", 1, 0);
+    const struct text_variable variables[] = {{"$TOPIC", topic, strlen(topic)},
+                                              {"$GROUP", topic, strlen(topic)},
+                                              {"$ID", id, 16},
+                                              {"$BATCH", batch.data, batch.size},
+                                              {"$SETTING", setting, strlen(setting)},
+                                              {"$KEY", key, sizeof key},
+                                              {0}};
+    arena_init(&arena, 1 << 20);
+    void *response = arena_alloc(&arena, kafka_message_size(KAFKA_RESPONSE, type));
+    kafka_client_open(&c, nodes->env, node_kafka_port(nodes->nodes[0]));
+    kafka_client_call(&c, type, version,
+                      kafka_request_from_text(&arena, type, version, row->fields, variables), response);
+    int16_t error = kafka_response_first_error(type, response);
+    kafka_client_close(&c);
+    arena_close(&arena);
+    bytes_close(&batch);
+    return error;
+}
+
+/* Returns true if a primary without access control, the group or the topic could return the error too. */
+static bool is_unrelated_to_role(const struct rule_row *row, int16_t error)
+{
+    return error == 0 || error == row->result || error == KAFKA_ERR_SECURITY_DISABLED ||
+           error == KAFKA_ERR_GROUP_ID_NOT_FOUND || error == KAFKA_ERR_NON_EMPTY_GROUP ||
+           error == KAFKA_ERR_INVALID_PARTITIONS;
+}
+
+static void test_no_request_gets_a_fatal_error_because_of_the_role(void **state)
+{
+    static struct local_nodes nodes;
+    unsigned fatal = 0;
+    (void)state;
+    for (enum cluster_role role = 0; role < CLUSTER_ROLES; role++) {
+        if (role == ROLE_PRIMARY || role == ROLE_WAITING ||
+            role == ROLE_UNASSIGNED) /* No node stores the last two. */
+            continue;
+        struct client admin;
+        uint8_t id[16] = {1};
+        local_nodes_open_simulated(&nodes, 1, 1, NULL);
+        local_nodes_connect(&nodes, 0, &admin);
+        if (role != ROLE_RESTORING && role != ROLE_STANDBY)
+            create_topic(&admin, "t", 1, 1, id);
+        client_close(&admin);
+        run_loop_for(nodes.env, 3000);
+        set_role(&nodes, role);
+        for (const struct rule_row *row = kafka_rows; row < kafka_rows + COUNT(kafka_rows); row++) {
+            int16_t error = row->fields != NULL ? send_row(&nodes, row, id) : 0;
+            if (is_unrelated_to_role(row, error) || is_survived(row->type, error))
+                continue;
+            print_error("%s: %s (%s) got %d\n", role_name(role), kafka_api_find((int16_t)row->type)->name,
+                        row->fields, error);
+            fatal++;
+        }
+        local_nodes_close(&nodes);
+    }
+    assert_int_equal(fatal, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_request_type_has_a_documented_rule),
+        cmocka_unit_test(test_no_request_gets_a_fatal_error_because_of_the_role),
         RIGHTS_TEST(test_kafka_request_needs_exactly_its_rights_at_every_version),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

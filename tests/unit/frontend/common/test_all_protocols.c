@@ -1,7 +1,8 @@
-/* Tests how each protocol reports the errors of a limit. */
+/* Tests how each protocol reports the errors of a limit, and of a state that will end. */
 #include "node/api/problem.h"
 #include "node/frontend/amqp/call.h"
 #include "node/frontend/amqp1/connection.h"
+#include "node/frontend/kafka/lookup.h"
 #include "node/frontend/nats/jetstream/errors.h"
 #include "node/frontend/pulsar/pulsar_connection.h"
 #include "node/frontend/sqs/call.h"
@@ -46,8 +47,33 @@ static void test_limit_is_no_internal_error_and_keeps_its_text(void **state)
     }
 }
 
+static void test_state_that_will_end_is_retriable(void **state)
+{
+    static const int states[] = {ERR_NOT_READY, ERR_QUEUE_LOADING, ERR_LEADER_NOT_AVAILABLE, ERR_NOT_PRIMARY,
+                                 ERR_SHUTTING_DOWN};
+    (void)state;
+    for (size_t i = 0; i < sizeof states / sizeof states[0]; i++) {
+        int status = states[i];
+        struct js_error jetstream;
+        struct sqs_error sqs = {0};
+        js_error_from_status(&jetstream, status, "state");
+        sqs_error_from_status(&sqs, status, "state");
+        assert_int_equal(problem_status(status), 503);
+        assert_int_equal(kafka_coordinator_error(status), status == ERR_SHUTTING_DOWN
+                                                              ? KAFKA_ERR_NOT_COORDINATOR
+                                                              : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+        assert_true(amqp_reply_closes_connection(amqp_reply_of(status)));
+        assert_int_equal(pulsar_code_of(status), PULSAR__CODE__NOT_READY);
+        assert_int_equal(jetstream.code, JS_UNAVAILABLE);
+        assert_string_equal(sqs.type, "ServiceUnavailable");
+    }
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_limit_is_no_internal_error_and_keeps_its_text)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_limit_is_no_internal_error_and_keeps_its_text),
+        cmocka_unit_test(test_state_that_will_end_is_retriable),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
