@@ -106,6 +106,10 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "consumer group {{ $labels.group }} is {{ $value }} records behind in {{ $labels.topic }}"}
+      - alert: FlotillaConsumerStalled
+        expr: flotilla_consumer_stalled_groups > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} consumer groups that {{ $labels.instance }} coordinates have members and a backlog, and commit nothing"}
       # Adapt the thresholds to your queues, or select queues by the labels vhost and queue.
       - alert: FlotillaQueueBacklog
         expr: sum by (vhost, queue) (flotilla_queue_ready_messages) > 100000

@@ -51,6 +51,9 @@ static const struct alert_rule rules[] = {
     {"group_backlog", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",
      "Start or add consumers before retention deletes unread records, or delete the group if it is "
      "abandoned. A group readers:NODE:TOPIC is the slowest reader on that node: speed it up or close it."},
+    {"group_stalled", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-group-commits-nothing",
+     "Find the consumer with flotilla group describe, and read its log or restart it. If the alert names a "
+     "producer, find its id with flotilla transaction list, and end it with flotilla transaction abort."},
 
     /* The problems of cluster/health.h, which has their advice. The first four are normal for a short time.
      */

@@ -63,6 +63,7 @@ struct lag_series {
     struct metric metric;
     const struct lag_watermark *watermark;
     int64_t committed;           /* As in struct group_position. */
+    int64_t empty_end;           /* See stalls_observe. */
     uint64_t member;             /* As in struct position_owner. */
     struct fetch_origin origin;  /* That of this member, over all earlier refreshes. */
     bool is_partial;             /* True if the group has further positions that are omitted. */
@@ -237,7 +238,11 @@ static void query(struct consumer_lag *lag, uint32_t node_id)
 
 static void on_request(void *data, struct rpc_call *call, const struct rpc_received *request)
 {
-    const struct consumer_lag *lag = data;
+    struct consumer_lag *lag = data;
+    if (request->payload.size > 0) {
+        stalls_serve_probe(&lag->stalls, call, request);
+        return;
+    }
     Flotilla__WatermarksResponse response = FLOTILLA__WATERMARKS_RESPONSE__INIT;
     Flotilla__WatermarksRequest *m =
         request->header_size <= REQUEST_BYTES_MAX
@@ -319,10 +324,15 @@ static size_t format_labels(char labels[LABELS_SIZE], const char *encoded_group,
                             encoded_group, topic, partition);
 }
 
+static int64_t next_offset_of(const struct lag_series *series)
+{
+    return series->committed >= 0 ? series->committed : initial_offset_of(series);
+}
+
 static int64_t lag_of(const struct lag_series *series)
 {
-    int64_t next = series->committed >= 0 ? series->committed : initial_offset_of(series);
-    return lag_offsets(&series->watermark->skips, next, series->watermark->start, series->watermark->end);
+    return lag_offsets(&series->watermark->skips, next_offset_of(series), series->watermark->start,
+                       series->watermark->end);
 }
 
 static double read_lag(void *series)
@@ -378,6 +388,7 @@ static void visit_position(void *data, const struct group_position *position)
         series = memory_zalloc(sizeof(*series) + length + 1);
         series->owner = owner;
         series->share = share;
+        series->committed = position->committed;
         memcpy(series->labels, labels, length);
         series->group = memory_strdup(walk->name);
         HASH_ADD(hh, lag->series, labels, length, series);
@@ -392,7 +403,14 @@ static void visit_position(void *data, const struct group_position *position)
     series->watermark = watermark;
     series->origin = has_same_owner ? origin_of(series) : FETCH_ORIGIN_NONE;
     series->member = position->owner.member;
+    bool has_moved = series->committed != position->committed;
     series->committed = position->committed;
+    if (position->is_subscribed)
+        stalls_observe(&lag->stalls, walk->name,
+                       &(struct stall_position){partition_id_of(position->topic->id, position->partition),
+                                                watermark->source, next_offset_of(series), watermark->end,
+                                                lag_of(series), has_moved},
+                       &series->empty_end);
     memcpy(series->topic_id, position->topic->id, TOPIC_ID_SIZE);
     series->generation = lag->generation;
     series->previous = walk->last;
@@ -411,6 +429,8 @@ static void end_group(struct walk *walk)
     for (struct lag_series *series = walk->last; series != NULL; series = series->previous)
         series->is_partial = walk->is_truncated;
     walk->lag->omitted_groups += walk->is_truncated;
+    if (walk->is_truncated && walk->last != NULL) /* It may commit in the partitions that are omitted. */
+        stalls_exclude(&walk->lag->stalls, walk->name);
 }
 
 static void visit_group(void *data, const struct group_summary *group)
@@ -483,6 +503,7 @@ static void on_refresh(struct env_timer *timer)
     group_each_local(s, visit_group, &walk);
     visit_readers(&walk);
     sweep(lag);
+    stalls_evaluate(&lag->stalls);
     if (lag->omitted_groups > 0)
         limit_reached(s->env, LIMIT_LAG_SERIES);
     for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++)
@@ -490,13 +511,15 @@ static void on_refresh(struct env_timer *timer)
     env_timer_start(s->env, &lag->timer, CONSUMER_LAG_REFRESH_MS * NS_PER_MS, on_refresh);
 }
 
-void consumer_lag_start(struct consumer_lag *lag, struct service *s, struct rpc *rpc)
+void consumer_lag_start(struct consumer_lag *lag, struct service *s, struct rpc *rpc,
+                        const struct alert_table *alerts)
 {
     lag->service = s;
     lag->rpc = rpc;
     limit_configure(
         s->env, LIMIT_LAG_SERIES,
         min_u64(max_u64(s->config->memory_bytes / MEMORY_PER_SERIES, FEWEST_SERIES), MOST_SERIES));
+    stalls_start(&lag->stalls, s, alerts);
     rpc_set_request_handler(rpc, RPC_REQUEST_WATERMARKS, on_request, lag);
     metrics_add_gauge(s->metrics, &lag->omitted_metric, "flotilla_consumer_lag_omitted_groups",
                       "Consumer groups whose lag is not fully exported because of the limit lag_series.", "",
@@ -511,6 +534,7 @@ void consumer_lag_stop(struct consumer_lag *lag)
     env_timer_stop(lag->service->env, &lag->timer);
     rpc_set_request_handler(lag->rpc, RPC_REQUEST_WATERMARKS, NULL, NULL);
     metrics_remove(&lag->omitted_metric);
+    stalls_stop(&lag->stalls);
     lag->generation++;
     sweep(lag);
     lag->service = NULL;

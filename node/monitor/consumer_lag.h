@@ -11,6 +11,7 @@
 #include "node/base/metrics.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/monitor/monitoring.h"
+#include "node/monitor/stalls.h"
 #include "node/service/service.h"
 
 enum { CONSUMER_LAG_REFRESH_MS = 2000 };
@@ -26,11 +27,13 @@ struct consumer_lag {
     uint64_t omitted_groups; /* Read-only. */
     struct metric omitted_metric;
     struct id_map queries; /* The requests in flight, by node id. */
+    struct stalls stalls;  /* For stalls_each. */
 };
 
 /* Starts the periodic refresh. `lag` must be zeroed, and must stay valid until `rpc` is closed, which
  * completes its requests. */
-void consumer_lag_start(struct consumer_lag *lag, struct service *s, struct rpc *rpc);
+void consumer_lag_start(struct consumer_lag *lag, struct service *s, struct rpc *rpc,
+                        const struct alert_table *alerts);
 /* Removes the metrics. Has no effect if it was not started. */
 void consumer_lag_stop(struct consumer_lag *lag);
 /* Visits each partition whose lag is positive or unknown (-1), as of the last refresh. Returns the number of

@@ -324,6 +324,19 @@ static void add_obstacles(void *list, const struct queue_meta *q, const struct q
         add_obstacle(list, "transaction_stuck", q, obstacles->transaction, NULL);
 }
 
+static void add_stall(void *list, const char *group, int64_t producer_id)
+{
+    const struct watched names = {.vhost = "", .name = (char *)(uintptr_t)group, .is_group = true};
+    if (producer_id < 0)
+        add_condition(list, "group_stalled", &names,
+                      "it has members and unread records, and commits nothing");
+    else
+        add_condition(list, "group_stalled", &names,
+                      "it commits nothing, because the open transaction of producer %" PRId64
+                      " blocks its next record",
+                      producer_id);
+}
+
 static void add_policy_conflict(void *data, const struct queue_meta *q)
 {
     struct condition_list *list = data;
@@ -363,6 +376,7 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
         add_condition(list, "storage_quota_reached", NULL, "%s", rejection);
     queue_runtime_each_obstacle(o->service->queue_runtime, add_obstacles, list);
     queue_runtime_each_drop(o->service->queue_runtime, DEAD_LETTER_WINDOW_MS, add_drop, list);
+    stalls_each(&o->lag.stalls, add_stall, list);
     for (const struct watched *w = o->watched; w != NULL; w = w->hh.next) {
         if (w->has_dead_letters)
             add_condition(list, "dead_letters", w, "messages are becoming dead letters");
@@ -433,7 +447,7 @@ void observer_start(struct observer *o, const struct monitoring *monitoring, con
     o->limits = limit_gauges_create(s);
     o->sampled_ms = env_now_ms(s->env);
     o->sample.time_ms = sample_time_at(cluster_time_ms(s->cluster));
-    consumer_lag_start(&o->lag, s, s->rpc);
+    consumer_lag_start(&o->lag, s, s->rpc, alerts);
 }
 
 void observer_stop(struct observer *o)

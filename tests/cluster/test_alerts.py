@@ -295,6 +295,13 @@ def check_relayed_link(now):
     seen.add("FlotillaLinkRelayed")
 
 
+def check_stalled_group(now):
+    """A stall takes minutes. unit/app/consumer_lag checks that the gauge follows a real one."""
+    if not is_firing(rules["FlotillaConsumerStalled"], now, now.substitute(1, "flotilla_consumer_stalled_groups", 1)):
+        fail("FlotillaConsumerStalled does not fire")
+    seen.add("FlotillaConsumerStalled")
+
+
 def provoke_lag(before):
     flotilla("consume", "alerts", "--group", "slow", "--exit-at-end", "--bootstrap", bootstrap)
     load(count=11000)
@@ -601,6 +608,7 @@ try:
     expect(healthy, "FlotillaRestarted")
     check_resources()
     check_relayed_link(healthy)
+    check_stalled_group(healthy)
     provoke_lag(healthy)
     check_pages(check_certificates() + access_metrics + queue_metrics + backup_metrics)
     flotilla("group", "delete", "slow", "--bootstrap", bootstrap)

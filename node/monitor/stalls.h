@@ -1,0 +1,56 @@
+/* Finds the consumer groups that have members and a backlog, and commit nothing. Private to the monitor.
+ *
+ * A lag alone does not prove a backlog. A client need not commit past transaction markers, aborted records or
+ * removed ones, and then keeps a lag for good. The partition's leader is therefore asked for a record (a
+ * probe), which also finds an open transaction. All functions run on the event loop. */
+#ifndef MONITOR_STALLS_H
+#define MONITOR_STALLS_H
+
+#include "node/base/metrics.h"
+#include "node/service/partition_call.h"
+
+struct alert_table;
+struct rpc_call;
+struct rpc_received;
+
+/* A group is stalled after twice its previous wait for a commit, within these limits. The lower one is twice
+ * the commit interval of Kafka Connect. */
+enum { STALL_MIN_MS = 120000, STALL_MAX_MS = 600000 };
+
+struct stalls {
+    struct service *service; /* The fields are private. */
+    const struct alert_table *alerts;
+    struct stall *groups; /* Hash table, keyed by name, and in the order of the last probes. */
+    struct metric metric;
+};
+
+/* A partition that a member of the group subscribes to. */
+struct stall_position {
+    struct partition_id id;
+    uint32_t leader_id;
+    int64_t next_offset; /* As `committed` of lag_offsets. */
+    int64_t end_offset;
+    int64_t lag;    /* -1 if it is unknown. */
+    bool has_moved; /* True if the committed offset has changed since the last refresh. */
+};
+
+/* `all` must be zeroed. */
+void stalls_start(struct stalls *all, struct service *s, const struct alert_table *alerts);
+/* Probes in flight end later, and do not access `all`. */
+void stalls_stop(struct stalls *all);
+
+/* In each refresh, the owner calls stalls_observe for every position, and then stalls_evaluate. `empty_end`
+ * is state that the owner keeps for the position, and that starts at 0. */
+void stalls_observe(struct stalls *all, const char *group, const struct stall_position *position,
+                    int64_t *empty_end);
+/* Withdraws the observations of a group in this refresh. */
+void stalls_exclude(struct stalls *all, const char *group);
+void stalls_evaluate(struct stalls *all);
+/* Responds to the probe in the payload of a peer's request, immediately or later. */
+void stalls_serve_probe(struct stalls *all, struct rpc_call *call, const struct rpc_received *request);
+
+/* Visits each stalled group. `producer_id` is that of the open transaction that blocks it, or -1. */
+void stalls_each(const struct stalls *all, void (*each)(void *data, const char *group, int64_t producer_id),
+                 void *data);
+
+#endif
