@@ -384,6 +384,14 @@ bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
     return peer == NULL || env_now_ns(c->env) - peer->lost_ns >= for_ns;
 }
 
+bool cluster_node_silent_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
+{
+    const struct rpc *rpc = c->options.rpc;
+    return rpc_peer_is_silent(rpc, node_id) &&
+           env_now_ms(c->env) - rpc_peer_received_ms(rpc, node_id) >= for_ns / NS_PER_MS &&
+           cluster_metadata_current(c) && !follows_controller(c, node_id);
+}
+
 unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *partition,
                          uint32_t ids[PARTITION_NODES_MAX])
 {

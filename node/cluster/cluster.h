@@ -167,6 +167,8 @@ bool cluster_dismisses_clients(const struct cluster *c);
 /* Returns true if the node is known to have been down for at least `for_ns`. Returns false if this node is
  * cut off from the controller, or if its peers can still reach that node. */
 bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns);
+/* Works like cluster_node_down_for for a node that is frozen or cut off, whose link may still be up. */
+bool cluster_node_silent_for(struct cluster *c, uint32_t node_id, uint64_t for_ns);
 /* Writes the node ids of the partition's in-sync replicas to `ids`, in replica order, and returns their
  * number. A replica is in sync if the leader reports it as caught up and this node can reach it. Returns 0
  * while there is no leader. */

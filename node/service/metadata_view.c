@@ -325,7 +325,16 @@ bool view_node_is_alive(const struct service *s, uint32_t node_id)
 
 bool view_node_is_down(const struct service *s, uint32_t node_id, uint64_t for_ns)
 {
+    /* A node that this process has never reached may start only a moment after it. */
+    const uint64_t start_ns = 5 * NS_PER_S;
+    if (for_ns < start_ns && rpc_peer_session(s->rpc, node_id) == 0)
+        for_ns = start_ns;
     return cluster_node_down_for(s->cluster, node_id, for_ns);
+}
+
+bool view_node_is_silent(const struct service *s, uint32_t node_id, uint64_t for_ns)
+{
+    return cluster_node_silent_for(s->cluster, node_id, for_ns);
 }
 
 uint32_t view_max_feature_level(const struct service *s, uint32_t node_id)

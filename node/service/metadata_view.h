@@ -165,6 +165,9 @@ bool view_node_is_alive(const struct service *s, uint32_t node_id);
 /* Returns true if the node is known to have been down for at least `for_ns`. That requires that both this
  * node and the controller cannot reach it. */
 bool view_node_is_down(const struct service *s, uint32_t node_id, uint64_t for_ns);
+/* Returns true if the node is frozen or cut off, and has sent nothing for `for_ns`. That requires that
+ * another node agrees, and that the controller cannot reach it either. */
+bool view_node_is_silent(const struct service *s, uint32_t node_id, uint64_t for_ns);
 /* Returns the highest feature level that the node supports, or 0 if that is unknown. For a node that is down,
  * the value comes from its last registration. */
 uint32_t view_max_feature_level(const struct service *s, uint32_t node_id);

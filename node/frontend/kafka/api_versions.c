@@ -5,6 +5,7 @@
 #include "node/service/metadata_view.h"
 
 #include <ctype.h>
+#include <string.h>
 
 /* A feature of Kafka (KIP-584). Clients choose protocols by the finalized versions. */
 struct feature {
@@ -52,6 +53,15 @@ static bool name_is_valid(struct kafka_string name)
     return true;
 }
 
+static bool contains(struct kafka_string text, const char *part)
+{
+    size_t size = strlen(part);
+    for (size_t at = 0; at + size <= (size_t)text.size; at++)
+        if (memcmp(text.data + at, part, size) == 0)
+            return true;
+    return false;
+}
+
 static int16_t identify_software(const struct request *r)
 {
     const struct kafka_api_versions_request *m = r->message;
@@ -60,9 +70,13 @@ static int16_t identify_software(const struct request *r)
     if (!name_is_valid(m->client_software_name) || !name_is_valid(m->client_software_version))
         return KAFKA_ERR_INVALID_REQUEST;
     struct kafka_connection *c = kafka_connection_of(r->connection);
-    c->is_java_client = kafka_string_is(m->client_software_name, "apache-kafka-java");
+    struct kafka_string name = m->client_software_name;
     /* librdkafka always sends a name, but each of its bindings may choose its own. "kgo" is franz-go. */
-    c->may_be_librdkafka = !c->is_java_client && !kafka_string_is(m->client_software_name, "kgo");
+    c->is_librdkafka = contains(name, "rdkafka") || contains(name, "confluent-kafka-") ||
+                       contains(m->client_software_version, "rdkafka");
+    c->may_be_librdkafka = !kafka_string_is(name, "apache-kafka-java") && !kafka_string_is(name, "kgo");
+    if (c->is_librdkafka)
+        refresh_add(c);
     return KAFKA_ERR_NONE;
 }
 

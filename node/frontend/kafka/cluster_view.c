@@ -1,6 +1,30 @@
 /* Derives the leaders, replica lists and controller id that Kafka clients see. */
 #include "node/frontend/kafka/cluster_view.h"
+#include "node/frontend/kafka/kafka_connection.h"
 #include "node/frontend/kafka/lookup.h"
+#include "proto/util/units.h"
+
+enum {
+    /* How long a node that is down stays listed for librdkafka (2.10 to 2.16). If one response both omits a
+     * broker and moves a partition away from it, the library loses the partition's leader for up to a second.
+     * Other clients need the opposite: sarama and Java's share consumer keep using a broker that is listed.
+     */
+    LIBRDKAFKA_DOWN_LISTED_MS = 5000,
+};
+
+bool kafka_node_is_gone(const struct service *s, uint32_t node_id, uint64_t down_ms)
+{
+    return view_node_is_down(s, node_id, down_ms * NS_PER_MS) ||
+           view_node_is_silent(s, node_id, KAFKA_SILENT_LISTED_MS * NS_PER_MS);
+}
+
+bool kafka_lists_node(const struct request *r, uint32_t node_id)
+{
+    if (kafka_node_address(r, node_id).port == 0)
+        return false;
+    uint64_t down_ms = kafka_connection_of(r->connection)->is_librdkafka ? LIBRDKAFKA_DOWN_LISTED_MS : 0;
+    return !kafka_node_is_gone(r->server->service, node_id, down_ms);
+}
 
 static int32_t copy_ids(int32_t *to, const uint32_t *from, unsigned count)
 {
@@ -34,9 +58,9 @@ bool kafka_partition_view(struct request *r, const struct partition_meta *meta,
     if (view.awaits_first_leader)
         anticipate_first_leader(r->server->service, meta, &view);
 
-    /* Report no leader if the leader has no listener for this client. All clients retry after
+    /* Report no leader if the leader is not listed for this client. All clients retry after
      * LEADER_NOT_AVAILABLE. */
-    bool has_leader = view.leader_is_alive && kafka_node_address(r, view.leader_id).port != 0;
+    bool has_leader = view.leader_is_alive && kafka_lists_node(r, view.leader_id);
     out->error = has_leader ? KAFKA_ERR_NONE : KAFKA_ERR_LEADER_NOT_AVAILABLE;
     out->leader_id = has_leader ? (int32_t)view.leader_id : -1;
     out->leader_epoch = view.leader_epoch;
@@ -52,7 +76,7 @@ bool kafka_partition_view(struct request *r, const struct partition_meta *meta,
 int32_t kafka_controller_id(const struct request *r)
 {
     uint32_t controller_id = view_controller(r->server->service);
-    bool is_usable = controller_id != 0 && kafka_node_address(r, controller_id).port != 0;
+    bool is_usable = controller_id != 0 && kafka_lists_node(r, controller_id);
     return (int32_t)(is_usable ? controller_id : r->server->config->node_id);
 }
 

@@ -5,6 +5,12 @@
 #include "node/frontend/kafka/kafka_request.h"
 #include "node/service/metadata_view.h"
 
+enum {
+    /* How long a frozen or cut-off node stays listed. Its partitions have new leaders by then, and a shorter
+     * stall costs no client its connection. */
+    KAFKA_SILENT_LISTED_MS = 2000,
+};
+
 struct kafka_partition_view {
     int16_t error;        /* LEADER_NOT_AVAILABLE or KAFKA_ERR_NONE. */
     int32_t leader_id;    /* -1 if there is no leader. */
@@ -33,6 +39,11 @@ struct kafka_partition_view {
         (p)->offline_replicas.count = (view)->offline_count;                                                 \
     } while (0)
 
+/* Returns true if the node is silent, or has been down for `down_ms`. */
+bool kafka_node_is_gone(const struct service *s, uint32_t node_id, uint64_t down_ms);
+/* Returns true if this client's list of brokers has the node. A response must name no other node as a leader,
+ * coordinator or controller. */
+bool kafka_lists_node(const struct request *r, uint32_t node_id);
 /* Fills `view` for the partition. Returns false if the arena is full. */
 bool kafka_partition_view(struct request *r, const struct partition_meta *meta,
                           struct kafka_partition_view *view);

@@ -90,6 +90,10 @@ static int next_frame(struct connection *base)
     }
     struct slice bytes = frame_reader_take(&base->input, frame + LENGTH_SIZE, size - LENGTH_SIZE);
     c->produces_without_acks = c->produces_without_acks || is_produce_without_acks(bytes);
+    if (!refresh_admits(c, (int16_t)load_be16(bytes.data))) {
+        slice_unref(&bytes);
+        return 1;
+    }
     kafka_request_create(c, bytes);
     kafka_connection_advance(c);
     return 1;
@@ -261,6 +265,7 @@ static void detach(struct connection *base)
 {
     struct kafka_connection *c = kafka_connection_of(base);
     env_timer_stop(base->server->env, &c->muted);
+    refresh_remove(c);
     kafka_request_detach_all(c);
     share_sessions_end(&c->share_sessions);
     unacked_table_close(&c->unacked);

@@ -12,6 +12,7 @@
 
 #include "node/frontend/common/connection.h"
 #include "node/frontend/kafka/data/unacked.h"
+#include "node/frontend/kafka/refresh.h"
 #include "proto/util/memory.h"
 
 enum {
@@ -26,10 +27,11 @@ struct kafka_connection {
     unsigned running_others; /* Number of running requests that are not Produce requests. */
     struct unacked_table unacked;
     struct list share_sessions; /* The share sessions that end with this connection. */
-    bool is_java_client;        /* ApiVersions has named Apache Kafka's Java client. */
+    bool is_librdkafka;         /* ApiVersions has named librdkafka or a known binding. */
     bool may_be_librdkafka;     /* It has named software that is not known to be something else. */
     bool produces_without_acks; /* A Produce request with acks=0 has arrived. */
     bool advancing;
+    struct refresh_client refresh;
     struct env_task later;
     struct env_timer muted; /* The connection is muted while this timer runs. */
     uint64_t muted_until_ns;

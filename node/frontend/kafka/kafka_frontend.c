@@ -9,7 +9,7 @@
 
 struct kafka_frontend_metrics {
     struct metric requests[KAFKA_KEYS];
-    struct metric malformed;
+    struct metric malformed, refreshes;
     struct metric produce, fetch;
 };
 
@@ -28,6 +28,9 @@ static void add_metrics(struct server *s, struct kafka_frontend *k)
     metrics_add_counter(s->metrics, &m->malformed, "flotilla_kafka_malformed_total",
                         "Kafka connections closed because of a request that could not be read.", "",
                         &k->malformed);
+    metrics_add_counter(s->metrics, &m->refreshes, "flotilla_kafka_refresh_closes_total",
+                        "Connections of librdkafka closed so that it leaves a silent node.", "",
+                        &k->refresh.closed);
     const char *help = "Time from reading a Kafka request to queueing its response.";
     metrics_add_histogram(s->metrics, &m->produce, "flotilla_kafka_request_seconds", help, "api=\"Produce\"",
                           &k->produce_ns);
@@ -41,6 +44,7 @@ static void remove_metrics(struct kafka_frontend_metrics *m)
         if (kafka_is_supported(key))
             metrics_remove(&m->requests[key]);
     metrics_remove(&m->malformed);
+    metrics_remove(&m->refreshes);
     metrics_remove(&m->produce);
     metrics_remove(&m->fetch);
     free(m);
@@ -56,6 +60,7 @@ void *kafka_frontend_start(struct server *s)
                                                 .max_bytes = s->config->fetch_sessions_bytes};
     fetch_sessions_init(&k->fetch_sessions, s->metrics);
     k->share_sessions = share_sessions_create(s->service);
+    refresh_init(&k->refresh, s);
     add_metrics(s, k);
     return k;
 }
@@ -67,6 +72,7 @@ void kafka_frontend_stop(struct server *s, void *state)
     remove_metrics(k->registered);
     fetch_sessions_close(&k->fetch_sessions);
     share_sessions_destroy(k->share_sessions);
+    refresh_close(&k->refresh);
     bytes_close(&k->scratch);
     free(k);
 }

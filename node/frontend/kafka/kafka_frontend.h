@@ -6,6 +6,7 @@
 #include "node/frontend/common/server.h"
 #include "node/frontend/kafka/data/fetch_session.h"
 #include "node/frontend/kafka/data/unacked.h"
+#include "node/frontend/kafka/refresh.h"
 #include "proto/bytes.h"
 #include "proto/kafka/apis.h"
 
@@ -25,6 +26,7 @@ struct kafka_frontend {
     struct unacked_pool unacked;
     struct fetch_sessions fetch_sessions;
     struct share_sessions *share_sessions;
+    struct refresh refresh;
     struct kafka_frontend_metrics *registered;
 };
 

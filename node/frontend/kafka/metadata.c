@@ -8,16 +8,7 @@
 #include "node/frontend/kafka/lookup.h"
 #include "node/service/discovery/discovery.h"
 #include "proto/error.h"
-#include "proto/util/units.h"
 #include <string.h>
-
-enum {
-    /* How long a node that is down stays in the broker list. librdkafka (2.10 to 2.16) drops a broker that is
-     * not listed. If the same response also moves a partition away from that broker, librdkafka loses the
-     * partition's leader for up to a second. The Java client needs the opposite: its share consumer (4.4)
-     * keeps fetching from an unreachable leader for as long as that broker is listed. */
-    DOWN_NODE_LISTED_S = 30,
-};
 
 struct metadata_call {
     struct request *request;
@@ -39,10 +30,7 @@ static void add_broker(void *data, const Flotilla__NodeRecord *node)
 {
     struct brokers *b = data;
     struct request *r = b->call->request;
-    uint64_t listed_ns =
-        kafka_connection_of(r->connection)->is_java_client ? 0 : DOWN_NODE_LISTED_S * NS_PER_S;
-    if (kafka_node_address(r, node->id).port == 0 ||
-        view_node_is_down(r->server->service, node->id, listed_ns))
+    if (!kafka_lists_node(r, node->id))
         return;
     struct kafka_metadata_response_broker *broker = &b->response->brokers.items[b->response->brokers.count++];
     broker->node_id = (int32_t)node->id;
@@ -58,6 +46,7 @@ static bool fill_brokers(struct metadata_call *call, struct kafka_metadata_respo
     if (response->brokers.items == NULL)
         return false;
     view_each_node(r->server->service, add_broker, &b);
+    refresh_note_listing(kafka_connection_of(r->connection));
     response->controller_id = kafka_controller_id(r);
     response->cluster_id = kafka_string_of(r->server->config->cluster_id);
     return true;

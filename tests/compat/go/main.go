@@ -310,7 +310,7 @@ func coordinator(c client) error {
 	}) {
 		return fmt.Errorf("%d of 150 records", len(seen))
 	}
-	// sarama may keep its dead coordinator until Metadata stops listing that node, which takes 30 s.
+	// sarama may keep its dead coordinator until Metadata stops listing that node.
 	for end := time.Now().Add(60 * time.Second); ; time.Sleep(200 * time.Millisecond) {
 		if err = m.commit(); err == nil {
 			break

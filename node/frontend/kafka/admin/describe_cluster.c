@@ -14,7 +14,7 @@ struct listing {
 static void add_node(void *data, const Flotilla__NodeRecord *node)
 {
     struct listing *l = data;
-    bool alive = !view_node_is_down(l->request->server->service, node->id, 0);
+    bool alive = !kafka_node_is_gone(l->request->server->service, node->id, 0);
     if (kafka_node_address(l->request, node->id).port == 0 || (!alive && !l->with_fenced))
         return;
     struct kafka_describe_cluster_response_broker *broker =

@@ -1,5 +1,6 @@
 /* Finds the leaders to report in Produce and Fetch responses (KIP-951). */
 #include "node/frontend/kafka/data/leader_hints.h"
+#include "node/frontend/kafka/cluster_view.h"
 
 void leader_hints_init(struct leader_hints *h, struct request *r)
 {
@@ -32,7 +33,7 @@ bool leader_hints_find(struct leader_hints *h, int16_t error, const struct route
     uint32_t leader = route->leader_id;
     const Flotilla__NodeRecord *node = view_node_is_alive(s, leader) ? view_node(s, leader) : NULL;
     bool stale_self = leader == s->config->node_id && error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;
-    if (node == NULL || kafka_node_address(h->request, leader).port == 0 || stale_self || !add_node(h, node))
+    if (node == NULL || !kafka_lists_node(h->request, leader) || stale_self || !add_node(h, node))
         return false;
     hint->leader_id = (int32_t)leader;
     hint->leader_epoch = route->leader_epoch;

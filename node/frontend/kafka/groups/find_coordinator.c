@@ -39,7 +39,7 @@ static void find(struct request *r, struct kafka_string key, int8_t key_type,
     struct node_address address = kafka_node_address(r, node_id);
     c->key = key;
     c->node_id = c->port = -1;
-    if (status != 0 || address.port == 0) {
+    if (status != 0 || !kafka_lists_node(r, node_id)) {
         const char *message = describe_error(status, key_type);
         c->error_code = kafka_transaction_error(r, status != 0 ? status : ERR_LEADER_NOT_AVAILABLE);
         if (c->error_code == KAFKA_ERR_COORDINATOR_NOT_AVAILABLE)

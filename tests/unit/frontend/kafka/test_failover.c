@@ -104,35 +104,161 @@ static void test_metadata_does_not_return_crashed_leader(void **state)
     }
 }
 
-/* Clients differ in how they handle a broker that disappears from the metadata, so a dead node stays listed
- * while clients search for the new leaders. */
-static void test_dead_broker_stays_in_metadata_for_a_grace_period(void **state)
+static void run_ms(uint64_t ms)
+{
+    sim_run_for(cluster.sim, ms * 1000000);
+}
+
+static void open_as(struct kafka_client *c, uint32_t node, const char *name, const char *version)
+{
+    open_node(c, node);
+    kafka_client_call_text(c, KAFKA_API_API_VERSIONS, 3, "client_software_name=%s client_software_version=%s",
+                           name, version);
+}
+
+static const struct software {
+    const char *name, *version;
+    bool is_librdkafka;
+} software[] = {
+    {"librdkafka", "2.16.0", true},   {"confluent-kafka-go", "2.16.0", true},
+    {"binding", "1-rdkafka-2", true}, {"apache-kafka-java", "4.4.0", false},
+    {"sarama", "1.60.1", false},      {"kgo", "1.20", false},
+};
+
+enum { SOFTWARE = sizeof(software) / sizeof(software[0]) };
+
+static double count_closes(uint32_t node)
+{
+    return local_nodes_metric(&cluster, node - 1, "flotilla_kafka_refresh_closes_total");
+}
+
+/* librdkafka needs the node in the list while it searches for the new leaders. */
+static void test_stopped_node_stays_listed_briefly_and_only_for_librdkafka(void **state)
 {
     (void)state;
-    struct kafka_client c;
-    uint32_t dead = start(&c, 1);
-    local_nodes_kill_node(&cluster, dead - 1);
-    assert_int_equal(count_nodes(&c), NODES);
-    sim_run_for(cluster.sim, (uint64_t)60 * 1000000000);
-    assert_int_equal(count_nodes(&c), NODES - 1);
+    for (int planned = 0; planned <= 1; planned++) {
+        struct kafka_client c, clients[SOFTWARE];
+        uint32_t dead = start(&c, 1), other = dead % NODES + 1;
+        for (unsigned i = 0; i < SOFTWARE; i++)
+            open_as(&clients[i], other, software[i].name, software[i].version);
+        if (planned)
+            local_nodes_stop_node(&cluster, dead - 1, true);
+        else
+            local_nodes_kill_node(&cluster, dead - 1);
+        run_ms(1000);
+        assert_int_equal(count_nodes(&c), NODES - 1);
+        for (unsigned i = 0; i < SOFTWARE; i++)
+            assert_int_equal(count_nodes(&clients[i]), NODES - !software[i].is_librdkafka);
+        run_ms(10000);
+        for (unsigned i = 0; i < SOFTWARE; i++) {
+            assert_int_equal(count_nodes(&clients[i]), NODES - 1);
+            kafka_client_close(&clients[i]);
+        }
+        assert_true(count_closes(other) == 0);
+        stop(&c);
+    }
+}
+
+static void test_silent_node_is_unlisted_and_only_librdkafka_is_closed_once(void **state)
+{
+    (void)state;
+    for (int is_frozen = 0; is_frozen <= 1; is_frozen++) {
+        struct kafka_client c, clients[SOFTWARE];
+        uint32_t silent = start(&c, 1), other = silent % NODES + 1;
+        unsigned closes = 0;
+        for (unsigned i = 0; i < SOFTWARE; i++)
+            open_as(&clients[i], other, software[i].name, software[i].version);
+        (is_frozen ? sim_host_freeze : sim_host_isolate)(cluster.hosts[silent - 1]);
+        run_ms(2300);
+        assert_int_equal(count_nodes(&c), NODES - 1);
+        const struct kafka_describe_cluster_response *described =
+            kafka_client_call_text(&c, KAFKA_API_DESCRIBE_CLUSTER, 1, "endpoint_type=1");
+        assert_int_equal(described->brokers.count, NODES - 1);
+        run_ms(2500);
+        for (unsigned i = 0; i < SOFTWARE; i++)
+            closes += software[i].is_librdkafka;
+        assert_true(count_closes(other) == closes);
+        for (unsigned i = 0; i < SOFTWARE; i++) {
+            if (!software[i].is_librdkafka)
+                continue;
+            kafka_client_wait_end(&clients[i]);
+            kafka_client_close(&clients[i]);
+            open_as(&clients[i], other, software[i].name, software[i].version);
+        }
+        run_ms(70000);
+        for (unsigned i = 0; i < SOFTWARE; i++) {
+            assert_int_equal(count_nodes(&clients[i]), NODES - 1);
+            kafka_client_close(&clients[i]);
+        }
+        sim_host_thaw(cluster.hosts[silent - 1]);
+        sim_heal_all(cluster.sim);
+        run_ms(3000);
+        assert_int_equal(count_nodes(&c), NODES);
+        stop(&c);
+    }
+}
+
+static int32_t send_fetch(struct kafka_client *c, int32_t wait_ms)
+{
+    struct kafka_fetch_request_partition partition = kafka_fetch_request_partition_default;
+    struct kafka_fetch_request_topic topic = kafka_fetch_request_topic_default;
+    struct kafka_fetch_request request = kafka_fetch_request_default;
+    partition.partition_max_bytes = 1000;
+    topic.topic = kafka_string_of(topic_name);
+    request.max_wait_ms = wait_ms;
+    request.min_bytes = 1;
+    SET_ITEMS(topic.partitions, &partition, 1);
+    SET_ITEMS(request.topics, &topic, 1);
+    return kafka_client_send(c, KAFKA_API_FETCH, 11, &request);
+}
+
+static void test_closing_loses_no_response_and_spares_some_connections(void **state)
+{
+    (void)state;
+    struct kafka_client c, fetcher, informed, unacked;
+    struct kafka_fetch_response response;
+    struct kafka_produce_request produce = kafka_produce_request_default;
+    uint32_t leader = start(&c, 1), silent = leader % NODES + 1;
+    open_as(&fetcher, leader, "librdkafka", "2");
+    open_as(&informed, leader, "librdkafka", "2");
+    open_as(&unacked, leader, "librdkafka", "2");
+    produce.acks = 0;
+    kafka_client_send(&unacked, KAFKA_API_PRODUCE, 7, &produce);
+    int32_t waiting = send_fetch(&fetcher, 8000);
+    sim_host_freeze(cluster.hosts[silent - 1]);
+    run_ms(3200);
+    assert_int_equal(count_nodes(&informed), NODES - 1);
+    assert_true(count_closes(leader) == 0);
+    send_fetch(&fetcher, 0);
+    run_ms(10);
+    assert_true(count_closes(leader) == 1);
+    kafka_client_wait(&fetcher, waiting, KAFKA_API_FETCH, 11, &response);
+    kafka_client_wait_end(&fetcher);
+    assert_int_equal(fetcher.input.size, 0);
+    assert_int_equal(count_nodes(&informed), NODES - 1);
+    assert_int_equal(count_nodes(&unacked), NODES - 1);
+    kafka_client_close(&fetcher);
+    kafka_client_close(&informed);
+    kafka_client_close(&unacked);
+    sim_host_thaw(cluster.hosts[silent - 1]);
     stop(&c);
 }
 
-/* Its share consumer does not leave a dead leader that is still listed. */
-static void test_dead_broker_is_omitted_immediately_for_java_client(void **state)
+static void test_flapping_node_closes_few_connections(void **state)
 {
     (void)state;
     struct kafka_client c;
-    uint32_t dead = start(&c, 1);
-    struct kafka_api_versions_request request = kafka_api_versions_request_default;
-    struct kafka_api_versions_response response;
-    request.client_software_name = kafka_string_of("apache-kafka-java");
-    request.client_software_version = kafka_string_of("4.4.0");
-    kafka_client_call(&c, KAFKA_API_API_VERSIONS, 3, &request, &response);
-    assert_int_equal(count_nodes(&c), NODES);
-    local_nodes_kill_node(&cluster, dead - 1);
-    sim_run_for(cluster.sim, 1000000000);
-    assert_int_equal(count_nodes(&c), NODES - 1);
+    uint32_t flapping = start(&c, 1), other = flapping % NODES + 1;
+    for (unsigned flap = 0; flap < 11; flap++) {
+        kafka_client_close(&c);
+        open_as(&c, other, "librdkafka", "2");
+        sim_host_freeze(cluster.hosts[flapping - 1]);
+        run_ms(flap == 0 ? 1500 : 6000);
+        sim_host_thaw(cluster.hosts[flapping - 1]);
+        run_ms(4000);
+        /* A short stall closes nothing. Two rounds follow, and the third a minute after the first. */
+        assert_int_equal((unsigned)count_closes(other), flap <= 2 ? flap : flap < 7 ? 2 : 3);
+    }
     stop(&c);
 }
 
@@ -448,8 +574,10 @@ int main(void)
         cmocka_unit_test(test_new_transaction_coordinator_drops_abandoned_request),
         cmocka_unit_test(test_isolated_leader_does_not_report_end_of_own_or_later_epoch),
         cmocka_unit_test(test_describe_groups_fails_on_isolated_coordinator),
-        cmocka_unit_test(test_dead_broker_stays_in_metadata_for_a_grace_period),
-        cmocka_unit_test(test_dead_broker_is_omitted_immediately_for_java_client),
+        cmocka_unit_test(test_stopped_node_stays_listed_briefly_and_only_for_librdkafka),
+        cmocka_unit_test(test_silent_node_is_unlisted_and_only_librdkafka_is_closed_once),
+        cmocka_unit_test(test_closing_loses_no_response_and_spares_some_connections),
+        cmocka_unit_test(test_flapping_node_closes_few_connections),
         cmocka_unit_test(test_metadata_responds_within_probe_timeout_when_leader_is_frozen),
         cmocka_unit_test(test_isolated_node_closes_connection_after_response_without_leader),
     };
