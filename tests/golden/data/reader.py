@@ -13,10 +13,29 @@ INDEX_HEADER_BYTES = 64  # A replay of the WAL writes this header and the segmen
 EXPECTED_WARNINGS = re.compile("insecure is set|secrets-key-file is not set|bypasses access control|restored consumer group lacks offsets")
 
 
+def is_recorded(expected, path, row, keys):
+    """Returns true if the recorded list at `path` has a row that agrees with this one in the keys."""
+    return any(all(expected.get(f"{path}.{i}.{key}") == json.dumps(row[key]) for key in keys) for i in range(len(expected)))
+
+
+def drop_later_rows(probe, result, expected):
+    """1.0.0-rc.1 did not report a partition that a group subscribes to, unless it had an owner or an offset."""
+    if probe[1] == ["getGroup"]:
+        for row in list(result["partitions"]):
+            if "committed_offset" not in row and not is_recorded(expected, "result.partitions", row, ("topic", "partition")):
+                result["partitions"].remove(row)
+                result["lag"] -= row["lag"]
+    if probe[1] == ["getTrace"]:
+        for i, message in enumerate(result["messages"]):
+            if "groups" in message:
+                message["groups"] = [g for g in message["groups"] if is_recorded(expected, f"result.messages.{i}.groups", g, ("name",))]
+    return result
+
+
 def content_problems(c, case):
     """Ignores values that the record lacks, because later versions add fields."""
     for probe, expected in case.content:
-        actual = content_of(ask(c, probe))
+        actual = content_of(drop_later_rows(probe, ask(c, probe), expected))
         lines = [f"  - {path} = {value}\n  + {path} = {actual.get(path, '(missing)')}"
                  for path, value in expected.items() if actual.get(path) != value and not VOLATILE.search(path)]
         if lines:
