@@ -253,8 +253,7 @@ static void test_task_without_destination_returns_each_message_to_its_origin(voi
     (void)state;
     open_fixture(false, "partitions=3");
     /* The messages die again as soon as they return. */
-    uint64_t a = declare("a", "max-length=0 dead-letter-queue=q"),
-             b = declare("b", "max-length=0 dead-letter-queue=q");
+    uint64_t a = declare("a", "ttl=0ms dead-letter-queue=q"), b = declare("b", "ttl=0ms dead-letter-queue=q");
     for (unsigned i = 0; i < 5; i++) {
         publish("a", 20);
         publish("b", 1);
@@ -323,7 +322,7 @@ static void test_task_has_only_the_rights_of_its_user(void **state)
 {
     (void)state;
     open_fixture(true, "");
-    declare("target", "max-length=0 dead-letter-queue=q");
+    declare("target", "ttl=0ms dead-letter-queue=q");
     publish("target", 1);
     AWAIT(ready_in(f.queue_id) == 1);
     c.user = "alice";
