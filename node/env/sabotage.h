@@ -280,6 +280,10 @@
     X(OFFSET_STUCK, "a commit is acknowledged, but leaves an existing offset unchanged")                     \
     X(RESUMED_EARLY, "a native consumer resumes one record before the committed offset")                     \
     X(LAG_NEEDS_OWNER, "a group's lag omits the partitions without an offset or an owner")                   \
+    X(SHARE_START_STUCK, "a share group's start offset stays behind the settled records")                    \
+    X(REFRESH_OMITTED, "a node does not make librdkafka refresh its metadata after a node is unlisted")      \
+    X(REFRESH_UNLIMITED, "a node closes librdkafka's connections at every change of the listed nodes")       \
+    X(CLOSING_DISCARDS, "a stopping node discards a connection's input before it has closed it")             \
     X(LIMIT_RETRIED, "a router repeats a request that has met a limit, instead of reporting that")           \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
