@@ -13,9 +13,9 @@
 #include <stdlib.h>
 
 enum {
-    /* The specification ends a connection after two intervals without input, and a tick is half an interval.
-     */
-    SILENT_TICKS_MAX = 4,
+    /* The specification ends a connection after two intervals without input. A tick is half an interval, and
+     * the first one can directly follow the input. */
+    SILENT_TICKS_TO_CLOSE = 5,
 };
 
 /* `ch` must not be freed inside the loop, except by the last statement. */
@@ -84,6 +84,14 @@ void amqp_connection_unbuffer(struct amqp_connection *c, size_t bytes)
 
 /* ---- heartbeats ---- */
 
+/* Returns the interval by which the client's silence is judged. The short proposal only serves the client to
+ * detect a silent node: its application may still block for as long as the usual proposal allows. */
+static unsigned tolerated_interval_s(const struct amqp_connection *c)
+{
+    bool accepted_short = (c->quirks & AMQP_GETS_SHORT_HEARTBEAT) && c->heartbeat_s == AMQP_SHORT_HEARTBEAT_S;
+    return accepted_short ? AMQP_HEARTBEAT_S : c->heartbeat_s;
+}
+
 static void on_heartbeat(struct env_timer *timer)
 {
     static const unsigned char frame[AMQP_FRAME_OVERHEAD] = {AMQP_FRAME_HEARTBEAT, [AMQP_FRAME_HEAD_SIZE] =
@@ -91,7 +99,8 @@ static void on_heartbeat(struct env_timer *timer)
     struct amqp_connection *c = container_of(timer, struct amqp_connection, heartbeat);
     if (!connection_is_open(&c->base) || connection_is_leaving(&c->base))
         return;
-    if (!c->base.paused && ++c->silent_ticks > SILENT_TICKS_MAX) {
+    if (!c->base.paused &&
+        ++c->silent_ticks * c->heartbeat_s >= SILENT_TICKS_TO_CLOSE * tolerated_interval_s(c)) {
         LOG_REJECTION(&c->base, "closed an AMQP connection that missed its heartbeats",
                       "peer=%s heartbeat_s=%u", c->base.session.peer, c->heartbeat_s);
         c->frontend->connection_errors++;

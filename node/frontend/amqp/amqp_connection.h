@@ -15,6 +15,16 @@ enum {
     AMQP_CHANNEL_MAX = 2047,
     AMQP_FRAME_MAX = 131072,
     AMQP_HEARTBEAT_S = 60,
+    /* pika leaves a silent node within 2 * (9 + 5) s. An application is unlikely to choose this number
+     * itself, so the node takes it for an accepted proposal (decision 55). */
+    AMQP_SHORT_HEARTBEAT_S = 9,
+};
+
+/* The ways in which the node adapts to a client library. handshake.c lists the libraries. */
+enum amqp_quirk {
+    AMQP_QOS_IS_GLOBAL = 1 << 0,
+    AMQP_ALWAYS_SETS_NO_LOCAL = 1 << 1,
+    AMQP_GETS_SHORT_HEARTBEAT = 1 << 2,
 };
 
 enum amqp_phase {
@@ -47,7 +57,7 @@ struct amqp_connection {
     uint32_t frame_max;
     uint16_t channel_max, heartbeat_s;
     bool accepts_cancel, accepts_blocked; /* The client's capabilities. */
-    bool qos_is_global, always_sets_no_local;
+    unsigned quirks;                      /* A set of enum amqp_quirk. */
 
     struct amqp_channel **channels; /* By number; NULL where there is none. */
     unsigned channel_slots, channel_count;

@@ -26,7 +26,7 @@ void amqp_handle_qos(struct amqp_call *call)
         ch->has_global_prefetch = m->prefetch_count != 0;
     else
         ch->stream_prefetch = m->prefetch_count;
-    if (m->global || ch->connection->qos_is_global)
+    if (m->global || (ch->connection->quirks & AMQP_QOS_IS_GLOBAL))
         prefetch_pool_set_limit(pool_of(ch), m->prefetch_count);
     else
         ch->prefetch = m->prefetch_count;
@@ -205,7 +205,7 @@ static void on_queue_found(struct definition_req *req, int status)
 static bool admit_no_local(struct amqp_call *call)
 {
     struct amqp_connection *c = call->channel->connection;
-    if (!call->method.no_local || c->always_sets_no_local)
+    if (!call->method.no_local || (c->quirks & AMQP_ALWAYS_SETS_NO_LOCAL))
         return true;
     if (c->has_published) {
         amqp_call_fail(call, AMQP_PRECONDITION_FAILED, AMQP_NO_LOCAL_CONFLICT);

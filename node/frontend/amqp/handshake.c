@@ -70,6 +70,34 @@ static bool has_capability(struct amqp_text properties, const char *name)
            amqp_value_is_true(value);
 }
 
+static const struct known_client {
+    const char *property, *value, *version_prefix;
+    unsigned quirks;
+} known_clients[] = {
+    /* Celery raises its prefetch for each scheduled task that it holds, and expects that to apply to its
+     * running consumers. It sets the flag `global` only for a server that is named RabbitMQ. */
+    {"product", "py-amqp", "", AMQP_QOS_IS_GLOBAL},
+    /* Its applications cannot clear the flag, and expect their own messages. */
+    {"client_api", "EasyNetQ", "", AMQP_ALWAYS_SETS_NO_LOCAL},
+    /* It returns the application's heartbeat unchanged, where most libraries return the lower of that and
+     * the proposal. After a long callback, it reads before it checks for the node's heartbeats. */
+    {"product", "Pika Python Client Library", "1.", AMQP_GETS_SHORT_HEARTBEAT},
+};
+
+static unsigned quirks_of(struct amqp_text properties)
+{
+    struct amqp_text version = field_of(properties, "version", AMQP_STRING);
+    unsigned quirks = 0;
+    for (size_t i = 0; i < sizeof(known_clients) / sizeof(known_clients[0]); i++) {
+        const struct known_client *k = &known_clients[i];
+        size_t size = strlen(k->version_prefix);
+        if (amqp_text_is(field_of(properties, k->property, AMQP_STRING), k->value) && version.size >= size &&
+            (size == 0 || memcmp(version.data, k->version_prefix, size) == 0))
+            quirks |= k->quirks;
+    }
+    return quirks;
+}
+
 static void handle_start_ok(struct amqp_connection *c, const struct amqp_method *m)
 {
     struct amqp_text product = field_of(m->properties, "product", AMQP_STRING);
@@ -78,22 +106,19 @@ static void handle_start_ok(struct amqp_connection *c, const struct amqp_method 
     session_set_client_id(&c->base.session, client_id.data, client_id.size);
     c->accepts_cancel = has_capability(m->properties, "consumer_cancel_notify");
     c->accepts_blocked = has_capability(m->properties, "connection.blocked");
-    /* Celery raises its prefetch for each scheduled task that it holds, and expects that to apply to its
-     * running consumers. It sets the flag `global` only for a server that is named RabbitMQ. */
-    c->qos_is_global = amqp_text_is(product, "py-amqp");
-    /* Its applications cannot clear the flag, and expect their own messages. */
-    c->always_sets_no_local = amqp_text_is(field_of(m->properties, "client_api", AMQP_STRING), "EasyNetQ");
+    c->quirks = quirks_of(m->properties);
     amqp_sasl_log_in(c, m->mechanism, m->secret);
 }
 
 void amqp_handshake_logged_in(struct amqp_connection *c)
 {
+    uint16_t heartbeat_s = c->quirks & AMQP_GETS_SHORT_HEARTBEAT ? AMQP_SHORT_HEARTBEAT_S : AMQP_HEARTBEAT_S;
     c->phase = AMQP_AWAITS_TUNE_OK;
     amqp_send_method(c, 0,
                      &(struct amqp_method){.kind = AMQP_CONNECTION_TUNE,
                                            .channel_max = AMQP_CHANNEL_MAX,
                                            .frame_max = AMQP_FRAME_MAX,
-                                           .heartbeat_s = AMQP_HEARTBEAT_S});
+                                           .heartbeat_s = heartbeat_s});
 }
 
 /* ---- tune-ok ---- */

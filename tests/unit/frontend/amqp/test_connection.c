@@ -292,6 +292,33 @@ static void test_heartbeats_count_any_byte_and_end_silent_connection(void **stat
     assert_false(other->wire.ended);
 }
 
+static void test_short_heartbeat_is_proposed_only_to_pika_and_keeps_long_tolerance(void **state)
+{
+    (void)state;
+    static const char pika[] = "Pika Python Client Library";
+    const struct {
+        const char *product, *version;
+        unsigned proposed_s, chosen_s, closed_after_s;
+    } cases[] = {
+        {pika, "1.3.2", 9, 9, 153},  {pika, "1.3.2", 9, 2, 5},       {pika, "1.3.2", 9, 10, 25},
+        {pika, "1.3.2", 9, 80, 200}, {pika, "1.3.2", 9, 0, 0},       {pika, "0.10.0", 60, 9, 23},
+        {pika, NULL, 60, 9, 23},     {"RabbitMQ", "1.0", 60, 9, 23}, {"RabbitMQ", "5.28.0", 60, 60, 150},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        unsigned chosen_s = cases[i].chosen_s, open_s = chosen_s > 0 ? cases[i].closed_after_s - 1 : 200;
+        amqp_node_reconnect(&node, c,
+                            &(struct amqp_client_options){.product = cases[i].product,
+                                                          .version = cases[i].version,
+                                                          .heartbeat_s = (uint16_t)chosen_s});
+        assert_int_equal(c->proposed_heartbeat_s, cases[i].proposed_s);
+        amqp_client_expect_nothing(c, open_s * 1000);
+        assert_false(c->wire.ended);
+        assert_int_equal(c->heartbeats, chosen_s > 0 ? 2 * open_s / chosen_s : 0);
+        amqp_client_expect_nothing(c, 1100);
+        assert_int_equal(c->wire.ended, chosen_s > 0);
+    }
+}
+
 static void test_planned_stop_confirms_publishes_and_sends_320(void **state)
 {
     (void)state;
@@ -539,6 +566,7 @@ int main(void)
         TEST(test_other_protocol_header_gets_ours),
         TEST(test_handshake_with_invalid_choice_is_rejected),
         TEST(test_heartbeats_count_any_byte_and_end_silent_connection),
+        TEST(test_short_heartbeat_is_proposed_only_to_pika_and_keeps_long_tolerance),
         TEST(test_planned_stop_confirms_publishes_and_sends_320),
         TEST(test_transaction_above_limit_closes_connection),
         TEST(test_consumers_above_limit_close_connection),

@@ -240,6 +240,8 @@ static int log_in(struct amqp_client *c, const struct amqp_client_options *o)
                *password = or_else(o->password, "guest");
     struct bytes properties = {0}, secret = {0};
     amqp_put_string_field(&properties, "product", or_else(o->product, "test"));
+    if (o->version != NULL)
+        amqp_put_string_field(&properties, "version", o->version);
     if (o->client_api != NULL)
         amqp_put_string_field(&properties, "client_api", o->client_api);
     size_t capabilities = amqp_nested_begin(&properties, "capabilities", AMQP_TABLE);
@@ -268,6 +270,7 @@ int amqp_client_handshake(struct amqp_client *c, const struct amqp_client_option
     int code = log_in(c, o);
     if (code != 0)
         return code;
+    c->proposed_heartbeat_s = c->method.heartbeat_s;
     c->frame_max = o->frame_max != 0 ? o->frame_max : FRAME_MAX;
     amqp_client_send(c, METHOD(CONNECTION_TUNE_OK, .frame_max = c->frame_max, .heartbeat_s = o->heartbeat_s));
     code = amqp_client_try(c, METHOD(CONNECTION_OPEN, .vhost = amqp_text_of(or_else(o->vhost, "/"))));

@@ -19,6 +19,7 @@ struct amqp_client {
     uint16_t channel;    /* The channel on which the client sends. A test may change it. */
     uint32_t frame_max;  /* Limits the frames in both directions. */
     unsigned heartbeats; /* Heartbeats received. */
+    uint16_t proposed_heartbeat_s;
 
     /* The last method that was received, and its content. They are valid until the next one is received. */
     struct amqp_method method;
@@ -35,7 +36,7 @@ struct amqp_client {
 /* Every field is optional. */
 struct amqp_client_options {
     const char *mechanism, *user, *password; /* The defaults are PLAIN, guest and guest. */
-    const char *vhost, *product, *client_api;
+    const char *vhost, *product, *version, *client_api;
     uint32_t frame_max;
     uint16_t heartbeat_s;
     bool lacks_capabilities;
