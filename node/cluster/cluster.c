@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/record.h"
 #include "node/cluster/nodes/join.h"
 #include "node/cluster/recovery/recovery.h"
+#include "node/consensus/election/suspicion.h"
 #include "node/consensus/image.h"
 #include "node/env/limit_usage.h"
 #include "node/rpc/cluster_level.h"
@@ -387,9 +388,11 @@ bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
 bool cluster_node_silent_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
 {
     const struct rpc *rpc = c->options.rpc;
-    return rpc_peer_is_silent(rpc, node_id) &&
-           env_now_ms(c->env) - rpc_peer_received_ms(rpc, node_id) >= for_ns / NS_PER_MS &&
-           cluster_metadata_current(c) && !follows_controller(c, node_id);
+    uint64_t silence_ms = rpc_peer_is_silent(rpc, node_id)
+                              ? env_now_ms(c->env) - rpc_peer_received_ms(rpc, node_id)
+                              : suspicion_reported_silence_ms(c->options.consensus, node_id);
+    return silence_ms > 0 && silence_ms >= for_ns / NS_PER_MS && cluster_metadata_current(c) &&
+           !follows_controller(c, node_id);
 }
 
 unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *partition,

@@ -107,6 +107,24 @@ static unsigned count_supporters(const struct consensus *c, uint32_t node_id)
     return is_confirmed ? count : 0;
 }
 
+static bool is_still_reported(const struct consensus *c, const struct suspicion *s)
+{
+    return s->last_report_ms != 0 &&
+           env_now_ms(c->options.env) - s->last_report_ms < raft_clock_timeout_ms(c);
+}
+
+uint64_t suspicion_reported_silence_ms(const struct consensus *c, uint32_t node_id)
+{
+    const struct watched_peer *p = presence_find(c, node_id);
+    if (p == NULL || p->suspicion.is_watched || !is_still_reported(c, &p->suspicion) ||
+        count_supporters(c, node_id) < 2)
+        return 0;
+    /* No node reports a silence that is shorter than half an election timeout. */
+    uint64_t now_ms = env_now_ms(c->options.env);
+    return min_u64(now_ms - p->suspicion.first_report_ms + c->options.election_timeout_ms / 2,
+                   now_ms - rpc_peer_received_ms(c->rpc, node_id));
+}
+
 /* Each further supporter may complete the majority of some Raft groups. */
 static void set_supporters(struct consensus *c, struct watched_peer *p, unsigned count)
 {
@@ -176,6 +194,9 @@ void suspicion_receive(struct consensus *c, struct watched_peer *from, uint32_t 
     if (suspect == NULL || suspect == from)
         return;
     id_set_add(&from->suspicion.suspects, suspect_id);
+    if (!is_still_reported(c, &suspect->suspicion))
+        suspect->suspicion.first_report_ms = env_now_ms(c->options.env);
+    suspect->suspicion.last_report_ms = env_now_ms(c->options.env);
     if (!still_suspects(c, suspect) || suspect->suspicion.supporters >= PROMPT_SUPPORTERS_MAX)
         return;
     /* Only a tick lowers the count, because another node's report may be on its way. */

@@ -30,6 +30,8 @@ struct suspicion {
     bool is_suspected;
     unsigned supporters;       /* Number of other nodes that also suspect the peer. */
     uint64_t credible_from_ms; /* The peer's reports count from this time on. */
+    /* The first and the last of the current run of reports that name this peer. */
+    uint64_t first_report_ms, last_report_ms;
     struct id_set suspects;    /* The nodes that the peer has reported since its last node heartbeat. */
 };
 
@@ -49,5 +51,8 @@ void suspicion_receive(struct consensus *c, struct watched_peer *from, uint32_t 
 bool suspicion_is_suspected(const struct consensus *c, uint32_t node_id);
 /* Returns true if the node `by`, which may be this one, is known to suspect the node. */
 bool suspicion_is_held_by(const struct consensus *c, uint32_t by, uint32_t node_id);
+/* Returns for how long a node that this one does not watch has been silent, or 0. It relies on the reports of
+ * two other nodes, such as the metadata's voters, which watch all nodes. */
+uint64_t suspicion_reported_silence_ms(const struct consensus *c, uint32_t node_id);
 
 #endif

@@ -5,6 +5,7 @@
 #include "node/env/activity.h"
 #include "node/env/half_close.h"
 #include "node/env/limit_table.h"
+#include "node/env/sabotage.h"
 #include "node/frontend/common/user_stop.h"
 #include "node/security/keyring.h"
 #include "proto/error.h"
@@ -306,7 +307,7 @@ static void begin_leaving(struct connection *c)
  * frame for that, and a client would keep sending on a connection that looks open. */
 static void linger(struct connection *c)
 {
-    if (!c->output_failed)
+    if (!c->output_failed && !env_sabotaged(c->server->env, SABOTAGE_CLOSING_DISCARDS))
         env_stream_half_close(c->stream);
     c->output_failed = c->session.is_output_dropped = true;
     env_timer_start(c->server->env, &c->timer, CONNECTION_LINGER_MS * NS_PER_MS, on_finish_timeout);

@@ -2,35 +2,36 @@
  * a minute for that node, but it requests Metadata when it loses any connection, and drops a broker that is
  * no longer listed. Each other node therefore closes its connections once, in a *round*:
  *
- *    IDLE -> WAITING for this host's turn -> CLOSING at the next Produce or Fetch -> closes the rest -> IDLE
+ *    IDLE -> WAITING for this host's turn -> CLOSING at the next Produce or Fetch -> closes idle ones -> IDLE
  *
+ * An idle producer may keep its connection until its next Produce request, which is a surer occasion.
  * A connection ends only after every request that has begun has its response. It stays open if it requests
  * Metadata first, or if closing would lose or repeat records. Internal to the Kafka frontend. */
 #ifndef FRONTEND_KAFKA_REFRESH_H
 #define FRONTEND_KAFKA_REFRESH_H
 
 #include "node/base/id_set.h"
+#include "node/base/state_machine.h"
 #include "node/frontend/common/server.h"
-
-enum refresh_phase { REFRESH_IDLE, REFRESH_WAITING, REFRESH_CLOSING };
 
 struct refresh {
     uint64_t closed; /* Number of closed connections. The other fields are private. */
     struct server *server;
     struct list clients;
     struct env_timer timer; /* Runs while there are clients. */
-    enum refresh_phase phase;
+    struct state_machine round;
+    bool has_first_turn;
+    uint64_t stale_until_ms; /* The last round closes nothing after this time. */
     struct id_set handled;  /* The silent nodes that a round has covered. */
     uint64_t debt_until_ms; /* Each round adds a fixed interval, which limits their rate. */
 };
 
-enum refresh_need { REFRESH_CURRENT, REFRESH_STALE, REFRESH_ENDING };
-
 /* The part of a connection. Zeroed, it takes no part in rounds. */
 struct refresh_client {
     struct list node;
-    bool is_added;
-    enum refresh_need need;
+    struct state_machine life;
+    bool has_produced;
+    int16_t last_api_key;
 };
 
 struct kafka_connection;

@@ -2,6 +2,8 @@
  * those of the build's descriptors, and the clock is simulated. */
 #include "node/app/frontends.h"
 #include "node/app/node_internal.h"
+#include "node/env/env_ops.h"
+#include "node/env/sabotage.h"
 #include "node/frontend/common/connection.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/local_nodes.h"
@@ -44,10 +46,11 @@ static bool is_draining(void *server)
     return ((const struct server *)server)->draining;
 }
 
-static void check_protocol(const char *name)
+static bool client_reads_the_end(const char *name, enum sabotage sabotage)
 {
     static const struct env_stream_callbacks callbacks = {on_alloc, on_read};
     local_nodes_open_simulated(&cluster, 1, 1, local_nodes_enable_protocols);
+    cluster.env->sabotage = sabotage;
     struct node *n = cluster.nodes[0];
     wire_open(&wire, cluster.env, node_port(n, name), &callbacks, &wire);
     run_loop_for(cluster.env, TRANSIT_MS);
@@ -57,14 +60,14 @@ static void check_protocol(const char *name)
     node_stop(n, true, on_stopped, NULL);
     run_until(cluster.env, is_draining, &n->server, CONNECTION_FINISH_TIMEOUT_MS);
     run_loop_for(cluster.env, TRANSIT_MS);
-    if (!wire.ended || wire.status != ERR_CLOSED)
-        fail_msg("a client of %s has not read the end of the stream", name);
+    bool has_ended = wire.ended && wire.status == ERR_CLOSED;
     /* The node still reads, because a reset could destroy responses that the client has not read. */
     assert_false(is_stopped);
     assert_int_equal(n->server.connection_count, 1);
     wire_close(&wire);
     run_until(cluster.env, has_stopped, NULL, CONNECTION_FINISH_TIMEOUT_MS);
     local_nodes_close(&cluster);
+    return has_ended;
 }
 
 static void test_client_reads_the_end_as_soon_as_its_input_is_discarded(void **state)
@@ -73,7 +76,10 @@ static void test_client_reads_the_end_as_soon_as_its_input_is_discarded(void **s
     (void)state;
     for (const struct frontend *const *f = built_frontends; *f != NULL; f++) {
         if ((*f)->connections != NULL && (*f)->protocol != NULL) {
-            check_protocol((*f)->protocol->name);
+            const char *name = (*f)->protocol->name;
+            if (!client_reads_the_end(name, SABOTAGE_NONE))
+                fail_msg("a client of %s has not read the end of the stream", name);
+            assert_false(client_reads_the_end(name, SABOTAGE_CLOSING_DISCARDS));
             checked++;
         }
     }

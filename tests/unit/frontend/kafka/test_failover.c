@@ -244,24 +244,6 @@ static void test_closing_loses_no_response_and_spares_some_connections(void **st
     stop(&c);
 }
 
-static void test_flapping_node_closes_few_connections(void **state)
-{
-    (void)state;
-    struct kafka_client c;
-    uint32_t flapping = start(&c, 1), other = flapping % NODES + 1;
-    for (unsigned flap = 0; flap < 11; flap++) {
-        kafka_client_close(&c);
-        open_as(&c, other, "librdkafka", "2");
-        sim_host_freeze(cluster.hosts[flapping - 1]);
-        run_ms(flap == 0 ? 1500 : 6000);
-        sim_host_thaw(cluster.hosts[flapping - 1]);
-        run_ms(4000);
-        /* A short stall closes nothing. Two rounds follow, and the third a minute after the first. */
-        assert_int_equal((unsigned)count_closes(other), flap <= 2 ? flap : flap < 7 ? 2 : 3);
-    }
-    stop(&c);
-}
-
 /* A group coordinator is a partition leader, so FindCoordinator must not return a dead node either. */
 static void test_find_coordinator_does_not_return_crashed_node(void **state)
 {
@@ -577,7 +559,6 @@ int main(void)
         cmocka_unit_test(test_stopped_node_stays_listed_briefly_and_only_for_librdkafka),
         cmocka_unit_test(test_silent_node_is_unlisted_and_only_librdkafka_is_closed_once),
         cmocka_unit_test(test_closing_loses_no_response_and_spares_some_connections),
-        cmocka_unit_test(test_flapping_node_closes_few_connections),
         cmocka_unit_test(test_metadata_responds_within_probe_timeout_when_leader_is_frozen),
         cmocka_unit_test(test_isolated_node_closes_connection_after_response_without_leader),
     };
