@@ -280,6 +280,8 @@ void api_respond_with(struct api_call *call, unsigned status, json_t *result)
 
 void api_fail(struct api_call *call, int error, const char *detail)
 {
+    if (error == ERR_NOT_PRIMARY && (detail == NULL || detail[0] == '\0') && !call->service->is_stopped)
+        detail = view_write_rejection(call->service);
     report_error(end, call, error, detail);
 }
 

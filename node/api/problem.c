@@ -58,6 +58,7 @@ unsigned problem_status(int error)
     case ERR_UPGRADE_BLOCKED:
     case ERR_INCOMPATIBLE_SCHEMA:
     case ERR_MIGRATING:
+    case ERR_CLUSTER_MISMATCH:
         return 409;
     case ERR_TOO_LARGE:
         return 413;

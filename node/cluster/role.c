@@ -2,6 +2,7 @@
 #include "node/cluster/role.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/role_outlook.h"
 #include "node/consensus/image.h"
 
 static const struct archive_meta *archive_of(const struct cluster *c)
@@ -50,8 +51,20 @@ const char *cluster_write_rejection(const struct cluster *c)
 
 const char *cluster_error_text(const struct cluster *c, int error)
 {
-    const char *rejection = error == ERR_NOT_PRIMARY ? cluster_write_rejection(c) : NULL;
+    bool is_about_role = error == ERR_NOT_PRIMARY || error == cluster_consumer_error(c, ERR_NOT_PRIMARY);
+    const char *rejection = is_about_role ? cluster_write_rejection(c) : NULL;
     return rejection != NULL ? rejection : error_text(error);
+}
+
+bool cluster_awaits_definitions(const struct cluster *c)
+{
+    enum cluster_role role = cluster_role(c);
+    return role == ROLE_UNASSIGNED || role == ROLE_RESTORING || role == ROLE_STANDBY;
+}
+
+int cluster_consumer_error(const struct cluster *c, int error)
+{
+    return error == ERR_NOT_PRIMARY && cluster_role(c) == ROLE_SUPERSEDED ? ERR_CLUSTER_MISMATCH : error;
 }
 
 bool cluster_is_active(const struct cluster *c)

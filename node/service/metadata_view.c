@@ -4,6 +4,7 @@
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/nodes/metadata_members.h"
 #include "node/cluster/role.h"
+#include "node/cluster/role_outlook.h"
 #include "node/cluster/secrets.h"
 #include "node/config/config.h"
 #include "node/partition/cleaner/cleaner.h"
@@ -79,8 +80,7 @@ uint32_t view_feature_level(const struct service *s)
 
 bool view_awaits_definitions(const struct service *s)
 {
-    enum cluster_role role = cluster_role(s->cluster);
-    return role == ROLE_UNASSIGNED || role == ROLE_RESTORING || role == ROLE_STANDBY;
+    return cluster_awaits_definitions(s->cluster);
 }
 
 bool view_is_complete(const struct service *s)

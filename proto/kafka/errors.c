@@ -24,7 +24,7 @@
     X(PROTOCOL, INVALID_REQUEST)                                                                             \
     X(UNSUPPORTED_VERSION, UNSUPPORTED_VERSION)                                                              \
     X(UNSUPPORTED, UNSUPPORTED_VERSION)                                                                      \
-    X(CLUSTER_MISMATCH, INCONSISTENT_CLUSTER_ID)                                                             \
+    X(CLUSTER_MISMATCH, POLICY_VIOLATION)                                                                    \
     X(NOT_LEADER, NOT_LEADER_OR_FOLLOWER)                                                                    \
     X(LEADER_NOT_AVAILABLE, LEADER_NOT_AVAILABLE)                                                            \
     X(NOT_REPLICA, NOT_LEADER_OR_FOLLOWER)                                                                   \

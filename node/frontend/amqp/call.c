@@ -127,6 +127,8 @@ enum amqp_reply amqp_reply_of(int status)
         return AMQP_ACCESS_REFUSED;
     case ERR_QUEUE_LOCKED:
         return AMQP_RESOURCE_LOCKED;
+    case ERR_CLUSTER_MISMATCH:
+        return AMQP_PRECONDITION_FAILED;
     case ERR_SHUTTING_DOWN:
     case ERR_NOT_PRIMARY:
         return AMQP_CONNECTION_FORCED;

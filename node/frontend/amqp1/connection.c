@@ -49,6 +49,8 @@ const char *amqp1_condition_of(int status)
         return "amqp:link:message-size-exceeded";
     case ERR_PROTOCOL:
         return "amqp:decode-error";
+    case ERR_CLUSTER_MISMATCH:
+        return "amqp:precondition-failed";
     case ERR_INVALID_SELECTOR:
         return "amqp:invalid-field";
     case ERR_UNSUPPORTED:

@@ -5,6 +5,7 @@
 #include "node/frontend/common/request.h"
 #include "node/security/keyring.h"
 #include "node/service/metadata_view.h"
+#include "node/session/login/pending_rights.h"
 #include "proto/bytes.h"
 #include "proto/util/memory.h"
 
@@ -159,6 +160,10 @@ void connection_login_start(struct connection *c)
                                     channel.certificate_name) != 0)
         channel.certificate_name[0] = '\0';
     int rv = login_set_channel(&c->login, &channel);
+    /* Only the protocol of operators can report this later, in login_admit. */
+    if (rv == 0 && c->session.is_authenticated && !c->protocol->has_admin_clients &&
+        login_awaits_rights(&c->session, c->session.user, c->session.roles))
+        rv = ERR_NOT_READY;
     if (rv != 0) {
         c->protocol->send_error(c, rv, NULL);
         connection_finish(c);

@@ -1,5 +1,6 @@
 /* The table of native request handlers, and the checks that precede them. */
 #include "node/frontend/native/dispatch.h"
+#include "node/session/login/pending_rights.h"
 #include "proto/error.h"
 #include "proto/schema/client_queues.pb-c.h"
 #include "proto/schema/client_recovery.pb-c.h"
@@ -89,7 +90,12 @@ static bool frame_is_allowed(struct native_connection *c, const struct frame *fr
         return false;
     }
     bool precedes_login = frame->head.type == FRAME_HELLO || frame->head.type == FRAME_AUTHENTICATE;
-    if (!precedes_login && login_admit(&c->base.login) != 0) {
+    int admission = precedes_login ? 0 : login_admit(&c->base.login);
+    if (admission == ERR_NOT_READY) {
+        connection_fail(&c->base, admission, LOGIN_AWAITS_RIGHTS_REASON);
+        return false;
+    }
+    if (admission != 0) {
         LOG_REJECTION(&c->base, "closed a connection before its login", "peer=%s listener=%s reason=\"%s\"",
                       c->base.session.peer, c->base.session.listener,
                       "the client sent a request; it needs SASL or a client certificate");

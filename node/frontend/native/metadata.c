@@ -98,7 +98,10 @@ static void add_missing_topic(struct metadata_builder *a, const char *name, int 
     int creation_error = creation != NULL ? auto_create_error(creation, name, strlen(name)) : 0;
     if (creation_error != 0)
         error = creation_error;
-    add_topic(a, name, error, creation != NULL ? auto_create_reason(creation, name, error) : NULL);
+    const char *reason = creation != NULL ? auto_create_reason(creation, name, error) : NULL;
+    if (error == ERR_NOT_PRIMARY)
+        reason = view_write_rejection(request_session(a->request)->service);
+    add_topic(a, name, error, reason);
 }
 
 static void add_topics(struct metadata_builder *a, const Flotilla__MetadataRequest *m)

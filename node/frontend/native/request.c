@@ -1,6 +1,7 @@
 /* Builds and sends the responses and statuses of the native protocol. */
 #include "node/frontend/native/request.h"
 #include "node/base/assert.h"
+#include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 
@@ -107,6 +108,9 @@ void request_fail_status(struct request *r, const Flotilla__Status *status)
 
 void request_fail(struct request *r, int error, const char *message)
 {
+    if (error == ERR_NOT_PRIMARY && (message == NULL || message[0] == '\0') &&
+        !r->server->service->is_stopped)
+        message = view_write_rejection(r->server->service);
     Flotilla__Status status = status_make(error, message);
     request_fail_status(r, &status);
 }

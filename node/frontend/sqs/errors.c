@@ -61,6 +61,7 @@ static const char *type_of(int status)
     case ERR_NOT_FOUND:
         return "ResourceNotFoundException";
     case ERR_UNSUPPORTED:
+    case ERR_CLUSTER_MISMATCH:
         return "UnsupportedOperation";
     case ERR_OVERLOADED:
     case ERR_QUEUE_FULL:

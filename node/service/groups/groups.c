@@ -2,6 +2,7 @@
 #include "node/service/groups/groups.h"
 #include "node/base/assert.h"
 #include "node/cluster/role.h"
+#include "node/cluster/role_outlook.h"
 #include "node/config/config.h"
 #include "node/coordinator/space.h"
 #include "node/env/limit_usage.h"
@@ -54,8 +55,10 @@ static void deliver(struct async *a)
     if (req->waits_at_coordinator)
         access_remove_observer(&req->observer);
     req->waits_at_coordinator = false;
-    if (status == ERR_NOT_PRIMARY && !req->service->is_stopped)
+    if (status == ERR_NOT_PRIMARY && !req->service->is_stopped) {
         req->message = cluster_error_text(req->service->cluster, status);
+        status = cluster_consumer_error(req->service->cluster, status);
+    }
     access_change_end(req->change, status);
     req->cb(req, status);
 }

@@ -2,6 +2,7 @@
 #include "node/service/transactions/transaction_op.h"
 
 #include "node/cluster/role.h"
+#include "node/cluster/role_outlook.h"
 #include "node/env/limit_usage.h"
 #include "node/session/access.h"
 #include "node/session/creators.h"
@@ -157,9 +158,11 @@ static void on_result(struct coordinator_req *request, int status)
 {
     struct transaction_op *op = container_of(request, struct transaction_op, request);
     enum transaction_event_kind kind = request->event.kind;
-    op->req->message = status == ERR_NOT_PRIMARY && !op->service->is_stopped
-                           ? cluster_write_rejection(op->service->cluster)
-                           : request->result.message;
+    op->req->message = request->result.message;
+    if (status == ERR_NOT_PRIMARY && !op->service->is_stopped) {
+        op->req->message = cluster_write_rejection(op->service->cluster);
+        status = cluster_consumer_error(op->service->cluster, status);
+    }
     if (status == 0 && (kind == TRANSACTION_EVENT_INIT || kind == TRANSACTION_EVENT_END)) {
         op->req->producer_id = request->result.producer.id;
         op->req->producer_epoch = request->result.producer.epoch;

@@ -5,6 +5,7 @@
 #include "node/security/roles.h"
 #include "node/session/authorize.h"
 #include "node/session/login/login_internal.h"
+#include "node/session/login/pending_rights.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -202,6 +203,8 @@ void exchange_accept(struct login_exchange *x)
         exchange_reject(x, "the user name is reserved or invalid");
     else if (l->is_final && strcmp(x->user, l->session->user) != 0)
         exchange_reject(x, "a re-authentication must not change the user");
+    else if (!l->is_final && login_awaits_rights(l->session, x->user, x->oauth.roles))
+        exchange_postpone(x, LOGIN_AWAITS_RIGHTS_REASON);
     else
         complete_step(x, 0, 0);
 }
@@ -227,6 +230,7 @@ void exchange_reject(struct login_exchange *x, const char *reason)
 void exchange_postpone(struct login_exchange *x, const char *reason)
 {
     login_record(x->login, x->mechanism, LOGIN_NOT_READY, "", reason);
+    x->is_proven = false;
     bytes_clear(&x->response);
     complete_step(x, ERR_NOT_READY, 0);
 }
@@ -521,6 +525,12 @@ int login_admit_first(struct login *l)
 {
     if (l->state != LOGIN_IDLE)
         return ERR_LOGIN_REQUIRED;
+    /* This check comes late, because an operator may have both a certificate and a password. */
+    if (l->session->is_authenticated &&
+        login_awaits_rights(l->session, l->session->user, l->session->roles)) {
+        login_record(l, LOGIN_CERTIFICATE, LOGIN_NOT_READY, l->session->user, LOGIN_AWAITS_RIGHTS_REASON);
+        return ERR_NOT_READY;
+    }
     if (l->has_unusable_certificate)
         login_record(l, LOGIN_CERTIFICATE, LOGIN_FAILURE, "",
                      "the certificate has expired, or the name that tls-client-user selects is missing, "

@@ -137,7 +137,8 @@ static void test_only_primary_accepts_writes_and_changes(void **state)
         assert_int_equal(publish("q"), ERR_NOT_PRIMARY);
         test_publish(&publisher, "transient", 1);
         assert_int_equal(test_publisher_await(&publisher), ERR_NOT_PRIMARY);
-        assert_int_equal(count_messages("receiveMessages", "q"), ERR_NOT_PRIMARY);
+        assert_int_equal(count_messages("receiveMessages", "q"),
+                         roles[i] == ROLE_SUPERSEDED ? ERR_CLUSTER_MISMATCH : ERR_NOT_PRIMARY);
         assert_int_equal(client_run(&client, NULL, "purgeQueue", "{'queue': 'q'}"), ERR_NOT_PRIMARY);
         assert_int_equal(client_run(&client, NULL, "putQueue", "{'queue': 'new'}"), ERR_NOT_PRIMARY);
         assert_int_equal(client_run(&client, NULL, "deleteTopic", "{'topic': 't'}"), ERR_NOT_PRIMARY);
@@ -275,6 +276,23 @@ static void test_kafka_clients_get_errors_that_they_retry(void **state)
     kafka_client_close(&c);
     set_state(ROLE_PRIMARY, false);
     AWAIT(commit_offset() == 0);
+}
+
+static void test_consumers_of_superseded_cluster_get_final_errors(void **state)
+{
+    static struct test_receiver receiver;
+    static struct test_producer p;
+    (void)state;
+    AWAIT(commit_offset() == 0);
+    test_producer_open(&p, cluster, "id", TRANSACTION_V1);
+    assert_int_equal(test_producer_init(&p, LONG_MS), 0);
+    test_consume(&receiver, &visitor, queue_id, 1);
+    run_ms(3000);
+    set_state(ROLE_SUPERSEDED, false);
+    assert_int_equal(commit_offset(), KAFKA_ERR_POLICY_VIOLATION);
+    assert_int_equal(test_producer_add(&p, "t", 0), ERR_CLUSTER_MISMATCH);
+    assert_int_equal(receiver.end_status, ERR_CLUSTER_MISMATCH);
+    receiver_close(receiver.receiver, NULL, NULL);
 }
 
 static void test_amqp_connections_close_with_the_role(void **state)
@@ -457,6 +475,7 @@ int main(void)
         TEST(test_consumer_ends_and_its_message_returns_after_resume),
         TEST(test_overdue_transaction_is_aborted_only_after_resume),
         TEST(test_kafka_clients_get_errors_that_they_retry),
+        TEST(test_consumers_of_superseded_cluster_get_final_errors),
         TEST(test_amqp_connections_close_with_the_role),
         TEST(test_name_is_not_reported_missing_before_the_restore),
 #if HAS_NATS

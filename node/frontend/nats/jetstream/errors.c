@@ -37,6 +37,8 @@ static enum js_error_code code_of(int status)
     case ERR_NOT_PRIMARY:
     case ERR_INVALID_TRANSACTION_STATE:
         return JS_UNAVAILABLE;
+    case ERR_CLUSTER_MISMATCH:
+        return JS_BAD_REQUEST;
     case ERR_OVERLOADED:
         return JS_TOO_MANY_REQUESTS;
     default:

@@ -1,4 +1,5 @@
 #include "node/service/queues/consume/lease_client.h"
+#include "node/cluster/role_outlook.h"
 #include "node/env/limit_usage.h"
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/waits.h"
@@ -47,7 +48,9 @@ int lease_check_access(const struct session *session, uint64_t queue_id)
     int status = authorize_queue(session, NULL, ACL_READ, q->vhost, q->name);
     if (status == 0)
         status = q->storage != QUEUE_STREAM ? queue_check_owner(session, q) : ERR_UNSUPPORTED;
-    return status == 0 && cluster_role(r->service->cluster) != ROLE_PRIMARY ? ERR_NOT_PRIMARY : status;
+    if (status == 0 && cluster_role(r->service->cluster) != ROLE_PRIMARY)
+        status = cluster_consumer_error(r->service->cluster, ERR_NOT_PRIMARY);
+    return status;
 }
 
 /* ---- partitions ---- */
@@ -174,7 +177,7 @@ void lease_clients_check_queue(struct queue_router *r, uint64_t queue_id)
     if (q == NULL)
         destroy_client(c, ERR_UNKNOWN_QUEUE);
     else if (cluster_role(r->service->cluster) != ROLE_PRIMARY)
-        destroy_client(c, ERR_NOT_PRIMARY);
+        destroy_client(c, cluster_consumer_error(r->service->cluster, ERR_NOT_PRIMARY));
     else
         add_new_partitions(c);
 }

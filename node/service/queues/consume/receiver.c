@@ -3,6 +3,7 @@
  * that task frees a receiver, so a callback can close it at any time. */
 #include "node/base/assert.h"
 #include "node/cluster/role.h"
+#include "node/cluster/role_outlook.h"
 #include "node/env/sabotage.h"
 #include "node/selector/selector.h"
 #include "node/service/queue_access.h"
@@ -535,10 +536,11 @@ static void check_access(struct receiver *r, const struct queue_meta *q)
  * if the cluster becomes the primary again, and the role must not count against the messages' attempts. */
 static void check_role(struct receiver *r)
 {
-    const char *rejection = cluster_write_rejection(r->owner.router->service->cluster);
+    const struct cluster *cluster = r->owner.router->service->cluster;
+    const char *rejection = cluster_write_rejection(cluster);
     if (rejection == NULL)
         return;
-    end(r, ERR_NOT_PRIMARY, "%s", rejection);
+    end(r, cluster_consumer_error(cluster, ERR_NOT_PRIMARY), "%s", rejection);
     for (uint32_t i = 0; i < r->logs.count; i++) {
         holder_return_buffered(r->holders[i]);
         holder_release_held(r->holders[i]);

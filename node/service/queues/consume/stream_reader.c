@@ -1,6 +1,7 @@
 /* Implements stream_reader.h. Every event schedules a run, which checks the stream and the rights, delivers
  * from the current page, and asks for the next one. The position is only an offset, so a read can be repeated
  * at any leader, and a page can be dropped at any time. */
+#include "node/cluster/role_outlook.h"
 #include "node/rpc/access_order.h"
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/stream_reader_internal.h"
@@ -227,7 +228,7 @@ static int check(struct stream_reader *r, char *message, size_t size)
     if (name == NULL)
         status = ERR_UNKNOWN_QUEUE;
     else if (status == 0 && (rejection = cluster_write_rejection(s->cluster)) != NULL)
-        status = ERR_NOT_PRIMARY;
+        status = cluster_consumer_error(s->cluster, ERR_NOT_PRIMARY);
     else if (status == 0)
         status = stream != NULL ? authorize_queue(r->session, &r->access, ACL_READ, stream->vhost, name)
                                 : authorize_again(r->session, &r->access, ACL_READ, ACL_TOPIC, name);

@@ -69,11 +69,29 @@ static void test_state_that_will_end_is_retriable(void **state)
     }
 }
 
+static void test_superseded_cluster_is_not_retriable(void **state)
+{
+    const int status = ERR_CLUSTER_MISMATCH;
+    struct js_error jetstream;
+    struct sqs_error sqs = {0};
+    (void)state;
+    js_error_from_status(&jetstream, status, "state");
+    sqs_error_from_status(&sqs, status, "state");
+    assert_int_equal(problem_status(status), 409);
+    assert_int_equal(kafka_coordinator_error(status), KAFKA_ERR_POLICY_VIOLATION);
+    assert_int_equal(amqp_reply_of(status), AMQP_PRECONDITION_FAILED);
+    assert_string_equal(amqp1_condition_of(status), "amqp:precondition-failed");
+    assert_int_equal(pulsar_code_of(status), PULSAR__CODE__NOT_ALLOWED);
+    assert_int_equal(jetstream.code, JS_BAD_REQUEST);
+    assert_string_equal(sqs.type, "UnsupportedOperation");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_limit_is_no_internal_error_and_keeps_its_text),
         cmocka_unit_test(test_state_that_will_end_is_retriable),
+        cmocka_unit_test(test_superseded_cluster_is_not_retriable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

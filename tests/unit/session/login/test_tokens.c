@@ -1,4 +1,5 @@
 /* Tests logins with OAUTHBEARER. The node is not simulated, because a real thread fetches the keys. */
+#include "node/cluster/role.h"
 #include "node/session/authorize.h"
 #include "tests/unit/security/helper_issuer.h"
 #include "tests/unit/session/login/attempt.h"
@@ -119,9 +120,38 @@ static void test_new_token_changes_the_roles(void **state)
         strstr(stop_and_read_logs(*state), "\"roles\":\"admin,viewer\",\"deciding_role\":\"admin\""));
 }
 
+static void test_tokens_and_certificates_wait_for_restored_rights(void **state)
+{
+    struct local_nodes *cluster = *state;
+    const struct login_channel certified = with_certificate(cluster, "CN=billing", 60000);
+    struct attempt a;
+    cluster_set_role_finding(cluster->nodes[0]->cluster, (struct role_finding){.role = ROLE_UNASSIGNED});
+    roles = "";
+    attempt_open(&a, cluster, &encrypted);
+    assert_int_equal(bearer_log_in(&a, "n,,", "billing", 600), ERR_NOT_READY);
+    assert_false(a.is_done);
+    assert_user_and_close(&a, NULL);
+    attempt_open(&a, cluster, &certified);
+    assert_int_equal(login_admit(&a.login), ERR_NOT_READY);
+
+    /* Operators get in: with a password beside that certificate, or with a role. */
+    assert_int_equal(scram_log_in(&a, "alice", test_password("alice")), 0);
+    assert_user_and_close(&a, "alice");
+    roles = "admin";
+    attempt_open(&a, cluster, &encrypted);
+    assert_int_equal(bearer_log_in(&a, "n,,", "operator", 600), 0);
+    assert_user_and_close(&a, "operator");
+
+    cluster_set_role_finding(cluster->nodes[0]->cluster, (struct role_finding){.role = ROLE_SUPERSEDED});
+    attempt_open(&a, cluster, &certified);
+    assert_user_and_close(&a, "CN=billing");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_tokens_and_certificates_wait_for_restored_rights, set_up_issuer,
+                                        tear_down_issuer),
         cmocka_unit_test_setup_teardown(test_new_token_changes_the_roles, set_up_issuer, tear_down_issuer),
         cmocka_unit_test_setup_teardown(test_token_limits_the_session_and_is_renewed, set_up_issuer,
                                         tear_down_issuer),

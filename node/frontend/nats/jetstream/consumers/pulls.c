@@ -177,7 +177,8 @@ static void retry_or_end(struct pull *p, int error)
         end_at_limit(p, p->receive.message);
         return;
     }
-    if (error == ERR_NOT_PRIMARY) { /* Clients hide the text of 409 and 503. */
+    /* Clients hide the text of 409 and 503. */
+    if (error == ERR_NOT_PRIMARY || error == ERR_CLUSTER_MISMATCH) {
         snprintf(text, sizeof text, "500 %s", lease_error_text(p->pulls->service, error));
         status = text;
     }
