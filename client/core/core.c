@@ -222,6 +222,17 @@ bool core_response_is_retriable(int error)
     return error == ERR_UNKNOWN_TOPIC || core_error_is_retriable(error);
 }
 
+bool core_awaits_primary(struct core *core, int error, const char *reason)
+{
+    enum { WARNING_INTERVAL_MS = 60000 };
+
+    if (error == ERR_NOT_PRIMARY && core->now >= core->next_role_warning_ns) {
+        core->next_role_warning_ns = core->now + WARNING_INTERVAL_MS * CORE_MS;
+        core_log(core, FLOTILLA_LOG_WARNING, "msg=\"waiting for the primary\" reason=\"%s\"", reason);
+    }
+    return error == ERR_NOT_PRIMARY;
+}
+
 bool core_error_is_unknown(int error)
 {
     return error_class_of(error) == ERROR_OUTCOME_UNKNOWN || error == ERR_CONNECTION_LOST ||

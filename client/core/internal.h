@@ -320,6 +320,7 @@ struct core {
     struct core_stream_list streams; /* The senders and receivers of queues. */
     uint64_t subscriptions_made;
     uint64_t connections_made;
+    uint64_t next_role_warning_ns;
     unsigned rotation;
     struct flotilla_statistics totals; /* Cumulative counters. core_statistics adds the gauges. */
     struct core_timer statistics_timer;
@@ -348,6 +349,9 @@ bool core_error_is_retriable(int error);
 /* Works like core_error_is_retriable, but also accepts ERR_UNKNOWN_TOPIC, because one node may not know a new
  * topic yet. core_topic_missing decides when to stop retrying. */
 bool core_response_is_retriable(int error);
+/* Returns true if a consumer or a receiver must retry `error` because the cluster is not the primary yet, and
+ * then logs `reason` now and then. A cluster that will never be the primary sends them another error. */
+bool core_awaits_primary(struct core *core, int error, const char *reason);
 bool core_error_is_unknown(int error);
 
 /* Starts a call from inside the core. Unlike core_call, it only queues the work, which the core_run in

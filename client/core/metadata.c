@@ -200,6 +200,9 @@ static void topic_mark_missing(struct core *core, struct core_topic *topic, cons
         snprintf(topic->missing_message, sizeof(topic->missing_message), "there is no topic %s", topic->name);
     else
         snprintf(topic->missing_message, sizeof(topic->missing_message), "topic %s: %s", topic->name, reason);
+    /* The grace starts again, because a node that has just been restored may not know every topic yet. */
+    if (topic->missing_error == ERR_NOT_PRIMARY && status->error != ERR_NOT_PRIMARY)
+        topic->missing_since_ns = 0;
     topic->missing_error = status->error;
     topic->known = false;
     if (core_error_is_denial(status->error))

@@ -33,8 +33,12 @@ static void member_choose_id(struct core_member *m)
 
 void core_member_begin(struct core_member *m)
 {
-    member_choose_id(m);
-    m->has_lost = false;
+    /* A static member that has stopped polling may have a successor by now. It keeps its id, so that the
+     * coordinator does not take the earlier membership for one. */
+    if (m->state != MEMBER_POLL_EXPIRED || settings_of(m)->instance_id[0] == '\0') {
+        member_choose_id(m);
+        m->has_lost = false;
+    }
     m->state = MEMBER_JOINING;
     m->epoch = 0;
     m->target_count = 0; /* Discards the assignment of the previous membership. */
@@ -259,7 +263,8 @@ static void member_on_error(struct core_member *m, const Flotilla__Status *statu
             member_lose(m, why);
         core_member_detach(m);
         member_await_access(m, status->error, why);
-    } else if (core_error_is_retriable(status->error)) {
+    } else if (core_error_is_retriable(status->error) ||
+               core_awaits_primary(core_of(m), status->error, why)) {
         bool moved = m->coordinator != NULL &&
                      core_leader_learn(core_of(m), m->coordinator, m->coordinator_partition, from, status);
         core_member_detach(m);

@@ -135,7 +135,8 @@ void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_
         partition_reset_position(p, message);
         return;
     }
-    if (!core_response_is_retriable(status->error)) {
+    if (!core_response_is_retriable(status->error) &&
+        !core_awaits_primary(core_of(p), status->error, message)) {
         partition_fail(p, status->error, message);
         return;
     }
@@ -144,7 +145,8 @@ void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_
         if (p->unavailable_since_ns == 0)
             p->unavailable_since_ns = core_of(p)->now;
         p->failing_since_ns = p->unavailable_since_ns;
-    } else if (status->error == ERR_UNKNOWN_TOPIC || status->error == ERR_LEADER_NOT_AVAILABLE) {
+    } else if (status->error == ERR_UNKNOWN_TOPIC || status->error == ERR_LEADER_NOT_AVAILABLE ||
+               status->error == ERR_NOT_PRIMARY) {
         core_metadata_need(core_of(p));
     } else {
         moved = core_leader_learn(core_of(p), p->topic, p->index, from_node, status);
@@ -209,7 +211,7 @@ static void on_list_offset(void *data, int status, const char *message, const ui
         /* All records are older than the timestamp, so reading starts at the end of the log. */
     } else if (m != NULL && was_time && m->end_offset >= 0) {
         partition_found(p, m->end_offset);
-    } else if (status != 0 && core_error_is_retriable(status)) {
+    } else if (core_error_is_retriable(status) || core_awaits_primary(core_of(p), status, message)) {
         partition_back_off(p, false);
     } else {
         partition_fail(p, status != 0 ? status : ERR_PROTOCOL, status != 0 ? message : "malformed offset");
@@ -260,7 +262,11 @@ void core_consumer_committed_unstable(struct core_consumer_partition *p)
 
 void core_consumer_stop_committed(struct core_consumer_partition *p, int status, const char *why)
 {
-    if (p->state == CONSUMER_FINDING && p->start == FLOTILLA_START_COMMITTED)
+    if (p->state != CONSUMER_FINDING || p->start != FLOTILLA_START_COMMITTED)
+        return;
+    if (core_awaits_primary(core_of(p), status, why))
+        partition_back_off(p, false);
+    else
         partition_fail(p, status, why);
 }
 
@@ -293,7 +299,7 @@ static bool partition_topic_is_usable(struct core *core, struct core_consumer_pa
 {
     int missing = core_topic_missing(core, p->topic);
 
-    if (missing != 0) {
+    if (missing != 0 && !core_awaits_primary(core, missing, p->topic->missing_message)) {
         core_consumer_partition_stop(p, missing,
                                      missing == ERR_UNKNOWN_TOPIC ? "no such topic" : error_text(missing));
         return false;

@@ -99,7 +99,8 @@ static void on_closed_by_node(struct core_receiver *r, const Flotilla__Status *s
     struct core *core = r->stream.core;
 
     core_stream_detach(&r->stream);
-    if (!core_error_is_retriable(status->error) && status->error != ERR_NOT_FOUND) {
+    if (!core_error_is_retriable(status->error) && status->error != ERR_NOT_FOUND &&
+        !core_awaits_primary(core, status->error, status->message)) {
         end(r, status->error < 0 ? status->error : ERR_PROTOCOL, status->message);
         return;
     }

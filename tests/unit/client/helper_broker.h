@@ -56,6 +56,7 @@ struct broker_member {
     int64_t epoch;
     int64_t reported_epoch; /* The epoch in the member's last heartbeat. */
     int64_t joined_epoch;   /* The epoch at which it last joined as a new member. */
+    int64_t requested_epoch; /* The epoch in its last join. */
     uint32_t assigned;      /* Bit mask of the assigned partitions. */
     uint32_t owned;         /* Bit mask of the partitions that the member last reported as owned. */
     /* Bit mask of revoked partitions that the member has not confirmed releasing. It may still own them even

@@ -119,6 +119,7 @@ static void on_join(struct broker_session *s, const struct frame_head *head, con
         snprintf(member->pattern, sizeof(member->pattern), "%s", request->pattern);
         snprintf(member->instance_id, sizeof(member->instance_id), "%s", request->instance_id);
         member->owned = owned_bits(request->owned, request->n_owned);
+        member->requested_epoch = request->member_epoch;
         member->epoch++;
         if (request->member_epoch <= 0)
             member->joined_epoch = member->epoch;

@@ -440,6 +440,25 @@ static void test_member_leaves_when_polling_stops_and_rejoins_on_next_poll(void 
     consumer_stop(c);
 }
 
+static void test_static_member_does_not_displace_successor_after_polling_stopped(void **state)
+{
+    static const char *const options[] = {
+        "group", "g1", "group.instance.id", "till-7", "max.poll.interval.ms", "500", NULL};
+    struct consumer *c = join(options, false);
+
+    (void)state;
+    run(c, 20);
+    assign(c, 0x1);
+    run(c, 20);
+    assert_int_equal(member(c)->requested_epoch, 0);
+    network_run(&c->n, 1500 * MS);
+    assert_int_equal(c->n.broker.members[0].leaves, 1);
+    run(c, 50);
+    assert_int_equal(member(c)->requested_epoch, -1); /* The coordinator rejects this beside a successor. */
+    assert_int_equal(c->n.broker.member_count, 1);
+    consumer_stop(c);
+}
+
 static void on_left(void *data, int status, const char *message)
 {
     (void)message;
@@ -784,6 +803,7 @@ int main(void)
         cmocka_unit_test(test_fenced_member_loses_partitions_and_rejoins),
         cmocka_unit_test(test_commit_from_earlier_membership_does_not_rewind_offset),
         cmocka_unit_test(test_fenced_static_member_does_not_rejoin),
+        cmocka_unit_test(test_static_member_does_not_displace_successor_after_polling_stopped),
         cmocka_unit_test(test_member_leaves_when_polling_stops_and_rejoins_on_next_poll),
         cmocka_unit_test(test_member_commits_and_notifies_coordinator_when_it_leaves),
         cmocka_unit_test(test_member_owns_no_partitions_when_it_rejoins_after_leaving),
