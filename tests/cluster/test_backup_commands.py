@@ -207,6 +207,43 @@ def switch_over(primary, standby):
     return standby.tool("standby", "promote", "--planned")
 
 
+@contextlib.contextmanager
+def waiting_consumers(c, *commands):
+    """Yields the running commands once each has reported that it waits for the primary."""
+    processes = [subprocess.Popen(["flotilla", *command], env=c.environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+                 for command in commands]
+    try:
+        for process in processes:
+            assert "this cluster is" in (line := process.stderr.readline()) and process.poll() is None, (process.args, line)
+        yield processes
+    finally:
+        for process in processes:
+            process.kill()
+            process.communicate()
+
+
+def test_consumers_wait_for_a_promotion_but_not_on_a_superseded_cluster():
+    with archived_cluster("--nodes", "1") as primary, tempfile.NamedTemporaryFile("w", suffix=".yaml") as plan:
+        plan.write("{name: copy, from: {topic: t}, steps: [{filter: 'true'}], to: {topic: out}}")
+        plan.flush()
+        primary.tool("topic", "create", "out")
+        primary.tool("queue", "create", "q")
+        primary.tool("queue", "send", "q", "message")
+        add_restore_point(primary)
+        commands = ["consume", "t", "--group", "g", "-n", "1"], ["queue", "receive", "q", "--timeout", "60s"], ["pipe", "-f", plan.name, "--exit-at-end"]
+        with cluster("--nodes", "1", "--archive", primary.archive, OFTEN) as c:
+            c.tool("standby", "start")
+            primary.tool("standby", "demote")
+            with waiting_consumers(primary, *commands) as left, waiting_consumers(c, *commands) as moved:
+                c.tool("standby", "promote", "--planned")
+                for process in moved:
+                    output, errors = process.communicate(timeout=60)
+                    assert process.returncode == 0 and output, (process.args, errors)
+                for process in left:
+                    errors = process.communicate(timeout=60)[1]
+                    assert process.returncode == 1 and "superseded" in errors, (process.args, errors)
+
+
 def test_shorter_settings_of_a_standby_delete_nothing_until_a_command():
     shorter = "--node-option=--archive-window=1s", "--node-option=--offsets-retention=1s", "--node-option=--retention-check=100ms"
     with archived_cluster("--nodes", "1") as primary:

@@ -3,11 +3,13 @@
 #include "client/cli/schemas/decoding.h"
 #include "client/cli/topics/assignment.h"
 #include "client/cli/topics/last_records.h"
+#include "client/cli/topics/paced_output.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/format.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/position.h"
 #include "client/cli/util/record_json.h"
+#include "client/cli/util/waits.h"
 #include "node/selector/selector.h"
 #include "node/selector/text_pattern.h"
 #include "proto/util/memory.h"
@@ -15,10 +17,8 @@
 #include <errno.h>
 #include <fnmatch.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <poll.h>
 #include <stdatomic.h>
-#include <stdio_ext.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -27,7 +27,7 @@ enum {
     ERROR_SIZE = 512,
     LAST_MAX = 1000000,
     POLL_MS = 100,
-    FORMAT_BYTES = 256, /* An estimate of what the format adds to a record. */
+    STALL_MS = 1000,
     COMMIT_EVERY_NS = 1000000000,
     COMMIT_TIMEOUT_MS = 5000,
     PROBE_TIMEOUT_MS = 2000
@@ -62,6 +62,7 @@ struct consume {
     int output_errno; /* The error that occurred on stdout, or 0. */
     bool joins;       /* Whether the consumer joins the group as a member. */
     bool is_leaving;
+    struct paced_output output; /* Used only with a group. */
     struct assignment assignment;
     struct decoding_options decoding_options;
     struct decoding decoding;
@@ -99,7 +100,9 @@ static bool parse_from(struct consume *c, const char *from)
 static int find_partitions(struct consume *c, const char *topic)
 {
     size_t count = 0;
-    int status = cli_find_topic(c->command, c->target, c->client, topic, c->partition, &count);
+    int status = c->exit_at_end || c->last > 0
+                     ? cli_find_topic(c->command, c->target, c->client, topic, c->partition, &count)
+                     : cli_await_topic(c->command, c->target, c->client, topic, c->partition, &count);
     for (size_t i = 0; status == CLI_OK && !c->joins && i < count; i++) {
         if (c->partition < 0 || c->partition == (int64_t)i) {
             assignment_add(&c->assignment, topic, (int32_t)i);
@@ -194,30 +197,49 @@ static void commit_periodically(struct consume *c, struct flotilla_consumer *con
     }
 }
 
-/* Returns true if a write of PIPE_BUF bytes would not block. */
-static bool output_is_ready(int timeout_ms)
+/* Continues a long record. Returns true if it is complete. */
+static bool continue_output(struct consume *c, int timeout_ms)
 {
-    struct pollfd out = {.fd = STDOUT_FILENO, .events = POLLOUT};
-    return poll(&out, 1, timeout_ms) == 1;
+    if (c->output_errno == 0) {
+        c->output_errno = paced_output_continue(&c->output, timeout_ms);
+    }
+    return c->output.unwritten == 0;
 }
 
-/* Waits until stdout has space for the current record. A write that blocks could neither commit nor release a
- * revoked partition. Returns false if the record must stay unread. */
-static bool await_output(struct consume *c, struct flotilla_consumer *consumer, struct flotilla_batch *batch,
-                         const struct flotilla_record *record)
+/* Commits while stdout is full. Returns false if the current record must stay unread. */
+static bool may_keep_waiting(struct consume *c, struct flotilla_consumer *consumer,
+                             struct flotilla_batch *batch)
 {
-    size_t pending = __fpending(stdout);
-    if (pending > 0 && pending + record->key_size + record->value_size + FORMAT_BYTES <= PIPE_BUF) {
-        return true;
-    }
-    while (flush_output(c) && !output_is_ready(POLL_MS)) {
-        commit_periodically(c, consumer);
-        flotilla_batch_put_back(batch);
-        if (interrupt_count() > 0 || flotilla_batch_next(batch) == NULL) {
+    commit_periodically(c, consumer);
+    flotilla_batch_put_back(batch);
+    return c->output_errno == 0 && interrupt_count() == 0 && flotilla_batch_next(batch) != NULL;
+}
+
+/* Prints a group's record. Returns false if it must stay unread. If stdout has stalled within it, read_all
+ * completes the line, and the record is read again. */
+static bool print_paced(struct consume *c, struct flotilla_consumer *consumer, struct flotilla_batch *batch,
+                        const struct flotilla_record *record)
+{
+    while (!continue_output(c, POLL_MS)) {
+        if (!may_keep_waiting(c, consumer, batch)) {
             return false;
         }
     }
-    return c->output_errno == 0;
+    print_record(c, paced_output_format(&c->output), record);
+    while (!paced_output_fits_buffer(&c->output) &&
+           !(flush_output(c) && paced_output_await_space(&c->output, POLL_MS))) {
+        if (!may_keep_waiting(c, consumer, batch)) {
+            return false;
+        }
+    }
+    paced_output_start(&c->output);
+    c->printed++;
+    while (!continue_output(c, STALL_MS)) {
+        if (!may_keep_waiting(c, consumer, batch)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Prints a record if it is selected. Returns false if it must stay unread. */
@@ -228,11 +250,12 @@ static bool take_record(struct consume *c, struct flotilla_consumer *consumer, s
     if (!is_selected(c, record)) {
         return c->output_errno == 0;
     }
-    if (c->group != NULL && !await_output(c, consumer, batch, record)) {
+    if (c->group == NULL) {
+        print_record(c, stdout, record);
+        c->printed++;
+    } else if (!print_paced(c, consumer, batch, record)) {
         return false;
     }
-    print_record(c, stdout, record);
-    c->printed++;
     /* A pending commit may include this record as soon as the next one is requested. */
     return (!atomic_load(&c->is_committing) && !ferror(stdout)) || flush_output(c);
 }
@@ -409,6 +432,7 @@ static int read_all(struct consume *c, struct flotilla_consumer *consumer)
            !(is_done = reached_count(c) || all_read(c, consumer))) {
         struct flotilla_batch *batch;
         char error[ERROR_SIZE];
+        continue_output(c, 0);
         /* A poll would rejoin the group, and take partitions from members that can print them. */
         if (c->joins && !output_is_ready(0) && waits_for_group(c, consumer)) {
             output_is_ready(POLL_MS);
@@ -526,25 +550,11 @@ static int print_last(struct consume *c, const struct flotilla_options *options)
     return rc == 0 ? CLI_OK : cli_failed(c->command, c->target, rc, error);
 }
 
-/* Runs on the library's thread. The library retries indefinitely, and the user should know why no record
- * arrives. */
-static void on_log(void *data, enum flotilla_log_level level, const char *message)
-{
-    static const char prefix[] = "msg=\"waiting for the bucket\" ";
-    const struct consume *c = data;
-    if (level == FLOTILLA_LOG_WARNING && strncmp(message, prefix, strlen(prefix)) == 0) {
-        cli_error(c->command,
-                  "warning: waiting for the bucket: %s; `flotilla cluster status` gives the details",
-                  message + strlen(prefix));
-    }
-}
-
 static int consume(struct consume *c, struct flotilla_options *options)
 {
     char error[ERROR_SIZE] = "";
     struct flotilla_consumer *consumer = NULL;
     int status = CLI_OK;
-    flotilla_options_set_log(options, on_log, c);
     c->client = cli_connect(c->command, c->target, options);
     if (c->client == NULL) {
         return CLI_USAGE;
@@ -574,10 +584,14 @@ static int consume(struct consume *c, struct flotilla_options *options)
         status = rc == 0 ? read_all(c, consumer) : cli_failed(c->command, c->target, rc, error);
         c->is_leaving = true;
         flotilla_consumer_destroy(consumer);
+        while (c->output_errno == 0 && !continue_output(c, POLL_MS)) {
+            status = c->output_errno != 0 ? output_failed(c) : status;
+        }
     }
     decoding_close(&c->decoding);
     decoding_close(&c->search_decoding);
     assignment_close(&c->assignment);
+    paced_output_close(&c->output);
     flotilla_client_destroy(c->client);
     return status;
 }

@@ -2,6 +2,7 @@
 #include "client/cli/util/connect.h"
 
 #include "client/cli/usage/wrong_kind.h"
+#include "client/cli/util/waits.h"
 #include "proto/frame.h"
 #include "proto/util/memory.h"
 #include <ctype.h>
@@ -139,6 +140,7 @@ struct flotilla_client *cli_connect(const struct cli_command *command, struct cl
         target->watch =
             (struct wrong_address_watch){.command = command, .bootstrap = p->bootstrap, .uses_tls = uses_tls};
         wrong_address_watch(&target->watch, options);
+        waits_report(command, options);
         status = client_profile_connect(&client, cli_bootstrap(target), &target->profile, options, error,
                                         sizeof(error));
     }
@@ -302,14 +304,26 @@ static void warn_about_leaders(const struct cli_command *command, struct flotill
     }
 }
 
-int cli_find_topic(const struct cli_command *command, const struct cli_target *target,
-                   struct flotilla_client *client, const char *topic, int64_t partition, size_t *partitions)
+static int find_topic(const struct cli_command *command, const struct cli_target *target,
+                      struct flotilla_client *client, const char *topic, int64_t partition,
+                      size_t *partitions, bool awaits_restore)
 {
+    enum { RESTORE_POLL_MS = 500 };
     char error[ERROR_SIZE] = "";
     const struct flotilla_topic_info *info = NULL;
     wait_begin(target);
     int status = flotilla_topic_describe(client, topic, (int)target->timeout_ms, &info, error, sizeof(error));
     wait_end();
+    if (awaits_restore && status == FLOTILLA_ERR_NOT_PRIMARY) {
+        cli_error(command, "warning: waiting for the primary: %s", error);
+        /* The nodes are unreachable for a moment when they switch to the restored data. */
+        do {
+            cli_sleep_ms(RESTORE_POLL_MS);
+            status =
+                flotilla_topic_describe(client, topic, (int)target->timeout_ms, &info, error, sizeof(error));
+        } while (status == FLOTILLA_ERR_NOT_PRIMARY || status == FLOTILLA_ERR_TIMED_OUT ||
+                 flotilla_error_class_of(status) == FLOTILLA_CLASS_RETRIABLE);
+    }
     if (status != 0) {
         return cli_failed(command, target, status, error);
     }
@@ -324,6 +338,18 @@ int cli_find_topic(const struct cli_command *command, const struct cli_target *t
         return CLI_FAILED;
     }
     return CLI_OK;
+}
+
+int cli_find_topic(const struct cli_command *command, const struct cli_target *target,
+                   struct flotilla_client *client, const char *topic, int64_t partition, size_t *partitions)
+{
+    return find_topic(command, target, client, topic, partition, partitions, false);
+}
+
+int cli_await_topic(const struct cli_command *command, const struct cli_target *target,
+                    struct flotilla_client *client, const char *topic, int64_t partition, size_t *partitions)
+{
+    return find_topic(command, target, client, topic, partition, partitions, true);
 }
 
 bool cli_set(const struct cli_command *command, struct flotilla_options *options, const char *name,

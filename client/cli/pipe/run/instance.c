@@ -1,9 +1,11 @@
 #include "client/cli/pipe/run/instance.h"
 
 #include "client/cli/util/interrupt.h"
+#include "client/cli/util/operation.h"
 #include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { REPEAT_PAUSE_MS = 100 };
 
@@ -28,12 +30,30 @@ bool pipe_check(struct pipe_instance *p, int status)
 bool pipe_error_is_transient(int status)
 {
     enum flotilla_error_class class = flotilla_error_class_of(status);
-    return class == FLOTILLA_CLASS_RETRIABLE || class == FLOTILLA_CLASS_OUTCOME_UNKNOWN;
+    return class == FLOTILLA_CLASS_RETRIABLE || class == FLOTILLA_CLASS_OUTCOME_UNKNOWN ||
+           status == FLOTILLA_ERR_NOT_PRIMARY;
+}
+
+/* Writes and changes get NOT_PRIMARY in every role, and a pipe has no timeout that would end its retries. */
+static bool is_superseded(const struct pipe_instance *p)
+{
+    json_t *self = NULL;
+    cli_client_call(p->client, "whoami", json_object(), false, p->timeout_ms, &self, NULL, 0);
+    const char *mode = json_string_value(json_object_get(self, "cluster_mode"));
+    bool result = mode != NULL && strcmp(mode, "superseded") == 0;
+    json_decref(self);
+    return result;
+}
+
+bool pipe_may_repeat(const struct pipe_instance *p, int status)
+{
+    return pipe_error_is_transient(status) && interrupt_count() == 0 &&
+           !(status == FLOTILLA_ERR_NOT_PRIMARY && is_superseded(p));
 }
 
 bool pipe_should_repeat(struct pipe_instance *p, int status)
 {
-    if (!pipe_error_is_transient(status) || interrupt_count() > 0) {
+    if (!pipe_may_repeat(p, status)) {
         pipe_check(p, status);
         return false;
     }

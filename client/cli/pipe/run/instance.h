@@ -54,6 +54,8 @@ void pipe_fail(struct pipe_instance *p, int status, const char *format, ...)
 bool pipe_check(struct pipe_instance *p, int status);
 /* Returns true if the error can end without a change to the pipe or to the cluster's definitions. */
 bool pipe_error_is_transient(int status);
+/* Returns true if the error is transient, no signal has arrived, and the cluster is not superseded. */
+bool pipe_may_repeat(const struct pipe_instance *p, int status);
 /* Returns true, after a pause, if the library call that returned `status` should be repeated. Otherwise it
  * records the result. A signal ends the repetitions. */
 bool pipe_should_repeat(struct pipe_instance *p, int status);

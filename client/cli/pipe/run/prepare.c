@@ -166,9 +166,16 @@ void pipe_prepare(struct pipe_instance *p)
     p->limits = pipe_allocate(plan->destination_count, sizeof(*p->limits));
     p->batch_bytes = BATCH_BYTES_MAX;
 
-    /* The first call is not repeated, so that a wrong address ends this command like any other. */
+    /* The first call is repeated only for a restore, so that a wrong address ends this command like any
+     * other. */
     struct description source = {0};
-    pipe_check(p, describe(p, &plan->from, &source));
+    int status = describe(p, &plan->from, &source);
+    if (status == FLOTILLA_ERR_NOT_PRIMARY) {
+        while (pipe_should_repeat(p, describe(p, &plan->from, &source)))
+            continue;
+    } else {
+        pipe_check(p, status);
+    }
     while (p->status == 0 &&
            pipe_should_repeat(p, pipe_plan_bind(p->plan, p->client, p->timeout_ms, PIPE_ERROR(p))))
         continue;

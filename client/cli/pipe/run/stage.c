@@ -1,7 +1,6 @@
 #include "client/cli/pipe/run/stage.h"
 
 #include "client/cli/util/connect.h"
-#include "client/cli/util/interrupt.h"
 #include "proto/crc32c.h"
 #include "proto/queue/death.h"
 #include "proto/util/backoff.h"
@@ -236,7 +235,7 @@ static void recover(struct pipe_stage *s)
         return;
     }
     /* After a signal, a transient error may be a commit whose outcome is unknown. */
-    bool is_transient = pipe_error_is_transient(p->status) && interrupt_count() == 0;
+    bool is_transient = pipe_may_repeat(p, p->status);
     if (!is_rejected && !is_transient && p->status != FLOTILLA_ERR_TRANSACTION_FAILED)
         return;
     if (!s->has_found_rejection)
