@@ -63,7 +63,8 @@ struct lag_series {
     struct metric metric;
     const struct lag_watermark *watermark;
     int64_t committed;           /* As in struct group_position. */
-    int64_t empty_end;           /* See stalls_observe. */
+    struct stall_watch stall;
+    int64_t unsettled_start, unsettled; /* A share group's last known range. `unsettled` is -1 before that. */
     uint64_t member;             /* As in struct position_owner. */
     struct fetch_origin origin;  /* That of this member, over all earlier refreshes. */
     bool is_partial;             /* True if the group has further positions that are omitted. */
@@ -364,6 +365,20 @@ static uint64_t owner_of(const struct walk *walk, const struct group_position *p
     return q != NULL ? user_tag(limit_account_of(s->env, q->user)) : group_creator(s, walk->name);
 }
 
+/* Returns true if a share group has settled a record since the last call. One slow record can hold the start
+ * offset, so a falling lag counts too. */
+static bool note_unsettled(struct lag_series *series)
+{
+    int64_t start = series->watermark->start, unsettled = lag_of(series);
+    if (unsettled < 0)
+        return false;
+    bool has_settled =
+        series->unsettled >= 0 && (start != series->unsettled_start || unsettled < series->unsettled);
+    series->unsettled_start = start;
+    series->unsettled = unsettled;
+    return has_settled;
+}
+
 static void visit_position(void *data, const struct group_position *position)
 {
     struct walk *walk = data;
@@ -389,6 +404,7 @@ static void visit_position(void *data, const struct group_position *position)
         series->owner = owner;
         series->share = share;
         series->committed = position->committed;
+        series->unsettled = -1;
         memcpy(series->labels, labels, length);
         series->group = memory_strdup(walk->name);
         HASH_ADD(hh, lag->series, labels, length, series);
@@ -403,14 +419,16 @@ static void visit_position(void *data, const struct group_position *position)
     series->watermark = watermark;
     series->origin = has_same_owner ? origin_of(series) : FETCH_ORIGIN_NONE;
     series->member = position->owner.member;
-    bool has_moved = series->committed != position->committed;
+    bool has_moved =
+        position->queue_id != 0 ? note_unsettled(series) : series->committed != position->committed;
     series->committed = position->committed;
     if (position->is_subscribed)
         stalls_observe(&lag->stalls, walk->name,
-                       &(struct stall_position){partition_id_of(position->topic->id, position->partition),
-                                                watermark->source, next_offset_of(series), watermark->end,
-                                                lag_of(series), has_moved},
-                       &series->empty_end);
+                       &(struct stall_position){
+                           partition_id_of(position->topic->id, position->partition), watermark->source,
+                           position->queue_id != 0 ? watermark->start : next_offset_of(series),
+                           watermark->end, lag_of(series), has_moved},
+                       &series->stall);
     memcpy(series->topic_id, position->topic->id, TOPIC_ID_SIZE);
     series->generation = lag->generation;
     series->previous = walk->last;

@@ -329,7 +329,7 @@ static void add_stall(void *list, const char *group, int64_t producer_id)
     const struct watched names = {.vhost = "", .name = (char *)(uintptr_t)group, .is_group = true};
     if (producer_id < 0)
         add_condition(list, "group_stalled", &names,
-                      "it has members and unread records, and commits nothing");
+                      "it has members and unread records, and commits nothing in at least one partition");
     else
         add_condition(list, "group_stalled", &names,
                       "it commits nothing, because the open transaction of producer %" PRId64

@@ -19,22 +19,27 @@ enum {
     PROBE_BYTES_MAX = 64,
 };
 
+/* A position that waits for a commit. Its times are those of its watch. */
+struct suspect {
+    struct stall_position position;
+    uint64_t waiting_since_ms, deadline_ms;
+};
+
 /* A group with members. Its times are those of env_now_ms. */
 struct stall {
     /* The findings of the current refresh. */
-    bool is_observed, has_moved, has_unknown_lag;
-    struct stall_position largest; /* The largest backlog; its lag is 0 if there is none. */
+    bool is_observed, has_stalled_position;
+    struct suspect first; /* The most overdue one that needs a probe. Its lag is 0 if there is none. */
 
-    uint64_t waiting_since_ms; /* The last refresh that found a commit or no backlog. */
-    uint64_t patience_ms;
-    uint64_t due_ms; /* When the record that a probe has found makes it stalled, or 0. */
     bool is_stalled;
+    bool is_inherited; /* True in the first refresh, if the previous coordinator had raised the alert. */
+    uint64_t moved_ms; /* The last refresh that found a commit in any partition. */
     int64_t producer_id;
 
     struct probe *probe; /* In flight, or NULL. */
     uint64_t next_probe_ms;
-    struct stall_position probed;
-    bool is_probed_empty; /* True until the next refresh, if `probed` had no record. */
+    struct suspect probed;
+    enum { FOUND_NOTHING_YET, FOUND_RECORD, FOUND_NO_RECORD } finding; /* It lasts until the next refresh. */
 
     UT_hash_handle hh;
     char name[];
@@ -59,12 +64,10 @@ static void abandon_probe(struct stall *g)
 
 static void apply_result(struct stall *g, const Flotilla__Monitor__ProbeResponse *result, uint64_t now_ms)
 {
-    g->is_probed_empty = !result->has_record;
+    g->finding = result->has_record ? FOUND_RECORD : FOUND_NO_RECORD;
     g->producer_id = result->blocking_producer_id;
     if (!result->has_record)
         g->next_probe_ms = now_ms; /* Another partition may have one. */
-    else if (g->due_ms == 0)       /* The record may be new, even if the lag is old. */
-        g->due_ms = now_ms + g->patience_ms - FIRST_PROBE_MS;
 }
 
 /* `result` is NULL if the probe was inconclusive. */
@@ -136,19 +139,20 @@ static void start_probe(struct service *s, struct stall *g)
 {
     struct probe *p = g->probe = create_probe(s);
     p->stall = g;
-    g->probed = g->largest;
+    g->probed = g->first;
+    const struct stall_position *at = &g->probed.position;
     g->next_probe_ms = env_now_ms(s->env) + PROBE_INTERVAL_MS;
-    if (g->probed.leader_id == cluster_self(s->cluster)) {
-        measure(p, g->probed.id, g->probed.next_offset);
+    if (at->leader_id == cluster_self(s->cluster)) {
+        measure(p, at->id, at->next_offset);
         return;
     }
     Flotilla__Monitor__ProbeRequest m = FLOTILLA__MONITOR__PROBE_REQUEST__INIT;
     unsigned char packed[PROBE_BYTES_MAX];
-    m.topic_id = (ProtobufCBinaryData){PARTITION_ID_TOPIC_SIZE, g->probed.id.topic};
-    m.partition = g->probed.id.index;
-    m.offset = g->probed.next_offset;
+    m.topic_id = (ProtobufCBinaryData){PARTITION_ID_TOPIC_SIZE, g->probed.position.id.topic};
+    m.partition = at->id.index;
+    m.offset = at->next_offset;
     struct slice payload = slice_copy(packed, flotilla__monitor__probe_request__pack(&m, packed));
-    if (rpc_request_send(s->rpc, &p->request, g->probed.leader_id, RPC_REQUEST_WATERMARKS,
+    if (rpc_request_send(s->rpc, &p->request, at->leader_id, RPC_REQUEST_WATERMARKS,
                          &(struct rpc_body){.payload = &payload, .payload_count = 1}, PROBE_TIMEOUT_MS,
                          on_response) != 0)
         finish_probe(p, NULL);
@@ -165,13 +169,11 @@ static struct stall *find_or_add(struct stalls *all, const char *name)
     g = memory_zalloc(sizeof(*g) + strlen(name) + 1);
     memcpy(g->name, name, strlen(name));
     HASH_ADD_KEYPTR(hh, all->groups, g->name, strlen(name), g);
-    g->waiting_since_ms = env_now_ms(all->service->env);
-    g->patience_ms = STALL_MIN_MS;
     g->producer_id = -1;
     /* After an election, the alert of the previous coordinator continues. */
     char key[ALERT_KEY_SIZE];
     alert_table_key(&(struct alert_condition){"group_stalled", .name = name}, key);
-    g->is_stalled = alert_is_shown(alert_table_find(all->alerts, key));
+    g->is_inherited = alert_is_shown(alert_table_find(all->alerts, key));
     return g;
 }
 
@@ -182,20 +184,69 @@ static void remove_group(struct stalls *all, struct stall *g)
     free(g);
 }
 
+/* A finding is void if the position has moved since the start of the probe. */
+static void apply_finding(const struct stall *g, const struct stall_position *position, struct stall_watch *w,
+                          uint64_t now_ms)
+{
+    const struct stall_position *probed = &g->probed.position;
+    if (w->waiting_since_ms != g->probed.waiting_since_ms || position->id.index != probed->id.index ||
+        memcmp(position->id.topic, probed->id.topic, PARTITION_ID_TOPIC_SIZE) != 0)
+        return;
+    if (g->finding == FOUND_NO_RECORD)
+        w->empty_end = probed->end_offset;
+    else if (g->finding == FOUND_RECORD &&
+             w->due_ms == 0) /* The record may be new, even if the lag is old. */
+        w->due_ms = now_ms + w->patience_ms - FIRST_PROBE_MS;
+}
+
+/* A slow member works through a large batch of one partition at a time. While the group commits in other
+ * partitions, a position therefore gets the longest patience. */
+static bool is_overdue(const struct stall *g, const struct stall_watch *w, uint64_t now_ms)
+{
+    bool is_group_idle = now_ms - g->moved_ms >= w->patience_ms || g->moved_ms <= w->waiting_since_ms;
+    return w->due_ms != 0 && now_ms >= w->due_ms + (is_group_idle ? 0 : STALL_MAX_MS - w->patience_ms);
+}
+
+/* Returns true if the position has a backlog and has not moved. An unknown lag neither begins nor ends a
+ * stall. */
+static bool update(struct stall *g, struct stall_watch *w, const struct stall_position *position,
+                   uint64_t now_ms)
+{
+    if (position->has_moved) {
+        w->patience_ms = min_u64(max_u64(2 * (now_ms - w->waiting_since_ms), STALL_MIN_MS), STALL_MAX_MS);
+        w->empty_end = 0;
+        g->moved_ms = now_ms;
+    }
+    if (position->has_moved || position->lag == 0 || position->end_offset == w->empty_end) {
+        w->waiting_since_ms = now_ms;
+        w->due_ms = 0;
+        w->is_stalled = false;
+        return false;
+    }
+    w->is_stalled |= position->lag > 0 && is_overdue(g, w, now_ms);
+    return position->lag > 0;
+}
+
 void stalls_observe(struct stalls *all, const char *group, const struct stall_position *position,
-                    int64_t *empty_end)
+                    struct stall_watch *w)
 {
     struct stall *g = find_or_add(all, group);
-    if (position->has_moved)
-        *empty_end = 0;
-    else if (g->is_probed_empty && position->id.index == g->probed.id.index &&
-             memcmp(position->id.topic, g->probed.id.topic, PARTITION_ID_TOPIC_SIZE) == 0)
-        *empty_end = g->probed.end_offset;
+    uint64_t now_ms = env_now_ms(all->service->env);
+    if (w->refresh == 0 || w->refresh != all->refreshes) /* The wait begins with the subscription. */
+        *w = (struct stall_watch){
+            .waiting_since_ms = now_ms, .patience_ms = STALL_MIN_MS, .is_stalled = g->is_inherited};
+    w->refresh = all->refreshes + 1;
+    apply_finding(g, position, w, now_ms);
+    bool needs_probe = update(g, w, position, now_ms) && position->leader_id != 0 &&
+                       (w->is_stalled || now_ms - w->waiting_since_ms >= FIRST_PROBE_MS);
+    /* A stalled position is probed for its cause. One with a known record yields to those without. */
+    uint64_t deadline_ms = w->due_ms == 0 ? w->waiting_since_ms + w->patience_ms : UINT64_MAX;
+    if (w->is_stalled)
+        deadline_ms = 0;
     g->is_observed = true;
-    g->has_moved |= position->has_moved;
-    g->has_unknown_lag |= position->lag < 0;
-    if (position->lag > g->largest.lag && position->end_offset != *empty_end)
-        g->largest = *position;
+    g->has_stalled_position |= w->is_stalled;
+    if (needs_probe && (g->first.position.lag == 0 || deadline_ms < g->first.deadline_ms))
+        g->first = (struct suspect){*position, w->waiting_since_ms, deadline_ms};
 }
 
 void stalls_exclude(struct stalls *all, const char *group)
@@ -206,25 +257,9 @@ void stalls_exclude(struct stalls *all, const char *group)
         remove_group(all, g);
 }
 
-/* An unknown lag neither begins nor ends a stall. */
-static void update(struct stall *g, uint64_t now_ms)
+static bool is_probe_due(const struct stall *g, uint64_t now_ms)
 {
-    if (g->has_moved)
-        g->patience_ms = min_u64(max_u64(2 * (now_ms - g->waiting_since_ms), STALL_MIN_MS), STALL_MAX_MS);
-    if (g->has_moved || (g->largest.lag == 0 && !g->has_unknown_lag)) {
-        abandon_probe(g);
-        g->waiting_since_ms = now_ms;
-        g->due_ms = 0;
-        g->is_stalled = false;
-    } else if (g->largest.lag > 0 && g->due_ms != 0 && now_ms >= g->due_ms) {
-        g->is_stalled = true;
-    }
-}
-
-static bool needs_probe(const struct stall *g, uint64_t now_ms)
-{
-    return g->largest.lag > 0 && g->largest.leader_id != 0 && g->probe == NULL &&
-           now_ms >= g->next_probe_ms && (g->is_stalled || now_ms - g->waiting_since_ms >= FIRST_PROBE_MS);
+    return g->first.position.lag > 0 && g->probe == NULL && now_ms >= g->next_probe_ms;
 }
 
 void stalls_evaluate(struct stalls *all)
@@ -232,6 +267,7 @@ void stalls_evaluate(struct stalls *all)
     uint64_t now_ms = env_now_ms(all->service->env);
     struct stall *g, *next, *started[PROBES_MAX];
     unsigned in_flight = 0, count = 0;
+    all->refreshes++;
     for (g = all->groups; g != NULL; g = g->hh.next)
         in_flight += g->probe != NULL;
     HASH_ITER (hh, all->groups, g, next) {
@@ -239,11 +275,12 @@ void stalls_evaluate(struct stalls *all)
             remove_group(all, g);
             continue;
         }
-        update(g, now_ms);
-        g->is_observed = g->has_moved = g->has_unknown_lag = g->is_probed_empty = false;
-        if (in_flight + count < PROBES_MAX && needs_probe(g, now_ms))
+        g->is_stalled = g->has_stalled_position;
+        g->is_observed = g->has_stalled_position = g->is_inherited = false;
+        g->finding = FOUND_NOTHING_YET;
+        if (in_flight + count < PROBES_MAX && is_probe_due(g, now_ms))
             start_probe(all->service, started[count++] = g);
-        g->largest.lag = 0;
+        g->first.position.lag = 0;
     }
     for (unsigned i = 0; i < count; i++) { /* The other groups come first next time. */
         g = started[i];

@@ -361,7 +361,7 @@ struct describing {
     struct group_read_req req;
     json_t *result;
     /* A share group settles records in any order, so its lag does not follow from its offsets. This array has
-     * the `row`, the `lag` and the counted `end` of each of its partitions. */
+     * the `row` and the `lag` of each of its partitions. */
     json_t *share_lags;
     bool is_partial; /* True if the group subscribes to more partitions than a response may have. */
 };
@@ -385,8 +385,7 @@ static void add_share_lag(void *data, const uint8_t *topic_id, const struct shar
     json_t *row = find_or_add_row(c, view_visible_topic_by_id(c->session, topic_id), offset->partition);
     if (row != NULL)
         json_array_append_new(c->share_lags,
-                              json_pack("{sO sI sI}", "row", row, "lag", (json_int_t)offset->lag, "end",
-                                        (json_int_t)offset->counted_end));
+                              json_pack("{sO sI}", "row", row, "lag", (json_int_t)offset->lag));
 }
 
 static void add_initial_offsets(const struct monitor *m, const char *group, json_t *rows)
@@ -409,8 +408,10 @@ static void respond_with_lag(struct api_call *call, json_t *rows)
     for (size_t i = 0; i < json_array_size(d->share_lags); i++) {
         const json_t *item = json_array_get(d->share_lags, i);
         json_t *row = json_object_get(item, "row");
-        int64_t uncounted = MAX(0, row_integer(row, "end_offset") - row_integer(item, "end"));
-        row_set_integer(row, "lag", row_integer(item, "lag") + uncounted);
+        if (row_integer(item, "lag") >= 0)
+            row_set_integer(row, "lag", row_integer(item, "lag"));
+        else
+            json_object_del(row, "lag");
     }
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);

@@ -2,6 +2,8 @@
 #include "node/service/groups/positions.h"
 #include "node/coordinator/coordinator.h"
 #include "node/env/sabotage.h"
+#include "node/service/groups/coordinators.h"
+#include "node/service/groups/share_members.h"
 #include "node/service/groups/share_queues.h"
 #include "node/service/metadata_view.h"
 #include "proto/kafka/consumer_protocol.h"
@@ -216,6 +218,8 @@ struct position_walk {
     void *data;
     bool is_complete;
 
+    const struct share_group *share_group; /* NULL unless a share group has had members. */
+
     /* Not for a share group. */
     struct partition_set subscribed;
     bool *is_visited; /* For each item of `subscribed`. A classic leader can assign a partition twice. */
@@ -265,6 +269,21 @@ static void visit_offsets_and_subscriptions(struct position_walk *w, const struc
     partition_set_close(&w->subscribed);
 }
 
+static int compare_names(const void *key, const void *item)
+{
+    return strcmp(key, item);
+}
+
+static bool has_subscriber(const struct share_group *g, const char *topic)
+{
+    for (size_t i = 0; g != NULL && i < g->members.count; i++) {
+        const struct share_member *m = g->members.items[i];
+        if (sorted_set_find(&m->topics, topic, compare_names) != NULL)
+            return true;
+    }
+    return false;
+}
+
 static void visit_queue(void *data, const struct queue_meta *q)
 {
     struct position_walk *w = data;
@@ -272,8 +291,10 @@ static void visit_queue(void *data, const struct queue_meta *q)
     if (topic == NULL)
         return;
     w->is_complete &= spend(w->budget, topic->partition_count);
+    bool is_subscribed = has_subscriber(w->share_group, topic->name);
     for (uint32_t i = 0; w->is_complete && i < topic->partition_count; i++)
-        w->each(w->data, &(struct group_position){topic, i, .committed = -1, .queue_id = q->id});
+        w->each(w->data, &(struct group_position){topic, i, .committed = -1, .queue_id = q->id,
+                                                  .is_subscribed = is_subscribed});
 }
 
 bool group_each_position(const struct service *s, const struct group_summary *group, size_t *budget,
@@ -289,6 +310,7 @@ bool group_each_position(const struct service *s, const struct group_summary *gr
         visit_offsets_and_subscriptions(&w, group);
         break;
     case GROUP_KIND_SHARE:
+        w.share_group = share_members_find(coordinators_share_members(s->coordinators), group->name);
         (void)share_each_queue(s, group->name, visit_queue, &w);
         break;
     }

@@ -1,6 +1,8 @@
 /* Runs the calls of share_offsets.h as a sequence of calls on the group's queues. */
 #include "node/service/groups/share_offsets.h"
 #include "node/cluster/queue_changes.h"
+#include "node/env/sabotage.h"
+#include "node/service/data/partition_query.h"
 #include "node/service/groups/group_fair_share.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/groups/share_groups.h"
@@ -13,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { STEP_TIMEOUT_MS = 10000, POSITIONS_BYTES_MAX = 16 << 20 };
+enum { STEP_TIMEOUT_MS = 10000, POSITIONS_BYTES_MAX = 16 << 20, END_QUERIES_MAX = 16 };
 
 struct job {
     struct group_req *req;
@@ -28,6 +30,13 @@ struct job {
     struct inspect_req inspect;
     struct definition_req creation;
     struct cluster_op change;
+    struct end_query {
+        struct partition_query query;
+        struct job *job;
+        struct share_offset *offset;
+    } end_queries[END_QUERIES_MAX];
+    unsigned pending_queries;
+    int query_status; /* After an error, the remaining lags are unknown. */
 };
 
 static void advance(struct job *job, int status)
@@ -90,6 +99,41 @@ static const struct queue_meta *current_queue(const struct job *job)
 
 /* ---- describe ---- */
 
+static void query_ends(struct job *job);
+
+static void on_end(struct partition_query *query, int status)
+{
+    const struct end_query *q = container_of(query, struct end_query, query);
+    struct share_offset *o = q->offset;
+    if (status != 0) {
+        o->lag = -1;
+        q->job->query_status = status;
+    } else if (query->next_offset > o->counted_end) {
+        o->lag += partition_query_count(query, o->counted_end, query->next_offset);
+    }
+    if (--q->job->pending_queries == 0)
+        query_ends(q->job);
+}
+
+/* Adds the offsets that the current topic's queue has not counted, which lie behind an open transaction. */
+static void query_ends(struct job *job)
+{
+    while (job->next_offset < job->topic->count && job->pending_queries < END_QUERIES_MAX) {
+        struct share_offset *o = &job->topic->offsets[job->next_offset++];
+        if (job->query_status != 0)
+            o->lag = -1;
+        if (o->lag < 0)
+            continue;
+        struct end_query *q = &job->end_queries[job->pending_queries++];
+        *q = (struct end_query){{.topic_id = job->topic->id, .partition = o->partition}, job, o};
+        partition_query_locate(&job->session, &q->query, LOCATE_END, on_end);
+    }
+    if (job->pending_queries > 0)
+        return;
+    next_topic(job);
+    advance(job, job->query_status == ERR_SHUTTING_DOWN ? ERR_SHUTTING_DOWN : 0);
+}
+
 static void on_described(struct inspect_req *inspect, int status)
 {
     struct job *job = inspect->data;
@@ -101,9 +145,16 @@ static void on_described(struct inspect_req *inspect, int status)
             continue;
         const struct queue_stats *stats = &inspect->partitions[o->partition];
         o->start_offset = stats->position.ack_floor;
+        if (env_sabotaged(s->env, SABOTAGE_SHARE_START_STUCK))
+            o->start_offset /= 2;
         o->lag = (int64_t)(stats->ready + stats->in_flight + stats->delayed + stats->moving);
         o->counted_end = stats->position.end_offset;
         (void)view_leader(s, &topic->partitions[o->partition], &o->leader_epoch);
+    }
+    const struct queue_meta *q = status == 0 ? current_queue(job) : NULL;
+    if (q != NULL && !q->settings.reads_uncommitted) {
+        query_ends(job);
+        return;
     }
     next_topic(job);
     advance(job, status == ERR_UNKNOWN_QUEUE ? 0 : status);

@@ -12,10 +12,10 @@ struct share_offset {
     uint32_t partition;
     int64_t start_offset; /* No record below it is unsettled. */
     /* Results. */
-    int64_t lag; /* The number of unsettled records. */
+    int64_t lag; /* The unsettled records, and the offsets behind an open transaction; -1 if unknown. */
     int32_t leader_epoch;
     int status;
-    int64_t counted_end; /* Set with `lag`, which omits the later records, behind an open transaction. */
+    int64_t counted_end; /* Private. */
 };
 
 struct share_topic_offsets {

@@ -238,7 +238,7 @@ static void test_growing_lag_stays_one_alert_across_a_failover(void **state)
 
 /* ---- every kind of group ---- */
 
-enum { SESSION_MS = 300000, COMMITTED = 3 };
+enum { SESSION_MS = 900000, COMMITTED = 3 };
 
 static struct client admin, native_member;
 
@@ -578,6 +578,23 @@ static int64_t figure_of(const char *group, const char *name)
     return figure;
 }
 
+static void connect_kafka(struct kafka_client *c, const char *group)
+{
+    uint32_t index = coordinator_index(group);
+    kafka_client_open(c, local_nodes_env(&cluster, index), node_kafka_port(cluster.nodes[index]));
+}
+
+static int64_t described_share_lag(const char *group)
+{
+    struct kafka_client c;
+    connect_kafka(&c, group);
+    const struct kafka_describe_share_offsets_response *r =
+        kafka_client_call_text(&c, KAFKA_API_DESCRIBE_SHARE_OFFSETS, 1, "groups.group_id=%s", group);
+    int64_t lag = r->groups.items[0].topics.items[0].partitions.items[0].lag;
+    kafka_client_close(&c);
+    return lag;
+}
+
 static void test_lag_of_every_kind_of_group_includes_an_open_transaction(void **state)
 {
     (void)state;
@@ -610,6 +627,7 @@ static void test_lag_of_every_kind_of_group_includes_an_open_transaction(void **
     }
     for (const struct test_group *g = groups; g < groups + GROUPS; g++)
         assert_lag(g->name, 0, (unsigned)figure_of(g->name, "lag"));
+    assert_int_equal(described_share_lag("share"), figure_of("share", "lag"));
     commit("uncommitted", 1, 50); /* It reads past open transactions. */
     assert_true(figure_of("uncommitted", "lag_ms") >= 9000);
     assert_int_equal(figure_of("uncommitted", "blocking_producer_id"), -1);
@@ -682,6 +700,73 @@ static void test_only_groups_with_members_and_a_backlog_that_commit_nothing_are_
     client_close(&admin);
 }
 
+static void test_one_partition_stalls_a_group_that_commits_in_another(void **state)
+{
+    (void)state;
+    create_orders(2, NODES);
+    produce_records(0, 100);
+    produce_records(1, 10);
+    local_nodes_connect(&cluster, 0, &admin);
+    join_native_as(&native_member, "g", "g");
+    for (int i = 1; i <= 7; i++) {
+        assert_false(is_stalled("g"));
+        commit_as_member(&native_member, "g", i);
+        sim_run_for(cluster.sim, 92 * NS_PER_S);
+    }
+    assert_true(is_stalled("g"));
+    client_close(&native_member);
+    client_close(&admin);
+}
+
+static void join_share_group(const char *group, const char *topic)
+{
+    struct kafka_client c;
+    connect_kafka(&c, group);
+    const struct kafka_share_heartbeat_response *r =
+        kafka_client_call_text(&c, KAFKA_API_SHARE_GROUP_HEARTBEAT, 1,
+                               "group_id=%s member_id=m subscribed_topic_names=%s", group, topic);
+    assert_int_equal(r->error_code, 0);
+    kafka_client_close(&c);
+}
+
+static void settle_one(const char *group)
+{
+    json_t *taken;
+    assert_int_equal(client_run(&admin, &taken, "receiveMessages", "{'queue': '%s@orders'}", group), 0);
+    const json_t *receipt = json_object_get(json_array_get(json_object_get(taken, "messages"), 0), "receipt");
+    assert_int_equal(client_run(&admin, NULL, "settleMessage", "{'queue': '%s@orders', 'receipt': '%s'}",
+                                group, json_string_value(receipt)),
+                     0);
+    json_decref(taken);
+}
+
+static void test_share_group_is_stalled_if_its_subscribers_settle_nothing(void **state)
+{
+    static const char *const names[] = {"stuck", "working", "elsewhere"};
+    (void)state;
+    create_orders(1, NODES);
+    local_nodes_connect(&cluster, 0, &admin);
+    for (int i = 0; i < 3; i++)
+        create_share_queue(names[i]);
+    produce_records(0, 10);
+    /* This record holds the start offset. */
+    assert_int_equal(
+        client_run(&admin, NULL, "receiveMessages", "{'queue': 'working@orders', 'lease_ms': 600000}"), 0);
+    for (int round = 0; round < 6; round++) {
+        for (int i = 0; i < 3; i++)
+            join_share_group(names[i], i < 2 ? "orders" : "other");
+        settle_one("working");
+        if (round == 5) {
+            for (int i = 0; i < 3; i++)
+                assert_int_equal(is_stalled(names[i]), i == 0);
+            settle_one("stuck");
+        }
+        sim_run_for(cluster.sim, 35 * NS_PER_S);
+    }
+    assert_false(is_stalled("stuck"));
+    client_close(&admin);
+}
+
 static void test_markers_stall_no_group_and_an_open_transaction_is_named(void **state)
 {
     char near[16], far[16], cause[64];
@@ -727,7 +812,6 @@ static void test_stall_stays_one_alert_across_a_failover(void **state)
 
 static void test_share_group_lag_counts_unsettled_records_on_other_nodes(void **state)
 {
-    json_t *taken;
     (void)state;
     create_orders(NODES, 1);
     local_nodes_connect(&cluster, 0, &admin);
@@ -740,12 +824,7 @@ static void test_share_group_lag_counts_unsettled_records_on_other_nodes(void **
 
     /* The first record stays in flight, so the acknowledgement of the second moves no offset. */
     assert_int_equal(client_run(&admin, NULL, "receiveMessages", "{'queue': 'share@orders'}"), 0);
-    assert_int_equal(client_run(&admin, &taken, "receiveMessages", "{'queue': 'share@orders'}"), 0);
-    const json_t *receipt = json_object_get(json_array_get(json_object_get(taken, "messages"), 0), "receipt");
-    assert_int_equal(client_run(&admin, NULL, "settleMessage", "{'queue': 'share@orders', 'receipt': '%s'}",
-                                json_string_value(receipt)),
-                     0);
-    json_decref(taken);
+    settle_one("share");
     assert_lag("share", partition, 9);
     assert_true(result_has("getGroup", "{'group': 'share'}", "'lag':9"));
 
@@ -860,6 +939,8 @@ int main(void)
         TEST(test_classic_group_without_an_assignment_has_the_lag_of_its_subscription),
         TEST(test_lag_of_every_kind_of_group_includes_an_open_transaction),
         TEST(test_only_groups_with_members_and_a_backlog_that_commit_nothing_are_stalled),
+        TEST(test_one_partition_stalls_a_group_that_commits_in_another),
+        TEST(test_share_group_is_stalled_if_its_subscribers_settle_nothing),
         TEST(test_markers_stall_no_group_and_an_open_transaction_is_named),
         TEST(test_stall_stays_one_alert_across_a_failover),
         TEST(test_share_group_lag_counts_unsettled_records_on_other_nodes),
