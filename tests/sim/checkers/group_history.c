@@ -55,7 +55,8 @@ void group_history_first(struct group_history *g, const char *member, unsigned t
                      member, g->name, offset, topic, partition, known);
 }
 
-void group_history_processed(struct group_history *g, unsigned topic, unsigned partition, int64_t offset)
+void group_history_processed(struct group_history *g, const char *member, unsigned topic, unsigned partition,
+                             int64_t offset)
 {
     struct group_history_partition *p = &g->partitions[topic][partition];
     int64_t rank = history_rank(g->history, topic, partition, offset);
@@ -71,7 +72,8 @@ void group_history_processed(struct group_history *g, unsigned topic, unsigned p
     }
     counters_add(g->history->counters, "member_records", 1);
     counters_add(g->history->counters, "member_records_again", p->processed[rank]);
-    p->repeats += p->processed[rank];
+    if (g->on_processed != NULL)
+        g->on_processed(g, member, topic, partition, offset);
     p->processed[rank] = 1;
     while (p->prefix < p->capacity && p->processed[p->prefix])
         p->prefix++;

@@ -21,6 +21,9 @@ struct group_history {
     struct history *history; /* Receives the violations and counters. */
     unsigned tenures;        /* Number of tenures started so far. */
     unsigned commits;        /* Number of commits acknowledged so far. */
+    /* The owner may set it, to learn of each record that a member processes. */
+    void (*on_processed)(struct group_history *g, const char *member, unsigned topic, unsigned partition,
+                         int64_t offset);
     struct group_history_partition {
         unsigned committed_by; /* Latest tenure with an acknowledged commit, or 0. */
         int64_t committed;     /* Highest acknowledged committed offset. */
@@ -32,7 +35,6 @@ struct group_history {
         unsigned char *processed; /* One flag per rank, set once the record is processed. */
         int64_t capacity;
         int64_t prefix; /* First rank that has not been processed. */
-        unsigned repeats; /* Number of times that a record was processed again. */
     } partitions[GROUP_TOPICS][HISTORY_PARTITIONS];
 };
 
@@ -45,7 +47,9 @@ unsigned group_history_begin_tenure(struct group_history *g);
  * prefetched record before it learns that it was replaced. So may a member that a restore has removed. */
 void group_history_first(struct group_history *g, const char *member, unsigned topic, unsigned partition,
                          int64_t offset, unsigned known_commits);
-void group_history_processed(struct group_history *g, unsigned topic, unsigned partition, int64_t offset);
+/* `member` is the name of the member's host. */
+void group_history_processed(struct group_history *g, const char *member, unsigned topic, unsigned partition,
+                             int64_t offset);
 /* Returns true if a later owner of the partition has an acknowledged commit. `tenure` identifies the earlier
  * owner. */
 bool group_history_is_superseded(const struct group_history *g, unsigned topic, unsigned partition,

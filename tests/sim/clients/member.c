@@ -92,7 +92,8 @@ static void process(struct sim_member *m, const struct flotilla_record *r)
         return;
     history_read(m->group->history, m->name, (unsigned)topic, (unsigned)r->partition, r->offset, r->value,
                  r->value_size);
-    group_history_processed(m->group, (unsigned)topic, (unsigned)r->partition, r->offset);
+    group_history_processed(m->group, sim_host_name(m->client->host), (unsigned)topic, (unsigned)r->partition,
+                            r->offset);
 }
 
 static void finish(struct sim_member *m, struct flotilla_batch *batch)

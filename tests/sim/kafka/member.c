@@ -341,12 +341,16 @@ static void start_fetching(struct model_member *m, const struct kafka_offset_fet
     for (int32_t i = 0; i < t->partitions.count; i++) {
         const struct kafka_offset_fetch_response_partition *p = &t->partitions.items[i];
         unsigned topic;
-        if (p->error_code != KAFKA_ERR_NONE)
+        if (p->error_code == KAFKA_ERR_UNSTABLE_OFFSET_COMMIT && m->transaction != NULL) {
+            m->needs_offsets = true;
+            m->retry_ms = model_backoff_deadline_ms(&m->client);
+        } else if (p->error_code != KAFKA_ERR_NONE) {
             model_fail_on_error(&m->client, KAFKA_API_OFFSET_FETCH, p->error_code);
-        else if (owned_partition(m, t->name, p->partition_index, &topic) != NULL)
+        } else if (owned_partition(m, t->name, p->partition_index, &topic) != NULL) {
             model_fetcher_assign(&m->fetcher, topic, (unsigned)p->partition_index,
                                  p->committed_offset >= 0 ? p->committed_offset : MODEL_EARLIEST,
                                  p->committed_leader_epoch);
+        }
     }
 }
 
@@ -398,12 +402,12 @@ static void on_record(void *data, unsigned topic, unsigned partition, int64_t of
     struct member_partition *p = &m->partitions[topic][partition];
     if (p->processed == 0)
         group_history_first(m->group, m->fetcher.name, topic, partition, offset, p->known_commits);
-    group_history_processed(m->group, topic, partition, offset);
+    group_history_processed(m->group, sim_host_name(m->client.options.host), topic, partition, offset);
     p->processed = offset + 1;
     m->busy_until_ms = max_u64(m->busy_until_ms, model_now_ms(&m->client)) + m->record_ms;
 }
 
-static void record_commit(struct model_member *m, struct kafka_string name, int32_t index)
+void model_member_record_commit(struct model_member *m, struct kafka_string name, int32_t index)
 {
     unsigned topic;
     struct member_partition *p = owned_partition(m, name, index, &topic);
@@ -420,12 +424,17 @@ static void record_commit(struct model_member *m, struct kafka_string name, int3
                             stray != 0 ? stray : p->committed, p->was_superseded);
 }
 
+void model_member_schedule_commit(struct model_member *m)
+{
+    m->commit_ms = model_now_ms(&m->client) + 1 + model_random(&m->client, 2 * COMMIT_INTERVAL_MS);
+}
+
 static void on_commit(void *data, const void *response)
 {
     struct model_member *m = data;
     const struct kafka_offset_commit_response *r = response;
     int16_t error = KAFKA_ERR_NONE;
-    m->commit_ms = model_now_ms(&m->client) + 1 + model_random(&m->client, 2 * COMMIT_INTERVAL_MS);
+    model_member_schedule_commit(m);
     if (model_member_end_if_lost(m, response)) {
         for (unsigned t = 0; t < GROUP_TOPICS; t++)
             for (unsigned p = 0; p < HISTORY_PARTITIONS; p++)
@@ -437,7 +446,7 @@ static void on_commit(void *data, const void *response)
         const struct kafka_offset_commit_response_topic *t = &r->topics.items[i];
         for (int32_t k = 0; k < t->partitions.count; k++) {
             if (t->partitions.items[k].error_code == KAFKA_ERR_NONE)
-                record_commit(m, t->name, t->partitions.items[k].partition_index);
+                model_member_record_commit(m, t->name, t->partitions.items[k].partition_index);
             else
                 error = t->partitions.items[k].error_code;
         }
@@ -467,6 +476,10 @@ bool model_member_commit(struct model_member *m)
     }
     if (request.topics.count == 0)
         return false;
+    if (m->transaction != NULL) {
+        member_transaction_begin(m);
+        return true;
+    }
     request.group_id = kafka_string_of(m->group->name);
     request.generation_id = m->generation;
     request.member_id = kafka_string_of(m->id);
@@ -507,6 +520,8 @@ static void poll_stable(struct model_member *m)
             revoke_partitions(m);
         else
             m->final_commit_sent = true;
+    } else if (m->transaction != NULL && now_ms >= m->heartbeat_ms) {
+        send_heartbeat(m); /* Transactions and unstable offsets could otherwise take every turn. */
     } else if (polls && m->needs_offsets) {
         model_member_fetch_offsets(m);
     } else if (polls && now_ms >= m->commit_ms && model_member_commit(m)) {
@@ -555,6 +570,8 @@ static void on_poll(void *data)
     if (m->state == MEMBER_STABLE && !model_member_is_hanging(m) && !must_revoke(m) &&
         (m->record_ms == 0 || (now_ms >= m->busy_until_ms && wants_record(m))))
         model_fetcher_poll(&m->fetcher);
+    if (m->transaction != NULL && member_transaction_step(m))
+        return;
     if (m->in_flight || now_ms < m->retry_ms || !ensure_coordinator(m))
         return;
     if (m->polls)
@@ -620,6 +637,11 @@ void model_member_leave(struct model_member *m, bool keeps_membership)
 bool model_member_has_left(const struct model_member *m)
 {
     return m->state == MEMBER_LEFT;
+}
+
+bool model_member_has_lost_request(const struct model_member *m)
+{
+    return m->has_lost_request;
 }
 
 bool model_member_is_fenced(const struct model_member *m)

@@ -22,6 +22,8 @@ struct model_member *model_member_create(const struct model_options *options,
                                          bool is_static);
 /* Makes a new member use the protocol of KIP-848 instead, which needs a profile with topic ids. */
 void model_member_use_polling(struct model_member *m, bool by_pattern);
+/* Makes a new member commit its offsets in transactions. The name of its host is the transactional id. */
+void model_member_use_transactions(struct model_member *m);
 /* Revives a killed member on `host`, as if it had only been suspended. The member waits until a later owner
  * of one of its partitions has committed. It then sends its own last commit, which the coordinator must
  * reject. */
@@ -33,6 +35,8 @@ void model_member_hang(struct model_member *m, uint64_t duration_ns);
 /* Commits, revokes all partitions and, unless `keeps_membership`, sends LeaveGroup. */
 void model_member_leave(struct model_member *m, bool keeps_membership);
 bool model_member_has_left(const struct model_member *m);
+/* Returns true once a connection to a coordinator has failed with a request in flight. */
+bool model_member_has_lost_request(const struct model_member *m);
 /* Returns true if another member has its instance id, or the cluster lacks its protocol; the application must
  * restart. */
 bool model_member_is_fenced(const struct model_member *m);

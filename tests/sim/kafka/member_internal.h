@@ -52,6 +52,7 @@ struct model_member {
      * coordinator and overwrite later commits of the same generation, because the protocol does not order
      * them. */
     int64_t stray_commits[GROUP_TOPICS][HISTORY_PARTITIONS];
+    struct member_transaction *transaction; /* NULL unless the member commits in transactions. */
 
     /* The remaining fields belong to the protocol of KIP-848, in which `assignment` is the latest target. */
     bool polls;
@@ -74,7 +75,17 @@ bool model_member_end_request(struct model_member *m, int16_t api_key, int16_t e
 void model_member_fetch_offsets(struct model_member *m);
 /* Commits the partitions that have advanced. Returns false if there are none. */
 bool model_member_commit(struct model_member *m);
+/* Records that the partition's `committing` offset is committed. */
+void model_member_record_commit(struct model_member *m, struct kafka_string name, int32_t index);
+void model_member_schedule_commit(struct model_member *m);
 bool model_member_is_hanging(const struct model_member *m);
+
+/* ---- member_transactions.c ---- */
+
+/* Starts to commit the `committing` offsets. */
+void member_transaction_begin(struct model_member *m);
+/* Sends the next request that is due. Returns false if the producer is idle. */
+bool member_transaction_step(struct model_member *m);
 
 /* ---- member_polling.c ---- */
 

@@ -17,6 +17,9 @@
     X(LEAVE_GROUP, 1, 1, 5)                                                                                  \
     X(SYNC_GROUP, 3, 3, 5)                                                                                   \
     X(CONSUMER_GROUP_HEARTBEAT, 0, 1, 1)                                                                     \
+    X(SHARE_GROUP_HEARTBEAT, 0, 0, 1)                                                                        \
+    X(SHARE_FETCH, 0, 0, 1)                                                                                  \
+    X(SHARE_ACKNOWLEDGE, 0, 0, 1)                                                                            \
     X(SASL_HANDSHAKE, 1, 1, 1)                                                                               \
     X(SASL_AUTHENTICATE, 0, 1, 2)                                                                            \
     X(API_VERSIONS, 3, 3, 4)                                                                                 \

@@ -22,7 +22,7 @@ struct model_profile {
     enum model_omitted_broker omitted_broker;
     /* API versions, indexed by API key. They determine whether the client gets leader epochs (KIP-320), topic
      * ids, leader hints (KIP-951) and session lifetimes (KIP-368). */
-    int16_t versions[KAFKA_API_CONSUMER_GROUP_HEARTBEAT + 1];
+    int16_t versions[KAFKA_API_SHARE_ACKNOWLEDGE + 1];
 };
 
 enum { MODEL_PROFILES = 3, MODEL_FIRST_POLLING_PROFILE = 1 /* The first one with KIP-848. */ };

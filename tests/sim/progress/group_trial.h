@@ -1,17 +1,20 @@
 /* A trial of the progress of consumer groups, on a cluster whose faults have ended. It fills new topics with
  * batches that take a slow application longer than its timeouts. Groups of several kinds then read them,
- * while members join and leave gracefully. The invariants are:
+ * while members join, leave, pause and are killed. The invariants are:
  * - Progress: the commit of a partition follows its processing within a limit, and reaches the end.
- * - Repeats: no record is processed twice.
+ * - Repeats: a record is processed again only after a fault of one of the two members, or of the coordinator.
  * - Lag: getGroup reports the end offsets minus the commits whenever the group has a member.
  *
- * The true offsets are read from the leaders. A change of a leader is the only fault that can still occur,
- * for example through the balancer. After one, the groups must only reach the end. */
+ * The true offsets are read from the leaders. A share group's commit is the start offset that getGroup
+ * reports, and its true lag follows from what its members have accepted. The trial and the balancer may move
+ * leaders. After that, or after a fault of a member, a group's commits need only reach the end. */
 #ifndef SIM_PROGRESS_GROUP_TRIAL_H
 #define SIM_PROGRESS_GROUP_TRIAL_H
 
 #include "tests/sim/checkers/history.h"
 #include "tests/sim/cluster.h"
+
+#define GROUP_TRIAL_PREFIX "backlog" /* The names of its topics begin with this. */
 
 struct group_trial;
 

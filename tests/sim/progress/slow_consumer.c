@@ -45,7 +45,7 @@ static void finish_record(struct slow_consumer *c)
             continue;
         history_read(group->history, sim_host_name(c->client->host), t, (unsigned)r->partition, r->offset,
                      r->value, r->value_size);
-        group_history_processed(group, t, (unsigned)r->partition, r->offset);
+        group_history_processed(group, sim_host_name(c->client->host), t, (unsigned)r->partition, r->offset);
     }
     c->record = NULL;
 }
@@ -106,6 +106,8 @@ struct slow_consumer *slow_consumer_create(struct sim_client *client,
     c->options = *options;
     c->settings = client->settings;
     snprintf(c->settings.group, sizeof(c->settings.group), "%s", options->group->name);
+    if (options->is_static)
+        snprintf(c->settings.instance_id, sizeof(c->settings.instance_id), "%s", sim_host_name(client->host));
     c->inbox = inbox_create(&(struct inbox_hooks){.data = c, .wake = wake});
     client_advance(client);
     c->core = core_consumer_create(client->core, &c->settings, c->inbox);

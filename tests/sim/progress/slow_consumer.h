@@ -14,6 +14,7 @@ struct slow_consumer_options {
     const char *const *topics;   /* GROUP_TOPICS names, which must outlive the consumer. */
     unsigned record_ms;
     bool is_member; /* If false, it reads all partitions and only commits in the group's name. */
+    bool is_static; /* If true, the name of its host is its instance id. */
 };
 
 /* Starts the application. Its memory is never freed. */

@@ -7,6 +7,7 @@
 #include "proto/util/units.h"
 #include "tests/sim/api/lease_clients.h"
 #include "tests/sim/api/liveness.h"
+#include "tests/sim/progress/group_trial.h"
 #include "tests/sim/scheduling/trial.h"
 #include <stdio.h>
 #include <string.h>
@@ -23,7 +24,8 @@ const char *sim_exchange_name(enum sim_exchange exchange)
 bool catalog_ignores(const char *queue)
 {
     return strcmp(queue, LEASE_QUEUE) == 0 || strncmp(queue, LIVENESS_PREFIX, strlen(LIVENESS_PREFIX)) == 0 ||
-           strncmp(queue, TRIAL_PREFIX, strlen(TRIAL_PREFIX)) == 0;
+           strncmp(queue, TRIAL_PREFIX, strlen(TRIAL_PREFIX)) == 0 ||
+           strstr(queue, "@" GROUP_TRIAL_PREFIX) != NULL;
 }
 
 size_t catalog_count(const struct catalog *c)

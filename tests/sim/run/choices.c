@@ -484,7 +484,7 @@ static void choose_for_tiny_limits(struct run_options *o)
 void run_complete_options(struct run_options *o)
 {
     o->has_tiny_limits |= o->sabotage == SABOTAGE_LIMIT_RETRIED;
-    o->has_only_groups |= is_between(o->sabotage, SABOTAGE_OFFSET_STUCK, SABOTAGE_LAG_NEEDS_OWNER);
+    o->has_only_groups |= is_between(o->sabotage, SABOTAGE_OFFSET_STUCK, SABOTAGE_SHARE_START_STUCK);
     if ((o->has_only_exchanges || o->has_only_groups) && o->clients == 0)
         o->clients = 1;
     if (o->has_only_groups && o->duration_ms == 0)

@@ -25,7 +25,7 @@ static void begin(struct fixture *s)
     s->old_owner = group_history_begin_tenure(&s->group);
     group_history_first(&s->group, "a", 0, 0, 0, s->group.commits);
     for (int64_t offset = 0; offset < 10; offset++)
-        group_history_processed(&s->group, 0, 0, offset);
+        group_history_processed(&s->group, "a", 0, 0, offset);
     group_history_committed(&s->group, "a", 0, 0, s->old_owner, 5, false);
     s->new_owner = group_history_begin_tenure(&s->group);
 }
@@ -46,7 +46,7 @@ static void test_valid_history_is_accepted(void **state)
     (void)state;
     begin(&s);
     group_history_first(&s.group, "b", 0, 0, 5, s.group.commits);
-    group_history_processed(&s.group, 0, 0, 5); /* At-least-once delivery allows the repetition. */
+    group_history_processed(&s.group, "a", 0, 0, 5); /* At-least-once delivery allows the repetition. */
     group_history_committed(&s.group, "b", 0, 0, s.new_owner, 6, false);
     assert_int_equal(group_history_prefix(&s.group, 0, 0), 10);
     assert_int_equal(counters_get(&s.counters, "member_records_again"), 1);
@@ -111,7 +111,7 @@ static void test_commit_of_unprocessed_record_is_detected(void **state)
     struct fixture s;
     (void)state;
     begin(&s);
-    group_history_processed(&s.group, 0, 0, 11);
+    group_history_processed(&s.group, "a", 0, 0, 11);
     group_history_committed(&s.group, "a", 0, 0, s.old_owner, 12, false);
     end(&s, "no member has processed offset 10");
 }
