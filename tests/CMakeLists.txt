@@ -586,6 +586,14 @@ if(RABBITMQ_FOUND)
   test(bench/rabbitmq LONG ALONE NEEDS bench_queues flotillad COMMAND bench/compare/rabbitmq --build ${BUILD} --seconds 2 --warm-up 1)
 endif()
 
+add_executable(torture_libflotilla torture/client_pauses/drivers/libflotilla.c)
+target_link_libraries(torture_libflotilla PRIVATE flotilla_client Threads::Threads)
+set_target_properties(torture_libflotilla PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+foreach(fault kill stop freeze cable)
+  test(cluster/client_pauses_${fault} LONG HEAVY NEEDS flotillad torture_libflotilla
+       COMMAND torture/client_pauses/run --build ${BUILD} --only ${fault})
+endforeach()
+
 test(bench/features LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench/features/run --build ${BUILD} --smoke)
 test(bench/backup LONG HEAVY NEEDS ${PROGRAMS}
      COMMAND bench/backup.py ${BUILD} --seconds 1 --rounds 1 --mebibytes 16 --partitions 50 --interval 500ms)

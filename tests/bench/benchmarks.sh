@@ -32,6 +32,7 @@ BENCHMARKS=(
     "Faults and size:"
     "failover | the pause after a leader is killed, frozen, stopped or drained | BUILD/bench_cluster failover | $NODES bench_cluster"
     "pauses | the pauses under a failed link, a slow disk, a frozen node and a hostile user | tests/bench/pauses.py BUILD | $NODES torture_pauses | iproute2"
+    "clients | the pauses of eight libraries with default settings; --compare adds Kafka and RabbitMQ | tests/torture/client_pauses/run --build BUILD | flotillad torture_libflotilla | $JAVA python3-venv npm iproute2"
     "background | replay, catch-up and topic creation beside a producer | BUILD/bench_cluster background | $NODES bench_cluster"
     "growth | growing from three nodes to five | BUILD/bench_cluster growth | $NODES bench_cluster"
     "start | the start of a node with a large log | BUILD/bench_cluster start | $NODES bench_cluster"

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the comparisons in README.md and docs/performance.md from tests/bench/compare/results.json."""
+"""Writes the comparisons in README.md and docs/performance.md from results.json and pauses.json in tests/bench/compare."""
 import argparse
 import json
 import math
@@ -8,8 +8,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 RESULTS = Path(__file__).resolve().with_name("results.json")
+PAUSES = RESULTS.with_name("pauses.json")
 TREE = RESULTS.parents[3]
-BEGIN, END = "<!-- comparison: begin -->\n", "<!-- comparison: end -->\n"
+FAULTS = {"kill": "Kill", "stop": "Planned stop", "freeze": "Freeze", "cable": "Pulled cable"}
+CLEARLY_LONGER_S = 1
+BUSY_LOAD_PER_CORE = 4
 BUSY_CPU_SHARE = 0.25
 JVM_WARM_UP_MIN_S = 20
 
@@ -99,16 +102,59 @@ def full(results):
     return text
 
 
+def pause_cell(ours, theirs=None):
+    def seconds(row):
+        return max(row["sent_pause_s"], row["received_pause_s"])
+
+    def rank(row):
+        return (row["outcome"] == "ended") * 2 + (row["outcome"] == "waiting"), seconds(row) if row["outcome"] == "resumed" else 0
+
+    def text(row):
+        figure = f"{seconds(row):.{1 if seconds(row) < 10 else 0}f}"
+        return {"resumed": figure, "waiting": "over " + figure, "ended": "ends"}[row["outcome"]] + ("†" if row["failed_sends"] else "")
+    if not theirs:
+        return text(ours)
+    is_worse = rank(ours) > (rank(theirs)[0], rank(theirs)[1] + CLEARLY_LONGER_S)
+    return f"{text(ours)} / {text(theirs)}" + (" **(worse)**" if is_worse else "")
+
+
+def pauses(results):
+    """Returns the table of tests/torture/client_pauses. In each fault's rows, Flotilla precedes the original broker."""
+    by_client, versions = {}, {}
+    for fault, result in results.items():
+        versions |= result["versions"]
+        for row in result["rows"]:
+            by_client.setdefault((row["client"], row["node"]), {}).setdefault(fault, []).append(row)
+    lines = [["Client", "Its node", *map(FAULTS.get, results)], ["---"] * 2 + ["--:"] * len(results)]
+    lines += [[f"{client} {versions[client]}".strip(), node, *(pause_cell(*rows) for rows in faults.values())] for (client, node), faults in by_client.items()]
+    is_busy = any(result["load_per_core"] > BUSY_LOAD_PER_CORE for result in results.values())
+    return ("**The machine was busy with other work, which lengthens the short pauses, and most of all Kafka's.**\n" * is_busy +
+            f"Longest pause in seconds, on Flotilla / on Kafka {versions['Kafka']} or RabbitMQ {versions['RabbitMQ']}; "
+            f"one run, {max(result['date'] for result in results.values())}:\n\n" + "".join(f"| {' | '.join(line)} |\n" for line in lines))
+
+
+def store_pauses(fault, result):
+    results = {**json.loads(PAUSES.read_text()), fault: result}
+    PAUSES.write_text(json.dumps({name: results[name] for name in FAULTS if name in results}).replace('{"broker"', '\n{"broker"').replace(" \n", "\n") + "\n")
+    write()
+
+
 PAGES = {TREE / "README.md": short, TREE / "docs/performance.md": full}
+
+
+def replace_section(text, name, content):
+    begin, end = (f"<!-- {name}: {edge} -->\n" for edge in ("begin", "end"))
+    before, _, rest = text.partition(begin)
+    _, found, after = rest.partition(end)
+    if not found:
+        sys.exit(f"a page lacks the lines {begin.strip()} and {end.strip()}")
+    return f"{before}{begin}\n{content}\n{end}{after}"
 
 
 def rendered(page):
     """Returns the page's text with the stored results between its markers."""
-    before, _, rest = page.read_text().partition(BEGIN)
-    _, end, after = rest.partition(END)
-    if not end:
-        sys.exit(f"{page} needs the lines {BEGIN.strip()} and {END.strip()} around its comparison")
-    return f"{before}{BEGIN}\n{PAGES[page](load())}\n{END}{after}"
+    text = replace_section(page.read_text(), "comparison", PAGES[page](load()))
+    return replace_section(text, "pauses", pauses(json.loads(PAUSES.read_text()))) if PAGES[page] is full else text
 
 
 def write():
