@@ -12,7 +12,8 @@
 
 enum {
     WAIT_MAX_MS = 10 * 60 * 1000,
-    OLDEST_WITH_HINTS = 12,
+    /* Version 12 can name a leader, but not its address. kafka-python fails if it does not know that node. */
+    OLDEST_WITH_HINTS = 16,
     /* kafka-go's Reader sends this version without a session. After a response that has only empty batches,
      * it starts again at offset 1. Other clients need those batches to reach the end offset (decision 179).
      */

@@ -88,6 +88,7 @@ static void fetch_at(struct kafka_client *c, int16_t version, struct kafka_fetch
 
     SET_ITEMS(metadata.topics, &requested, 1);
     kafka_client_call(c, KAFKA_API_METADATA, 12, &metadata, &known);
+    topic.topic = kafka_string_of(topic_name);
     topic.topic_id = known.topics.items[0].topic_id;
     SET_ITEMS(topic.partitions, &p, 1);
     SET_ITEMS(request.topics, &topic, 1);
@@ -126,32 +127,42 @@ static void assert_rack_of(uint32_t node, struct kafka_string rack)
     assert_memory_equal(rack.data, expected, (size_t)rack.size);
 }
 
-/* Checks that the follower `node` rejects Produce and Fetch with the id, address and rack of the leader. */
+/* The client may have fetched its list of brokers while the leader was unlisted, so a version that cannot
+ * give the leader's address must not name it. */
+#define ASSERT_HINT(response, p, leader, has_addresses)                                                      \
+    do {                                                                                                     \
+        assert_int_equal((p)->error_code, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);                                 \
+        assert_int_equal((p)->current_leader != NULL, has_addresses);                                        \
+        assert_int_equal((response).node_endpoints.count > 0, has_addresses);                                \
+        if (!(has_addresses))                                                                                \
+            break;                                                                                           \
+        assert_int_equal((p)->current_leader->leader_id, leader);                                            \
+        assert_int_equal((response).node_endpoints.count, 1);                                                \
+        assert_int_equal((response).node_endpoints.items[0].node_id, leader);                                \
+        assert_int_equal((response).node_endpoints.items[0].port,                                            \
+                         node_kafka_port(cluster.nodes[(leader)-1]));                                        \
+        assert_rack_of(leader, (response).node_endpoints.items[0].rack);                                     \
+    } while (0)
+
+/* Checks how the follower `node` rejects each version of Produce and Fetch. */
 static void check_hints(uint32_t node, uint32_t leader)
 {
+    enum { OLDEST_PRODUCE_WITH_BATCHES = 3 };
+    const struct kafka_api *fetch = kafka_api_find(KAFKA_API_FETCH);
     struct kafka_produce_response produced;
     struct kafka_fetch_response fetched;
     struct kafka_client c;
 
     open_node(&c, node);
-    produce_at(&c, 11, &produced);
-    const struct kafka_produce_response_partition *p =
-        &produced.responses.items[0].partition_responses.items[0];
-    assert_int_equal(p->error_code, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
-    assert_non_null(p->current_leader);
-    assert_int_equal(p->current_leader->leader_id, leader);
-    assert_int_equal(produced.node_endpoints.count, 1);
-    assert_int_equal(produced.node_endpoints.items[0].node_id, leader);
-    assert_int_equal(produced.node_endpoints.items[0].port, node_kafka_port(cluster.nodes[leader - 1]));
-    assert_rack_of(leader, produced.node_endpoints.items[0].rack);
-    fetch_at(&c, 16, &fetched);
-    const struct kafka_fetch_response_partition *f = &fetched.responses.items[0].partitions.items[0];
-    assert_int_equal(f->error_code, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
-    assert_non_null(f->current_leader);
-    assert_int_equal(f->current_leader->leader_id, leader);
-    assert_int_equal(fetched.node_endpoints.count, 1);
-    assert_rack_of(leader, fetched.node_endpoints.items[0].rack);
-    assert_int_equal(fetched.node_endpoints.items[0].port, node_kafka_port(cluster.nodes[leader - 1]));
+    for (int16_t v = OLDEST_PRODUCE_WITH_BATCHES; v <= kafka_api_find(KAFKA_API_PRODUCE)->newest_version;
+         v++) {
+        produce_at(&c, v, &produced);
+        ASSERT_HINT(produced, &produced.responses.items[0].partition_responses.items[0], leader, v >= 10);
+    }
+    for (int16_t v = fetch->oldest_version; v <= fetch->newest_version; v++) {
+        fetch_at(&c, v, &fetched);
+        ASSERT_HINT(fetched, &fetched.responses.items[0].partitions.items[0], leader, v >= 16);
+    }
     kafka_client_close(&c);
 }
 
