@@ -355,6 +355,7 @@ struct walk {
     struct lag_series *last; /* The current group's last series, or NULL. */
     const char *name;
     char group[GROUP_LABEL_SIZE];
+    struct dropped_topics dropped;
 };
 
 /* A share group has no creator, but its queues have an owner. */
@@ -451,6 +452,13 @@ static void end_group(struct walk *walk)
         stalls_exclude(&walk->lag->stalls, walk->name);
 }
 
+static void visit_unless_dropped(void *data, const struct group_position *position)
+{
+    struct walk *walk = data;
+    if (position->is_subscribed || !dropped_topics_include(&walk->dropped, position->topic->name))
+        visit_position(walk, position);
+}
+
 static void visit_group(void *data, const struct group_summary *group)
 {
     struct walk *walk = data;
@@ -460,8 +468,11 @@ static void visit_group(void *data, const struct group_summary *group)
     walk->name = group->name;
     walk->last = NULL;
     walk->is_truncated = walk->budget == 0 || !encode_group(group->name, walk->group);
-    if (!walk->is_truncated && !group_each_position(s, group, &walk->position_budget, visit_position, walk))
+    walk->dropped = (struct dropped_topics){.service = s, .group = group};
+    if (!walk->is_truncated &&
+        !group_each_position(s, group, &walk->position_budget, visit_unless_dropped, walk))
         walk->is_truncated = true;
+    dropped_topics_close(&walk->dropped);
     end_group(walk);
 }
 

@@ -201,7 +201,8 @@ static const struct field group_fields[] = {
     SUMMARY_FIELDS,
     OBJECT("members", REQUIRED | LIST, member_fields, "The members."),
     OBJECT("partitions", REQUIRED | LIST, progress_fields,
-           "The partitions with a committed offset or a subscriber."),
+           "The partitions with a committed offset or a subscriber. A topic that the members have dropped "
+           "has no lag."),
     FIGURE_FIELDS,
     {0},
 };
@@ -363,6 +364,7 @@ struct describing {
     /* A share group settles records in any order, so its lag does not follow from its offsets. This array has
      * the `row` and the `lag` of each of its partitions. */
     json_t *share_lags;
+    json_t *dropped_topics; /* Its keys are the names of those that have no lag. */
     bool is_partial; /* True if the group subscribes to more partitions than a response may have. */
 };
 
@@ -400,6 +402,19 @@ static void add_initial_offsets(const struct monitor *m, const char *group, json
     }
 }
 
+static void find_dropped_topics(struct api_call *call, const struct group_summary *group, const json_t *rows)
+{
+    struct describing *d = call->state;
+    struct dropped_topics dropped = {.service = call->service, .group = group};
+    d->dropped_topics = api_keep(call, json_object());
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        if (json_object_get(row, "member") == NULL && dropped_topics_include(&dropped, row_topic(row)))
+            json_object_set_new(d->dropped_topics, row_topic(row), json_true());
+    }
+    dropped_topics_close(&dropped);
+}
+
 static void respond_with_lag(struct api_call *call, json_t *rows)
 {
     const struct describing *d = call->state;
@@ -416,6 +431,13 @@ static void respond_with_lag(struct api_call *call, json_t *rows)
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
         int64_t lag = row_integer(row, "lag"), lag_ms = row_integer(row, "lag_ms");
+        if (json_object_get(row, "member") == NULL &&
+            json_object_get(d->dropped_topics, row_topic(row)) != NULL) {
+            lag = lag_ms = 0;
+            json_object_del(row, "lag");
+            json_object_del(row, "lag_ms");
+            json_object_del(row, "blocking_producer_id");
+        }
         total = total < 0 || lag < 0 ? -1 : total + lag;
         oldest_ms = oldest_ms < 0 || lag_ms < 0 ? -1 : MAX(oldest_ms, lag_ms);
         if (i == 0 || strcmp(row_topic(row), row_topic(json_array_get(rows, i - 1))) != 0)
@@ -449,6 +471,7 @@ static void on_described(struct group_req *base, int status)
     if (d->req.positions != NULL)
         share_offsets_each_lag(&d->req, add_share_lag, &c);
     rows_sort(c.rows);
+    find_dropped_topics(call, &group->summary, c.rows);
     if (call->operation->result == group_fields) { /* A list needs only the figures. */
         name_members(members);
         json_object_set(result, "members", members);

@@ -209,6 +209,44 @@ bool group_find_subscribed(const struct service *s, const struct group_summary *
     return is_complete;
 }
 
+/* ---- dropped topics ---- */
+
+/* The targets do not suffice, because they omit a topic that its subscribers may not read. */
+static void load_subscriptions(struct dropped_topics *d)
+{
+    d->subscribed = memory_zalloc(sizeof(*d->subscribed));
+    if (d->group->kind != GROUP_KIND_SHARE) {
+        struct group_subscriptions all;
+        coordinator_subscriptions(coordinator_of(d->group->replica), d->group->name, &all);
+        *d->subscribed = all.topics;
+        return;
+    }
+    const struct share_group *g =
+        share_members_find(coordinators_share_members(d->service->coordinators), d->group->name);
+    for (size_t i = 0; g != NULL && i < g->members.count; i++) {
+        const struct share_member *m = g->members.items[i];
+        for (size_t k = 0; k < m->topics.count; k++)
+            subscriptions_add_topic(d->subscribed, m->topics.items[k]);
+    }
+}
+
+bool dropped_topics_include(struct dropped_topics *d, const char *topic)
+{
+    if (d->group->member_count == 0)
+        return false;
+    if (d->subscribed == NULL)
+        load_subscriptions(d);
+    return !subscriptions_include(d->subscribed, topic);
+}
+
+void dropped_topics_close(struct dropped_topics *d)
+{
+    if (d->subscribed != NULL)
+        subscriptions_close(d->subscribed);
+    free(d->subscribed);
+    d->subscribed = NULL;
+}
+
 /* ---- positions ---- */
 
 struct position_walk {

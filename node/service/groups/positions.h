@@ -19,6 +19,18 @@ bool group_each_position(const struct service *s, const struct group_summary *gr
  * empty for a share group. Checks no right. */
 bool group_find_subscribed(const struct service *s, const struct group_summary *group, size_t *budget,
                            struct partition_set *subscribed);
+
+/* Finds the topics that a group has dropped, which do not count in its lag. Set `service` and `group`, and
+ * zero the rest. Close it in the same loop iteration. */
+struct dropped_topics {
+    const struct service *service;
+    const struct group_summary *group;
+    struct subscriptions *subscribed; /* Private. NULL until it is needed. */
+};
+/* Returns true if the group has members, their subscriptions are known, and none includes the topic. */
+bool dropped_topics_include(struct dropped_topics *d, const char *topic);
+void dropped_topics_close(struct dropped_topics *d);
+
 /* Appends the existing partitions in the assignment of a classic member to `owned`, without sorting it. Only
  * the assignments of consumers can be decoded. */
 bool group_read_assignment(const struct service *s, const char *protocol_type,

@@ -406,6 +406,28 @@ static void test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace
     client_close(&admin);
 }
 
+static void test_topic_without_a_subscriber_has_a_lag_only_in_an_empty_group(void **state)
+{
+    (void)state;
+    create_orders(1, NODES);
+    produce_records(0, 10);
+    local_nodes_connect(&cluster, 0, &admin);
+    create_topic(&admin, "old", 1, NODES, topic_id);
+    commit("g", 1, 0);
+    assert_int_equal(client_run(&admin, NULL, "produceRecord", "{'topic': 'old', 'value': 'v'}"), 0);
+    assert_int_equal(exported("group=\"g\",topic=\"old\",partition=\"0\"} 1\n"), 1);
+    assert_true(result_has("listGroups", "{'figures': true}", "'lag':1,"));
+    join_native_as(&native_member, "g", "reads-orders");
+    assert_int_equal(exported("group=\"g\",topic=\"old\""), 0);
+    assert_true(result_has("listGroups", "{'figures': true}", "'lag':10,"));
+    assert_true(result_has("getGroup", "{'group': 'g'}", "'topic':'old','partition':0,'committed_offset':0"));
+    commit("unknown", 1, 0);
+    join_classic("unknown"); /* Its subscription cannot be decoded. */
+    assert_int_equal(exported("group=\"unknown\",topic=\"old\""), 1);
+    client_close(&native_member);
+    client_close(&admin);
+}
+
 /* ---- before the first commit ---- */
 
 enum { NO_LOOKUP = 0, LATEST = -1, EARLIEST = -2 };
@@ -929,6 +951,7 @@ int main(void)
         TEST(test_new_coordinator_exports_lag_after_failover),
         TEST(test_growing_lag_stays_one_alert_across_a_failover),
         TEST(test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace),
+        TEST(test_topic_without_a_subscriber_has_a_lag_only_in_an_empty_group),
         cmocka_unit_test_teardown(
             test_slowest_reader_of_each_node_has_a_metric_an_alert_a_history_and_a_trace,
             local_nodes_tear_down),
