@@ -120,5 +120,20 @@ def test_slow_pipes_share_large_batches_and_write_each_record_once():
         assert sorted(map(int, c.tool("consume", "out", "--exit-at-end").split())) == list(range(2 * count))
 
 
+def test_slow_member_takes_turns_among_its_partitions():
+    count, read = 6000, []
+    with cluster("--nodes", "1") as c:
+        c.tool("topic", "create", "t", "--partitions", "2")
+        for partition in 0, 1:
+            c.tool("produce", "t", "--partition", str(partition), input="".join(f"{partition * count + n:020}\n" for n in range(count)))
+        with member(c, "g") as (_, output):
+            for _ in range(5):
+                eventually(lambda: committed(c, "g") > len(read))
+                read += [int(output.readline()) for _ in range(400)]
+            assert {n // count for n in read[800:]} == {0, 1}  # The first batches are small.
+            read += [int(output.readline()) for _ in range(2 * count - len(read))]
+        assert sorted(read, key=lambda n: n // count) == list(range(2 * count))
+
+
 if __name__ == "__main__":
     run_cases(globals())

@@ -260,11 +260,15 @@ static bool take_record(struct consume *c, struct flotilla_consumer *consumer, s
     return (!atomic_load(&c->is_committing) && !ferror(stdout)) || flush_output(c);
 }
 
+/* A member ends a batch's turn with each commit, so that a slow reader of stdout does not keep the other
+ * partitions waiting for minutes. The unread records arrive again. */
 static void print_batch(struct consume *c, struct flotilla_consumer *consumer, struct flotilla_batch *batch)
 {
     const struct flotilla_record *record;
+    const uint64_t turn_ns = c->committed_ns;
     errno = 0;
-    while (!reached_count(c) && interrupt_count() == 0 && (record = flotilla_batch_next(batch)) != NULL) {
+    while (!reached_count(c) && interrupt_count() == 0 && c->committed_ns == turn_ns &&
+           (record = flotilla_batch_next(batch)) != NULL) {
         if (!take_record(c, consumer, batch, record)) {
             flotilla_batch_put_back(batch);
             break;
