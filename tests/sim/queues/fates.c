@@ -180,6 +180,23 @@ static void check_terms(struct queue_model *q, int64_t offset, const struct hold
     count(q, "queue_leases_failover", terms.is_failover);
 }
 
+/* Under affinity, a message waits behind an earlier one of its key that has yielded its priority. */
+static bool follows_yielding_key(struct queue_model *q, int64_t offset)
+{
+    const struct queue_state *s = queue_table_find(&q->log->table, q->definition->id);
+    const uint64_t key = replay_record(q->log, offset)->facts.key_hash;
+    if (key == 0 || !replay_may_have_affinity(q))
+        return false;
+    for (int64_t earlier = q->unsettled_from; earlier < offset; earlier = replay_next(q->log, earlier)) {
+        const struct range *r = range_set_at(&s->open, earlier);
+        if (r != NULL && r->state == MESSAGE_READY && rank_is_back(r) &&
+            r->deliveries >= DELIVERIES_TO_YIELD_PRIORITY && r->level == level_of(q, offset) &&
+            replay_record(q->log, earlier)->facts.key_hash == key)
+            return true;
+    }
+    return false;
+}
+
 /* A message must not leave the backlog before an earlier one of a higher priority. */
 static void check_priority(struct queue_model *q, int64_t offset, const struct range *lease)
 {
@@ -192,7 +209,7 @@ static void check_priority(struct queue_model *q, int64_t offset, const struct r
         const struct record_model *r = replay_record(q->log, earlier);
         if (replay_copy(q, earlier)->fate == FATE_BACKLOG && replay_is_unsettled(q, earlier) &&
             !r->is_relocated && replay_due_ms(q, earlier) == 0 && level_of(q, earlier) > lease->level &&
-            selects(terms, r) &&
+            selects(terms, r) && !follows_yielding_key(q, earlier) &&
             (r->facts.key_hash == 0 ||
              queue_table_find(&q->log->table, q->definition->id)->assignments.count == 0))
             replay_fail(q, offset, "is leased before offset %" PRId64 ", which has a higher priority",
@@ -206,9 +223,8 @@ static void check_turn(struct queue_model *q, int64_t offset, const struct range
 {
     const struct worker_terms terms = terms_of(q, &lease->holder);
     const uint64_t turn = replay_copy(q, offset)->turn;
-    if (turn == 0 || terms.color >= 0 || terms.affinity != KEY_AFFINITY_NONE || q->had_affinity ||
-        q->definition->settings.ordered_by_key ||
-        holders_model_had_affinity(&q->log->holders, q->definition->id))
+    if (turn == 0 || terms.color >= 0 || q->definition->settings.ordered_by_key ||
+        replay_may_have_affinity(q))
         return;
     for (int64_t other = q->unsettled_from; other < replay_end(q->log); other = replay_next(q->log, other)) {
         const struct copy *c = replay_copy(q, other);

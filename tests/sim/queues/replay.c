@@ -186,6 +186,13 @@ int64_t replay_due_ms(const struct queue_model *q, int64_t offset)
     return delay_ms > 0 ? facts->timestamp_ms + delay_ms : 0;
 }
 
+bool replay_may_have_affinity(const struct queue_model *q)
+{
+    const struct definition *d = q->definition;
+    return q->had_affinity || d->settings.key_affinity != KEY_AFFINITY_NONE || d->has_changed_affinity ||
+           holders_model_had_affinity(&q->log->holders, d->id);
+}
+
 static bool is_taken_up(const struct queue_model *q, const struct queue_state *s, int64_t offset)
 {
     const struct message_facts *facts = &replay_record(q->log, offset)->facts;
@@ -298,9 +305,7 @@ static void check_queue(struct queue_model *q)
     totals_check_state(q);
     /* Order by key or by offset, affinity, and a search that has parked a message at the back, may exceed the
      * limit by the one message that unblocks the others. */
-    bool has_keys = q->definition->settings.ordered_by_key ||
-                    q->definition->settings.key_affinity != KEY_AFFINITY_NONE || q->had_affinity ||
-                    holders_model_had_affinity(&log->holders, q->definition->id);
+    bool has_keys = q->definition->settings.ordered_by_key || replay_may_have_affinity(q);
     if (s->open.messages - s->open.waiting >
         log->open_limit + (has_keys || q->had_selector) + ((s->flags & QUEUE_IGNORED_DELAYS) != 0))
         replay_fail(q, q->unsettled_from, "is one of %" PRIu64 " open messages", s->open.messages);

@@ -140,6 +140,8 @@ int64_t replay_stable_end(const struct log_model *log);
 const struct record_model *replay_record(const struct log_model *log, int64_t offset);
 /* Returns the record's due time in this queue, or 0. */
 int64_t replay_due_ms(const struct queue_model *q, int64_t offset);
+/* Returns true if a leader may have applied key affinity, even if no lease has shown that yet. */
+bool replay_may_have_affinity(const struct queue_model *q);
 struct queue_model *replay_queue(const struct log_model *log, uint64_t queue_id); /* NULL if it is unknown. */
 /* Returns the part of the queue that has a position as clients see it, or NULL. */
 struct queue_model *replay_queue_at(const struct queue_verifier *v, const struct definition *d,
