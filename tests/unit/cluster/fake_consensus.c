@@ -1,5 +1,6 @@
 /* Replaces node/consensus, and implements the clock and the controls of fake_consensus.h. */
 #include "tests/unit/cluster/fake_consensus.h"
+#include "node/consensus/election/suspicion.h"
 #include "node/consensus/image.h"
 #include "node/consensus/leader/replica_progress.h"
 #include "proto/util/memory.h"
@@ -714,4 +715,10 @@ bool consensus_peer_is_loading(const struct consensus *c, uint32_t node_id, uint
     (void)raft_group_id;
     (void)node_id;
     return false;
+}
+
+uint64_t suspicion_reported_silence_ms(const struct consensus *c, uint32_t node_id)
+{
+    (void)c, (void)node_id;
+    return 0;
 }
