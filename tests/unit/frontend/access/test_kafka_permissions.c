@@ -266,10 +266,10 @@ static bool is_unrelated_to_role(const struct rule_row *row, int16_t error)
            error == KAFKA_ERR_INVALID_PARTITIONS;
 }
 
-static void test_no_request_gets_a_fatal_error_because_of_the_role(void **state)
+static void test_only_a_role_that_never_ends_causes_a_fatal_error(void **state)
 {
     static struct local_nodes nodes;
-    unsigned fatal = 0;
+    unsigned fatal = 0, final = 0;
     (void)state;
     for (enum cluster_role role = 0; role < CLUSTER_ROLES; role++) {
         if (role == ROLE_PRIMARY || role == ROLE_WAITING ||
@@ -288,6 +288,10 @@ static void test_no_request_gets_a_fatal_error_because_of_the_role(void **state)
             int16_t error = row->fields != NULL ? send_row(&nodes, row, id) : 0;
             if (is_unrelated_to_role(row, error) || is_survived(row->type, error))
                 continue;
+            if (role == ROLE_SUPERSEDED && error == KAFKA_ERR_POLICY_VIOLATION) {
+                final++;
+                continue;
+            }
             print_error("%s: %s (%s) got %d\n", role_name(role), kafka_api_find((int16_t)row->type)->name,
                         row->fields, error);
             fatal++;
@@ -295,13 +299,14 @@ static void test_no_request_gets_a_fatal_error_because_of_the_role(void **state)
         local_nodes_close(&nodes);
     }
     assert_int_equal(fatal, 0);
+    assert_true(final > 0);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_request_type_has_a_documented_rule),
-        cmocka_unit_test(test_no_request_gets_a_fatal_error_because_of_the_role),
+        cmocka_unit_test(test_only_a_role_that_never_ends_causes_a_fatal_error),
         RIGHTS_TEST(test_kafka_request_needs_exactly_its_rights_at_every_version),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
