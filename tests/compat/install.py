@@ -53,7 +53,8 @@ def pip(package, module, *more, version=None, venv=VENV):
         python = os.path.join(venv, "bin", "python")
         if not os.path.exists(python):
             shell([sys.executable, "-m", "venv", venv])
-        if subprocess.run([python, "-c", "import " + module], stderr=subprocess.DEVNULL).returncode != 0:
+        # Another suite may have installed the package without the further ones.
+        if more or subprocess.run([python, "-c", "import " + module], stderr=subprocess.DEVNULL).returncode != 0:
             shell([python, "-m", "pip", "install", "-q", package + "==" + version if version else package, *more])
             shell([python, "-c", "import " + module])  # an older package may not support this Python
         return shell([python, "-c", "from importlib.metadata import version; print(version('%s'))" % package]).strip()
