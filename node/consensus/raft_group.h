@@ -16,6 +16,8 @@
 #include "proto/batch.h"
 #include "proto/error.h"
 
+struct lost_entries;
+
 enum raft_group_role { RAFT_GROUP_FOLLOWER, RAFT_GROUP_CANDIDATE, RAFT_GROUP_LEADER, RAFT_GROUP_FAILED };
 
 /* The state machine of a Raft group. A callback must not close the group, and only `before_append` and
@@ -60,6 +62,11 @@ struct raft_group_callbacks {
     /* Returns the lowest term in which a leader may become ready: 0, or one that message_term_jumps exempts.
      * May be NULL. */
     uint64_t (*term_floor)(void *data);
+    /* Reports entries that no replica can read, about once a second. Returns true if they are given up, and
+     * then appends to `markers` a struct marker for each transaction that they ended, at most one per
+     * offset. The replica may be stopped. If the callback is NULL, exactly the applied entries are given up.
+     */
+    bool (*gives_up)(void *data, struct lost_entries *lost, struct bytes *markers);
     /* Reports that a wiped replica has applied everything that was committed before its disk was replaced.
      * Records that this callback writes to the journal are durable before the replica counts as repaired.
      * Used only with detects_wiped_disk; may be NULL. */

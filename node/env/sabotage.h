@@ -284,6 +284,11 @@
     X(REFRESH_OMITTED, "a node does not make librdkafka refresh its metadata after a node is unlisted")      \
     X(REFRESH_UNLIMITED, "a node closes librdkafka's connections at every change of the listed nodes")       \
     X(CLOSING_DISCARDS, "a stopping node discards a connection's input before it has closed it")             \
+    X(DOUBT_IGNORED, "a replica votes as if its doubtful tail had been torn")                                \
+    X(LOSS_FORGOTTEN, "a known loss is not recorded")                                                        \
+    X(HOLE_CUTS_LOG, "a replica that no peer can patch discards the entries after its hole")                 \
+    X(LOSS_EXCEEDED, "giving up a hole also removes the next intact batch")                                  \
+    X(LOST_MARKER_OMITTED, "a hole is given up without a replacement for its marker")                        \
     X(LIMIT_RETRIED, "a router repeats a request that has met a limit, instead of reporting that")           \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \

@@ -1,0 +1,24 @@
+/* Entries of which no replica has an intact copy. The Raft group finds them (recovery/patch.h), and its owner
+ * decides through raft_group_callbacks.gives_up whether they are given up. Until then, they stay a hole in
+ * the log (storage/log/log_holes.h). */
+#ifndef CONSENSUS_LOST_ENTRIES_H
+#define CONSENSUS_LOST_ENTRIES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct lost_entries {
+    /* At least one entry. The owner may replace `end_index` with that of an earlier report of the same run,
+     * because replicas can only estimate it if no later entry reveals its index. */
+    uint64_t first_index, end_index;
+    /* Possibly no offset. The end is -1 if the log has lost its tail, whose extent is unknown. */
+    int64_t first_offset, end_offset;
+    /* True if this replica's snapshot has the effect of the entries. Only their records are lost then, and a
+     * gap replaces them. Otherwise the replica is stopped, and will apply their replacement: a barrier if one
+     * fits, a skip (batch.h), the markers, and barriers for the remaining indexes. */
+    bool is_applied;
+    /* True if another replica has deleted the entries, by retention or because the bucket has them. */
+    bool is_deleted;
+};
+
+#endif
