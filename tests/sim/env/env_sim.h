@@ -188,6 +188,13 @@ static inline int sim_disk_flip(struct sim_host *host, const char *path, uint64_
  * do not exist. `from` may be NULL. Returns like sim_disk_corrupt. */
 int sim_disk_overwrite(struct sim_host *host, const char *path, uint64_t position, size_t size,
                        const char *from, uint64_t from_position);
+/* Makes the 4 KiB page at `position` unreadable, also across power losses. A read that touches the page fails
+ * with ERR_IO, and so does a write of a part of it, because Linux reads the page first. The fault ends when
+ * one write covers all of the file's bytes in the page, or a truncation removes them. Returns like
+ * sim_disk_corrupt. */
+int sim_disk_make_unreadable(struct sim_host *host, const char *path, uint64_t position);
+/* Returns true if the file has an unreadable page in the range. */
+bool sim_disk_is_unreadable(const struct sim_host *host, const char *path, uint64_t position, uint64_t size);
 /* Removes a file durably. Returns 0 or ERR_NOT_FOUND. */
 int sim_disk_lose_file(struct sim_host *host, const char *path);
 /* These replace a host's disk with an empty one, or swap the disks of two hosts. The hosts must have no

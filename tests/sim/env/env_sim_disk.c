@@ -219,6 +219,7 @@ int sim_inode_truncate(struct sim_inode *inode, uint64_t size)
     dirty_detach(inode, size, UINT64_MAX);
     content_resize(&inode->live, size);
     dirty_add(inode, RESIZE, size, 0);
+    unreadable_pages_remove(&inode->unreadable, size, UINT64_MAX);
     return 0;
 }
 
@@ -422,6 +423,7 @@ static void restore(struct sim_inode *inode)
         disk->used -= inode->live.size;
         content_copy(&inode->live, &inode->durable);
         disk->used += inode->live.size;
+        unreadable_pages_remove(&inode->unreadable, inode->live.size, UINT64_MAX);
         return;
     }
     struct sim_entries before = inode->live_entries;

@@ -11,6 +11,7 @@
 #include "node/base/list.h"
 #include "tests/sim/env/env_sim_content.h"
 #include "tests/sim/env/env_sim_internal.h"
+#include "tests/sim/env/unreadable_pages.h"
 
 struct sim_inode;
 
@@ -37,6 +38,7 @@ struct sim_inode {
     struct content durable;
     struct list dirty;  /* List of struct dirty, oldest first. */
     uint64_t dirty_end; /* No dirty write extends beyond this position. */
+    struct unreadable_pages unreadable;
 
     struct sim_entries live_entries; /* The two states of a directory. */
     struct sim_entries durable_entries;

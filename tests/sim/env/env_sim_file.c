@@ -119,6 +119,10 @@ static ssize_t file_read(struct env_file *file, void *data, size_t size, uint64_
         return ERR_IO;
     f->process->job_cost_ns += disk_of(f)->read_ns + size / 4;
     size_t n = content_read(&f->inode->live, data, size, position);
+    if (unreadable_pages_touch(&f->inode->unreadable, position, position + n)) {
+        memset(data, 0xEE, n); /* A failed read leaves the buffer undefined. */
+        return ERR_IO;
+    }
     disk_of(f)->read_bytes += n;
     if (n > 0 && !f->is_evicted && sim_disk_fails(disk_of(f), disk_of(f)->corrupt_reads))
         ((unsigned char *)data)[sim_random(disk_of(f)->sim, n)] ^= 1;
@@ -138,7 +142,12 @@ static int file_write(struct env_file *file, const struct env_iovec *iov, unsign
 {
     struct sim_file *f = file_of(file);
     int rv = may_write(f);
+    uint64_t begin = position, end = position;
     f->process->host->calls.file_writes++;
+    for (unsigned i = 0; i < n; i++)
+        end += iov[i].size;
+    if (rv == 0 && unreadable_pages_fail_write(&f->inode->unreadable, begin, end, f->inode->live.size))
+        return ERR_IO;
     for (unsigned i = 0; i < n && rv == 0; i++) {
         if (iov[i].size == 0)
             continue;
@@ -146,6 +155,8 @@ static int file_write(struct env_file *file, const struct env_iovec *iov, unsign
         position += iov[i].size;
         f->process->job_cost_ns += 1000 + iov[i].size / 4;
     }
+    if (rv == 0)
+        unreadable_pages_remove(&f->inode->unreadable, begin, end);
     return rv;
 }
 
@@ -586,6 +597,22 @@ int sim_disk_overwrite(struct sim_host *host, const char *path, uint64_t positio
     sim_inode_corrupt(inode, bytes, size, position);
     free(bytes);
     return 0;
+}
+
+int sim_disk_make_unreadable(struct sim_host *host, const char *path, uint64_t position)
+{
+    struct sim_inode *inode = find_inode(host, path);
+    if (inode == NULL)
+        return ERR_NOT_FOUND;
+    return position < inode->live.size && unreadable_pages_add(&inode->unreadable, position)
+               ? 0
+               : ERR_INVALID_ARGUMENT;
+}
+
+bool sim_disk_is_unreadable(const struct sim_host *host, const char *path, uint64_t position, uint64_t size)
+{
+    const struct sim_inode *inode = find_inode(host, path);
+    return inode != NULL && unreadable_pages_touch(&inode->unreadable, position, position + size);
 }
 
 int sim_disk_lose_file(struct sim_host *host, const char *path)

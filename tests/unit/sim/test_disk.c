@@ -501,6 +501,29 @@ static void test_failure_of_next_sync_hits_one_file_once(void **state)
     assert_int_equal(sim_disk_sync_count(f->host), 3);
 }
 
+static void test_unreadable_page_fails_until_it_is_replaced(void **state)
+{
+    enum { PAGE = 4096 };
+    static unsigned char data[4 * PAGE];
+    struct fixture *f = *state;
+    struct env_file *file = open_file(f, "/x", ENV_WRITE | ENV_CREATE);
+    write_at(file, data, 3 * PAGE + 100, 0);
+    for (uint64_t page = 1; page <= 3; page++)
+        assert_int_equal(sim_disk_make_unreadable(f->host, "/x", page * PAGE + 7), 0);
+    assert_int_equal(env_file_read(file, data, PAGE, 0), PAGE);
+    assert_int_equal(env_file_read(file, data, PAGE + 1, 0), ERR_IO);
+    assert_int_equal(env_file_write(file, &(struct env_iovec){data, PAGE - 1}, 1, PAGE), ERR_IO);
+    assert_int_equal(env_file_write(file, &(struct env_iovec){data, PAGE - 1}, 1, PAGE + 1), ERR_IO);
+    assert_int_equal(env_file_write(file, (struct env_iovec[]){{data, 10}, {data, PAGE}}, 2, PAGE - 10), 0);
+    assert_int_equal(env_file_read(file, data, 2 * PAGE, 0), 2 * PAGE);
+    write_at(file, data, 100, 3 * PAGE);
+    assert_false(sim_disk_is_unreadable(f->host, "/x", 3 * PAGE, PAGE));
+    assert_int_equal(env_file_truncate(file, 2 * PAGE + 1), 0);
+    assert_int_equal(env_file_read(file, data, 1, 2 * PAGE), ERR_IO);
+    assert_int_equal(env_file_truncate(file, 2 * PAGE), 0);
+    assert_false(sim_disk_is_unreadable(f->host, "/x", 0, sizeof(data)));
+}
+
 #define WITH_DISK(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int main(void)
@@ -522,6 +545,7 @@ int main(void)
         cmocka_unit_test(test_data_of_completed_job_survives_power_loss),
         cmocka_unit_test(test_power_loss_in_blocking_code_keeps_any_prefix_of_its_steps),
         WITH_DISK(test_failure_of_next_sync_hits_one_file_once),
+        WITH_DISK(test_unreadable_page_fails_until_it_is_replaced),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,11 @@
 /* Implements the env wrapper that injects file errors. */
 #include "tests/unit/storage/helper_faults.h"
+#include "node/base/assert.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 
 struct fault_file {
@@ -11,6 +13,7 @@ struct fault_file {
     struct env_file *real;
     struct faults *faults;
     uint64_t written_end;
+    uint64_t inode;
     char path[sizeof(((struct misread *)0)->path)];
 };
 
@@ -27,6 +30,61 @@ static int fault_of(const struct fault_file *f, int error)
 
     return only == NULL || (size >= strlen(only) && strcmp(f->path + size - strlen(only), only) == 0) ? error
                                                                                                       : 0;
+}
+
+/* Returns 0 if the file does not exist. */
+static uint64_t inode_of(const char *path)
+{
+    struct stat s;
+
+    return stat(path, &s) == 0 ? (uint64_t)s.st_ino : 0;
+}
+
+/* Returns NULL if the file has no unreadable page. */
+static struct unreadable_pages *unreadable_of(struct faults *f, uint64_t inode)
+{
+    for (struct unreadable_file *u = f->unreadable; u < f->unreadable + UNREADABLE_FILES_MAX; u++)
+        if (u->inode == inode && u->pages.count > 0)
+            return &u->pages;
+    return NULL;
+}
+
+void faults_make_unreadable(struct faults *f, const char *path, uint64_t position)
+{
+    uint64_t inode = inode_of(path);
+    struct unreadable_pages *pages = unreadable_of(f, inode);
+
+    for (unsigned i = 0; i < UNREADABLE_FILES_MAX && pages == NULL; i++)
+        if (f->unreadable[i].pages.count == 0) {
+            f->unreadable[i].inode = inode;
+            pages = &f->unreadable[i].pages;
+        }
+    bool is_added = inode != 0 && pages != NULL && unreadable_pages_add(pages, position);
+    ASSERT(is_added);
+}
+
+unsigned faults_unreadable_count(struct faults *f, const char *path)
+{
+    const struct unreadable_pages *pages = unreadable_of(f, inode_of(path));
+
+    return pages != NULL ? pages->count : 0;
+}
+
+static void make_readable(const struct fault_file *f, uint64_t begin, uint64_t end)
+{
+    struct unreadable_pages *pages = unreadable_of(f->faults, f->inode);
+
+    if (pages != NULL)
+        unreadable_pages_remove(pages, begin, end);
+}
+
+static bool write_needs_unreadable_page(const struct fault_file *f, uint64_t begin, uint64_t end)
+{
+    const struct unreadable_pages *pages = unreadable_of(f->faults, f->inode);
+    uint64_t size;
+
+    return pages != NULL && f->real->ops->size(f->real, &size) == 0 &&
+           unreadable_pages_fail_write(pages, begin, end, size);
 }
 
 static void fault_close(struct env_file *file)
@@ -88,6 +146,11 @@ static ssize_t fault_read(struct env_file *file, void *data, size_t size, uint64
         return error;
     f->faults->reads++;
     ssize_t n = f->real->ops->read(f->real, data, size, position);
+    const struct unreadable_pages *pages = unreadable_of(f->faults, f->inode);
+    if (n > 0 && pages != NULL && unreadable_pages_touch(pages, position, position + (uint64_t)n)) {
+        memset(data, 0xEE, (size_t)n); /* A failed read leaves the buffer undefined. */
+        return ERR_IO;
+    }
     f->faults->bytes_read += n > 0 ? (uint64_t)n : 0;
     return misread(f, data, n, position);
 }
@@ -99,10 +162,13 @@ static int fault_write(struct env_file *file, const struct env_iovec *iov, unsig
     int error = fault_of(f, f->faults->write_error);
     if (error != 0)
         return error;
-    f->faults->writes++;
     uint64_t size = 0;
     for (unsigned i = 0; i < n; i++)
         size += iov[i].size;
+    if (write_needs_unreadable_page(f, position, position + size))
+        return ERR_IO;
+    make_readable(f, position, position + size);
+    f->faults->writes++;
     if (position + size > f->written_end) {
         f->written_end = position + size;
         f->faults->extending_writes++;
@@ -147,6 +213,7 @@ static int fault_truncate(struct env_file *file, uint64_t size)
 {
     struct fault_file *f = fault_file(file);
 
+    make_readable(f, size, UINT64_MAX);
     return f->real->ops->truncate(f->real, size);
 }
 
@@ -183,6 +250,7 @@ static int fault_open(struct env *env, const char *path, int flags, struct env_f
 {
     struct faults *faults = (struct faults *)(uintptr_t)env->ops;
     struct env_file *real;
+    bool is_new = (flags & ENV_TRUNCATE) != 0 || inode_of(path) == 0;
     int status = faults->real->file_open(env, path, flags, &real);
 
     if (status != 0)
@@ -192,6 +260,9 @@ static int fault_open(struct env *env, const char *path, int flags, struct env_f
     f->real = real;
     f->faults = faults;
     snprintf(f->path, sizeof(f->path), "%s", path);
+    f->inode = inode_of(path);
+    if (is_new) /* It may have the inode number of a removed file. */
+        make_readable(f, 0, UINT64_MAX);
     *file = &f->base;
     return 0;
 }

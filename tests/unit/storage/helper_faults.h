@@ -3,6 +3,7 @@
 #define UNIT_STORAGE_HELPER_FAULTS_H
 
 #include "node/env/env_ops.h"
+#include "tests/sim/env/unreadable_pages.h"
 
 /* A bit flip that occurs while reading an intact file. All readers see it, as if it were in the page cache,
  * until the range is evicted or overwritten. */
@@ -13,6 +14,13 @@ struct misread {
     bool in_memory;
     char path[512];
     uint64_t position;
+};
+
+enum { UNREADABLE_FILES_MAX = 4 };
+
+struct unreadable_file {
+    uint64_t inode; /* It identifies the file across renames. */
+    struct unreadable_pages pages;
 };
 
 struct faults {
@@ -36,10 +44,15 @@ struct faults {
     bool is_cold;            /* If true, env_file_is_cached returns false. */
     _Atomic bool hold_syncs; /* Syncs block while this is true. */
     struct misread misread;
+    struct unreadable_file unreadable[UNREADABLE_FILES_MAX];
     uint64_t claimed_size; /* If nonzero, the size reported for every file. Reads are unaffected. */
     uint64_t memory_bytes; /* If nonzero, the memory size reported for the machine. */
 };
 
 void faults_install(struct faults *f, struct env *env);
+/* Works like sim_disk_make_unreadable (env_sim.h) for an existing file. No worker may be using the file. */
+void faults_make_unreadable(struct faults *f, const char *path, uint64_t position);
+/* Returns the number of pages of the file that are still unreadable. */
+unsigned faults_unreadable_count(struct faults *f, const char *path);
 
 #endif
