@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/base/feature_level.h"
 #include "node/env/activity.h"
+#include "node/env/corruption.h"
 #include "node/env/env_ops.h"
 #include "node/env/half_close.h"
 #include "node/env/http/http_client.h"
@@ -33,11 +34,13 @@ void env_init(struct env *env, const struct env_ops *ops)
     env->watcher.notify = NULL;
     memset(env->thresholds_exceeded, 0, sizeof(env->thresholds_exceeded));
     limit_usage_init(env);
+    corruption_init(env);
 }
 
 void env_close(struct env *env)
 {
     limit_usage_close(env);
+    corruption_close(env);
     timer_heap_close(&env->timers);
     turn_queue_close(&env->pacer.waiting);
     job_queue_close(&env->costly_jobs[0]);

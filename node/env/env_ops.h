@@ -65,6 +65,7 @@ struct env {
     struct pacer pacer;
     struct job_queue costly_jobs[2]; /* The short and the long ones. */
     const struct activity *activity; /* The innermost one, or NULL; see activity.h. */
+    struct corruption_notes *corruption; /* See corruption.h. */
     bool is_simulated;
     enum sabotage sabotage; /* SABOTAGE_NONE outside the simulator. */
     /* Bit mask of the thresholds (thresholds.h) that are reduced; 0 outside the simulator. */

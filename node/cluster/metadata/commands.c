@@ -129,6 +129,11 @@ static const struct command_type command_types[] = {
     ROW(RECOVER) = {COMMAND_PLAIN, command_recover, .demand = SPACE_EXEMPT, .in_any_role = true,
                     .describe = describe_recover},
     ROW(RECORD_LOSS) = {COMMAND_PLAIN, command_record_loss, .demand = SPACE_EXEMPT, .in_any_role = true},
+    ROW(REPORT_LOSS) = {COMMAND_PLAIN, command_report_loss, command_check_report_loss, .demand = SPACE_EXEMPT,
+                        .in_any_role = true},
+    ROW(ACCEPT_LOSS) = {COMMAND_AWAITED, command_accept_loss, command_check_accept_loss,
+                        .demand = SPACE_EXEMPT, .in_any_role = true},
+    ROW(END_LOSS) = {COMMAND_PLAIN, command_end_loss, .demand = SPACE_EXEMPT, .in_any_role = true},
 
     /* The cluster as a whole. */
     ROW(PAUSE_BALANCER) = {COMMAND_PLAIN, command_pause_balancer, .demand = SPACE_EXEMPT, .in_any_role = true,

@@ -418,6 +418,7 @@ void tables_remove_topic(struct metadata *m, struct topic_entry *topic)
     m->queues.private_partitions -= topic->meta.queue_id != 0 ? topic->meta.partition_count : 0;
     HASH_DELETE(by_id, m->topics_by_id, topic);
     topic_destroy(topic);
+    losses_drop_deleted(m);
     m->deleted = m->version + 1;
 }
 
@@ -441,6 +442,7 @@ void metadata_destroy(struct metadata *m)
     free(m->nodes);
     id_set_close(&m->retired);
     free(m->recovery.skipped_group_ids);
+    losses_close(&m->losses);
     free(m->archive.job.data);
     free(m->archive.integrity.data);
     free(m->archive.remote.data);

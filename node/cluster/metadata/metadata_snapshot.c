@@ -132,6 +132,9 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     Flotilla__ArchiveRecord archive;
     snapshot.archive = archive_encode(&m->archive, &archive);
     snapshot.clone = m->clone;
+    snapshot.losses = m->losses.items;
+    snapshot.n_losses = m->losses.count;
+    snapshot.last_loss_id = m->losses.last_id;
     Flotilla__RecoverySnapshot recovery;
     snapshot.recovery = recovery_encode(&m->recovery, &recovery);
     struct deleted_pack deleted;
@@ -238,6 +241,9 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
         }
     }
     if (snapshot->recovery != NULL && recovery_decode(&m->recovery, snapshot->recovery) != 0) {
+        return ERR_CORRUPT;
+    }
+    if (losses_decode(m, snapshot) != 0) {
         return ERR_CORRUPT;
     }
     if (snapshot->access != NULL && access_tables_restore(&m->access, snapshot->access) != 0) {

@@ -61,6 +61,13 @@ struct recovery_tables {
     int64_t loss_ms;              /* The time of the loss that has set it. */
 };
 
+/* See recovery/known_losses.h. */
+struct loss_table {
+    Flotilla__KnownLoss **items; /* Sorted by id. */
+    size_t count;
+    uint64_t last_id;
+};
+
 struct metadata {
     uint64_t version;
     uint64_t version_without_queues;
@@ -80,6 +87,7 @@ struct metadata {
     struct id_set retired; /* The ids of the retired nodes. */
     size_t move_count;
     struct recovery_tables recovery;
+    struct loss_table losses;
     Flotilla__ClusterRecord *cluster;
     struct topic_entry **topics; /* Sorted by name, without the private topics. */
     size_t topic_count;
@@ -182,6 +190,15 @@ Flotilla__RecoverySnapshot *recovery_encode(const struct recovery_tables *r,
 int recovery_decode(struct recovery_tables *r,
                     const Flotilla__RecoverySnapshot *record); /* 0 or ERR_CORRUPT */
 
+/* ---- recovery/loss_table.c ---- */
+
+int losses_decode(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot); /* 0 or ERR_CORRUPT */
+/* Removes the losses of the partitions that no longer exist. */
+void losses_drop_deleted(struct metadata *m);
+void losses_close(struct loss_table *t);
+/* Returns true if the command REPORT_LOSS would change the table. */
+bool losses_need_report(const struct metadata *m, const Flotilla__KnownLoss *report);
+
 /* ---- the functions in the table of commands.c ---- */
 
 /* access/access_apply.c */
@@ -223,6 +240,10 @@ command_apply_fn command_create_queue, command_alter_queue, command_put_move_tas
 
 /* schemas/schema_apply.c */
 command_apply_fn command_change_schemas;
+
+/* node/cluster/recovery/loss_table.c */
+command_check_fn command_check_report_loss, command_check_accept_loss;
+command_apply_fn command_report_loss, command_accept_loss, command_end_loss;
 
 /* node/cluster/recovery/tables.c */
 command_apply_fn command_recover, command_record_loss;

@@ -1,0 +1,62 @@
+/* The table of known losses in the cluster metadata. A loss names records that are missing, and is an error
+ * in the status until an operator accepts it. KnownLoss in metadata.proto has the fields. (loss.h is about
+ * the counters that must move on after a loss.)
+ *
+ *     report -> OPEN --accept--> ACCEPTED --end--> DONE
+ *                |   \--accept, if is_final-------/
+ *                \--end--> removed
+ *
+ * A loss is removed with its topic. The oldest DONE ones make space for new ones. */
+#ifndef CLUSTER_RECOVERY_KNOWN_LOSSES_H
+#define CLUSTER_RECOVERY_KNOWN_LOSSES_H
+
+#include "proto/schema/metadata.pb-c.h"
+#include <stdbool.h>
+
+struct cluster;
+struct metadata;
+
+/* A report that does not fit is rejected until the operator has accepted other losses. */
+enum { KNOWN_LOSSES_MAX = 1024, KNOWN_LOSSES_BYTES_MAX = 2 << 20 };
+
+/* The values of these four enums are stored in the metadata log. */
+enum loss_kind {
+    LOSS_HOLE = 1,          /* No replica can read some entries in the middle of the log. */
+    LOSS_TAIL = 2,          /* The log has lost its end. */
+    LOSS_EMPTY_REPLICA = 3, /* The only replica has restarted without its files. */
+    LOSS_KINDS
+};
+enum loss_state { LOSS_OPEN = 0, LOSS_ACCEPTED = 1, LOSS_DONE = 2, LOSS_STATES };
+enum loss_outcome { LOSS_UNDECIDED = 0, LOSS_COMMIT = 1, LOSS_ABORT = 2, LOSS_OUTCOMES };
+enum loss_effect {
+    LOSS_REPEATS_JOB = 1 << 0,        /* A finished job can be delivered again. */
+    LOSS_REPEATS_MOVE = 1 << 1,       /* A message can be moved to another queue again. */
+    LOSS_REPEATS_DUPLICATE = 1 << 2,  /* A message that deduplication would reject can be stored again. */
+    LOSS_REVIVES_KEY = 1 << 3,        /* A deleted key, or an older value, can return. */
+    LOSS_DROPS_OFFSETS = 1 << 4,      /* Committed offsets of consumer groups can be lost. */
+    LOSS_DROPS_TRANSACTIONS = 1 << 5, /* The state of a transaction coordinator can be lost. */
+    LOSS_STOPS_PARTITION = 1 << 6,    /* The partition is stopped until the loss is accepted. */
+};
+
+/* The results of these lookups are valid until the metadata changes. */
+Flotilla__KnownLoss *const *known_losses(const struct metadata *m, size_t *count); /* In id order. */
+const Flotilla__KnownLoss *known_loss_by_id(const struct metadata *m, uint64_t id);
+/* Returns the newest loss with the kind, Raft group, first index and occurrence of `report`, or NULL. */
+const Flotilla__KnownLoss *known_loss_find(const struct metadata *m, const Flotilla__KnownLoss *report);
+/* Returns true if `report` ends at no later index or offset than `loss`. Check this before you act on an
+ * acceptance, after which every transaction of the loss has an outcome. */
+bool known_loss_covers(const Flotilla__KnownLoss *loss, const Flotilla__KnownLoss *report);
+
+/* These two send a command unless the table already has its effect, and report no result. Repeat the call
+ * about once a second, until the table shows the effect. */
+
+/* Adds a loss, or updates the open one that known_loss_find returns. The effects of all reports accumulate.
+ * The other fields are replaced by a report of the same node, or by one with a later end or with more
+ * transactions. A report that an accepted loss does not cover adds a new loss. `report` is copied. */
+void known_loss_report(struct cluster *c, const Flotilla__KnownLoss *report);
+/* Reports that the records are no longer awaited. That withdraws an open loss (the hole has healed, or
+ * retention has deleted it), and marks an accepted one as carried out. It has no effect on a final loss. A
+ * delayed report can add a withdrawn loss again. */
+void known_loss_end(struct cluster *c, uint64_t id);
+
+#endif

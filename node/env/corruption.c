@@ -1,0 +1,44 @@
+/* Keeps the notes of corruption; see corruption.h. */
+#include "node/env/corruption.h"
+#include "node/env/env_ops.h"
+#include "proto/util/memory.h"
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+struct corruption_notes {
+    pthread_mutex_t mutex;
+    struct corruption_summary summary;
+};
+
+void corruption_init(struct env *env)
+{
+    env->corruption = memory_zalloc(sizeof *env->corruption);
+    pthread_mutex_init(&env->corruption->mutex, NULL);
+}
+
+void corruption_close(struct env *env)
+{
+    pthread_mutex_destroy(&env->corruption->mutex);
+    free(env->corruption);
+}
+
+void corruption_note(struct env *env, enum corruption_outcome outcome, const char *what, const char *where)
+{
+    if (env == NULL)
+        return;
+    struct corruption_summary *s = &env->corruption->summary;
+    pthread_mutex_lock(&env->corruption->mutex);
+    s->counts[outcome]++;
+    s->last_ns = env_clock_ns(env);
+    (void)snprintf(s->last, sizeof s->last, "%s%s (%s)", what,
+                   outcome == CORRUPTION_REPAIRED ? ", now repaired" : "", where);
+    pthread_mutex_unlock(&env->corruption->mutex);
+}
+
+void corruption_summarize(struct env *env, struct corruption_summary *summary)
+{
+    pthread_mutex_lock(&env->corruption->mutex);
+    *summary = env->corruption->summary;
+    pthread_mutex_unlock(&env->corruption->mutex);
+}
