@@ -1,5 +1,6 @@
 /* Reads and writes text files with a checksum. */
 #include "node/storage/text_file.h"
+#include "node/storage/pages.h"
 #include "node/storage/segment/segment.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
@@ -36,7 +37,7 @@ static int remove_first_line(enum file_kind kind, char *text)
 static int read_checked(struct env_file *file, char *text, size_t size)
 {
     uint32_t crc;
-    ssize_t n = env_file_read(file, text, size, 0);
+    ssize_t n = pages_read(file, text, size, 0, NULL); /* An unreadable page fails the checksum. */
     if (n < 0)
         return (int)n;
     text[n] = '\0';

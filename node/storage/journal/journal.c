@@ -37,13 +37,18 @@ static int journal_reserve(struct journal_copy *copy, uint64_t end)
 
 static int journal_append(struct journal_copy *copy, const struct journal_flush *flush)
 {
-    struct env_iovec iov = {flush->image.data, flush->image.size};
+    const struct last_page *page = &copy->journal->last_page;
+    uint64_t end = flush->position + flush->image.size;
 
     copy->needs_rewrite = false;
-    int status = journal_reserve(copy, flush->position + flush->image.size);
+    int status = journal_reserve(copy, end);
+    const struct env_iovec parts[] = {{page->bytes, page->size},
+                                      {flush->image.data, flush->image.size},
+                                      page_padding(end, copy->allocated)};
 
     if (status == 0)
-        status = env_file_write(copy->file, &iov, 1, flush->position);
+        status =
+            env_file_write(copy->file, parts, sizeof(parts) / sizeof(parts[0]), flush->position - page->size);
     if (status != 0)
         return status;
     status = env_file_sync(copy->file);
@@ -231,11 +236,13 @@ static void journal_flush_succeeded(struct journal *j)
     if (j->flush.compacts) {
         j->outdated = false;
         j->position = j->flush.image.size;
+        j->last_page.size = 0;
         j->compact_after = 0;
         env_threshold_exceeded(j->options.env, THRESHOLD_JOURNAL);
     } else {
         j->position += j->flush.image.size;
     }
+    last_page_add(&j->last_page, j->flush.image.data, j->flush.image.size);
     journal_wake(j);
     if (j->options.durable != NULL)
         j->options.durable(j->options.data, j->durable);

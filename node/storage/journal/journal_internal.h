@@ -5,6 +5,7 @@
 #include "node/base/id_map.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/journal/journal_format.h"
+#include "node/storage/pages.h"
 
 struct journal_entry {
     uint64_t raft_group_id;
@@ -42,6 +43,7 @@ struct journal {
     struct journal_copy copies[JOURNAL_COPIES];
     uint64_t id;       /* See struct journal_header. */
     uint64_t position; /* End of the valid frames in the file. */
+    struct last_page last_page; /* It ends at `position`. */
     uint64_t next_frame_number;
     struct list groups; /* In the order of their creation. */
     struct id_map groups_by_id;

@@ -74,6 +74,7 @@ static int journal_create_files(struct journal *j)
     bytes_init(&header);
     journal_header_encode(&header, (struct journal_header){j->next_frame_number, j->options.owner, j->id});
     int status = journal_write_new(j, &header);
+    last_page_add(&j->last_page, header.data, header.size);
     bytes_close(&header);
     j->position = JOURNAL_HEADER_SIZE;
     return status;
@@ -92,6 +93,7 @@ size_t journal_read_max(struct env *env)
 struct copy_scan {
     struct journal_copy *copy;
     struct bytes content;
+    struct unreadable bad; /* These pages are zeros in `content`. */
     struct journal_header header;
     uint64_t end; /* End of the valid frames. */
     uint64_t next_frame_number;
@@ -130,7 +132,8 @@ static int scan_read(struct copy_scan *f)
     if (status == 0 && size > journal_read_max(f->copy->journal->options.env))
         return scan_too_large(f, size);
     if (status == 0 && size > 0) {
-        ssize_t n = env_file_read(f->copy->file, bytes_extend(&f->content, (size_t)size), (size_t)size, 0);
+        ssize_t n =
+            pages_read(f->copy->file, bytes_extend(&f->content, (size_t)size), (size_t)size, 0, &f->bad);
         status = n < 0 ? (int)n : 0;
         f->content.size = n < 0 ? 0 : (size_t)n;
     }
@@ -194,7 +197,8 @@ static int scan_check(struct copy_scan *f)
     if (status == ERR_UNSUPPORTED_VERSION)
         return scan_fail(f, status, "has the format of another version");
     if (status != 0)
-        return scan_fail(f, status, "is corrupt at byte 0");
+        return scan_fail(f, status, "is %s at byte 0",
+                         unreadable_overlaps(&f->bad, 0, 1) ? "unreadable" : "corrupt");
     if (is_foreign(j, f->header.owner))
         return scan_fail(f, ERR_NODE_MISMATCH, "belongs to node %" PRIu32 "%s",
                          (uint32_t)(f->header.owner >> 32),
@@ -203,6 +207,9 @@ static int scan_check(struct copy_scan *f)
     if (status == ERR_UNSUPPORTED_VERSION)
         return scan_fail(f, status, "has a record of a later version in the frame at byte %" PRIu64, f->end);
     f->torn = !is_zero(f->content.data + f->end, f->content.size - f->end);
+    /* The zeros of an unreadable page must not pass as the end of the frames, or as a torn tail. */
+    if (unreadable_overlaps(&f->bad, 0, f->torn ? f->content.size : f->end + JOURNAL_FRAME_HEADER_SIZE))
+        return scan_fail(f, ERR_CORRUPT, "is unreadable at byte %" PRIu64, f->bad.pages[0]);
     if (status != 0 || has_lost_frames(f))
         return scan_fail(f, ERR_CORRUPT, "is corrupt at byte %" PRIu64, f->end);
     return 0;
@@ -373,6 +380,7 @@ static int journal_resume(struct journal *j, struct copy_scan *best, const struc
 
     j->id = best->header.id;
     j->position = best->end;
+    last_page_add(&j->last_page, best->content.data, (size_t)best->end);
     j->next_frame_number = best->next_frame_number;
     j->outdated = best->header.owner != j->options.owner;
     if (other->status != 0)

@@ -1,7 +1,9 @@
 /* Implements a segment's in-memory state and file operations. */
 #include "node/storage/segment/segment.h"
 #include "node/base/assert.h"
+#include "node/env/corruption.h"
 #include "node/env/sabotage.h"
+#include "node/storage/pages.h"
 #include "node/storage/segment/index_file.h"
 #include "proto/marker.h"
 #include "proto/util/memory.h"
@@ -215,6 +217,8 @@ static int write_file(struct env *env, const char *path, const struct bytes *con
     if (status != 0)
         return status;
     status = env_file_truncate(file, content->size);
+    if (status == ERR_IO) /* Some file systems read the page in which the file then ends. */
+        status = env_file_truncate(file, 0);
     if (status == 0)
         status = env_file_write(file, &iov, 1, 0);
     if (status == 0 && sync_failed != NULL)
@@ -263,6 +267,29 @@ int segment_write_header(struct segment *s, const char *directory, bool syncs)
     return status == ERR_NO_SPACE && segment_is_the_very_first(s) ? 0 : status;
 }
 
+/* Writes the records at `end`. If that fails because the file's last page is unreadable, the page is
+ * replaced. Its earlier records become zeros, which readers skip like any corrupt record. */
+static int write_records(const struct segment *s, const char *directory, struct env_file *file,
+                         const struct bytes *records, uint64_t end)
+{
+    unsigned char page[FILE_PAGE_BYTES];
+    struct env_iovec parts[] = {{page, end % FILE_PAGE_BYTES}, {records->data, records->size}};
+    const uint64_t start = end - parts[0].size;
+    struct unreadable bad;
+    int status = env_file_write(file, &parts[1], 1, end);
+
+    if (status != ERR_IO || pages_read(file, page, parts[0].size, start, &bad) < 0 || bad.count == 0)
+        return status;
+    corruption_note(s->env, CORRUPTION_REPAIRED, "a sector of an index", directory);
+    if (start == 0) {
+        struct bytes header = {0};
+        format_index_header_encode(&header, &s->header);
+        memcpy(page, header.data, header.size);
+        bytes_close(&header);
+    }
+    return env_file_write(file, parts, 2, start);
+}
+
 int segment_append_index(struct segment *s, const char *directory, const struct bytes *records, bool syncs)
 {
     struct index_file f;
@@ -276,7 +303,7 @@ int segment_append_index(struct segment *s, const char *directory, const struct 
     else
         end = f.size - (f.size - end) % FORMAT_INDEX_RECORD_SIZE;
     if (status == 0)
-        status = env_file_write(f.file, &(struct env_iovec){records->data, records->size}, 1, end);
+        status = write_records(s, directory, f.file, records, end);
     if (status != 0)
         (void)env_file_truncate(f.file, f.size); /* A retry must not repeat any records. */
     else if (syncs)

@@ -1,5 +1,6 @@
 /* Opens plain WAL files and regions, and reads and writes pointers. */
 #include "node/storage/wal/wal_file.h"
+#include "node/storage/pages.h"
 #include "node/storage/text_file.h"
 #include "proto/node_id.h"
 #include "proto/util/minmax.h"
@@ -115,11 +116,12 @@ void wal_file_close(struct env *env, struct wal_file *f)
     f->file = NULL;
 }
 
-ssize_t wal_file_read(const struct wal_file *f, void *data, size_t size, uint64_t position)
+ssize_t wal_file_read(const struct wal_file *f, void *data, size_t size, uint64_t position,
+                      struct unreadable *bad)
 {
     uint64_t left = f->bytes_max - min_u64(position, f->bytes_max);
 
-    return env_file_read(f->file, data, (size_t)min_u64(size, left), f->offset + position);
+    return pages_read(f->file, data, (size_t)min_u64(size, left), f->offset + position, bad);
 }
 
 static int read_content(const struct wal_file *f, struct bytes *content)
@@ -132,7 +134,7 @@ static int read_content(const struct wal_file *f, struct bytes *content)
     size = min_u64(size - min_u64(size, f->offset), f->bytes_max);
     if (size > WAL_FILE_MAX_BYTES)
         return ERR_TOO_LARGE;
-    ssize_t n = wal_file_read(f, bytes_extend(content, (size_t)size), (size_t)size, 0);
+    ssize_t n = wal_file_read(f, bytes_extend(content, (size_t)size), (size_t)size, 0, NULL);
     content->size = n > 0 ? (size_t)n : 0;
     return n < 0 ? (int)n : 0;
 }

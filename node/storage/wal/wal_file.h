@@ -13,6 +13,8 @@
 #define WAL_SHARED_NAME    "shared.wal" /* In the data directory of the host. */
 #define WAL_POINTER_SUFFIX ".wal.region"
 
+struct unreadable;
+
 struct wal_region {
     uint32_t core;
     uint64_t offset, bytes;
@@ -27,9 +29,11 @@ struct wal_file {
 /* Returns 0, an I/O error, or ERR_NOT_FOUND, which includes a corrupt pointer. */
 int wal_file_open(struct env *env, const char *path, int flags, struct wal_file *f);
 void wal_file_close(struct env *env, struct wal_file *f); /* Accepts a closed file. */
-/* Like env_file_read. */
-ssize_t wal_file_read(const struct wal_file *f, void *data, size_t size, uint64_t position);
-/* Reads the entire file into the empty buffer `content`. Returns like wal_file_open, or ERR_TOO_LARGE. */
+/* Like pages_read. The positions in `bad` include `f->offset`. */
+ssize_t wal_file_read(const struct wal_file *f, void *data, size_t size, uint64_t position,
+                      struct unreadable *bad);
+/* Reads the entire file into the empty buffer `content`, with zeros for unreadable pages. Returns like
+ * wal_file_open, or ERR_TOO_LARGE. */
 int wal_file_read_all(struct env *env, const char *path, struct bytes *content);
 
 void wal_pointer_path(char out[FORMAT_PATH_MAX], const char *path);

@@ -11,7 +11,6 @@ enum {
     DISK_PART = 16,
     FILE_COUNT = 16, /* A small WAL has this many files. */
     FILE_MIN_BYTES = 16 * 1024,
-    PAGE_BYTES = 4096,
 };
 
 void wal_files_init(struct wal *w)
@@ -24,7 +23,7 @@ void wal_files_init(struct wal *w)
         limit > disk.size_bytes / DISK_PART)
         limit = disk.size_bytes / DISK_PART;
     limit /= env_core_count(w->options.env);
-    f->bytes = limit / FILE_COUNT / PAGE_BYTES * PAGE_BYTES;
+    f->bytes = limit / FILE_COUNT / FILE_PAGE_BYTES * FILE_PAGE_BYTES;
     if (f->bytes > WAL_FILE_MAX_BYTES)
         f->bytes = WAL_FILE_MAX_BYTES;
     f->count_max = f->bytes < FILE_MIN_BYTES ? 0 : limit / f->bytes;

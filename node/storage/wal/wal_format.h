@@ -10,6 +10,8 @@ enum {
     WAL_ALIGNMENT = 512, /* Of both directories of a frame. */
     WAL_FILE_MAX_BYTES = 8 * 1024 * 1024,
     WAL_FILES_MAX = 8192,
+    /* A file is left for the next one only when the largest backlog of one log might not fit. */
+    WAL_BACKLOGS_PER_FILE_MIN = 6,
 };
 
 /* A range of bytes of a segment file, which holds complete batches. */

@@ -2,6 +2,7 @@
 #ifndef STORAGE_WAL_WAL_INTERNAL_H
 #define STORAGE_WAL_WAL_INTERNAL_H
 
+#include "node/storage/pages.h"
 #include "node/storage/wal/wal.h"
 #include "node/storage/wal/wal_shared.h"
 
@@ -14,6 +15,7 @@ struct wal_writer {
     struct bytes directory;
     struct list clients;
     struct wal_file file;
+    struct last_page last_page; /* It ends at `frame.position`. */
     int status;
     uint64_t duration_ns;
     bool is_running;

@@ -1,6 +1,7 @@
 /* Scans the WAL's files (see wal_scan.h). */
 #include "node/storage/wal/wal_scan.h"
 #include "node/env/sabotage.h"
+#include "node/storage/pages.h"
 #include "node/storage/wal/wal_file.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
@@ -12,13 +13,15 @@ struct scanner {
     uint64_t next_frame;
     /* The end of the last frame, which is where missing frames would begin. */
     uint64_t end_file, end_position;
-    bool end_is_unknown; /* A file was missing or truncated after the last frame. */
+    bool end_is_unknown; /* A file was missing, truncated or unreadable after the last frame. */
+    bool is_unused;      /* The previous file had room, so the writer has not moved on to the current one. */
 
     /* The current file. */
     uint64_t number;
     struct wal_file file;
     unsigned char *content;
     size_t size;
+    struct unreadable bad; /* These pages are zeros in `content`. */
     bool is_uncached; /* The page cache has been dropped for a second read. */
 };
 
@@ -27,6 +30,7 @@ const char *wal_problem_text(enum wal_problem_kind kind)
     static const char *const texts[] = {
         [WAL_FILE_MISSING] = "the file is missing",
         [WAL_FILE_TRUNCATED] = "the file is truncated",
+        [WAL_SECTOR_UNREADABLE] = "a sector cannot be read",
         [WAL_FRAMES_MISSING] = "synced frames are missing",
         [WAL_RECORD_CORRUPT] = "a record is corrupt",
         [WAL_DIRECTORY_CORRUPT] = "one copy of a frame's directory is corrupt",
@@ -48,15 +52,20 @@ static bool is_intact(const struct scanner *s, const struct wal_record *record, 
            crc32c(0, s->content + position, record->size) == record->crc;
 }
 
+static bool is_unreadable(const struct scanner *s, uint64_t begin, uint64_t end)
+{
+    return unreadable_overlaps(&s->bad, s->file.offset + begin, s->file.offset + end);
+}
+
 /* Reads the record again from the disk, because the error may have occurred in transfer or in memory. */
 static int read_again(struct scanner *s, const struct wal_record *record, uint64_t position)
 {
-    if (position + record->size > s->size)
+    if (position + record->size > s->size || is_unreadable(s, position, position + record->size))
         return 0;
     if (!s->is_uncached)
         env_file_drop_cache(s->file.file, 0, ENV_TO_THE_END);
     s->is_uncached = true;
-    ssize_t n = wal_file_read(&s->file, s->content + position, record->size, position);
+    ssize_t n = wal_file_read(&s->file, s->content + position, record->size, position, NULL);
     if (n < 0)
         s->scan->failed_file = s->number;
     return n < 0 ? (int)n : 0;
@@ -121,13 +130,30 @@ static bool find_frame(const struct scanner *s, uint64_t position, struct wal_fr
     return frame->file == s->number;
 }
 
+/* Returns true if an unreadable page may have both directories of a frame that begins at `position`. */
+static bool may_hide_frame(const struct scanner *s, uint64_t position)
+{
+    bool has_id = wal_directory_has_id(s->content + position, s->size - position, s->scan->state.id);
+
+    return !s->scan->is_live && !(s->is_unused && position == 0) &&
+           is_unreadable(s, position, has_id ? s->size : position + 1);
+}
+
 static int scan_content(struct scanner *s)
 {
     struct wal_frame frame;
+    uint64_t next_position = 0; /* Where the frame after the last one found would begin. */
 
     for (uint64_t position = 0; position < s->size;) {
+        bool is_found = find_frame(s, position, &frame);
+        if (!is_found && position == next_position && may_hide_frame(s, position)) {
+            s->end_is_unknown = true;
+        } else if (is_found && frame.number < s->next_frame && s->next_frame == s->scan->state.first_frame) {
+            next_position = wal_frame_end(&frame);
+            s->end_is_unknown = false;
+        }
         /* A lower number belongs to a frame that no log pins, or to a failed attempt to write one. */
-        if (!find_frame(s, position, &frame) || frame.number < s->next_frame ||
+        if (!is_found || frame.number < s->next_frame ||
             (s->scan->is_live && frame.number > s->scan->state.synced_frame)) {
             position += WAL_ALIGNMENT;
             continue;
@@ -136,9 +162,10 @@ static int scan_content(struct scanner *s)
         if (status != 0)
             return status;
         s->end_file = s->number;
-        s->end_position = position = wal_frame_end(&frame);
+        s->end_position = next_position = position = wal_frame_end(&frame);
         s->end_is_unknown = false;
     }
+    s->is_unused = next_position + s->size / WAL_BACKLOGS_PER_FILE_MIN + FILE_PAGE_BYTES <= s->size;
     return 0;
 }
 
@@ -155,7 +182,10 @@ static int read_file(struct scanner *s)
         wal_file_open(s->scan->env, s->scan->path != NULL ? s->scan->path : path, ENV_READ, &s->file);
     if (status != 0)
         return status == ERR_NOT_FOUND || status == ERR_NOT_A_FILE ? 0 : status;
-    ssize_t n = wal_file_read(&s->file, s->content, (size_t)s->scan->state.file_bytes, 0);
+    ssize_t n = wal_file_read(&s->file, s->content, (size_t)s->scan->state.file_bytes, 0, &s->bad);
+    if (n > 0 && s->bad.count > 0)
+        report(s->scan,
+               (struct wal_problem){WAL_SECTOR_UNREADABLE, s->number, s->bad.pages[0] - s->file.offset, 0});
     s->size = n > 0 ? (size_t)n : 0;
     return n < 0 ? (int)n : 0;
 }

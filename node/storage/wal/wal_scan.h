@@ -11,6 +11,7 @@
 enum wal_problem_kind {
     WAL_FILE_MISSING,
     WAL_FILE_TRUNCATED,
+    WAL_SECTOR_UNREADABLE, /* The first of its file. Other problems tell what it has cost. */
     WAL_FRAMES_MISSING,    /* It is unknown which logs had records in them. */
     WAL_RECORD_CORRUPT,    /* It affects one log. */
     WAL_DIRECTORY_CORRUPT, /* The other copy is intact, so nothing is lost. */

@@ -1,6 +1,7 @@
 /* Allocates the regions of the file that the WALs of a host share. */
 #include "node/storage/wal/wal_shared.h"
 #include "node/base/assert.h"
+#include "node/storage/pages.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -136,11 +137,11 @@ int wal_shared_load(struct wal_shared *s, struct env *env)
 
 static uint64_t first_fit(const struct wal_shared *s, uint64_t bytes)
 {
-    enum { PAGE_BYTES = 4096 };
     uint64_t offset = 0;
 
     for (size_t i = 0; i < s->count && s->regions[i].offset < offset + bytes; i++)
-        offset = max_u64(offset, (end_of(&s->regions[i]) + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES);
+        offset = max_u64(offset,
+                         (end_of(&s->regions[i]) + FILE_PAGE_BYTES - 1) / FILE_PAGE_BYTES * FILE_PAGE_BYTES);
     return offset;
 }
 

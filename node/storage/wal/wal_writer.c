@@ -13,8 +13,7 @@ enum {
     RECORD_MAX_BYTES = 64 * 1024,
     RECORDS_PER_FILE_MIN = 8,
     BACKLOG_MAX_BYTES = 512 * 1024, /* Up to this much of each file stays unused. */
-    BACKLOGS_PER_FILE_MIN = 6,
-    FRAME_BYTES = 2 * 1024 * 1024, /* No record is added to a frame that has this many bytes. */
+    FRAME_BYTES = 2 * 1024 * 1024,  /* No record is added to a frame that has this many bytes. */
 };
 
 void wal_writer_init(struct wal *w)
@@ -44,7 +43,7 @@ size_t wal_writer_record_max(const struct wal *w)
 
 size_t wal_backlog_max(const struct wal *w)
 {
-    return (size_t)min_u64(w->files.bytes / BACKLOGS_PER_FILE_MIN, BACKLOG_MAX_BYTES);
+    return (size_t)min_u64(w->files.bytes / WAL_BACKLOGS_PER_FILE_MIN, BACKLOG_MAX_BYTES);
 }
 
 bool wal_writer_has_room(const struct wal *w)
@@ -130,6 +129,7 @@ static void switch_file(struct wal *w)
         return;
     wal_file_close(w->options.env, &writer->file);
     writer->file = next;
+    writer->last_page.size = 0;
     writer->frame = (struct wal_frame){
         .wal_id = w->state.id, .file = w->state.end_file - 1, .number = w->state.synced_frame + 1};
 }
@@ -146,7 +146,8 @@ static int write_and_sync(const struct wal *w, const struct env_iovec *parts, un
     const struct wal_file *f = &w->writer.file;
     struct group_sync *syncs = syncs_of(w);
     uint64_t ticket = syncs != NULL ? group_sync_begin(syncs) : 0;
-    int status = env_file_write(f->file, parts, n, f->offset + w->writer.frame.position);
+    uint64_t position = f->offset + w->writer.frame.position - w->writer.last_page.size;
+    int status = env_file_write(f->file, parts, n, position);
 
     if (status != 0)
         return status;
@@ -155,6 +156,7 @@ static int write_and_sync(const struct wal *w, const struct env_iovec *parts, un
     return env_sabotaged(w->options.env, SABOTAGE_WAL_NOT_SYNCED) ? 0 : env_file_sync_frame(f->file);
 }
 
+/* Files and regions consist of whole pages, so the padding never reaches another core's frames. */
 static void write_frame(struct env_work *job)
 {
     static const unsigned char zeros[WAL_ALIGNMENT];
@@ -170,11 +172,16 @@ static void write_frame(struct env_work *job)
     }
     wal_directory_encode(&writer->directory, frame, records_of(writer));
     uint64_t padding = wal_frame_copy_position(frame) - wal_frame_bytes_position(frame) - frame->record_bytes;
-    const struct env_iovec parts[] = {{writer->directory.data, writer->directory.size},
-                                      {writer->bytes.data, writer->bytes.size},
-                                      {zeros, (size_t)padding},
-                                      {writer->directory.data, writer->directory.size}};
-    writer->status = write_and_sync(w, parts, sizeof(parts) / sizeof(parts[0]));
+    uint64_t copy_end = wal_frame_copy_position(frame) + writer->directory.size;
+    const struct env_iovec parts[] = {
+        {writer->last_page.bytes, writer->last_page.size}, {writer->directory.data, writer->directory.size},
+        {writer->bytes.data, writer->bytes.size},          {zeros, (size_t)padding},
+        {writer->directory.data, writer->directory.size},  {zeros, (size_t)(wal_frame_end(frame) - copy_end)},
+        page_padding(wal_frame_end(frame), w->files.bytes)};
+    const unsigned count = sizeof(parts) / sizeof(parts[0]);
+    writer->status = write_and_sync(w, parts, count);
+    for (unsigned i = 1; i < count - 1 && writer->status == 0; i++)
+        last_page_add(&writer->last_page, parts[i].data, parts[i].size);
     writer->duration_ns = env_clock_ns(w->options.env) - start_ns;
 }
 

@@ -39,6 +39,7 @@ struct sim_inode {
     struct list dirty;  /* List of struct dirty, oldest first. */
     uint64_t dirty_end; /* No dirty write extends beyond this position. */
     struct unreadable_pages unreadable;
+    uint64_t partial_writes;
 
     struct sim_entries live_entries; /* The two states of a directory. */
     struct sim_entries durable_entries;
@@ -95,6 +96,10 @@ void sim_dir_make_durable(struct sim_inode *directory, uint64_t change);
 
 /* Marks the changes with sequence numbers in (from, to] to be dropped by the imminent power loss. */
 void sim_disk_undo(struct sim_disk *disk, uint64_t from, uint64_t to);
+
+/* Returns the number of writes that kept a part of a page of the file. Linux would have read that page first,
+ * unless it was cached. The file must exist. */
+uint64_t sim_disk_partial_writes(const struct sim_host *host, const char *path);
 
 bool sim_disk_fails(struct sim_disk *disk, unsigned per_million);
 

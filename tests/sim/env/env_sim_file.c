@@ -148,6 +148,9 @@ static int file_write(struct env_file *file, const struct env_iovec *iov, unsign
         end += iov[i].size;
     if (rv == 0 && unreadable_pages_fail_write(&f->inode->unreadable, begin, end, f->inode->live.size))
         return ERR_IO;
+    if (rv == 0 && (begin % UNREADABLE_PAGE_BYTES != 0 ||
+                    (end % UNREADABLE_PAGE_BYTES != 0 && end < f->inode->live.size)))
+        f->inode->partial_writes++;
     for (unsigned i = 0; i < n && rv == 0; i++) {
         if (iov[i].size == 0)
             continue;
@@ -613,6 +616,11 @@ bool sim_disk_is_unreadable(const struct sim_host *host, const char *path, uint6
 {
     const struct sim_inode *inode = find_inode(host, path);
     return inode != NULL && unreadable_pages_touch(&inode->unreadable, position, position + size);
+}
+
+uint64_t sim_disk_partial_writes(const struct sim_host *host, const char *path)
+{
+    return find_inode(host, path)->partial_writes;
 }
 
 int sim_disk_lose_file(struct sim_host *host, const char *path)

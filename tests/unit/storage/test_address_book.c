@@ -9,6 +9,7 @@
 
 struct fixture {
     struct sim *sim;
+    struct sim_host *host;
     struct env *env;
 };
 
@@ -17,7 +18,8 @@ static int set_up(void **state)
     static struct fixture f;
     struct address_book book = {0};
     f.sim = sim_create(1);
-    f.env = sim_host_env(sim_host_create(f.sim, "n1"));
+    f.host = sim_host_create(f.sim, "n1");
+    f.env = sim_host_env(f.host);
     address_book_add(&book, 1, "one.example", 9292, 0);
     address_book_add(&book, 70000, "fe80::1%eth0", 65535, UINT64_MAX);
     id_set_add(&book.retired, 2);
@@ -79,11 +81,23 @@ static void test_book_is_corrupt_after_any_flipped_bit_or_truncation(void **stat
     env_file_close(f->env, file);
 }
 
+static void test_unreadable_book_is_corrupt_until_it_is_written_again(void **state)
+{
+    struct fixture *f = *state;
+    struct address_book book = {0};
+    assert_int_equal(sim_disk_make_unreadable(f->host, "/data/addresses", 0), 0);
+    assert_corrupt(f->env);
+    assert_int_equal(address_book_write(f->env, "/data", &book), 0);
+    assert_int_equal(address_book_read(f->env, "/data", &book), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_book_reads_back_as_written, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_book_is_corrupt_after_any_flipped_bit_or_truncation, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_unreadable_book_is_corrupt_until_it_is_written_again, set_up,
                                         tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

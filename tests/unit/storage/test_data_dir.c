@@ -265,9 +265,11 @@ static void test_lost_identity_file_is_restored_from_journal(void **state)
     write_journal(&p, data_dir_owner(dir));
     data_dir_close(dir);
     file_in(&p, "identity", path);
-    for (int variant = 0; variant < 3; variant++) {
+    for (int variant = 0; variant < 4; variant++) {
         if (variant == 0)
             helper_flip(path, 20, 1);
+        else if (variant == 3)
+            faults_make_unreadable(&f->faults, path, 0);
         else if (variant == 1)
             helper_truncate(path, 0);
         else

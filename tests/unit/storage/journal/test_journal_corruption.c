@@ -403,6 +403,43 @@ static void test_journal_of_other_node_is_rejected(void **state)
     f->journal = NULL;
 }
 
+static void test_journal_restores_copy_with_unreadable_page(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t ends[4];
+
+    three_frames(f, ends);
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
+        /* The other copy's page holds only preallocated space. */
+        faults_make_unreadable(&f->faults, fixture_journal_copy(f, i), 0);
+        faults_make_unreadable(&f->faults, fixture_journal_copy(f, !i), 8192);
+        fixture_open_journal(f);
+        fixture_expect_group(f, 1, 3 + i, 1, 0, false, "");
+        for (unsigned k = 0; k < JOURNAL_COPIES; k++)
+            assert_int_equal(faults_unreadable_count(&f->faults, fixture_journal_copy(f, k)), 0);
+        fixture_sync_journal(f, journal_put_hard_state(f->journal, 1, 4, 1));
+        fixture_close_journal(f);
+    }
+}
+
+static void test_journal_does_not_take_unreadable_last_page_for_its_end(void **state)
+{
+    static unsigned char large[4096];
+    struct fixture *f = *state;
+    char message[512];
+    struct slice snapshot = slice_copy(large, sizeof(large));
+
+    fixture_sync_journal(f, journal_put_hard_state(f->journal, 1, 1, 1));
+    fixture_sync_journal(f, journal_put_snapshot(f->journal, 1, snapshot));
+    fixture_sync_journal(f, journal_put_hard_state(f->journal, 1, 2, 1));
+    fixture_close_journal(f);
+    slice_unref(&snapshot);
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++)
+        faults_make_unreadable(&f->faults, fixture_journal_copy(f, i), 4096);
+    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
+    assert_non_null(strstr(message, "is unreadable at byte 4096"));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
 
 int main(void)
@@ -415,6 +452,8 @@ int main(void)
         TEST(test_journal_restores_corrupt_copy_from_intact_one),
         TEST(test_journal_merges_copies_that_lost_different_frames),
         TEST(test_corrupt_journal_copy_is_restored_once_full_disk_has_space),
+        TEST(test_journal_restores_copy_with_unreadable_page),
+        TEST(test_journal_does_not_take_unreadable_last_page_for_its_end),
         TEST(test_journal_does_not_use_stale_copy),
         TEST(test_journal_fails_to_open_if_copy_is_a_directory),
         TEST(test_journal_fails_to_open_if_both_copies_are_corrupt),

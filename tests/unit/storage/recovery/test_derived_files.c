@@ -32,6 +32,43 @@ static void test_recovery_rebuilds_missing_or_corrupt_indexes(void **state)
     }
 }
 
+static void test_recovery_rebuilds_unreadable_index_and_marker(void **state)
+{
+    struct fixture *f = *state;
+    struct inner_segments inner = fixture_several_segments(f);
+    const uint64_t segments[] = {1, inner.second, inner.third};
+    char path[HELPER_PATH_MAX], marker[HELPER_PATH_MAX + 16];
+
+    snprintf(marker, sizeof(marker), "%s/clean", f->log_directory);
+    for (size_t i = 0; i < sizeof(segments) / sizeof(segments[0]); i++) {
+        fixture_close(f, true);
+        fixture_segment_path(f, segments[i], ".idx", path);
+        faults_make_unreadable(&f->faults, path, 0);
+        faults_make_unreadable(&f->faults, marker, 0);
+        fixture_open(f);
+        assert_false(f->recovery.corrupt);
+        assert_int_equal(faults_unreadable_count(&f->faults, path), 0);
+        fixture_check(f);
+    }
+}
+
+static void test_log_continues_an_index_whose_last_page_has_become_unreadable(void **state)
+{
+    struct fixture *f = *state;
+    char path[HELPER_PATH_MAX];
+
+    fixture_open_filled(f, 5, 2, 100);
+    fixture_reopen(f, true);
+    fixture_segment_path(f, 1, ".idx", path);
+    faults_make_unreadable(&f->faults, path, 0);
+    fixture_data(f, 2, 100);
+    fixture_sync(f);
+    fixture_reopen(f, true);
+    assert_true(f->recovery.clean);
+    assert_int_equal(f->failures, 0);
+    fixture_check(f);
+}
+
 /* A batch's checksum does not cover its base offset, so only its position reveals a wrong one. The very first
  * batch has no predecessor, but must have offset 0. */
 static void test_recovery_requires_first_segment_to_start_at_offset_0(void **state)
@@ -166,6 +203,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_recovery_rebuilds_missing_or_corrupt_indexes),
         TEST(test_recovery_requires_first_segment_to_start_at_offset_0),
+        TEST(test_recovery_rebuilds_unreadable_index_and_marker),
+        TEST(test_log_continues_an_index_whose_last_page_has_become_unreadable),
         TEST(test_recovery_removes_orphaned_index),
         TEST(test_recovery_ignores_stale_or_corrupt_clean_shutdown_marker),
         TEST(test_recovery_succeeds_if_index_or_marker_is_not_a_regular_file),

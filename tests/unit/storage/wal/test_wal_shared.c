@@ -4,6 +4,7 @@
 #include "node/storage/journal/stagger.h"
 #include "node/storage/wal/wal_shared.h"
 #include "tests/sim/env/env_sim.h"
+#include "tests/sim/env/env_sim_disk.h"
 #include "tests/unit/storage/helper_wal.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -109,6 +110,7 @@ static void test_regions_are_recycled_and_survive_power_losses(void **state)
         assert_true(wal_stats(cores[1].wal)->bytes > 16 * WAL_TEST_FILE_BYTES);
         assert_in_range(shared_bytes(), CORES * WAL_TEST_FILE_BYTES, CORES * 16 * WAL_TEST_FILE_BYTES);
         assert_int_equal(wal_test_count_files(&cores[1], "/data/cores/1/wal", ".wal"), 0);
+        assert_int_equal(sim_disk_partial_writes(host, shared_path), 0);
         crash_and_check(CORES);
     }
 }
