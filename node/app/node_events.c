@@ -1,6 +1,7 @@
 /* Passes each event of a lower layer to the modules that react to it. */
 #include "node/app/node_events.h"
 #include "node/app/node_internal.h"
+#include "node/consensus/recovery/set_aside.h"
 #include "node/partition/partition.h"
 #include "node/queue/runtime.h"
 #include "node/service/assembly/assembly.h"
@@ -208,6 +209,7 @@ const struct record *node_notify(void *data, const struct subscription *s, const
 void node_describe_space(void *data, char *text, size_t size)
 {
     const struct node *n = data;
+    set_aside_describe(n->consensus, text, size);
     if (n->serves_queues)
         queue_runtime_describe_space(n->service.queue_runtime, text, size);
 }

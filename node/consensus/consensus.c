@@ -3,6 +3,7 @@
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/heap.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/recovery/set_aside.h"
 #include "node/env/limit_usage.h"
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +22,7 @@ static void on_tick(struct env_timer *timer)
     ticks_run(&c->ticks, raft_clock_ms(c));
     leaders_tick(c);
     entry_memory_tick(c);
+    set_aside_tick(c->set_aside);
 }
 
 static void set_defaults(struct consensus_options *o)
@@ -139,6 +141,7 @@ struct consensus *consensus_create(const struct consensus_options *options)
     presence_init(&c->presence);
     message_encoder_init(&c->encoder);
     arena_init(&c->arena, ARENA_LIMIT_BYTES);
+    c->set_aside = set_aside_create(c);
     add_metrics(c);
     dispatch_register(c);
     env_timer_start(c->options.env, &c->tick, c->options.heartbeat_ms * 500000u, on_tick);
@@ -163,6 +166,11 @@ static void on_closed(struct env_task *task)
         closed(data);
 }
 
+static void on_set_aside_closed(struct consensus *c)
+{
+    env_defer(c->options.env, &c->close_task, on_closed);
+}
+
 void consensus_close(struct consensus *c, void (*closed)(void *data), void *data)
 {
     ASSERT(list_empty(&c->groups));
@@ -175,7 +183,7 @@ void consensus_close(struct consensus *c, void (*closed)(void *data), void *data
     elections_stop(c);
     dispatch_unregister(c);
     leaders_close(c);
-    env_defer(c->options.env, &c->close_task, on_closed);
+    set_aside_close(c->set_aside, on_set_aside_closed);
 }
 
 /* ---- accessors ---- */

@@ -83,6 +83,7 @@ struct consensus {
     struct env_timer catchup_timer;
     struct catchup *catchup_active; /* The catch-up that is fetching or storing a chunk, or NULL. */
     uint64_t next_correlation;
+    struct set_aside *set_aside;
 
     struct message_encoder encoder;
     struct arena arena; /* Holds the unpacked header of the frame that is being handled. */

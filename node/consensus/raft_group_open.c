@@ -1,5 +1,6 @@
 /* Opening a replica: recovers its log, writes the first entry if it is new, and starts libraft. */
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/recovery/set_aside.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -53,6 +54,8 @@ static void finish_open(struct raft_group *g, int status, const char *message)
         env_task_stop(raft_group_env(g), &g->life.fail_task);
         raft_group_set_failure(g, status, message);
     }
+    if (status != 0 || g->repair.is_corrupt || log_last_index(g->log) > FIRST_INDEX)
+        set_aside_watch(g);
     bool close_waits = g->life.closing;
     g->life.opened(g->data, g, status, message);
     if (close_waits)

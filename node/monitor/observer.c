@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/base/metrics_read.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/consensus/recovery/set_aside.h"
 #include "node/env/limit_usage.h"
 #include "node/monitor/limit_gauges.h"
 #include "node/partition/extension.h"
@@ -361,6 +362,7 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
         add_condition(list, "disk_filling", NULL,
                       "at its present rate, the disk will be full in %" PRIu64 " minutes",
                       o->disk.minutes_left);
+        set_aside_describe(o->service->consensus, list->messages[list->count - 1], ALERT_MESSAGE_SIZE);
         queue_runtime_describe_space(o->service->queue_runtime, list->messages[list->count - 1],
                                      ALERT_MESSAGE_SIZE);
     }

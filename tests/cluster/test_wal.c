@@ -104,7 +104,7 @@ static void test_verify_accepts_entries_that_only_the_wal_holds(void **state)
 static unsigned corrupt_and_repair(bool (*fault)(const char *path), const char *reason)
 {
     struct scenario *s = start_filled();
-    char path[CORRUPTION_PATH_MAX], kept[CORRUPTION_PATH_MAX + 16];
+    char path[CORRUPTION_PATH_MAX], kept[CORRUPTION_PATH_MAX + 32];
     unsigned node = scenario_preferred_leader(s);
     scenario_kill(s, node);
     corrupt_wal(s, node, fault, path);
@@ -114,10 +114,13 @@ static unsigned corrupt_and_repair(bool (*fault)(const char *path), const char *
     scenario_wait_log(s, node, 0, "replica is repaired");
     scenario_wait_leader(s, node);
     scenario_audit(s);
+    snprintf(kept, sizeof(kept), "directory=\"%.*s\" bytes=", (int)(strrchr(path, '/') - path), path);
+    if (exists)
+        scenario_wait_log(s, node, 0, kept);
     scenario_stop_node(s, node);
     scenario_verify_files(s, node);
     snprintf(kept, sizeof(kept), "%s.damaged", path);
-    assert_int_equal(access(kept, F_OK) == 0, exists);
+    assert_int_not_equal(access(kept, F_OK), 0);
     unsigned repaired = count_in_log(s, node, "replica is repaired");
     scenario_end(s);
     return repaired;
@@ -231,7 +234,7 @@ static bool reports_loss(void *node)
     return reports;
 }
 
-static void expect_stopped_until_forced(struct scenario *s, unsigned node)
+static void expect_stopped_until_forced(struct scenario *s, unsigned node, bool has_file)
 {
     char doctor[256];
     snprintf(doctor, sizeof(doctor), "doctor -- --node-id %u --cluster-id %s --data-dir", node,
@@ -246,6 +249,8 @@ static void expect_stopped_until_forced(struct scenario *s, unsigned node)
         (start == 0 ? scenario_kill : scenario_stop_node)(s, node);
         expect_tool(s, node, doctor, CLI_FAILED, "lost records in the write-ahead log");
     }
+    if (has_file)
+        expect_tool(s, node, doctor, CLI_FAILED, "*.damaged files take");
     force_recover(s, node);
     scenario_restart_node(s, node);
 }
@@ -258,7 +263,7 @@ static void test_only_replica_with_missing_wal_file_waits_for_forced_recovery(vo
     unsigned node = fill_sole_replica(s);
     scenario_kill(s, node);
     corrupt_wal(s, node, corrupt_delete_wal, path);
-    expect_stopped_until_forced(s, node);
+    expect_stopped_until_forced(s, node, false);
     assert_true(produce_one(s, "sole") > UINT32_MAX);
     scenario_wait_log(s, node, 0, "group=sole/0 end_offset=0 next_offset=");
     scenario_end(s);
@@ -279,6 +284,11 @@ static bool flip_third_value(const char *path)
     return corruption_flip(path, position);
 }
 
+static bool file_is_there(void *path)
+{
+    return access(path, F_OK) == 0;
+}
+
 static void test_only_replica_with_corrupt_wal_record_waits_for_forced_recovery(void **state)
 {
     (void)state;
@@ -287,9 +297,15 @@ static void test_only_replica_with_corrupt_wal_record_waits_for_forced_recovery(
     unsigned node = fill_sole_replica(s);
     scenario_kill(s, node);
     corrupt_wal(s, node, flip_third_value, path);
-    expect_stopped_until_forced(s, node);
+    expect_stopped_until_forced(s, node, true);
     assert_true(produce_one(s, "sole") > UINT32_MAX);
     scenario_wait_log(s, node, 0, "group=sole/0 end_offset=2 next_offset=");
+    /* The file has the only copy of the later records. */
+    char companion[CORRUPTION_PATH_MAX + 16];
+    snprintf(companion, sizeof(companion), "%s.damaged.keep", path);
+    wait_until(file_is_there, companion, TIMEOUT_MS, "the damaged WAL file is kept");
+    *strrchr(companion, '.') = '\0';
+    assert_true(file_is_there(companion));
     scenario_end(s);
 }
 

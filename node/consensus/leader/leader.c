@@ -1,6 +1,7 @@
 /* The start and the end of a term of leadership. */
 #include "node/consensus/leader/leader.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/recovery/set_aside.h"
 
 /* ---- skipping the offsets of lost records ---- */
 
@@ -12,6 +13,7 @@ static void set_must_skip(struct raft_group *g, bool must_skip)
 
 void leader_note_loss(struct raft_group *g)
 {
+    set_aside_keep(g);
     set_must_skip(g, true);
 }
 

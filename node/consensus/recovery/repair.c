@@ -16,6 +16,7 @@
  *   one lacks. */
 #include "node/consensus/recovery/repair.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/recovery/set_aside.h"
 #include "node/env/sabotage.h"
 
 void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index)
@@ -83,8 +84,10 @@ bool repair_rejects(struct raft_group *g, const struct message *message)
 {
     if (!g->repair.is_corrupt || env_sabotaged(raft_group_env(g), SABOTAGE_CORRUPT_REPLICA_VOTES))
         return false;
-    if (message->type == MESSAGE_REQUEST_VOTE && message->forced)
+    if (message->type == MESSAGE_REQUEST_VOTE && message->forced) {
+        set_aside_keep(g); /* The candidate may lack what this replica has lost. */
         return false;
+    }
     if (message->type != MESSAGE_REQUEST_VOTE)
         return message->type == MESSAGE_TIMEOUT_NOW;
     /* libraft additionally compares the candidate's log with the entries received since the corruption. */

@@ -66,6 +66,12 @@ struct wal_stats {
 };
 const struct wal_stats *wal_stats(const struct wal *w);
 
+const char *wal_directory(const struct wal *w);
+/* Returns true if the replay at this start has found the files damaged. */
+bool wal_was_damaged(const struct wal *w);
+/* Returns true until the files of the previous process are removed, or renamed to `*.wal.damaged`. */
+bool wal_may_set_aside(const struct wal *w);
+
 /* ---- appending ---- */
 
 enum { WAL_CLIENT_RECORDS = 8 }; /* The limit on the records of one client in a frame. */

@@ -221,3 +221,20 @@ uint64_t wal_files_first_of_newest(const struct wal *w, uint64_t count)
 
     return current >= w->state.first_file + count ? first_frame_of(w, current - count + 1) : 0;
 }
+
+/* ---- files that are set aside ---- */
+
+const char *wal_directory(const struct wal *w)
+{
+    return w->directory;
+}
+
+bool wal_was_damaged(const struct wal *w)
+{
+    return w->inherited.is_damaged;
+}
+
+bool wal_may_set_aside(const struct wal *w)
+{
+    return w->awaits_replay || w->files.needs_clearing;
+}
