@@ -360,7 +360,8 @@ static void find_problems(struct survey *s)
                        voters < m->n_nodes ? "voting " : "");
     if (m->leaderless > 0)
         problem_derive(s, 0, "leaderless",
-                       "A partition needs a majority of its replicas: see flotilla topic describe.",
+                       "A partition needs a majority of its replicas: see flotilla topic describe. After a "
+                       "power cut it may need all, or flotillad --force-recover where a node's log names it.",
                        "partitions that accept no records because they have no leader: %u", m->leaderless);
     if (s->under_replicated > 0)
         problem_derive(s, 0, "under_replicated", "Stop no other node until they are in sync again.",

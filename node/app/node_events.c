@@ -84,7 +84,9 @@ void node_on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uin
 bool node_replica_has_moved_away(void *data, uint64_t raft_group_id, uint32_t node_id)
 {
     const struct node *n = data;
-    return n->cluster != NULL && cluster_replica_has_moved_away(n->cluster, raft_group_id, node_id);
+    const struct metadata *m = n->cluster != NULL ? cluster_metadata(n->cluster) : NULL;
+    return m != NULL && (metadata_node_is_retired(m, node_id) ||
+                         cluster_replica_has_moved_away(n->cluster, raft_group_id, node_id));
 }
 
 void node_on_peer_changed(void *data, uint32_t node_id, bool up)

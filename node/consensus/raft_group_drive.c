@@ -134,7 +134,7 @@ static bool leaves_election_to_others(const struct raft_group *g)
  * leader, and reject all candidates. */
 static bool may_campaign(struct raft_group *g)
 {
-    return !g->repair.is_corrupt && libraft_last_index(g->libraft) > 0 && !leaves_election_to_others(g) &&
+    return !repair_is_pending(g) && libraft_last_index(g->libraft) > 0 && !leaves_election_to_others(g) &&
            raft_group_has_voter(g, g->consensus->options.node_id) && !survey_blocks_campaign(g) &&
            election_may_tick(g);
 }
@@ -144,6 +144,7 @@ void raft_group_tick(struct raft_group *g)
     if (!g->running || survey_takes_over(g))
         return;
     survey_tick(g);
+    doubt_tick(g);
     election_tick(g);
     repair_tick(g);
     in_sync_check(g);

@@ -28,6 +28,7 @@
 #include "node/consensus/raft_group_lifecycle.h"
 #include "node/consensus/recovery/catchup.h"
 #include "node/consensus/recovery/contradiction.h"
+#include "node/consensus/recovery/doubt.h"
 #include "node/consensus/recovery/large_snapshot.h"
 #include "node/consensus/recovery/patch.h"
 #include "node/consensus/recovery/repair.h"

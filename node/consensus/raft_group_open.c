@@ -154,8 +154,8 @@ static void check_journal(struct raft_group *g, const struct journal_group *stat
     uint64_t term = log_last_term(g->log);
     if (g->repair.known_end_term > term)
         term = g->repair.known_end_term;
-    if ((g->repair.is_corrupt && g->repair.known_end_index == 0) || term <= BOOTSTRAP_TERM ||
-        term <= state->term)
+    if ((g->repair.is_corrupt && g->repair.known_end_index == 0 && !doubt_exists(g)) ||
+        term <= BOOTSTRAP_TERM || term <= state->term)
         return;
     LOG(g->consensus->options.logger, LOG_ERROR,
         "the journal is older than the replica's log: treated as corrupt, because votes may be lost",
@@ -204,6 +204,7 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     g->fetched.from_index = state.fetched_from;
     g->fetched.prev_term = state.fetched_after_term;
     note_recovery(g, recovery, &state);
+    doubt_note_opened(g);
     if (!only_replica_check_state(g)) {
         finish_open(
             g, ERR_CORRUPT,

@@ -59,7 +59,7 @@ static uint64_t leader_due_ms(struct raft_group *g)
 
 static uint64_t follower_due_ms(const struct raft_group *g)
 {
-    if (g->repair.is_corrupt || survey_is_active(g) || g->election.campaign_until_ms != 0 ||
+    if (repair_is_pending(g) || survey_is_active(g) || g->election.campaign_until_ms != 0 ||
         libraft_is_transferring(g->libraft) || g->transfer.state != TRANSFER_NONE)
         return 0;
     return libraft_election_deadline_ms(g->libraft);

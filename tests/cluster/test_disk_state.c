@@ -62,43 +62,30 @@ static void run(const char *format, ...)
     assert_int_equal(system(command), 0);
 }
 
-/* Two of three replicas have lost acknowledged entries, so the committed prefix is unknown. The partition
- * must stay unavailable and discard no data. It recovers when one of the two replicas is restored. */
-static void test_partition_stays_offline_and_keeps_data_if_majority_is_corrupt(void **state)
+/* Two of three replicas have lost acknowledged entries and do not know their end. The third has them all. */
+static void test_corrupt_majority_is_repaired_from_the_last_copy(void **state)
 {
     (void)state;
     struct scenario *s = scenario_start_files("majority", 12000, 12000, false);
     struct replica_files files;
-    char data[CORRUPTION_PATH_MAX];
     long from[4];
-    uint64_t left = 0; /* Bytes that remain on node 1 after the truncation. */
     scenario_verify(s);
     scenario_wait_settled(s);
     for (unsigned node = 1; node <= 3; node++) {
         from[node] = scenario_log_size(s, node);
         scenario_stop_node(s, node);
     }
-    scenario_data_path(s, 1, "", data);
-    run("cp -a %s %s.saved", data, data);
-    for (unsigned node = 2; node >= 1; node--) {
+    for (unsigned node = 1; node <= 2; node++) {
         scenario_find_files(s, node, &files);
         assert_true(corrupt_truncate_active(&files));
-        left = replica_files_used_bytes(&files);
     }
     for (unsigned node = 1; node <= 3; node++) {
         scenario_start_node(s, node);
     }
     for (unsigned node = 1; node <= 2; node++) {
         scenario_wait_log(s, node, from[node], "the replica's log is corrupt");
-        scenario_wait_log(s, node, from[node], "a corrupt replica waits for a leader to repair it");
+        scenario_wait_log(s, node, from[node], "replica is repaired");
     }
-    assert_false(local_wait_ready(&s->cluster, 1000));
-    scenario_stop_node(s, 1);
-    /* Allow for trailing zeros in the file's last batch, which are not counted. */
-    assert_true(replica_files_used_bytes(&files) + 8 >= left);
-    run("rm -rf %s && mv %s.saved %s", data, data, data);
-    scenario_repair(s, 1, "--accept-restored-copy", "the peers will accept this copy");
-    scenario_restart_node(s, 1);
     scenario_audit(s);
     scenario_end(s);
 }
@@ -337,7 +324,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_corrupt_metadata_log_is_repaired),
-        cmocka_unit_test(test_partition_stays_offline_and_keeps_data_if_majority_is_corrupt),
+        cmocka_unit_test(test_corrupt_majority_is_repaired_from_the_last_copy),
         cmocka_unit_test(test_startup_fails_with_unusable_journal_or_identity),
         cmocka_unit_test(test_outdated_journal_is_detected_and_repaired),
         cmocka_unit_test(test_swapped_partition_directories_are_repaired),

@@ -1,5 +1,5 @@
 /* Tests corrupt, truncated and missing WAL files on killed nodes. The node must name the file in its log. Its
- * replicas are repaired from their peers, or wait for the operator if no majority has the records. */
+ * replicas are repaired from their peers, or wait for the operator if no node has the records. */
 #include "tests/cluster/support/disk_faults.h"
 #include "tests/cluster/support/scrape.h"
 
@@ -146,7 +146,7 @@ static void test_missing_wal_file_is_repaired(void **state)
 
 /* ---- a majority ---- */
 
-/* Kills all nodes, applies the fault to the first `count`, and checks that no partition elects a leader. */
+/* Kills all nodes, applies the fault to the first `count`, and starts them. */
 static void lose_majority(struct scenario *s, unsigned count, bool (*fault)(const char *path))
 {
     char path[CORRUPTION_PATH_MAX];
@@ -157,22 +157,14 @@ static void lose_majority(struct scenario *s, unsigned count, bool (*fault)(cons
         }
         scenario_start_node(s, node);
     }
-    for (unsigned node = 1; node <= count; node++) {
-        scenario_wait_log(s, node, 0,
-                          "group=logged/0 msg=\"a corrupt replica waits for a leader to repair it");
-        assert_int_equal(count_in_log(s, node, "replica is repaired"), 0);
-    }
-    assert_false(local_wait_ready(&s->cluster, 1000));
 }
 
-static void test_majority_with_wal_loss_waits_for_forced_recovery(void **state)
+static void test_majority_with_wal_loss_is_repaired_from_the_last_copy(void **state)
 {
     (void)state;
     struct scenario *s = start_filled();
     lose_majority(s, NODES - 1, corrupt_delete_wal);
-    scenario_stop_node(s, NODES);
-    force_recover(s, NODES);
-    scenario_restart_node(s, NODES);
+    scenario_wait_settled(s);
     scenario_audit(s);
     scenario_end(s);
 }
@@ -195,6 +187,11 @@ static void test_wal_loss_on_all_nodes_waits_for_forced_recovery(void **state)
     (void)state;
     struct scenario *s = start_filled();
     lose_majority(s, NODES, corrupt_delete_wal);
+    for (unsigned node = 1; node <= NODES; node++) {
+        scenario_wait_log(s, node, 0,
+                          "group=logged/0 msg=\"a corrupt replica waits for a leader to repair it");
+    }
+    assert_false(local_wait_ready(&s->cluster, 1000));
     local_stop(&s->cluster, false, TIMEOUT_MS);
     for (unsigned node = 1; node <= NODES; node++) {
         force_recover(s, node);
@@ -329,7 +326,7 @@ int main(void)
         cmocka_unit_test(test_flipped_bit_in_wal_costs_one_replica),
         cmocka_unit_test(test_truncated_wal_file_is_repaired),
         cmocka_unit_test(test_missing_wal_file_is_repaired),
-        cmocka_unit_test(test_majority_with_wal_loss_waits_for_forced_recovery),
+        cmocka_unit_test(test_majority_with_wal_loss_is_repaired_from_the_last_copy),
         cmocka_unit_test(test_wal_loss_on_all_nodes_waits_for_forced_recovery),
         cmocka_unit_test(test_only_replica_with_missing_wal_file_waits_for_forced_recovery),
         cmocka_unit_test(test_only_replica_with_corrupt_wal_record_waits_for_forced_recovery),

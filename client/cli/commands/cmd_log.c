@@ -345,6 +345,12 @@ static void print_journal_record(void *data, const struct inspect_journal_record
     case INSPECT_JOURNAL_WAL:
         print_wal_state(&r->wal);
         break;
+    case INSPECT_JOURNAL_DOUBT:
+        if (r->doubt_index == UINT64_MAX)
+            printf(" lost tail, synced up to index %" PRIu64, r->synced_index);
+        else
+            printf(" up to term %" PRIu64 " index %" PRIu64, r->doubt_term, r->doubt_index);
+        break;
     case INSPECT_JOURNAL_SCRUB:
     case INSPECT_JOURNAL_DELETE:
         break;

@@ -220,7 +220,7 @@ static bool is_still_lost(const struct raft_group *g)
 /* An early election skips the pre-vote, so without a majority it would only raise the term. */
 static void start_early_election(struct raft_group *g)
 {
-    if (!g->running || g->repair.is_corrupt || libraft_state(g->libraft) != LIBRAFT_FOLLOWER ||
+    if (!g->running || repair_is_pending(g) || libraft_state(g->libraft) != LIBRAFT_FOLLOWER ||
         !is_still_lost(g) || has_voted_for_live_candidate(g))
         return;
     uint32_t leader = libraft_leader(g->libraft);
@@ -457,7 +457,7 @@ void election_tick(struct raft_group *g)
     if (g->election.retry_term != 0 && libraft_state(g->libraft) == LIBRAFT_CANDIDATE &&
         !libraft_is_pre_voting(g->libraft))
         retry_soon(g);
-    if (g->election.campaign_until_ms == 0 || g->repair.is_corrupt)
+    if (g->election.campaign_until_ms == 0 || repair_is_pending(g))
         return;
     if (raft_clock_ms(g->consensus) > g->election.campaign_until_ms || raft_group_leader(g) != 0) {
         g->election.campaign_until_ms = 0;

@@ -52,7 +52,8 @@ struct follower {
     uint64_t full_notice_ms;      /* When it next gets the snapshot if its disk is full (full_follower.h). */
     uint64_t read_round;          /* The last ReadIndex round that it confirmed. */
     struct replica_report report; /* Its last response to a survey (recovery/survey.h). */
-    uint64_t report_expires_ms;
+    uint64_t report_expires_ms;   /* 0 if it has not reported since this replica was opened. */
+    bool is_wiped;                /* As of that report. */
 };
 
 /* A zeroed struct is an empty set. */

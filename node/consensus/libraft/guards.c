@@ -309,7 +309,7 @@ bool guard_single_voter(struct libraft *lr, const struct raft_configuration *con
     if (!guard_on(lr, GUARD_SINGLE_VOTER) || configuration_only_voter(configuration) != lr->raft.id)
         return false;
     count(lr, GUARD_SINGLE_VOTER);
-    if (lr->group->repair.is_corrupt && !only_replica_continues(lr->group))
+    if (repair_is_pending(lr->group) && !only_replica_continues(lr->group))
         lr->raft.id = 0;
     return lr->raft.id != 0;
 }

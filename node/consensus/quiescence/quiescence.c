@@ -19,7 +19,7 @@ static bool is_settled(const struct raft_group *g)
            libraft_applied_index(lr) == libraft_last_index(lr) && !libraft_is_writing(lr) &&
            !libraft_is_transferring(lr) && g->transfer.state == TRANSFER_NONE &&
            g->change.state == CHANGE_NONE && !raft_group_is_interrupted(g) && !survey_is_active(g) &&
-           !raft_group_disk_is_full(g);
+           !doubt_exists(g) && !raft_group_disk_is_full(g);
 }
 
 static bool is_in_state(const struct raft_group *g, uint32_t leader, uint64_t term, uint64_t index)

@@ -13,11 +13,18 @@
  *   its own durable log is that up to date, it lacks nothing and is repaired, even without a leader.
  * - In a Raft group of two, the other replica has every committed entry, unless it is corrupt too and then
  *   does not campaign. The corrupt replica votes for the other one, and discards the entries that the other
- *   one lacks. */
+ *   one lacks.
+ *
+ * A replica with a doubtful tail is not corrupt, but a leader ends its doubt in the same way (doubt.h). */
 #include "node/consensus/recovery/repair.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/set_aside.h"
 #include "node/env/sabotage.h"
+
+bool repair_is_pending(const struct raft_group *g)
+{
+    return g->repair.is_corrupt || doubt_exists(g);
+}
 
 void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index)
 {
@@ -29,6 +36,8 @@ void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index)
     g->repair.known_end_term = recorded.known_end_term;
     g->repair.known_end_index = recorded.known_end_index;
     g->repair.target_term = 0;
+    FOLLOWERS_FOREACH (f, &g->followers)
+        f->report_expires_ms = 0; /* The report may be older than the entries that are discarded. */
 }
 
 /* Returns the index of this replica's first entry that the candidate cannot have, or 0. */
@@ -82,7 +91,7 @@ static bool covers_known_end(const struct repair *repair, uint64_t term, uint64_
 
 bool repair_rejects(struct raft_group *g, const struct message *message)
 {
-    if (!g->repair.is_corrupt || env_sabotaged(raft_group_env(g), SABOTAGE_CORRUPT_REPLICA_VOTES))
+    if (!repair_is_pending(g) || env_sabotaged(raft_group_env(g), SABOTAGE_CORRUPT_REPLICA_VOTES))
         return false;
     if (message->type == MESSAGE_REQUEST_VOTE && message->forced) {
         set_aside_keep(g); /* The candidate may lack what this replica has lost. */
@@ -92,7 +101,10 @@ bool repair_rejects(struct raft_group *g, const struct message *message)
         return message->type == MESSAGE_TIMEOUT_NOW;
     /* libraft additionally compares the candidate's log with the entries received since the corruption. */
     const struct request_vote *vote = &message->request_vote;
-    return !covers_known_end(&g->repair, vote->last_log_term, vote->last_log_index) &&
+    if (doubt_exists(g) && !doubt_is_covered_by(g, vote->last_log_term, vote->last_log_index))
+        return !g->repair.is_corrupt || !may_vote_in_pair(g, message);
+    return g->repair.is_corrupt && !doubt_is_lost_tail(g) &&
+           !covers_known_end(&g->repair, vote->last_log_term, vote->last_log_index) &&
            !may_vote_in_pair(g, message);
 }
 
@@ -114,7 +126,7 @@ void repair_note_rejection(struct raft_group *g, const struct message *message)
 
 void repair_note_commit(struct raft_group *g, const struct message *message)
 {
-    if (!g->repair.is_corrupt || !uninitialized_trusts_commit(g, message))
+    if (!repair_is_pending(g) || !uninitialized_trusts_commit(g, message))
         return;
     /* A leader's commit index never decreases. If this one is below the target, the target came from a forged
      * message and is replaced. */
@@ -131,7 +143,7 @@ void repair_tick(struct raft_group *g)
 {
     enum { FIRST_ALARM_MS = 5000, REPEAT_MS = 60000 };
     uint64_t now_ms = env_now_ms(raft_group_env(g));
-    if (!g->repair.is_corrupt || raft_group_leader(g) != 0 ||
+    if (!repair_is_pending(g) || raft_group_leader(g) != 0 ||
         !raft_group_has_voter(g, g->consensus->options.node_id)) {
         g->repair.alarm_ms = 0;
     } else if (g->repair.alarm_ms == 0) {
@@ -139,9 +151,15 @@ void repair_tick(struct raft_group *g)
     } else if (now_ms >= g->repair.alarm_ms) {
         g->repair.alarm_ms = now_ms + REPEAT_MS;
         LOG(g->consensus->options.logger, LOG_ERROR,
-            "a corrupt replica waits for a leader to repair it: start the nodes of its other replicas; if a "
-            "majority of them is corrupt, do not restore an older backup, and see "
-            "docs/how-to/repair-corruption.md",
+            g->repair.is_corrupt
+                ? "a corrupt replica waits for a leader to repair it: start the nodes of its other replicas; "
+                  "if a majority of them is corrupt, do not restore an older backup, and see "
+                  "docs/how-to/repair-corruption.md"
+                : "a replica cannot tell whether it had acknowledged its last, invalid write: start the "
+                  "nodes "
+                  "of its other replicas, or accept the risk with flotillad --force-recover on this node; "
+                  "see "
+                  "docs/how-to/repair-corruption.md#a-doubtful-last-write",
             "group=%s", g->name);
     }
 }
@@ -163,14 +181,30 @@ static bool has_stored_known_end(const struct raft_group *g)
            covers_known_end(&g->repair, libraft_term_at(g->libraft, last), last);
 }
 
+static bool lacks_nothing(const struct raft_group *g)
+{
+    if (doubt_exists(g) && !doubt_is_settled(g))
+        return false;
+    return !g->repair.is_corrupt || doubt_is_lost_tail(g) || has_stored_known_end(g);
+}
+
 void repair_advance(struct raft_group *g)
 {
-    if (!g->repair.is_corrupt || !g->running || g->life.failed_status != 0 ||
+    if (!repair_is_pending(g) || !g->running || g->life.failed_status != 0 ||
         libraft_state(g->libraft) != LIBRAFT_FOLLOWER || g->catchup)
         return;
     if (libraft_applied_index(g->libraft) < libraft_restored_index(g->libraft) ||
-        !(has_applied_target(g) || has_stored_known_end(g)))
+        !(has_applied_target(g) || lacks_nothing(g)))
         return;
+    if (doubt_exists(g) && g->members.voter_count == 1 && raft_group_leader(g) == 0) {
+        /* An only voter may elect itself only at a start (guard_single_voter). */
+        g->reload.from_index = libraft_last_index(g->libraft) + 1;
+        g->drive.needs_pass = true;
+    }
+    if (!g->repair.is_corrupt) {
+        doubt_clear(g);
+        return;
+    }
     /* A replica that has just been added loses nothing, so its first filling is no reason for a warning. */
     bool is_voter = raft_group_has_voter(g, g->consensus->options.node_id);
     uninitialized_note_repaired(g);

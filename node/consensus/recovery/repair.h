@@ -12,6 +12,7 @@ struct raft_group;
 
 struct repair {
     bool is_corrupt;
+    bool may_doubt;           /* False if the journal has no doubt (doubt.h), which saves the lookup. */
     uint64_t sequence;        /* Journal position of the last change of is_corrupt. */
     uint64_t known_end_term;  /* Term of the log's last entry before the corruption. */
     uint64_t known_end_index; /* Index of the log's last entry before the corruption; 0 if unknown. */
@@ -20,6 +21,8 @@ struct repair {
     uint64_t alarm_ms;        /* Time at which to log that there is no leader; 0 while there is one. */
 };
 
+/* Returns true if the replica is corrupt or in doubt, and therefore does not campaign. */
+bool repair_is_pending(const struct raft_group *g);
 /* Marks the replica as corrupt before its entries up to (term, index) are discarded. */
 void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index);
 /* Returns true if the message must be dropped because this replica may not vote or campaign. */

@@ -75,11 +75,12 @@ void survey_receive(struct raft_group *g, const struct message *message)
     }
     struct follower *f = followers_find(&g->followers, from);
     f->report = message->report;
+    f->is_wiped = message->incarnation != 0;
     f->report_expires_ms =
         env_now_ms(raft_group_env(g)) + REPORT_VALID_TIMEOUTS * g->consensus->options.election_timeout_ms;
 }
 
-static void request_reports(struct raft_group *g)
+void survey_request_reports(struct raft_group *g)
 {
     FOLLOWERS_FOREACH (f, &g->followers)
         send_to(g, f->node_id, (struct message){.type = MESSAGE_SURVEY});
@@ -118,10 +119,10 @@ static bool bootstrap_is_forced(const struct raft_group *g)
 
 /* The members in a surviving log can be outdated, and a node does not respond for a replica that it has
  * erased. */
-static bool has_moved_away(const struct raft_group *g, const struct follower *f)
+bool survey_has_moved_away(const struct raft_group *g, uint32_t node_id)
 {
     const struct consensus_options *o = &g->consensus->options;
-    return o->has_moved_away != NULL && o->has_moved_away(o->data, g->id, f->node_id);
+    return o->has_moved_away != NULL && o->has_moved_away(o->data, g->id, node_id);
 }
 
 /* Returns why the peer prevents the election, or NULL. */
@@ -131,7 +132,9 @@ static const char *objection(struct raft_group *g, const struct follower *f)
     if (!members_may_vote(g, f->node_id) && (bootstraps || !has_report(g, f)))
         return !bootstraps && core_may_respond(g, f->node_id) ? "does not respond" : NULL;
     if (!has_report(g, f))
-        return (bootstraps ? bootstrap_is_forced(g) : has_moved_away(g, f)) ? NULL : "does not respond";
+        return (bootstraps ? bootstrap_is_forced(g) : survey_has_moved_away(g, f->node_id))
+                   ? NULL
+                   : "does not respond";
     if (bootstraps)
         return f->report.holds_data ? "holds data" : NULL;
     return is_ahead(g, f) ? "has a longer log" : NULL;
@@ -263,7 +266,7 @@ void survey_tick(struct raft_group *g)
     if (!survey_is_active(g) || raft_group_leads(g) || g->life.failed_status != 0)
         return;
     bool was_unanimous = g->survey.is_unanimous;
-    request_reports(g);
+    survey_request_reports(g);
     FOLLOWERS_FOREACH (f, &g->followers)
         if (f->is_voter && !has_report(g, f))
             g->survey.voter_missed_ms = env_now_ms(raft_group_env(g));

@@ -34,6 +34,9 @@ bool survey_is_active(const struct raft_group *g);
 void survey_tick(struct raft_group *g);
 /* Returns true if this learner has begun a takeover, which stops the replica for a moment. */
 bool survey_takes_over(struct raft_group *g);
+void survey_request_reports(struct raft_group *g);
+/* Returns true if the member will never report, because it is retired or has erased its replica. */
+bool survey_has_moved_away(const struct raft_group *g, uint32_t node_id);
 /* Handles MESSAGE_SURVEY and its result. */
 void survey_receive(struct raft_group *g, const struct message *message);
 /* Returns true if the replica is uninitialized and may not bootstrap a cluster yet. */

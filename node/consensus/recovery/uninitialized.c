@@ -175,7 +175,8 @@ void uninitialized_filter_result(struct raft_group *g, struct follower *f, struc
 
 void uninitialized_annotate(const struct raft_group *g, struct message *message)
 {
-    if (message->type == MESSAGE_APPEND_ENTRIES_RESULT && g->uninitialized.is_wiped)
+    if ((message->type == MESSAGE_APPEND_ENTRIES_RESULT || message->type == MESSAGE_SURVEY_RESULT) &&
+        g->uninitialized.is_wiped)
         message->incarnation = rpc_session(g->consensus->rpc);
     if (message->type != MESSAGE_APPEND_ENTRIES && message->type != MESSAGE_INSTALL_SNAPSHOT)
         return;

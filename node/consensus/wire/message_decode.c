@@ -225,6 +225,7 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
     case MESSAGE_SURVEY:
     case MESSAGE_SURVEY_RESULT:
         message->report = (struct replica_report){h->last_log_index, h->last_log_term, h->holds_data};
+        message->incarnation = h->incarnation;
         return 0;
     case MESSAGE_SUBSCRIBE_COMMITS:
         return 0;

@@ -106,6 +106,7 @@ static void encode_survey(Flotilla__RaftMessage *h, const struct message *messag
     h->last_log_index = message->report.last_index;
     h->last_log_term = message->report.last_term;
     h->holds_data = message->report.holds_data;
+    h->incarnation = message->incarnation;
 }
 
 void message_encode(struct message_encoder *e, const struct message *message)

@@ -75,6 +75,7 @@ enum inspect_journal_type {
     INSPECT_JOURNAL_WAL = 11,
     INSPECT_JOURNAL_MEMBERS = 12,
     INSPECT_JOURNAL_SCRUB = 13,
+    INSPECT_JOURNAL_DOUBT = 14,
 };
 
 struct inspect_journal_record {
@@ -93,6 +94,7 @@ struct inspect_journal_record {
     uint64_t known_end_index;
     bool is_frozen;        /* Set in CORRUPT records: nothing was appended after the corruption. */
     uint64_t fetched_from; /* Set in FETCHED records: the first index that a catch-up fetched, or 0. */
+    uint64_t doubt_term, doubt_index, synced_index; /* Set in DOUBT records. */
     uint64_t commit_index, commit_term; /* Set in COMMIT records. */
     const char *mark;                   /* Set in MARK records: the name of the mark. */
     const unsigned char *snapshot;      /* Set in SNAPSHOT records: a packed SnapshotRecord. */

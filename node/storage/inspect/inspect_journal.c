@@ -36,6 +36,8 @@ const char *inspect_journal_type_name(enum inspect_journal_type type)
         return "members";
     case INSPECT_JOURNAL_SCRUB:
         return "scrub";
+    case INSPECT_JOURNAL_DOUBT:
+        return "doubt";
     }
     return "unknown";
 }
@@ -126,6 +128,11 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
         shown.wal = journal_wal_of(r);
     if (r->type == JOURNAL_MEMBERS)
         shown.members = journal_members_of(r);
+    if (r->type == JOURNAL_DOUBT) {
+        shown.doubt_term = r->numbers[0];
+        shown.doubt_index = r->numbers[1];
+        shown.synced_index = r->numbers[2];
+    }
     if (r->type == JOURNAL_CLEANING) {
         shown.cleaned_offset = (int64_t)r->numbers[0];
         shown.horizon_offset = (int64_t)r->numbers[1];

@@ -82,6 +82,8 @@ static bool journal_record_is_known(const struct journal_record *record)
         return size == JOURNAL_CLEANING_SIZE && (n[0] | n[1] | n[2]) <= INT64_MAX;
     case JOURNAL_MEMBERS:
         return size == JOURNAL_MEMBERS_SIZE && n[2] <= 1;
+    case JOURNAL_DOUBT:
+        return size == JOURNAL_DOUBT_SIZE;
     case JOURNAL_WAL:
         return size == JOURNAL_WAL_SIZE && n[6] <= 1 && n[7] == file_format_of(FILE_WAL).version;
     }

@@ -39,11 +39,13 @@ enum journal_record_type {
     /* Payload: the fields of struct journal_members, as u64. */
     JOURNAL_MEMBERS = 12,
     JOURNAL_SCRUB = 13, /* Payload: the index of struct journal_scrub. It replaces that of any group. */
+    JOURNAL_DOUBT = 14, /* Payload: the fields of struct journal_doubt. */
 };
 enum {
     JOURNAL_MUST_SKIP = 0x100,
     JOURNAL_CORRUPT_SIZE = 24,
     JOURNAL_MEMBERS_SIZE = 24,
+    JOURNAL_DOUBT_SIZE = 24,
     JOURNAL_CLEANING_SIZE = 24,
     JOURNAL_WAL_NUMBERS = 8,
     JOURNAL_WAL_SIZE = 8 * JOURNAL_WAL_NUMBERS

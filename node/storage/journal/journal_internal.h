@@ -4,13 +4,15 @@
 
 #include "node/base/id_map.h"
 #include "node/storage/journal/journal.h"
+#include "node/storage/journal/journal_doubt.h"
 #include "node/storage/journal/journal_format.h"
 #include "node/storage/pages.h"
 
 struct journal_entry {
     uint64_t raft_group_id;
     struct journal_group state; /* Holds a reference to its snapshot. */
-    struct list node;           /* Link in journal.groups. */
+    struct journal_doubt doubt;
+    struct list node; /* Link in journal.groups. */
 };
 
 /* One of the two identical journal files. */

@@ -1,6 +1,7 @@
 /* Encodes each kind of change as a journal record. */
 #include "node/base/assert.h"
 #include "node/storage/journal/journal_internal.h"
+#include "proto/util/minmax.h"
 
 static uint64_t journal_put_numbers(struct journal *j, enum journal_record_type type, uint64_t raft_group_id,
                                     uint64_t a, uint64_t b, size_t size, bool lazy)
@@ -34,16 +35,21 @@ void journal_put_durable_index_lazy(struct journal *j, uint64_t raft_group_id,
     (void)journal_put_numbers(j, JOURNAL_DURABLE_INDEX, raft_group_id, recorded_durable_index, 0, 8, true);
 }
 
-static uint64_t journal_put_flags(struct journal *j, uint64_t raft_group_id, uint64_t flags,
-                                  uint64_t end_term, uint64_t end_index)
+static uint64_t journal_put_triple(struct journal *j, enum journal_record_type type, uint64_t raft_group_id,
+                                   uint64_t a, uint64_t b, uint64_t c)
 {
-    unsigned char payload[JOURNAL_CORRUPT_SIZE];
-    struct journal_record record = {
-        JOURNAL_CORRUPT, raft_group_id, payload, sizeof(payload), {flags, end_term, end_index}};
+    unsigned char payload[24];
+    struct journal_record record = {type, raft_group_id, payload, sizeof(payload), {a, b, c}};
 
     for (size_t i = 0; i < sizeof(payload) / 8; i++)
         store_be64(payload + 8 * i, record.numbers[i]);
     return journal_put(j, &record, false);
+}
+
+static uint64_t journal_put_flags(struct journal *j, uint64_t raft_group_id, uint64_t flags,
+                                  uint64_t end_term, uint64_t end_index)
+{
+    return journal_put_triple(j, JOURNAL_CORRUPT, raft_group_id, flags, end_term, end_index);
 }
 
 uint64_t journal_put_corrupt(struct journal *j, uint64_t raft_group_id, bool corrupt)
@@ -61,6 +67,39 @@ uint64_t journal_put_wiped(struct journal *j, uint64_t raft_group_id)
     return journal_put_flags(j, raft_group_id, JOURNAL_IS_CORRUPT | JOURNAL_IS_WIPED, 0, 0);
 }
 
+/* A term is in the journal before its first entry is in the log. */
+uint64_t journal_put_doubtful_tail(struct journal *j, uint64_t raft_group_id, uint64_t last_index)
+{
+    struct journal_doubt doubt = journal_get_doubt(j, raft_group_id);
+    struct journal_group recorded;
+
+    journal_get(j, raft_group_id, &recorded);
+    if (recorded.corrupt && recorded.known_end_index == 0)
+        return 0; /* An unknown end restricts the replica more. */
+    return journal_put_triple(j, JOURNAL_DOUBT, raft_group_id, max_u64(recorded.term, 1),
+                              max_u64(doubt.index, last_index), 0);
+}
+
+uint64_t journal_put_lost_tail(struct journal *j, uint64_t raft_group_id)
+{
+    struct journal_doubt doubt = journal_get_doubt(j, raft_group_id);
+    struct journal_group recorded;
+
+    journal_get(j, raft_group_id, &recorded);
+    uint64_t sequence = journal_put_corrupt(j, raft_group_id, true);
+    if (recorded.corrupt && recorded.known_end_index == 0 && doubt.index == 0)
+        return sequence;
+    uint64_t synced_index =
+        max_u64(doubt.synced_index, max_u64(recorded.recorded_durable_index, recorded.known_end_index));
+    return journal_put_triple(j, JOURNAL_DOUBT, raft_group_id, JOURNAL_DOUBT_UNBOUNDED,
+                              JOURNAL_DOUBT_UNBOUNDED, synced_index);
+}
+
+uint64_t journal_clear_doubt(struct journal *j, uint64_t raft_group_id)
+{
+    return journal_put_triple(j, JOURNAL_DOUBT, raft_group_id, 0, 0, 0);
+}
+
 static bool is_before(uint64_t term, uint64_t index, uint64_t other_term, uint64_t other_index)
 {
     return term < other_term || (term == other_term && index < other_index);
@@ -74,7 +113,7 @@ static uint64_t journal_put_end(struct journal *j, uint64_t raft_group_id, uint6
     journal_get(j, raft_group_id, &recorded);
     bool unknown = end_index == 0 || (recorded.corrupt && recorded.known_end_index == 0);
     if (unknown && !recorded.is_frozen)
-        return journal_put_corrupt(j, raft_group_id, true);
+        return journal_put_lost_tail(j, raft_group_id);
     if (unknown || (recorded.corrupt &&
                     is_before(end_term, end_index, recorded.known_end_term, recorded.known_end_index))) {
         end_term = recorded.known_end_term;

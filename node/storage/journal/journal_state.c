@@ -73,6 +73,11 @@ void journal_apply(struct journal *j, const struct journal_record *record)
         e->state.known_end_term = record->numbers[1];
         e->state.known_end_index = record->numbers[2];
         e->state.is_frozen = (record->numbers[0] & JOURNAL_IS_FROZEN) != 0 && record->numbers[2] != 0;
+        if (e->state.known_end_index == 0)
+            e->doubt = (struct journal_doubt){0};
+        break;
+    case JOURNAL_DOUBT:
+        e->doubt = (struct journal_doubt){record->numbers[0], record->numbers[1], record->numbers[2]};
         break;
     case JOURNAL_FETCHED:
         e->state.fetched_from = record->numbers[0];
@@ -159,6 +164,11 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
     store_be64(numbers + 16, e->state.known_end_index);
     if (e->state.corrupt)
         journal_record_encode(out, JOURNAL_CORRUPT, e->raft_group_id, numbers, JOURNAL_CORRUPT_SIZE);
+    store_be64(numbers, e->doubt.term);
+    store_be64(numbers + 8, e->doubt.index);
+    store_be64(numbers + 16, e->doubt.synced_index);
+    if (e->doubt.index != 0)
+        journal_record_encode(out, JOURNAL_DOUBT, e->raft_group_id, numbers, JOURNAL_DOUBT_SIZE);
     store_be64(numbers, e->state.fetched_from);
     store_be64(numbers + 8, e->state.fetched_after_term);
     if (e->state.fetched_from != 0)
@@ -213,6 +223,13 @@ void journal_get(const struct journal *j, uint64_t raft_group_id, struct journal
     const struct journal_entry *e = journal_find(j, raft_group_id);
 
     *state = e != NULL ? e->state : (struct journal_group){0};
+}
+
+struct journal_doubt journal_get_doubt(const struct journal *j, uint64_t raft_group_id)
+{
+    const struct journal_entry *e = journal_find(j, raft_group_id);
+
+    return e != NULL ? e->doubt : (struct journal_doubt){0};
 }
 
 void journal_each(const struct journal *j, void (*each)(void *data, uint64_t raft_group_id), void *data)

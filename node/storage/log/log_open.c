@@ -1,4 +1,5 @@
 /* Opens a log: runs recovery and records its result in the journal. */
+#include "node/storage/journal/journal_doubt.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/recovery/recovery.h"
 #include "proto/util/memory.h"
@@ -138,6 +139,11 @@ static void opening_corruption_recorded(struct journal_wait *wait, int status)
     env_work(o->options.env, &o->req->job, opening_repair_work, opening_done);
 }
 
+static bool opening_has_doubt(const struct opening *o)
+{
+    return o->recovery.status == 0 && o->recovery.doubtful_index != 0 && o->options.journal != NULL;
+}
+
 static void opening_inspect_work(struct env_work *job)
 {
     struct opening *o = container_of(job, struct log_open_req, job)->private_;
@@ -145,7 +151,7 @@ static void opening_inspect_work(struct env_work *job)
     recovery_finish_swap(&o->recovery);
     if (o->recovery.status == 0)
         recovery_inspect(&o->recovery);
-    if (o->recovery.status == 0 && !o->recovery.report.corrupt)
+    if (o->recovery.status == 0 && !o->recovery.report.corrupt && !opening_has_doubt(o))
         recovery_repair(&o->recovery);
 }
 
@@ -158,6 +164,15 @@ static void opening_inspected(struct env_work *job)
         LOG(o->options.logger, LOG_WARN,
             "checksum mismatch disappeared on re-read; check this host's RAM and disk", "group=%s",
             o->options.name);
+    if (opening_has_doubt(o)) {
+        /* The tail is the only evidence of the doubt, so it is cut after the record is durable. */
+        uint64_t sequence =
+            journal_put_doubtful_tail(journal, o->options.raft_group_id, o->recovery.doubtful_index);
+        if (!o->recovery.report.corrupt) {
+            journal_wait(journal, &o->wait, sequence, opening_corruption_recorded);
+            return;
+        }
+    }
     if (o->recovery.status != 0 || !o->recovery.report.corrupt) {
         opening_update_journal(o);
         return;

@@ -324,6 +324,7 @@ static void recovery_classify_tail(struct recovery *r, const struct candidate *c
                              c->segment->header.base_index, end->position, end->index, tail->valid_position);
     } else {
         r->report.torn_bytes = tail->garbage;
+        r->doubtful_index = recovery_tail_last_index(c->file, end, tail->garbage, r->max_batch_bytes);
     }
 }
 

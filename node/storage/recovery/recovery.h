@@ -29,6 +29,8 @@ struct recovery {
     bool marker_valid;
     struct log_position end; /* End of the recovered log. */
     bool directory_missing;
+    /* The highest index that a tail can have held that is either torn or corrupt; 0 without such a tail. */
+    uint64_t doubtful_index;
 
     /* Private: the work for recovery_repair. */
     struct recovery_file *files; /* The .log files in ascending order. */
@@ -86,6 +88,9 @@ struct recovery_tail {
 /* Examines the file from `at` to its end. Returns 0 or an I/O error. [worker] */
 int recovery_tail_inspect(struct env_file *file, const struct log_position *at, size_t max_batch_bytes,
                           struct recovery_tail *tail);
+/* Returns the highest index that the `garbage` bytes at `at` can have held. [worker] */
+uint64_t recovery_tail_last_index(struct env_file *file, const struct log_position *at, uint64_t garbage,
+                                  size_t max_batch_bytes);
 /* Finds the first valid batch in [from, end) that could follow `at`. Returns true and sets `position` if
  * there is one. [worker] */
 bool recovery_tail_search(struct env_file *file, const struct log_position *at, uint64_t from, uint64_t end,

@@ -148,6 +148,46 @@ int recovery_tail_inspect(struct env_file *file, const struct log_position *at, 
     return status;
 }
 
+/* ---- counting the entries of an invalid tail ---- */
+
+/* Returns true if the size in the header at `position` is certain. A corrupt one could hide further batches.
+ * Those would be valid, so the next valid batch must be the one that it points at. */
+static bool size_is_certain(struct tail_search *s, uint64_t position, const struct batch_header *header,
+                            uint64_t end)
+{
+    struct recovery_tail next = {0};
+    bool valid;
+
+    if (tail_check_candidate(s, position, header, &valid) != 0)
+        return false;
+    if (valid)
+        return true;
+    if (tail_find_batch(s, position + 1, end, &next) != 0)
+        return false;
+    return next.has_distant_batch ? next.valid_position == position + header->size
+                                  : position + header->size >= end;
+}
+
+/* Follows the chain of sizes while it is certain, and assumes the smallest entries for the rest. */
+uint64_t recovery_tail_last_index(struct env_file *file, const struct log_position *at, uint64_t garbage,
+                                  size_t max_batch_bytes)
+{
+    struct tail_search search = {
+        .file = file, .at = at, .max_batch_bytes = max_batch_bytes, .budget_bytes = SEARCH_BUDGET_BYTES};
+    uint64_t position = at->position, end = position + garbage, index = at->index - 1;
+    unsigned char bytes[BATCH_HEADER_SIZE];
+    struct batch_header header;
+
+    while (position < end && env_file_read(file, bytes, sizeof(bytes), position) == (ssize_t)sizeof(bytes) &&
+           batch_header_decode(bytes, sizeof(bytes), max_batch_bytes, &header) == 0 &&
+           size_is_certain(&search, position, &header, end)) {
+        position += header.size;
+        index++;
+    }
+    free(search.batch);
+    return position < end ? index + (end - position + BATCH_HEADER_SIZE - 1) / BATCH_HEADER_SIZE : index;
+}
+
 /* ---- detecting a spliced batch ---- */
 
 enum { SECTOR_SIZE = 512, BYTES_OUTSIDE_CRC = 21 };

@@ -2,6 +2,7 @@
  * the journal. All puts of one replay become durable together. */
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
+#include "node/storage/journal/journal_doubt.h"
 #include "node/storage/wal/wal_internal.h"
 #include "node/storage/wal/wal_replay.h"
 #include "proto/util/memory.h"
@@ -53,7 +54,9 @@ static void record_result(struct wal *w, const struct wal_replica *replica)
         if (replica->durable_index > state.recorded_durable_index)
             (void)journal_put_durable_index(journal, replica->raft_group_id, replica->durable_index);
         if (replica->end_is_unknown)
-            (void)journal_put_corrupt(journal, replica->raft_group_id, true);
+            (void)journal_put_lost_tail(journal, replica->raft_group_id);
+        if (replica->doubtful_index != 0)
+            (void)journal_put_doubtful_tail(journal, replica->raft_group_id, replica->doubtful_index);
         if (lacks_synced_records(replica, &state) && state.mark == JOURNAL_MARK_NONE)
             (void)journal_put_mark(journal, replica->raft_group_id, JOURNAL_MARK_WAL_DAMAGED);
     }
@@ -159,6 +162,13 @@ static void record_unlisted_frame(struct wal *w, const struct wal_frame *frame,
     }
 }
 
+/* An old journal also lacks votes, so the reports of the other voters cannot repair a lost tail. */
+static void withdraw_doubt(void *data, uint64_t raft_group_id)
+{
+    if (journal_get_doubt(data, raft_group_id).index == JOURNAL_DOUBT_UNBOUNDED)
+        (void)journal_clear_doubt(data, raft_group_id);
+}
+
 /* Returns true if the file has frames. Only its first position is safe from bytes that a client chose. */
 static bool record_unlisted_frames(struct wal *w, uint64_t number, const struct bytes *content)
 {
@@ -209,6 +219,7 @@ static void check_unlisted_files(struct startup *s)
     (void)env_dir_list(w->options.env, w->directory, check_unlisted_file, s);
     if (s->last_unlisted_file == 0)
         return;
+    journal_each(w->options.journal, withdraw_doubt, w->options.journal);
     w->state.end_file = s->last_unlisted_file + 1;
     w->state.is_damaged = true;
 }

@@ -257,6 +257,8 @@ int wal_replay_run(struct wal_replay *r)
         replica->file = NULL;
         if (replica->invalid_frame != 0 && replica->invalid_frame <= r->scan.synced_frame)
             replica->durable_index = replica->invalid_index;
+        else if (replica->invalid_frame != 0)
+            replica->doubtful_index = replica->invalid_index;
         if (r->scan.lost_frame != 0)
             replica->lost_index = 1;
         replica->end_is_unknown = r->scan.lost_frame > replica->last_frame;

@@ -16,6 +16,7 @@ struct wal_replica {
     bool end_is_unknown; /* Frames after the log's last intact record are missing. */
     /* The last entry of the first invalid record, which may be torn. 1 if frames are missing, or else 0. */
     uint64_t lost_index;
+    uint64_t doubtful_index; /* The last entry of an invalid record in a frame that may be torn, or 0. */
     bool lacks_space; /* The replay must be repeated for this replica, whose other results are invalid. */
 
     uint64_t last_frame; /* private from here */

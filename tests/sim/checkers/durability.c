@@ -25,12 +25,13 @@ static void check_restart(const struct durability *d, struct history *history, c
     if (disk_is_faulty && replicas == 1)
         return; /* An only replica may continue with the intact part of its log. */
     counters_add(history->counters, "restarted_replicas_checked", 1);
+    counters_add(history->counters, "restarted_replicas_in_doubt", probe_is_in_doubt(g));
     if (probe_needs_repair(g)) {
         if (!disk_is_faulty && !may_be_rebuilding(d, n, g))
             history_fail(history,
                          "%s: the replica on node %u is corrupt after a restart, but its disk is intact",
                          name, n->id);
-    } else if (last_index < d->index) {
+    } else if (last_index < d->index && !(disk_is_faulty && probe_is_in_doubt(g))) {
         history_fail(history,
                      "%s: node %u had %" PRIu64 " durable entries, and has %" PRIu64
                      " after a restart without being marked as corrupt",

@@ -24,6 +24,11 @@ bool probe_needs_repair(const struct raft_group *g)
     return g->repair.is_corrupt;
 }
 
+bool probe_is_in_doubt(const struct raft_group *g)
+{
+    return doubt_exists(g);
+}
+
 bool probe_has_reloaded(const struct raft_group *g)
 {
     return g->reload.count > 0;

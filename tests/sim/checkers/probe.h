@@ -11,6 +11,8 @@ bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uin
  * Always returns false with fewer than three replicas, because such a replica may lead once the other one
  * confirms that the loss is harmless. */
 bool probe_is_corrupt(const struct raft_group *g);
+/* Returns true if the replica may have acknowledged a tail that its log no longer has. */
+bool probe_is_in_doubt(const struct raft_group *g);
 /* Returns true if the replica is corrupt, wiped or rebuilding its log, in a Raft group of any size. */
 bool probe_needs_repair(const struct raft_group *g);
 /* Returns true if libraft was restarted to remove entries since the replica was opened. */

@@ -1,5 +1,6 @@
 /* The operator's actions on nodes, and the accidents that make them necessary. */
 #include "node/cluster/nodes/leave.h"
+#include "node/consensus/raft_group_internal.h"
 #include "tests/sim/membership/operator_internal.h"
 
 enum {
@@ -102,6 +103,16 @@ static bool has_replacement(const struct cluster_operator *o)
     return false;
 }
 
+/* Removing the lost node ends a partition's wait for its report, but needs a leader of the metadata log. This
+ * stands for --force-recover, without its restart and its skipped offsets. */
+static void end_metadata_doubt(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
+{
+    if (p != NULL || !doubt_exists(g) || g->repair.is_corrupt || raft_group_leader(g) != 0)
+        return;
+    operator_note(data, "doubts_ended", n->id);
+    doubt_clear(g);
+}
+
 bool operator_handle_lost_node(struct cluster_operator *o)
 {
     struct sim_node *n = o->lost;
@@ -114,6 +125,9 @@ bool operator_handle_lost_node(struct cluster_operator *o)
         return false;
     }
     sim_host_isolate(n->host);
+    CLUSTER_FOR_EACH_NODE (other, o->cluster)
+        if (other->node != NULL && !other->stopping && now_ns >= o->next_duty_ns)
+            cluster_each_group(other, end_metadata_doubt, o);
     if (now_ns < o->next_duty_ns || has_replacement(o))
         return true;
     o->next_duty_ns = now_ns + REMOVAL_GAP_MS * NS_PER_MS;

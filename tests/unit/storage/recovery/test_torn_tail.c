@@ -1,4 +1,5 @@
 /* Tests that an interrupted write at the end of a log is discarded and not reported as corruption. */
+#include "node/storage/journal/journal_doubt.h"
 #include "tests/unit/storage/helper_recovery.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -117,6 +118,33 @@ static void test_recovery_treats_invalid_batch_in_last_flush_as_torn_tail(void *
     fixture_check(f);
 }
 
+/* The count must never be too low. It is exact unless the bit is in a batch's header. */
+static void test_doubt_covers_the_last_flush_whichever_bit_is_flipped(void **state)
+{
+    struct fixture *f = *state;
+    char path[HELPER_PATH_MAX];
+
+    fixture_open_filled(f, 3, 2, 40);
+    size_t size = f->model.entries[1].entry.bytes.size;
+    uint64_t end = log_size_bytes(f->log), last = log_last_index(f->log);
+    fixture_crash(f);
+    fixture_segment_path(f, 1, ".log", path);
+    unsigned char *content = helper_content(path, end);
+    for (size_t at = 0; at < 2 * size; at += at % size < BATCH_HEADER_SIZE ? 1 : 13) {
+        helper_fill(path, 0, content, end);
+        helper_flip(path, end - 2 * size + at, at % 8);
+        journal_clear_doubt(f->journal, f->options.raft_group_id);
+        fixture_put_durable_index(f, last - 2);
+        fixture_open(f);
+        uint64_t index = journal_get_doubt(f->journal, f->options.raft_group_id).index;
+        assert_false(f->recovery.corrupt);
+        if (log_last_index(f->log) < last)
+            assert_in_range(index, last, at % size < BATCH_HEADER_SIZE ? last + 8 : last);
+        fixture_close(f, false);
+    }
+    free(content);
+}
+
 /* The distance to the next valid batch exceeds the size of one flush. The invalid batch must therefore have
  * been synced, and cannot be a torn write. */
 static void test_recovery_treats_invalid_batch_before_last_flush_as_corruption(void **state)
@@ -159,6 +187,7 @@ int main(void)
         TEST(test_recovery_discards_garbage_after_last_batch),
         TEST(test_recovery_treats_invalid_batch_in_last_flush_as_torn_tail),
         TEST(test_recovery_treats_invalid_batch_before_last_flush_as_corruption),
+        TEST(test_doubt_covers_the_last_flush_whichever_bit_is_flipped),
         TEST(test_recovery_records_durable_index_immediately),
     };
 

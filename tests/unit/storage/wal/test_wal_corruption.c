@@ -1,5 +1,6 @@
 /* Tests the replay of a corrupt WAL. Every log that may have lost an acknowledged entry must open as corrupt,
  * and the others should not. */
+#include "node/storage/journal/journal_doubt.h"
 #include "node/storage/wal/wal_scan.h"
 #include "tests/unit/storage/helper_wal.h"
 #include <setjmp.h>
@@ -90,7 +91,7 @@ static void test_flipped_bit_in_the_last_frame_is_corruption_once_the_journal_kn
     restart_and_expect(*state, 1);
 }
 
-static void test_torn_last_frame_is_not_corruption(void **state)
+static void test_invalid_last_frame_is_a_doubt_and_not_corruption(void **state)
 {
     struct wal_test *t = *state;
     struct layout layout = write_frames(t, false);
@@ -98,6 +99,9 @@ static void test_torn_last_frame_is_not_corruption(void **state)
     flip(t, &layout, wal_frame_bytes_position(&layout.frames[FRAMES - 1]) + 100);
     t->logs[0].acknowledged--;
     restart_and_expect(t, 0);
+    wal_test_start(t);
+    assert_int_equal(journal_get_doubt(t->journal, 1).index, t->logs[0].acknowledged + 1);
+    assert_int_equal(journal_get_doubt(t->journal, 2).index, 0);
 }
 
 static void test_flipped_bit_in_either_directory_costs_nothing(void **state)
@@ -158,6 +162,8 @@ static void test_missing_file_costs_every_log_that_uses_the_wal(void **state)
 
     assert_int_equal(env_rename(env, layout.path, "/data/wal/elsewhere.damaged"), 0);
     restart_and_expect(t, USED);
+    wal_test_start(t);
+    assert_int_equal(journal_get_doubt(t->journal, 1).index, JOURNAL_DOUBT_UNBOUNDED);
 }
 
 int main(void)
@@ -165,7 +171,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WAL_TEST(test_flipped_bit_in_a_record_costs_one_log),
         WAL_TEST(test_flipped_bit_in_the_last_frame_is_corruption_once_the_journal_knows_the_frame),
-        WAL_TEST(test_torn_last_frame_is_not_corruption),
+        WAL_TEST(test_invalid_last_frame_is_a_doubt_and_not_corruption),
         WAL_TEST(test_flipped_bit_in_either_directory_costs_nothing),
         WAL_TEST(test_lost_frame_costs_the_logs_with_a_hole_or_without_a_later_record),
         WAL_TEST(test_torn_record_does_not_hide_the_loss_of_the_frame_before_it),
