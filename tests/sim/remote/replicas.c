@@ -37,11 +37,13 @@ struct partition *tiered_replica_on(const struct tiered_partition *k, const stru
     return cluster_node_is_up(n) ? running_replica(k, n) : NULL;
 }
 
-/* A node that is stopping still applies settings, and acts on them as a leader. */
-static struct partition *stopping_replica_on(const struct tiered_partition *k, const struct sim_node *n)
+/* Returns the replica if it may have changed in this step. A node that is stopping still commits and applies
+ * entries, and deletes segments. After a restart, it lacks them before it has applied those entries again. */
+static struct partition *applying_replica_on(const struct tiered_partition *k, const struct sim_node *n)
 {
-    return n->node != NULL && n->stopping && !n->stopped && n->node->cluster != NULL ? running_replica(k, n)
-                                                                                     : NULL;
+    if (!n->stopping)
+        return n->has_run ? tiered_replica_on(k, n) : NULL;
+    return n->node != NULL && !n->stopped && n->node->cluster != NULL ? running_replica(k, n) : NULL;
 }
 
 static struct tiered_partition *find_partition(struct tiered_replicas *t, uint64_t raft_group_id)
@@ -250,11 +252,10 @@ static void check_partition(struct tiered_replicas *t, struct tiered_partition *
 {
     const struct partition *replicas[CLUSTER_MAX_NODES];
     CLUSTER_FOR_EACH_NODE (n, t->cluster) {
-        const struct partition *p = replicas[n->slot] = n->has_run ? tiered_replica_on(k, n) : NULL;
-        if (p != NULL)
-            follow_remote_log(t, k, p);
-        else if ((p = stopping_replica_on(k, n)) == NULL)
+        const struct partition *p = replicas[n->slot] = applying_replica_on(k, n);
+        if (p == NULL)
             continue;
+        follow_remote_log(t, k, p);
         counters_add(t->history->counters, "remote_evictions", p->tiering.evicted_offset > k->evicted_offset);
         k->evicted_offset = max_i64(k->evicted_offset, p->tiering.evicted_offset);
         release_offsets(t, k, p);
@@ -263,7 +264,7 @@ static void check_partition(struct tiered_replicas *t, struct tiered_partition *
         if (replicas[n->slot] != NULL)
             follow_start(t, k, replicas[n->slot]);
     CLUSTER_FOR_EACH_NODE (n, t->cluster)
-        if (replicas[n->slot] != NULL && !probe_needs_repair(replicas[n->slot]->group))
+        if (replicas[n->slot] != NULL && !n->stopping && !probe_needs_repair(replicas[n->slot]->group))
             check_replica(t, k, n, replicas[n->slot]);
     if (k->is_due) {
         const struct remote_visit visit = visit_of(t, k);
