@@ -154,6 +154,14 @@ groups:
         expr: increase(flotilla_queue_lost_total[5m]) > 0
         labels: {severity: critical}
         annotations: {summary: "retention has deleted unsettled messages of queue {{ $labels.queue }} in {{ $labels.vhost }}"}
+      - alert: FlotillaDataLoss
+        expr: flotilla_losses_unaccepted > 0
+        labels: {severity: critical}
+        annotations: {summary: "records are missing; flotilla cluster losses names them"}
+      - alert: FlotillaCorruption
+        expr: flotilla_corruption_recent > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} has found corruption in its files; check its disk"}
       - alert: FlotillaSyncFailed
         expr: increase(flotilla_log_sync_failures_total[5m]) > 0
         labels: {severity: critical}

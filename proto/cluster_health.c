@@ -140,8 +140,8 @@ static bool has_problem(const struct survey *s, const char *code)
 static void problem_add(struct survey *s, uint32_t node_id, const char *code, bool is_warning,
                         const char *message, const char *advice)
 {
-    /* Every node reports the problems of the backup, which concern the whole cluster. */
-    if (strncmp(code, "backup_", strlen("backup_")) == 0) {
+    /* Every node reports the losses and the problems of the backup, which concern the whole cluster. */
+    if (strncmp(code, "backup_", strlen("backup_")) == 0 || strcmp(code, "data_loss") == 0) {
         if (has_problem(s, code))
             return;
         node_id = 0;

@@ -19,6 +19,7 @@ import { Flows } from './pages/flows.js';
 import { Group, Groups } from './pages/groups.js';
 import { Limits } from './pages/limits.js';
 import { Login } from './pages/login.js';
+import { Losses } from './pages/losses.js';
 import { NodePage, Nodes } from './pages/nodes.js';
 import { Overview } from './pages/overview.js';
 import { Policies, Policy } from './pages/policies.js';
@@ -43,6 +44,7 @@ const SECTIONS = Object.freeze([
   { id: 'limits', title: 'Limits', index: Limits },
   { id: 'definitions', title: 'Definitions', index: Definitions },
   { id: 'backup', title: 'Backup', index: Backup },
+  { id: 'losses', title: 'Losses', index: Losses },
   { id: 'access', title: 'Access', index: Access, item: Role },
   { id: 'docs', title: 'Manual', index: Docs, item: Docs },
 ]);

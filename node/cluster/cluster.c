@@ -290,6 +290,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     recoveries_close(c);
     controller_close(c);
     balancer_close(c);
+    known_losses_close(c);
     requests_close(c);
     operations_close(c);
     queue_batches_close(c);

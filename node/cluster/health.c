@@ -179,6 +179,7 @@ static void find_problems(struct cluster *c, struct problem_list *list)
     if (!has_severity(list, SEVERITY_UNHEALTHY)) {
         check_in_sync(c, list);
     }
+    known_losses_check(c, list);
     clock_check(c, list);
     check_links(c, list);
     role_check(c, list);

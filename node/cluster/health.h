@@ -40,6 +40,9 @@ enum problem_severity {
     X(WAL_LOSS, "wal_loss", NOT_READY,                                                                       \
       "Copy the data directory, then accept the loss with flotillad --force-recover. See "                   \
       "docs/how-to/repair-corruption.md.")                                                                   \
+    X(DATA_LOSS, "data_loss", UNHEALTHY,                                                                     \
+      "Run `flotilla cluster losses`. A disk snapshot or the backup may still have the records: see "        \
+      "docs/how-to/repair-corruption.md. Otherwise run `flotilla cluster accept-loss --all`.")               \
     X(DISK_FULL, "disk_full", UNHEALTHY,                                                                     \
       "Enlarge the disk or shorten retention (flotilla topic alter). Do not delete files in the data "       \
       "directory.")                                                                                          \

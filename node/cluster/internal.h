@@ -67,6 +67,7 @@ struct replica {
     bool erase_after_stop; /* The replica's files are erased after it stops. */
     bool will_reopen;      /* The replica is started again after it stops. */
     bool has_caught_up;    /* The replica has caught up since it started (see readiness.c). */
+    bool loss_was_known;   /* The journal had the flag or mark of an earlier loss at the replica's start. */
     int failure;           /* The error with which the replica last stopped or failed to start. */
     struct retry retry;
     uint64_t retry_ns;          /* Time of the next start attempt in state REPLICA_FAILED. */
@@ -100,6 +101,13 @@ struct loss_report {
     unsigned checks_left; /* Remaining attempts to rule the loss out. */
     uint64_t retry_ms;    /* Earliest time of the next request; UINT64_MAX while one is pending. */
     uint64_t version;     /* The metadata version that has the loss, or 0. */
+};
+
+/* See known_loss_keep_reporting. */
+struct pending_losses {
+    Flotilla__KnownLoss **reports;
+    size_t count;
+    struct env_timer timer;
 };
 
 struct transfer_all {
@@ -320,6 +328,7 @@ struct cluster {
     struct replica_counts *replica_counts;
     struct reconciler reconciler;
     struct loss_report loss_report;
+    struct pending_losses pending_losses;
     struct role_state role;
     struct replica_mover mover;
     struct known_leadership leadership;
@@ -414,6 +423,11 @@ void role_check(const struct cluster *c, struct problem_list *list);
 /* These two are defined in recovery/loss_report.c. */
 void loss_report_start(struct cluster *c);
 void loss_report_step(struct cluster *c);
+/* These two are defined in recovery/known_losses.c. */
+void known_losses_check(const struct cluster *c, struct problem_list *list);
+void known_losses_close(struct cluster *c);
+/* Queues the replica again if it has waited for the record of its loss. */
+void reconciler_note_loss_recorded(struct cluster *c, uint64_t raft_group_id);
 /* Calls queues_changed, and then the two step functions below. */
 void queue_changes_step(struct cluster *c);
 void queue_batches_init(struct cluster *c);

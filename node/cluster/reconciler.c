@@ -4,12 +4,17 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/changes.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/moves/removal.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/env/limit_usage.h"
+#include "node/env/sabotage.h"
+#include "node/storage/log/log.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     OPENING_MAX = 32, /* Limit on concurrent starts of existing replicas, as at node startup. */
@@ -226,6 +231,78 @@ void cluster_replica_members_changed(struct cluster *c, uint64_t raft_group_id)
     }
 }
 
+/* ---- the losses of an only replica ---- */
+
+static Flotilla__KnownLoss final_loss(enum loss_kind kind, const struct topic_meta *topic,
+                                      const struct partition_meta *partition)
+{
+    Flotilla__KnownLoss loss = FLOTILLA__KNOWN_LOSS__INIT;
+    loss.kind = kind;
+    loss.raft_group_id = partition->raft_group_id;
+    loss.first_offset = partition->start_offset;
+    loss.end_offset = -1;
+    loss.is_final = true;
+    loss.effects = strcmp(topic->name, OFFSETS_TOPIC) == 0        ? LOSS_DROPS_OFFSETS
+                   : strcmp(topic->name, TRANSACTIONS_TOPIC) == 0 ? LOSS_DROPS_TRANSACTIONS
+                                                                  : LOSS_REPEATS_DUPLICATE;
+    return loss;
+}
+
+/* Returns true if the replica is about to restart empty (see mark_wiped), and the metadata lacks that loss.
+ * The replica must wait, because its start clears the only durable trace. */
+static bool awaits_loss_record(struct cluster *c, const struct topic_meta *topic,
+                               const struct partition_meta *partition, const struct journal_group *state)
+{
+    if (!state->must_skip || state->term != 0 || partition->replica_count > 1 ||
+        env_sabotaged(c->env, SABOTAGE_LOSS_FORGOTTEN))
+        return false;
+    Flotilla__KnownLoss loss = final_loss(LOSS_EMPTY_REPLICA, topic, partition);
+    loss.occurrence = rpc_session(c->options.rpc); /* A crash before the start can repeat the loss. */
+    if (known_loss_find(c->metadata_log.metadata, &loss) != NULL)
+        return false;
+    known_loss_keep_reporting(c, &loss);
+    return true;
+}
+
+void reconciler_note_loss_recorded(struct cluster *c, uint64_t raft_group_id)
+{
+    struct replica *replica = find(&c->reconciler, raft_group_id);
+    if (replica != NULL && replica->state == REPLICA_WAITING && list_empty(&replica->node)) {
+        list_push(&c->reconciler.waiting, &replica->node);
+        cluster_wake(c);
+    }
+}
+
+static void add_queue_effects(void *data, const struct queue_meta *q)
+{
+    (void)q;
+    ((Flotilla__KnownLoss *)data)->effects |= LOSS_REPEATS_JOB | LOSS_REPEATS_MOVE;
+}
+
+/* An only replica that cuts its corrupt log sets the journal's flag while it opens. */
+static void report_cut(struct cluster *c, const struct replica *replica)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    const struct partition_meta *partition;
+    struct journal_group state;
+    journal_get(c->options.journal, replica->raft_group_id, &state);
+    if (!state.must_skip || replica->loss_was_known)
+        return;
+    const struct topic_meta *topic = metadata_topic_by_group(m, replica->raft_group_id, &partition);
+    const struct raft_group *group =
+        c->options.replicas->group(c->options.replicas_data, replica->raft_group_id);
+    if (topic == NULL || group == NULL)
+        return;
+    Flotilla__KnownLoss loss = final_loss(LOSS_TAIL, topic, partition);
+    loss.occurrence = (uint64_t)cluster_time_ms(c);
+    if (log_size_bytes(raft_group_log(group)) > 0)
+        loss.first_offset = log_end_offset(raft_group_log(group));
+    if (topic_config_compacts(&topic->config) && !topic->internal)
+        loss.effects |= LOSS_REVIVES_KEY;
+    metadata_each_queue_of_topic(m, topic->id, add_queue_effects, &loss);
+    known_loss_keep_reporting(c, &loss);
+}
+
 /* ---- starting ---- */
 
 /* Returns false for an initial voter of a partition that has never changed, and for an only replica, which
@@ -284,9 +361,12 @@ static void start(struct cluster *c, struct replica *replica)
         (void)fail(c, replica, retry_pause_ns);
         return;
     }
-    if (hold_for_operator(c, replica)) {
+    struct journal_group state;
+    journal_get(c->options.journal, replica->raft_group_id, &state);
+    if (hold_for_operator(c, replica) || awaits_loss_record(c, topic, partition, &state)) {
         return;
     }
+    replica->loss_was_known = state.must_skip || state.mark == JOURNAL_MARK_RECOVER;
     replica->state = REPLICA_STARTING;
     struct replica_start options = {.campaign_immediately = should_campaign(c, partition),
                                     .joins = joins(c, partition)};
@@ -349,6 +429,7 @@ void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int stat
         replica->state = REPLICA_RUNNING;
         replica->has_caught_up = false;
         retry_note_success(&replica->retry, env_now_ns(c->env));
+        report_cut(c, replica);
     } else {
         replica->failure = status;
         if (!hold_for_operator(c, replica)) {

@@ -1,6 +1,7 @@
 /* Opening a replica: recovers its log, writes the first entry if it is new, and starts libraft. */
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/set_aside.h"
+#include "node/env/corruption.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -161,6 +162,7 @@ static void check_journal(struct raft_group *g, const struct journal_group *stat
         "the journal is older than the replica's log: treated as corrupt, because votes may be lost",
         "group=%s journal_term=%llu log_term=%llu", g->name, (unsigned long long)state->term,
         (unsigned long long)term);
+    corruption_note(raft_group_env(g), CORRUPTION_FOUND, "the journal, which is older than a log", g->name);
     g->repair.is_corrupt = true;
     g->repair.known_end_index = 0;
     journal_put_corrupt(g->consensus->options.journal, g->id, true);

@@ -2,6 +2,7 @@
 #include "node/env/corruption.h"
 #include "node/env/env_ops.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,6 +10,7 @@
 struct corruption_notes {
     pthread_mutex_t mutex;
     struct corruption_summary summary;
+    uint64_t recent_until_ns;
 };
 
 void corruption_init(struct env *env)
@@ -30,7 +32,7 @@ void corruption_note(struct env *env, enum corruption_outcome outcome, const cha
     struct corruption_summary *s = &env->corruption->summary;
     pthread_mutex_lock(&env->corruption->mutex);
     s->counts[outcome]++;
-    s->last_ns = env_clock_ns(env);
+    env->corruption->recent_until_ns = env_clock_ns(env) + CORRUPTION_RECENT_MS * NS_PER_MS;
     (void)snprintf(s->last, sizeof s->last, "%s%s (%s)", what,
                    outcome == CORRUPTION_REPAIRED ? ", now repaired" : "", where);
     pthread_mutex_unlock(&env->corruption->mutex);
@@ -40,5 +42,6 @@ void corruption_summarize(struct env *env, struct corruption_summary *summary)
 {
     pthread_mutex_lock(&env->corruption->mutex);
     *summary = env->corruption->summary;
+    summary->is_recent = env_now_ns(env) < env->corruption->recent_until_ns;
     pthread_mutex_unlock(&env->corruption->mutex);
 }

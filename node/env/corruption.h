@@ -1,5 +1,5 @@
 /* Counts the corruption that the layers of one event loop have found, and remembers the latest case for the
- * problem and the alert `corruption`. The caller still writes its own log line. */
+ * alert `corruption`. The caller still writes its own log line. */
 #ifndef ENV_CORRUPTION_H
 #define ENV_CORRUPTION_H
 
@@ -19,10 +19,12 @@ enum corruption_outcome {
  * may be NULL. It may also be called from a worker. */
 void corruption_note(struct env *env, enum corruption_outcome outcome, const char *what, const char *where);
 
+enum { CORRUPTION_RECENT_MS = 3600 * 1000 };
+
 struct corruption_summary {
     uint64_t counts[CORRUPTION_OUTCOMES]; /* Since the start of the process. */
-    uint64_t last_ns;                     /* env_clock_ns of the latest note. */
-    char last[240];                       /* Its description, or empty. */
+    char last[240];                       /* The description of the latest note, or empty. */
+    bool is_recent;                       /* That note is younger than CORRUPTION_RECENT_MS. */
 };
 void corruption_summarize(struct env *env, struct corruption_summary *summary);
 

@@ -22,6 +22,9 @@ static const struct alert_rule rules[] = {
      "Add a node, or lower the replication factor."},
     {"majority_lost", ALERT_ON_CLUSTER, ERROR, 3000, 5000, "how-to/lost-majority.md",
      "Run flotilla cluster recover."},
+    {"corruption", ALERT_ON_NODE, WARNING, 0, 10000, "how-to/repair-corruption.md#a-corrupt-replica",
+     "Check the node's disk and memory (smartctl, dmesg), and replace the disk if this recurs. The node's "
+     "log names every case."},
     {"disk_filling", ALERT_ON_NODE, WARNING, 0, 600000, DISK_RUNBOOK,
      "Enlarge the disk or shorten retention before it is full."},
     {"limit_near", ALERT_ON_LIMIT, WARNING, 0, 10000, "reference/limits.md",
@@ -74,6 +77,7 @@ static const struct alert_rule rules[] = {
      "how-to/lost-majority.md#disks-that-are-lost-or-rolled-back", NULL},
     {"wal_loss", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/repair-corruption.md#a-corrupt-write-ahead-log",
      NULL},
+    {"data_loss", ALERT_ON_CLUSTER, ERROR, 0, 400, "how-to/repair-corruption.md#accept-a-loss", NULL},
     {"disk_full", ALERT_ON_NODE, ERROR, 0, 10000, DISK_RUNBOOK, NULL},
     {"disk_low", ALERT_ON_NODE, WARNING, 0, 30000, DISK_RUNBOOK, NULL},
     {"disk_stalled", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/troubleshoot.md#a-slow-disk", NULL},

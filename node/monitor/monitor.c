@@ -2,8 +2,10 @@
 #include "node/monitor/monitor.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/config/cores.h"
 #include "node/coordinator/offsets/offsets.h"
+#include "node/env/corruption.h"
 #include "node/env/limit_usage.h"
 #include "node/monitor/events.h"
 #include "node/monitor/limit_gauges.h"
@@ -60,6 +62,7 @@ struct monitor {
     unsigned firing[2]; /* Indexed by is_error. */
     struct metric firing_metrics[2];
     struct metric remote_failing_metric, remote_damaged_metric;
+    struct metric losses_metric, corruption_metric, corruptions_metric;
     struct metric cores_metric, wanted_cores_metric, utilization_metric;
     char definitions_failure[ALERT_MESSAGE_SIZE - 40]; /* Empty if there is none. */
 };
@@ -461,6 +464,38 @@ static double read_remote_damaged(void *data)
     return has_bucket_problem(data, "remote_object_damaged");
 }
 
+static double read_open_losses(void *data)
+{
+    return view_is_loaded(data) ? (double)known_losses_open(view_metadata(data), NULL) : 0;
+}
+
+static double read_corruption_is_recent(void *data)
+{
+    struct corruption_summary c;
+    corruption_summarize(data, &c);
+    return c.is_recent;
+}
+
+static double read_corruptions(void *data)
+{
+    struct corruption_summary c;
+    corruption_summarize(data, &c);
+    return (double)(c.counts[CORRUPTION_FOUND] + c.counts[CORRUPTION_REPAIRED]);
+}
+
+static void add_damage_metrics(struct monitor *m)
+{
+    struct service *s = m->service;
+    metrics_add_gauge(s->metrics, &m->losses_metric, "flotilla_losses_unaccepted",
+                      "Known losses of records that no operator has accepted.", "", read_open_losses, s);
+    metrics_add_gauge(s->metrics, &m->corruption_metric, "flotilla_corruption_recent",
+                      "1 if the node has found or repaired corruption in its files in the last hour.", "",
+                      read_corruption_is_recent, s->env);
+    metrics_add_computed_counter(s->metrics, &m->corruptions_metric, "flotilla_corruptions_total",
+                                 "Times that the node has found or repaired corruption in its files.", "",
+                                 read_corruptions, s->env);
+}
+
 struct monitor *monitor_create(const struct monitoring *monitoring)
 {
     struct service *s = monitoring->service;
@@ -479,6 +514,7 @@ struct monitor *monitor_create(const struct monitoring *monitoring)
                           is_error ? "severity=\"error\"" : "severity=\"warning\"", read_firing,
                           &m->firing[is_error]);
     add_core_metrics(m);
+    add_damage_metrics(m);
     metrics_add_gauge(s->metrics, &m->remote_failing_metric, "flotilla_remote_failing",
                       "1 if the node cannot read or upload the old records of topics.", "",
                       read_remote_failing, s);
@@ -513,6 +549,9 @@ void monitor_destroy(struct monitor *m)
     metrics_remove(&m->firing_metrics[true]);
     metrics_remove(&m->remote_failing_metric);
     metrics_remove(&m->remote_damaged_metric);
+    metrics_remove(&m->losses_metric);
+    metrics_remove(&m->corruption_metric);
+    metrics_remove(&m->corruptions_metric);
     metrics_remove(&m->cores_metric);
     metrics_remove(&m->wanted_cores_metric);
     metrics_remove(&m->utilization_metric);

@@ -4,6 +4,7 @@
 #include "node/base/metrics_read.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/consensus/recovery/set_aside.h"
+#include "node/env/corruption.h"
 #include "node/env/limit_usage.h"
 #include "node/monitor/limit_gauges.h"
 #include "node/partition/extension.h"
@@ -349,6 +350,14 @@ static void add_policy_conflict(void *data, const struct queue_meta *q)
     add_condition(list, "policy_conflict", &names, "%s", outcome.conflict);
 }
 
+static void add_corruption(struct condition_list *list)
+{
+    struct corruption_summary c;
+    corruption_summarize(list->service->env, &c);
+    if (c.is_recent)
+        add_condition(list, "corruption", NULL, "the node has found corruption in %s", c.last);
+}
+
 static void list_conditions(const struct observer *o, struct condition_list *list)
 {
     const struct problem_list *problems = &o->status.problems;
@@ -358,6 +367,7 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
     for (unsigned i = 0; i < problems->count; i++)
         if (strcmp(problems->items[i].code, "share_reached") != 0) /* Each limit has its own alert. */
             add_condition(list, problems->items[i].code, NULL, "%s", problems->items[i].message);
+    add_corruption(list);
     if (o->disk.is_filling) {
         add_condition(list, "disk_filling", NULL,
                       "at its present rate, the disk will be full in %" PRIu64 " minutes",

@@ -1,5 +1,6 @@
 /* Opens, locks and validates the data directory, and manages its replica directories. */
 #include "node/storage/data_dir.h"
+#include "node/env/corruption.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/storage/identity.h"
@@ -231,6 +232,7 @@ static int data_dir_restore_identity(struct data_dir *d, const struct error_buff
     if (status != 0)
         return set_error(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
                          data_dir_advice(status));
+    corruption_note(d->env, CORRUPTION_REPAIRED, "the identity file", d->path);
     return set_error(
         c, 0, "%s/identity was corrupt or missing and has been restored from the journal's header", d->path);
 }
@@ -248,9 +250,12 @@ static int data_dir_read_copy(const struct data_dir *d, struct identity *copy)
 static void data_dir_update_copy(const struct data_dir *d)
 {
     struct identity copy;
+    int status = data_dir_read_copy(d, &copy);
 
-    if (data_dir_read_copy(d, &copy) != 0 || identity_owner(&copy) != d->owner ||
-        copy.directory_id != d->identity.directory_id || copy.feature_level != d->identity.feature_level)
+    if (status == ERR_CORRUPT)
+        corruption_note(d->env, CORRUPTION_REPAIRED, "the copy of the identity file", d->path);
+    if (status != 0 || identity_owner(&copy) != d->owner || copy.directory_id != d->identity.directory_id ||
+        copy.feature_level != d->identity.feature_level)
         (void)identity_write_copy(d->env, d->path, &d->identity);
 }
 

@@ -302,6 +302,14 @@ def check_stalled_group(now):
     seen.add("FlotillaConsumerStalled")
 
 
+def check_loss_and_corruption(now):
+    """These alerts would stay for the rest of the test. unit/app/losses checks that the gauges follow real faults."""
+    for alert, gauge in ("FlotillaDataLoss", "flotilla_losses_unaccepted"), ("FlotillaCorruption", "flotilla_corruption_recent"):
+        if not is_firing(rules[alert], now, now.substitute(1, gauge, 1)):
+            fail(f"{alert} does not fire")
+        seen.add(alert)
+
+
 def provoke_lag(before):
     flotilla("consume", "alerts", "--group", "slow", "--exit-at-end", "--bootstrap", bootstrap)
     load(count=11000)
@@ -609,6 +617,7 @@ try:
     check_resources()
     check_relayed_link(healthy)
     check_stalled_group(healthy)
+    check_loss_and_corruption(healthy)
     provoke_lag(healthy)
     check_pages(check_certificates() + access_metrics + queue_metrics + backup_metrics)
     flotilla("group", "delete", "slow", "--bootstrap", bootstrap)

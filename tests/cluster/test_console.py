@@ -26,7 +26,7 @@ from test_http_decoding import AVRO_ORDER, AVRO_PAYLOAD, prefixed, register
 
 ORDER = '{"order":9007199254740993,"item":"lamp"}'  # JavaScript's numbers would round this id.
 HOSTILE = '<img id=injected src=x>{{7*7}}"/?#%41+&'
-PAGES = ["", "topics", "groups", "queues", "exchanges", "policies", "schemas", "flows", "trace", "nodes", "connections", "limits", "definitions", "backup", "access", "docs"]
+PAGES = ["", "topics", "groups", "queues", "exchanges", "policies", "schemas", "flows", "trace", "nodes", "connections", "limits", "definitions", "backup", "losses", "access", "docs"]
 
 
 def quote(name):
@@ -177,6 +177,16 @@ def test_nodes():
         tab.shows("Node 3 can be stopped")
         c.local("kill", "1")
         expect(tab.main).not_to_contain_text("can be stopped")
+
+
+def test_losses():
+    with cluster() as c, console(c.environment["FLOTILLA_HTTP"]) as tab:
+        c.lose_topic("solo")
+        tab.open("")
+        tab.click("Open losses")
+        tab.click("Accept", tab.row("solo/0 has lost all its records"))
+        tab.submit("Accept the loss")
+        expect(tab.row("solo/0")).to_contain_text("done")
 
 
 def check_redraw_keeps_the_users_state(c, tab, api):

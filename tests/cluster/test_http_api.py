@@ -135,6 +135,14 @@ class Cluster:
     def local(self, *arguments):
         subprocess.run(["flotilla", "local", *arguments, "--dir", self.directory], check=True, capture_output=True)
 
+    def lose_topic(self, name):
+        """Creates a topic whose only replica is on node 3, and replaces that node's disk."""
+        self.tool("topic", "create", name, "--assignment", "3")
+        self.tool("produce", name, "lost")
+        self.local("kill", "3")
+        shutil.rmtree(f"{self.directory}/node-3/data")
+        self.local("restart", "3")
+
     def pid(self, node):
         return json.loads(self.tool("local", "status", "--json"))["nodes"][node - 1]["pid"]
 
@@ -775,6 +783,35 @@ def test_tool_and_api_agree_on_health():
         eventually(lambda: agree_on((3, "node_down"), (None, "under_replicated")))
         c.tool("local", "kill", "2")
         eventually(lambda: agree_on((2, "node_down"), (3, "node_down"), (None, "no_majority"), (None, "leaderless")))
+
+
+def test_losses():
+    def run(*arguments, status):
+        result = subprocess.run(["flotilla", "cluster", *arguments], env=c.environment, stdin=subprocess.DEVNULL, capture_output=True, text=True)
+        assert result.returncode == status, result
+        return result.stdout + result.stderr
+
+    with cluster(STABLE_LEADERS) as c:
+        api = Client(c.addresses[0])
+        c.tool("topic", "create", "first", "--assignment", "3")
+        c.lose_topic("second")
+        eventually(lambda: api("GET", "/losses")["total"] == 2)
+        loss = api("GET", "/losses/1")
+        assert (loss["kind"], loss["state"], loss["node"], loss["final"]) == ("empty_replica", "open", 3, True), loss
+        api("GET", "/losses/3", status=404)
+        api("POST", "/losses/1/accept", {"revision": 2}, 409)
+        api("POST", "/losses/1/accept", {"revision": 1, "commit": [7]}, 400)
+        api("POST", "/losses/1/accept", {"revision": 1})
+
+        assert "flotilla cluster accept-loss --all" in run("status", status=5)
+        assert "flotilla cluster accept-loss 2" in run("losses", status=0)
+        assert "The way back" in run("losses", "2", status=0)
+        assert "has lost all its records" in run("accept-loss", "--all", status=1)
+        assert "names no undecided transaction" in run("accept-loss", "2", "--abort", "7", "--yes", status=2)
+        assert "check its cost again" in run("accept-loss", "2", "--revision", "5", "--yes", status=1)
+        assert api("GET", "/losses/2")["state"] == "open"
+        assert "accepted loss 2" in run("accept-loss", "--all", "--yes", status=0)
+        eventually(lambda: api("GET", "/cluster")["healthy"])
 
 
 def test_maintenance():

@@ -197,6 +197,8 @@ administration() {
     prints - cluster throttle
     exits='[05]' prints listAlerts cluster alerts
     prints listLimits cluster limits
+    prints listLosses cluster losses
+    prints listLosses cluster accept-loss --all
     prints getBalance cluster balance
     prints getMoves cluster moves
     prints - cluster config set num.partitions=2

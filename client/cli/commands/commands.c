@@ -2,23 +2,24 @@
 #include "client/cli/commands/commands.h"
 
 static const struct cli_command *const files[] = {
-    dev_commands,           demo_commands,           top_commands,
-    trace_commands,         topic_commands,          topic_trim_commands,
-    topic_subject_commands, partition_commands,      produce_commands,
-    consume_commands,       pipe_commands,           group_commands,
-    transaction_commands,   queue_commands,          queue_describe_commands,
-    send_commands,          receive_commands,        work_commands,
-    dead_commands,          exchange_commands,       policy_commands,
-    vhost_commands,         schema_commands,         user_password_commands,
-    user_commands,          user_key_commands,       role_commands,
-    acl_commands,           acl_explain_commands,    quota_commands,
-    api_commands,           apply_commands,          cluster_commands,
-    monitor_commands,       history_commands,        balance_commands,
-    remove_node_commands,   recover_commands,        backup_commands,
-    restore_commands,       cluster_config_commands, context_commands,
-    init_commands,          cert_node_commands,      cert_commands,
-    local_commands,         bench_commands,          log_commands,
-    doctor_commands,        completion_commands,     migrate_commands};
+    dev_commands,           demo_commands,        top_commands,
+    trace_commands,         topic_commands,       topic_trim_commands,
+    topic_subject_commands, partition_commands,   produce_commands,
+    consume_commands,       pipe_commands,        group_commands,
+    transaction_commands,   queue_commands,       queue_describe_commands,
+    send_commands,          receive_commands,     work_commands,
+    dead_commands,          exchange_commands,    policy_commands,
+    vhost_commands,         schema_commands,      user_password_commands,
+    user_commands,          user_key_commands,    role_commands,
+    acl_commands,           acl_explain_commands, quota_commands,
+    api_commands,           apply_commands,       cluster_commands,
+    monitor_commands,       history_commands,     balance_commands,
+    remove_node_commands,   recover_commands,     loss_commands,
+    backup_commands,        restore_commands,     cluster_config_commands,
+    context_commands,       init_commands,        cert_node_commands,
+    cert_commands,          local_commands,       bench_commands,
+    log_commands,           doctor_commands,      completion_commands,
+    migrate_commands};
 
 const struct cli_group cli_groups[] = {
     {"dev, demo, local", "Run one node, see a failover, or run a cluster", "Try"},

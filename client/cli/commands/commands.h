@@ -16,7 +16,7 @@ extern const struct cli_command demo_commands[], top_commands[], trace_commands[
     cluster_commands[], monitor_commands[], history_commands[], balance_commands[], remove_node_commands[],
     recover_commands[], cluster_config_commands[], context_commands[], init_commands[], cert_node_commands[],
     cert_commands[], local_commands[], bench_commands[], log_commands[], doctor_commands[],
-    completion_commands[], restore_commands[];
+    completion_commands[], restore_commands[], loss_commands[];
 
 /* A line of `flotilla help`. An array of groups ends with {0}. */
 struct cli_group {

@@ -16,6 +16,7 @@ const REMEDIES = [
   { label: 'Open quotas', page: () => link('access', '', { tab: 'quotas' }), codes: `storage_quota_reached` },
   { label: 'Open ACLs', page: () => link('access', '', { tab: 'acls' }), codes: `messages_withheld` },
   { label: 'Open limits', page: () => link('limits'), codes: `limit_near share_reached monitoring_incomplete` },
+  { label: 'Open losses', page: () => link('losses'), codes: `data_loss` },
   { label: 'Open definitions', page: () => link('definitions'), codes: `definitions_failed` },
   { label: 'Open backup', page: () => link('backup'), codes: `
     backup_behind backup_claimed backup_conflict backup_damaged backup_history_damaged demoted history_kept remote_object_damaged
@@ -23,8 +24,8 @@ const REMEDIES = [
   { label: 'Open nodes', page: () => link('nodes'), codes: `
     awaiting_bootstrap leaderless majority_lost no_controller no_majority replica_missing under_replicated upgrade_incomplete` },
   { label: 'Open node', page: ({ node }) => link('nodes', node), codes: `
-    address_conflict catching_up clock_skewed core_unresponsive cores_limited disk_failed disk_slow disk_stalled disks_unencrypted joining
-    link_relayed node_down out_of_sync replica_contradicted replica_stopped secrets_key_missing secrets_unencrypted secrets_unreadable
+    address_conflict catching_up clock_skewed core_unresponsive cores_limited corruption disk_failed disk_slow disk_stalled disks_unencrypted
+    joining link_relayed node_down out_of_sync replica_contradicted replica_stopped secrets_key_missing secrets_unencrypted secrets_unreadable
     starting version_too_old wal_loss` },
 ];
 

@@ -19,6 +19,7 @@ const ICONS = {
   limits: 'M5 19a9 9 0 1114 0M12 14l4-5',
   definitions: 'M4 4h16v16H4zM12 7v6M9 10h6M9 16h6',
   backup: 'M4 12a8 8 0 102.5-5.8L4 9M4 4v5h5M12 8v4l3 2',
+  losses: 'M12 4l9 16H3zM12 10v4M12 17v.01',
   access: 'M5 11h14v9H5zM8 11V8a4 4 0 018 0v3',
   docs: 'M6 3h9l4 4v14H6zM10 12h5M10 16h5',
   theme: 'M20 14A8 8 0 1110 4a7 7 0 0010 10z',

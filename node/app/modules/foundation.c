@@ -7,6 +7,7 @@
 #include "node/archive/remote/location.h"
 #include "node/bucket/bucket.h"
 #include "node/env/cores/host_shared.h"
+#include "node/env/corruption.h"
 #include "node/remote/store.h"
 #include "node/service/assembly/assembly.h"
 #include "node/session/login/login.h"
@@ -103,8 +104,10 @@ static int read_address_book(struct module_start *s)
         node_explain_retirement(n, "its data directory records this", s->message, s->message_size);
         return ERR_NODE_RETIRED;
     }
-    if (rv == ERR_CORRUPT)
+    if (rv == ERR_CORRUPT) {
         LOG(n->logger, LOG_WARN, "the address book is corrupt and will be rebuilt", "file=addresses");
+        corruption_note(n->env, CORRUPTION_REPAIRED, "the address book", "addresses");
+    }
     if (rv == 0 || rv == ERR_NOT_FOUND || rv == ERR_CORRUPT)
         return 0;
     snprintf(s->message, s->message_size, "cannot read %s/addresses: %s%s", n->config.data_dir,

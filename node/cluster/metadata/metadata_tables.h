@@ -190,11 +190,13 @@ Flotilla__RecoverySnapshot *recovery_encode(const struct recovery_tables *r,
 int recovery_decode(struct recovery_tables *r,
                     const Flotilla__RecoverySnapshot *record); /* 0 or ERR_CORRUPT */
 
-/* ---- recovery/loss_table.c ---- */
+/* ---- loss_table.c ---- */
 
 int losses_decode(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot); /* 0 or ERR_CORRUPT */
 /* Removes the losses of the partitions that no longer exist. */
 void losses_drop_deleted(struct metadata *m);
+/* Removes the losses that a replica has yet to carry out. */
+void losses_drop_unfinished(struct loss_table *t);
 void losses_close(struct loss_table *t);
 /* Returns true if the command REPORT_LOSS would change the table. */
 bool losses_need_report(const struct metadata *m, const Flotilla__KnownLoss *report);
@@ -218,6 +220,10 @@ command_apply_fn command_change_clone;
 /* host_tables.c */
 command_apply_fn command_remove_core;
 
+/* loss_table.c */
+command_check_fn command_check_report_loss, command_check_accept_loss;
+command_apply_fn command_report_loss, command_accept_loss, command_end_loss;
+
 /* membership_tables.c */
 command_apply_fn command_add_node, command_readmit_node, command_set_node_state, command_retire_nodes,
     command_set_targets, command_report_members, command_pause_balancer;
@@ -240,10 +246,6 @@ command_apply_fn command_create_queue, command_alter_queue, command_put_move_tas
 
 /* schemas/schema_apply.c */
 command_apply_fn command_change_schemas;
-
-/* node/cluster/recovery/loss_table.c */
-command_check_fn command_check_report_loss, command_check_accept_loss;
-command_apply_fn command_report_loss, command_accept_loss, command_end_loss;
 
 /* node/cluster/recovery/tables.c */
 command_apply_fn command_recover, command_record_loss;

@@ -1,10 +1,72 @@
-/* Sends a replica's commands for the table of losses; see known_losses.h. */
+/* Describes the known losses, and sends the replicas' reports; see known_losses.h. */
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/record.h"
 #include "node/env/sabotage.h"
+#include "proto/util/minmax.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
+enum { REPEAT_MS = 250, REPORTS_PER_ROUND = 128 };
 enum { TIMEOUT_MS = 1000 }; /* The callers' interval, so that their requests do not accumulate. */
+
+/* ---- descriptions ---- */
+
+static int name_log(const struct metadata *m, uint64_t raft_group_id, char *text, size_t size)
+{
+    const struct partition_meta *p;
+    const struct topic_meta *topic = metadata_topic_by_group(m, raft_group_id, &p);
+    if (topic == NULL)
+        return snprintf(text, size, "the cluster metadata");
+    const struct queue_meta *q = metadata_queue_by_id(m, topic->queue_id);
+    if (q == NULL)
+        return snprintf(text, size, "partition %s/%" PRIu32, topic->name, p->index);
+    return snprintf(text, size, "queue %s in vhost %s (partition %" PRIu32 ")", q->name, q->vhost, p->index);
+}
+
+const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLoss *loss,
+                               char text[LOSS_SUMMARY_SIZE])
+{
+    char extent[80] = "entries without records";
+    uint32_t host_id = host_of_node(loss->node_id);
+    if (loss->kind == LOSS_EMPTY_REPLICA)
+        snprintf(extent, sizeof extent, "all its records");
+    else if (loss->end_offset < 0)
+        snprintf(extent, sizeof extent, "its records from offset %" PRId64 " on", loss->first_offset);
+    else if (loss->end_offset - 1 == loss->first_offset)
+        snprintf(extent, sizeof extent, "offset %" PRId64, loss->first_offset);
+    else if (loss->end_offset > loss->first_offset)
+        snprintf(extent, sizeof extent, "offsets %" PRId64 " to %" PRId64, loss->first_offset,
+                 loss->end_offset - 1);
+    int used = name_log(m, loss->raft_group_id, text, LOSS_SUMMARY_SIZE);
+    snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used, "%s %s: %s node %" PRIu32 "%s",
+             loss->is_final ? " has lost" : " lacks", extent,
+             loss->kind == LOSS_EMPTY_REPLICA ? "its only replica has restarted empty on"
+                                              : "the log is corrupt on",
+             host_id, loss->kind == LOSS_EMPTY_REPLICA ? "" : ", and no replica has an intact copy");
+    return text;
+}
+
+void known_losses_check(const struct cluster *c, struct problem_list *list)
+{
+    char summary[LOSS_SUMMARY_SIZE];
+    const Flotilla__KnownLoss *oldest;
+    size_t count = known_losses_open(c->metadata_log.metadata, &oldest);
+    if (count == 0)
+        return;
+    known_loss_summary(c->metadata_log.metadata, oldest, summary);
+    if (count == 1)
+        problem_add(list, PROBLEM_DATA_LOSS, "loss %" PRIu64 " is not accepted: %s", oldest->id, summary);
+    else
+        problem_add(list, PROBLEM_DATA_LOSS, "there are %zu unaccepted losses, such as loss %" PRIu64 ": %s",
+                    count, oldest->id, summary);
+}
+
+/* ---- commands ---- */
 
 static void ignore_response(void *data, int status, const Flotilla__ControllerResponse *response,
                             bool uncertain)
@@ -37,4 +99,54 @@ void known_loss_end(struct cluster *c, uint64_t id)
     const Flotilla__KnownLoss *loss = known_loss_by_id(c->metadata_log.metadata, id);
     if (loss != NULL && !loss->is_final && loss->state != LOSS_DONE)
         send_command(c, METADATA_COMMAND(END_LOSS, .end_loss = id));
+}
+
+/* ---- repeated reports ---- */
+
+static bool is_pending(const struct cluster *c, const Flotilla__KnownLoss *report)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    return known_loss_find(m, report) == NULL && !metadata_group_was_deleted(m, report->raft_group_id);
+}
+
+/* A replaced disk may have had thousands of replicas, so each round takes only the oldest reports. */
+static void on_timer(struct env_timer *timer)
+{
+    struct cluster *c = container_of(timer, struct cluster, pending_losses.timer);
+    struct pending_losses *p = &c->pending_losses;
+    size_t taken = min_u64(p->count, REPORTS_PER_ROUND), kept = 0;
+    for (size_t i = 0; i < taken; i++) {
+        if (is_pending(c, p->reports[i])) {
+            known_loss_report(c, p->reports[i]);
+            p->reports[kept++] = p->reports[i];
+        } else {
+            reconciler_note_loss_recorded(c, p->reports[i]->raft_group_id);
+            definition_free(p->reports[i]);
+        }
+    }
+    memmove(p->reports + kept, p->reports + taken, (p->count - taken) * sizeof *p->reports);
+    p->count -= taken - kept;
+    if (p->count > 0)
+        env_timer_start(c->env, timer, REPEAT_MS * NS_PER_MS, on_timer);
+}
+
+void known_loss_keep_reporting(struct cluster *c, const Flotilla__KnownLoss *report)
+{
+    struct pending_losses *p = &c->pending_losses;
+    if (c->phase != CLUSTER_RUNNING)
+        return;
+    p->reports = memory_realloc(p->reports, (p->count + 1) * sizeof *p->reports);
+    p->reports[p->count++] = definition_copy(&report->base);
+    if (!env_timer_running(&p->timer))
+        env_timer_start(c->env, &p->timer, 0, on_timer);
+}
+
+void known_losses_close(struct cluster *c)
+{
+    struct pending_losses *p = &c->pending_losses;
+    env_timer_stop(c->env, &p->timer);
+    while (p->count > 0)
+        definition_free(p->reports[--p->count]);
+    free(p->reports);
+    p->reports = NULL;
 }

@@ -41,11 +41,18 @@ enum loss_effect {
 /* The results of these lookups are valid until the metadata changes. */
 Flotilla__KnownLoss *const *known_losses(const struct metadata *m, size_t *count); /* In id order. */
 const Flotilla__KnownLoss *known_loss_by_id(const struct metadata *m, uint64_t id);
+/* Returns the number of open losses. If there is one, stores the first in `oldest`, which may be NULL. */
+size_t known_losses_open(const struct metadata *m, const Flotilla__KnownLoss **oldest);
 /* Returns the newest loss with the kind, Raft group, first index and occurrence of `report`, or NULL. */
 const Flotilla__KnownLoss *known_loss_find(const struct metadata *m, const Flotilla__KnownLoss *report);
 /* Returns true if `report` ends at no later index or offset than `loss`. Check this before you act on an
  * acceptance, after which every transaction of the loss has an outcome. */
 bool known_loss_covers(const Flotilla__KnownLoss *loss, const Flotilla__KnownLoss *report);
+
+enum { LOSS_SUMMARY_SIZE = 700 };
+/* Writes a clause that names the partition, the missing offsets and the cause. Returns `text`. */
+const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLoss *loss,
+                               char text[LOSS_SUMMARY_SIZE]);
 
 /* These two send a command unless the table already has its effect, and report no result. Repeat the call
  * about once a second, until the table shows the effect. */
@@ -58,5 +65,9 @@ void known_loss_report(struct cluster *c, const Flotilla__KnownLoss *report);
  * retention has deleted it), and marks an accepted one as carried out. It has no effect on a final loss. A
  * delayed report can add a withdrawn loss again. */
 void known_loss_end(struct cluster *c, uint64_t id);
+
+/* Repeats known_loss_report until the table has the loss, the partition is deleted or the node stops. A
+ * replica that waits for the record of its loss then starts. */
+void known_loss_keep_reporting(struct cluster *c, const Flotilla__KnownLoss *report);
 
 #endif

@@ -254,6 +254,7 @@ static void adapt(struct metadata *m, const struct metadata *host)
         tables_remove_queue(m, m->queues.transient.items[m->queues.transient.count - 1], NULL);
     m->feature_level = host->feature_level;
     merge_cluster_record(m, host);
+    losses_drop_unfinished(&m->losses); /* They describe replicas that the restore replaces. */
     m->secrets.erase_below = 0; /* The new metadata log begins with this snapshot. */
     if (m->secrets.key_id == 0)
         m->secrets.key_id = host->secrets.key_id;

@@ -14,6 +14,7 @@
  * would apply it. Compaction stays below the snapshot, so loading begins after the last such entry. */
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/instance.h"
+#include "node/env/corruption.h"
 #include "node/env/sabotage.h"
 #include <stdlib.h>
 #include <string.h>
@@ -107,6 +108,8 @@ static void mark_corrupt(struct libraft *lr, const char *why)
 {
     LOG(lr->consensus->options.logger, LOG_ERROR, "replica is corrupt and will be repaired from a leader",
         "group=%s cause=\"%s\"", lr->group->name, why);
+    corruption_note(raft_group_env(lr->group), CORRUPTION_FOUND, "a log, which lacks entries",
+                    lr->group->name);
     lr->group->repair.is_corrupt = true;
     journal_put_corrupt(lr->consensus->options.journal, lr->group->id, true);
 }

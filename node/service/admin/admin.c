@@ -562,6 +562,28 @@ void admin_pause_balancer(const struct session *session, struct admin_req *req, 
                    METADATA_COMMAND(PAUSE_BALANCER, .pause_balancer = &body), on_done);
 }
 
+int admin_may_read_losses(const struct session *session)
+{
+    int denial = authorize(session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    return denial != 0 || view_is_loaded(session->service) ? denial : ERR_LEADER_NOT_AVAILABLE;
+}
+
+void admin_accept_loss(const struct session *session, struct admin_req *req,
+                       const Flotilla__AcceptLoss *choice, admin_cb cb)
+{
+    char detail[AUDITED_DETAIL_SIZE];
+    Flotilla__AcceptLoss body = *choice;
+    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+        return;
+    snprintf(detail, sizeof(detail), "loss=%" PRIu64 " revision=%" PRIu32 " commits=%zu aborts=%zu", body.id,
+             body.revision, body.n_commits, body.n_aborts);
+    audit_change(session, req, "accept-loss", "cluster", "", detail);
+    body.user = (char *)session->user;
+    body.time_ms = cluster_time_ms(session->service->cluster);
+    cluster_submit(session->service->cluster, &req->op, METADATA_COMMAND(ACCEPT_LOSS, .accept_loss = &body),
+                   on_done);
+}
+
 void admin_shorten_history(const struct session *session, struct admin_req *req, uint64_t window_ms,
                            uint64_t offsets_ms, admin_cb cb)
 {

@@ -156,6 +156,12 @@ void admin_describe_balance(const struct session *session, struct admin_req *req
                             struct bytes *report, admin_cb cb);
 /* Pauses or resumes optional balancing. */
 void admin_pause_balancer(const struct session *session, struct admin_req *req, bool paused, admin_cb cb);
+/* Returns 0 if the session may read the known losses (cluster/recovery/known_losses.h), or an error. */
+int admin_may_read_losses(const struct session *session);
+/* Accepts the revision of a loss that `choice` names, in the name of the session's user. Fails with
+ * ERR_CONFLICT if the loss has changed. The replicas carry the loss out later. */
+void admin_accept_loss(const struct session *session, struct admin_req *req,
+                       const Flotilla__AcceptLoss *choice, admin_cb cb);
 /* Lowers the durations of struct kept_history to at most these. Fails with ERR_INVALID_ARGUMENT if one is
  * below this node's setting, which would raise it again. */
 void admin_shorten_history(const struct session *session, struct admin_req *req, uint64_t window_ms,

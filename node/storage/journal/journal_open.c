@@ -1,4 +1,5 @@
 /* Recovers the journal from its two copies at start-up, and writes new journal files. */
+#include "node/env/corruption.h"
 #include "node/env/sabotage.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/journal/journal_internal.h"
@@ -238,10 +239,12 @@ static int scan_load(struct copy_scan *f)
     if (status != 0)
         return status;
     status = scan_check(f);
-    if (status == 0 && !f->torn)
+    if (status == 0 && !f->torn) {
         LOG(j->options.logger, LOG_WARN,
             "checksum mismatch disappeared on re-read; check this host's RAM and disk", "file=%s",
             f->copy->path);
+        corruption_note(j->options.env, CORRUPTION_REPAIRED, "a read of the journal", f->copy->path);
+    }
     return status;
 }
 
@@ -390,6 +393,9 @@ static int journal_resume(struct journal *j, struct copy_scan *best, const struc
         LOG(j->options.logger, LOG_WARN,
             "journal: restoring a copy that lacks the last frame from the other copy",
             "file=%s position=%" PRIu64, other->copy->path, other->end);
+    /* A crash while the journal is created leaves only the first copy, without any frame. */
+    if (other->status != 0 && (other->status != ERR_NOT_FOUND || best->end > JOURNAL_HEADER_SIZE))
+        corruption_note(j->options.env, CORRUPTION_REPAIRED, "a copy of the journal", other->copy->path);
     return status != 0 ? status : journal_reconcile_copies(j, best, other);
 }
 

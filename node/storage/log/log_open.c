@@ -1,4 +1,5 @@
 /* Opens a log: runs recovery and records its result in the journal. */
+#include "node/env/corruption.h"
 #include "node/storage/journal/journal_doubt.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/recovery/recovery.h"
@@ -160,10 +161,12 @@ static void opening_inspected(struct env_work *job)
     struct opening *o = container_of(job, struct log_open_req, job)->private_;
     struct journal *journal = o->options.journal;
 
-    if (o->recovery.report.misread)
+    if (o->recovery.report.misread) {
+        corruption_note(o->options.env, CORRUPTION_REPAIRED, "a read of a log", o->options.name);
         LOG(o->options.logger, LOG_WARN,
             "checksum mismatch disappeared on re-read; check this host's RAM and disk", "group=%s",
             o->options.name);
+    }
     if (opening_has_doubt(o)) {
         /* The tail is the only evidence of the doubt, so it is cut after the record is durable. */
         uint64_t sequence =
@@ -179,6 +182,7 @@ static void opening_inspected(struct env_work *job)
     }
     LOG(o->options.logger, LOG_ERROR, "log is corrupt: this replica must be repaired from the other replicas",
         "group=%s index=%llu", o->options.name, (unsigned long long)o->recovery.report.corrupt_index);
+    corruption_note(o->options.env, CORRUPTION_FOUND, "a log", o->options.name);
     if (journal == NULL) {
         env_work(o->options.env, job, opening_repair_work, opening_done);
         return;

@@ -1,5 +1,6 @@
 /* Implements the repair of a corrupt range in place. */
 #include "node/storage/log/log_patch.h"
+#include "node/env/corruption.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/storage/log/log_internal.h"
@@ -112,6 +113,7 @@ static void write_done(struct env_work *job)
             "corrupt segment: repaired in place from another replica; check the disk",
             "group=%s file=%s/%020" PRIu64 ".log position=%" PRIu64 " bytes=%zu", log->options.name,
             log->directory, p->segment->header.base_index, p->span.from.position, p->batches.size);
+        corruption_note(log->options.env, CORRUPTION_REPAIRED, "a log", log->options.name);
         log->generation++; /* A read in flight may have seen the old bytes. */
         log->patched_index = p->failed_at.index;
     } else {

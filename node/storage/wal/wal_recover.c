@@ -1,5 +1,6 @@
 /* Runs the replay, at startup for all logs and later for a log that has failed, and records its results in
  * the journal. All puts of one replay become durable together. */
+#include "node/env/corruption.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/storage/journal/journal_doubt.h"
@@ -29,10 +30,12 @@ static bool report_problems(const struct wal *w, const struct wal_scan *scan, bo
     for (const struct wal_problem *p = scan->problems; p < scan->problems + scan->problem_count; p++) {
         is_damaged |= p->kind == WAL_RECORD_CORRUPT;
         wal_file_path(path, w->directory, p->file);
-        if (is_first_pass || p->kind == WAL_RECORD_CORRUPT)
+        if (is_first_pass || p->kind == WAL_RECORD_CORRUPT) {
+            corruption_note(w->options.env, CORRUPTION_FOUND, "the write-ahead log", path);
             LOG(w->options.logger, LOG_ERROR, "corrupt WAL file",
                 "file=%s position=%" PRIu64 " reason=\"%s\"", logger_quote(quoted, sizeof(quoted), path),
                 p->position, wal_problem_text(p->kind));
+        }
     }
     return is_damaged;
 }

@@ -1,4 +1,4 @@
-/* Applies the commands for the table of losses; see known_losses.h. */
+/* Applies the commands for the table of losses; see recovery/known_losses.h. */
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/record.h"
 #include "node/cluster/recovery/known_losses.h"
@@ -29,6 +29,15 @@ const Flotilla__KnownLoss *known_loss_by_id(const struct metadata *m, uint64_t i
 {
     size_t at = position_of(&m->losses, id);
     return at < m->losses.count ? m->losses.items[at] : NULL;
+}
+
+size_t known_losses_open(const struct metadata *m, const Flotilla__KnownLoss **oldest)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < m->losses.count; i++)
+        if (m->losses.items[i]->state == LOSS_OPEN && count++ == 0 && oldest != NULL)
+            *oldest = m->losses.items[i];
+    return count;
 }
 
 static bool has_same_key(const Flotilla__KnownLoss *a, const Flotilla__KnownLoss *b)
@@ -84,6 +93,13 @@ void losses_drop_deleted(struct metadata *m)
     for (size_t i = m->losses.count; i-- > 0;)
         if (!has_log(m, m->losses.items[i]))
             remove_at(&m->losses, i);
+}
+
+void losses_drop_unfinished(struct loss_table *t)
+{
+    for (size_t i = t->count; i-- > 0;)
+        if (!t->items[i]->is_final && t->items[i]->state != LOSS_DONE)
+            remove_at(t, i);
 }
 
 void losses_close(struct loss_table *t)

@@ -1,0 +1,196 @@
+/* Describes the known losses; see losses.h. */
+#include "node/service/admin/losses.h"
+#include "node/base/metrics.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/recovery/known_losses.h"
+#include "node/service/admin/admin.h"
+#include "node/service/metadata_view.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <time.h>
+
+static const char *const kinds[LOSS_KINDS] = {
+    [LOSS_HOLE] = "hole", [LOSS_TAIL] = "tail", [LOSS_EMPTY_REPLICA] = "empty_replica"};
+static const char *const states[LOSS_STATES] = {"open", "accepted", "done"};
+static const char *const outcomes[LOSS_OUTCOMES] = {"undecided", "commit", "abort"};
+
+static const struct {
+    enum loss_effect bit;
+    const char *name, *sentence;
+} effects[] = {
+    {LOSS_REPEATS_JOB, "repeats_job", "Messages that a consumer has finished can be delivered again."},
+    {LOSS_REPEATS_MOVE, "repeats_move", "Messages that were moved to another queue can be moved again."},
+    {LOSS_REPEATS_DUPLICATE, "repeats_duplicate",
+     "A message that is sent again can be stored although it is a duplicate."},
+    {LOSS_REVIVES_KEY, "revives_key", "A deleted key, or an older value of a key, can return."},
+    {LOSS_DROPS_OFFSETS, "drops_offsets",
+     "Consumer groups can lose committed offsets. They then read records again, or use auto.offset.reset."},
+    {LOSS_DROPS_TRANSACTIONS, "drops_transactions",
+     "The state of transactions can be lost. Check for open ones with `flotilla transaction list`."},
+    {LOSS_STOPS_PARTITION, "stops_partition", "The partition is stopped until the loss is accepted."},
+};
+
+static void set_integer(json_t *item, const char *name, int64_t value)
+{
+    json_object_set_new(item, name, json_integer(value));
+}
+
+/* Clients choose names and ids, and JSON can hold only UTF-8. Other text is percent-encoded. */
+static json_t *text_of(const char *text)
+{
+    char encoded[3 * LOSS_SUMMARY_SIZE];
+    json_t *value = json_string(text);
+    if (value != NULL)
+        return value;
+    metrics_encode_label(text, encoded, sizeof encoded);
+    return json_string(encoded);
+}
+
+__attribute__((format(printf, 2, 3))) static void add_sentence(json_t *cost, const char *format, ...)
+{
+    char text[LOSS_SUMMARY_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    json_array_append_new(cost, text_of(text));
+}
+
+static void add_time(json_t *cost, const char *side, int64_t time_ms)
+{
+    char text[40];
+    struct tm parts;
+    time_t seconds = (time_t)(time_ms / 1000);
+    if (time_ms > 0 && gmtime_r(&seconds, &parts) != NULL &&
+        strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S", &parts) > 0)
+        add_sentence(cost, "The record %s the loss has the timestamp %s UTC.", side, text);
+}
+
+static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
+{
+    const char *verb = loss->is_final ? "gone" : "given up";
+    int64_t records = loss->end_offset - loss->first_offset;
+    if (loss->end_offset < 0)
+        add_sentence(cost, "An unknown number of records is %s. New records get much higher offsets.", verb);
+    else if (records > 0)
+        add_sentence(cost, "At most %" PRId64 " %s %s. All other records stay.", records,
+                     records == 1 ? "record is" : "records are", verb);
+    else
+        add_sentence(cost, "No record is %s.", verb);
+    if (loss->bytes > 0)
+        add_sentence(cost, "The missing entries had %" PRIu64 " bytes.", loss->bytes);
+    add_time(cost, "before", loss->after_ms);
+    add_time(cost, "after", loss->before_ms);
+}
+
+static void add_transaction(json_t *item, const Flotilla__LostTransaction *t)
+{
+    static const char *const results[LOSS_OUTCOMES] = {
+        "has no known outcome. Committing it shows its records to consumers, and aborting it hides them",
+        "is committed", "is aborted"};
+    bool has_id = t->transactional_id[0] != '\0';
+    json_array_append_new(json_object_get(item, "transactions"),
+                          json_pack("{sI si sI so* ss sb}", "producer_id", (json_int_t)t->producer_id,
+                                    "producer_epoch", t->producer_epoch, "first_offset",
+                                    (json_int_t)t->first_offset, "transactional_id",
+                                    has_id ? text_of(t->transactional_id) : NULL, "outcome",
+                                    outcomes[t->outcome], "chosen", t->is_chosen));
+    add_sentence(json_object_get(item, "cost"),
+                 "The transaction of producer %" PRId64 "%s%.300s%s from offset %" PRId64 " %s.",
+                 t->producer_id, has_id ? " (" : "", t->transactional_id, has_id ? ")" : "", t->first_offset,
+                 results[t->outcome]);
+}
+
+static void add_place(json_t *item, const struct metadata *m, uint64_t raft_group_id)
+{
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(m, raft_group_id, &partition);
+    if (topic == NULL)
+        return;
+    const struct queue_meta *q = metadata_queue_by_id(m, topic->queue_id);
+    json_object_set_new(item, q != NULL ? "queue" : "topic", text_of(q != NULL ? q->name : topic->name));
+    if (q != NULL)
+        json_object_set_new(item, "vhost", text_of(q->vhost));
+    set_integer(item, "partition", partition->index);
+}
+
+static void set_if_known(json_t *item, const char *name, int64_t value)
+{
+    if (value > 0)
+        set_integer(item, name, value);
+}
+
+static const char *way_back(const Flotilla__KnownLoss *loss)
+{
+    if (loss->is_final)
+        return "If you have a backup, `flotilla restore` can copy the records to a new topic or queue. If "
+               "you have "
+               "the former disk or a snapshot of it, `flotilla log dump` reads them.";
+    return "A snapshot of a replica's disk may have an intact copy; restore it before you accept. If you "
+           "have a "
+           "backup, `flotilla restore` can copy the records to a new topic or queue.";
+}
+
+static json_t *describe(const struct metadata *m, const Flotilla__KnownLoss *loss)
+{
+    char summary[LOSS_SUMMARY_SIZE];
+    json_t *cost = json_array(), *names = json_array();
+    json_t *item = json_pack(
+        "{sI sI ss ss sI sI sI so s[] sb so so ss}", "id", (json_int_t)loss->id, "revision",
+        (json_int_t)loss->revision, "state", states[loss->state], "kind", kinds[loss->kind], "time_ms",
+        (json_int_t)loss->time_ms, "node", (json_int_t)host_of_node(loss->node_id), "first_offset",
+        (json_int_t)loss->first_offset, "effects", names, "transactions", "final", loss->is_final, "summary",
+        text_of(known_loss_summary(m, loss, summary)), "cost", cost, "way_back", way_back(loss));
+    add_place(item, m, loss->raft_group_id);
+    set_if_known(item, "first_index", (int64_t)loss->first_index);
+    set_if_known(item, "end_index", (int64_t)loss->end_index);
+    if (loss->end_offset >= 0)
+        set_integer(item, "end_offset", loss->end_offset);
+    set_if_known(item, "bytes", (int64_t)loss->bytes);
+    set_if_known(item, "after_ms", loss->after_ms);
+    set_if_known(item, "before_ms", loss->before_ms);
+    set_if_known(item, "accepted_ms", loss->accepted_ms);
+    if (loss->state != LOSS_OPEN)
+        json_object_set_new(item, "accepted_by", text_of(loss->accepted_by));
+    add_extent(cost, loss);
+    for (size_t i = 0; i < sizeof effects / sizeof effects[0]; i++) {
+        if ((loss->effects & effects[i].bit) != 0) {
+            json_array_append_new(names, json_string(effects[i].name));
+            add_sentence(cost, "%s", effects[i].sentence);
+        }
+    }
+    for (size_t i = 0; i < loss->n_transactions; i++)
+        add_transaction(item, loss->transactions[i]);
+    return item;
+}
+
+int losses_list(const struct session *session, int64_t skip, int64_t limit, json_t *items, int64_t *total)
+{
+    int status = admin_may_read_losses(session);
+    if (status != 0)
+        return status;
+    const struct metadata *m = view_metadata(session->service);
+    size_t count;
+    Flotilla__KnownLoss *const *losses = known_losses(m, &count);
+    *total = 0;
+    for (uint32_t state = 0; state < LOSS_STATES; state++)
+        for (size_t i = 0; i < count; i++)
+            if (losses[i]->state == state && ++*total > skip && *total <= skip + limit)
+                json_array_append_new(items, describe(m, losses[i]));
+    return 0;
+}
+
+int losses_describe(const struct session *session, uint64_t id, json_t **item)
+{
+    int status = admin_may_read_losses(session);
+    if (status != 0)
+        return status;
+    const struct metadata *m = view_metadata(session->service);
+    const Flotilla__KnownLoss *loss = known_loss_by_id(m, id);
+    if (loss == NULL)
+        return ERR_NOT_FOUND;
+    *item = describe(m, loss);
+    return 0;
+}
