@@ -1,0 +1,49 @@
+/* A *hole* is a run of entries that a log cannot read, because their bytes are corrupt, missing or in a
+ * sector that returns EIO (decision 184). The entries around it stay in place. The log fills a hole with
+ * batches that its owner supplies, and removes no entry by itself. Source: Alagappan et al., "Protocol-Aware
+ * Recovery for Consensus-Based Storage" (FAST 2018).
+ *
+ * - A read finds a hole in data that the index describes. Only the reads inside it are affected. They wait
+ *   for the first attempt to fill it, and then fail with ERR_CORRUPT.
+ * - Recovery finds a hole in data that it must scan. The log is then *blocked*: it seems to end before the
+ *   hole, accepts no change, and must be opened again once the hole is filled.
+ *
+ * An attempt begins with log_options.needs_patch. The owner then calls log_patch_offer until that returns
+ * false, or log_patch_abort, at the latest before log_close. The log repeats failed attempts. */
+#ifndef STORAGE_LOG_LOG_HOLES_H
+#define STORAGE_LOG_LOG_HOLES_H
+
+#include "node/storage/log/log.h"
+
+#define LOG_HOLE_UNKNOWN UINT64_MAX
+
+struct log_hole {
+    /* The entries, and their offsets. Only in a blocked log can the ends be unknown: the index alone if the
+     * next intact entries do not reveal it, and the offset too (-1) if no intact entry follows. */
+    uint64_t first_index, end_index;
+    int64_t first_offset, end_offset;
+    uint64_t previous_term; /* Of the entry before the hole, or 0 if it is unknown. */
+    /* An entry of this term that another replica has at one of these indexes, or at `end_index`, is the
+     * same as this log's, and so are the entries before it. 0 if there is no such term. */
+    uint64_t proof_term;
+    /* The base index of the segment, and the range of its file. The end is unknown if no batch follows in
+     * that file. */
+    uint64_t segment_index, first_position, end_position;
+};
+
+bool log_is_blocked(const struct log *log);
+/* Finds the first hole that ends after the entry `index`. Returns false if there is none. */
+bool log_next_hole(const struct log *log, uint64_t index, struct log_hole *hole);
+
+/* Returns the part of the hole that the running attempt still needs. */
+struct log_hole log_patch_needs(const struct log *log);
+/* Adds complete batches that continue at the first needed entry, and ignores those after the hole. `source`
+ * is the progress of compaction in the log that they come from. Returns:
+ * - 1 if the attempt needs further batches now.
+ * - 0 if it has ended. If the hole is filled by a change of the segment's layout, or was blocking the log,
+ *   log_options.needs_reopening follows.
+ * - ERR_CONFLICT if the batches cannot be this log's. The attempt continues without them. */
+int log_patch_offer(struct log *log, const void *batches, size_t size, struct log_cleaning source);
+void log_patch_abort(struct log *log);
+
+#endif
