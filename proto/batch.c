@@ -393,7 +393,7 @@ static bool batch_gap_of(const struct batch_control *control, struct batch_gap *
 {
     const int64_t end_max = INT64_C(1) << 62;
 
-    if (control->payload_size != 16)
+    if (control->payload_size < 16)
         return false;
     *gap = (struct batch_gap){.index = control->index,
                               .end_index = load_be64(control->payload),
@@ -408,7 +408,7 @@ bool batch_gap_decode(const void *data, size_t size, struct batch_gap *gap)
 {
     struct batch_control control;
 
-    return size == BATCH_GAP_SIZE && batch_control_decode(data, size, &control) == 0 &&
+    return size >= BATCH_GAP_SIZE && batch_control_decode(data, size, &control) == 0 &&
            control.type == BATCH_CONTROL_GAP && batch_gap_of(&control, gap);
 }
 

@@ -197,6 +197,9 @@ void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id)
     }
     const struct raft_group *group = c->options.replicas->group(c->options.replicas_data, raft_group_id);
     replica->failure = group != NULL ? raft_group_failure(group, NULL) : 0;
+    if (replica->failure == RAFT_GROUP_PATCHED) {
+        replica->retry.failures = 0;
+    }
     replica->will_reopen = true;
     reconciler_queue_stop(&c->reconciler, replica, false);
     cluster_wake(c);

@@ -82,13 +82,15 @@ struct raft_group_callbacks {
  * replica keeps its files. raft_group_open fails with this status for as long as the journal has
  * JOURNAL_MARK_CONTRADICTED. */
 enum { RAFT_GROUP_CONTRADICTED = ERR_REPLICA_FAILED };
+/* The status of a replica that must be reopened to complete a repair of its log. That needs no backoff. */
+enum { RAFT_GROUP_PATCHED = ERR_NOT_READY };
 
 /* Returns true if reopening can fix a replica that failed with `status`. Reopening repairs corrupt files, and
  * rewrites data that a full disk did not sync. After any other failed write or sync, the state of the disk is
  * unknown and an operator must check it. */
 static inline bool raft_group_may_reopen(int status)
 {
-    return status == ERR_CORRUPT || status == ERR_NO_SPACE;
+    return status == ERR_CORRUPT || status == ERR_NO_SPACE || status == RAFT_GROUP_PATCHED;
 }
 
 struct raft_group_options {

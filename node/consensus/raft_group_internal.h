@@ -89,8 +89,8 @@ struct raft_group {
     struct contradiction contradiction;
     struct large_snapshots large_snapshots;
     struct fetched_suffix fetched;
-    struct catchup *catchup;   /* NULL unless a catch-up is running. */
-    struct patch_fetch *patch; /* NULL unless the log waits for a patch. */
+    struct catchup *catchup; /* NULL unless a catch-up is running. */
+    struct patching patching;
 
     struct reload reload;
     struct lifecycle life;

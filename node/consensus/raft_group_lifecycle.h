@@ -20,7 +20,6 @@ struct lifecycle {
     uint64_t first_term;
 
     bool opening;
-    bool reopened; /* True if loading found corruption and the log was opened a second time. */
     struct log_open_req open_req;
     struct log_append_req bootstrap_req;
     void (*opened)(void *data, struct raft_group *group, int status, const char *message);

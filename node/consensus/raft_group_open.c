@@ -5,6 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
+static const char only_voter_advice[] =
+    "the log is corrupt, and no other node votes in it; copy the data directory, then accept the loss of the "
+    "later changes with flotillad --force-recover; see docs/how-to/repair-corruption.md";
+
 /* A replica may always enter a later term. One that is new or corrupt takes its term from the others, and so
  * does one that merely opens: a takeover may follow, which would add its gap to the floor. */
 static void raise_term_to_floor(struct raft_group *g)
@@ -65,27 +69,18 @@ static void finish_open(struct raft_group *g, int status, const char *message)
         raft_group_advance(g);
 }
 
-static int open_log(struct raft_group *g);
-
-static void on_closed_for_reopen(void *data)
+/* Leaves the replica stopped if it needs the entries in a hole to start. Returns false if it does not. */
+static bool await_patch(struct raft_group *g, const struct log_recovery *recovery)
 {
-    struct raft_group *g = data;
-    g->log = NULL;
-    int rv = g->life.closing ? ERR_CANCELED : open_log(g);
-    if (rv != 0)
-        finish_open(g, rv, "can't open the replica's log again");
-}
-
-/* Reopens a log in which loading has found corruption. Recovery normally trusts sealed segments without
- * reading them. The log has now recorded the corruption in the journal, so the next recovery verifies every
- * segment. */
-static void reopen_corrupt_log(struct raft_group *g)
-{
-    g->life.reopened = true;
-    raft_group_stop(g);
-    env_task_stop(raft_group_env(g), &g->life.fail_task);
-    g->life.failed_status = 0;
-    log_close(g->log, false, on_closed_for_reopen, g);
+    uint64_t index = patch_blocking_index(g);
+    if (index == 0)
+        return false;
+    patch_stop_replica(g, recovery);
+    if (only_replica_awaits_operator(g, index))
+        finish_open(g, ERR_CORRUPT, only_voter_advice);
+    else
+        finish_open(g, 0, "");
+    return true;
 }
 
 static void start_replica(struct raft_group *g)
@@ -96,10 +91,8 @@ static void start_replica(struct raft_group *g)
         return;
     }
     int rv = raft_group_start(g, message, sizeof message);
-    if (rv == ERR_CORRUPT && !g->life.reopened) {
-        reopen_corrupt_log(g);
+    if (rv == ERR_CORRUPT && g->life.failed_status == 0 && await_patch(g, NULL))
         return;
-    }
     if (rv == 0)
         election_campaign_if_preferred(g);
     finish_open(g, rv, message);
@@ -205,13 +198,12 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     journal_get(g->consensus->options.journal, g->id, &state);
     g->fetched.from_index = state.fetched_from;
     g->fetched.prev_term = state.fetched_after_term;
+    if (log_is_blocked(log) && await_patch(g, recovery))
+        return;
     note_recovery(g, recovery, &state);
     doubt_note_opened(g);
     if (!only_replica_check_state(g)) {
-        finish_open(
-            g, ERR_CORRUPT,
-            "the log is corrupt, and no other node votes in it; copy the data directory, then accept the "
-            "loss of the later changes with flotillad --force-recover; see docs/how-to/repair-corruption.md");
+        finish_open(g, ERR_CORRUPT, only_voter_advice);
         return;
     }
     check_journal(g, &state);
@@ -229,8 +221,6 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
 
 static void on_log_failed(void *data, int status)
 {
-    if (status == ERR_CORRUPT)
-        only_replica_save_state(data);
     raft_group_fail(data, status,
                     status == ERR_CORRUPT
                         ? "a read found corruption in the replica's log"
@@ -264,6 +254,7 @@ static int open_log(struct raft_group *g)
         .failed = on_log_failed,
         .out_of_space = on_log_out_of_space,
         .needs_patch = patch_fetch_start,
+        .patched = patch_note_filled,
         .data = g,
     };
     return log_open(&options, &g->life.open_req, on_log_open);

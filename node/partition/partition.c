@@ -274,6 +274,8 @@ static void on_failed(void *data, int status, const char *message)
     if (status == ERR_CORRUPT)
         summary =
             "the replica's files are corrupt or do not match the leader's: it will be reopened and repaired";
+    else if (status == RAFT_GROUP_PATCHED)
+        summary = "the replica's log was corrupt: it will be reopened to complete the repair";
     else if (status == RAFT_GROUP_CONTRADICTED)
         summary =
             "a leader contradicts committed records: the replica keeps its files and stays stopped; see "

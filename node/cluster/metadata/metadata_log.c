@@ -224,6 +224,9 @@ static void on_failed(void *data, int status, const char *message)
               "other nodes run"
             : "the metadata replica of this node failed: repair its disk and restart the node",
         "error=%s reason=%s", error_name(status), logger_quote(quoted, sizeof quoted, message));
+    if (status == RAFT_GROUP_PATCHED) {
+        g->retry.failures = 0;
+    }
     if (will_reopen && g->reopening == REOPEN_NONE) {
         g->reopening = REOPEN_FAILED;
         env_timer_start(g->options.env, &g->timer, 0, on_timer);

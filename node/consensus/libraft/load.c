@@ -208,6 +208,11 @@ static void plan_load(struct libraft *lr, struct load_plan *plan)
     }
     plan->start = plan->snapshot ? tail_start(lr, plan->snapshot->index) : 1;
     plan->last = last;
+    /* Entries before the snapshot are optional. A hole after it fails the load. */
+    struct log_hole hole;
+    while (plan->snapshot && log_next_hole(lr->group->log, plan->start, &hole) &&
+           hole.end_index <= plan->snapshot->index + 1)
+        plan->start = hole.end_index;
 }
 
 /* ---- raft_io.load ---- */
@@ -290,19 +295,28 @@ static bool strays_were_fetched(const struct libraft *lr, const struct load_plan
     return !members_is_only_voter(lr->group) && (plan->snapshot || state.snapshot.size == 0);
 }
 
+static int load_around_holes(struct libraft *lr, struct load_plan *plan, struct loader *loader)
+{
+    int rv;
+    do {
+        loader_clear(loader);
+        snapshot_destroy(plan->snapshot);
+        plan_load(lr, plan);
+        rv = load_entries(lr, plan, loader);
+    } while (rv == ERR_CONFLICT && patch_blocking_index(lr->group) == 0);
+    return rv == ERR_CONFLICT ? ERR_CORRUPT : rv;
+}
+
 static int plan_and_load(struct libraft *lr, struct load_plan *plan, struct loader *loader)
 {
-    plan_load(lr, plan);
-    int rv = load_entries(lr, plan, loader);
+    int rv = load_around_holes(lr, plan, loader);
     if (loader->stray_index == 0)
         return rv;
     if (!strays_were_fetched(lr, plan))
         return ERR_CORRUPT;
     /* A rewritten entry never begins a term, so its predecessor has the same one. */
     catchup_mark_fetched(lr->group, loader->stray_index, loader->stray_term);
-    snapshot_destroy(plan->snapshot);
-    plan_load(lr, plan);
-    return load_entries(lr, plan, loader);
+    return load_around_holes(lr, plan, loader);
 }
 
 int raft_io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,

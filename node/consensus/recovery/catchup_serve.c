@@ -1,9 +1,10 @@
 /* The serving side of a catch-up: sends complete batches, unchanged, from the segment files. It serves only
  * committed entries. Those have the same index, term and offsets on all replicas, so a leader change or a
- * compaction during the catch-up is harmless. */
+ * compaction during the catch-up is harmless. A patch (patch.h) gets any durable entry. */
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/catchup.h"
 #include "proto/crc32c.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum { MAX_CHUNK_BYTES = 8 << 20 };
@@ -16,6 +17,7 @@ struct range_read {
     uint64_t raft_group_id;
     uint32_t to;
     uint64_t correlation;
+    uint64_t patched_index; /* The first requested entry if it is for a patch, or else 0. */
 };
 
 static void send_response(struct consensus *c, uint32_t to, uint64_t correlation,
@@ -28,6 +30,22 @@ static void send_response(struct consensus *c, uint32_t to, uint64_t correlation
         .body = {.header = &response->base, .payload = payload, .payload_count = payload != NULL},
     };
     rpc_send(c->rpc, to, &message);
+}
+
+/* Responds to a read. A patch also needs to know the replica, which may have changed or closed meanwhile. */
+static void respond(struct range_read *s, Flotilla__CatchupResponse *response, struct slice *payload)
+{
+    const struct raft_group *g = consensus_group(s->consensus, s->raft_group_id);
+    Flotilla__PatchSource source = FLOTILLA__PATCH_SOURCE__INIT;
+    if (s->patched_index != 0 && g != NULL && g->log == s->log && g->life.failed_status == 0 &&
+        !g->life.closing) {
+        int status = patch_describe_source(g, s->patched_index, &source);
+        if (response->error == ERR_CORRUPT)
+            response->error = status != 0 ? status : ERR_NOT_READY;
+        response->source = &source;
+    }
+    send_response(s->consensus, s->to, s->correlation, response, payload);
+    free(s);
 }
 
 static void on_range(struct log_range_req *req, int status)
@@ -44,8 +62,8 @@ static void on_range(struct log_range_req *req, int status)
         response.first_term = req->previous_term;
         response.first_offset = req->first_offset;
     }
-    send_response(s->consensus, s->to, s->correlation, &response, status == 0 ? &req->bytes : NULL);
-    free(s);
+    struct slice payload = req->bytes;
+    respond(s, &response, status == 0 ? &payload : NULL);
 }
 
 /* Responds to a request for a deleted range with the position at which the log now starts. The first retained
@@ -61,8 +79,7 @@ static void on_first_range(struct log_range_req *req, int status)
         response.first_offset = req->first_offset;
         slice_unref(&req->bytes);
     }
-    send_response(s->consensus, s->to, s->correlation, &response, NULL);
-    free(s);
+    respond(s, &response, NULL);
 }
 
 static int serve_snapshot(struct raft_group *g, uint32_t from, uint64_t correlation,
@@ -77,14 +94,61 @@ static int serve_snapshot(struct raft_group *g, uint32_t from, uint64_t correlat
     return 0;
 }
 
+static struct range_read *range_read_create(const struct raft_group *g, uint32_t from, uint64_t correlation)
+{
+    struct range_read *s = memory_alloc(sizeof *s);
+    *s = (struct range_read){.consensus = g->consensus,
+                             .log = g->log,
+                             .cleaned_offset = log_cleaning(g->log).cleaned_offset,
+                             .raft_group_id = g->id,
+                             .to = from,
+                             .correlation = correlation};
+    return s;
+}
+
+static int read_range(struct raft_group *g, struct range_read *s, uint64_t from, uint64_t to,
+                      size_t max_bytes)
+{
+    uint64_t first = log_first_index(g->log);
+    int rv = from < first ? log_read_range(g->log, &s->req, first, first, 1, on_first_range)
+                          : log_read_range(g->log, &s->req, from, to, max_bytes, on_range);
+    if (rv != 0)
+        free(s);
+    return rv;
+}
+
+/* It responds at once at a known hole, because two replicas could otherwise wait for each other's patch. */
+static int serve_patch(struct raft_group *g, uint32_t from, uint64_t correlation,
+                       const Flotilla__CatchupRequest *request)
+{
+    Flotilla__CatchupResponse response = FLOTILLA__CATCHUP_RESPONSE__INIT;
+    Flotilla__PatchSource source = FLOTILLA__PATCH_SOURCE__INIT;
+    if ((!g->running && !g->patching.stops_replica) || g->life.failed_status != 0 || g->life.closing)
+        return ERR_NOT_READY;
+    if (request->from_index == 0 || request->from_index > request->to_index)
+        return ERR_INVALID_ARGUMENT;
+    struct range_read *s = range_read_create(g, from, correlation);
+    s->patched_index = request->from_index;
+    if (patch_describe_source(g, request->from_index, &source) != 0)
+        response.error = ERR_CORRUPT;
+    else if (request->from_index > log_durable_index(g->log))
+        response.error = request->from_index > log_last_index(g->log) ? ERR_NOT_FOUND : ERR_NOT_READY;
+    else
+        return read_range(g, s, request->from_index, min_u64(request->to_index, log_durable_index(g->log)),
+                          min_size(request->max_bytes, MAX_CHUNK_BYTES));
+    respond(s, &response, NULL);
+    return 0;
+}
+
 static int serve(struct raft_group *g, uint32_t from, uint64_t correlation,
                  const Flotilla__CatchupRequest *request)
 {
+    if (request->is_patch)
+        return serve_patch(g, from, correlation, request);
     if (!g->running || !raft_group_has_replica(g, from))
         return ERR_NOT_REPLICA;
     if (request->snapshot_index != 0)
         return serve_snapshot(g, from, correlation, request);
-    uint64_t first = log_first_index(g->log);
     uint64_t to = request->to_index < libraft_commit_index(g->libraft) ? request->to_index
                                                                        : libraft_commit_index(g->libraft);
     size_t max_bytes = request->max_bytes < MAX_CHUNK_BYTES ? request->max_bytes : MAX_CHUNK_BYTES;
@@ -93,20 +157,8 @@ static int serve(struct raft_group *g, uint32_t from, uint64_t correlation,
     size_t allowed = learner_rate_account(g->consensus, g->id, from, 0);
     if (allowed == 0)
         return ERR_OVERLOADED;
-    max_bytes = max_bytes < allowed ? max_bytes : allowed;
-    struct range_read *s = memory_zalloc(sizeof *s);
-    s->raft_group_id = g->id;
-    s->consensus = g->consensus;
-    s->log = g->log;
-    s->cleaned_offset = log_cleaning(g->log).cleaned_offset;
-    s->to = from;
-    s->correlation = correlation;
-    bool gone = request->from_index < first;
-    int rv = gone ? log_read_range(g->log, &s->req, first, first, 1, on_first_range)
-                  : log_read_range(g->log, &s->req, request->from_index, to, max_bytes, on_range);
-    if (rv != 0)
-        free(s);
-    return rv;
+    return read_range(g, range_read_create(g, from, correlation), request->from_index, to,
+                      min_size(max_bytes, allowed));
 }
 
 void catchup_receive_request(struct consensus *c, uint32_t from, const struct frame *frame)

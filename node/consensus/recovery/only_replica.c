@@ -1,6 +1,6 @@
-/* Recovery of a Raft group's only replica. There is no other replica to repair it from, and refusing to vote
- * would make the remaining data unavailable too. It therefore continues with the intact part of its log.
- * After a loss in the WAL, it does so only on the operator's command (decision 69).
+/* Recovery of a Raft group's only replica whose log was truncated, because the operator has given up its tail
+ * (patch.h), or is marked as corrupt for another reason. It continues with the entries that remain. After a
+ * loss in the WAL, it does so only on the operator's command (decision 69).
  *
  * The state machine is restored from the newest snapshot, which may be beyond the end of that log. The
  * snapshot's position is then moved back to the end of the log, so that the new entries that replace the lost
@@ -10,9 +10,7 @@
  * offsets would have two different records. Any later, the gap would cost all remote records.
  *
  * With `snapshot_replaces_log`, a lost entry means lost state, such as a topic and with it all of its
- * records. Such a replica continues by itself only if its snapshot covers the lost entries. It takes that
- * snapshot when a read finds the corruption, because the state is still in memory then (decision 28). */
-#include "node/consensus/libraft/entry_memory.h"
+ * records. Such a replica continues by itself only if its snapshot covers the lost entries. */
 #include "node/consensus/raft_group_internal.h"
 
 static void accept_corruption(struct raft_group *g)
@@ -77,10 +75,10 @@ void only_replica_fit_snapshot(struct raft_group *g)
     flotilla__snapshot_record__free_unpacked(record, NULL);
 }
 
-void only_replica_save_state(struct raft_group *g)
+bool only_replica_awaits_operator(const struct raft_group *g, uint64_t index)
 {
-    if (g->snapshot_replaces_log && g->running && members_is_only_voter(g))
-        entry_memory_snapshot_idle(g->libraft);
+    return g->snapshot_replaces_log && members_is_only_voter(g) && g->survey.mark != JOURNAL_MARK_RECOVER &&
+           index > patch_snapshot_position(g).index;
 }
 
 /* Returns true if the snapshot or the remaining log reaches the position where the corrupt log ended. */

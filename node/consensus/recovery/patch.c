@@ -1,94 +1,532 @@
-/* Fetches a corrupt range of the log from another replica. */
+/* Fetches the entries of a hole, and decides what happens if no replica has them. */
 #include "node/consensus/recovery/patch.h"
 #include "node/consensus/raft_group_internal.h"
-#include "node/storage/log/log_patch.h"
+#include "node/env/sabotage.h"
+#include "node/storage/log/log_cleaning.h"
 #include "proto/util/minmax.h"
+#include <inttypes.h>
 #include <stdlib.h>
 
-enum { TIMEOUT_MS = 1000 }; /* Readers wait for it. */
+enum {
+    TIMEOUT_MS = 1000, /* Readers wait for it. */
+    ALARM_MS = 30000,
+};
+
+/* What the other replicas have said about the first entry that is still needed. */
+struct tally {
+    unsigned asked;      /* Number of members, with the leader as the last one. */
+    uint32_t silent;     /* A voter that may have the entry, or 0. */
+    unsigned never_had;  /* Number of voters that have certainly not acknowledged it. */
+    bool is_replaceable; /* One has every committed entry, but not this one in a form that fits. */
+    bool is_elsewhere;   /* One has the entry, but this log cannot take it. */
+    bool is_applied;     /* The snapshot of one covers it. */
+    bool is_deleted;
+    /* The first later entry that one of them may have, unless the index is LOG_HOLE_UNKNOWN. */
+    uint64_t next_index, term_before_next;
+    int64_t next_offset;
+};
 
 struct patch_fetch {
     struct peer_pull pull;
     struct raft_group *group;
-    uint64_t from_index, to_index;
-    size_t size;
-    unsigned asked; /* Number of members that have been tried. */
+    struct tally tally;
     uint32_t peer;
-    struct bytes batches;
+    struct env_task task;
+    struct journal_wait wait;
 };
 
-static void end_fetch(struct raft_group *g)
+/* ---- the stopped replica ---- */
+
+struct snapshot_position patch_snapshot_position(const struct raft_group *g)
 {
-    pull_stop(g->consensus, &g->patch->pull);
-    bytes_close(&g->patch->batches);
-    free(g->patch);
-    g->patch = NULL;
+    struct snapshot_position position = {0};
+    struct journal_group state;
+    journal_get(g->consensus->options.journal, g->id, &state);
+    Flotilla__SnapshotRecord *record =
+        flotilla__snapshot_record__unpack(NULL, state.snapshot.size, state.snapshot.data);
+    if (record != NULL)
+        position = (struct snapshot_position){record->index, record->term, record->next_offset};
+    flotilla__snapshot_record__free_unpacked(record, NULL);
+    return position;
+}
+
+uint64_t patch_blocking_index(const struct raft_group *g)
+{
+    struct log_hole hole;
+    if (!log_next_hole(g->log, 0, &hole))
+        return 0;
+    uint64_t index = log_is_blocked(g->log) ? log_last_index(g->log) : patch_snapshot_position(g).index;
+    if (!log_next_hole(g->log, index + 1, &hole))
+        return 0;
+    bool is_fetched = g->fetched.from_index != 0 && hole.first_index >= g->fetched.from_index;
+    return log_is_blocked(g->log) || !is_fetched ? hole.first_index : 0;
+}
+
+void patch_stop_replica(struct raft_group *g, const struct log_recovery *recovery)
+{
+    g->patching.stops_replica = g->repair.is_corrupt = true;
+    g->patching.end_term = recovery != NULL ? recovery->known_end_term : log_last_term(g->log);
+    g->patching.end_index = recovery != NULL ? recovery->known_end_index : log_last_index(g->log);
+}
+
+static void reopen(struct raft_group *g)
+{
+    raft_group_fail(g, RAFT_GROUP_PATCHED, "the replica restarts to complete a repair of its log");
+}
+
+void patch_note_filled(void *group, bool needs_reopening)
+{
+    struct raft_group *g = group;
+    g->consensus->counts.patches++;
+    if (needs_reopening || (g->patching.stops_replica && patch_blocking_index(g) == 0))
+        reopen(g);
+}
+
+int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__PatchSource *source)
+{
+    struct journal_group state;
+    struct log_hole hole;
+    journal_get(g->consensus->options.journal, g->id, &state);
+    source->snapshot_index = patch_snapshot_position(g).index;
+    source->commit_index = max_u64(source->snapshot_index, state.commit_index);
+    source->last_index = log_last_index(g->log);
+    source->last_term = log_last_term(g->log);
+    if (g->running) {
+        source->commit_index = max_u64(source->commit_index, libraft_commit_index(g->libraft));
+        source->last_index = libraft_last_index(g->libraft);
+        source->last_term = libraft_term_at(g->libraft, source->last_index);
+        source->is_whole = !g->repair.is_corrupt && raft_group_joined(g);
+        source->is_leader = raft_group_is_ready_leader(g);
+    }
+    if (!log_next_hole(g->log, index, &hole))
+        return log_is_blocked(g->log) ? ERR_NOT_READY : 0;
+    if (hole.first_index > index)
+        return 0;
+    if (hole.end_index == LOG_HOLE_UNKNOWN)
+        return hole.first_index == index || hole.end_offset < 0 ? ERR_CORRUPT : ERR_NOT_READY;
+    source->hole_end_index = hole.end_index;
+    source->hole_end_offset = hole.end_offset;
+    source->hole_last_term = hole.last_term;
+    return ERR_CORRUPT;
+}
+
+/* ---- an attempt ---- */
+
+static void fetch_free(struct patch_fetch *f)
+{
+    struct raft_group *g = f->group;
+    pull_stop(g->consensus, &f->pull);
+    env_task_stop(raft_group_env(g), &f->task);
+    journal_wait_stop(&f->wait);
+    g->patching.fetch = NULL;
+    free(f);
 }
 
 void patch_fetch_abort(struct raft_group *g)
 {
-    if (g->patch == NULL)
+    if (g->patching.fetch == NULL)
         return;
-    end_fetch(g);
+    fetch_free(g->patching.fetch);
     log_patch_abort(g->log);
 }
+
+static void on_next_entry(struct env_task *task);
+
+static void seek_next_entry(struct patch_fetch *f)
+{
+    f->tally = (struct tally){.next_index = LOG_HOLE_UNKNOWN};
+    env_defer(raft_group_env(f->group), &f->task, on_next_entry);
+}
+
+/* Returns false if the log rejects the batches. Otherwise `f` may have been freed. */
+static bool offer(struct patch_fetch *f, const struct log_patch_offer *batches)
+{
+    int result = log_patch_offer(f->group->log, batches);
+    if (result == 0)
+        fetch_free(f);
+    else if (result == 1)
+        seek_next_entry(f);
+    return result >= 0;
+}
+
+/* Of a hole that no intact entry follows. */
+static bool is_tail(const struct log_hole *hole)
+{
+    return hole->end_offset < 0;
+}
+
+/* ---- truncating ---- */
+
+static void on_marked(struct journal_wait *wait, int status)
+{
+    struct raft_group *g = container_of(wait, struct patch_fetch, wait)->group;
+    patch_fetch_abort(g);
+    if (status == 0 && !log_is_blocked(g->log))
+        log_truncate_suffix(g->log, patch_blocking_index(g));
+    reopen(g);
+}
+
+/* The mark restricts the replica's votes, and lets the next recovery truncate a blocked log. */
+static void truncate_at_hole(struct patch_fetch *f)
+{
+    struct raft_group *g = f->group;
+    struct journal *journal = g->consensus->options.journal;
+    const struct patching *p = &g->patching;
+    uint64_t sequence = log_is_blocked(g->log)
+                            ? journal_put_corrupt_frozen(journal, g->id, p->end_term, p->end_index)
+                            : journal_put_corrupt_with_end(journal, g->id, p->end_term, p->end_index);
+    journal_wait(journal, &f->wait, sequence, on_marked);
+}
+
+static bool is_blocking(const struct raft_group *g, const struct log_hole *needed)
+{
+    uint64_t index = g->patching.stops_replica ? patch_blocking_index(g) : 0;
+    struct log_hole hole;
+    return index != 0 && log_next_hole(g->log, needed->first_index, &hole) && hole.first_index == index;
+}
+
+static bool should_truncate(const struct patch_fetch *f, const struct log_hole *needed)
+{
+    const struct raft_group *g = f->group;
+    const struct tally *t = &f->tally;
+    bool is_uncommitted = !members_is_majority(&g->members, g->members.voter_count - t->never_had);
+    bool is_forced = g->callbacks->gives_up == NULL && g->survey.mark == JOURNAL_MARK_RECOVER;
+    return is_blocking(g, needed) &&
+           (t->is_replaceable || is_uncommitted || (is_tail(needed) && (t->is_elsewhere || t->is_deleted)) ||
+            (is_forced && (is_tail(needed) || needed->first_index > patch_snapshot_position(g).index)));
+}
+
+/* ---- giving up ---- */
+
+/* Returns the entries that no replica has, and sets `term` to that of the last. The run ends at the snapshot,
+ * because the entries on its two sides are replaced differently. */
+static struct lost_entries find_lost(const struct patch_fetch *f, const struct log_hole *needed,
+                                     uint64_t *term)
+{
+    const struct snapshot_position snapshot = patch_snapshot_position(f->group);
+    const struct tally *t = &f->tally;
+    struct lost_entries lost = {
+        .first_index = needed->first_index,
+        .end_index = needed->end_index != LOG_HOLE_UNKNOWN ? needed->end_index : needed->least_end_index,
+        .first_offset = needed->first_offset,
+        .end_offset = needed->end_offset,
+        .is_applied = snapshot.index >= needed->first_index && needed->segment_index != 0,
+        .is_deleted = t->is_deleted};
+    *term = needed->last_term;
+    if (t->next_index < needed->end_index && (is_tail(needed) || t->next_offset <= needed->end_offset)) {
+        lost.end_index = t->next_index;
+        lost.end_offset = t->next_offset;
+        *term = t->term_before_next;
+    }
+    if (lost.is_applied && (lost.end_index > snapshot.index + 1 || lost.end_offset < 0)) {
+        lost.end_index = snapshot.index + 1;
+        lost.end_offset = snapshot.next_offset;
+        *term = snapshot.term;
+    }
+    if (*term == 0)
+        *term = max_u64(needed->previous_term, BOOTSTRAP_TERM);
+    return lost;
+}
+
+static bool owner_gives_up(struct raft_group *g, struct lost_entries *lost, struct bytes *markers)
+{
+    if (g->callbacks->gives_up == NULL)
+        return lost->is_applied;
+    struct lost_entries reported = *lost;
+    if (env_sabotaged(raft_group_env(g), SABOTAGE_LOSS_EXCEEDED) && lost->end_offset > lost->first_offset)
+        reported.end_offset--;
+    bool gives_up = g->callbacks->gives_up(g->data, &reported, markers);
+    if (gives_up && reported.end_index > lost->first_index)
+        lost->end_index = reported.end_index;
+    return gives_up;
+}
+
+/* The lost tail may have had offsets that nothing records any more. */
+static void give_up_tail(struct patch_fetch *f)
+{
+    struct raft_group *g = f->group;
+    struct journal *journal = g->consensus->options.journal;
+    journal_put_must_skip(journal, g->id, true);
+    journal_put_mark(journal, g->id, members_is_only_voter(g) ? JOURNAL_MARK_NONE : JOURNAL_MARK_RECOVER);
+    truncate_at_hole(f);
+}
+
+/* Returns false if the entries stay in the hole for now. */
+static bool give_up(struct patch_fetch *f, const struct log_hole *needed)
+{
+    struct raft_group *g = f->group;
+    struct bytes markers = {0}, batches = {0};
+    uint64_t term;
+    struct lost_entries lost = find_lost(f, needed, &term);
+    bool has_state = !lost.is_applied ? !f->tally.is_applied && is_blocking(g, needed)
+                                      : !g->running || raft_group_secure_snapshot(g, lost.end_index - 1);
+    bool is_given_up = has_state && owner_gives_up(g, &lost, &markers);
+    if (is_given_up)
+        LOG(g->consensus->options.logger, LOG_WARN, "giving up entries that no replica has",
+            "group=%s index=%" PRIu64 " end_index=%" PRIu64 " offset=%" PRId64 " end_offset=%" PRId64,
+            g->name, lost.first_index, lost.end_index, lost.first_offset, lost.end_offset);
+    if (is_given_up && lost.end_offset < 0) {
+        give_up_tail(f);
+    } else if (is_given_up) {
+        if (is_tail(needed) && g->callbacks->next_offset != NULL)
+            journal_put_must_skip(g->consensus->options.journal, g->id, true);
+        replacement_encode(g, needed, &lost, term, &markers, &batches);
+        is_given_up = offer(f, &(struct log_patch_offer){batches.data, batches.size, log_cleaning(g->log),
+                                                         .is_last = lost.end_offset >= needed->end_offset});
+    }
+    bytes_close(&markers);
+    bytes_close(&batches);
+    return is_given_up;
+}
+
+static void log_waiting(const struct patch_fetch *f, const struct log_hole *needed)
+{
+    struct raft_group *g = f->group;
+    uint64_t now_ms = env_now_ms(raft_group_env(g));
+    if (now_ms < g->patching.alarm_ms)
+        return;
+    g->patching.alarm_ms = now_ms + ALARM_MS;
+    LOG(g->consensus->options.logger, LOG_ERROR,
+        f->tally.silent != 0 ? "a corrupt entry waits for a replica that may have it: start that node"
+                             : "no replica has a corrupt entry; see docs/how-to/repair-corruption.md",
+        "group=%s index=%" PRIu64 " offset=%" PRId64 " peer=%" PRIu32, g->name, needed->first_index,
+        needed->first_offset, f->tally.silent);
+}
+
+static void conclude(struct patch_fetch *f)
+{
+    const struct log_hole needed = log_patch_needs(f->group->log);
+    if (should_truncate(f, &needed)) {
+        truncate_at_hole(f);
+    } else if (f->tally.silent != 0 || f->tally.is_elsewhere || !give_up(f, &needed)) {
+        log_waiting(f, &needed);
+        patch_fetch_abort(f->group);
+    }
+}
+
+/* ---- asking the other replicas ---- */
 
 static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
                         const struct slice *payload);
 
-static bool request(struct patch_fetch *f, uint64_t from_index)
+static void note_silence(struct patch_fetch *f)
 {
-    struct consensus *c = f->group->consensus;
-    Flotilla__CatchupRequest message = FLOTILLA__CATCHUP_REQUEST__INIT;
-    message.raft_group_id = f->group->id;
-    message.from_index = from_index;
-    message.to_index = f->to_index;
-    message.max_bytes = (uint32_t)min_size(f->size, pull_chunk_bytes(c));
-    return f->peer != c->options.node_id &&
-           pull_start(c, &f->pull, f->peer, &message, TIMEOUT_MS, on_response) == 0;
+    const struct consensus_options *o = &f->group->consensus->options;
+    if (raft_group_has_voter(f->group, f->peer) &&
+        (o->has_moved_away == NULL || !o->has_moved_away(o->data, f->group->id, f->peer)))
+        f->tally.silent = f->peer;
 }
 
-static bool ask_next_member(struct patch_fetch *f)
+/* The entry after the hole is requested too, because it may be the only one of the proof term. A stopped
+ * replica knows only the members from its options, which may lack the leader. */
+static void ask_next_member(struct patch_fetch *f)
 {
-    bytes_clear(&f->batches);
-    while (f->asked < f->group->members.count) {
-        f->peer = f->group->members.ids[f->asked++];
-        if (request(f, f->from_index))
-            return true;
+    struct raft_group *g = f->group;
+    struct consensus *c = g->consensus;
+    const struct log_hole needed = log_patch_needs(g->log);
+    Flotilla__CatchupRequest message = FLOTILLA__CATCHUP_REQUEST__INIT;
+    message.raft_group_id = g->id;
+    message.from_index = needed.first_index;
+    message.to_index = needed.end_index;
+    message.max_bytes = (uint32_t)min_u64(
+        pull_chunk_bytes(c), is_tail(&needed) ? 1
+                             : needed.end_index == LOG_HOLE_UNKNOWN
+                                 ? needed.end_position - min_u64(needed.first_position, needed.end_position)
+                                 : UINT64_MAX);
+    message.is_patch = true;
+    while (f->tally.asked <= g->members.count && !should_truncate(f, &needed)) {
+        bool is_member = f->tally.asked++ < g->members.count;
+        f->peer = is_member ? g->members.ids[f->tally.asked - 1] : consensus_leader_of(c, g->id, NULL);
+        if (f->peer == 0 || f->peer == c->options.node_id ||
+            (!is_member && raft_group_has_replica(g, f->peer)))
+            continue;
+        if (pull_start(c, &f->pull, f->peer, &message, TIMEOUT_MS, on_response) == 0)
+            return;
+        note_silence(f);
     }
+    conclude(f);
+}
+
+/* Returns the size of the leading batches that are certainly this log's: by the Log Matching Property, those
+ * up to an entry of the proof term, or else the committed ones. libraft could not load a compacted entry
+ * after the snapshot, so such an entry ends them, and sets `is_compacted`. */
+static size_t usable_size(const struct raft_group *g, const struct log_hole *needed,
+                          const Flotilla__CatchupResponse *response, const struct slice *payload,
+                          bool *is_compacted)
+{
+    const uint64_t snapshot_index = patch_snapshot_position(g).index;
+    uint64_t index = response->first_index;
+    struct batch_header header;
+    struct batch_gap gap;
+    size_t size = 0;
+    for (size_t at = 0;
+         batch_header_decode(payload->data + at, payload->size - at, payload->size - at, &header) == 0;) {
+        bool is_gap = batch_gap_decode(payload->data + at, header.size, &gap);
+        bool is_inside = index < needed->end_index;
+        index = is_gap ? min_u64(gap.end_index, needed->end_index) : index + 1;
+        *is_compacted = is_inside &&
+                        (is_gap || (!batch_is_control(&header) && batch_is_rewritten(&header))) &&
+                        index > snapshot_index + 1 && is_blocking(g, needed);
+        if (*is_compacted)
+            break;
+        at += header.size;
+        if ((uint64_t)header.leader_epoch == needed->proof_term ||
+            index <= response->source->commit_index + 1)
+            size = at;
+    }
+    return size;
+}
+
+/* Returns true if a replica with this log could have got the vote of the stopped one. */
+static bool has_all_committed(const struct raft_group *g, const Flotilla__PatchSource *source)
+{
+    const struct patching *p = &g->patching;
+    return source->is_whole &&
+           ((source->is_leader && source->last_term >= p->end_term) ||
+            (p->end_index != 0 && (source->last_term > p->end_term || (source->last_term == p->end_term &&
+                                                                       source->last_index >= p->end_index))));
+}
+
+/* Returns true if the log has taken the batches. */
+static bool take_batches(struct patch_fetch *f, const struct log_hole *needed,
+                         const Flotilla__CatchupResponse *response, const struct slice *payload)
+{
+    struct raft_group *g = f->group;
+    bool is_compacted = false;
+    bool diverges = response->first_index == needed->first_index && response->first_term != 0 &&
+                    needed->previous_term != 0 && response->first_term != needed->previous_term &&
+                    needed->first_index > patch_snapshot_position(g).index + 1;
+    size_t size = diverges || is_tail(needed) ? 0 : usable_size(g, needed, response, payload, &is_compacted);
+    const struct log_cleaning source = {response->cleaned_offset, response->horizon_offset, 0};
+    g->consensus->counts.catchup_bytes += payload->size;
+    if (size > 0 && offer(f, &(struct log_patch_offer){payload->data, size, source, false}))
+        return true;
+    f->tally.is_replaceable |= has_all_committed(g, response->source);
+    /* An uncommitted entry of an earlier term is another entry, which the end of the peer's log confirms. */
+    if (is_tail(needed) || is_compacted || size > 0 || response->source->last_term >= needed->proof_term)
+        f->tally.is_elsewhere = true;
     return false;
 }
 
-static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
-                        const struct slice *chunk)
+static void note_next_entry(struct tally *t, uint64_t index, int64_t offset, uint64_t previous_term)
 {
-    struct patch_fetch *f = container_of(pull, struct patch_fetch, pull);
-    struct raft_group *g = f->group;
-    if (response->error == 0 && chunk->size > 0) {
-        bytes_append(&f->batches, chunk->data, chunk->size);
-        g->consensus->counts.catchup_bytes += chunk->size;
-        if (f->batches.size < f->size && response->last_index < f->to_index &&
-            request(f, response->last_index + 1))
-            return;
-        if (log_patch_offer(g->log, f->batches.data, f->batches.size)) {
-            g->consensus->counts.patches++;
-            end_fetch(g);
-            return;
-        }
-    }
-    if (!ask_next_member(f))
-        patch_fetch_abort(g);
+    if (index >= t->next_index)
+        return;
+    t->next_index = index;
+    t->next_offset = offset;
+    t->term_before_next = previous_term;
 }
 
-bool patch_fetch_start(void *group, uint64_t from_index, uint64_t to_index, size_t size)
+/* Returns false if the response does not show that the peer lacks the entry. */
+static bool note_absence(struct patch_fetch *f, const struct log_hole *needed,
+                         const Flotilla__CatchupResponse *response)
+{
+    const Flotilla__PatchSource *source = response->source;
+    struct tally *t = &f->tally;
+    if (response->error == ERR_CORRUPT) {
+        t->is_applied |= source->snapshot_index >= needed->first_index;
+        if (source->hole_end_index > needed->first_index && source->hole_end_offset >= needed->first_offset)
+            note_next_entry(t, source->hole_end_index, source->hole_end_offset, source->hole_last_term);
+        return true;
+    }
+    if (response->error != ERR_NOT_FOUND)
+        return response->error == 0;
+    if (response->first_index > needed->first_index && response->first_offset >= needed->first_offset) {
+        t->is_deleted = t->is_applied = true;
+        note_next_entry(t, response->first_index, response->first_offset, response->first_term);
+        /* A log that has applied the entry keeps what follows, if its owner does not need the record. */
+        if (patch_snapshot_position(f->group).index >= needed->first_index)
+            return true;
+    } else {
+        t->never_had += source->is_whole && raft_group_has_voter(f->group, f->peer);
+    }
+    t->is_replaceable |= has_all_committed(f->group, source);
+    return true;
+}
+
+static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
+                        const struct slice *payload)
+{
+    struct patch_fetch *f = container_of(pull, struct patch_fetch, pull);
+    const struct log_hole needed = log_patch_needs(f->group->log);
+    bool is_described = response->source != NULL;
+    if (is_described && response->error == 0 && response->first_index <= needed.first_index &&
+        take_batches(f, &needed, response, payload))
+        return;
+    if (!is_described || !note_absence(f, &needed, response))
+        note_silence(f);
+    ask_next_member(f);
+}
+
+/* ---- libraft's memory ---- */
+
+/* Appends the entry's batch, and advances `offset` past it. Returns false if libraft does not have all of it.
+ */
+static bool copy_entry(const struct raft_group *g, uint64_t index, int64_t *offset, struct bytes *out)
+{
+    struct batch_header header;
+    struct log_entry entry;
+    if (!g->running || !libraft_entry_at(g->libraft, index, &entry))
+        return false;
+    if (entry.kind != LOG_DATA) {
+        batch_control_encode(out,
+                             &(struct batch_control){.type = entry.kind == LOG_BARRIER ? BATCH_CONTROL_BARRIER
+                                                                                       : BATCH_CONTROL_CHANGE,
+                                                     .index = index,
+                                                     .term = entry.term,
+                                                     .next_offset = *offset,
+                                                     .payload = entry.bytes.data,
+                                                     .payload_size = entry.bytes.size});
+        return true;
+    }
+    if (batch_header_decode(entry.bytes.data, entry.bytes.size, entry.bytes.size, &header) != 0)
+        return false;
+    bytes_append(out, entry.bytes.data, entry.bytes.size);
+    *offset = batch_next_offset(&header);
+    return true;
+}
+
+static void on_next_entry(struct env_task *task)
+{
+    struct patch_fetch *f = container_of(task, struct patch_fetch, task);
+    struct raft_group *g = f->group;
+    const struct log_hole needed = log_patch_needs(g->log);
+    struct bytes batches = {0};
+    int64_t offset = needed.first_offset;
+    uint64_t index = needed.first_index;
+    if (env_sabotaged(raft_group_env(g), SABOTAGE_HOLE_CUTS_LOG) && is_blocking(g, &needed)) {
+        truncate_at_hole(f);
+        return;
+    }
+    while (index < needed.end_index && copy_entry(g, index, &offset, &batches))
+        index++;
+    /* The memory may also have a part of the hole that no other replica has. */
+    for (uint64_t next = max_u64(index, libraft_compacted_index(g->libraft)) + 1;
+         g->running && batches.size == 0 && next < needed.end_index &&
+         f->tally.next_index == LOG_HOLE_UNKNOWN;
+         next++) {
+        struct batch_header header;
+        struct log_entry entry;
+        if (!libraft_entry_at(g->libraft, next, &entry))
+            break;
+        if (entry.kind == LOG_DATA &&
+            batch_header_decode(entry.bytes.data, entry.bytes.size, entry.bytes.size, &header) == 0)
+            note_next_entry(&f->tally, next, header.base_offset, entry.term);
+    }
+    if (batches.size == 0 ||
+        !offer(f, &(struct log_patch_offer){.batches = batches.data, .size = batches.size}))
+        ask_next_member(f);
+    bytes_close(&batches);
+}
+
+bool patch_fetch_start(void *group)
 {
     struct raft_group *g = group;
-    if (!g->running)
+    if ((!g->running && !g->patching.stops_replica) || g->life.failed_status != 0 || g->life.closing)
         return false;
-    g->patch = memory_alloc(sizeof *g->patch);
-    *g->patch =
-        (struct patch_fetch){.group = g, .from_index = from_index, .to_index = to_index, .size = size};
-    if (!ask_next_member(g->patch))
-        end_fetch(g);
-    return g->patch != NULL;
+    struct patch_fetch *f = g->patching.fetch = memory_zalloc(sizeof *f);
+    f->group = g;
+    list_init(&f->wait.node);
+    seek_next_entry(f);
+    return true;
 }

@@ -41,10 +41,10 @@ bool only_replica_note_opened(struct raft_group *g);
 /* Returns true for an only voter, unless a forced recovery must first find out whether a learner still has
  * the state that it has lost. */
 bool only_replica_continues(const struct raft_group *g);
-/* These two act only with `snapshot_replaces_log`. The first takes a snapshot when a read has found
- * corruption, unless entries are in flight. The second runs before only_replica_note_opened, and returns
- * false if the replica has lost state and must stay stopped until the operator forces a recovery. */
-void only_replica_save_state(struct raft_group *g);
+/* These two act only with `snapshot_replaces_log`, whose only voter must not open after a loss of state until
+ * the operator forces a recovery. The first returns true if a hole that begins at `index` is such a loss. The
+ * second runs before only_replica_note_opened, and returns false if the log was truncated with one. */
+bool only_replica_awaits_operator(const struct raft_group *g, uint64_t index);
 bool only_replica_check_state(struct raft_group *g);
 /* Makes the snapshot and the log of such a replica fit together. libraft must not be running. */
 void only_replica_fit_snapshot(struct raft_group *g);

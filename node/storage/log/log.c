@@ -163,26 +163,36 @@ static int log_write_marker(struct log *log, const struct segment *s)
     return status;
 }
 
-static void log_close_work(struct env_work *job)
+/* Returns true if the active segment has been finished. */
+static bool log_finish_active(struct log *log)
 {
-    struct log *log = container_of(job, struct log, close_job);
     struct segment *s = log_active(log);
     struct bytes image;
 
-    if (s == NULL || log->status != 0 || log->marker_valid)
-        return; /* The log is empty, has failed, or is unchanged since its last clean shutdown. */
+    if (s == NULL || log->status != 0 || log->marker_valid || log_is_blocked(log))
+        return false;
     bytes_init(&image);
     segment_finish_index(s, &image);
     /* All entries are durable. The index and marker only save a scan at the next start and have their own
      * checksums, so they are not synced, which would delay other I/O. */
     int status = segment_file_close_clean(s, log->directory, &image);
     bytes_close(&image);
-    if (status == 0 && log->close_clean)
-        (void)log_write_marker(log, s);
+    return status == 0;
+}
+
+static void log_close_work(struct env_work *job)
+{
+    struct log *log = container_of(job, struct log, close_job);
+    bool is_finished = log_finish_active(log);
+
+    if (!log_patch_write_closed(log) && is_finished && log->close_clean)
+        (void)log_write_marker(log, log_active(log));
 }
 
 static void log_free(struct log *log)
 {
+    log_patch_closed(log);
+    log_holes_close(log);
     while (!list_empty(&log->segments))
         log_drop_segment(log_active(log));
     tail_close(&log->tail);
@@ -255,9 +265,10 @@ static void log_close_check(struct env_task *task)
     /* Do not wait for disk space, or the close might never complete. */
     if (!list_empty(&log->operations) && log_waits_for_space(log))
         log_abort_operations(log, ERR_NO_SPACE);
-    if (list_empty(&log->operations) && list_empty(&log->rejected) && log->reads == 0)
+    if (list_empty(&log->operations) && list_empty(&log->rejected) && log->reads == 0 &&
+        log_patch_may_close(log))
         log_close_start(log);
-    else if (log->journal_waits)
+    else if (log->journal_waits || log->holes.patch != NULL)
         env_timer_start(log->options.env, &log->retry_timer, poll_ns, log_close_poll);
 }
 
@@ -274,6 +285,7 @@ void log_close(struct log *log, bool clean, void (*closed)(void *data), void *da
     log->close_clean = clean;
     log->closed = closed;
     log->closed_data = data;
+    env_timer_stop(log->options.env, &log->holes.timer);
     log_interrupt_rewrite(log, 0, UINT64_MAX);
     log_wal_push_fence(log);
     log_schedule_durable_index(log);

@@ -83,9 +83,11 @@ struct log_options {
     void (*failed)(void *data, int status);
     /* Called when log_writable begins to return ERR_NO_SPACE. It must not change the log. May be NULL. */
     void (*out_of_space)(void *data);
-    /* Asks for the entries [from_index, to_index], which have `size` bytes (log_patch.h). Returns false if no
-     * other replica can be asked. It must not change the log. May be NULL. */
-    bool (*needs_patch)(void *data, uint64_t from_index, uint64_t to_index, size_t size);
+    /* Begins an attempt to fill a hole (log_holes.h), or returns false. It must not call the log back. If it
+     * is NULL, corruption fails the log, and recovery truncates it there. */
+    bool (*needs_patch)(void *data);
+    /* Reports that a hole is filled. With `needs_reopening`, that takes effect when the log is closed. */
+    void (*patched)(void *data, bool needs_reopening);
     void *data;
 };
 
@@ -95,9 +97,9 @@ struct log_recovery {
     uint64_t scanned_bytes;
     uint64_t torn_bytes; /* Size of the torn tail that was discarded. */
     bool misread;        /* True if a checksum mismatch disappeared when the data was read again. */
-    /* True if synced entries were corrupt or missing. The log was truncated there, and the removed data was
-     * kept in *.damaged files. The replica may have lost acknowledged entries, so its voting is restricted
-     * until it is repaired. */
+    /* True if synced entries are corrupt or missing. The log is blocked there (log_holes.h), unless it cannot
+     * be patched or its owner has marked it with journal_put_corrupt_frozen. Then it was truncated, and the
+     * removed data was kept in *.damaged files. */
     bool corrupt;
     uint64_t corrupt_index;
     /* The term and index at which the log ended before it was truncated. They come from intact batches after
@@ -204,7 +206,8 @@ void log_configure(struct log *log, uint64_t segment_bytes, uint64_t segment_ms)
 
 /* Reads the entries [from, to] in order, whether durable or not. It blocks and is meant for start-up. `each`
  * takes ownership of one reference to the entry's bytes. Returns 0 or the first error, including one from
- * `each`. A gap is passed as one entry, and may extend beyond either end of the range. */
+ * `each`. A gap is passed as one entry, and may extend beyond either end of the range. After ERR_CONFLICT,
+ * the call should be repeated without the holes that the log has found. */
 int log_load(struct log *log, uint64_t from, uint64_t to,
              int (*each)(void *data, const struct log_entry *entry), void *data);
 
@@ -248,7 +251,7 @@ struct log_read_req {
  *
  * Returns 1 if the read completed immediately, in which case the results are set and `cb` is NOT called.
  * Returns 0 if `cb` will be called, or ERR_OFFSET_OUT_OF_RANGE if the offset is outside the log. If `cb`
- * receives ERR_CORRUPT, the data failed validation and the log has been marked as corrupt. */
+ * receives ERR_CORRUPT, the offset is in a hole (log_holes.h). */
 int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
              size_t max_bytes, void (*cb)(struct log_read_req *req, int status));
 /* Like log_read, but never reads batches from the disk: on a page cache miss it succeeds with `needs_disk`

@@ -29,9 +29,10 @@ void log_wait_written(struct log *log, struct log_wait *wait, uint64_t index)
 
 bool log_wait_patched(struct log *log, struct log_wait *wait)
 {
-    if (log->patch != NULL)
-        log_wait_written(log, wait, 0);
-    return log->patch != NULL;
+    if (!log_expects_patch(log))
+        return false;
+    log_wait_written(log, wait, 0);
+    return true;
 }
 
 static int log_wait_status(const struct log *log, const struct log_wait *wait)
@@ -54,7 +55,7 @@ void log_wake_waiting(struct log *log)
          * re-evaluated. */
         bool ready = status != 0 || wait->index <= log->written_index || wait->index >= log->end.index;
         if (status == 0 && wait->index == 0)
-            ready = log->patch == NULL;
+            ready = !log_expects_patch(log);
         list_remove(&wait->node);
         if (ready)
             wait->ready(wait, status);
@@ -91,8 +92,7 @@ static void log_report_corruption(struct log *log, const struct segment *s, cons
     LOG(log->options.logger, LOG_ERROR, "corrupt segment: a batch failed validation",
         "group=%s file=%s/%020" PRIu64 ".log position=%" PRIu64 " index=%" PRIu64, log->options.name,
         log->directory, s->header.base_index, at->position, at->index);
-    corruption_note(log->options.env, CORRUPTION_FOUND, "a log", log->options.name);
-    if (log->options.journal != NULL)
+    if (log->options.journal != NULL && log->options.needs_patch == NULL)
         (void)journal_put_corrupt_frozen(log->options.journal, log->options.raft_group_id, end.term,
                                          end.index - 1);
     log_fail(log, ERR_CORRUPT, "read");
@@ -116,7 +116,12 @@ bool log_read_should_retry(const struct read_plan *plan, const struct log_positi
     if (plan->place != plan->segment->place ||
         (plan->status != 0 && plan->generation != plan->log->generation))
         return true;
-    if (plan->status == ERR_CORRUPT && log_patch_start(plan->log, plan->segment, at))
+    if (plan->status == 0)
+        return false;
+    if (plan->holes == PLAN_IN_HOLE ||
+        (plan->holes == PLAN_IGNORES_HOLES && log_has_hole_near(plan->log, plan->segment, at->index)))
+        return log_expects_patch(plan->log);
+    if (log_search_hole(plan->log, plan->segment, at, plan->status))
         return true;
     log_read_failed(plan->log, plan->segment, at, plan->status);
     return false;

@@ -9,7 +9,7 @@
  *   hole, accepts no change, and must be opened again once the hole is filled.
  *
  * An attempt begins with log_options.needs_patch. The owner then calls log_patch_offer until that returns
- * false, or log_patch_abort, at the latest before log_close. The log repeats failed attempts. */
+ * 0, or log_patch_abort, at the latest before log_close. The log repeats failed attempts. */
 #ifndef STORAGE_LOG_LOG_HOLES_H
 #define STORAGE_LOG_LOG_HOLES_H
 
@@ -22,7 +22,8 @@ struct log_hole {
      * next intact entries do not reveal it, and the offset too (-1) if no intact entry follows. */
     uint64_t first_index, end_index;
     int64_t first_offset, end_offset;
-    uint64_t previous_term; /* Of the entry before the hole, or 0 if it is unknown. */
+    uint64_t least_end_index; /* For an unknown end: with a lower one, the log would lack synced entries. */
+    uint64_t previous_term, last_term; /* Of the entry before the hole, and of its last; 0 if unknown. */
     /* An entry of this term that another replica has at one of these indexes, or at `end_index`, is the
      * same as this log's, and so are the entries before it. 0 if there is no such term. */
     uint64_t proof_term;
@@ -37,13 +38,19 @@ bool log_next_hole(const struct log *log, uint64_t index, struct log_hole *hole)
 
 /* Returns the part of the hole that the running attempt still needs. */
 struct log_hole log_patch_needs(const struct log *log);
-/* Adds complete batches that continue at the first needed entry, and ignores those after the hole. `source`
- * is the progress of compaction in the log that they come from. Returns:
+
+struct log_patch_offer {
+    /* Complete batches that continue at the first needed entry. Those after the hole are ignored. */
+    const void *batches;
+    size_t size;
+    struct log_cleaning source; /* The progress of compaction in the log that they come from. */
+    bool is_last;               /* They end a hole whose last index is unknown. */
+};
+/* Copies the batches, and returns:
  * - 1 if the attempt needs further batches now.
- * - 0 if it has ended. If the hole is filled by a change of the segment's layout, or was blocking the log,
- *   log_options.needs_reopening follows.
+ * - 0 if it has ended. log_options.patched follows once the hole is filled, possibly inside this call.
  * - ERR_CONFLICT if the batches cannot be this log's. The attempt continues without them. */
-int log_patch_offer(struct log *log, const void *batches, size_t size, struct log_cleaning source);
+int log_patch_offer(struct log *log, const struct log_patch_offer *offer);
 void log_patch_abort(struct log *log);
 
 #endif

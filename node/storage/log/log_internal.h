@@ -6,6 +6,7 @@
 #include "node/storage/log/flush.h"
 #include "node/storage/log/flusher.h"
 #include "node/storage/log/tail.h"
+#include "node/storage/recovery/hole.h"
 #include "node/storage/wal/wal.h"
 
 /* The position at which a reader is expected to continue. With it, a sequential read need not scan from the
@@ -39,6 +40,27 @@ struct log_expiry {
     /* The lowest offsets that were read since `read_ns`, and in the interval with reads before it. */
     int64_t read_offset, previous_read_offset;
     uint64_t read_ns;
+};
+
+struct hole {
+    struct hole *next;
+    struct segment *segment; /* Holds one reference. NULL in a log that has lost all of its segments. */
+    struct hole_span span;
+    uint64_t least_end_index;
+    bool was_attempted; /* True once an attempt has failed. Reads then no longer wait for the next. */
+};
+
+/* The holes (log_holes.c), and the attempts to fill them (log_patch.c). */
+struct log_holes {
+    struct hole *first; /* In ascending order. */
+    bool is_blocked;    /* Recovery has stopped at the last of them. */
+    bool is_searching;  /* A worker looks for the cause of a failed read. */
+    uint64_t misread_index;
+    unsigned misreads;       /* Number of failed reads at that entry for which it has found none. */
+    struct log_patch *patch; /* The running attempt, or NULL. */
+    struct env_timer timer;  /* Starts the next. */
+    uint64_t attempted_index;
+    bool awaits_close; /* No further attempt starts, because the log must be opened again. */
 };
 
 /* The kinds of flushes. A log runs one at a time, and each begins with the `logged` operations. */
@@ -115,9 +137,7 @@ struct log {
     struct index_record flushed;
     struct recent_spans *recent_spans; /* See log_find_span. May be NULL. */
 
-    struct log_patch *patch; /* The patch in progress, or NULL. */
-    unsigned patch_attempts;
-    uint64_t patched_index; /* If a read fails at this entry again, the last patch has not helped. */
+    struct log_holes holes;
 
     struct rewrite *rewrite; /* The rewrite in progress, or NULL. */
     bool extends_trace;      /* True while log_trace_extend is in progress. */
@@ -176,7 +196,7 @@ uint64_t log_clear_recorded_index(struct log *log, uint64_t last_index);
 /* Calls `wait->ready` later on the loop, with 0 once the entries up to `index` are written or truncated, or
  * with an error. */
 void log_wait_written(struct log *log, struct log_wait *wait, uint64_t index);
-/* Returns true if a patch is in progress, and then calls `wait->ready` after it. */
+/* Returns log_expects_patch. If that is true, it calls `wait->ready` once it has become false. */
 bool log_wait_patched(struct log *log, struct log_wait *wait);
 void log_wake_waiting(struct log *log);
 void log_wake_waiting_later(struct log *log);
@@ -221,10 +241,33 @@ void log_wal_fence(struct log *log); /* Completes that operation. */
 size_t log_relog_size(struct wal_client *client);
 void log_relog(struct wal_client *client);
 
+/* ---- log_holes.c ---- */
+struct hole *log_add_hole(struct log *log, struct segment *s, const struct hole_span *span);
+struct hole *log_hole_at(const struct log *log, uint64_t first_index); /* Returns NULL if there is none. */
+/* Describes the part of the hole that begins at `from`. */
+struct log_hole log_describe_hole(const struct hole *hole, const struct log_position *from);
+void log_remove_hole(struct log *log, struct hole *hole);
+void log_drop_removed_holes(struct log *log); /* Call it after entries have been removed or replaced. */
+void log_holes_close(struct log *log);
+/* Returns true if a read that has failed should wait: for a search, or for the first attempt at a hole. */
+bool log_expects_patch(const struct log *log);
+/* Narrows `span` to the intact entries around an index or offset. Returns false if that is in a hole. */
+bool log_avoid_holes(const struct log *log, const struct segment *s, struct index_key key,
+                     struct index_span *span);
+/* Returns true if the entry is in a hole, or directly follows one. */
+bool log_has_hole_near(const struct log *log, const struct segment *s, uint64_t index);
+/* Both look for a hole where a read has stopped with `status`, and return true if the read should be
+ * repeated. The first starts a job, for which log_wait_patched waits. The second blocks. */
+bool log_search_hole(struct log *log, struct segment *s, const struct log_position *at, int status);
+bool log_search_hole_now(struct log *log, struct segment *s, const struct log_position *at, int status);
+
 /* ---- log_patch.c ---- */
-/* Starts a patch of the corruption at `at`, unless one is in progress. Returns true if the read should be
- * repeated after it. */
-bool log_patch_start(struct log *log, struct segment *s, const struct log_position *at);
+void log_schedule_patch(struct log *log);
+/* The three steps of a patch that waits for the close. The second returns false if there is none, and runs on
+ * a worker. */
+bool log_patch_may_close(struct log *log);
+bool log_patch_write_closed(struct log *log);
+void log_patch_closed(struct log *log);
 /* Returns true while no flush may start, because it could truncate or replace the file. */
 bool log_patch_is_writing(const struct log *log);
 void log_patch_resume(struct log *log); /* Starts a write that has waited for the end of a flush. */
@@ -246,9 +289,12 @@ struct read_plan {
     uint64_t end;             /* Number of bytes written to the file. */
     uint64_t generation;
     enum segment_place place;
+    enum { PLAN_IGNORES_HOLES, PLAN_BETWEEN_HOLES, PLAN_IN_HOLE } holes;
     int status;
 };
 void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s, struct index_key key);
+/* Like log_plan_read for an index or offset, but the read begins and ends between two holes. */
+void log_plan_intact_read(struct log *log, struct read_plan *plan, struct segment *s, struct index_key key);
 /* Opens the segment, calls `read`, and closes it. Stores the error of either in plan->status. [worker] */
 void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data);
 /* Handles the result of a read that stopped at `at`. Returns true if the log changed in a way that requires

@@ -109,14 +109,21 @@ static int load_from_file(struct load *l, struct env_file *file, struct log_posi
 
 static int load_segment(struct load *l, struct segment *s)
 {
-    struct log_position at = segment_find(s, l->log->directory, index_key_of(l->from)).from;
+    struct index_span span = segment_find(s, l->log->directory, index_key_of(l->from));
     struct env_file *file;
-    int status = segment_file_open_reader(s, s->place, l->log->directory, &file);
 
+    span.to.position = s->written;
+    if (!log_avoid_holes(l->log, s, index_key_of(l->from), &span))
+        return ERR_CONFLICT;
+    struct log_position at = span.from;
+    int status = segment_file_open_reader(s, s->place, l->log->directory, &file);
     if (status == 0) {
-        status = load_from_file(l, file, &at, s->written);
+        status = load_from_file(l, file, &at, span.to.position);
         env_file_close(l->log->options.env, file);
     }
+    if ((status == 0 && span.to.position < s->written && at.index <= l->to) ||
+        log_search_hole_now(l->log, s, &at, status))
+        return ERR_CONFLICT;
     log_read_failed(l->log, s, &at, status);
     return status;
 }

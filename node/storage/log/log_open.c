@@ -3,6 +3,7 @@
 #include "node/storage/journal/journal_doubt.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/recovery/recovery.h"
+#include "proto/schema/storage.pb-c.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@ struct opening {
     struct wal_restore_req restore;
     struct recovery recovery;
     struct journal_wait wait;
+    bool keeps_holes; /* False if recovery may truncate the log at corruption. */
     struct log_open_req *req;
     void (*cb)(struct log_open_req *req, int status, struct log *log, const struct log_recovery *recovery);
 };
@@ -54,6 +56,9 @@ static struct log *log_create(struct opening *o)
     if (o->options.journal != NULL)
         journal_get(o->options.journal, o->options.raft_group_id, &recorded);
     log->cleaning = recorded.cleaning;
+    log->holes.is_blocked = o->keeps_holes && o->recovery.report.corrupt;
+    if (log->holes.is_blocked)
+        log_add_hole(log, log_active(log), &o->recovery.hole)->least_end_index = o->recovery.least_end_index;
     return log;
 }
 
@@ -67,7 +72,8 @@ static void opening_finish(struct opening *o)
         log = log_create(o);
         /* Record the durable index immediately, because a node that keeps crashing within a second of
          * starting would never run the timer that does so. */
-        log_record_durable_index(log);
+        if (!log_is_blocked(log))
+            log_record_durable_index(log);
     } else {
         free(o->directory);
     }
@@ -156,6 +162,34 @@ static void opening_inspect_work(struct env_work *job)
         recovery_repair(&o->recovery);
 }
 
+static void opening_find_hole_work(struct env_work *job)
+{
+    struct opening *o = container_of(job, struct log_open_req, job)->private_;
+
+    recovery_find_hole(&o->recovery);
+}
+
+static void opening_hole_found(struct env_work *job)
+{
+    opening_finish(container_of(job, struct log_open_req, job)->private_);
+}
+
+/* The snapshot ties one index to an offset, which may be the only way to count the entries in the hole. */
+static void opening_block(struct opening *o)
+{
+    struct journal_group state;
+
+    journal_get(o->options.journal, o->options.raft_group_id, &state);
+    Flotilla__SnapshotRecord *record =
+        flotilla__snapshot_record__unpack(NULL, state.snapshot.size, state.snapshot.data);
+    if (record != NULL) {
+        o->recovery.snapshot_index = record->index;
+        o->recovery.snapshot_offset = record->next_offset;
+        flotilla__snapshot_record__free_unpacked(record, NULL);
+    }
+    env_work(o->options.env, &o->req->job, opening_find_hole_work, opening_hole_found);
+}
+
 static void opening_inspected(struct env_work *job)
 {
     struct opening *o = container_of(job, struct log_open_req, job)->private_;
@@ -178,6 +212,10 @@ static void opening_inspected(struct env_work *job)
     }
     if (o->recovery.status != 0 || !o->recovery.report.corrupt) {
         opening_update_journal(o);
+        return;
+    }
+    if (o->keeps_holes) {
+        opening_block(o);
         return;
     }
     LOG(o->options.logger, LOG_ERROR, "log is corrupt: this replica must be repaired from the other replicas",
@@ -206,7 +244,9 @@ static void opening_recover(struct opening *o)
                   state.recorded_durable_index);
     o->recovery.raft_group_id = options->raft_group_id;
     o->recovery.now_ms = env_wall_ms(options->env);
-    o->recovery.verify_all = state.corrupt;
+    o->recovery.may_be_patched = options->needs_patch != NULL;
+    o->recovery.verify_all = state.corrupt && !o->recovery.may_be_patched;
+    o->keeps_holes = o->recovery.may_be_patched && !state.is_frozen;
     o->recovery.is_replayed = state.mark == JOURNAL_MARK_NONE;
     env_work(options->env, &o->req->job, opening_inspect_work, opening_inspected);
 }

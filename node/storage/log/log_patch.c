@@ -1,106 +1,243 @@
-/* Implements the repair of a corrupt range in place. */
-#include "node/storage/log/log_patch.h"
-#include "node/env/corruption.h"
-#include "node/env/limit_usage.h"
+/* Fills the holes of a log, one attempt at a time.
+ *
+ * Batches that are identical to the lost ones are written in place, so a crash meanwhile does no harm. Any
+ * others change the positions in the segment, and are therefore written when the log has closed. */
+#include "node/base/assert.h"
+#include "node/base/state_machine.h"
 #include "node/env/sabotage.h"
+#include "node/storage/disk_reserve.h"
+#include "node/storage/log/log_cleaning.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
-/* Only lost index records make a range this much larger than its two largest batches. */
-enum { PATCH_BYTES = 16 * 1024 * 1024 };
+enum {
+    RETRY_MS = 1000,
+    PART_BYTES = 4 * 1024 * 1024, /* A larger hole is filled in parts that end at index entries. */
+    BUFFER_MAX_BYTES = 256 * 1024 * 1024,
+};
+
+enum { PATCH_CHECKING, PATCH_FETCHING, PATCH_QUEUED, PATCH_WRITING, PATCH_CLOSING };
+
+static const struct sm_state patch_states[] = {
+    /* The first batch is read again, because the error may have passed. */
+    [PATCH_CHECKING] = {"checking", SM_BIT(PATCH_FETCHING)},
+    [PATCH_FETCHING] = {"fetching", SM_BIT(PATCH_QUEUED) | SM_BIT(PATCH_CLOSING)},
+    /* It waits for the running flush, and no other may start, because that could truncate the file. */
+    [PATCH_QUEUED] = {"queued", SM_BIT(PATCH_WRITING)},
+    [PATCH_WRITING] = {"writing", 0},
+    [PATCH_CLOSING] = {"closing", 0},
+};
 
 struct log_patch {
+    struct state_machine life;
     struct log *log;
-    struct segment *segment; /* Holds one reference. */
-    struct index_span span;
-    struct log_position failed_at;
-    uint64_t generation;
-    struct slice batches; /* Empty until they are being written. */
+    struct segment *segment; /* Holds one reference. NULL in a log that has lost all of its segments. */
+    struct hole_span span;   /* The hole, or the part of it that this attempt fills. */
+    struct bytes batches;
+    struct log_position at; /* After `batches`. */
+    bool is_original;       /* No batch is rewritten, or contradicts the fingerprint. */
+    bool is_complete;       /* `at` is the end of `span`. */
+    struct log_cleaning cleaning;
+    uint64_t sequence; /* While closing, that of the journal's record of `cleaning`. */
+    struct journal_wait wait;
     struct env_work job;
-    bool has_started;
     int status;
 };
 
-/* The range includes the previous batch, because a scan that skips the CRCs fails one batch late. */
-static struct index_span span_around(const struct log *log, const struct segment *s, uint64_t index)
+static void check_patch(const struct state_machine *m)
 {
-    struct index_span span = {segment_find(s, log->directory, index_key_of(index - 1)).from,
-                              segment_find(s, log->directory, index_key_of(index)).to};
+    const struct log_patch *p = container_of(m, struct log_patch, life);
 
-    if (span.to.position > s->written)
-        span.to = log_position_after(log, log->written_index);
-    return span;
+    ASSERT(p->at.position == p->span.from.position + p->batches.size);
+    ASSERT(sm_is_any(m, SM_BIT(PATCH_CHECKING) | SM_BIT(PATCH_FETCHING)) || p->batches.size > 0);
+    ASSERT(!sm_is(m, PATCH_CLOSING) || p->is_complete);
 }
 
-bool log_patch_start(struct log *log, struct segment *s, const struct log_position *at)
+static const struct sm_type patch_type = SM_TYPE("patch", patch_states, check_patch);
+
+/* Returns NULL if the hole has been removed from the log meanwhile. */
+static struct hole *hole_of(const struct log_patch *p)
 {
-    if (log->options.needs_patch == NULL || log->status != 0 || log->closing)
-        return false;
-    if (log->patch != NULL)
-        return true;
-    if (s->place != SEGMENT_IN_PLACE || at->index == log->patched_index ||
-        !limit_admits(log->options.env, LIMIT_LOG_PATCHES, log->patch_attempts + 1))
-        return false;
-    struct index_span span = span_around(log, s, at->index);
-    uint64_t size = span.to.position - span.from.position;
-    if (size == 0 || size > PATCH_BYTES + 2 * log->max_batch_bytes ||
-        !log->options.needs_patch(log->options.data, span.from.index, span.to.index - 1, size))
-        return false;
-    log->patch = memory_alloc(sizeof(*log->patch));
-    *log->patch = (struct log_patch){
-        .log = log, .segment = segment_ref(s), .span = span, .failed_at = *at, .generation = log->generation};
-    log->patch_attempts++;
-    log_read_begun(log);
-    return true;
+    struct hole *hole = log_hole_at(p->log, p->span.from.index);
+
+    return hole != NULL && hole->segment == p->segment && p->log->status == 0 ? hole : NULL;
 }
 
-static bool is_outdated(const struct log_patch *p)
+/* Returns true for the hole that blocks a log. No index record describes it. */
+static bool is_unindexed(const struct log_patch *p)
 {
-    return p->generation != p->log->generation || p->segment->place != SEGMENT_IN_PLACE;
+    return log_is_blocked(p->log) && p->span.from.index >= p->log->end.index;
 }
 
-static void finish(struct log_patch *p, int status)
+/* ---- beginning and ending an attempt ---- */
+
+static void patch_free(struct log_patch *p)
+{
+    p->log->holes.patch = NULL;
+    journal_wait_stop(&p->wait);
+    if (p->segment != NULL)
+        segment_unref(p->segment);
+    bytes_close(&p->batches);
+    free(p);
+}
+
+static void finish(struct log_patch *p)
 {
     struct log *log = p->log;
 
-    log->patch = NULL;
-    if (!is_outdated(p))
-        log_read_failed(log, p->segment, &p->failed_at, status);
-    segment_unref(p->segment);
-    slice_unref(&p->batches);
-    free(p);
+    patch_free(p);
+    log_schedule_patch(log);
     log_wake_waiting_later(log);
     log_read_ended(log);
 }
 
-void log_patch_abort(struct log *log)
+static void fail(struct log_patch *p)
 {
-    finish(log->patch, ERR_CORRUPT);
+    struct hole *hole = hole_of(p);
+
+    if (hole != NULL)
+        hole->was_attempted = true;
+    finish(p);
 }
 
-bool log_patch_is_writing(const struct log *log)
+void log_patch_abort(struct log *log)
 {
-    return log->patch != NULL && log->patch->batches.size > 0;
+    fail(log->holes.patch);
 }
+
+/* Removes the filled part from the hole. */
+static void succeed(struct log_patch *p)
+{
+    struct log *log = p->log;
+    struct hole *hole = hole_of(p);
+
+    if (hole != NULL && (!p->is_complete || p->span.to.index != hole->span.to.index)) {
+        hole->span.from = p->at;
+        hole->was_attempted = false;
+        log->generation++;
+    } else if (hole != NULL && !log->closing) {
+        log->holes.awaits_close = is_unindexed(p);
+        if (!log->holes.awaits_close)
+            log_remove_hole(log, hole);
+        log->options.patched(log->options.data, log->holes.awaits_close);
+    }
+    finish(p);
+}
+
+static void check_work(struct env_work *job)
+{
+    struct log_patch *p = container_of(job, struct log_patch, job);
+    struct env_file *file;
+    uint64_t size;
+
+    if (p->segment == NULL ||
+        segment_file_open_reader(p->segment, SEGMENT_IN_PLACE, p->log->directory, &file))
+        return;
+    p->is_complete =
+        env_file_size(file, &size) == 0 &&
+        hole_has_healed(file, &p->span, min_u64(size, p->span.to.position), p->log->max_batch_bytes);
+    env_file_close(p->segment->env, file);
+}
+
+static void check_done(struct env_work *job)
+{
+    struct log_patch *p = container_of(job, struct log_patch, job);
+    struct log *log = p->log;
+
+    if (p->is_complete) {
+        succeed(p);
+        return;
+    }
+    sm_move(&p->life, PATCH_FETCHING);
+    if (hole_of(p) == NULL || log->closing || !log->options.needs_patch(log->options.data))
+        fail(p);
+}
+
+/* New holes come first, because reads wait for them. The others take turns. */
+static struct hole *next_hole(const struct log *log)
+{
+    struct hole *next = NULL;
+
+    for (struct hole *hole = log->holes.first; hole != NULL; hole = hole->next) {
+        if (!hole->was_attempted)
+            return hole;
+        if (next == NULL && hole->span.from.index > log->holes.attempted_index)
+            next = hole;
+    }
+    return next != NULL ? next : log->holes.first;
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct log *log = container_of(timer, struct log, holes.timer);
+    const struct hole *hole = next_hole(log);
+
+    if (hole == NULL || log->status != 0 || log->closing)
+        return;
+    struct log_patch *p = log->holes.patch = memory_alloc(sizeof(*p));
+    *p = (struct log_patch){.log = log,
+                            .segment = hole->segment != NULL ? segment_ref(hole->segment) : NULL,
+                            .span = hole->span,
+                            .at = hole->span.from,
+                            .is_original = true,
+                            .cleaning = log->cleaning};
+    sm_init(&p->life, &patch_type);
+    list_init(&p->wait.node);
+    log->holes.attempted_index = hole->span.from.index;
+    log_read_begun(log);
+    env_work(log->options.env, &p->job, check_work, check_done);
+}
+
+void log_schedule_patch(struct log *log)
+{
+    const struct hole *hole = next_hole(log);
+
+    if (hole != NULL && log->holes.patch == NULL && !log->holes.awaits_close && !log->closing)
+        env_timer_start(log->options.env, &log->holes.timer, hole->was_attempted ? RETRY_MS * NS_PER_MS : 0,
+                        on_timer);
+}
+
+/* ---- writing in place ---- */
 
 static void write_work(struct env_work *job)
 {
     struct log_patch *p = container_of(job, struct log_patch, job);
+    const char *directory = p->log->directory;
+    struct env *env = p->segment->env;
     char path[FORMAT_PATH_MAX];
     struct env_file *file;
 
-    format_segment_path(path, p->log->directory, p->segment->header.base_index, ".log");
-    p->status = env_file_open(p->segment->env, path, ENV_WRITE, &file);
-    if (p->status != 0)
+    if (is_unindexed(p) && (p->status = segment_distrust(env, directory)) == 0)
+        p->status = segment_truncate_index(p->segment, directory, p->span.from.position);
+    format_segment_path(path, directory, p->segment->header.base_index, ".log");
+    if (p->status != 0 || (p->status = env_file_open(env, path, ENV_WRITE | ENV_CREATE, &file)) != 0)
         return;
-    p->status =
-        env_file_write(file, &(struct env_iovec){p->batches.data, p->batches.size}, 1, p->span.from.position);
+    /* Nothing intact follows in the file, and a write of a part of an unreadable page would fail. */
+    if (p->span.to.position == LOG_HOLE_UNKNOWN)
+        p->status = env_file_truncate(file, p->span.from.position);
     if (p->status == 0)
-        p->status = env_file_sync(file);
-    env_file_close(p->segment->env, file);
+        p->status = env_file_write(file, &(struct env_iovec){p->batches.data, p->batches.size}, 1,
+                                   p->span.from.position);
+    if (p->status == 0 && (p->status = env_file_sync(file)) != 0)
+        p->segment->writer.sync_failed = true;
+    env_file_close(env, file);
+    if (p->status == 0)
+        p->status = env_dir_sync(env, directory);
+}
+
+static void report_result(const struct log_patch *p)
+{
+    const struct log *log = p->log;
+
+    LOG(log->options.logger, LOG_ERROR,
+        p->status == 0 ? "corrupt segment: patched; check the disk" : "corrupt segment: cannot write a patch",
+        "group=%s file=%s/%020" PRIu64 ".log position=%" PRIu64 " bytes=%zu error=%s", log->options.name,
+        log->directory, p->segment->header.base_index, p->span.from.position, p->batches.size,
+        error_name(p->status));
 }
 
 static void write_done(struct env_work *job)
@@ -108,73 +245,262 @@ static void write_done(struct env_work *job)
     struct log_patch *p = container_of(job, struct log_patch, job);
     struct log *log = p->log;
 
-    if (p->status == 0) {
-        LOG(log->options.logger, LOG_ERROR,
-            "corrupt segment: repaired in place from another replica; check the disk",
-            "group=%s file=%s/%020" PRIu64 ".log position=%" PRIu64 " bytes=%zu", log->options.name,
-            log->directory, p->segment->header.base_index, p->span.from.position, p->batches.size);
-        corruption_note(log->options.env, CORRUPTION_REPAIRED, "a log", log->options.name);
-        log->generation++; /* A read in flight may have seen the old bytes. */
-        log->patched_index = p->failed_at.index;
-    } else {
-        /* A failed sync may also have dropped appends to the file, so the log must stop in any case.
-         * A later flush would record them as synced. */
-        log_read_failed(log, p->segment, &p->failed_at, p->status == ERR_IO ? ERR_IO : ERR_CORRUPT);
+    report_result(p);
+    /* A failed sync may also have dropped appends to the file, which a later flush would record as synced. */
+    if (p->segment->writer.sync_failed) {
         log_fail(log, p->status, "patch");
         log_abort_operations(log, log->status);
     }
-    finish(p, 0);
+    if (p->status == 0)
+        succeed(p);
+    else
+        fail(p);
+}
+
+bool log_patch_is_writing(const struct log *log)
+{
+    const struct log_patch *p = log->holes.patch;
+
+    return p != NULL && sm_is_any(&p->life, SM_BIT(PATCH_QUEUED) | SM_BIT(PATCH_WRITING));
 }
 
 void log_patch_resume(struct log *log)
 {
-    struct log_patch *p = log->patch;
+    struct log_patch *p = log->holes.patch;
 
-    if (!log_patch_is_writing(log) || p->has_started || log->flush_kind != FLUSH_NONE)
+    if (p == NULL || !sm_is(&p->life, PATCH_QUEUED) || log->flush_kind != FLUSH_NONE)
         return;
-    p->has_started = true;
+    if (hole_of(p) == NULL) {
+        finish(p);
+        return;
+    }
+    sm_move(&p->life, PATCH_WRITING);
     env_work(log->options.env, &p->job, write_work, write_done);
 }
 
-static bool fills_span(const struct log_patch *p, const unsigned char *batches, size_t size)
+/* ---- writing at the close ---- */
+
+static bool has_space_for_copy(const struct log_patch *p)
 {
-    struct log_position at = p->span.from;
+    const struct env_disk_usage disk = disk_reserve_usage(p->log->options.reserve);
+    const uint64_t bytes = p->segment->end.position + p->batches.size;
+
+    if (p->at.position == p->span.to.position || disk.size_bytes == 0 || disk.free_bytes > bytes)
+        return true;
+    LOG(p->log->options.logger, LOG_ERROR, "corrupt segment: the patch needs a copy of it; free disk space",
+        "group=%s bytes=%" PRIu64, p->log->options.name, bytes);
+    return false;
+}
+
+static void write_at_close(struct log_patch *p)
+{
+    struct log *log = p->log;
+
+    if (!has_space_for_copy(p)) {
+        fail(p);
+        return;
+    }
+    sm_move(&p->life, PATCH_CLOSING);
+    log->holes.awaits_close = true;
+    log->options.patched(log->options.data, true);
+    log_read_ended(log);
+}
+
+/* The cleaner may have advanced since the attempt began. */
+static uint64_t record_cleaning(const struct log_patch *p)
+{
+    const struct log_cleaning now = p->log->cleaning;
+
+    return log_set_cleaning(p->log,
+                            (struct log_cleaning){min_i64(p->cleaning.cleaned_offset, now.cleaned_offset),
+                                                  max_i64(p->cleaning.horizon_offset, now.horizon_offset),
+                                                  min_i64(p->cleaning.purged_offset, now.purged_offset)});
+}
+
+static void on_recorded(struct journal_wait *wait, int status)
+{
+    struct log_patch *p = container_of(wait, struct log_patch, wait);
+
+    p->status = status;
+    log_close_progress(p->log);
+}
+
+/* The wait also covers the fence of the records in the WAL, whose positions become wrong. */
+bool log_patch_may_close(struct log *log)
+{
+    struct log_patch *p = log->holes.patch;
+    struct journal *journal = log->options.journal;
+
+    if (p == NULL)
+        return true;
+    if (p->sequence == 0)
+        journal_wait(journal, &p->wait, p->sequence = record_cleaning(p), on_recorded);
+    if (hole_of(p) == NULL || journal_waits_for_space(journal) || p->status != 0)
+        patch_free(p);
+    return log->holes.patch == NULL || journal_durable(journal) >= p->sequence;
+}
+
+bool log_patch_write_closed(struct log *log)
+{
+    struct log_patch *p = log->holes.patch;
+
+    if (p != NULL)
+        p->status = hole_replace(p->segment, log->directory, &p->span, &p->batches, !is_unindexed(p));
+    return p != NULL;
+}
+
+void log_patch_closed(struct log *log)
+{
+    if (log->holes.patch == NULL)
+        return;
+    report_result(log->holes.patch);
+    patch_free(log->holes.patch);
+}
+
+/* ---- taking batches ---- */
+
+struct log_hole log_patch_needs(const struct log *log)
+{
+    const struct log_patch *p = log->holes.patch;
+    const struct hole *hole = hole_of(p);
+
+    return log_describe_hole(hole != NULL ? hole : &(struct hole){.span = p->span}, &p->at);
+}
+
+/* Returns true if the batch at `at` is the first after the hole. Without its index, its offset tells. */
+static bool is_after_hole(const struct log_patch *p, const struct batch_header *next)
+{
+    const struct log_position *to = &p->span.to;
+
+    if (to->index != LOG_HOLE_UNKNOWN)
+        return p->at.index == to->index;
+    return p->at.offset == to->offset &&
+           (p->at.position == to->position || (next != NULL && !batch_is_control(next)));
+}
+
+/* Ends the span at the next index entry once it is large. */
+static void limit_span(struct log_patch *p)
+{
+    if (p->batches.size < PART_BYTES || is_unindexed(p) || p->span.to.index != hole_of(p)->span.to.index)
+        return;
+    struct log_position next = segment_find(p->segment, p->log->directory, index_key_of(p->at.index)).to;
+    if (next.index < p->span.to.index)
+        p->span.to = next;
+}
+
+/* Appends the batch, or the part of a gap that lies in the span. */
+static void append_clipped(struct log_patch *p, const unsigned char *batch, size_t size)
+{
+    struct batch_gap gap;
+
+    if (!batch_gap_decode(batch, size, &gap) || gap.index > p->at.index || gap.end_index <= p->at.index ||
+        (gap.index == p->at.index && gap.end_index <= p->span.to.index)) {
+        bytes_append(&p->batches, batch, size);
+        return;
+    }
+    gap.index = p->at.index;
+    gap.offset = p->at.offset;
+    if (gap.end_index > p->span.to.index) {
+        gap.end_index = p->span.to.index;
+        gap.end_offset = p->span.to.offset;
+    }
+    batch_gap_encode(&p->batches, &gap);
+}
+
+static bool take_batch(struct log_patch *p, const unsigned char *batch, const struct batch_header *offered)
+{
+    const size_t start = p->batches.size;
+    const struct log_position *to = &p->span.to;
+    const uint64_t position = p->at.position;
+    struct batch_header header;
+    struct batch_gap gap;
+
+    if (!batch_crc_ok(batch, offered))
+        return false;
+    append_clipped(p, batch, offered->size);
+    if (log_position_advance(&p->at, p->batches.data + start, p->batches.size - start,
+                             p->log->max_batch_bytes, false, &header) != LOG_POSITION_ADVANCED)
+        return false;
+    p->is_original &= !batch_gap_decode(batch, offered->size, &gap) && !batch_is_skip(&header) &&
+                      (batch_is_control(&header) || !batch_is_rewritten(&header)) &&
+                      !format_fingerprint_mismatch(&p->segment->fingerprint, position, header.crc);
+    if (env_sabotaged(p->segment->env, SABOTAGE_PATCH_DIFFERS) && !batch_is_control(&header)) {
+        p->batches.data[p->batches.size - 2] ^= 1;
+        batch_seal(p->batches.data + start, &header);
+    }
+    return (to->offset < 0 || p->at.offset <= to->offset) &&
+           (p->span.proof_term == 0 || p->at.term <= p->span.proof_term);
+}
+
+static bool take_batches(struct log_patch *p, const unsigned char *batches, size_t size, bool is_last)
+{
+    const struct log_position *to = &p->span.to;
     struct batch_header header;
 
-    for (size_t done = 0; done < size; done += header.size)
-        if (log_position_advance(&at, batches + done, size - done, p->log->max_batch_bytes, true, &header) !=
-            LOG_POSITION_ADVANCED)
+    for (size_t at = 0; at < size && !p->is_complete; at += header.size) {
+        if (batch_header_decode(batches + at, size - at, size - at, &header) != 0)
             return false;
-    return memcmp(&at, &p->span.to, sizeof(at)) == 0;
+        if (!is_after_hole(p, &header) && !take_batch(p, batches + at, &header))
+            return false;
+        p->is_complete = is_after_hole(p, header.base_offset == p->at.offset ? &header : NULL);
+        limit_span(p);
+    }
+    p->is_complete |= is_last && to->index == LOG_HOLE_UNKNOWN;
+    return !p->is_complete || (p->batches.size > 0 && (to->offset < 0 || p->at.offset == to->offset) &&
+                               (to->term == 0 || p->at.term == to->term));
 }
 
-/* Changes the last value of each data batch. */
-static void falsify(const struct slice *batches)
+/* Like log_prepare_copy, for a copy into the middle of the log. */
+static void note_source(struct log_patch *p, struct log_cleaning source)
 {
-    struct batch_header h;
+    const int64_t offset = p->span.from.offset;
 
-    for (size_t at = 0; at < batches->size; at += h.size) {
-        batch_header_decode(batches->data + at, batches->size - at, BATCH_MAX_SIZE, &h);
-        if (!batch_is_control(&h)) {
-            batches->data[at + h.size - 2] ^= 1;
-            batch_seal(batches->data + at, &h);
-        }
-    }
+    p->cleaning.cleaned_offset = min_i64(p->cleaning.cleaned_offset, max_i64(source.cleaned_offset, offset));
+    p->cleaning.purged_offset = min_i64(p->cleaning.purged_offset, offset);
+    if (source.horizon_offset > offset)
+        p->cleaning.horizon_offset = max_i64(p->cleaning.horizon_offset, source.horizon_offset);
 }
 
-bool log_patch_offer(struct log *log, const void *batches, size_t size)
+/* Without an index, only the batches after the hole fix any position. */
+static bool fits_in_place(const struct log_patch *p)
 {
-    struct log_patch *p = log->patch;
+    const uint64_t end = p->span.to.position;
 
-    if (!fills_span(p, batches, size))
-        return false;
-    if (is_outdated(p) || log->status != 0) {
-        log_patch_abort(log);
-        return true;
+    if (!is_unindexed(p))
+        return p->is_complete && p->is_original && p->at.position == end;
+    return end == LOG_HOLE_UNKNOWN || (p->is_complete ? p->at.position == end : p->at.position < end);
+}
+
+int log_patch_offer(struct log *log, const struct log_patch_offer *offer)
+{
+    struct log_patch *p = log->holes.patch;
+    const struct log_patch before = *p;
+
+    if (hole_of(p) == NULL || p->segment == NULL || p->batches.size > BUFFER_MAX_BYTES) {
+        fail(p);
+        return 0;
     }
-    p->batches = slice_copy(batches, size);
-    if (env_sabotaged(log->options.env, SABOTAGE_PATCH_DIFFERS))
-        falsify(&p->batches);
-    log_patch_resume(log);
-    return true;
+    /* The log may have a record whose tombstone the source has removed from these entries. */
+    if (offer->source.horizon_offset >
+            max_i64(p->at.offset, max_i64(log->cleaning.cleaned_offset, log->cleaning.horizon_offset)) ||
+        !take_batches(p, offer->batches, offer->size, offer->is_last)) {
+        p->batches.size = before.batches.size;
+        p->at = before.at;
+        p->span = before.span;
+        p->is_original = before.is_original;
+        p->is_complete = false;
+        return ERR_CONFLICT;
+    }
+    note_source(p, offer->source);
+    if (fits_in_place(p) && (p->is_complete || p->batches.size >= PART_BYTES)) {
+        if (is_unindexed(p))
+            (void)record_cleaning(p);
+        sm_move(&p->life, PATCH_QUEUED);
+        log_patch_resume(log);
+    } else if (p->is_complete) {
+        write_at_close(p);
+    } else {
+        return 1;
+    }
+    return 0;
 }

@@ -109,6 +109,7 @@ static void range_work(struct env_work *job)
 {
     struct range_read *r = container_of(job, struct log_range_req, job)->private_;
 
+    r->stopped = r->plan.from;
     log_run_read(&r->plan, range_read_segment, r);
 }
 
@@ -209,7 +210,7 @@ static void range_start(struct range_read *r)
             log_wait_written(log, &r->wait, req->from_index);
         return;
     }
-    log_plan_read(log, &r->plan, s, index_key_of(req->from_index));
+    log_plan_intact_read(log, &r->plan, s, index_key_of(req->from_index));
     r->buf = buf_create(range_at_most(r, &r->plan.from, range_size(req)));
     env_work(log->options.env, &req->job, range_work, range_done);
 }

@@ -88,14 +88,30 @@ void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s, s
     plan->end = s->written;
     plan->generation = log->generation;
     plan->place = s->place;
+    plan->holes = PLAN_IGNORES_HOLES;
     plan->status = 0;
     plan->segment = segment_ref(s);
+}
+
+void log_plan_intact_read(struct log *log, struct read_plan *plan, struct segment *s, struct index_key key)
+{
+    log_plan_read(log, plan, s, key);
+    struct index_span span = {plan->from, {.position = plan->end}};
+    plan->holes = log_avoid_holes(log, s, key, &span) ? PLAN_BETWEEN_HOLES : PLAN_IN_HOLE;
+    if (plan->holes == PLAN_BETWEEN_HOLES) {
+        plan->from = span.from;
+        plan->end = span.to.position;
+    }
 }
 
 void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data)
 {
     struct index_span span = {.from = plan->from};
 
+    if (plan->holes == PLAN_IN_HOLE) {
+        plan->status = ERR_CORRUPT;
+        return;
+    }
     if (plan->key.kind != KEY_NONE)
         segment_search_index(plan->segment, plan->log->directory, plan->key, plan->end, &span);
     plan->from = span.from;
@@ -516,7 +532,7 @@ static void file_read_start(struct file_read *f)
         return;
     }
     ASSERT(s != NULL && s->written > 0);
-    log_plan_read(log, &f->plan, s, (struct index_key){KEY_OFFSET, f->offset});
+    log_plan_intact_read(log, &f->plan, s, (struct index_key){KEY_OFFSET, f->offset});
     f->deferred_key.kind = KEY_NONE;
     /* An index entry can be closer than the cursor, if a long run of control batches follows the cursor. */
     if (log_take_cursor(log, s, f->offset, &cursor) && cursor.position > f->plan.from.position)

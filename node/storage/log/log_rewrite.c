@@ -137,6 +137,7 @@ static void replace_segments(struct log *log, struct segment *output)
     output->place = SEGMENT_SWAPPING;
     tail_drop_through(&log->tail, output->end.index - 1);
     log_clear_cursors(log);
+    log_drop_removed_holes(log);
 }
 
 static void swap(struct rewrite *r)
@@ -204,12 +205,13 @@ static void end_source(struct rewrite *r)
     }
 }
 
-/* Returns the status of the last step. Corruption and I/O errors fail the log, as they do elsewhere. */
+/* Returns the status of the last step. A hole ends the rewrite, and any other I/O error fails the log. */
 static int check_step(struct rewrite *r)
 {
     const struct rewriter *c = &r->rewriter;
 
-    if (c->read_failed && c->status == ERR_CORRUPT && log_patch_start(r->log, c->source, &c->walker.at))
+    if (c->read_failed && (log_has_hole_near(r->log, c->source, c->walker.at.index) ||
+                           log_search_hole(r->log, c->source, &c->walker.at, c->status)))
         return ERR_CANCELED;
     if (c->read_failed)
         log_read_failed(r->log, c->source, &c->walker.at, c->status);

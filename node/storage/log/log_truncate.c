@@ -22,13 +22,20 @@ void log_clear_cursors(struct log *log)
  * blocks. */
 static int log_locate_in_file(struct log *log, struct segment *s, uint64_t index, struct log_position *at)
 {
-    struct log_position from = segment_find(s, log->directory, index_key_of(index)).from;
+    struct index_span span = segment_find(s, log->directory, index_key_of(index));
+    const struct hole *hole = log_hole_at(log, index);
     struct env_file *file;
     struct walker w;
 
+    if (hole != NULL) {
+        *at = hole->span.from;
+        return 0;
+    }
+    if (!log_avoid_holes(log, s, index_key_of(index), &span))
+        return ERR_CORRUPT;
     int status = segment_file_open_reader(s, s->place, log->directory, &file);
     if (status == 0) {
-        walker_init(&w, file, &from, s->written, log->max_batch_bytes, false);
+        walker_init(&w, file, &span.from, s->written, log->max_batch_bytes, false);
         int found = walker_seek_index(&w, index);
         status = found == 1 ? 0 : found == 0 ? ERR_CORRUPT : found;
         *at = w.at;
@@ -126,6 +133,7 @@ void log_truncate_suffix(struct log *log, uint64_t index)
     log->end = at;
     log->generation++;
     log_clear_cursors(log);
+    log_drop_removed_holes(log);
     if (log->start_offset > at.offset)
         log->start_offset = at.offset;
     log_schedule(log);
@@ -148,6 +156,7 @@ void log_reset(struct log *log, uint64_t next_index, uint64_t previous_term, int
         .index = next_index, .offset = next_offset, .term = previous_term, .max_timestamp_ms = -1};
     log->start_offset = next_offset;
     log->durable_index = log->written_index = next_index - 1;
+    log_drop_removed_holes(log);
     log_start_segment(log);
     log_schedule(log);
 }
@@ -201,7 +210,7 @@ uint64_t log_trimmed_segment_end(const struct log *log, int64_t offset)
 
 void log_truncate_prefix_keeping(struct log *log, int64_t offset, uint64_t limit_index, uint64_t kept_index)
 {
-    if (log->status != 0)
+    if (log->status != 0 || log_is_blocked(log))
         return;
     int64_t limit_offset = offset > log->start_offset ? log_offset_after(log, limit_index) : offset;
     if (offset > limit_offset)
@@ -217,6 +226,7 @@ void log_truncate_prefix_keeping(struct log *log, int64_t offset, uint64_t limit
         log_remove_segment(log, s, 0)->is_background = true;
         log->generation++;
         log_clear_cursors(log);
+        log_drop_removed_holes(log);
     }
     log_schedule(log);
 }

@@ -124,6 +124,7 @@ struct candidate {
     struct env_file *file;
     uint64_t size;
     bool header_ok;
+    bool is_unreadable; /* True if the last scan ended at a sector that returns EIO. */
     bool foreign;      /* True if the file or its index does not belong to this log. */
     bool has_excess;   /* See struct recovery_file. */
     bool body_trusted; /* True if the index has a trusted checkpoint, which is at `covered`. */
@@ -219,6 +220,16 @@ static bool candidate_first_batch_fits(const struct recovery *r, const struct ca
     return n > 0 && log_position_advance(&begin, first, (size_t)n, r->max_batch_bytes, false, &header) >= 0;
 }
 
+/* Returns true if a later batch shows that the index belongs to the file, although the first is corrupt. */
+static bool candidate_has_hole_at_start(const struct recovery *r, const struct candidate *c)
+{
+    struct segment_fingerprint last = c->segment->fingerprint;
+
+    last.has_first = false;
+    return r->may_be_patched && last.has_last &&
+           recovery_check_fingerprint(r, c->file, &last) == RECOVERY_MATCHES;
+}
+
 static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base_index,
                           const struct log_position *at)
 {
@@ -249,7 +260,8 @@ static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base
                                     : RECOVERY_MATCHES;
     c->foreign = c->foreign || match == RECOVERY_FOREIGN;
     if (c->body_trusted &&
-        (match != RECOVERY_MATCHES || r->verify_all || !candidate_first_batch_fits(r, c))) {
+        (match != RECOVERY_MATCHES || r->verify_all || !candidate_first_batch_fits(r, c)) &&
+        !(match == RECOVERY_CORRUPT && candidate_has_hole_at_start(r, c))) {
         c->body_trusted = false;
         c->has_excess = true;
         segment_note_truncation(c->segment, 0);
@@ -282,7 +294,8 @@ static int candidate_scan(struct recovery *r, struct candidate *c)
     }
     s->end = w.at;
     walker_close(&w);
-    if (result == 0 || result == ERR_CORRUPT)
+    c->is_unreadable = result == ERR_IO && r->may_be_patched;
+    if (result == 0 || result == ERR_CORRUPT || c->is_unreadable)
         return 0;
     return recovery_failed(r, result, "read a segment in", r->directory);
 }
@@ -306,10 +319,14 @@ static void recovery_classify_tail(struct recovery *r, const struct candidate *c
 {
     const struct log_position *end = &c->segment->end;
 
-    if (tail->garbage == 0)
+    if (tail->garbage == 0 && !c->is_unreadable)
         return;
     r->needs_truncation = true;
-    if (end->index <= r->recorded_durable_index) {
+    if (c->is_unreadable) {
+        recovery_mark_corrupt(r, end->index);
+        recovery_set_message(r, "segment %020" PRIu64 ".log cannot be read at byte %" PRIu64,
+                             c->segment->header.base_index, end->position);
+    } else if (end->index <= r->recorded_durable_index) {
         recovery_mark_corrupt(r, end->index);
         recovery_set_message(r,
                              "segment %020" PRIu64 ".log is corrupt at byte %" PRIu64 ": entry %" PRIu64
@@ -351,7 +368,7 @@ static int recovery_last(struct recovery *r, struct candidate *c, const struct c
         status = recovery_tail_inspect(c->file, &c->segment->end, r->max_batch_bytes, &tail);
         if (status != 0)
             return recovery_failed(r, status, "read a segment in", r->directory);
-    } while (tail.garbage > 0 && candidate_prepare_reread(c));
+    } while ((tail.garbage > 0 || c->is_unreadable) && candidate_prepare_reread(c));
     recovery_classify_tail(r, c, &tail);
     return 0;
 }
@@ -391,6 +408,7 @@ static int recovery_sealed(struct recovery *r, struct candidate *c, uint64_t nex
  * it. */
 static void recovery_reject_foreign(struct recovery *r, struct candidate *c)
 {
+    r->next_is_foreign = true;
     recovery_mark_corrupt(r, r->end.index);
     recovery_set_message(r,
                          "segment %020" PRIu64 ".log belongs to another partition's log, or is an older copy",

@@ -5,7 +5,7 @@
 #define STORAGE_RECOVERY_RECOVERY_H
 
 #include "node/storage/log/log.h"
-#include "node/storage/segment/segment.h"
+#include "node/storage/recovery/hole.h"
 
 struct recovery {
     /* Inputs. */
@@ -21,6 +21,11 @@ struct recovery {
     /* True if the segments are synced up to recorded_durable_index, which an incomplete replay of the WAL
      * does not ensure. */
     bool is_replayed;
+    /* True if reads can deal with holes. An unreadable sector then counts as corruption, and not as an error.
+     */
+    bool may_be_patched;
+    uint64_t snapshot_index; /* Only for recovery_find_hole, like the offset after that entry; 0 if none. */
+    int64_t snapshot_offset;
 
     /* Results of recovery_inspect. */
     struct log_recovery report;
@@ -32,6 +37,10 @@ struct recovery {
     /* The highest index that a tail can have held that is either torn or corrupt; 0 without such a tail. */
     uint64_t doubtful_index;
 
+    /* Results of recovery_find_hole. */
+    struct hole_span hole;
+    uint64_t least_end_index; /* See struct log_hole. */
+
     /* Private: the work for recovery_repair. */
     struct recovery_file *files; /* The .log files in ascending order. */
     unsigned file_count;
@@ -39,6 +48,7 @@ struct recovery {
     uint64_t *orphans;   /* Base indexes of .idx and .trace files that have no .log file. */
     unsigned orphan_count;
     bool needs_truncation; /* True if the last kept file must be truncated at the end of the log. */
+    bool next_is_foreign;  /* True if the file after the kept ones belongs to another log. */
     bool marker_found;
     bool is_synced; /* See segment_mark_synced. */
 };
@@ -77,6 +87,12 @@ bool recovery_read_header(const struct recovery *r, struct env_file *file, uint6
 /* Fills in report.known_end_term and report.known_end_index if it is certain where the log ended before the
  * corruption (recovery_end.c). [worker] */
 void recovery_find_end(struct recovery *r);
+/* Describes the hole at which recovery_inspect has stopped. It changes no file, except that it renames a
+ * segment of another log in the hole to *.damaged. [worker] */
+void recovery_find_hole(struct recovery *r);
+int recovery_set_aside(struct recovery *r, uint64_t base_index); /* [worker] */
+/* Returns true if the invalid batch may be a gap, which stands for any number of entries. [worker] */
+bool recovery_may_be_gap(struct env_file *file, uint64_t position, const struct batch_header *header);
 
 /* Describes the data after the last valid batch of the last segment (recovery_tail.c). */
 struct recovery_tail {

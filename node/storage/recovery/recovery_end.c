@@ -8,6 +8,7 @@
 #include "node/storage/recovery/recovery.h"
 #include "node/storage/segment/index_file.h"
 #include "node/storage/segment/walker.h"
+#include "proto/util/minmax.h"
 
 enum { HOLES_MAX = 16 };
 
@@ -30,6 +31,16 @@ static bool next_begins_at(const struct end_search *s, uint64_t position, struct
            first == position && recovery_read_header(s->recovery, s->file, position, next);
 }
 
+bool recovery_may_be_gap(struct env_file *file, uint64_t position, const struct batch_header *header)
+{
+    unsigned char type[2];
+
+    return header->last_offset_delta == -1 &&
+           (header->size == BATCH_GAP_SIZE ||
+            env_file_read(file, type, sizeof(type), position + BATCH_HEADER_SIZE) != sizeof(type) ||
+            load_be16(type) == BATCH_CONTROL_GAP);
+}
+
 static bool pass_bad_batch(struct end_search *s)
 {
     struct batch_header bad, next;
@@ -38,8 +49,8 @@ static bool pass_bad_batch(struct end_search *s)
         !next_begins_at(s, s->at.position + bad.size, &next) ||
         next.base_offset != s->at.offset + batch_offset_count(&bad))
         return false;
-    if (bad.size == BATCH_GAP_SIZE && bad.last_offset_delta == -1)
-        return false; /* It may be a gap, which stands for any number of entries. */
+    if (recovery_may_be_gap(s->file, s->at.position, &bad))
+        return false;
     s->at.position += bad.size;
     s->at.index++;
     s->at.offset = next.base_offset;
@@ -60,7 +71,7 @@ static bool pass_good_batches(struct end_search *s)
     while (result == 1);
     s->at = w.at;
     walker_close(&w);
-    return result == 0 || result == ERR_CORRUPT;
+    return result == 0 || result == ERR_CORRUPT || result == ERR_IO;
 }
 
 /* Scans to the end of the data. Returns true if only zeros follow. */
@@ -137,4 +148,67 @@ void recovery_find_end(struct recovery *r)
         r->report.known_end_index = s.at.index - 1;
     }
     env_file_close(r->env, s.file);
+}
+
+/* ---- the end of the hole ---- */
+
+/* Sets `at` to the beginning of a segment that follows the hole. Returns false if that is unknown. */
+static bool find_segment_begin(const struct recovery *r, uint64_t base_index, struct log_position *at)
+{
+    char path[FORMAT_PATH_MAX];
+    struct batch_header first;
+    struct index_file index;
+    struct env_file *file;
+
+    *at = (struct log_position){.index = base_index, .offset = -1, .max_timestamp_ms = -1};
+    format_segment_path(path, r->directory, base_index, ".idx");
+    if (index_file_open(&index, r->env, path) == 0) {
+        if (index.header.raft_group_id == r->raft_group_id && index.header.base_index == base_index) {
+            at->offset = index.header.base_offset;
+            at->term = index.header.previous_term;
+        }
+        env_file_close(r->env, index.file);
+    }
+    format_segment_path(path, r->directory, base_index, ".log");
+    if (env_file_open(r->env, path, ENV_READ, &file) == 0) {
+        bool is_read = recovery_read_header(r, file, 0, &first);
+        if (is_read && at->offset < 0)
+            at->offset = first.base_offset;
+        /* The replay of the WAL may have guessed the previous term from a batch that begins a new one. */
+        if (is_read && batch_is_control(&first) && (uint64_t)first.leader_epoch == at->term &&
+            at->term != r->end.term)
+            at->term = 0;
+        env_file_close(r->env, file);
+    }
+    return base_index > r->end.index && at->offset >= r->end.offset;
+}
+
+void recovery_find_hole(struct recovery *r)
+{
+    const struct log_position unknown = {
+        .position = LOG_HOLE_UNKNOWN, .index = LOG_HOLE_UNKNOWN, .offset = -1};
+    struct hole_search s = {.max_batch_bytes = r->max_batch_bytes,
+                            .limit = unknown,
+                            .known_index = r->snapshot_index + 1,
+                            .known_offset = r->snapshot_offset};
+    unsigned next = r->kept_count;
+    char path[FORMAT_PATH_MAX];
+
+    r->hole = (struct hole_span){.from = r->end, .to = unknown};
+    r->least_end_index = max_u64(r->recorded_durable_index, r->snapshot_index) + 1;
+    if (r->kept_count == 0 || (r->next_is_foreign && recovery_set_aside(r, r->files[next++].base_index) != 0))
+        return;
+    if (next < r->file_count && !find_segment_begin(r, r->files[next].base_index, &s.limit))
+        return;
+    format_segment_path(path, r->directory, r->files[r->kept_count - 1].base_index, ".log");
+    if (env_file_open(r->env, path, ENV_READ, &s.file) != 0)
+        return;
+    if (env_file_size(s.file, &s.limit.position) == 0)
+        hole_find_end(&s, &r->hole);
+    env_file_close(r->env, s.file);
+    if (r->hole.to.position == s.limit.position)
+        r->hole.to.position = LOG_HOLE_UNKNOWN;
+    r->least_end_index -= min_u64(r->hole.followers, r->least_end_index);
+    if (r->snapshot_offset < r->hole.to.offset)
+        r->least_end_index = max_u64(r->least_end_index, r->snapshot_index + 2);
 }

@@ -33,7 +33,7 @@ static int copy_range(struct env_file *from, uint64_t start, uint64_t end, struc
     int status = 0;
 
     for (uint64_t at = start; at < end && status == 0;) {
-        ssize_t n = env_file_read(from, chunk, COPY_CHUNK, at);
+        ssize_t n = hole_read(from, chunk, COPY_CHUNK, at);
         if (n <= 0) {
             status = (int)n;
             break;
@@ -84,7 +84,7 @@ static int repair_discard(struct recovery *r, const char *path)
     return repair_failed(r, status == ERR_NOT_FOUND ? 0 : status, "remove", path);
 }
 
-static int repair_set_aside(struct recovery *r, uint64_t base_index)
+int recovery_set_aside(struct recovery *r, uint64_t base_index)
 {
     char from[FORMAT_PATH_MAX];
     char to[FORMAT_PATH_MAX];
@@ -293,7 +293,7 @@ void recovery_repair(struct recovery *r)
     }
     /* Rename the newest segment first, so a crash cannot leave a gap in the log. */
     for (unsigned i = r->file_count; i > r->kept_count; i--)
-        if (repair_set_aside(r, r->files[i - 1].base_index) != 0)
+        if (recovery_set_aside(r, r->files[i - 1].base_index) != 0)
             return;
     if (repair_segments(r) != 0 || repair_indexes(r) != 0 || repair_leftovers(r) != 0)
         return;

@@ -1,6 +1,7 @@
 /* Examines the data after the last valid batch, to distinguish a torn tail from corruption. */
 #include "node/storage/recovery/recovery.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,7 +31,7 @@ static int tail_find_garbage(struct env_file *file, uint64_t from, uint64_t size
     int status = 0;
 
     for (uint64_t at = from; at < size;) {
-        ssize_t n = env_file_read(file, chunk, CHUNK - at % CHUNK, at);
+        ssize_t n = hole_read(file, chunk, CHUNK - at % CHUNK, at);
         if (n <= 0) {
             status = (int)n;
             break;
@@ -79,7 +80,7 @@ static int tail_check_candidate(struct tail_search *s, uint64_t position, const 
         s->batch = memory_realloc(s->batch, header->size);
         s->batch_capacity = header->size;
     }
-    ssize_t n = env_file_read(s->file, s->batch, header->size, position);
+    ssize_t n = hole_read(s->file, s->batch, header->size, position);
     *valid = n == (ssize_t)header->size && batch_crc_ok(s->batch, header);
     return n < 0 ? (int)n : 0;
 }
@@ -105,7 +106,7 @@ static int tail_find_batch(struct tail_search *s, uint64_t from, uint64_t end, s
     int status = 0;
 
     while (from + BATCH_HEADER_SIZE <= end && status == 0 && !tail->has_distant_batch) {
-        ssize_t n = env_file_read(s->file, chunk, TAIL_CHUNK, from);
+        ssize_t n = hole_read(s->file, chunk, (size_t)min_u64(TAIL_CHUNK, end - from), from);
         if (n < BATCH_HEADER_SIZE) {
             status = n < 0 ? (int)n : 0;
             break;
@@ -204,7 +205,7 @@ int recovery_tail_check_splice(struct env_file *file, const struct log_position 
     *spliced = false;
     if (SECTOR_SIZE - last->position % SECTOR_SIZE >= BYTES_OUTSIDE_CRC)
         return 0;
-    ssize_t n = env_file_read(file, bytes, sizeof(bytes), at->position);
+    ssize_t n = hole_read(file, bytes, sizeof(bytes), at->position);
     if (n < 0)
         return (int)n;
     *spliced =

@@ -554,6 +554,15 @@ int segment_mark_synced(struct env *env, const char *directory, bool is_synced)
     return status;
 }
 
+int segment_distrust(struct env *env, const char *directory)
+{
+    char path[FORMAT_PATH_MAX];
+    int status = segment_mark_synced(env, directory, false);
+
+    format_path(path, directory, "clean");
+    return status != 0 ? status : remove_if_there(env, path);
+}
+
 void segment_remove_trace(const struct segment *s, const char *directory)
 {
     char path[FORMAT_PATH_MAX];

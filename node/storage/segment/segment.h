@@ -98,6 +98,8 @@ void segment_search_index(const struct segment *s, const char *directory, struct
  * directory's segments are durable. It needs no sync: the page cache survives a killed process, and after a
  * power failure, everything that is visible is durable. */
 int segment_mark_synced(struct env *env, const char *directory, bool is_synced);
+/* Removes that marker and the one of a clean shutdown, before the files of a closed log are changed. */
+int segment_distrust(struct env *env, const char *directory);
 /* Creates the directory for the segment, unless it exists. It becomes durable with the segment's files. */
 int segment_make_directory(struct segment *s, const char *directory);
 /* Creates the segment's files and makes their directory entries durable. For a log's very first segment, the

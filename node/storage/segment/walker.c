@@ -43,6 +43,9 @@ static int walker_fill(struct walker *w, size_t need)
         w->capacity = size;
     }
     ssize_t n = env_file_read(w->file, w->chunk, size, w->at.position);
+    /* An unreadable sector further on must not fail this batch. */
+    if (n == ERR_IO && need < size)
+        n = env_file_read(w->file, w->chunk, need, w->at.position);
     w->chunk_position = w->at.position;
     w->size = n > 0 ? (size_t)n : 0;
     w->read_bytes += w->size;

@@ -1,5 +1,5 @@
 /* Tests the repair of a corrupt range in place. */
-#include "node/storage/log/log_patch.h"
+#include "node/storage/log/log_holes.h"
 #include "proto/batch.h"
 #include "tests/unit/storage/helper_recovery.h"
 

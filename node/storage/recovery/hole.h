@@ -1,0 +1,45 @@
+/* The file operations on a hole (log/log_holes.h): finding where it ends, and replacing it. They block.
+ * [worker] */
+#ifndef STORAGE_RECOVERY_HOLE_H
+#define STORAGE_RECOVERY_HOLE_H
+
+#include "node/storage/log/log_holes.h"
+#include "node/storage/segment/segment.h"
+
+struct hole_span {
+    /* In `to`, the index and the byte position may be LOG_HOLE_UNKNOWN, the offset -1, and the term 0. */
+    struct log_position from, to;
+    uint64_t proof_term; /* See struct log_hole. */
+    uint64_t followers;  /* If only the index is unknown, the number of intact entries from `to` on. */
+};
+
+/* Works like env_file_read, but fills each page that returns ERR_IO with bytes that are no batch. */
+ssize_t hole_read(struct env_file *file, void *data, size_t size, uint64_t position);
+/* Returns true if the disk, and not only the page cache, has a valid batch at `at`. */
+bool hole_is_readable(struct env_file *file, const struct log_position *at, uint64_t end,
+                      size_t max_batch_bytes);
+/* Returns true if the batches in `span` are valid after all. The file ends at `end`, or the span does. */
+bool hole_has_healed(struct env_file *file, const struct hole_span *span, uint64_t end,
+                     size_t max_batch_bytes);
+
+struct hole_search {
+    struct env_file *file;
+    size_t max_batch_bytes;
+    /* The search stops at this byte position. Unless the index is unknown, the other fields are those of the
+     * entry that follows there. */
+    struct log_position limit;
+    /* An index and the offset of its entry that the caller knows from elsewhere, or zeros. */
+    uint64_t known_index;
+    int64_t known_offset;
+};
+/* Finds the first intact batch after the invalid one at `span->from`, and sets the other fields of `span`.
+ * Without one, `span->to` is the limit. A data batch does not store its index, so that is counted back from a
+ * control batch or a known position, or forward over a single batch whose header is still plausible. */
+void hole_find_end(const struct hole_search *search, struct hole_span *span);
+
+/* Replaces the bytes of `span` in the file of a closed log, atomically. With another size, it needs space for
+ * a copy of the segment. The index file keeps its records after the hole only if `is_indexed`. */
+int hole_replace(struct segment *s, const char *directory, const struct hole_span *span,
+                 const struct bytes *batches, bool is_indexed);
+
+#endif

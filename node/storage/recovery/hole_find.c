@@ -1,0 +1,205 @@
+/* Finds the end of a hole. Valid batches can also lie inside one: in a record's value, or in a sector that a
+ * disk has written to the wrong place. A candidate therefore needs further evidence. */
+#include "node/storage/recovery/hole.h"
+#include "node/storage/recovery/recovery.h"
+#include "node/storage/segment/walker.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    PAGE_BYTES = 4096,
+    LONG_CHAIN_BYTES = 2 * PAGE_BYTES, /* Exceeds a misdirected page. */
+};
+
+ssize_t hole_read(struct env_file *file, void *data, size_t size, uint64_t position)
+{
+    ssize_t n = env_file_read(file, data, size, position);
+    uint64_t file_size;
+
+    if (n != ERR_IO || env_file_size(file, &file_size) != 0)
+        return n;
+    size = (size_t)min_u64(size, file_size - min_u64(position, file_size));
+    for (size_t done = 0, part; done < size; done += part) {
+        part = min_size(size - done, PAGE_BYTES - (position + done) % PAGE_BYTES);
+        if (env_file_read(file, (char *)data + done, part, position + done) != (ssize_t)part)
+            memset((char *)data + done, 0xff, part);
+    }
+    return (ssize_t)size;
+}
+
+bool hole_is_readable(struct env_file *file, const struct log_position *at, uint64_t end,
+                      size_t max_batch_bytes)
+{
+    struct batch_header header;
+    struct walker w;
+
+    env_file_drop_cache(file, at->position, max_batch_bytes);
+    walker_init(&w, file, at, end, max_batch_bytes, true);
+    int result = walker_next(&w, &header, NULL);
+    walker_close(&w);
+    return result == 1;
+}
+
+bool hole_has_healed(struct env_file *file, const struct hole_span *span, uint64_t end,
+                     size_t max_batch_bytes)
+{
+    struct log_position last = span->from;
+    struct batch_header header;
+    bool is_spliced = false;
+    struct walker w;
+
+    if (!hole_is_readable(file, &span->from, end, max_batch_bytes))
+        return false;
+    walker_init(&w, file, &span->from, end, max_batch_bytes, true);
+    for (struct log_position at = w.at; walker_next(&w, &header, NULL) == 1; at = w.at)
+        last = at;
+    walker_close(&w);
+    if (span->to.position != LOG_HOLE_UNKNOWN)
+        return w.at.position == span->to.position && w.at.offset == span->to.offset;
+    return recovery_tail_check_splice(file, &last, &w.at, max_batch_bytes, &is_spliced) == 0 &&
+           (!is_spliced || last.position > span->from.position);
+}
+
+static bool read_header(const struct hole_search *s, uint64_t position, struct batch_header *header)
+{
+    unsigned char bytes[BATCH_HEADER_SIZE];
+
+    return env_file_read(s->file, bytes, sizeof(bytes), position) == (ssize_t)sizeof(bytes) &&
+           batch_header_decode(bytes, sizeof(bytes), s->max_batch_bytes, header) == 0;
+}
+
+/* Returns false unless an intact control batch is at `position`. It does not keep the payload. */
+static bool read_control(const struct hole_search *s, uint64_t position, struct batch_control *control)
+{
+    struct batch_header header;
+
+    if (!read_header(s, position, &header) || !batch_is_control(&header))
+        return false;
+    unsigned char *bytes = memory_alloc(header.size);
+    bool is_valid = env_file_read(s->file, bytes, header.size, position) == (ssize_t)header.size &&
+                    batch_crc_ok(bytes, &header) && batch_control_decode(bytes, header.size, control) == 0;
+    free(bytes);
+    return is_valid;
+}
+
+/* A run of valid batches that continue each other. */
+struct chain {
+    struct log_position first; /* Its index is 0 if it is unknown. */
+    struct log_position end;   /* While that is so, its index counts the batches. */
+    bool reaches_limit;
+};
+
+static void anchor_chain(struct chain *c, uint64_t end_index)
+{
+    if (c->first.index != 0 || end_index <= c->end.index)
+        return;
+    c->first.index = end_index - c->end.index;
+    c->end.index = end_index;
+}
+
+static void walk_chain(const struct hole_search *s, struct chain *c, uint64_t *known_count)
+{
+    struct batch_header header;
+    struct walker w;
+
+    walker_init(&w, s->file, &c->end, s->limit.position, s->max_batch_bytes, true);
+    while (walker_next(&w, &header, NULL) == 1)
+        if (w.at.offset == s->known_offset && c->first.index == 0)
+            *known_count = w.at.index;
+    c->end = w.at;
+    walker_close(&w);
+}
+
+static bool only_zeros_follow(const struct hole_search *s, uint64_t position)
+{
+    static const unsigned char zeros[BATCH_HEADER_SIZE];
+    unsigned char bytes[BATCH_HEADER_SIZE];
+    ssize_t n = env_file_read(s->file, bytes, sizeof(bytes), position);
+
+    return n >= 0 && memcmp(bytes, zeros, (size_t)n) == 0;
+}
+
+static struct chain follow_chain(const struct hole_search *s, uint64_t position,
+                                 const struct batch_header *first)
+{
+    struct chain c = {.first = {.position = position, .offset = first->base_offset, .max_timestamp_ms = -1}};
+    struct batch_control control;
+    uint64_t known_count = 0;
+
+    c.end = c.first;
+    walk_chain(s, &c, &known_count); /* A control batch stops it, because the index differs. */
+    if (read_control(s, c.end.position, &control) && control.next_offset == c.end.offset) {
+        anchor_chain(&c, control.index);
+        walk_chain(s, &c, &known_count);
+    }
+    if (s->limit.index == LOG_HOLE_UNKNOWN) {
+        c.reaches_limit = only_zeros_follow(s, c.end.position);
+    } else if (c.end.offset == s->limit.offset &&
+               (c.end.position == s->limit.position || only_zeros_follow(s, c.end.position)) &&
+               (c.end.position == s->limit.position || c.first.index != 0)) {
+        anchor_chain(&c, s->limit.index);
+        c.reaches_limit = c.end.index == s->limit.index;
+    }
+    if (known_count != 0 && s->known_index > known_count)
+        anchor_chain(&c, s->known_index - known_count + c.end.index);
+    return c;
+}
+
+/* Returns true if the invalid batch's size and offsets lead exactly to the chain, so that it is one entry. */
+static bool follows_one_entry(const struct hole_search *s, const struct log_position *from,
+                              const struct chain *c)
+{
+    struct batch_header bad;
+
+    return read_header(s, from->position, &bad) && from->position + bad.size == c->first.position &&
+           bad.last_offset_delta >= -1 && from->offset + batch_offset_count(&bad) == c->first.offset &&
+           !recovery_may_be_gap(s->file, from->position, &bad);
+}
+
+static void end_at(const struct hole_search *s, struct hole_span *span, const struct chain *c,
+                   const struct batch_header *first)
+{
+    struct batch_control control;
+    bool may_begin_term = read_control(s, c->first.position, &control) &&
+                          (control.type == BATCH_CONTROL_BARRIER || control.type == BATCH_CONTROL_CHANGE);
+
+    span->proof_term = (uint64_t)first->leader_epoch;
+    span->to = c->first;
+    span->to.term = may_begin_term && span->proof_term != span->from.term ? 0 : span->proof_term;
+    if (c->first.index == 0) {
+        span->to.index = LOG_HOLE_UNKNOWN;
+        span->followers = c->end.index;
+    }
+}
+
+void hole_find_end(const struct hole_search *s, struct hole_span *span)
+{
+    const struct log_position *from = &span->from;
+    uint64_t position = from->position;
+    struct batch_header first;
+
+    span->to = s->limit;
+    span->proof_term = s->limit.term;
+    for (bool is_first = true;
+         recovery_tail_search(s->file, from, position + 1, s->limit.position, s->max_batch_bytes, &position);
+         is_first = false) {
+        if (!read_header(s, position, &first))
+            continue;
+        struct chain c = follow_chain(s, position, &first);
+        if (c.first.index == 0 && is_first && follows_one_entry(s, from, &c))
+            c.first.index = from->index + 1;
+        bool is_next = is_first && c.first.index == from->index + 1 && follows_one_entry(s, from, &c);
+        bool is_plausible = c.first.index == 0
+                                ? s->limit.index == LOG_HOLE_UNKNOWN
+                                : c.first.index > from->index && c.first.index < s->limit.index;
+        if (is_plausible && c.end.position > position &&
+            (is_next || c.reaches_limit || c.end.position - position >= LONG_CHAIN_BYTES)) {
+            end_at(s, span, &c, &first);
+            return;
+        }
+        if (c.end.position > position)
+            position = c.end.position - 1;
+    }
+}
