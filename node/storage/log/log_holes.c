@@ -121,7 +121,7 @@ bool log_expects_patch(const struct log *log)
     if (log->status != 0 || log->closing)
         return false;
     HOLES_FOR_EACH(hole, log)
-    if (!hole->was_attempted)
+    if (hole->failures == 0)
         return true;
     return log->holes.is_searching;
 }

@@ -47,7 +47,7 @@ struct hole {
     struct segment *segment; /* Holds one reference. NULL in a log that has lost all of its segments. */
     struct hole_span span;
     uint64_t least_end_index;
-    bool was_attempted; /* True once an attempt has failed. Reads then no longer wait for the next. */
+    unsigned failures; /* Number of failed attempts. Reads wait only for the first. */
 };
 
 /* The holes (log_holes.c), and the attempts to fill them (log_patch.c). */

@@ -8,6 +8,7 @@
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_cleaning.h"
 #include "node/storage/log/log_internal.h"
+#include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -15,6 +16,7 @@
 #include <stdlib.h>
 
 enum {
+    FIRST_RETRY_MS = 50, /* At a start, the links to the peers are not up yet. */
     RETRY_MS = 1000,
     PART_BYTES = 4 * 1024 * 1024, /* A larger hole is filled in parts that end at index entries. */
     BUFFER_MAX_BYTES = 256 * 1024 * 1024,
@@ -100,7 +102,7 @@ static void fail(struct log_patch *p)
     struct hole *hole = hole_of(p);
 
     if (hole != NULL)
-        hole->was_attempted = true;
+        hole->failures++;
     finish(p);
 }
 
@@ -117,7 +119,7 @@ static void succeed(struct log_patch *p)
 
     if (hole != NULL && (!p->is_complete || p->span.to.index != hole->span.to.index)) {
         hole->span.from = p->at;
-        hole->was_attempted = false;
+        hole->failures = 0;
         log->generation++;
     } else if (hole != NULL && !log->closing) {
         log->holes.awaits_close = is_unindexed(p);
@@ -163,7 +165,7 @@ static struct hole *next_hole(const struct log *log)
     struct hole *next = NULL;
 
     for (struct hole *hole = log->holes.first; hole != NULL; hole = hole->next) {
-        if (!hole->was_attempted)
+        if (hole->failures == 0)
             return hole;
         if (next == NULL && hole->span.from.index > log->holes.attempted_index)
             next = hole;
@@ -196,9 +198,10 @@ void log_schedule_patch(struct log *log)
 {
     const struct hole *hole = next_hole(log);
 
-    if (hole != NULL && log->holes.patch == NULL && !log->holes.awaits_close && !log->closing)
-        env_timer_start(log->options.env, &log->holes.timer, hole->was_attempted ? RETRY_MS * NS_PER_MS : 0,
-                        on_timer);
+    if (hole == NULL || log->holes.patch != NULL || log->holes.awaits_close || log->closing)
+        return;
+    uint64_t delay_ms = hole->failures == 0 ? 0 : backoff_delay(FIRST_RETRY_MS, RETRY_MS, hole->failures - 1);
+    env_timer_start(log->options.env, &log->holes.timer, delay_ms * NS_PER_MS, on_timer);
 }
 
 /* ---- writing in place ---- */

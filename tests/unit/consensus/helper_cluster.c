@@ -149,9 +149,19 @@ static void on_joined(void *data)
 static void on_failed(void *data, int status, const char *message)
 {
     struct test_group *t = data;
-    (void)status;
     (void)message;
-    t->failed = true;
+    if (status == RAFT_GROUP_PATCHED && t->open)
+        node_reopen_group(t->node, t->number);
+    else
+        t->failed = true;
+}
+
+static bool on_gives_up(void *data, struct lost_entries *lost, struct bytes *markers)
+{
+    struct test_cluster *c = ((struct test_group *)data)->node->cluster;
+    (void)markers;
+    c->hole = *lost;
+    return c->gives_up;
 }
 
 static const struct raft_group_callbacks callbacks = {
@@ -162,6 +172,7 @@ static const struct raft_group_callbacks callbacks = {
     .role_changed = on_role,
     .snapshot = on_snapshot,
     .restore = on_restore,
+    .gives_up = on_gives_up,
     .joined = on_joined,
     .members_changed = on_members_changed,
     .failed = on_failed,

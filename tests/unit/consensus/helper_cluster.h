@@ -4,6 +4,7 @@
 #ifndef HELPER_CLUSTER_H
 #define HELPER_CLUSTER_H
 
+#include "node/consensus/lost_entries.h"
 #include "node/consensus/raft_group.h"
 #include "node/storage/throttle.h"
 #include "proto/batch.h"
@@ -69,6 +70,8 @@ struct test_cluster {
     /* Id of a node whose replicas are marked as corrupt before they start, as after a disk replacement; or
      * 0. */
     uint32_t corrupt_node_id;
+    struct lost_entries hole; /* The last report of entries that no replica has. */
+    bool gives_up;
     uint32_t late_node_id; /* Id of a founder that opens its replicas with `joins`, or 0. */
     /* Id of a node that keeps very few entries in memory, or 0. */
     uint32_t low_memory_node_id;

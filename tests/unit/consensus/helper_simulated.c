@@ -1,5 +1,6 @@
 /* Starts, stops and corrupts the nodes of a test cluster on simulated hosts. */
 #include "helper_simulated.h"
+#include "node/consensus/raft_group_internal.h"
 #include "node/base/assert.h"
 #include <stdio.h>
 #include <string.h>
@@ -183,8 +184,9 @@ void simulated_fill(struct simulated *s)
 bool simulated_is_corrupt(const struct simulated *s, unsigned i)
 {
     struct journal_group state;
+    const struct test_group *t = &s->cluster.nodes[i].groups[0];
     journal_get(s->cluster.nodes[i].journal, 1, &state);
-    return state.corrupt;
+    return state.corrupt || (t->open && t->group->patching.stops_replica);
 }
 
 struct awaited {
@@ -202,6 +204,40 @@ void simulated_await_open(struct simulated *s, unsigned node)
 {
     bool open = simulated_run_until(s, 5000, is_open, &(struct awaited){s, node});
     ASSERT(open);
+}
+
+static void on_scrubbed(struct log_range_req *req, int status)
+{
+    slice_unref(&req->bytes);
+    *(int *)req->data = status;
+}
+
+static bool has_result(void *status)
+{
+    return *(int *)status <= 0;
+}
+
+unsigned simulated_scrub(struct simulated *s, unsigned node)
+{
+    unsigned holes = 0;
+    for (uint64_t index = 1;;) {
+        simulated_await_open(s, node);
+        struct log *log = raft_group_log(s->cluster.nodes[node].groups[0].group);
+        int status = 1;
+        struct log_range_req read = {.data = &status};
+        struct log_hole hole;
+        index = index > log_first_index(log) ? index : log_first_index(log);
+        if (log_read_range(log, &read, index, log_last_index(log), 1 << 20, on_scrubbed) != 0)
+            return holes;
+        bool is_read = simulated_run_until(s, 20000, has_result, &status);
+        ASSERT(is_read && (status == 0 || status == ERR_CORRUPT || status == ERR_CANCELED));
+        if (status == 0) {
+            index = read.last_index + 1;
+        } else if (status == ERR_CORRUPT && log_next_hole(log, index, &hole)) {
+            index = hole.end_index;
+            holes++;
+        }
+    }
 }
 
 static bool is_repaired(void *data)

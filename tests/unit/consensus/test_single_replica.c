@@ -64,29 +64,35 @@ static void check_replica_serves(void)
     reset_oracle();
 }
 
-static void test_corrupt_single_replica_continues_after_intact_entries(void **state)
+static void test_single_replica_keeps_the_entries_after_a_hole(void **state)
 {
     (void)state;
+    int64_t end_offset = log_end_offset(raft_group_log(replica()->group));
     simulated_kill(&simulated, 0);
     simulated_corrupt(&simulated, 0, POSITION);
+    cluster->gives_up = true;
     restart();
-    assert_true(log_end_offset(raft_group_log(replica()->group)) < ENTRIES);
+    assert_int_equal(simulated_scrub(&simulated, 0), 0);
+    assert_int_equal(cluster->hole.end_index, cluster->hole.first_index + 1);
+    assert_true(simulated_run_until(&simulated, 5000, simulated_has_leader, &simulated));
+    assert_int_equal(log_end_offset(raft_group_log(replica()->group)), end_offset);
     check_replica_serves();
 }
 
 /* Consumers may have read the lost records, so their offsets must not be reused. */
-static void test_single_replica_resumes_from_snapshot_if_no_entry_is_intact(void **state)
+static void test_single_replica_continues_if_its_first_entry_is_lost(void **state)
 {
     (void)state;
-    int64_t start = raft_group_trim(replica()->group, INT64_MAX);
-    assert_true(start > 0);
+    int64_t end_offset = log_end_offset(raft_group_log(replica()->group));
+    assert_true(raft_group_trim(replica()->group, INT64_MAX) > 0);
     sim_run_for(simulated.sim, 1000ull * MS);
     simulated_kill(&simulated, 0);
     cluster->entry_memory_bytes = 0; /* This makes simulated_corrupt choose the oldest segment. */
     simulated_corrupt(&simulated, 0, 0);
     cluster->entry_memory_bytes = ENTRY_MEMORY;
+    cluster->gives_up = true;
     restart();
-    assert_true(log_start_offset(raft_group_log(replica()->group)) >= start);
+    assert_int_equal(log_end_offset(raft_group_log(replica()->group)), end_offset);
     check_replica_serves();
 }
 
@@ -94,8 +100,8 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_corrupt_single_replica_continues_after_intact_entries),
-        TEST(test_single_replica_resumes_from_snapshot_if_no_entry_is_intact),
+        TEST(test_single_replica_keeps_the_entries_after_a_hole),
+        TEST(test_single_replica_continues_if_its_first_entry_is_lost),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

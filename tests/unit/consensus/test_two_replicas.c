@@ -72,29 +72,30 @@ static void test_two_corrupt_replicas_elect_no_leader(void **state)
     assert_true(simulated_is_corrupt(&simulated, 0) && simulated_is_corrupt(&simulated, 1));
 }
 
-/* Both replicas lose their acknowledged entries, so neither may be elected. */
-static void assert_no_leader_after_loss(uint64_t corrupt_at, uint64_t last_index)
+static void corrupt_one_and_wipe_the_other(uint64_t corrupt_at)
 {
     simulated_fill(&simulated);
     simulated_kill_all(&simulated);
     simulated_corrupt(&simulated, 0, corrupt_at);
     simulated_wipe(&simulated, 1);
     simulated_start_all(&simulated);
-    assert_no_leader();
-    assert_int_equal(log_last_index(raft_group_log(cluster->nodes[0].groups[0].group)), last_index);
-    assert_true(simulated_is_corrupt(&simulated, 0));
 }
 
 static void test_corrupt_replica_does_not_elect_wiped_replica(void **state)
 {
     (void)state;
-    assert_no_leader_after_loss(IN_THE_SECOND, 1);
+    corrupt_one_and_wipe_the_other(IN_THE_SECOND);
+    assert_no_leader();
+    assert_true(log_last_index(raft_group_log(cluster->nodes[0].groups[0].group)) >= cluster->committed);
+    assert_true(simulated_is_corrupt(&simulated, 0));
 }
 
-static void test_replica_without_any_entry_does_not_elect_wiped_replica(void **state)
+/* Every new replica writes the same first entry. */
+static void test_wiped_replica_supplies_the_first_entry(void **state)
 {
     (void)state;
-    assert_no_leader_after_loss(IN_THE_FIRST_ENTRY, 0);
+    corrupt_one_and_wipe_the_other(IN_THE_FIRST_ENTRY);
+    simulated_await_repair(&simulated, 0);
 }
 
 static bool both_have_joined(void *data)
@@ -162,7 +163,7 @@ int main(void)
         TEST(test_replica_is_repaired_after_losing_all_entries),
         TEST(test_two_corrupt_replicas_elect_no_leader),
         TEST(test_corrupt_replica_does_not_elect_wiped_replica),
-        TEST(test_replica_without_any_entry_does_not_elect_wiped_replica),
+        TEST(test_wiped_replica_supplies_the_first_entry),
         TEST(test_wiped_replica_elects_intact_replica_and_joins),
         TEST(test_corrupt_replica_discards_entries_that_candidate_lacks),
         TEST(test_survivor_without_majority_keeps_its_term),

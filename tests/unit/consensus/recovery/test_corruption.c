@@ -81,109 +81,6 @@ static void test_corrupt_follower_is_repaired_from_leader(void **state)
     simulated_settle(&simulated);
 }
 
-static void on_read(struct log_range_req *req, int status)
-{
-    slice_unref(&req->bytes);
-    req->data = status == ERR_CORRUPT ? req : NULL;
-}
-
-static void on_patched_read(struct log_range_req *req, int status)
-{
-    assert_int_equal(status, 0);
-    slice_unref(&req->bytes);
-    req->data = req;
-}
-
-/* Each of the two replicas may first ask the other one, which cannot help. */
-static void test_same_corruption_on_two_replicas_is_patched_in_place(void **state)
-{
-    (void)state;
-    simulated_propose(&simulated, 300, 1000);
-    simulated_fill(&simulated);
-    struct log_range_req reads[2] = {0};
-    for (unsigned i = 0; i < 2; i++) {
-        struct log *log = raft_group_log(cluster->nodes[i].groups[0].group);
-        simulated_corrupt(&simulated, i, POSITION);
-        assert_int_equal(log_read_range(log, &reads[i], 1, log_last_index(log), 1 << 20, on_patched_read), 0);
-    }
-    simulated_propose(&simulated, 50, 1000);
-    sim_run_for(simulated.sim, 2000ull * MS);
-    for (unsigned i = 0; i < 2; i++) {
-        assert_ptr_equal(reads[i].data, &reads[i]);
-        assert_false(cluster->nodes[i].groups[0].failed || simulated_is_corrupt(&simulated, i));
-        assert_in_range(cluster->nodes[i].consensus->counts.catchup_bytes, 1, 20000);
-    }
-}
-
-/* No patch arrives in time. Only the replica is reopened. Its node stays up, and nothing is appended
- * meanwhile. */
-static void test_corruption_found_by_read_is_repaired_after_reopen(void **state)
-{
-    (void)state;
-    simulated_fill(&simulated);
-    unsigned victim = simulated_follower(&simulated);
-    struct test_node *node = &cluster->nodes[victim];
-    struct log *log = raft_group_log(node->groups[0].group);
-    struct log_range_req read = {0};
-    simulated_corrupt(&simulated, victim, POSITION);
-    for (unsigned i = 1; i < NODES; i++)
-        sim_link_cut(simulated.hosts[victim], simulated.hosts[(victim + i) % NODES]);
-    assert_int_equal(log_read_range(log, &read, log_first_index(log), log_last_index(log), 1 << 20, on_read),
-                     0);
-    sim_run_for(simulated.sim, 2100ull * MS);
-    sim_heal_all(simulated.sim);
-    assert_ptr_equal(read.data, &read);
-    assert_true(node->groups[0].failed);
-    node_reopen_group(node, 0);
-    simulated_await_open(&simulated, victim);
-    simulated_await_repair(&simulated, victim);
-}
-
-static bool read_is_done(void *read)
-{
-    return ((struct log_range_req *)read)->cb == NULL;
-}
-
-static void on_last_read(struct log_range_req *req, int status)
-{
-    assert_int_equal(status, ERR_CORRUPT);
-    slice_unref(&req->bytes);
-    req->cb = NULL;
-}
-
-/* The leader's log is corrupted while it has unsynced entries. It never acknowledged those entries, so no
- * other node needs to have them, and it may vote for a candidate that lacks only them. */
-static void test_corrupt_replica_votes_for_candidate_lacking_only_unsynced_entries(void **state)
-{
-    (void)state;
-    simulated_fill(&simulated);
-    unsigned victim = simulated_leader(&simulated), dies = simulated_follower(&simulated),
-             other = NODES - victim - dies;
-    struct test_node *node = &cluster->nodes[victim];
-    struct log *log = raft_group_log(node->groups[0].group);
-    struct log_range_req read = {0};
-    simulated_corrupt(&simulated, victim, POSITION);
-    log->options.needs_patch = NULL;
-    sim_disk_latency(simulated.hosts[victim], 50 * MS, 50 * MS);
-    assert_true(cluster_propose(cluster, node, 0, 100)); /* This keeps the leader's disk busy. */
-    sim_run_for(simulated.sim, 2 * MS);
-    sim_link_cut(simulated.hosts[victim], simulated.hosts[dies]);
-    sim_link_cut(simulated.hosts[victim], simulated.hosts[other]);
-    assert_true(cluster_propose(cluster, node, 0, 100));
-    sim_run_for(simulated.sim, 2 * MS);
-    assert_int_equal(
-        log_read_range(log, &read, log_first_index(log), log_last_index(log), 1 << 20, on_last_read), 0);
-    assert_true(simulated_run_until(&simulated, 20, read_is_done, &read));
-    sim_link_reset(simulated.hosts[victim], simulated.hosts[other]);
-    simulated_kill(&simulated, dies);
-    sim_heal_all(simulated.sim);
-    node_reopen_group(node, 0);
-    assert_int_equal(await_leader(), other);
-    simulated_await_repair(&simulated, victim);
-    simulated_start(&simulated, dies);
-    simulated_settle(&simulated);
-}
-
 /* A read finds more corruption in the same loop iteration in which the repair would complete. The corrupt
  * flag must stay set. */
 static void test_failed_replica_keeps_corrupt_flag(void **state)
@@ -230,7 +127,7 @@ static void test_repair_reapplies_entries_if_received_snapshot_is_older(void **s
     simulated_settle(&simulated);
 }
 
-/* A corrupt replica and a lagging one form a majority, but neither has all committed entries. */
+/* A corrupt replica and a lagging one form a majority, and neither has all committed entries. */
 static void test_corrupt_replica_does_not_elect_lagging_replica(void **state)
 {
     (void)state;
@@ -246,10 +143,8 @@ static void test_corrupt_replica_does_not_elect_lagging_replica(void **state)
     simulated_start(&simulated, victim);
     simulated_start(&simulated, laggard);
     simulated_await_open(&simulated, victim);
-    assert_true(simulated_is_corrupt(&simulated, victim));
-    assert_true(end_is_known(victim));
-    stays_without_leader();
-    /* Once the intact replica is back, it is elected and repairs the corrupt one. */
+    /* The lagging replica has the entries of the hole, but must not be elected. */
+    assert_int_equal(await_leader(), victim);
     simulated_start(&simulated, intact);
     simulated_await_repair(&simulated, victim);
     /* The repaired replica takes part in elections again. */
@@ -379,8 +274,7 @@ static void test_power_loss_at_term_change_does_not_mark_replica_corrupt(void **
     }
 }
 
-/* No data is lost: the third replica has every entry, and both corrupt ones know where their logs ended. */
-static void test_two_corrupt_replicas_elect_intact_third(void **state)
+static void test_two_corrupt_replicas_are_repaired(void **state)
 {
     (void)state;
     simulated_fill(&simulated);
@@ -390,23 +284,19 @@ static void test_two_corrupt_replicas_elect_intact_third(void **state)
         if (i != intact)
             simulated_corrupt(&simulated, i, POSITION + 1000 * i);
     simulated_start_all(&simulated);
-    assert_int_equal(await_leader(), intact);
     for (unsigned i = 0; i < NODES; i++)
         simulated_await_repair(&simulated, i);
     simulated_kill(&simulated, intact);
     simulated_propose(&simulated, 50, 1000);
 }
 
-static bool has_started_truncation(void *data)
+static bool has_asked_for_patch(void *data)
 {
-    struct journal_group state;
-    journal_get(cluster->nodes[*(unsigned *)data].journal, GROUP_ID, &state);
-    return state.is_frozen;
+    return cluster->nodes[*(unsigned *)data].consensus->counts.catchup_bytes > 0 || simulated_has_leader(&simulated);
 }
 
-/* Both corrupt replicas lose power while they truncate their logs, at a different moment in each round. They
- * must still remember where their logs ended. */
-static void test_replica_remembers_former_log_end_after_power_loss_in_truncation(void **state)
+/* Both corrupt replicas lose power while they are patched, at a different moment in each round. */
+static void test_repair_survives_power_loss(void **state)
 {
     enum { ROUNDS = 6, STEP_NS = 800000 };
     (void)state;
@@ -414,21 +304,20 @@ static void test_replica_remembers_former_log_end_after_power_loss_in_truncation
         simulated_fill(&simulated);
         unsigned intact = simulated_follower(&simulated);
         simulated_kill_all(&simulated);
+        simulated_start(&simulated, intact);
         for (unsigned i = 0; i < NODES; i++) {
             if (i == intact)
                 continue;
             sim_disk_latency(simulated.hosts[i], MS / 2, MS);
             simulated_corrupt(&simulated, i, POSITION + 1000 * i);
             simulated_start(&simulated, i);
-            assert_true(simulated_run_until(&simulated, 5000, has_started_truncation, &i));
+            assert_true(simulated_run_until(&simulated, 5000, has_asked_for_patch, &i));
             sim_run_for(simulated.sim, round * STEP_NS);
             simulated_crash(&simulated, i);
         }
-        simulated_start_all(&simulated);
-        assert_int_equal(await_leader(), intact);
+        simulated_start_all_but(&simulated, intact);
         for (unsigned i = 0; i < NODES; i++)
             simulated_await_repair(&simulated, i);
-        simulated_settle(&simulated);
     }
 }
 
@@ -511,12 +400,12 @@ static void test_intact_replica_is_elected_when_other_logs_are_discarded_or_corr
 {
     (void)state;
     unsigned victim = begin_to_start_over();
-    unsigned leader = simulated_leader(&simulated), other = NODES - victim - leader;
+    unsigned leader = simulated_leader(&simulated);
     sim_run_for(simulated.sim, 5ull * MS);
     simulated_kill_all(&simulated);
     simulated_corrupt(&simulated, leader, POSITION);
     simulated_start_all(&simulated);
-    assert_int_equal(await_leader(), other);
+    assert_int_not_equal(await_leader(), victim);
     simulated_await_repair(&simulated, leader);
     simulated_await_repair(&simulated, victim);
 }
@@ -566,13 +455,6 @@ int main(void)
 #define TEST(name)           cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down), WITH_SNAPSHOTS(name)
     const struct CMUnitTest tests[] = {
         TEST(test_corrupt_follower_is_repaired_from_leader),
-        cmocka_unit_test_setup_teardown(test_same_corruption_on_two_replicas_is_patched_in_place, set_up,
-                                        simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_corruption_found_by_read_is_repaired_after_reopen, set_up,
-                                        simulated_tear_down),
-        cmocka_unit_test_setup_teardown(
-            test_corrupt_replica_votes_for_candidate_lacking_only_unsynced_entries, set_up,
-            simulated_tear_down),
         TEST(test_failed_replica_keeps_corrupt_flag),
         WITH_SNAPSHOTS(test_repair_reapplies_entries_if_received_snapshot_is_older),
         TEST(test_corrupt_replica_does_not_elect_lagging_replica),
@@ -580,8 +462,8 @@ int main(void)
         TEST(test_corrupt_replica_does_not_vote_if_its_former_log_end_is_unknown),
         TEST(test_corrupt_replica_does_not_vote_if_its_journal_is_outdated),
         TEST(test_power_loss_at_term_change_does_not_mark_replica_corrupt),
-        TEST(test_two_corrupt_replicas_elect_intact_third),
-        TEST(test_replica_remembers_former_log_end_after_power_loss_in_truncation),
+        TEST(test_two_corrupt_replicas_are_repaired),
+        TEST(test_repair_survives_power_loss),
         TEST(test_repair_completes_despite_leader_restarts),
         WITH_SNAPSHOTS(test_replica_that_discarded_its_log_still_votes),
         WITH_SNAPSHOTS(test_intact_replica_is_elected_when_other_logs_are_discarded_or_corrupt),

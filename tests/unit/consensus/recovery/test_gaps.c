@@ -318,9 +318,8 @@ static void corrupt_first_segment(unsigned node)
     cluster->entry_memory_bytes = 0; /* Selects the oldest segment. */
     simulated_corrupt(&simulated, node, 30000);
     cluster->entry_memory_bytes = BUDGET;
-    cluster->corrupt_node_id = node + 1; /* Makes recovery check every batch. */
     simulated_start(&simulated, node);
-    cluster->corrupt_node_id = 0;
+    simulated_await_open(&simulated, node);
 }
 
 static void test_corrupt_compacted_replica_is_repaired_from_differently_compacted_one(void **state)
@@ -330,8 +329,8 @@ static void test_corrupt_compacted_replica_is_repaired_from_differently_compacte
     compact(behind, 4, 3);
     compact(leader, 50, 0);
     corrupt_first_segment(behind);
-    simulated_await_open(&simulated, behind);
-    assert_true(log_last_index(group(behind)->log) < 50);
+    assert_int_equal(simulated_scrub(&simulated, behind), 0);
+    assert_int_equal(cluster->nodes[behind].consensus->counts.patches, 1);
     assert_libraft_has_only_originals(behind);
     simulated_await_repair(&simulated, behind);
     assert_recovers(behind);

@@ -1,23 +1,27 @@
-/* Tests the repair of a corrupt range in place. */
+/* Tests the reads around a hole, and its repair. */
 #include "node/storage/log/log_holes.h"
 #include "proto/batch.h"
 #include "tests/unit/storage/helper_recovery.h"
 
-enum { PENDING = 1, BAD_OFFSET = 50 };
+enum { PENDING = 1, BAD_OFFSET = 50, BAD_INDEX = BAD_OFFSET + 2 };
 
 static struct {
-    uint64_t from_index, to_index;
+    bool is_needed, is_filled, needs_reopening, is_declined;
     struct log_read_req read;
     int status;
 } patch;
 
-static bool needs_patch(void *data, uint64_t from_index, uint64_t to_index, size_t size)
+static bool needs_patch(void *data)
 {
     (void)data;
-    assert_in_range(size, 1, 40000);
-    patch.from_index = from_index;
-    patch.to_index = to_index;
-    return true;
+    return patch.is_needed = !patch.is_declined;
+}
+
+static void on_patched(void *data, bool needs_reopening)
+{
+    (void)data;
+    patch.is_filled = true;
+    patch.needs_reopening = needs_reopening;
 }
 
 static void on_read(struct log_read_req *req, int status)
@@ -34,76 +38,95 @@ static int set_up(void **state)
     fixture_create(state);
     struct fixture *f = *state;
     f->options.needs_patch = needs_patch;
+    f->options.patched = on_patched;
     f->options.segment_bytes = 100000;
     f->options.cache_bytes = 1;
     fixture_open_filled(f, 300, 1, 1000);
     fixture_segment_path(f, 1, ".log", path);
     helper_flip(path, BAD_OFFSET * f->model.entries[1].entry.bytes.size + 500, 1);
-    patch.from_index = 0;
+    patch.is_needed = patch.is_filled = patch.is_declined = false;
     patch.status = PENDING;
     assert_int_equal(log_read(f->log, &patch.read, BAD_OFFSET, INT64_MAX, 1, on_read), 0);
-    RUN_UNTIL(f->env, patch.from_index != 0);
+    RUN_UNTIL(f->env, patch.is_needed);
+    patch.is_declined = true;
     return 0;
 }
 
-/* With `differs`, the last batch is valid and has the same size, offset and term, but another value. */
-static bool offer(struct fixture *f, bool differs)
+static int offer_entry(struct fixture *f, uint64_t index)
 {
-    struct bytes batches = {0};
-    struct batch_header header;
-    struct slice last = {0};
+    const struct slice batch = f->model.entries[index - 1].entry.bytes;
 
-    for (uint64_t index = patch.from_index; index <= patch.to_index; index++) {
-        last = f->model.entries[index - 1].entry.bytes;
-        bytes_append(&batches, last.data, last.size);
-    }
-    assert_int_equal(batch_header_decode(last.data, last.size, last.size, &header), 0);
-    batches.data[batches.size - 10] ^= differs;
-    batch_seal(batches.data + batches.size - last.size, &header);
-    bool is_taken = log_patch_offer(f->log, batches.data, batches.size);
-    bytes_close(&batches);
-    return is_taken;
+    return log_patch_offer(f->log, &(struct log_patch_offer){.batches = batch.data, .size = batch.size});
 }
 
 static void expect_read(struct fixture *f, int status)
 {
     RUN_UNTIL(f->env, patch.status != PENDING);
     assert_int_equal(patch.status, status);
-    assert_int_equal(fixture_is_marked_corrupt(f), status == ERR_CORRUPT);
+    assert_false(fixture_is_marked_corrupt(f));
 }
 
-static void test_patch_takes_only_identical_batches(void **state)
+static int64_t read_from(struct fixture *f, int64_t offset)
+{
+    struct log_read_req req = {0};
+    int status = fixture_read(f, &req, offset, INT64_MAX, 1 << 20);
+
+    helper_read_close(&req);
+    return status != 0 ? status : req.next_offset;
+}
+
+static void test_patch_takes_only_the_batch_of_the_hole(void **state)
 {
     struct fixture *f = *state;
+    const struct log_hole hole = log_patch_needs(f->log);
 
-    assert_false(offer(f, true));
-    assert_true(offer(f, false));
+    assert_true(hole.first_index == BAD_INDEX && hole.end_index == BAD_INDEX + 1);
+    assert_int_equal(offer_entry(f, BAD_INDEX + 1), ERR_CONFLICT);
+    assert_int_equal(offer_entry(f, BAD_INDEX), 0);
     expect_read(f, 0);
+    assert_true(patch.is_filled && !patch.needs_reopening);
     fixture_reopen(f, false);
     fixture_check(f);
 }
 
-static void test_pending_patch_delays_no_other_read_or_append(void **state)
+static void test_hole_affects_no_other_read_or_append(void **state)
 {
     struct fixture *f = *state;
-    struct log_read_req other = {0};
 
     fixture_data(f, 1, 10);
     fixture_sync(f);
-    assert_int_equal(fixture_read(f, &other, 3, INT64_MAX, 1), 0);
-    helper_read_close(&other);
+    assert_int_equal(read_from(f, 3), BAD_OFFSET);
     log_patch_abort(f->log);
     expect_read(f, ERR_CORRUPT);
+    assert_int_equal(read_from(f, BAD_OFFSET), ERR_CORRUPT);
+    assert_true(read_from(f, BAD_OFFSET + 1) > BAD_OFFSET + 1);
+    assert_int_equal(log_writable(f->log), 0);
 }
 
-static void test_patch_on_full_disk_marks_the_log_as_corrupt(void **state)
+static void test_gap_replaces_the_hole_when_the_log_closes(void **state)
+{
+    struct fixture *f = *state;
+    struct bytes gap = {0};
+
+    batch_gap_encode(&gap, &(struct batch_gap){2, BAD_INDEX + 9, 1, 0, BAD_OFFSET + 9});
+    assert_int_equal(log_patch_offer(f->log, &(struct log_patch_offer){.batches = gap.data, .size = gap.size}), 0);
+    bytes_close(&gap);
+    assert_true(patch.needs_reopening);
+    fixture_reopen(f, true);
+    assert_int_equal(f->recovery.scanned_bytes, 0);
+    for (int64_t offset = 0; offset < 300; offset++)
+        assert_true(read_from(f, offset) > offset);
+}
+
+static void test_hole_stays_if_the_disk_is_full(void **state)
 {
     struct fixture *f = *state;
 
     f->faults.only = ".log";
     f->faults.write_error = ERR_NO_SPACE;
-    assert_true(offer(f, false));
+    assert_int_equal(offer_entry(f, BAD_INDEX), 0);
     expect_read(f, ERR_CORRUPT);
+    assert_int_equal(log_writable(f->log), 0);
 }
 
 static void test_patch_of_truncated_range_is_not_written(void **state)
@@ -113,7 +136,7 @@ static void test_patch_of_truncated_range_is_not_written(void **state)
 
     log_truncate_suffix(f->log, 10);
     RUN_UNTIL(f->env, !log_is_removing(f->log));
-    assert_true(offer(f, false));
+    assert_int_equal(offer_entry(f, BAD_INDEX), 0);
     expect_read(f, ERR_OFFSET_OUT_OF_RANGE);
     fixture_segment_path(f, 1, ".log", path);
     assert_int_equal(helper_file_size(path), log_size_bytes(f->log));
@@ -125,7 +148,7 @@ static void test_no_flush_follows_the_failed_sync_of_a_patch(void **state)
 
     f->faults.only = "00001.log";
     f->faults.sync_error = ERR_IO;
-    assert_true(offer(f, false));
+    assert_int_equal(offer_entry(f, BAD_INDEX), 0);
     uint64_t durable_index = log_durable_index(f->log);
     fixture_data(f, 1, 10);
     RUN_UNTIL(f->env, f->append_status == ERR_IO && patch.status != PENDING);
@@ -137,9 +160,10 @@ static void test_no_flush_follows_the_failed_sync_of_a_patch(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_patch_takes_only_identical_batches),
-        TEST(test_pending_patch_delays_no_other_read_or_append),
-        TEST(test_patch_on_full_disk_marks_the_log_as_corrupt),
+        TEST(test_patch_takes_only_the_batch_of_the_hole),
+        TEST(test_hole_affects_no_other_read_or_append),
+        TEST(test_gap_replaces_the_hole_when_the_log_closes),
+        TEST(test_hole_stays_if_the_disk_is_full),
         TEST(test_patch_of_truncated_range_is_not_written),
         TEST(test_no_flush_follows_the_failed_sync_of_a_patch),
     };
