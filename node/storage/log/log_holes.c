@@ -1,4 +1,5 @@
 /* Keeps the list of a log's holes, finds new ones, and steers the reads around them. */
+#include "node/env/corruption.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/recovery/recovery.h"
 #include "node/storage/segment/walker.h"
@@ -99,6 +100,7 @@ struct hole *log_add_hole(struct log *log, struct segment *s, const struct hole_
         " end_offset=%" PRId64,
         log->options.name, log->directory, s != NULL ? s->header.base_index : 0, span->from.position,
         span->from.index, span->from.offset, span->to.offset);
+    corruption_note(log->options.env, CORRUPTION_FOUND, "a part of the log", log->options.name);
     while (*link != NULL && (*link)->span.from.index < span->from.index)
         link = &(*link)->next;
     struct hole *hole = memory_alloc(sizeof(*hole));
@@ -265,11 +267,13 @@ static void note_misread(struct log *log, const struct search *s)
 
     h->misreads = h->misread_index == s->failure.index ? h->misreads + 1 : 1;
     h->misread_index = s->failure.index;
-    if (h->misreads >= MISREADS_MAX || s->status == ERR_NOT_FOUND)
+    if (h->misreads >= MISREADS_MAX || s->status == ERR_NOT_FOUND) {
         log_read_failed(log, s->segment, &s->failure, s->read_status);
-    else if (h->misreads == 1)
+    } else if (h->misreads == 1 && s->status == 0) {
         LOG(log->options.logger, LOG_WARN, "a read failed only once; check this host's RAM and disk",
             "group=%s error=%s", log->options.name, error_name(s->read_status));
+        corruption_note(log->options.env, CORRUPTION_REPAIRED, "a read of the log", log->options.name);
+    }
 }
 
 static void search_end(struct search *s)

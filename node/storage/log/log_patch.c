@@ -4,6 +4,7 @@
  * others change the positions in the segment, and are therefore written when the log has closed. */
 #include "node/base/assert.h"
 #include "node/base/state_machine.h"
+#include "node/env/corruption.h"
 #include "node/env/sabotage.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_cleaning.h"
@@ -236,6 +237,8 @@ static void report_result(const struct log_patch *p)
 {
     const struct log *log = p->log;
 
+    if (p->status == 0)
+        corruption_note(log->options.env, CORRUPTION_REPAIRED, "a part of the log", log->options.name);
     LOG(log->options.logger, LOG_ERROR,
         p->status == 0 ? "corrupt segment: patched; check the disk" : "corrupt segment: cannot write a patch",
         "group=%s file=%s/%020" PRIu64 ".log position=%" PRIu64 " bytes=%zu error=%s", log->options.name,

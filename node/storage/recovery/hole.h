@@ -13,7 +13,8 @@ struct hole_span {
     uint64_t followers;  /* If only the index is unknown, the number of intact entries from `to` on. */
 };
 
-/* Works like env_file_read, but fills each page that returns ERR_IO with bytes that are no batch. */
+/* Works like pages_read, but an unreadable page is not all zeros, which would look like the end of the log.
+ */
 ssize_t hole_read(struct env_file *file, void *data, size_t size, uint64_t position);
 /* Returns true if the disk, and not only the page cache, has a valid batch at `at`. */
 bool hole_is_readable(struct env_file *file, const struct log_position *at, uint64_t end,

@@ -1,5 +1,6 @@
 /* Finds the end of a hole. Valid batches can also lie inside one: in a record's value, or in a sector that a
  * disk has written to the wrong place. A candidate therefore needs further evidence. */
+#include "node/storage/pages.h"
 #include "node/storage/recovery/hole.h"
 #include "node/storage/recovery/recovery.h"
 #include "node/storage/segment/walker.h"
@@ -8,25 +9,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    PAGE_BYTES = 4096,
-    LONG_CHAIN_BYTES = 2 * PAGE_BYTES, /* Exceeds a misdirected page. */
-};
+enum { LONG_CHAIN_BYTES = 2 * FILE_PAGE_BYTES }; /* Exceeds a misdirected page. */
 
 ssize_t hole_read(struct env_file *file, void *data, size_t size, uint64_t position)
 {
-    ssize_t n = env_file_read(file, data, size, position);
-    uint64_t file_size;
+    struct unreadable bad = {0};
+    ssize_t n = pages_read(file, data, size, position, &bad);
 
-    if (n != ERR_IO || env_file_size(file, &file_size) != 0)
-        return n;
-    size = (size_t)min_u64(size, file_size - min_u64(position, file_size));
-    for (size_t done = 0, part; done < size; done += part) {
-        part = min_size(size - done, PAGE_BYTES - (position + done) % PAGE_BYTES);
-        if (env_file_read(file, (char *)data + done, part, position + done) != (ssize_t)part)
-            memset((char *)data + done, 0xff, part);
+    for (unsigned i = 0; n > 0 && i < bad.count; i++) {
+        uint64_t from = max_u64(bad.pages[i], position);
+        uint64_t end = min_u64(bad.pages[i] + FILE_PAGE_BYTES, position + (uint64_t)n);
+        memset((char *)data + (from - position), 0xff, end - min_u64(from, end));
     }
-    return (ssize_t)size;
+    return n;
 }
 
 bool hole_is_readable(struct env_file *file, const struct log_position *at, uint64_t end,

@@ -1,7 +1,7 @@
 /* Starts, stops and corrupts the nodes of a test cluster on simulated hosts. */
 #include "helper_simulated.h"
-#include "node/consensus/raft_group_internal.h"
 #include "node/base/assert.h"
+#include "node/consensus/raft_group_internal.h"
 #include <stdio.h>
 #include <string.h>
 

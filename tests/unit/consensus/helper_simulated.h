@@ -44,7 +44,8 @@ unsigned simulated_follower(struct simulated *s);
 
 /* The waiting functions below fail the test on a timeout, except simulated_run_until, which returns false. */
 void simulated_settle(struct simulated *s);
-/* Reads the node's entire log, also while its replica is reopened. Returns the number of holes that remain. */
+/* Reads the node's entire log, also while its replica is reopened. Returns the number of holes that remain.
+ */
 unsigned simulated_scrub(struct simulated *s, unsigned node);
 void simulated_await_open(struct simulated *s, unsigned node);
 /* Also waits until the cluster has settled. */

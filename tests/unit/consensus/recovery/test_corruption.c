@@ -292,7 +292,8 @@ static void test_two_corrupt_replicas_are_repaired(void **state)
 
 static bool has_asked_for_patch(void *data)
 {
-    return cluster->nodes[*(unsigned *)data].consensus->counts.catchup_bytes > 0 || simulated_has_leader(&simulated);
+    return cluster->nodes[*(unsigned *)data].consensus->counts.catchup_bytes > 0 ||
+           simulated_has_leader(&simulated);
 }
 
 /* Both corrupt replicas lose power while they are patched, at a different moment in each round. */

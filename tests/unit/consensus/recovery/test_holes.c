@@ -40,9 +40,10 @@ static void damage(unsigned node, uint64_t position)
     struct sim_host *host = simulated.hosts[node];
     char path[FORMAT_PATH_MAX];
     path_of(node, ".log", path);
-    assert_int_equal(variant.damage == FLIPPED_BIT  ? sim_disk_flip(host, path, position)
-                     : variant.damage == LOST_WRITE ? sim_disk_overwrite(host, path, position / PAGE * PAGE, PAGE, NULL, 0)
-                                                    : sim_disk_make_unreadable(host, path, position),
+    assert_int_equal(variant.damage == FLIPPED_BIT ? sim_disk_flip(host, path, position)
+                     : variant.damage == LOST_WRITE
+                         ? sim_disk_overwrite(host, path, position / PAGE * PAGE, PAGE, NULL, 0)
+                         : sim_disk_make_unreadable(host, path, position),
                      0);
     struct env_file *file;
     if (cluster->nodes[node].up && env_file_open(cluster->nodes[node].env, path, ENV_READ, &file) == 0) {

@@ -109,7 +109,8 @@ static void test_gap_replaces_the_hole_when_the_log_closes(void **state)
     struct bytes gap = {0};
 
     batch_gap_encode(&gap, &(struct batch_gap){2, BAD_INDEX + 9, 1, 0, BAD_OFFSET + 9});
-    assert_int_equal(log_patch_offer(f->log, &(struct log_patch_offer){.batches = gap.data, .size = gap.size}), 0);
+    assert_int_equal(
+        log_patch_offer(f->log, &(struct log_patch_offer){.batches = gap.data, .size = gap.size}), 0);
     bytes_close(&gap);
     assert_true(patch.needs_reopening);
     fixture_reopen(f, true);
