@@ -25,8 +25,8 @@ static const struct limit_spec table[LIMIT_IDS] = {
                "delete topics or queues, add a node, or raise max-replicas"),
     FIXED(READ_CURSORS, "read_cursors", "remembered positions of readers", "partition", EVICTS, EXEMPT, 256,
           1, 4, "none is needed: further readers search the index"),
-    FIXED(LOG_PATCHES, "log_patches", "repairs in place since a replica was opened", "partition", EVICTS,
-          EXEMPT, 1024, 1, 2, "replace the disk; the replica is copied again meanwhile"),
+    FIXED(LOG_PATCHES, "log_patches", "holes in a log that wait for a patch", "partition", EVICTS,
+          EXEMPT, 1024, 1, 2, "replace the disk; the replica restarts meanwhile"),
     CONFIGURED(SNAPSHOT_FETCH_BYTES, "snapshot_fetch_bytes", "bytes of snapshots that are fetched together",
                "core", WAITS, EXEMPT, MEMORY, 1 * KIB, 8 * KIB, "wait, or raise memory-bytes"),
 

@@ -1,5 +1,6 @@
 /* Keeps the list of a log's holes, finds new ones, and steers the reads around them. */
 #include "node/env/corruption.h"
+#include "node/env/limit_usage.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/recovery/recovery.h"
 #include "node/storage/segment/walker.h"
@@ -294,10 +295,16 @@ static void search_end(struct search *s)
 
 static void search_done(struct env_work *job)
 {
-    struct log *log = container_of(job, struct search, job)->log;
+    struct search *s = container_of(job, struct search, job);
+    struct log *log = s->log;
+    unsigned count = 1;
 
+    HOLES_FOR_EACH (hole, log)
+        count++;
+    if (s->status == 1 && !limit_admits(log->options.env, LIMIT_LOG_PATCHES, count))
+        log_read_failed(log, s->segment, &s->failure, ERR_CORRUPT);
     log->holes.is_searching = false;
-    search_end(container_of(job, struct search, job));
+    search_end(s);
     log_wake_waiting_later(log);
     log_read_ended(log);
 }

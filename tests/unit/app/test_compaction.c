@@ -382,7 +382,7 @@ static void find_oldest_segment(void *oldest, const char *name)
         strcpy(oldest, name);
 }
 
-/* Returns once the node has found the corruption and, without a patch, closed its replica. */
+/* Returns once the node has patched the corruption, and reopened its replica if that is necessary. */
 static void corrupt_oldest_segment(unsigned node, uint64_t position)
 {
     char directory[256], oldest[256] = "~", path[520];
@@ -390,12 +390,11 @@ static void corrupt_oldest_segment(unsigned node, uint64_t position)
     assert_int_equal(env_dir_list(local_nodes_env(&cluster, node), directory, find_oldest_segment, oldest),
                      0);
     snprintf(path, sizeof path, "%s/%s", directory, oldest);
-    raft_group_log(partition_group(replica(node)))->options.needs_patch = NULL;
     assert_int_equal(sim_disk_flip(cluster.hosts[node], path, position), 0);
-    WAIT_UNTIL(replica(node) == NULL);
+    WAIT_UNTIL(local_nodes_has_logged(&cluster, node, "corrupt segment: patched"));
 }
 
-/* The repair truncates the log below its cleaned offset, and refills it from a leader without tombstones. */
+/* The patch lies below the cleaned offset, and comes from a replica without tombstones. */
 static void test_repaired_replica_converges_without_reviving_keys(void **state)
 {
     (void)state;

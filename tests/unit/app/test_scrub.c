@@ -99,26 +99,24 @@ static void restart(void)
     await_two_passes();
 }
 
-static void check_snapshot_replaces_log(void)
+static void check_repair(void)
 {
-    uint64_t last = log_last_index(metadata_group()->log);
     corrupt_first_entry(metadata_group());
     await_two_passes();
-    assert_true(local_nodes_has_logged(&cluster, 0, "without losing any state"));
-    assert_true(log_first_index(metadata_group()->log) > last);
+    assert_int_equal(cluster.nodes[0]->consensus->counts.patches, 1);
     create_another_topic();
     restart();
     assert_true(topic("t") != NULL && topic("u") != NULL);
 }
 
-static void test_single_node_replaces_its_corrupt_metadata_log_with_a_snapshot(void **state)
+static void test_single_node_repairs_its_corrupt_metadata_log_from_memory(void **state)
 {
     (void)state;
     for (unsigned restarts = 0; restarts < 2; restarts++) {
         open_cluster(1, 1);
         if (restarts > 0)
             restart();
-        check_snapshot_replaces_log();
+        check_repair();
         local_nodes_close(&cluster);
     }
 }
@@ -182,7 +180,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_scrub_repairs_the_log_of_every_raft_group),
-        cmocka_unit_test(test_single_node_replaces_its_corrupt_metadata_log_with_a_snapshot),
+        cmocka_unit_test(test_single_node_repairs_its_corrupt_metadata_log_from_memory),
         cmocka_unit_test(test_single_node_that_has_lost_metadata_waits_for_forced_recovery),
         cmocka_unit_test(test_forced_recovery_takes_the_lost_metadata_from_another_core),
     };
