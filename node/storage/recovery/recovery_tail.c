@@ -58,7 +58,8 @@ static bool plausible_batch(const unsigned char *p, size_t left, size_t max_batc
                             const struct log_position *at, struct batch_header *header)
 {
     return p[16] == 2 && batch_header_decode(p, left, max_batch_bytes, header) == 0 &&
-           header->base_offset >= at->offset && header->leader_epoch >= (int32_t)at->term;
+           header->base_offset >= at->offset && header->leader_epoch >= (int32_t)at->term &&
+           header->record_count >= 0 && header->record_count - 1 <= header->last_offset_delta;
 }
 
 struct tail_search {
@@ -73,6 +74,11 @@ struct tail_search {
 static int tail_check_candidate(struct tail_search *s, uint64_t position, const struct batch_header *header,
                                 bool *valid)
 {
+    uint64_t file_size;
+
+    /* Ordinary bytes often look like the header of a huge batch, which would use up the budget. */
+    if (env_file_size(s->file, &file_size) == 0 && position + header->size > file_size)
+        return 0;
     if (header->size > s->budget_bytes)
         return ERR_TOO_LARGE;
     s->budget_bytes -= header->size;
