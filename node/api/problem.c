@@ -68,6 +68,8 @@ unsigned problem_status(int error)
     case ERR_OVERLOADED:
     case ERR_QUEUE_FULL:
         return 429;
+    case ERR_CORRUPT:
+        return 500;
     case ERR_NOT_PRIMARY:
         return 503;
     case ERR_STORAGE_QUOTA_EXCEEDED:

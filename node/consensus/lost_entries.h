@@ -14,8 +14,8 @@ struct lost_entries {
     /* Possibly no offset. The end is -1 if the log has lost its tail, whose extent is unknown. */
     int64_t first_offset, end_offset;
     /* True if this replica's snapshot has the effect of the entries. Only their records are lost then, and a
-     * gap replaces them. Otherwise the replica is stopped, and will apply their replacement: a barrier if one
-     * fits, a skip (batch.h), the markers, and barriers for the remaining indexes. */
+     * gap replaces them. Otherwise the replica is stopped, and will apply their replacement: a barrier if the
+     * term changes, empty state entries for the spare indexes, the markers, and a skip (batch.h). */
     bool is_applied;
     /* True if another replica has deleted the entries, by retention or because the bucket has them. */
     bool is_deleted;

@@ -1,7 +1,8 @@
 /* Keeps the topic __events in agreement with the alert table; see events.h. */
+#include "node/monitor/events.h"
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
-#include "node/monitor/events.h"
+#include "node/partition/holes/lost_offsets.h"
 #include "node/partition/partition.h"
 #include "proto/batch.h"
 #include "proto/queue/message.h"
@@ -217,6 +218,10 @@ static void advance(struct event_writer *w)
         restart_at(w, env_sabotaged(w->service->env, SABOTAGE_EVENTS_UNREAD) ? partition_high_watermark(p)
                                                                              : partition_start_offset(p));
     w->term = term;
+    /* A hole must not keep the alert about it from being written. At worst, an event is repeated. */
+    const struct offset_run hole = partition_hole_from(p, w->next_offset);
+    if (hole.first <= w->next_offset)
+        w->next_offset = hole.end;
     if (w->next_offset < partition_high_watermark(p)) {
         w->is_busy = true;
         w->fetch = (struct fetch_req){0};

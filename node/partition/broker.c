@@ -17,6 +17,7 @@ struct broker *broker_create(const struct broker_options *options)
     list_init(&b->searches);
     list_init(&b->uploads.waiting);
     list_init(&b->loads.ready);
+    list_init(&b->give_ups.all);
     produce_workers_init(&b->workers);
     broker_metrics_init(&b->metrics, b, options->metrics);
     retention_start(b);
@@ -30,6 +31,7 @@ void broker_destroy(struct broker *b)
     ASSERT(list_empty(&b->partitions));
     retention_stop(b);
     scrub_stop(b);
+    env_timer_stop(b->env, &b->give_ups.timer);
     env_task_stop(b->env, &b->complete);
     produce_complete_due(b);
     broker_metrics_close(&b->metrics);
@@ -65,6 +67,7 @@ void broker_set_extension(struct broker *b, const struct partition_extension *ex
 void broker_set_cluster(struct broker *b, struct cluster *cluster)
 {
     b->cluster = cluster;
+    give_ups_start(b);
 }
 
 /* ---- lookup ---- */

@@ -20,7 +20,8 @@ struct partition_extension {
     void (*destroy)(void *state);
 
     /* These four work like the callbacks of the Raft group. The high watermark includes the applied batch.
-     * The first two return 0, or an error for raft_group_reject_entry. */
+     * The first two return 0, or an error for raft_group_reject_entry. A state entry of size 0 reports that
+     * state entries may have been lost there. */
     int (*apply_batch)(void *state, uint64_t index, const struct batch_header *header,
                        const struct slice *batch);
     int (*apply_state)(void *state, uint64_t index, const void *entry, size_t size);

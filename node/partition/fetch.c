@@ -79,7 +79,8 @@ static void finish(struct fetch_req *req, int status)
     struct partition *p = req->partition;
     struct env *env = p->broker->env;
     /* A follower's log cancels its reads when a snapshot replaces it. */
-    if (req->on_follower && (status == ERR_OFFSET_OUT_OF_RANGE || (status == ERR_CANCELED && !req->canceled)))
+    if (req->on_follower && (status == ERR_OFFSET_OUT_OF_RANGE || status == ERR_CORRUPT ||
+                             (status == ERR_CANCELED && !req->canceled)))
         status = ERR_NOT_LEADER;
     req->state = FETCH_DONE;
     req->status = status;
@@ -231,7 +232,7 @@ static void on_read(struct partition_read *source, int status)
     /* The log cancels its reads when it closes. */
     if (!partition_is_running(p))
         status = ERR_NOT_LEADER;
-    after_read(req, partition_read_error(status));
+    after_read(req, partition_read_error(p, status));
     partition_unref(p);
 }
 

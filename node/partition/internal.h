@@ -7,6 +7,7 @@
 #include "node/partition/cleaner/replica.h"
 #include "node/partition/extension.h"
 #include "node/partition/gate.h"
+#include "node/partition/holes/give_up.h"
 #include "node/partition/large_reads.h"
 #include "node/partition/metrics.h"
 #include "node/partition/partition.h"
@@ -55,6 +56,7 @@ struct broker {
     struct env_task review_users;
     struct log_limit producer_log_limit;
     struct scrub scrub;
+    struct give_ups give_ups;
     struct broker_metrics metrics;
 };
 
@@ -94,6 +96,7 @@ struct partition {
     struct removals removals;
     struct offset_set skips;
     struct bytes skip_epochs; /* The leader epoch (u32) and the first offset (u64) of each skip. */
+    struct lost_offsets lost_offsets;
     int64_t offset_floor; /* As in struct topic_meta. */
     struct tiering tiering;
     int64_t high_watermark;
@@ -154,10 +157,13 @@ void partition_close(struct partition *p, void (*closed)(struct partition *p));
 void partition_configure(struct partition *p, const struct topic_config *config);
 /* Hides the records below `offset` from readers. Their segments are deleted once the snapshot covers them. */
 void partition_delete_below(struct partition *p, int64_t offset);
-/* Translates a storage error into the error that the client receives. Corruption or a disk failure stops this
- * replica, so the client should retry on another one. */
-static inline int partition_read_error(int status)
+/* Translates a storage error into the error that the client receives. A hole stays ERR_CORRUPT, because
+ * no peer has supplied its entries. Any other failure stops this replica, so the client should retry on
+ * another one. */
+static inline int partition_read_error(const struct partition *p, int status)
 {
+    if (status == ERR_CORRUPT && partition_hole_from(p, -1).end < INT64_MAX)
+        return status;
     return status == ERR_CORRUPT || status == ERR_IO || status == ERR_NOT_FOUND ? ERR_REPLICA_FAILED : status;
 }
 

@@ -13,6 +13,7 @@ struct kept_entries {
      * full disk deletes the segments before it, because it could not store a copy otherwise. */
     uint64_t first_uncopied_index;
     uint64_t log_first_index; /* Input: an earlier entry counts only if this replica can produce it again. */
+    uint64_t from_index;      /* Input: an earlier entry does not count. */
 };
 
 #endif

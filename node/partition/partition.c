@@ -107,10 +107,23 @@ static void apply_skip(struct partition *p, const struct batch_header *header)
     bytes_put_u64(&p->skip_epochs, (uint64_t)header->base_offset);
 }
 
+/* An empty state entry stands for entries that were given up before any replica had applied them. */
+static int apply_lost_state(struct partition *p, uint64_t index)
+{
+    return p->extension != NULL ? p->extension->apply_state(p->extension_state, index, NULL, 0) : 0;
+}
+
+static bool replaces_state(const struct batch_header *header, const struct slice *bytes)
+{
+    struct marker marker;
+    return batch_is_marker(header) && marker_decode(bytes->data, bytes->size, &marker) == 0 &&
+           marker.coordinator_epoch == COORDINATOR_EPOCH_OF_LOST_STATE;
+}
+
 static void on_apply(void *data, uint64_t index, const struct batch_header *header, const struct slice *bytes)
 {
     struct partition *p = data;
-    int status = 0;
+    int status = replaces_state(header, bytes) ? apply_lost_state(p, index) : 0;
     apply_to_producers(p, header, bytes);
     if (batch_is_skip(header))
         apply_skip(p, header);
@@ -131,6 +144,8 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
 
 static int apply_state(struct partition *p, uint64_t index, const void *entry, size_t size)
 {
+    if (size == 0)
+        return apply_lost_state(p, index);
     switch (batch_state_kind_of(entry, size)) {
     case BATCH_STATE_QUEUE:
     case BATCH_STATE_TIED:
@@ -244,6 +259,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
         p->start_offset = next_offset;
     compaction_truncate(&p->cleaner.state, next_offset);
     cleaner_replica_abort(&p->cleaner);
+    give_up_note_losses(p);
     removals_note_restore(p);
     tiering_note_restore(p);
     wake_later(p);
@@ -312,6 +328,7 @@ static const struct raft_group_callbacks partition_group_callbacks = {
     .remote_end = partition_state_remote_end,
     .next_offset = on_next_offset,
     .term_floor = on_term_floor,
+    .gives_up = give_up_decide,
     .members_changed = on_members_changed,
     .failed = on_failed,
 };
@@ -341,6 +358,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     list_init(&p->watchers);
     list_init(&p->held_responses);
     removals_init(p);
+    give_up_note_losses(p);
     p->machine = topic->internal ? broker_state_machine(b, topic->name) : NULL;
     p->is_internal = topic->internal;
     if (p->machine != NULL) {
@@ -376,6 +394,7 @@ void partition_destroy(struct partition *p)
     if (p->extension != NULL)
         p->extension->destroy(p->extension_state);
     removals_close(p);
+    give_up_close(p);
     offset_set_clear(&p->skips);
     offset_set_clear(&p->hidden);
     bytes_close(&p->skip_epochs);

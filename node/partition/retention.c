@@ -37,7 +37,7 @@ int64_t retention_held_offset(const struct partition *p)
 
 static struct kept_entries kept_entries_of(const struct partition *p)
 {
-    struct kept_entries kept = {0, UINT64_MAX, UINT64_MAX, log_first_index(raft_group_log(p->group))};
+    struct kept_entries kept = {0, UINT64_MAX, UINT64_MAX, log_first_index(raft_group_log(p->group)), 0};
     if (p->extension != NULL)
         p->extension->add_kept(p->extension_state, &kept);
     return kept;

@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/consensus/image.h"
 #include "node/partition/internal.h"
+#include "node/storage/log/log_holes.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -45,6 +46,16 @@ static bool was_trimmed(const struct raft_group *g, const struct log_range_req *
     return status == ERR_NOT_FOUND && g != NULL && log_first_index(raft_group_log(g)) > read->from_index;
 }
 
+/* Returns true if the read has failed at a hole. The scrubber then continues after it. */
+static bool pass_hole(struct scrub *s, const struct raft_group *g, int status)
+{
+    struct log_hole hole;
+    if (status != ERR_CORRUPT || g == NULL || !log_next_hole(raft_group_log(g), s->read.from_index, &hole))
+        return false;
+    s->next_index = hole.end_index;
+    return true;
+}
+
 static void on_read(struct log_range_req *read, int status)
 {
     struct broker *b = read->data;
@@ -54,7 +65,7 @@ static void on_read(struct log_range_req *read, int status)
     s->is_reading = false;
     if (status == 0)
         s->next_index = read->last_index + 1;
-    else if (!was_trimmed(current_group(b), read, status))
+    else if (!was_trimmed(current_group(b), read, status) && !pass_hole(s, current_group(b), status))
         next_group(s);
     slice_unref(&read->bytes);
     s->bytes += size;

@@ -1,6 +1,6 @@
 /* The offsets that a partition has skipped after losses of records (decision 179). They have no records, so
- * no count may include them. Each replica derives them from the committed skips (proto/batch.h), and keeps
- * them in its snapshot, also below the log start offset. */
+ * no count may include them. Each replica derives them from the committed skips (proto/batch.h) and the
+ * accepted losses (holes/lost_offsets.h), and keeps them in its snapshot, also below the log start offset. */
 #ifndef PARTITION_SKIPS_H
 #define PARTITION_SKIPS_H
 
@@ -9,8 +9,8 @@
 
 struct partition;
 
-/* Returns the skipped offsets. The set stays in place as long as the partition, and does not change while
- * this replica is the ready leader. */
+/* Returns the skipped offsets. The set stays in place as long as the partition. While this replica is the
+ * ready leader, only offsets that are given up can join it, shortly before the replica is opened again. */
 const struct offset_set *partition_skips(const struct partition *p);
 /* Returns the first offset that a leader with a later epoch has skipped, or INT64_MAX. */
 int64_t partition_skip_after_epoch(const struct partition *p, int32_t epoch);

@@ -182,7 +182,8 @@ static int execute_entry(struct queue_engine *e, const struct state_entry *entry
         queue_table_apply(&r->committed, entry->table_operations, entry->table_size, on_queue_dropped, e);
     count_ranges(r);
     if (status == 0 && entry->mover_size > 0)
-        status = mover_apply(mover_of(e), entry->mover_operations, entry->mover_size);
+        status = (r->committed.doubt.is_raised ? mover_apply_arrivals : mover_apply)(
+            mover_of(e), entry->mover_operations, entry->mover_size);
     if (status != 0)
         return status;
     env_defer(r->log->env, &e->index_task, update_index);
@@ -201,6 +202,12 @@ static void discard_tied(struct queue_engine *e)
 static int on_state_applied(void *data, uint64_t index, const void *bytes, size_t size)
 {
     struct queue_engine *e = data;
+    struct queue_replica *r = &e->replica;
+    if (size == 0) {
+        discard_tied(e);
+        queue_table_doubt(&r->committed, r->log->ops->high_watermark(r->log));
+        return 0;
+    }
     struct state_entry entry;
     enum id_kind kind = recent_ids_kind_of(bytes, size);
     bool has_ids = kind != ID_KINDS;
@@ -209,8 +216,11 @@ static int on_state_applied(void *data, uint64_t index, const void *bytes, size_
         return status;
     e->applied_index = index;
     discard_tied(e);
-    if (has_ids)
-        return dedup_apply_entry(engine_dedup(e, kind), index, bytes, size);
+    if (has_ids) {
+        /* A chunk does not fit after a lost one. Its ids stay in memory, and a leader seals them again. */
+        status = dedup_apply_entry(engine_dedup(e, kind), index, bytes, size);
+        return status == ERR_CORRUPT && r->committed.doubt.is_raised ? 0 : status;
+    }
     if (!entry.is_tied || env_sabotaged(e->replica.log->env, SABOTAGE_TIED_ENTRY_ALONE))
         return execute_entry(e, &entry);
     bytes_append(&e->tied, bytes, size);
@@ -393,7 +403,7 @@ void queue_engine_definitions_changed(struct queue_engine *e)
 {
     if (e->leads && e->leader == NULL &&
         (e->replica.log->retention == TOPIC_RETAIN_INTEREST || e->replica.committed.topic_fence.number != 0 ||
-         has_queues(&e->replica)))
+         e->replica.committed.doubt.is_raised || has_queues(&e->replica)))
         start_leader(e);
     if (e->leader != NULL)
         leader_read_definitions(e->leader);

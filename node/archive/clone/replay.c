@@ -218,6 +218,11 @@ static int apply_state(struct replay *r, const struct batch_control *control)
 {
     const unsigned char *entry = control->payload;
     size_t size = control->payload_size;
+    if (size == 0) {
+        r->tied.size = 0;
+        queue_table_doubt(&r->queues, control->next_offset);
+        return 0;
+    }
     switch (batch_state_kind_of(entry, size)) {
     case BATCH_STATE_QUEUE:
     case BATCH_STATE_TIED:

@@ -1,5 +1,6 @@
 /* Encodes the entries that take the place of lost ones. They use the same indexes and offsets, so the entries
- * after them stay valid. */
+ * after them stay valid. The markers get the first offsets, because each must precede the next transaction of
+ * its producer, which may begin in the hole. */
 #include "node/consensus/raft_group_internal.h"
 #include "proto/marker.h"
 #include "proto/util/minmax.h"
@@ -66,18 +67,21 @@ static void encode_applied(struct encoder *e, const struct raft_group *g, const 
                         ? hole->end_position - hole->first_position
                         : 0;
     room -= min_u64(room, markers_size(markers, count));
-    if (e->index < lost->end_index - count)
-        put_gap(e, lost->end_index - count, lost->end_offset - (int64_t)count,
-                room <= g->consensus->options.max_batch_bytes ? room : 0);
+    const uint64_t term = e->term;
+    e->term = hole->previous_term != 0 ? hole->previous_term : term;
     put_markers(e, markers, count);
+    e->term = term;
+    if (e->index < lost->end_index)
+        put_gap(e, lost->end_index, lost->end_offset,
+                room <= g->consensus->options.max_batch_bytes ? room : 0);
 }
 
-/* A barrier comes first if it fits, because a tied state entry before the hole must not take effect. */
+/* The empty state entries come first, because a tied state entry before the hole must not take effect. */
 static void encode_unapplied(struct encoder *e, const struct raft_group *g, const struct log_hole *hole,
                              struct lost_entries *lost, const struct marker *markers, size_t count)
 {
     const uint64_t term = e->term;
-    const int64_t skip_end = lost->end_offset - (int64_t)count;
+    const bool has_skip = lost->end_offset - (int64_t)count > e->offset;
     uint64_t previous_term = hole->previous_term;
     if (e->index == FIRST_INDEX) {
         struct slice voters = configuration_encode_voters(g->members.assumed.ids, g->members.assumed.count);
@@ -86,17 +90,16 @@ static void encode_unapplied(struct encoder *e, const struct raft_group *g, cons
         slice_unref(&voters);
         e->term = term;
     }
-    uint64_t end_index = e->index + (skip_end > e->offset) + count;
-    if (end_index < lost->end_index || (term != previous_term && hole->end_index == LOG_HOLE_UNKNOWN))
+    const uint64_t needed = (uint64_t)has_skip + count;
+    if (term != previous_term && previous_term != 0 &&
+        (e->index + needed < lost->end_index || hole->end_index == LOG_HOLE_UNKNOWN))
         put_barrier(e);
-    if (skip_end > e->offset) {
-        batch_skip_encode(bytes_extend(e->out, BATCH_HEADER_SIZE), e->offset, skip_end, (int32_t)term);
-        e->index++;
-        e->offset = skip_end;
-    }
+    while (e->index + needed < lost->end_index)
+        put_control(e, BATCH_CONTROL_STATE, NULL, 0);
     put_markers(e, markers, count);
-    while (e->index < lost->end_index)
-        put_barrier(e);
+    if (has_skip)
+        batch_skip_encode(bytes_extend(e->out, BATCH_HEADER_SIZE), e->offset, lost->end_offset,
+                          (int32_t)term);
 }
 
 void replacement_encode(const struct raft_group *g, const struct log_hole *hole, struct lost_entries *lost,

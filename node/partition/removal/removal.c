@@ -412,6 +412,11 @@ void removals_apply_batch(struct partition *p, const struct batch_header *header
     OBSERVERS_CALL(p, applied, o, header, batch)
 }
 
+void removals_note_lost(struct partition *p, struct offset_run run)
+{
+    OBSERVERS_CALL(p, removed, o, run.first, run.end)
+}
+
 void removals_note_restore(struct partition *p)
 {
     struct removals *r = &p->removals;

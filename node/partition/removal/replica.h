@@ -50,6 +50,7 @@ void removals_apply_batch(struct partition *p, const struct batch_header *header
 /* Returns 0 or ERR_CORRUPT. */
 int removals_apply_entry(struct partition *p, uint64_t index, const void *entry, size_t size);
 void removals_apply_start(struct partition *p);
+void removals_note_lost(struct partition *p, struct offset_run run); /* They have joined the skips. */
 void removals_note_restore(struct partition *p);
 void removals_note_role(struct partition *p);
 void removals_note_config(struct partition *p);

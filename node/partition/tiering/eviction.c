@@ -31,6 +31,13 @@ void tiering_apply_evict(struct partition *p, int64_t offset)
     tiering_step_later(w);
 }
 
+void tiering_evict_below(struct partition *p, int64_t offset)
+{
+    struct tiering_work *w = tiering_work(p);
+    w->hole_offset = max_i64(w->hole_offset, offset);
+    tiering_step_later(w);
+}
+
 /* A snapshot is restored only from the journal, or after it has become durable there. */
 void tiering_note_restore(struct partition *p)
 {

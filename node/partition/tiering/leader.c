@@ -122,6 +122,8 @@ static void evict(struct tiering_work *w)
     if (!env_sabotaged(p->broker->env, SABOTAGE_EVICTED_EARLY))
         limit = remote_log_is_empty(remote_of(w)) ? 0 : min_i64(limit, remote_log_end_offset(remote_of(w)));
     int64_t offset = local_offset(raft_group_log(p->group), 0, -1, limit);
+    if (!remote_log_is_empty(remote_of(w)) && w->hole_offset <= remote_log_end_offset(remote_of(w)))
+        offset = max_i64(offset, w->hole_offset);
     if (w->is_evicting || offset <= max_i64(p->tiering.evicted_offset, partition_start_offset(p)))
         return;
     w->is_evicting =

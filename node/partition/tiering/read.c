@@ -64,6 +64,15 @@ bool partition_is_remote(const struct partition *p, int64_t offset)
            !partition_is_deleted(p, offset);
 }
 
+/* The bucket also serves the offsets of a hole in the local log. */
+static bool reads_bucket(const struct partition *p, int64_t offset)
+{
+    const struct remote_log *log = &p->tiering.log;
+    return partition_is_remote(p, offset) ||
+           (!remote_log_is_empty(log) && offset >= log->first_offset && offset < remote_log_end_offset(log) &&
+            partition_hole_from(p, offset).first <= offset && !partition_is_deleted(p, offset));
+}
+
 /* ---- loads ---- */
 
 static bool is_ready(const struct remote_load *load)
@@ -285,8 +294,11 @@ static int read_remote(struct partition_read *read)
     struct partition *p = read->partition;
     if (!partition_is_running(p))
         return ERR_CANCELED;
-    if (!partition_is_remote(p, read->offset))
-        return ERR_OFFSET_OUT_OF_RANGE;
+    if (!reads_bucket(p, read->offset)) /* The records are deleted, or their hole has been filled. */
+        return read->offset >= log_start_offset(raft_group_log(p->group)) &&
+                       !partition_is_deleted(p, read->offset)
+                   ? ERR_REMOTE_UNAVAILABLE
+                   : ERR_OFFSET_OUT_OF_RANGE;
     struct remote_load *load = find_load(p, read->offset);
     if (recent_error(load) != 0)
         return load->error;
@@ -294,7 +306,8 @@ static int read_remote(struct partition_read *read)
         take(read, load);
         return 1;
     }
-    read->needs_bucket = read->skips_bucket && !remote_prepare_read(partition_remote(p), read->offset);
+    read->needs_bucket = read->skips_bucket && partition_is_remote(p, read->offset) &&
+                         !remote_prepare_read(partition_remote(p), read->offset);
     if (read->needs_bucket)
         return 1;
     join_load(p, load, &read->wait, read->offset, read->max_bytes, on_read_woken);
@@ -338,7 +351,7 @@ static int turn_to_bucket(struct partition_read *read)
 static void on_log_read(struct log_read_req *result, int status)
 {
     struct partition_read *read = result->data;
-    if (!read->is_canceled && partition_is_remote(read->partition, read->offset)) {
+    if (!read->is_canceled && reads_bucket(read->partition, read->offset)) {
         for (unsigned i = 0; i < result->n; i++)
             slice_unref(&result->slices[i]);
         clear_result(read);
@@ -361,7 +374,7 @@ int partition_read(struct partition *p, struct partition_read *read, int64_t off
     clear_result(read);
     if (!partition_is_running(p))
         return ERR_CANCELED;
-    if (partition_is_remote(p, offset))
+    if (reads_bucket(p, offset))
         return turn_to_bucket(read);
     if (offset < partition_local_start_offset(p) && !partition_is_deleted(p, offset))
         return ERR_REMOTE_UNAVAILABLE; /* The offset lies in a gap, which is about to be closed. */

@@ -50,6 +50,8 @@ void tiering_apply_batch(struct partition *p, size_t size);
 /* Returns 0 or ERR_UNSUPPORTED_VERSION. Every replica ignores a change that does not fit. */
 int tiering_apply_entry(struct partition *p, const void *entry, size_t size);
 void tiering_apply_evict(struct partition *p, int64_t offset);
+/* Makes the leader evict the records below `offset` now, because only the bucket has some of them. */
+void tiering_evict_below(struct partition *p, int64_t offset);
 void tiering_note_start(struct partition *p);
 void tiering_note_restore(struct partition *p);
 /* Reports that the role or the settings may have changed, or that the partition is closing. */

@@ -45,6 +45,7 @@ struct tiering_work {
     /* The leader's. At most one of `upload`, `trim` and `change` is pending, because each of them claims the
      * remote log's next sequence number. */
     uint64_t term;           /* 0 unless this replica is the ready leader. */
+    int64_t hole_offset;     /* The end of a hole that only the bucket can fill, or 0. */
     int64_t due_offset;      /* Local retention would evict the records below this offset. */
     int64_t headroom_offset; /* The records below this offset have used half of the local retention. */
     struct upload *upload;

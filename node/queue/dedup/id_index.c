@@ -495,6 +495,8 @@ void id_index_add_kept(const struct id_index *x, struct kept_entries *kept)
     for (uint64_t n = x->ids->first_chunk; (c = recent_ids_chunk(x->ids, n)) != NULL; n++) {
         if (n > unindexed)
             unindexed = next_unindexed(x, n);
+        if (c->index < kept->from_index)
+            continue;
         if (n == unindexed && c->index < kept->log_first_index)
             continue; /* This replica has nothing to keep or to restore. */
         kept->bytes += c->size;

@@ -10,6 +10,7 @@
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
+#include "node/queue/leader/unreadable.h"
 #include "node/selector/selector.h"
 
 enum {
@@ -299,9 +300,11 @@ static void pass_hole(struct served_queue *q, struct passage *p, int64_t end)
     leave_behind(q, p, 0);
     if (p->level == 0) {
         int64_t compacted = (int64_t)totals_compacted_in(q, p->offset, end);
+        int64_t lost = (int64_t)totals_lost_in(q, p->offset, end);
         p->count += end - p->offset;
         p->compacted += compacted;
-        p->ignored += end - p->offset - compacted;
+        p->unreadable += lost;
+        p->ignored += end - p->offset - compacted - lost;
     }
     retention_note_hole(q, p->offset, end);
     p->offset = end;
@@ -321,6 +324,11 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct cached_re
             (p.offset = skip_other_levels(q, &p)) >= served_queue_end(q))
             break;
         enum read_result result = served_queue_examine(q, p.offset, NULL, record);
+        if (result == READ_LATER && p.deferred.count == 0 && may_open(q, &p)) {
+            const int64_t count = unreadable_take_up(q, p.offset);
+            p.count += count;
+            p.offset += count;
+        }
         if (result == READ_UNPARSABLE) {
             leave_behind(q, &p, 0);
             p.count += level == 0;
@@ -449,12 +457,13 @@ static void prefetch_ready(struct served_queue *q, const struct range *r)
 static bool find_in_range(struct served_queue *q, const struct range *r, struct run *run)
 {
     enum read_result result = served_queue_read(q, r->first, &run->record);
-    if (result == READ_LATER)
+    const bool is_postponed = result == READ_LATER && unreadable_postpone(q, r);
+    if (result == READ_LATER && !is_postponed)
         prefetch_ready(q, r);
     if (result == READ_UNPARSABLE || result == READ_HOLE)
         totals_remove(q, r->first, result == READ_HOLE ? min_i64(r->end, run->record.hole_end) : r->first + 1,
-                      totals_rule_of_read(q, r->first, result));
-    if (result != READ_DONE && result != READ_LATER) {
+                      totals_rule_of_read(q, range_first_record(r), result));
+    if (is_postponed || (result != READ_DONE && result != READ_LATER)) {
         q->is_waiting = true;
         leader_wake_in(q->leader, 0);
         return false;

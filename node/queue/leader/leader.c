@@ -436,6 +436,9 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, const
     l->may_have_fences = true;
     retention_inherit(l);
     plan_init(&l->plan, l->log, table);
+    l->doubt = table->doubt;
+    if (l->doubt.is_raised)
+        plan_add(&l->plan, &(struct operation){.type = OPERATION_DOUBT});
     l->plan.observer = on_operation;
     l->plan.observer_data = l;
     outputs_init(&l->outputs, &l->plan, l->log, replica->runtime);

@@ -27,6 +27,7 @@ struct leader {
     bool is_primary; /* Otherwise passes only inspect the queues, and the plan waits. */
     bool is_active;  /* See archive_is_active. */
 
+    struct doubt doubt; /* That of the table when the term began. */
     struct queue_plan plan;
     struct outputs outputs;
     struct record_cache *records;

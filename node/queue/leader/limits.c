@@ -362,6 +362,11 @@ bool limits_count_backlog(struct served_queue *q)
     limits->counted_end = max_i64(limits->counted_end, queue_state_lowest_cursor(q->state));
     offset_set_remove(&limits->counted, 0, queue_state_lowest_cursor(q->state));
     while (limits->counted_end < served_queue_end(q)) {
+        const int64_t readable = offset_set_skip(&queue_log_losses(log)->unreadable, limits->counted_end);
+        if (readable > limits->counted_end) {
+            limits->counted_end = readable;
+            continue;
+        }
         if (count_listed(q, limits->counted_end)) {
             limits->counted_end++;
             continue;

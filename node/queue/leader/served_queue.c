@@ -57,6 +57,9 @@ static const struct queue_state *create_state(struct leader *l, const struct que
     int64_t offset = is_added ? 0 : find_start(l, &meta->settings);
     if (offset < 0)
         return NULL;
+    /* The entry that created the queue may be lost, and the end of the log has moved on since. */
+    if (l->doubt.is_raised && meta->created_ms <= queue_log_losses(l->log)->reported_ms)
+        offset = min_i64(offset, l->doubt.offset);
     /* Clients see the start as a sequence. */
     if ((meta->management.rules & RULE_NUMBERS_DELIVERIES) != 0 && l->log->has_removals)
         offset = max_i64(offset, l->log->ops->skip_removed(l->log, 0));

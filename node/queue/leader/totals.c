@@ -55,6 +55,8 @@ enum queue_rule totals_rule_of_death(enum death_reason reason)
 
 enum queue_rule totals_rule_of_record(const struct queue_log *log, int64_t offset, enum queue_rule otherwise)
 {
+    if (offset_set_has(&queue_log_losses(log)->given_up, offset))
+        return QUEUE_RULE_UNREADABLE;
     if (log->has_removals && log->ops->skip_removed(log, offset) > offset)
         return QUEUE_RULE_DELETED;
     return offset < log->ops->start_offset(log) ? QUEUE_RULE_RETENTION : otherwise;
@@ -150,6 +152,21 @@ uint64_t totals_compacted_in(struct served_queue *q, int64_t first, int64_t end)
         totals_note_estimate(q);
     uint64_t offsets = (uint64_t)queue_log_distance(q->leader->log, from, end);
     return offsets - min_u64(offsets, range_set_count(&s->skipped, from, end) + count_removed(q, from, end));
+}
+
+uint64_t totals_lost_in(struct served_queue *q, int64_t first, int64_t end)
+{
+    const struct queue_log *log = q->leader->log;
+    const struct lost_offsets *losses = queue_log_losses(log);
+    uint64_t count = 0;
+    OFFSET_SET_FOR_EACH (run, &losses->given_up, first, q->created_ms <= losses->reported_ms ? end : first) {
+        const uint64_t offsets = (uint64_t)(run.end - run.first);
+        count += offsets - min_u64(offsets, range_set_count(&q->state->skipped, run.first, run.end) +
+                                                count_removed(q, run.first, run.end));
+    }
+    if (count > 0 && (q->filter != NULL || q->state->levels > 1 || log->has_markers || log->is_compacted))
+        totals_note_estimate(q);
+    return count;
 }
 
 /* ---- reports ---- */

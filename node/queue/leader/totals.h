@@ -45,6 +45,8 @@ bool totals_is_behind_compaction(const struct served_queue *q);
 /* Returns the number of messages that compaction has removed from a hole in the backlog, and notes if that is
  * an estimate. */
 uint64_t totals_compacted_in(struct served_queue *q, int64_t first, int64_t end);
+/* Likewise for the offsets that were given up after corruption. */
+uint64_t totals_lost_in(struct served_queue *q, int64_t first, int64_t end);
 
 /* Reports the committed removals to the runtime, at a limited rate. */
 void totals_report(struct served_queue *q);

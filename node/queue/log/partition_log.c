@@ -700,6 +700,7 @@ static void *on_create(void *data, struct partition *p, const struct topic_meta 
         .is_compacted = topic_config_compacts(&topic->config),
         .silent = partition_silent_removals(p),
         .skips = partition_skips(p),
+        .losses = partition_lost_offsets(p),
         .retention = topic->config.retention_policy,
     };
     l->observer = (struct partition_observer){.removing = on_removing, .configured = on_settings};

@@ -14,6 +14,7 @@
 
 #include "node/cluster/metadata/topic_config.h"
 #include "node/env/env.h"
+#include "node/partition/holes/lost_offsets.h"
 #include "node/partition/kept_entries.h"
 #include "node/partition/produce_req.h"
 #include "node/partition/skips.h"
@@ -29,7 +30,8 @@ struct transaction_join_req;
 
 struct queue_log_listener {
     /* ---- on every replica, in index order ---- */
-    /* These two return 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. An error stops the replica. */
+    /* These two return 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. An error stops the replica. A state
+     * entry of size 0 stands for lost ones. */
     int (*batch_applied)(void *data, uint64_t index, const struct batch_header *header,
                          const struct slice *batch);
     int (*state_applied)(void *data, uint64_t index, const void *entry, size_t size);
@@ -215,6 +217,7 @@ struct queue_log {
     uint64_t stalled_until_ns;       /* Lies in the future if the bucket has just failed to deliver a read. */
     const struct offset_set *silent; /* partition_silent_removals, if the log can have removals. */
     const struct offset_set *skips;  /* partition_skips, or NULL. They do not set `has_holes`. */
+    const struct lost_offsets *losses; /* May be NULL. */
     enum topic_retention retention;
     /* The owner (env/work/turn_queue.h) of the work for all of the log's queues: that of the first one that
      * the leader has served, or 0. */
@@ -238,6 +241,12 @@ static inline const struct offset_set *queue_log_skips(const struct queue_log *l
 {
     static const struct offset_set none;
     return log->skips != NULL ? log->skips : &none;
+}
+
+static inline const struct lost_offsets *queue_log_losses(const struct queue_log *log)
+{
+    static const struct lost_offsets none;
+    return log->losses != NULL ? log->losses : &none;
 }
 
 /* Returns the number of offsets from `first` to before `end`, without those that the log has skipped. */

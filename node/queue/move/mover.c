@@ -51,6 +51,21 @@ static void report_usage(struct mover *m)
 
 /* ---- on every replica ---- */
 
+int mover_apply_arrivals(struct mover *m, const void *operations, size_t size)
+{
+    struct move_table all;
+    struct bytes arrivals = {0};
+    move_table_init(&all);
+    int status = move_table_apply(&all, operations, size);
+    for (const struct move_source *s = all.sources; s != NULL; s = s->hh.next)
+        move_put_source(&arrivals, s->log_id, s->sequence, s->is_rejected);
+    if (status == 0 && arrivals.size > 0)
+        status = mover_apply(m, arrivals.data, arrivals.size);
+    bytes_close(&arrivals);
+    move_table_clear(&all);
+    return status;
+}
+
 int mover_apply(struct mover *m, const void *operations, size_t size)
 {
     int status = move_table_apply(&m->committed, operations, size);

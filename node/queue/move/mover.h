@@ -109,6 +109,8 @@ void mover_destroy(struct mover *m);
 /* Applies committed operations. Those of a tied entry arrive only together with its batch. Returns 0,
  * ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int mover_apply(struct mover *m, const void *operations, size_t size);
+/* Applies only the sequence numbers of the letters that have arrived, for a table in doubt (table.h). */
+int mover_apply_arrivals(struct mover *m, const void *operations, size_t size);
 /* Reports that the committed state has dropped the queue, with its departures. */
 void mover_queue_dropped(struct mover *m, uint64_t queue_id);
 void mover_snapshot(const struct mover *m, struct bytes *out);

@@ -470,6 +470,8 @@ static void keep_usable_runs(struct side_index *index, struct side_job *job)
         struct side_run *run = shorten_run(index, job->runs[i], stable_offset);
         if (run->end_offset > index->open->end_offset && run->end_offset <= stable_offset &&
             !skips_invalidate(queue_log_skips(index->log), run->end_offset) &&
+            offset_set_count(&queue_log_losses(index->log)->given_up, run->first_offset, run->end_offset) ==
+                0 &&
             (count == 0 || run->first_offset >= job->runs[count - 1]->end_offset)) {
             job->runs[count++] = run;
         } else {

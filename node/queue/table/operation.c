@@ -9,7 +9,7 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     [OPERATION_PURGE] = 2,  [OPERATION_RELOCATION] = 4,  [OPERATION_OWNER] = 4,   [OPERATION_SEEK] = 2,
     [OPERATION_RETAIN] = 3, [OPERATION_MARK] = 5,        [OPERATION_REWIND] = 1,  [OPERATION_UNASSIGN] = 1,
     [OPERATION_FENCE] = 2,  [OPERATION_CONSUMER] = 4,    [OPERATION_BACKLOG] = 5, [OPERATION_UNDEFER] = 2,
-    [OPERATION_READER] = 3, [OPERATION_ADVANCE_ALL] = 4, [OPERATION_PERIOD] = 3,
+    [OPERATION_READER] = 3, [OPERATION_ADVANCE_ALL] = 4, [OPERATION_PERIOD] = 3,  [OPERATION_DOUBT] = 2,
 };
 
 /* X(bit in the mask, field, type, highest value). A field is stored only if it is not 0. */

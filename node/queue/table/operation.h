@@ -36,6 +36,7 @@ enum operation_type {
         26,                /* Works like OPERATION_ADVANCE for the levels from `level` to `last_level`. */
     OPERATION_EDIT = 27,   /* Adds an entry of the queue's `edits`. */
     OPERATION_PERIOD = 28, /* Begins a period, which replaces those from its offset on. */
+    OPERATION_DOUBT = 29,  /* Begins or ends the doubt of the table (table.h). Its queue id is 0. */
     OPERATION_TYPES,
 };
 
@@ -73,6 +74,12 @@ struct period {
 struct fence {
     int64_t number;        /* 0 if there is no fence. */
     int64_t stops_appends; /* A boolean. */
+};
+
+/* See struct queue_table. */
+struct doubt {
+    int64_t is_raised; /* A boolean. */
+    int64_t offset;    /* The end of the log when the first state entry was lost. */
 };
 
 /* No number is negative, except that those of an owner, a consumer or a reader are unsigned. */
@@ -127,6 +134,7 @@ struct operation {
         struct queue_marks marks;
         struct fence fence;
         struct period period;
+        struct doubt doubt;
         struct backlog_count backlog;
         int64_t offset;       /* PURGE, SEEK, REWIND and UNASSIGN. */
         int64_t arguments[5]; /* Private: the encoding's view of the members above. */

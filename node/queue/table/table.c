@@ -33,6 +33,7 @@ void queue_table_clear(struct queue_table *t)
     sorted_set_clear(&t->queues, destroy_queue);
     t->highest_dropped = t->size_bytes = 0;
     t->topic_fence = (struct fence){0};
+    t->doubt = (struct doubt){0};
 }
 
 const struct queue_state *queue_table_find(const struct queue_table *t, uint64_t id)
@@ -516,7 +517,7 @@ static bool changes_backlog(const struct operation *op)
            op->type == OPERATION_SEEK || op->type == OPERATION_REWIND;
 }
 
-int queue_table_execute(struct queue_table *t, const struct operation *op)
+static int execute(struct queue_table *t, const struct operation *op)
 {
     if (op->type == OPERATION_FENCE && op->queue_id == 0) {
         t->topic_fence = op->fence;
@@ -537,6 +538,95 @@ int queue_table_execute(struct queue_table *t, const struct operation *op)
         q->backlog = (struct backlog_count){0};
     t->size_bytes += state_size_bytes(q);
     return status;
+}
+
+/* ---- doubt ---- */
+
+void queue_table_doubt(struct queue_table *t, int64_t offset)
+{
+    if (!t->doubt.is_raised)
+        t->doubt = (struct doubt){true, offset};
+}
+
+/* Takes up the offsets that no cursor has reached, and returns their number. */
+static int64_t skip_ahead(struct queue_table *t, const struct queue_state *q, int64_t first, int64_t end)
+{
+    const uint64_t before = q->skipped.messages;
+    const struct range range = {.first = max_i64(first, q->highest_next), .end = end, .state = MESSAGE_READY};
+    (void)execute(t, &(struct operation){OPERATION_SKIP, q->id, .range = range});
+    return (int64_t)(q->skipped.messages - before);
+}
+
+/* A moving message stays, because the mover's state refers to it. */
+static void salvage_settlement(struct queue_table *t, const struct queue_state *q, const struct operation *op)
+{
+    const int64_t end = op->settle.end, total = op->settle.total;
+    const int64_t count = skip_ahead(t, q, op->settle.first, end);
+    (void)execute(t, &(struct operation){OPERATION_COUNT, q->id, .count = {total, count}});
+    const struct range *r;
+    for (int64_t at = op->settle.first; at < end && (r = range_set_from(&q->open, at)) != NULL;) {
+        const int64_t first = max_i64(at, r->first);
+        at = min_i64(r->end, end);
+        if (first < at && r->state != MESSAGE_MOVING)
+            (void)execute(t, &(struct operation){OPERATION_SETTLE, q->id, .settle = {first, at, total}});
+    }
+}
+
+/* The source of a redrive has already settled its copy. */
+static void salvage_reopening(struct queue_table *t, const struct queue_state *q, const struct range *r)
+{
+    if (r->reopened_ms == 0 || range_set_count(&q->open, r->first, r->end) > 0)
+        return;
+    const struct range range = {.first = r->first,
+                                .end = r->end,
+                                .state = MESSAGE_READY,
+                                .level = r->level,
+                                .key_hash = r->key_hash,
+                                .reopened_ms = r->reopened_ms};
+    const int64_t repeated = r->end - r->first - skip_ahead(t, q, r->first, r->end);
+    (void)execute(t, &(struct operation){OPERATION_PUT, q->id, .range = range});
+    (void)execute(t, &(struct operation){OPERATION_COUNT, q->id, .count = {TOTAL_REPEATED, repeated}});
+}
+
+static int salvage(struct queue_table *t, const struct operation *op)
+{
+    const struct queue_state *q = queue_table_find(t, op->queue_id);
+    switch (op->type) {
+    case OPERATION_SETTLE:
+        if (q != NULL)
+            salvage_settlement(t, q, op);
+        return 0;
+    case OPERATION_PUT:
+        if (q != NULL)
+            salvage_reopening(t, q, &op->range);
+        return 0;
+    case OPERATION_CREATE:
+        if (execute(t, op) == 0)
+            (void)execute(t, &(struct operation){OPERATION_COUNT, op->queue_id,
+                                                 .count = {TOTAL_IGNORED, op->create.offset}});
+        return 0;
+    case OPERATION_DROP:
+    case OPERATION_FLAGS:
+    case OPERATION_PURGE:
+    case OPERATION_SEEK:
+    case OPERATION_RETAIN:
+    case OPERATION_EDIT:
+    case OPERATION_PERIOD:
+    case OPERATION_FENCE:
+        return execute(t, op) == ERR_UNSUPPORTED_VERSION ? ERR_UNSUPPORTED_VERSION : 0;
+    default:
+        return 0;
+    }
+}
+
+int queue_table_execute(struct queue_table *t, const struct operation *op)
+{
+    if (op->type != OPERATION_DOUBT)
+        return t->doubt.is_raised ? salvage(t, op) : execute(t, op);
+    for (size_t i = 0; !op->doubt.is_raised && i < t->queues.count; i++)
+        ((struct queue_state *)t->queues.items[i])->totals[TOTAL_ESTIMATED] = 1;
+    t->doubt = op->doubt;
+    return 0;
 }
 
 int queue_table_apply(struct queue_table *t, const void *operations, size_t size,
@@ -623,6 +713,8 @@ static void snapshot_table(const struct queue_table *t, bool has_open, struct by
     }
     for (size_t i = 0; i < t->queues.count; i++)
         snapshot_queue(t->queues.items[i], has_open, out);
+    if (t->doubt.is_raised)
+        operation_encode(&(struct operation){OPERATION_DOUBT, .doubt = t->doubt}, out);
 }
 
 void queue_table_snapshot(const struct queue_table *t, struct bytes *out)

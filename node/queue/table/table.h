@@ -100,11 +100,17 @@ struct queue_state {
     int64_t next[];                    /* The cursor of each priority level. */
 };
 
-/* A zeroed struct is an empty table. */
+/* A zeroed struct is an empty table.
+ *
+ * After a loss of state entries, the table is *in doubt*: the next operations were planned on a state that it
+ * lacks. A cursor that followed them would jump over the messages that the lost entries had leased. The table
+ * therefore keeps only their settlements and what does not depend on that state, until a leader that has
+ * planned on this table ends the doubt. The other messages are delivered again. */
 struct queue_table {
     struct sorted_set queues; /* Read-only: struct queue_state, by id. */
     uint64_t highest_dropped; /* Read-only: a queue id, or 0. */
     struct fence topic_fence; /* Read-only. */
+    struct doubt doubt;       /* Read-only. */
     uint64_t size_bytes;      /* Private. A pass may ask for it once per message. */
 };
 
@@ -122,6 +128,8 @@ bool queue_table_has_deleted(const struct queue_table *t, uint64_t id);
 /* Returns 0, ERR_CORRUPT if the operation does not fit the state, or ERR_UNSUPPORTED_VERSION for an unknown
  * flag or total. An error changes nothing. */
 int queue_table_execute(struct queue_table *t, const struct operation *op);
+/* Reports that state entries were lost where the log ended at `offset`. */
+void queue_table_doubt(struct queue_table *t, int64_t offset);
 /* Executes encoded operations, and calls `dropped`, unless it is NULL, for each queue that they drop. Returns
  * 0, or one of these errors after executing those before the invalid one. */
 int queue_table_apply(struct queue_table *t, const void *operations, size_t size,

@@ -1,6 +1,7 @@
 /* Looks up offsets by timestamp and by leader epoch. */
 #include "node/service/data/positions.h"
 #include "node/env/work/turn_queue.h"
+#include "node/partition/holes/lost_offsets.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
 #include "node/partition/tiering/remote_call.h"
@@ -89,6 +90,7 @@ struct epoch_search {
     int64_t end;
     int64_t probe; /* The offset that is being read. */
     struct remote_call find;
+    bool was_in_hole; /* The log knew of a hole at the probe before the read. */
     bool has_block; /* True once the remote log has been asked for the block in which the epoch ends. */
 };
 
@@ -174,6 +176,11 @@ static void continue_search(struct epoch_search *search)
     int64_t count = partition_count_offsets(partition, search->from, search->to);
     search->probe =
         count > 1 ? skips_move(partition_skips(partition), search->from, count / 2) : search->from;
+    /* A consumer that is far from a hole must not fail because the search passes it. */
+    const struct offset_run hole = partition_hole_from(partition, search->probe);
+    if (hole.first <= search->probe && (hole.end < search->to || hole.first > search->from))
+        search->probe = hole.end < search->to ? hole.end : hole.first - 1;
+    search->was_in_hole = partition_hole_from(partition, search->probe).first <= search->probe;
     if (partition_is_remote(partition, search->from)) {
         int64_t local_start = partition_local_start_offset(partition);
         if (local_start < search->to) {
@@ -193,7 +200,9 @@ static void on_batch_read(struct fetch_req *fetch, int status)
         status = narrow(search, &fetch->read);
     for (unsigned i = 0; i < fetch->read.n; i++)
         slice_unref(&fetch->read.slices[i]);
-    if (status == 0)
+    const struct partition *partition = router_replica(&search->call->partition);
+    if (status == 0 || (status == ERR_CORRUPT && !search->was_in_hole && partition != NULL &&
+                        partition_hole_from(partition, search->probe).first <= search->probe))
         continue_search(search);
     else
         end_search(search, status);

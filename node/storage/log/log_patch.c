@@ -44,6 +44,7 @@ struct log_patch {
     struct log_position at; /* After `batches`. */
     bool is_original;       /* No batch is rewritten, or contradicts the fingerprint. */
     bool is_complete;       /* `at` is the end of `span`. */
+    bool changes_aborts;    /* A marker is a replacement, so the index may list other aborts than the file. */
     struct log_cleaning cleaning;
     uint64_t sequence; /* While closing, that of the journal's record of `cleaning`. */
     struct journal_wait wait;
@@ -346,13 +347,24 @@ bool log_patch_may_close(struct log *log)
     return log->holes.patch == NULL || journal_durable(journal) >= p->sequence;
 }
 
+static void note_abort(void *data, const struct log_abort *abort)
+{
+    struct log_patch *p = data;
+
+    p->changes_aborts |= abort->marker_offset < p->at.offset;
+}
+
+/* A listed abort without its marker would hide the producer's later records from a Kafka client. */
 bool log_patch_write_closed(struct log *log)
 {
     struct log_patch *p = log->holes.patch;
 
-    if (p != NULL)
-        p->status = hole_replace(p->segment, log->directory, &p->span, &p->batches, !is_unindexed(p));
-    return p != NULL;
+    if (p == NULL)
+        return false;
+    segment_aborts_each(&p->segment->aborts, p->span.from.offset, p->at.offset, note_abort, p);
+    p->status = hole_replace(p->segment, log->directory, &p->span, &p->batches,
+                             !is_unindexed(p) && !p->changes_aborts);
+    return true;
 }
 
 void log_patch_closed(struct log *log)
@@ -427,7 +439,9 @@ static bool take_batch(struct log_patch *p, const unsigned char *batch, const st
     if (log_position_advance(&p->at, p->batches.data + start, p->batches.size - start,
                              p->log->max_batch_bytes, false, &header) != LOG_POSITION_ADVANCED)
         return false;
-    p->is_original &= !batch_gap_decode(batch, offered->size, &gap) && !batch_is_skip(&header) &&
+    p->changes_aborts |= batch_is_marker(&header) && header.max_timestamp_ms == BATCH_NO_TIMESTAMP;
+    p->is_original &= !p->changes_aborts && !batch_gap_decode(batch, offered->size, &gap) &&
+                      !batch_is_skip(&header) &&
                       (batch_is_control(&header) || !batch_is_rewritten(&header)) &&
                       !format_fingerprint_mismatch(&p->segment->fingerprint, position, header.crc);
     if (env_sabotaged(p->segment->env, SABOTAGE_PATCH_DIFFERS) && !batch_is_control(&header)) {

@@ -1,8 +1,10 @@
 /* Tests that readers notice only latency when their records are in the bucket. */
+#include "node/cluster/recovery/known_losses.h"
 #include "node/monitor/trace/tracer.h"
 #include "node/remote/internal.h"
 #include "node/service/data/positions.h"
 #include "node/service/groups/lag.h"
+#include "node/storage/format.h"
 #include "proto/kafka/errors.h"
 #include "proto/queue/message.h"
 #include "tests/unit/app/remote/readers.h"
@@ -66,6 +68,38 @@ static struct kafka_list_offsets_response_partition list(int64_t timestamp_ms)
         kafka_client_call_text(&kafka, KAFKA_API_LIST_OFFSETS, 9,
                                "topics.name=t topics.partitions.timestamp=%" PRId64, timestamp_ms);
     return response->topics.items[0].partitions.items[0];
+}
+
+static void test_hole_that_the_bucket_has_is_read_from_there_and_is_no_loss(void **state)
+{
+    char path[FORMAT_PATH_MAX], directory[FORMAT_DIRECTORY_MAX];
+    size_t losses;
+    (void)state;
+    open_topic_with_replicas(1, 1, TIERED);
+    push_out();
+    const int64_t first = partition_local_start_offset(leading()), end = leading()->high_watermark;
+    WAIT_UNTIL(remote_log_end_offset(&leading()->tiering.log) > first);
+    WAIT_UNTIL(raft_group_secure_snapshot(leading()->group, raft_group_applied_index(leading()->group)));
+    const unsigned node = leader();
+    partition_directory(leading(), directory, sizeof directory);
+    format_segment_path(path, directory, log_first_index(partition_storage(leading())), ".log");
+    local_nodes_stop_node(&cluster, node, false);
+    assert_int_equal(sim_disk_overwrite(cluster.hosts[node], path, BATCH_HEADER_SIZE, 1024, NULL, 0), 0);
+    start_again(node, false);
+    for (unsigned pass = 0; pass < 2; pass++) {
+        connect_kafka();
+        for (int64_t offset = first; offset < end;) {
+            const struct kafka_fetch_response_partition *p = fetch(&offset, 1, 5000);
+            assert_int_equal(p->error_code, 0);
+            offset = end_of(p->records.data, (size_t)p->records.size, offset);
+        }
+        kafka_client_close(&kafka);
+        run(10000);
+    }
+    assert_true(partition_local_start_offset(leading()) > first);
+    assert_int_equal(partition_hole_from(leading(), -1).end, INT64_MAX);
+    known_losses(cluster_metadata(cluster.nodes[node]->cluster), &losses);
+    assert_int_equal(losses, 0);
 }
 
 static void test_fetch_of_history_returns_every_batch_without_empty_responses(void **state)
@@ -641,6 +675,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_fetch_of_history_returns_every_batch_without_empty_responses),
+        TEST(test_hole_that_the_bucket_has_is_read_from_there_and_is_no_loss),
         TEST(test_fetch_with_busy_local_partition_neither_waits_nor_starves),
         TEST(test_fetch_progresses_although_the_cache_keeps_nothing),
         TEST(test_fetch_during_outage_keeps_max_wait_and_fails_retriably),

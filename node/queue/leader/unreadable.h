@@ -1,0 +1,14 @@
+/* Lets a queue's other messages pass those that no replica can read (partition/holes/lost_offsets.h). These
+ * stay in the queue as delayed messages, and use up no attempt, until their records heal or are given up. */
+#ifndef QUEUE_LEADER_UNREADABLE_H
+#define QUEUE_LEADER_UNREADABLE_H
+
+#include "node/queue/leader/served_queue.h"
+
+/* Delays the unreadable messages at the start of an open range. Returns false if there is none. */
+bool unreadable_postpone(struct served_queue *q, const struct range *r);
+/* Opens and delays the unreadable offsets at the cursor, which must then pass them. Returns their number. It
+ * is 0 if a priority, key, filter or due time would decide where they belong, and the cursor then waits. */
+int64_t unreadable_take_up(struct served_queue *q, int64_t offset);
+
+#endif

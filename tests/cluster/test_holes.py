@@ -1,0 +1,89 @@
+#!/usr/bin/env python3
+"""test_holes.py BUILD_DIR: flips a bit in the only copy of a topic and of a queue, and follows the advice.
+
+Until the command, readers get an error and no intact byte leaves the disk. Afterwards, only the batch is missing."""
+import glob
+import os
+import re
+import subprocess
+import sys
+import urllib.error
+import urllib.request
+
+sys.dont_write_bytecode = True
+from tls_node import TlsNode
+
+build = os.path.realpath(sys.argv[1])
+BATCHES, RECORDS, CORRUPT_BATCH = 30, 100, 2
+ALL = set(range(BATCHES * RECORDS))
+LOST = set(range(CORRUPT_BATCH * RECORDS, (CORRUPT_BATCH + 1) * RECORDS))
+
+
+def flotilla(*words, input=""):
+    return subprocess.run([f"{build}/flotilla", *words, "--bootstrap", node.address("native", "plaintext")],
+                          input=input, capture_output=True, text=True, timeout=90)
+
+
+def numbers(text, name):
+    return {int(number) for number in re.findall(name + r"-(\d{6})-", text)}
+
+
+def segments():
+    return {path: open(path, "rb").read() for path in glob.glob(node.path("data/**/groups/*/*.log"), recursive=True)}
+
+
+def flip(text):
+    for path, content in segments().items():
+        if text.encode() in content:
+            with open(path, "r+b") as file:
+                file.seek(content.find(text.encode()))
+                file.write(b"?")
+            return True
+    return False
+
+
+def consume(*options):
+    return flotilla("consume", "orders", "--exit-at-end", *options)
+
+
+def http_status(path):
+    try:
+        return urllib.request.urlopen(f"http://{node.address('http', 'plaintext')}{path}", timeout=30).status
+    except urllib.error.HTTPError as error:
+        return error.code
+
+
+node = TlsNode(build)
+node.access_options += ["--cores", "1", "--scrub-interval", "5s"]
+with node:
+    flotilla("topic", "create", "orders", "--partitions", "1", "-c", "segment.bytes=1048576")
+    flotilla("queue", "create", "jobs")
+    for first in range(0, len(ALL), RECORDS):
+        for command, name in (("produce", "orders"), ("send", "jobs")):
+            lines = "".join(f"{name}-{i:06}-{os.urandom(2000).hex()}\n" for i in range(first, first + RECORDS))
+            node.check(flotilla(command, name, input=lines).returncode == 0, f"{command} succeeds")
+    for name in ("orders", "jobs"):
+        node.wait_until(lambda: flip(f"{name}-{min(LOST) + RECORDS // 2:06}-"), "the record is in a segment")
+    node.wait_until(lambda: flotilla("cluster", "losses").stdout.count(" open ") == 2, "both losses are reported")
+    node.check(flotilla("cluster", "status").returncode != 0, "the status shows an error")
+
+    read = consume()
+    node.check(read.returncode != 0 and "corrupt" in read.stderr, f"a consumer gets an error: {read.stderr}")
+    node.check(numbers(read.stdout, "orders") >= set(range(min(LOST))), "it gets the records before the hole")
+    node.check(numbers(consume("--from", str(max(LOST) + 1)).stdout, "orders") == set(range(max(LOST) + 1, len(ALL))),
+               "the records after the hole are readable")
+    node.check(http_status(f"/v1/topics/orders/partitions/0/records?offset={min(LOST) + RECORDS // 2}") == 500,
+               "HTTP reports the hole")
+    stored = set().union(*(numbers(content.decode("latin1"), "orders") for content in segments().values()))
+    node.check(len(ALL - stored) == 1, "every intact record is still in a file")
+    jobs = numbers(flotilla("receive", "jobs", "--timeout", "3s").stdout, "jobs")
+    node.check(ALL - LOST <= jobs < ALL, f"the queue delivers the other messages, not {len(jobs)}")
+
+    shown = flotilla("cluster", "accept-loss", "--all")
+    node.check(shown.returncode != 0 and "Loss" in shown.stdout, "the command shows the cost, and needs a confirmation")
+    node.check(consume().returncode != 0, "the hole stays without it")
+    accepted = flotilla("cluster", "accept-loss", "--all", "--yes")
+    node.check(accepted.returncode == 0, f"the losses are carried out: {accepted.stderr}")
+    read = consume()
+    node.check(read.returncode == 0 and ALL - LOST <= numbers(read.stdout, "orders") < ALL, "only the batch is missing")
+    node.check("data_loss" not in flotilla("cluster", "status", "--json").stdout, "the status no longer shows the loss")
