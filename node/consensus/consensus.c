@@ -159,6 +159,7 @@ static void on_closed(struct env_task *task)
     message_encoder_close(&c->encoder);
     arena_close(&c->arena);
     id_map_close(&c->groups_by_id);
+    id_map_close(&c->truncations);
     ticks_close(&c->ticks);
     presence_close(&c->presence);
     free(c);

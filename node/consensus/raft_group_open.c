@@ -257,7 +257,10 @@ static int open_log(struct raft_group *g)
         .patched = patch_note_filled,
         .data = g,
     };
-    return log_open(&options, &g->life.open_req, on_log_open);
+    if (id_map_find(&g->consensus->truncations, g->id) == NULL)
+        return log_open(&options, &g->life.open_req, on_log_open);
+    id_map_remove(&g->consensus->truncations, g->id);
+    return log_open_truncating(&options, &g->life.open_req, on_log_open);
 }
 
 static struct raft_group *group_create(struct consensus *c, const struct raft_group_options *o,

@@ -1,6 +1,7 @@
 /* Fetches the entries of a hole, and decides what happens if no replica has them. */
 #include "node/consensus/recovery/patch.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/recovery/set_aside.h"
 #include "node/env/sabotage.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/util/minmax.h"
@@ -95,7 +96,7 @@ int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__
         source->commit_index = max_u64(source->commit_index, libraft_commit_index(g->libraft));
         source->last_index = libraft_last_index(g->libraft);
         source->last_term = libraft_term_at(g->libraft, source->last_index);
-        source->is_whole = !g->repair.is_corrupt && raft_group_joined(g);
+        source->is_whole = !repair_is_pending(g) && raft_group_joined(g);
         source->is_leader = raft_group_is_ready_leader(g);
     }
     if (!log_next_hole(g->log, index, &hole))
@@ -161,21 +162,26 @@ static void on_marked(struct journal_wait *wait, int status)
 {
     struct raft_group *g = container_of(wait, struct patch_fetch, wait)->group;
     patch_fetch_abort(g);
-    if (status == 0 && !log_is_blocked(g->log))
+    if (status == 0)
         log_truncate_suffix(g->log, patch_blocking_index(g));
     reopen(g);
 }
 
-/* The mark restricts the replica's votes, and lets the next recovery truncate a blocked log. */
+/* The replica is marked as corrupt first, which restricts its votes. Recovery does both for a blocked log. */
 static void truncate_at_hole(struct patch_fetch *f)
 {
     struct raft_group *g = f->group;
-    struct journal *journal = g->consensus->options.journal;
-    const struct patching *p = &g->patching;
-    uint64_t sequence = log_is_blocked(g->log)
-                            ? journal_put_corrupt_frozen(journal, g->id, p->end_term, p->end_index)
-                            : journal_put_corrupt_with_end(journal, g->id, p->end_term, p->end_index);
-    journal_wait(journal, &f->wait, sequence, on_marked);
+    struct consensus *c = g->consensus;
+    if (log_is_blocked(g->log)) {
+        id_map_add(&c->truncations, g->id, c);
+        patch_fetch_abort(g);
+        reopen(g);
+        return;
+    }
+    journal_wait(
+        c->options.journal, &f->wait,
+        journal_put_corrupt_with_end(c->options.journal, g->id, g->patching.end_term, g->patching.end_index),
+        on_marked);
 }
 
 static bool is_blocking(const struct raft_group *g, const struct log_hole *needed)
@@ -246,6 +252,7 @@ static void give_up_tail(struct patch_fetch *f)
 {
     struct raft_group *g = f->group;
     struct journal *journal = g->consensus->options.journal;
+    set_aside_keep(g);
     journal_put_must_skip(journal, g->id, true);
     journal_put_mark(journal, g->id, members_is_only_voter(g) ? JOURNAL_MARK_NONE : JOURNAL_MARK_RECOVER);
     truncate_at_hole(f);

@@ -122,7 +122,8 @@ void set_aside_watch(struct raft_group *g)
 
 static bool is_whole(const struct raft_group *g)
 {
-    return g != NULL && !g->life.opening && !g->life.closing && raft_group_caught_up(g);
+    return g != NULL && !g->life.opening && !g->life.closing && raft_group_caught_up(g) &&
+           !log_next_hole(g->log, 0, &(struct log_hole){0});
 }
 
 /* The repair copies about as much as was set aside, and should not fill the disk for the other replicas. */

@@ -32,6 +32,10 @@ struct log_hole {
     uint64_t segment_index, first_position, end_position;
 };
 
+/* Works like log_open, but truncates the log where that would block it. */
+int log_open_truncating(const struct log_options *options, struct log_open_req *req,
+                        void (*cb)(struct log_open_req *req, int status, struct log *log,
+                                   const struct log_recovery *recovery));
 bool log_is_blocked(const struct log *log);
 /* Finds the first hole that ends after the entry `index`. Returns false if there is none. */
 bool log_next_hole(const struct log *log, uint64_t index, struct log_hole *hole);

@@ -246,7 +246,7 @@ static void opening_recover(struct opening *o)
     o->recovery.now_ms = env_wall_ms(options->env);
     o->recovery.may_be_patched = options->needs_patch != NULL;
     o->recovery.verify_all = state.corrupt && !o->recovery.may_be_patched;
-    o->keeps_holes = o->recovery.may_be_patched && !state.is_frozen;
+    o->keeps_holes &= o->recovery.may_be_patched;
     o->recovery.is_replayed = state.mark == JOURNAL_MARK_NONE;
     env_work(options->env, &o->req->job, opening_inspect_work, opening_inspected);
 }
@@ -265,15 +265,16 @@ static void opening_restored(struct wal_restore_req *restore, int status)
     opening_finish(o);
 }
 
-int log_open(const struct log_options *options, struct log_open_req *req,
-             void (*cb)(struct log_open_req *req, int status, struct log *log,
-                        const struct log_recovery *recovery))
+static int open_log(const struct log_options *options, struct log_open_req *req, bool keeps_holes,
+                    void (*cb)(struct log_open_req *req, int status, struct log *log,
+                               const struct log_recovery *recovery))
 {
     if (strlen(options->directory) > FORMAT_DIRECTORY_MAX)
         return ERR_INVALID_ARGUMENT;
     struct opening *o = memory_zalloc(sizeof(*o));
     o->options = *options;
     o->directory = memory_strdup(options->directory);
+    o->keeps_holes = keeps_holes;
     o->req = req;
     o->cb = cb;
     req->private_ = o;
@@ -281,4 +282,18 @@ int log_open(const struct log_options *options, struct log_open_req *req,
         !wal_restore(options->wal, options->raft_group_id, &o->restore, opening_restored))
         opening_recover(o);
     return 0;
+}
+
+int log_open(const struct log_options *options, struct log_open_req *req,
+             void (*cb)(struct log_open_req *req, int status, struct log *log,
+                        const struct log_recovery *recovery))
+{
+    return open_log(options, req, true, cb);
+}
+
+int log_open_truncating(const struct log_options *options, struct log_open_req *req,
+                        void (*cb)(struct log_open_req *req, int status, struct log *log,
+                                   const struct log_recovery *recovery))
+{
+    return open_log(options, req, false, cb);
 }
