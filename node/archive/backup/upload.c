@@ -230,7 +230,12 @@ static void clip_gap(const struct upload *u, unsigned char *batch, size_t size)
         return;
     bytes_init(&encoded);
     batch_gap_encode(&encoded, &gap);
-    memcpy(batch, encoded.data, size);
+    /* A gap that replaces a hole has padding, which stays. */
+    struct batch_header header;
+    (void)batch_header_decode(encoded.data, encoded.size, encoded.size, &header);
+    header.size = (uint32_t)size;
+    memcpy(batch, encoded.data, encoded.size);
+    batch_seal(batch, &header);
     bytes_close(&encoded);
 }
 

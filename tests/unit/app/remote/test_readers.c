@@ -85,7 +85,7 @@ static void test_hole_that_the_bucket_has_is_read_from_there_and_is_no_loss(void
     format_segment_path(path, directory, log_first_index(partition_storage(leading())), ".log");
     local_nodes_stop_node(&cluster, node, false);
     assert_int_equal(sim_disk_overwrite(cluster.hosts[node], path, BATCH_HEADER_SIZE, 1024, NULL, 0), 0);
-    start_again(node, false);
+    local_nodes_start_node(&cluster, node);
     for (unsigned pass = 0; pass < 2; pass++) {
         connect_kafka();
         for (int64_t offset = first; offset < end;) {
@@ -100,6 +100,9 @@ static void test_hole_that_the_bucket_has_is_read_from_there_and_is_no_loss(void
     assert_int_equal(partition_hole_from(leading(), -1).end, INT64_MAX);
     known_losses(cluster_metadata(cluster.nodes[node]->cluster), &losses);
     assert_int_equal(losses, 0);
+    run(2 * ARCHIVE_WINDOW_MS); /* The backup copies the gap, and verifies it. */
+    for (unsigned i = 0; i < NODES; i++)
+        assert_false(local_nodes_has_logged(&cluster, i, "has invalid content"));
 }
 
 static void test_fetch_of_history_returns_every_batch_without_empty_responses(void **state)
