@@ -148,7 +148,11 @@ static void send_push(struct native_subscription *s, Flotilla__Status *status, s
 
 static void end_subscription(struct native_subscription *s, int error)
 {
-    Flotilla__Status status = status_routed(error, NULL, &cursor_position(s->cursor)->route);
+    const char *message = error == ERR_CORRUPT
+                              ? "the next records are corrupt, and no replica has supplied them; "
+                                "check flotilla cluster status"
+                              : NULL;
+    Flotilla__Status status = status_routed(error, message, &cursor_position(s->cursor)->route);
     struct request *r = s->request;
     s->request = NULL;
     if (r == NULL)

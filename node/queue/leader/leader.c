@@ -438,7 +438,7 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, const
     plan_init(&l->plan, l->log, table);
     l->doubt = table->doubt;
     if (l->doubt.is_raised)
-        plan_add(&l->plan, &(struct operation){.type = OPERATION_DOUBT});
+        plan_add(&l->plan, &(struct operation){OPERATION_DOUBT, .doubt.offset = l->doubt.offset});
     l->plan.observer = on_operation;
     l->plan.observer_data = l;
     outputs_init(&l->outputs, &l->plan, l->log, replica->runtime);

@@ -84,6 +84,10 @@ enum step calls_step(struct stream_index *x)
     struct index_operation *op = operation_of(list_first(&x->working));
     struct index_search *s = &op->search;
     int status = check_changeable(x, s->request.action);
+    /* The catalog cannot pass a hole, and an incomplete one would return outdated messages. */
+    if (status == 0 && x->is_loaded &&
+        offset_set_has(&queue_log_losses(x->log)->unreadable, x->intake.end_offset))
+        status = ERR_CORRUPT;
     if (status != 0) {
         fail(op, status);
         return STEP_TAKEN;
@@ -132,7 +136,9 @@ static void on_read(struct log_read_req *req, int status)
         reset_search(s);
         move_to(&x->working, op);
     } else if (op->failure == 0) {
-        op->failure = ERR_NOT_LEADER;
+        const int64_t offset = s->result.offset;
+        op->failure =
+            partition_hole_from(x->partition, offset).first <= offset ? ERR_CORRUPT : ERR_NOT_LEADER;
     }
     for (unsigned i = 0; status == 0 && i < req->n; i++)
         slice_unref(&req->slices[i]);

@@ -625,7 +625,9 @@ int queue_table_execute(struct queue_table *t, const struct operation *op)
         return t->doubt.is_raised ? salvage(t, op) : execute(t, op);
     for (size_t i = 0; !op->doubt.is_raised && i < t->queues.count; i++)
         ((struct queue_state *)t->queues.items[i])->totals[TOTAL_ESTIMATED] = 1;
-    t->doubt = op->doubt;
+    /* A restored backup may have the entries that the leader lacked, and then lacks that leader's state. */
+    t->doubt = op->doubt.is_raised || !t->doubt.is_raised ? (struct doubt){true, op->doubt.offset}
+                                                          : (struct doubt){0};
     return 0;
 }
 

@@ -6,9 +6,12 @@
 #include "node/cluster/recovery/known_losses.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/partition/internal.h"
-#include "node/storage/log/log_holes.h"
+#include "node/queue/stream/stream_call.h"
+#include "node/storage/format.h"
+#include "proto/kafka/errors.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include "tests/unit/support/router_fixture.h"
 #include "tests/unit/support/transaction_producer.h"
 #include <inttypes.h>
@@ -286,9 +289,9 @@ static void check_received(const bool *received, const bool *expected, int64_t f
 
 /* ---- topics ---- */
 
-static void write_ten_batches(unsigned nodes, bool written[OFFSETS_MAX])
+static void write_ten_batches(unsigned nodes, const char *settings, bool written[OFFSETS_MAX])
 {
-    open_cluster(nodes, "");
+    open_cluster(nodes, settings);
     for (unsigned i = 0; i < 10; i++)
         write_batch(4);
     for (int64_t offset = 0; offset < OFFSETS_MAX; offset++)
@@ -302,7 +305,7 @@ static void test_hole_stays_an_error_until_it_is_accepted_and_costs_one_batch(vo
     (void)state;
     for (unsigned nodes = 1; nodes <= LOCAL_NODES_MAX; nodes += 2) {
         for (enum finding finding = 0; finding < FINDINGS; finding++) {
-            write_ten_batches(nodes, written);
+            write_ten_batches(nodes, "", written);
             const uint64_t index = index_of(8);
             corrupt(index, index + 1, finding);
             await_loss(index, index + 1);
@@ -332,7 +335,7 @@ static void test_hole_that_heals_withdraws_its_loss(void **state)
 {
     bool written[OFFSETS_MAX], received[OFFSETS_MAX];
     (void)state;
-    write_ten_batches(1, written);
+    write_ten_batches(1, "", written);
     const uint64_t index = index_of(8);
     corrupt(index, index + 1, APPLIED);
     await_loss(index, index + 1);
@@ -347,11 +350,60 @@ static void test_scrubber_continues_after_a_hole(void **state)
 {
     bool written[OFFSETS_MAX];
     (void)state;
-    write_ten_batches(1, written);
+    write_ten_batches(1, "", written);
     corrupt(index_of(8), index_of(8) + 1, APPLIED);
     await_loss(index_of(8), index_of(8) + 1);
     corrupt(index_of(24), index_of(24) + 1, APPLIED);
     AWAIT(loss()->first_offset == 24);
+    router_fixture_close(&f);
+}
+
+static void test_kafka_fetch_at_a_hole_gets_an_error_that_clients_report(void **state)
+{
+    bool written[OFFSETS_MAX];
+    struct kafka_client c;
+    (void)state;
+    write_ten_batches(1, "", written);
+    corrupt(index_of(8), index_of(8) + 1, APPLIED);
+    await_loss(index_of(8), index_of(8) + 1);
+    kafka_client_open(&c, cluster->env, node_kafka_port(cluster->nodes[0]));
+    const struct kafka_fetch_response *response = kafka_client_call_text(
+        &c, KAFKA_API_FETCH, 11,
+        "topics.topic=t topics.partitions.fetch_offset=9 topics.partitions.partition_max_bytes=4096");
+    assert_int_equal(response->responses.items[0].partitions.items[0].error_code, KAFKA_ERR_CORRUPT_MESSAGE);
+    kafka_client_close(&c);
+    router_fixture_close(&f);
+}
+
+static uint64_t stream_messages;
+
+static void on_stream_called(struct stream_call *call, int status, const struct stream_result *result)
+{
+    *(struct call_outcome *)call->data = (struct call_outcome){true, status};
+    stream_messages = result->state.messages;
+}
+
+static int get_from_stream(int64_t offset)
+{
+    struct call_outcome outcome = {0};
+    struct stream_call call = {.data = &outcome};
+    const struct stream_request request = {STREAM_GET, .offset = offset};
+    assert_int_equal(stream_call_start(leading(), &call, &request, on_stream_called), 0);
+    return await_call(cluster, &outcome);
+}
+
+static void test_stream_fails_at_a_hole_and_counts_without_it_afterwards(void **state)
+{
+    bool written[OFFSETS_MAX];
+    (void)state;
+    write_ten_batches(1, "'retention.messages': '1000'", written);
+    corrupt(index_of(8), index_of(8) + 1, APPLIED);
+    await_loss(index_of(8), index_of(8) + 1);
+    assert_int_equal(get_from_stream(9), ERR_CORRUPT);
+    accept_loss(NULL);
+    assert_int_equal(get_from_stream(9), ERR_NOT_FOUND);
+    assert_int_equal(get_from_stream(12), 0);
+    assert_int_equal(stream_messages, 36);
     router_fixture_close(&f);
 }
 
@@ -511,9 +563,9 @@ static void check_queue_after_loss(const char *settings, uint64_t first, uint64_
 
 static void test_giving_up_any_entries_of_a_queue_removes_no_other_message(void **state)
 {
-    static const char *const queues[] = {"", "topic=t"};
+    static const char *const queues[] = {"", "topic=t", "priorities=3 max-length=100"};
     (void)state;
-    for (unsigned variant = 0; variant < 8; variant++) {
+    for (unsigned variant = 0; variant < 12; variant++) {
         const uint64_t length = variant & 1 ? 3 : 1;
         end_index = ENTRIES_MAX;
         for (uint64_t first = FIRST_OWN_INDEX; first + length < end_index; first++) {
@@ -564,6 +616,8 @@ int main(int argc, char **argv)
         TEST(test_hole_stays_an_error_until_it_is_accepted_and_costs_one_batch),
         TEST(test_hole_that_heals_withdraws_its_loss),
         TEST(test_scrubber_continues_after_a_hole),
+        TEST(test_kafka_fetch_at_a_hole_gets_an_error_that_clients_report),
+        TEST(test_stream_fails_at_a_hole_and_counts_without_it_afterwards),
         TEST(test_giving_up_any_batches_exposes_no_aborted_record_and_hides_no_other),
         TEST(test_operator_chooses_the_outcome_of_a_lost_marker),
         TEST(test_giving_up_any_entries_of_a_queue_removes_no_other_message),

@@ -135,6 +135,29 @@ static void fill(struct queue_table *t)
                    .range = {110, 111, MESSAGE_MOVING, .reason = 1, .detail = "bad", .detail_size = 3}});
 }
 
+static void test_table_in_doubt_keeps_only_settlements_until_a_leader_ends_that(void **state)
+{
+    (void)state;
+    const struct operation advance = {OPERATION_ADVANCE, 7, .advance = {0, 20, 10}};
+    const struct operation end = {OPERATION_DOUBT, .doubt.offset = 10};
+    struct queue_table t = {0}, copy = {0};
+    assert_int_equal(queue_table_execute(&t, &(struct operation){OPERATION_CREATE, 7, .create = {1, 0}}), 0);
+    queue_table_doubt(&t, 10);
+    queue_table_copy(&copy, &t);
+    assert_int_equal(queue_table_execute(&copy, &advance), 0);
+    assert_int_equal(queue_table_execute(&copy, &(struct operation){OPERATION_SETTLE, 7, .settle = {12, 15}}),
+                     0);
+    assert_int_equal(queue_state_backlog(queue_table_find(&copy, 7), 20), 17);
+    assert_int_equal(queue_table_execute(&copy, &end), 0);
+    assert_false(copy.doubt.is_raised);
+
+    /* A table that had the lost entries cannot follow the leader that lacked them. */
+    assert_int_equal(queue_table_execute(&copy, &end), 0);
+    assert_true(copy.doubt.is_raised);
+    queue_table_clear(&copy);
+    queue_table_clear(&t);
+}
+
 static void test_snapshot_restores_every_field(void **state)
 {
     (void)state;
@@ -267,6 +290,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_range_set_after_random_changes_equals_an_array),
+        cmocka_unit_test(test_table_in_doubt_keeps_only_settlements_until_a_leader_ends_that),
         cmocka_unit_test(test_snapshot_restores_every_field),
         cmocka_unit_test(test_size_and_moving_queues_follow_the_operations),
         cmocka_unit_test(test_encoding_of_an_entry_is_stable),
