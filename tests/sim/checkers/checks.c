@@ -312,7 +312,7 @@ static void check_group(void *data, struct sim_node *n, struct raft_group *g, st
     struct checks *c = data;
     struct checked_group *k = checked_get(c, raft_group_id(g), p);
     k->logs[n->slot].visit = c->visits;
-    if (raft_group_log(g) == NULL)
+    if (raft_group_log(g) == NULL || probe_awaits_patch(g))
         return;
     if (k->is_deleted && member_history_voters(&k->members) == cluster_node_bit(n))
         return; /* An only replica continues with whatever its interrupted erasure has left. */

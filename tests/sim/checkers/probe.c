@@ -29,6 +29,11 @@ bool probe_is_in_doubt(const struct raft_group *g)
     return doubt_exists(g);
 }
 
+bool probe_awaits_patch(const struct raft_group *g)
+{
+    return g->patching.stops_replica;
+}
+
 bool probe_has_reloaded(const struct raft_group *g)
 {
     return g->reload.count > 0;

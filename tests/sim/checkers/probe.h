@@ -15,6 +15,8 @@ bool probe_is_corrupt(const struct raft_group *g);
 bool probe_is_in_doubt(const struct raft_group *g);
 /* Returns true if the replica is corrupt, wiped or rebuilding its log, in a Raft group of any size. */
 bool probe_needs_repair(const struct raft_group *g);
+/* Returns true while the replica is open, but waits for the patch of a hole before it starts. */
+bool probe_awaits_patch(const struct raft_group *g);
 /* Returns true if libraft was restarted to remove entries since the replica was opened. */
 bool probe_has_reloaded(const struct raft_group *g);
 /* Returns the journal position from which the end of the last repair is durable. */

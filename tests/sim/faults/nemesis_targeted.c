@@ -82,11 +82,12 @@ static void find_corrupt_flag(void *data, uint64_t raft_group_id)
     search->found |= state.corrupt && may_be_voter(search->node, raft_group_id);
 }
 
-static void find_unsynced_repair(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
+static void find_unfinished_repair(void *data, struct sim_node *node, struct raft_group *g,
+                                   struct partition *p)
 {
     struct corruption_search *search = data;
     (void)node, (void)p;
-    search->found |= journal_durable(search->journal) < probe_repair_sequence(g);
+    search->found |= probe_awaits_patch(g) || journal_durable(search->journal) < probe_repair_sequence(g);
 }
 
 /* This function reads the journals, so it also covers replicas that are not open yet.
@@ -101,7 +102,7 @@ bool nemesis_all_replicas_intact(struct sim_cluster *cluster)
             continue;
         struct corruption_search search = {.node = node, .journal = node->node->journal};
         journal_each(search.journal, find_corrupt_flag, &search);
-        cluster_each_group(node, find_unsynced_repair, &search);
+        cluster_each_group(node, find_unfinished_repair, &search);
         if (search.found)
             return false;
     }

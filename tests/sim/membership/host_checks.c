@@ -42,8 +42,9 @@ static bool may_have_entry(const struct host_checks *c, const struct sim_node *n
                            uint64_t index)
 {
     const struct raft_group *g = cluster_replica_on(n, raft_group_id);
-    return g == NULL || raft_group_log(g) == NULL || n->first_core == c->faulty || probe_needs_repair(g) ||
-           raft_group_role(g) == RAFT_GROUP_FAILED || log_durable_index(raft_group_log(g)) >= index;
+    return g == NULL || raft_group_log(g) == NULL || n->first_core == c->faulty || n->was_corrupted ||
+           probe_needs_repair(g) || raft_group_role(g) == RAFT_GROUP_FAILED ||
+           log_durable_index(raft_group_log(g)) >= index;
 }
 
 static bool is_on_majority(const struct host_checks *c, uint32_t voters, uint64_t raft_group_id,

@@ -39,7 +39,8 @@ static bool all_members_are_up(struct sim_cluster *c, char *why, size_t why_size
 static void find_failed_replica(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     (void)n, (void)p;
-    if (raft_group_role(g) == RAFT_GROUP_FAILED)
+    int status = raft_group_failure(g, NULL);
+    if (status != 0 && status != RAFT_GROUP_PATCHED) /* Holes need no operator. */
         *(bool *)data = true;
 }
 
