@@ -35,8 +35,8 @@ static void corrupt_and_repair(struct scenario *s, unsigned node, const struct d
         fail_msg("%s: node %u did not log the corruption; see %s", disk_fault->name, node,
                  s->cluster.directory);
     }
-    if (disk_fault->found && !scenario_log_has(s, node, from, "repaired in place")) {
-        scenario_wait_log(s, node, from, "replica is repaired");
+    if (disk_fault->found) {
+        scenario_wait_patch_or_repair(s, node, from);
     }
     scenario_stop_node(s, node);
     scenario_verify_files(s, node);
@@ -62,8 +62,7 @@ static void test_corruption_on_stopped_node_is_repaired(void **state)
     scenario_end(s);
 }
 
-/* Corrupts two of three replicas at the same time. Both know how long their logs were, so they elect the
- * intact replica. */
+/* Corrupts two of three replicas at the same time. Both are patched, and neither truncates its log. */
 static void test_corruption_on_two_replicas_is_repaired(void **state)
 {
     (void)state;
@@ -87,7 +86,8 @@ static void test_corruption_on_two_replicas_is_repaired(void **state)
     scenario_wait_settled(s);
     for (unsigned node = 1; node <= 3; node++) {
         if (node != intact) {
-            scenario_wait_log(s, node, from[node], "replica is repaired");
+            scenario_wait_log(s, node, from[node], LOGGED_PATCH);
+            assert_false(scenario_log_has(s, node, from[node], "log is corrupt"));
         }
     }
     scenario_audit(s);
@@ -116,10 +116,8 @@ static void test_corruption_on_running_leader_is_repaired(void **state)
                      : round == 1 ? corrupt_zero_sealed
                                   : corrupt_truncate_sealed)(&files));
         scenario_audit(s);
-        scenario_wait_log(s, node, from, round == 0 ? "repaired in place" : "corrupt segment");
-        if (scenario_log_has(s, node, from, "a batch failed validation")) {
-            scenario_wait_log(s, node, from, "replica is repaired");
-        }
+        scenario_wait_log(s, node, from, LOGGED_PATCH);
+        assert_false(scenario_log_has(s, node, from, "log is corrupt"));
         scenario_wait_settled(s);
         scenario_wait_leader(s, node);
         scenario_audit(s);
@@ -139,7 +137,7 @@ static void test_scrub_finds_corruption_in_unread_data(void **state)
     long from = scenario_log_size(s, node);
     scenario_find_files(s, node, &files);
     assert_true(corrupt_flip_sealed(&files));
-    scenario_wait_log(s, node, from, "repaired in place");
+    scenario_wait_log(s, node, from, LOGGED_PATCH);
     scenario_wait_settled(s);
     scenario_end(s);
 }

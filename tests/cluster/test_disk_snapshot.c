@@ -233,7 +233,7 @@ static void follow_advice(void (*corrupt_fn)(Flotilla__SnapshotRecord *r), const
     snprintf(advice, sizeof(advice), "move %s away", files.directory);
     victim_wait_log(&v, advice);
     assert_int_equal(rename(files.directory, aside), 0);
-    victim_wait_log(&v, "replica is repaired");
+    victim_wait_log(&v, LOGGED_REPAIR);
     victim_recovers(&v);
 }
 

@@ -34,10 +34,7 @@ static void test_corrupt_metadata_log_is_repaired(void **state)
         if (ways[i] != corrupt_delete_indexes) {
             scenario_wait_log(s, node, from, "corrupt");
             scenario_wait_log(s, node, from, "group=metadata/0 ");
-            /* The read gets a patch only if a peer is connected by then. */
-            if (!scenario_log_has(s, node, from, "repaired in place")) {
-                scenario_wait_log(s, node, from, "replica is repaired");
-            }
+            scenario_wait_patch_or_repair(s, node, from);
         }
     }
     scenario_end_load(s);
@@ -84,7 +81,7 @@ static void test_corrupt_majority_is_repaired_from_the_last_copy(void **state)
     }
     for (unsigned node = 1; node <= 2; node++) {
         scenario_wait_log(s, node, from[node], "the replica's log is corrupt");
-        scenario_wait_log(s, node, from[node], "replica is repaired");
+        scenario_wait_log(s, node, from[node], LOGGED_REPAIR);
     }
     scenario_audit(s);
     scenario_end(s);
@@ -264,7 +261,7 @@ static void restore_outdated_journal(void (*stop_for_backup)(struct scenario *s,
     copy_with_companion(saved, path);
     scenario_restart_node(s, node);
     scenario_wait_log(s, node, from, message);
-    scenario_wait_log(s, node, from, "replica is repaired");
+    scenario_wait_log(s, node, from, LOGGED_REPAIR);
     scenario_end_load(s);
     scenario_verify(s);
     scenario_audit(s);

@@ -14,6 +14,8 @@
 
 /* Each partition gets too few bytes for a write to its segment, so only the WAL has the records. */
 enum { NODES = 3, PARTITIONS = 6, RECORDS = 1200, SOLE_RECORDS = 10, TIMEOUT_MS = 60000 };
+/* The durable index in the journal lags by up to two seconds. */
+enum { DURABLE_INDEX_LAG_MS = 2500 };
 
 static struct scenario *start_filled(void)
 {
@@ -77,13 +79,24 @@ static void force_recover(struct scenario *s, unsigned node)
     scenario_repair(s, node, "--force-recover", "may now lead without an intact majority");
 }
 
+/* Accepts the losses that are known so far. Returns true once all nodes are ready. */
+static bool accept_losses(void *scenario)
+{
+    struct scenario *s = scenario;
+    char tool[CORRUPTION_PATH_MAX], command[2 * CORRUPTION_PATH_MAX];
+    local_program("flotilla", tool, sizeof(tool));
+    snprintf(command, sizeof(command), "'%s' cluster accept-loss --all --yes --bootstrap %s >/dev/null", tool,
+             s->bootstrap);
+    return system(command) == 0 && local_wait_ready(&s->cluster, 1000);
+}
+
 /* ---- one node ---- */
 
 static void test_verify_accepts_entries_that_only_the_wal_holds(void **state)
 {
     (void)state;
     struct scenario *s = start_filled();
-    cli_sleep_ms(2500); /* The durable index in the journal lags by up to two seconds. */
+    cli_sleep_ms(DURABLE_INDEX_LAG_MS);
     scenario_verify_files(s, 1);
     local_stop(&s->cluster, true, TIMEOUT_MS);
     for (unsigned node = 1; node <= NODES; node++) {
@@ -99,8 +112,8 @@ static void test_verify_accepts_entries_that_only_the_wal_holds(void **state)
     scenario_end(s);
 }
 
-/* Returns the number of replicas that needed a repair. The node is the preferred leader of some partitions,
- * so the audit reads its repaired files. */
+/* Returns the number of replicas that needed a patch or a repair. The node is the preferred leader of some
+ * partitions, so the audit reads its repaired files. */
 static unsigned corrupt_and_repair(bool (*fault)(const char *path), const char *reason)
 {
     struct scenario *s = start_filled();
@@ -111,7 +124,7 @@ static unsigned corrupt_and_repair(bool (*fault)(const char *path), const char *
     bool exists = access(path, F_OK) == 0;
     scenario_restart_node(s, node);
     assert_true(scenario_log_has(s, node, 0, path) && scenario_log_has(s, node, 0, reason));
-    scenario_wait_log(s, node, 0, "replica is repaired");
+    scenario_wait_patch_or_repair(s, node, 0);
     scenario_wait_leader(s, node);
     scenario_audit(s);
     snprintf(kept, sizeof(kept), "directory=\"%.*s\" bytes=", (int)(strrchr(path, '/') - path), path);
@@ -121,7 +134,7 @@ static unsigned corrupt_and_repair(bool (*fault)(const char *path), const char *
     scenario_verify_files(s, node);
     snprintf(kept, sizeof(kept), "%s.damaged", path);
     assert_int_not_equal(access(kept, F_OK), 0);
-    unsigned repaired = count_in_log(s, node, "replica is repaired");
+    unsigned repaired = count_in_log(s, node, LOGGED_PATCH) + count_in_log(s, node, LOGGED_REPAIR);
     scenario_end(s);
     return repaired;
 }
@@ -182,21 +195,17 @@ static int64_t produce_one(struct scenario *s, const char *topic)
     return offset;
 }
 
-static void test_wal_loss_on_all_nodes_waits_for_forced_recovery(void **state)
+static void test_wal_loss_on_all_nodes_waits_until_it_is_accepted(void **state)
 {
     (void)state;
     struct scenario *s = start_filled();
+    cli_sleep_ms(DURABLE_INDEX_LAG_MS);
     lose_majority(s, NODES, corrupt_delete_wal);
     for (unsigned node = 1; node <= NODES; node++) {
-        scenario_wait_log(s, node, 0,
-                          "group=logged/0 msg=\"a corrupt replica waits for a leader to repair it");
+        scenario_wait_log(s, node, 0, "group=logged/0 index=1 offset=0 peer=");
     }
     assert_false(local_wait_ready(&s->cluster, 1000));
-    local_stop(&s->cluster, false, TIMEOUT_MS);
-    for (unsigned node = 1; node <= NODES; node++) {
-        force_recover(s, node);
-        scenario_start_node(s, node);
-    }
+    wait_until(accept_losses, s, TIMEOUT_MS, "the partitions are online after the losses are accepted");
     scenario_wait_settled(s);
     assert_true(produce_one(s, s->topic) > UINT32_MAX);
     scenario_end(s);
@@ -231,7 +240,7 @@ static bool reports_loss(void *node)
     return reports;
 }
 
-static void expect_stopped_until_forced(struct scenario *s, unsigned node, bool has_file)
+static void expect_stopped_until_forced(struct scenario *s, unsigned node)
 {
     char doctor[256];
     snprintf(doctor, sizeof(doctor), "doctor -- --node-id %u --cluster-id %s --data-dir", node,
@@ -246,21 +255,29 @@ static void expect_stopped_until_forced(struct scenario *s, unsigned node, bool 
         (start == 0 ? scenario_kill : scenario_stop_node)(s, node);
         expect_tool(s, node, doctor, CLI_FAILED, "lost records in the write-ahead log");
     }
-    if (has_file)
-        expect_tool(s, node, doctor, CLI_FAILED, "*.damaged files take");
     force_recover(s, node);
     scenario_restart_node(s, node);
 }
 
-static void test_only_replica_with_missing_wal_file_waits_for_forced_recovery(void **state)
+static void test_only_replica_with_missing_wal_file_waits_for_the_operator(void **state)
 {
     (void)state;
     struct scenario *s = start_filled();
-    char path[CORRUPTION_PATH_MAX];
+    char path[CORRUPTION_PATH_MAX], error[64];
     unsigned node = fill_sole_replica(s);
     scenario_kill(s, node);
     corrupt_wal(s, node, corrupt_delete_wal, path);
-    expect_stopped_until_forced(s, node, false);
+    scenario_start_node(s, node);
+    /* The log has a hole only if the journal has recorded by now that it had the entries. */
+    snprintf(error, sizeof(error), "level=error node=%u group=sole/0 ", node);
+    scenario_wait_log(s, node, 0, error);
+    if (scenario_log_has(s, node, 0, "group=sole/0 file=")) {
+        assert_false(local_wait_ready(&s->cluster, 1000));
+        wait_until(accept_losses, s, TIMEOUT_MS, "the partition is online after the loss is accepted");
+    } else {
+        scenario_kill(s, node);
+        expect_stopped_until_forced(s, node);
+    }
     assert_true(produce_one(s, "sole") > UINT32_MAX);
     scenario_wait_log(s, node, 0, "group=sole/0 end_offset=0 next_offset=");
     scenario_end(s);
@@ -281,12 +298,7 @@ static bool flip_third_value(const char *path)
     return corruption_flip(path, position);
 }
 
-static bool file_is_there(void *path)
-{
-    return access(path, F_OK) == 0;
-}
-
-static void test_only_replica_with_corrupt_wal_record_waits_for_forced_recovery(void **state)
+static void test_only_replica_with_corrupt_wal_record_loses_only_that_record(void **state)
 {
     (void)state;
     struct scenario *s = start_filled();
@@ -294,15 +306,18 @@ static void test_only_replica_with_corrupt_wal_record_waits_for_forced_recovery(
     unsigned node = fill_sole_replica(s);
     scenario_kill(s, node);
     corrupt_wal(s, node, flip_third_value, path);
-    expect_stopped_until_forced(s, node, true);
-    assert_true(produce_one(s, "sole") > UINT32_MAX);
-    scenario_wait_log(s, node, 0, "group=sole/0 end_offset=2 next_offset=");
-    /* The file has the only copy of the later records. */
-    char companion[CORRUPTION_PATH_MAX + 16];
-    snprintf(companion, sizeof(companion), "%s.damaged.keep", path);
-    wait_until(file_is_there, companion, TIMEOUT_MS, "the damaged WAL file is kept");
-    *strrchr(companion, '.') = '\0';
-    assert_true(file_is_there(companion));
+    for (int start = 0; start < 2; start++) {
+        long from = scenario_log_size(s, node);
+        scenario_start_node(s, node);
+        scenario_wait_log(s, node, from, "group=sole/0 index=5 offset=2 peer=0 msg=\"no replica has");
+        scenario_audit(s); /* The other topic is not affected. */
+        if (start == 0)
+            scenario_kill(s, node);
+    }
+    assert_int_equal(count_in_log(s, node, "giving up entries"), 0);
+    wait_until(accept_losses, s, TIMEOUT_MS, "the partitions are online after the loss is accepted");
+    scenario_wait_log(s, node, 0, "group=sole/0 index=5 end_index=6 offset=2 end_offset=3 msg=\"giving up");
+    assert_int_equal(produce_one(s, "sole"), SOLE_RECORDS);
     scenario_end(s);
 }
 
@@ -327,9 +342,9 @@ int main(void)
         cmocka_unit_test(test_truncated_wal_file_is_repaired),
         cmocka_unit_test(test_missing_wal_file_is_repaired),
         cmocka_unit_test(test_majority_with_wal_loss_is_repaired_from_the_last_copy),
-        cmocka_unit_test(test_wal_loss_on_all_nodes_waits_for_forced_recovery),
-        cmocka_unit_test(test_only_replica_with_missing_wal_file_waits_for_forced_recovery),
-        cmocka_unit_test(test_only_replica_with_corrupt_wal_record_waits_for_forced_recovery),
+        cmocka_unit_test(test_wal_loss_on_all_nodes_waits_until_it_is_accepted),
+        cmocka_unit_test(test_only_replica_with_missing_wal_file_waits_for_the_operator),
+        cmocka_unit_test(test_only_replica_with_corrupt_wal_record_loses_only_that_record),
         cmocka_unit_test(test_only_replica_continues_if_wal_corruption_hits_another_replica),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

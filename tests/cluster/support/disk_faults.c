@@ -58,6 +58,25 @@ void scenario_verify_files(struct scenario *s, unsigned node)
     }
 }
 
+struct log_tail {
+    struct scenario *scenario;
+    unsigned node;
+    long from;
+};
+
+static bool has_patch_or_repair(void *data)
+{
+    const struct log_tail *t = data;
+    return scenario_log_has(t->scenario, t->node, t->from, LOGGED_PATCH) ||
+           scenario_log_has(t->scenario, t->node, t->from, LOGGED_REPAIR);
+}
+
+void scenario_wait_patch_or_repair(struct scenario *s, unsigned node, long from)
+{
+    wait_until(has_patch_or_repair, &(struct log_tail){s, node, from}, 60000,
+               "the node logs a patch or a repair");
+}
+
 /* ---- disks ---- */
 
 void scenario_fill_disk(struct scenario *s, unsigned node)

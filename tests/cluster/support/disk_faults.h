@@ -16,6 +16,12 @@ void scenario_find_files(struct scenario *s, unsigned node, struct replica_files
 /* Runs `flotilla log verify` on a node's files and fails the test if it finds a problem. */
 void scenario_verify_files(struct scenario *s, unsigned node);
 
+/* What a node logs when it has filled a hole, and when it has caught up after a truncation. */
+#define LOGGED_PATCH  "corrupt segment: patched"
+#define LOGGED_REPAIR "replica is repaired"
+/* Waits until the node has logged either after byte `from`. */
+void scenario_wait_patch_or_repair(struct scenario *s, unsigned node, long from);
+
 /* These fill and free the node's disk. The node must have a small, dedicated file system. */
 void scenario_fill_disk(struct scenario *s, unsigned node);
 void scenario_free_disk(struct scenario *s, unsigned node);
