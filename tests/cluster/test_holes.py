@@ -59,9 +59,12 @@ with node:
     flotilla("topic", "create", "orders", "--partitions", "1", "-c", "segment.bytes=1048576")
     flotilla("queue", "create", "jobs")
     for first in range(0, len(ALL), RECORDS):
-        for command, name in (("produce", "orders"), ("send", "jobs")):
+        for command, name in (("produce", "orders"), ("queue send", "jobs")):
             lines = "".join(f"{name}-{i:06}-{os.urandom(2000).hex()}\n" for i in range(first, first + RECORDS))
-            node.check(flotilla(command, name, input=lines).returncode == 0, f"{command} succeeds")
+            node.check(flotilla(*command.split(), name, input=lines).returncode == 0, f"{command} succeeds")
+    node.process.terminate()  # Otherwise the queue delivers the intact batch from memory.
+    node.process.wait()
+    node.__enter__()
     for name in ("orders", "jobs"):
         node.wait_until(lambda: flip(f"{name}-{min(LOST) + RECORDS // 2:06}-"), "the record is in a segment")
     node.wait_until(lambda: flotilla("cluster", "losses").stdout.count(" open ") == 2, "both losses are reported")
@@ -76,7 +79,7 @@ with node:
                "HTTP reports the hole")
     stored = set().union(*(numbers(content.decode("latin1"), "orders") for content in segments().values()))
     node.check(len(ALL - stored) == 1, "every intact record is still in a file")
-    jobs = numbers(flotilla("receive", "jobs", "--timeout", "3s").stdout, "jobs")
+    jobs = numbers(flotilla("queue", "receive", "jobs", "--count", "0", "--timeout", "3s").stdout, "jobs")
     node.check(ALL - LOST <= jobs < ALL, f"the queue delivers the other messages, not {len(jobs)}")
 
     shown = flotilla("cluster", "accept-loss", "--all")
