@@ -1,6 +1,7 @@
 /* Assembles the single test node and implements its blocking request helpers. */
 #include "tests/unit/coordinator/single_node.h"
 
+#include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/role.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -473,4 +474,16 @@ int64_t committed_offset(struct node *n, const char *group)
     int64_t offset = -1;
     assert_int_equal(offsets_each(coordinator(n), group, NULL, on_offset, &offset), 0);
     return offset;
+}
+
+void known_loss_report(struct cluster *c, const Flotilla__KnownLoss *report)
+{
+    (void)c, (void)report;
+    abort(); /* No test corrupts a log. */
+}
+
+void known_loss_end(struct cluster *c, uint64_t id)
+{
+    (void)c, (void)id;
+    abort();
 }
