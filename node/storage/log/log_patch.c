@@ -45,6 +45,7 @@ struct log_patch {
     bool is_original;       /* No batch is rewritten, or contradicts the fingerprint. */
     bool is_complete;       /* `at` is the end of `span`. */
     bool changes_aborts;    /* A marker is a replacement, so the index may list other aborts than the file. */
+    bool stays_unreadable;  /* The written batches cannot be read back. */
     struct log_cleaning cleaning;
     uint64_t sequence; /* While closing, that of the journal's record of `cleaning`. */
     struct journal_wait wait;
@@ -208,6 +209,17 @@ void log_schedule_patch(struct log *log)
 
 /* ---- writing in place ---- */
 
+/* A write remaps a bad sector. If reads still fail, the disk has failed, and patches would repeat forever
+ * while no other replica takes over. [worker] */
+static void read_back(struct log_patch *p, struct env_file *file)
+{
+    env_file_drop_cache(file, p->span.from.position, p->batches.size);
+    if (env_file_read(file, p->batches.data, p->batches.size, p->span.from.position) == ERR_IO) {
+        p->status = ERR_IO;
+        p->stays_unreadable = true;
+    }
+}
+
 static void write_work(struct env_work *job)
 {
     struct log_patch *p = container_of(job, struct log_patch, job);
@@ -229,6 +241,8 @@ static void write_work(struct env_work *job)
                                    p->span.from.position);
     if (p->status == 0 && (p->status = env_file_sync(file)) != 0)
         p->segment->writer.sync_failed = true;
+    if (p->status == 0)
+        read_back(p, file);
     env_file_close(env, file);
     if (p->status == 0)
         p->status = env_dir_sync(env, directory);
@@ -254,7 +268,7 @@ static void write_done(struct env_work *job)
 
     report_result(p);
     /* A failed sync may also have dropped appends to the file, which a later flush would record as synced. */
-    if (p->segment->writer.sync_failed) {
+    if (p->segment->writer.sync_failed || p->stays_unreadable) {
         log_fail(log, p->status, "patch");
         log_abort_operations(log, log->status);
     }

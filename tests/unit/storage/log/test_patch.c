@@ -156,6 +156,19 @@ static void test_no_flush_follows_the_failed_sync_of_a_patch(void **state)
     assert_int_equal(log_durable_index(f->log), durable_index);
 }
 
+static void test_log_fails_if_its_patch_cannot_be_read(void **state)
+{
+    struct fixture *f = *state;
+
+    f->faults.only = "00001.log";
+    f->faults.read_error = ERR_IO;
+    assert_int_equal(offer_entry(f, BAD_INDEX), 0);
+    RUN_UNTIL(f->env, patch.is_filled || log_writable(f->log) != 0);
+    assert_int_equal(log_writable(f->log), ERR_IO);
+    assert_false(patch.is_filled);
+    RUN_UNTIL(f->env, patch.status != PENDING);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fixture_destroy)
 
 int main(void)
@@ -167,6 +180,7 @@ int main(void)
         TEST(test_hole_stays_if_the_disk_is_full),
         TEST(test_patch_of_truncated_range_is_not_written),
         TEST(test_no_flush_follows_the_failed_sync_of_a_patch),
+        TEST(test_log_fails_if_its_patch_cannot_be_read),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
