@@ -101,7 +101,7 @@ struct hole *log_add_hole(struct log *log, struct segment *s, const struct hole_
         " end_offset=%" PRId64,
         log->options.name, log->directory, s != NULL ? s->header.base_index : 0, span->from.position,
         span->from.index, span->from.offset, span->to.offset);
-    corruption_note(log->options.env, CORRUPTION_FOUND, "a part of the log", log->options.name);
+    corruption_note(log->options.env, CORRUPTION_FOUND, "a log", log->options.name);
     while (*link != NULL && (*link)->span.from.index < span->from.index)
         link = &(*link)->next;
     struct hole *hole = memory_alloc(sizeof(*hole));

@@ -253,7 +253,7 @@ static void report_result(const struct log_patch *p)
     const struct log *log = p->log;
 
     if (p->status == 0)
-        corruption_note(log->options.env, CORRUPTION_REPAIRED, "a part of the log", log->options.name);
+        corruption_note(log->options.env, CORRUPTION_REPAIRED, "a log", log->options.name);
     LOG(log->options.logger, LOG_ERROR,
         p->status == 0 ? "corrupt segment: patched; check the disk" : "corrupt segment: cannot write a patch",
         "group=%s file=%s/%020" PRIu64 ".log position=%" PRIu64 " bytes=%zu error=%s", log->options.name,

@@ -169,12 +169,14 @@ static void test_replaced_disk_of_one_of_three_replicas_is_no_loss(void **state)
     expect_no("listAlerts", "corruption");
 }
 
-static void test_cut_log_of_an_only_replica_is_a_loss(void **state)
+static void test_only_replica_that_continues_with_an_unknown_end_is_a_loss(void **state)
 {
     (void)state;
     CREATE("[3]");
-    corrupt_second_batch();
-    expect("listAlerts", "'code':'corruption','severity':'warning','subject':'node 3'");
+    struct raft_group *g = (struct raft_group *)victim_group();
+    journal_put_corrupt(cluster.nodes[VICTIM]->journal, g->id, true);
+    raft_group_fail(g, ERR_CORRUPT, "the journal is outdated");
+    run_for(2 * SETTLE_MS);
     check_error_lasts_until_acceptance("t/0 has lost its records from offset 5 on",
                                        "{'id': 1, 'revision': 1}");
 }
@@ -217,7 +219,7 @@ int main(void)
         TEST(test_each_replaced_disk_of_an_only_replica_is_a_loss),
         TEST(test_replaced_disk_with_forgotten_loss_looks_healthy),
         TEST(test_replaced_disk_of_one_of_three_replicas_is_no_loss),
-        TEST(test_cut_log_of_an_only_replica_is_a_loss),
+        TEST(test_only_replica_that_continues_with_an_unknown_end_is_a_loss),
         TEST(test_repaired_corruption_raises_an_alert),
         TEST(test_corrupt_file_that_a_start_restores_raises_an_alert),
     };

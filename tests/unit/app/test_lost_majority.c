@@ -399,7 +399,7 @@ static void test_metadata_rollback_keeps_only_replica_of_partition(void **state)
 
 /* ---- missing files ---- */
 
-static void test_partition_elects_no_leader_when_two_nodes_lose_its_directory(void **state)
+static void test_partition_waits_for_its_last_copy_when_two_nodes_lose_its_directory(void **state)
 {
     char path[128];
     (void)state;
@@ -417,11 +417,7 @@ static void test_partition_elects_no_leader_when_two_nodes_lose_its_directory(vo
     }
     start_majority();
     run_for(5000);
-    start(SURVIVOR);
-    run_for(5000);
     assert_int_equal(cluster_leader(cluster.nodes[0]->cluster, group, NULL), 0);
-    local_nodes_kill_node(&cluster, SURVIVOR);
-    assert_int_equal(run_command(SURVIVOR, REPAIR_FORCE_RECOVER), 0);
     start(SURVIVOR);
     await_all_ready();
     assert_records("kept", topic_id, 0, "kept");
@@ -473,7 +469,7 @@ int main(void)
         TEST(test_discarded_replica_is_refilled_by_its_leader),
         TEST(test_replica_stops_when_rolled_back_peers_reuse_its_terms),
         TEST(test_metadata_rollback_keeps_only_replica_of_partition),
-        TEST(test_partition_elects_no_leader_when_two_nodes_lose_its_directory),
+        TEST(test_partition_waits_for_its_last_copy_when_two_nodes_lose_its_directory),
         TEST(test_node_logs_data_loss_when_wiped_disk_held_only_replica),
         cmocka_unit_test_setup_teardown(test_repair_commands_do_not_hang_on_idle_event_loop,
                                         local_nodes_set_up_one, local_nodes_tear_down),

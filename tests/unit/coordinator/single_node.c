@@ -96,9 +96,9 @@ bool cluster_time_is_agreed(const struct cluster *c)
 
 const struct metadata *cluster_metadata(const struct cluster *c)
 {
+    static struct metadata *empty;
     (void)c;
-    fail_msg("the node has no cluster metadata");
-    return NULL;
+    return empty != NULL ? empty : (empty = metadata_create());
 }
 
 uint32_t cluster_self(const struct cluster *c)

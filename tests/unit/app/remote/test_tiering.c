@@ -565,11 +565,12 @@ static void test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts(void 
 
 static void on_range(struct log_range_req *req, int status)
 {
-    (void)req;
-    assert_int_equal(status, ERR_CORRUPT);
+    assert_int_equal(status, 0);
+    slice_unref(&req->bytes);
+    req->data = NULL;
 }
 
-static void test_only_replica_that_loses_uploaded_records_continues_after_them(void **state)
+static void test_only_replica_with_corrupt_uploaded_records_keeps_its_history(void **state)
 {
     char directory[256], path[300];
     (void)state;
@@ -584,12 +585,12 @@ static void test_only_replica_that_loses_uploaded_records_continues_after_them(v
     snprintf(path, sizeof path, "%s/%020" PRIu64 ".log", directory,
              log_first_index(partition_storage(leading())));
     assert_int_equal(sim_disk_flip(cluster.hosts[node], path, 2 * BATCH_BYTES), 0);
-    struct log_range_req range;
+    struct log_range_req range = {.data = &range};
     struct log *log = partition_storage(leading());
     assert_int_equal(log_read_range(log, &range, log_first_index(log), log_last_index(log), 4096, on_range),
                      0);
-    WAIT_UNTIL(replica(node) != NULL && replica(node)->skips.runs > 0);
-    assert_int_equal(offset_set_from(&leading()->skips, 0).first, end);
+    WAIT_UNTIL(range.data == NULL);
+    assert_int_equal(leading()->skips.runs, 0);
     write_batches(100);
     settle();
     assert_history(0);
@@ -696,7 +697,7 @@ int main(int argc, char **argv)
         TEST(test_turning_off_keeps_local_records_and_can_be_reversed),
         TEST(test_remote_log_that_outlives_turning_off_does_not_enter_a_compacted_topic),
         TEST(test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts),
-        TEST(test_only_replica_that_loses_uploaded_records_continues_after_them),
+        TEST(test_only_replica_with_corrupt_uploaded_records_keeps_its_history),
         TEST(test_follower_with_a_gap_keeps_its_start_offset),
         TEST(test_follower_with_a_gap_before_its_first_chunk_keeps_its_start_offset),
         TEST(test_leader_with_a_gap_keeps_the_older_history),
