@@ -92,6 +92,7 @@ static void log_report_corruption(struct log *log, const struct segment *s, cons
     LOG(log->options.logger, LOG_ERROR, "corrupt segment: a batch failed validation",
         "group=%s file=%s/%020" PRIu64 ".log position=%" PRIu64 " index=%" PRIu64, log->options.name,
         log->directory, s->header.base_index, at->position, at->index);
+    corruption_note(log->options.env, CORRUPTION_FOUND, "a log", log->options.name);
     if (log->options.journal != NULL && log->options.needs_patch == NULL)
         (void)journal_put_corrupt_frozen(log->options.journal, log->options.raft_group_id, end.term,
                                          end.index - 1);
