@@ -76,6 +76,7 @@ static int tail_check_candidate(struct tail_search *s, uint64_t position, const 
 {
     uint64_t file_size;
 
+    *valid = false;
     /* Ordinary bytes often look like the header of a huge batch, which would use up the budget. */
     if (env_file_size(s->file, &file_size) == 0 && position + header->size > file_size)
         return 0;
