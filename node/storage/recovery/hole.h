@@ -32,6 +32,7 @@ struct hole_search {
     /* An index and the offset of its entry that the caller knows from elsewhere, or zeros. */
     uint64_t known_index;
     int64_t known_offset;
+    bool may_lack_index; /* The caller accepts an end whose index is unknown, although the limit has one. */
 };
 /* Finds the first intact batch after the invalid one at `span->from`, and sets the other fields of `span`.
  * Without one, `span->to` is the limit. A data batch does not store its index, so that is counted back from a

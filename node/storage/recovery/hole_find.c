@@ -136,6 +136,8 @@ static struct chain follow_chain(const struct hole_search *s, uint64_t position,
                (c.end.position == s->limit.position || c.first.index != 0)) {
         anchor_chain(&c, s->limit.index);
         c.reaches_limit = c.end.index == s->limit.index;
+    } else if (s->may_lack_index && c.end.offset == s->limit.offset) {
+        c.reaches_limit = only_zeros_follow(s, c.end.position); /* The zeros may have been control batches. */
     }
     if (known_count != 0 && s->known_index > known_count)
         anchor_chain(&c, s->known_index - known_count + c.end.index);
@@ -169,11 +171,40 @@ static void end_at(const struct hole_search *s, struct hole_span *span, const st
     }
 }
 
+static uint64_t chain_bytes(const struct chain *c)
+{
+    return c->end.position - c->first.position;
+}
+
+/* No CRC covers the term of a data batch, so a neighbor must confirm that of a chain with only one. */
+static bool has_wrong_term(const struct hole_search *s, const struct log_position *from,
+                           const struct chain *c, const struct batch_header *first)
+{
+    struct batch_header bad;
+
+    if (batch_is_control(first) || chain_bytes(c) > first->size || c->end.term == from->term)
+        return false;
+    if (c->end.position == s->limit.position && s->limit.term != 0)
+        return c->end.term != s->limit.term;
+    return from->term != 0 && follows_one_entry(s, from, c) && read_header(s, from->position, &bad) &&
+           !batch_is_control(&bad);
+}
+
+/* Returns true if a further hole fits between the chain and `next`, whose index or offset may be unknown. */
+static bool precedes(const struct chain *c, const struct log_position *next)
+{
+    return (next->index == 0 || c->end.index < next->index) &&
+           (next->offset < 0 || c->end.offset <= next->offset);
+}
+
+/* A short chain before the next damage may have the last copy of its entries. It ends the hole if it knows
+ * its index, and no longer chain shows that it is out of order. */
 void hole_find_end(const struct hole_search *s, struct hole_span *span)
 {
     const struct log_position *from = &span->from;
     uint64_t position = from->position;
-    struct batch_header first;
+    struct batch_header first, island_first = {0};
+    struct chain island = {0};
 
     span->to = s->limit;
     span->proof_term = s->limit.term;
@@ -186,15 +217,26 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
         if (c.first.index == 0 && is_first && follows_one_entry(s, from, &c))
             c.first.index = from->index + 1;
         bool is_next = is_first && c.first.index == from->index + 1 && follows_one_entry(s, from, &c);
-        bool is_plausible = c.first.index == 0
-                                ? s->limit.index == LOG_HOLE_UNKNOWN
-                                : c.first.index > from->index && c.first.index < s->limit.index;
-        if (is_plausible && c.end.position > position &&
-            (is_next || c.reaches_limit || c.end.position - position >= LONG_CHAIN_BYTES)) {
-            end_at(s, span, &c, &first);
-            return;
+        bool is_plausible =
+            c.first.index == 0
+                ? s->limit.index == LOG_HOLE_UNKNOWN || (s->may_lack_index && precedes(&c, &s->limit))
+                : c.first.index > from->index && c.first.index < s->limit.index;
+        if (chain_bytes(&c) == 0 || has_wrong_term(s, from, &c, &first))
+            continue;
+        position = c.end.position - 1;
+        if (!is_plausible)
+            continue;
+        bool is_certain = is_next || c.reaches_limit || chain_bytes(&c) >= LONG_CHAIN_BYTES;
+        if (!precedes(&island, &c.first) && (is_certain || chain_bytes(&c) > chain_bytes(&island)))
+            island = (struct chain){0};
+        if (chain_bytes(&island) == 0 && (is_certain || (c.first.index != 0 && precedes(&c, &s->limit)))) {
+            island = c;
+            island_first = first;
         }
-        if (c.end.position > position)
-            position = c.end.position - 1;
+        /* Zeros can also follow a misdirected copy of the last batches. */
+        if (is_next || c.end.position == s->limit.position || chain_bytes(&c) >= LONG_CHAIN_BYTES)
+            break;
     }
+    if (chain_bytes(&island) > 0)
+        end_at(s, span, &island, &island_first);
 }

@@ -190,7 +190,8 @@ void recovery_find_hole(struct recovery *r)
     struct hole_search s = {.max_batch_bytes = r->max_batch_bytes,
                             .limit = unknown,
                             .known_index = r->snapshot_index + 1,
-                            .known_offset = r->snapshot_offset};
+                            .known_offset = r->snapshot_offset,
+                            .may_lack_index = true};
     unsigned next = r->kept_count;
     char path[FORMAT_PATH_MAX];
 
@@ -208,6 +209,8 @@ void recovery_find_hole(struct recovery *r)
     env_file_close(r->env, s.file);
     if (r->hole.to.position == s.limit.position)
         r->hole.to.position = LOG_HOLE_UNKNOWN;
+    if (s.limit.index != LOG_HOLE_UNKNOWN)
+        r->least_end_index = s.limit.index - 1; /* A further hole precedes the next segment. */
     r->least_end_index -= min_u64(r->hole.followers, r->least_end_index);
     if (r->snapshot_offset < r->hole.to.offset)
         r->least_end_index = max_u64(r->least_end_index, r->snapshot_index + 2);

@@ -1,0 +1,101 @@
+/* Tests the search for the end of a hole, where further damage is near. */
+#include "node/storage/recovery/hole.h"
+#include "tests/unit/storage/helper_recovery.h"
+#include <stdio.h>
+#include <string.h>
+
+enum { ENTRIES = 40, COMMAND_INDEX = 12, TERM = 2, EPOCH_POSITION = 15, VALUE_BYTES = 100 };
+
+static struct bytes segment;
+static struct log_position positions[ENTRIES + 2]; /* By index. */
+
+/* All entries but one are data batches, which do not store their index. */
+static void build_segment(void)
+{
+    static const unsigned char value[VALUE_BYTES];
+    struct batch_builder builder;
+    int64_t offset = 0;
+
+    bytes_init(&segment);
+    batch_builder_init(&builder);
+    for (uint64_t index = 1; index <= ENTRIES; index++) {
+        positions[index] = (struct log_position){segment.size, index, offset, TERM, -1, 0};
+        if (index == COMMAND_INDEX) {
+            batch_command_encode(&segment, BATCH_CONTROL_START, index, TERM, offset, 0);
+            continue;
+        }
+        batch_builder_reset(&builder);
+        batch_builder_add(&builder, 1, NULL, 0, value, sizeof(value), NULL, 0);
+        assert_int_equal(batch_builder_finish(&builder, &(struct batch_options){.producer_id = -1}, &segment),
+                         0);
+        batch_stamp(segment.data + positions[index].position, offset++, TERM);
+    }
+    positions[ENTRIES + 1] = (struct log_position){segment.size, ENTRIES + 1, offset, TERM, -1, 0};
+    batch_builder_close(&builder);
+}
+
+static unsigned char *entry_at(uint64_t index)
+{
+    return segment.data + positions[index].position;
+}
+
+static void erase(uint64_t first_index, uint64_t end_index)
+{
+    memset(entry_at(first_index), 0, (size_t)(entry_at(end_index) - entry_at(first_index)));
+}
+
+static void expect_hole(struct fixture *f, uint64_t first_index, uint64_t end_index, bool knows_limit)
+{
+    struct hole_search search = {.max_batch_bytes = BATCH_MAX_SIZE, .limit = positions[ENTRIES + 1]};
+    struct hole_span span = {.from = positions[first_index]};
+    char path[HELPER_PATH_MAX];
+
+    if (!knows_limit)
+        search.limit = (struct log_position){segment.size, LOG_HOLE_UNKNOWN, -1, 0, -1, 0};
+    snprintf(path, sizeof(path), "%.400s/segment", f->directory);
+    assert_int_equal(env_file_open(f->env, path, ENV_WRITE | ENV_CREATE, &search.file), 0);
+    assert_int_equal(env_file_write(search.file, &(struct env_iovec){segment.data, segment.size}, 1, 0), 0);
+    hole_find_end(&search, &span);
+    env_file_close(f->env, search.file);
+    bytes_close(&segment);
+    assert_int_equal(span.to.position, positions[end_index].position);
+    assert_int_equal(span.to.index, end_index);
+}
+
+static void test_short_run_with_a_control_batch_ends_the_hole(void **state)
+{
+    for (int knows_limit = 0; knows_limit < 2; knows_limit++) {
+        build_segment();
+        erase(5, 10);
+        erase(15, 20);
+        expect_hole(*state, 5, 10, knows_limit);
+    }
+}
+
+static void test_misdirected_copy_of_the_last_batches_does_not_end_the_hole(void **state)
+{
+    build_segment();
+    erase(3, 10);
+    memcpy(entry_at(4), entry_at(ENTRIES - 1), segment.size - positions[ENTRIES - 1].position);
+    expect_hole(*state, 3, 10, false);
+}
+
+static void test_next_batch_with_a_corrupt_term_belongs_to_the_hole(void **state)
+{
+    build_segment();
+    entry_at(20)[BATCH_HEADER_SIZE + 20] ^= 1;
+    entry_at(21)[EPOCH_POSITION] ^= 8;
+    expect_hole(*state, 20, 22, true);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_short_run_with_a_control_batch_ends_the_hole),
+        TEST(test_misdirected_copy_of_the_last_batches_does_not_end_the_hole),
+        TEST(test_next_batch_with_a_corrupt_term_belongs_to_the_hole),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
