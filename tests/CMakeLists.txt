@@ -237,6 +237,7 @@ else()
 endif()
 test(sim/first_seeds HEAVY SIMULATED COMMAND sim --seeds 1..4 --jobs 2)
 test(sim/cluster_sample HEAVY SIMULATED COMMAND sim --seeds 5..24 --jobs 2)
+test(sim/corruption LONG HEAVY SIMULATED COMMAND sim --corruption --seeds 730100..730111 --jobs 2 --no-reduce)
 test(sim/cores_lost_majority LONG HEAVY SIMULATED
      COMMAND sim --cores 2 --scenario lost-majority --seeds 1..12 --nodes 3 --duration-ms 1500 --jobs 2 --no-reduce)
 test(sim/upgrade_backup LONG HEAVY SIMULATED COMMAND sim --scenario upgrade --backup --seeds 1..24 --jobs 2 --no-reduce)

@@ -48,6 +48,7 @@ static const char help[] =
     "  --clients-ahead    with --backup: keep the clients running from the loss of the site, in every run\n"
     "  --remote           give the topics remote storage in every run, and keep the runs short\n"
     "  --no-remote        do that in no run (default: half of the runs with a backup)\n"
+    "  --corruption       corrupt all nodes in two runs of three, and destroy a last copy in the third\n"
     "  --tiny-limits      draw tiny values for the limits, and check that every request gets an answer\n"
     "  --faults LIST      allowed faults: all, none, or comma-separated names (see --faults help)\n"
     "  --duration-ms N    duration of the fault phase\n"
@@ -190,6 +191,7 @@ static bool parse_switch(struct command *c, const char *name)
                   : strcmp(name, "--tiny-limits") == 0   ? &o->run.has_tiny_limits
                   : strcmp(name, "--exchanges") == 0     ? &o->run.has_only_exchanges
                   : strcmp(name, "--groups") == 0        ? &o->run.has_only_groups
+                  : strcmp(name, "--corruption") == 0    ? &o->run.has_corruption
                   : strcmp(name, "--twice") == 0         ? &o->twice
                   : strcmp(name, "--counters") == 0      ? &o->counters
                   : strcmp(name, "--list") == 0          ? &o->list
@@ -259,6 +261,12 @@ int main(int argc, char **argv)
     }
     if (c.suite.run.has_only_groups && !run_has_group_trial(&c.suite.run)) {
         fputs("sim: --groups excludes --secure, --backup, --remote, --tiny-limits and --pauses\n", stderr);
+        return 2;
+    }
+    if (c.suite.run.has_corruption && !run_allows_corruption(&c.suite.run)) {
+        fputs("sim: --corruption excludes --backup, --remote, --membership, --tiny-limits, --pauses and the "
+              "scenario lost-majority\n",
+              stderr);
         return 2;
     }
     choose_runs(&c);

@@ -10,6 +10,7 @@
 #include "tests/sim/checkers/level_checks.h"
 #include "tests/sim/clocks/wrong_clocks.h"
 #include "tests/sim/compaction/compaction_workload.h"
+#include "tests/sim/corruption/loss_trial.h"
 #include "tests/sim/exchanges/exchange_workload.h"
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/tiny_limits.h"
@@ -54,6 +55,7 @@ void run_check_nodes(struct run *r)
 {
     if (run_is_disaster(r->options))
         ranks_update(&r->history.ranks);
+    r->history.may_have_holes = r->nemesis.faulty_disk != NULL || r->scattered != NULL;
     checks_step(&r->checks, r->nemesis.faulty_disk);
     time_checks_step(&r->time_checks);
     metadata_checks_step(&r->metadata_checks);
@@ -64,6 +66,7 @@ void run_check_nodes(struct run *r)
     stop_checks_step(&r->stop_checks);
     votes_step(&r->votes, r->nemesis.faulty_disk);
     remote_workload_check_nodes(r->remote);
+    scattered_check(r->scattered);
 }
 
 bool run_step(struct run *r)
@@ -168,6 +171,7 @@ void run_seed(const struct run_options *options, struct run_result *result)
                                                      try_scheduler,
                                                      try_groups,
                                                      run_audit_events,
+                                                     loss_trial_run,
                                                      lose_majority,
                                                      NULL};
     struct run_options chosen = *options;

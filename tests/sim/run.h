@@ -47,6 +47,7 @@ struct run_options {
     bool has_clients_ahead;
     bool has_only_exchanges; /* If true, the exchange workload replaces those that the seed would select. */
     bool has_only_groups;    /* Likewise for the trial of consumer groups. */
+    bool has_corruption;     /* If true, the run corrupts all nodes, or ends with a trial of a loss. */
     bool has_tiny_limits; /* See faults/tiny_limits.h. */
     bool judges_pauses; /* If true, every kind of client runs under one long fault (faults/single_fault.h). */
     bool verbose;       /* If true, a timeline of faults and log messages is written to stderr. */

@@ -12,6 +12,7 @@
 #include "tests/sim/checkers/votes.h"
 #include "tests/sim/clients/members.h"
 #include "tests/sim/clocks/time_checks.h"
+#include "tests/sim/corruption/scattered.h"
 #include "tests/sim/faults/nemesis.h"
 #include "tests/sim/membership/cluster_operator.h"
 #include "tests/sim/membership/host_checks.h"
@@ -45,6 +46,7 @@ struct run {
     struct removal_workload *removals;      /* NULL if the run has none. */
     struct relay_workload *relay;           /* NULL if the run has none. */
     struct survivors *survivors;            /* NULL unless the run is a disaster. */
+    struct scattered *scattered;            /* NULL unless the run corrupts all nodes. */
     struct operator_plan plan;              /* All zero if the run has no cluster operator. */
     struct cluster_operator *cluster_operator;
     struct nemesis nemesis;

@@ -84,6 +84,8 @@ struct sabotage_test {
  * other failure says nothing about that checker. */
 static const char *const expected_violations[SABOTAGES] = {
     [SABOTAGE_LIMIT_RETRIED] = "has not answered",
+    [SABOTAGE_LOSS_EXCEEDED] = "whose loss nobody has accepted",
+    [SABOTAGE_LOSS_FORGOTTEN] = "no open loss is recorded",
     [SABOTAGE_OFFSET_STUCK] = "stalled commit:",
     [SABOTAGE_RESUMED_EARLY] = "repeat without a fault:",
     [SABOTAGE_LAG_NEEDS_OWNER] = "wrong lag:",
@@ -203,6 +205,10 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_TORN_TAIL_ACCEPTED, F(CRASH_ALL) | F(CRASH_SOME), SLOW_DISKS, NO_SCENARIO, 0},
         {SABOTAGE_CORRUPTION_TRUNCATED, F(BIT_FLIP) | F(LOST_WRITE) | F(MISDIRECTED), 0, NO_SCENARIO, 0},
         {SABOTAGE_PATCH_DIFFERS, F(BIT_FLIP), CALM, NO_SCENARIO, 0},
+        {SABOTAGE_HOLE_CUTS_LOG, F(BIT_FLIP) | F(LOST_WRITE) | F(CRASH_ALL), CALM, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_LOSS_FORGOTTEN, 0, CALM, NO_SCENARIO, 0},
+        {SABOTAGE_LOSS_EXCEEDED, 0, CALM, NO_SCENARIO, 0},
+        {SABOTAGE_LOST_MARKER_OMITTED, 0, CALM, NO_SCENARIO, 0},
         {SABOTAGE_SNAPSHOT_CHUNK_REPEATED, F(WIPE), CALM, NO_SCENARIO, 0},
         {SABOTAGE_SHORT_LOG_SERVED, F(TRUNCATE_LOG), 0, NO_SCENARIO, LONG_MS},
         {SABOTAGE_WAL_NOT_SYNCED, power, 0, NO_SCENARIO, 0},

@@ -229,6 +229,8 @@ void suite_print_replay(const struct run_options *o)
         printf(" --exchanges");
     if (o->has_only_groups)
         printf(" --groups");
+    if (o->has_corruption)
+        printf(" --corruption");
     if (o->has_tiny_limits)
         printf(" --tiny-limits");
     if (o->judges_pauses)

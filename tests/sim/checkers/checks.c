@@ -5,9 +5,11 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/partition/internal.h"
+#include "node/storage/log/log_holes.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "tests/sim/checkers/compacted_logs.h"
 #include "tests/sim/checkers/durability.h"
 #include "tests/sim/checkers/member_history.h"
@@ -36,6 +38,7 @@ struct checked_group {
         uint32_t crc;
     } * applied; /* Applied entries, by log index. */
     uint64_t applied_size;
+    uint64_t first_index; /* The highest at which the log of any replica has begun. */
     struct member_history members;
     struct {
         uint64_t visit;                   /* The value of checks.visits at the last check. */
@@ -192,6 +195,22 @@ bool checks_has_applied(const struct checks *c, uint64_t raft_group_id, const st
            (log_entry_is_rewritten(entry) || applied->crc == crc32c(0, entry->bytes.data, entry->bytes.size));
 }
 
+void checks_forget_entries(struct checks *c, uint64_t raft_group_id, uint64_t first_index, uint64_t end_index)
+{
+    struct checked_group *k;
+    HASH_FIND(hh, c->groups, &raft_group_id, sizeof(raft_group_id), k);
+    for (uint64_t index = first_index; k != NULL && index < end_index && index < k->applied_size; index++)
+        k->applied[index].term = 0;
+}
+
+/* A replica may replace a hole without a loss if another one has deleted its entries. */
+static void forget_deleted_holes(struct checks *c, struct checked_group *k, const struct log *log)
+{
+    k->first_index = max_u64(k->first_index, log_first_index(log));
+    for (struct log_hole h = {0}; h.end_index < k->first_index && log_next_hole(log, h.end_index, &h);)
+        checks_forget_entries(c, k->id, h.first_index, min_u64(h.end_index, k->first_index));
+}
+
 /* ---- disks ---- */
 
 /* Verifies that the snapshot covers only durable entries. Otherwise a power loss could leave a snapshot that
@@ -312,6 +331,8 @@ static void check_group(void *data, struct sim_node *n, struct raft_group *g, st
     struct checks *c = data;
     struct checked_group *k = checked_get(c, raft_group_id(g), p);
     k->logs[n->slot].visit = c->visits;
+    if (raft_group_log(g) != NULL)
+        forget_deleted_holes(c, k, raft_group_log(g));
     if (raft_group_log(g) == NULL || probe_awaits_patch(g))
         return;
     if (k->is_deleted && member_history_voters(&k->members) == cluster_node_bit(n))

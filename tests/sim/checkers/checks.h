@@ -39,6 +39,9 @@ void checks_init(struct checks *c, struct sim_cluster *cluster, struct history *
 void checks_step(struct checks *c, const struct sim_node *faulty);
 /* Returns false if the replicas have applied a different entry at this one's index. */
 bool checks_has_applied(const struct checks *c, uint64_t raft_group_id, const struct log_entry *entry);
+/* Allows the replicas to apply other entries than before from `first_index` to before `end_index`. */
+void checks_forget_entries(struct checks *c, uint64_t raft_group_id, uint64_t first_index,
+                           uint64_t end_index);
 /* Returns true if all nodes are running, every Raft group has one ready leader, and all its replicas have
  * stored and applied the same last index. Retired and lost nodes do not count. Otherwise `why` describes the
  * unmet condition. */

@@ -44,6 +44,11 @@ uint64_t probe_repair_sequence(const struct raft_group *g)
     return g->repair.sequence;
 }
 
+uint64_t probe_patch_count(const struct consensus *c)
+{
+    return c->counts.patches;
+}
+
 bool probe_vote(const struct raft_group *g, struct probed_vote *v)
 {
     if (!g->running)

@@ -21,6 +21,8 @@ bool probe_awaits_patch(const struct raft_group *g);
 bool probe_has_reloaded(const struct raft_group *g);
 /* Returns the journal position from which the end of the last repair is durable. */
 uint64_t probe_repair_sequence(const struct raft_group *g);
+/* Returns the number of holes that the node has filled since its start. */
+uint64_t probe_patch_count(const struct consensus *c);
 /* A replica's in-memory term and vote. probe_vote returns false if libraft is not running. */
 struct probed_vote {
     uint64_t term;

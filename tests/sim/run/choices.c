@@ -281,7 +281,7 @@ bool run_has_trial(const struct run *r, enum trial_focus *focus)
     if (!is_mixed(o))
         return is_own;
     return !run_has_backup(o) && !o->judges_pauses && !o->has_tiny_limits && !run_is_secure(o) &&
-           !run_changes_access(o) && r->scenario != SCENARIO_LOST_MAJORITY &&
+           !run_changes_access(o) && !o->has_corruption && r->scenario != SCENARIO_LOST_MAJORITY &&
            (r->cluster.small_thresholds >> THRESHOLD_OPEN_MESSAGES & 1) == 0;
 }
 
@@ -293,7 +293,45 @@ bool run_has_group_trial(const struct run_options *o)
     if (run_has_backup(o) || o->judges_pauses || o->has_tiny_limits || run_is_secure(o) ||
         run_changes_access(o))
         return false;
-    return is_mixed(o) ? one_run_in(o, 3, choice) : o->has_only_groups;
+    return is_mixed(o) ? !o->has_corruption && one_run_in(o, 3, choice) : o->has_only_groups;
+}
+
+/* Returns false if the options demand a fault that could take the last copy of an entry, or a checker that
+ * reads the logs during the faults. */
+bool run_allows_corruption(const struct run_options *o)
+{
+    return o->backup != RUN_BACKUP_ON && o->remote != RUN_REMOTE_ON && o->membership != RUN_MEMBERSHIP_ON &&
+           !o->has_tiny_limits && !o->judges_pauses && o->scenario != SCENARIO_LOST_MAJORITY;
+}
+
+static bool needs_loss_trial(const struct run_options *o)
+{
+    if (o->sabotage != SABOTAGE_NONE && o->sabotage != SABOTAGE_HOLE_CUTS_LOG)
+        return o->sabotage == SABOTAGE_LOSS_FORGOTTEN || o->sabotage == SABOTAGE_LOSS_EXCEEDED ||
+               o->sabotage == SABOTAGE_LOST_MARKER_OMITTED;
+    return o->has_corruption && o->sabotage == SABOTAGE_NONE && one_run_in(o, 3, FIRST_OTHER_CHOICE + 20);
+}
+
+/* Returns true if all nodes are corrupted. By default, they are in a quarter of the runs that have fixed
+ * nodes and no backup. */
+bool run_has_scattered_corruption(const struct run_options *o)
+{
+    if (o->has_corruption)
+        return !needs_loss_trial(o);
+    return is_mixed(o) && run_allows_corruption(o) && !run_has_backup(o) && !run_has_membership(o) &&
+           o->scenario == SCENARIO_OF_SEED && one_run_in(o, 4, FIRST_OTHER_CHOICE + 21);
+}
+
+/* Returns true if the run ends with the trial of a loss. By default, an eighth of those without a backup do,
+ * unless a limit or a quota could delay their clients. */
+bool run_has_loss_trial(const struct run *r)
+{
+    const struct run_options *o = r->options;
+    if (o->has_corruption)
+        return needs_loss_trial(o);
+    return is_mixed(o) && run_allows_corruption(o) && !run_has_backup(o) && !run_is_secure(o) &&
+           !run_changes_access(o) && r->scenario != SCENARIO_LOST_MAJORITY &&
+           one_run_in(o, 8, FIRST_OTHER_CHOICE + 22);
 }
 
 /* Returns true if access control is enforced. By default, it is in 8 of 21 runs without a deliberate bug. */
@@ -481,8 +519,26 @@ static void choose_for_tiny_limits(struct run_options *o)
         o->protocols = RUN_PROTOCOLS_ON;
 }
 
+static void choose_for_corruption(struct run_options *o)
+{
+    o->backup = RUN_BACKUP_OFF;
+    o->remote = RUN_REMOTE_OFF;
+    o->membership = RUN_MEMBERSHIP_OFF;
+    if (!needs_loss_trial(o))
+        return;
+    /* The trial needs nothing of the earlier phases. */
+    o->security = o->security == RUN_SECURITY_OF_SEED ? RUN_SECURITY_OFF : o->security;
+    o->clients = o->clients != 0 ? o->clients : 1;
+    o->duration_ms = o->duration_ms != 0 ? o->duration_ms : 300;
+}
+
 void run_complete_options(struct run_options *o)
 {
+    o->has_corruption |= o->sabotage == SABOTAGE_HOLE_CUTS_LOG || needs_loss_trial(o);
+    if (o->has_corruption)
+        choose_for_corruption(o);
+    if (o->scenario == SCENARIO_OF_SEED && o->has_corruption)
+        o->scenario = NO_SCENARIO;
     o->has_tiny_limits |= o->sabotage == SABOTAGE_LIMIT_RETRIED;
     o->has_only_groups |= is_between(o->sabotage, SABOTAGE_OFFSET_STUCK, SABOTAGE_SHARE_START_STUCK);
     if ((o->has_only_exchanges || o->has_only_groups) && o->clients == 0)

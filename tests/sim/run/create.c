@@ -47,8 +47,11 @@ static unsigned draw_cluster(struct run *r)
     if (o->has_clients_ahead) /* The models of the clients never forget a partition. */
         r->faults &= ~FAULT_BIT(FAULT_GROW);
     r->scenario = scenario_choose(r->sim, o->faults, (enum scenario_kind)o->scenario);
-    if ((run_is_disaster(o) || o->has_tiny_limits) && r->scenario == SCENARIO_LOST_MAJORITY)
+    if ((run_is_disaster(o) || o->has_tiny_limits || run_has_scattered_corruption(o)) &&
+        r->scenario == SCENARIO_LOST_MAJORITY)
         r->scenario = NO_SCENARIO;
+    if (run_has_scattered_corruption(o))
+        r->faults &= ~SCATTERED_REPLACES;
     if ((run_is_short(o) || o->has_tiny_limits) && count > 3)
         count -= 2;
     if (!run_has_membership(o))
@@ -170,6 +173,8 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
         r->remote = remote_workload_create(r);
         r->archive->has_remote_logs = true;
     }
+    if (run_has_scattered_corruption(r->options))
+        r->scattered = scattered_create(r);
     run_init_node_checks(r);
     return r;
 }

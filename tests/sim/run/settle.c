@@ -172,6 +172,7 @@ static void converge(struct run *r)
                  relay_workload_is_settled(r->relay, why, sizeof(why)) &&
                  migration_workload_is_settled(r->migration, why, sizeof(why)) &&
                  remote_workload_is_settled(r->remote, why, sizeof(why)) &&
+                 scattered_is_settled(r->scattered, why, sizeof(why)) &&
                  checks_converged(&r->checks, why, sizeof(why)) &&
                  schema_workload_is_settled(r->schemas, why, sizeof(why)) &&
                  placement_checks_settled(&r->placement_checks, why, sizeof(why)) &&
@@ -245,6 +246,7 @@ static void audit(struct run *r)
     await_members(r);
     if (r->options->seed % (r->remote != NULL ? 25 : 5) == 0)
         audit_searches(r);
+    scattered_audit_alerts(r->scattered);
 }
 
 void run_audit_events(struct run *r)
