@@ -103,10 +103,10 @@ int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__
         return log_is_blocked(g->log) ? ERR_NOT_READY : 0;
     if (hole.first_index > index)
         return 0;
+    source->hole_end_offset = hole.end_offset;
     if (hole.end_index == LOG_HOLE_UNKNOWN)
         return hole.first_index == index || hole.end_offset < 0 ? ERR_CORRUPT : ERR_NOT_READY;
     source->hole_end_index = hole.end_index;
-    source->hole_end_offset = hole.end_offset;
     source->hole_last_term = hole.last_term;
     return ERR_CORRUPT;
 }
@@ -436,6 +436,10 @@ static bool note_absence(struct patch_fetch *f, const struct log_hole *needed,
             note_next_entry(t, source->hole_end_index, source->hole_end_offset, source->hole_last_term);
         return true;
     }
+    /* Only the offset shows whether the entry lies in a hole whose last index the peer does not know. */
+    if (response->error == ERR_NOT_READY && source->hole_end_offset > 0)
+        return source->hole_end_offset > needed->first_offset ||
+               source->hole_end_offset == needed->end_offset;
     if (response->error != ERR_NOT_FOUND)
         return response->error == 0;
     if (response->first_index > needed->first_index && response->first_offset >= needed->first_offset) {

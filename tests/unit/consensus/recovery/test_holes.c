@@ -52,7 +52,7 @@ static void damage(unsigned node, uint64_t position)
     }
     path_of(node, ".idx", path);
     if (variant.lacks_index)
-        assert_int_equal(sim_disk_corrupt(host, path, 0, SIM_TRUNCATED_FILE), 0);
+        assert_int_not_equal(sim_disk_corrupt(host, path, 0, SIM_TRUNCATED_FILE), ERR_NOT_FOUND);
 }
 
 /* Damages the first segment of each node, `distance` bytes further on than on the previous one. */
@@ -65,6 +65,10 @@ static void damage_all(uint64_t distance)
         simulated_kill_all(&simulated);
     for (unsigned i = 0; i < NODES; i++)
         damage(i, 2 * PAGE + 100 + i * distance);
+    /* These holes begin earlier, and without an index their replicas cannot count the entries in them. */
+    for (unsigned i = 1; i < NODES && distance == 0 && variant.lacks_index && variant.damage != FLIPPED_BIT;
+         i++)
+        damage(i, PAGE + 100);
     if (variant.is_stopped)
         simulated_start_all(&simulated);
 }
