@@ -155,7 +155,7 @@ static void opening_inspect_work(struct env_work *job)
 {
     struct opening *o = container_of(job, struct log_open_req, job)->private_;
 
-    recovery_finish_swap(&o->recovery);
+    recovery_prepare(&o->recovery);
     if (o->recovery.status == 0)
         recovery_inspect(&o->recovery);
     if (o->recovery.status == 0 && !o->recovery.report.corrupt && !opening_has_doubt(o))

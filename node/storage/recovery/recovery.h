@@ -66,9 +66,9 @@ struct recovery_file {
 void recovery_init(struct recovery *r, struct env *env, const char *directory, size_t max_batch_bytes,
                    uint64_t recorded_durable_index);
 void recovery_close(struct recovery *r); /* Releases the segments that are still in the list. */
-/* Finishes or discards an interrupted swap (segment/swap.h), which changes no index or offset. It must
- * precede recovery_inspect. [worker] */
-void recovery_finish_swap(struct recovery *r);
+/* Finishes or discards an interrupted swap (segment/swap.h), and replaces lost oldest segments with empty
+ * files. Neither changes an index or an offset. It must precede recovery_inspect. [worker] */
+void recovery_prepare(struct recovery *r);
 /* Examines the directory without changing it, and stores the results in `r`. [worker] */
 void recovery_inspect(struct recovery *r);
 /* Applies the repairs that recovery_inspect planned and makes the kept entries durable. After a process

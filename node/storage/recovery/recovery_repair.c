@@ -19,9 +19,64 @@ static int repair_failed(struct recovery *r, int status, const char *action, con
     return status;
 }
 
-void recovery_finish_swap(struct recovery *r)
+/* The base indexes of the index files up to the first segment, which the sorted listing yields in order. */
+struct oldest_files {
+    struct bytes indexes;
+    uint64_t first_segment; /* 0 until one is listed. */
+};
+
+static void list_oldest(void *data, const char *name)
 {
-    repair_failed(r, swap_recover(r->env, r->directory), "list or update", r->directory);
+    struct oldest_files *o = data;
+    uint64_t base_index;
+
+    if (o->first_segment == 0 && format_segment_name_parse(name, ".idx", &base_index))
+        bytes_append(&o->indexes, &base_index, sizeof(base_index));
+    else if (o->first_segment == 0 && format_segment_name_parse(name, ".log", &base_index))
+        o->first_segment = base_index;
+}
+
+static int restore_segment(struct recovery *r, uint64_t base_index)
+{
+    char path[FORMAT_PATH_MAX];
+    struct env_file *file;
+    uint64_t size = 0;
+
+    format_segment_path(path, r->directory, base_index, ".idx");
+    if (env_file_open(r->env, path, ENV_READ, &file) != 0)
+        return 0;
+    (void)env_file_size(file, &size);
+    env_file_close(r->env, file);
+    if (size <= FORMAT_INDEX_HEADER_SIZE)
+        return 0;
+    format_segment_path(path, r->directory, base_index, ".log");
+    int status = env_file_open(r->env, path, ENV_WRITE | ENV_CREATE, &file);
+    if (status == 0)
+        env_file_close(r->env, file);
+    return status;
+}
+
+/* Only its index shows that an oldest segment is lost, and was not deleted by retention. An empty file in its
+ * place makes that a hole like any other. */
+static int restore_oldest_segments(struct recovery *r)
+{
+    struct oldest_files o = {0};
+    int status = 0;
+
+    (void)env_dir_list(r->env, r->directory, list_oldest, &o); /* The inspection reports an error. */
+    const uint64_t *indexes = (const uint64_t *)o.indexes.data;
+    for (size_t i = 0; i < o.indexes.size / sizeof(*indexes) && indexes[i] < o.first_segment && status == 0;
+         i++)
+        status = restore_segment(r, indexes[i]);
+    bytes_close(&o.indexes);
+    return status;
+}
+
+void recovery_prepare(struct recovery *r)
+{
+    int status = swap_recover(r->env, r->directory);
+
+    repair_failed(r, status != 0 ? status : restore_oldest_segments(r), "list or update", r->directory);
 }
 
 /* ---- corrupt files ---- */

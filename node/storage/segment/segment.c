@@ -571,12 +571,28 @@ void segment_remove_trace(const struct segment *s, const char *directory)
     (void)env_remove(s->env, path);
 }
 
+/* An index that outlives its segment must have no records, or recovery takes the segment for lost. After an
+ * error, a crash can cause that false alarm, which costs no data. */
+static void empty_index(const struct segment *s, const char *directory)
+{
+    char path[FORMAT_PATH_MAX];
+    struct env_file *file;
+
+    format_segment_path(path, directory, s->header.base_index, ".idx");
+    if (env_file_open(s->env, path, ENV_WRITE, &file) != 0)
+        return;
+    if (env_file_truncate(file, FORMAT_INDEX_HEADER_SIZE) == 0)
+        (void)env_file_sync(file);
+    env_file_close(s->env, file);
+}
+
 int segment_file_remove(struct segment *s, const char *directory)
 {
     char path[FORMAT_PATH_MAX];
 
     segment_remove_trace(s, directory);
     segment_writer_close(s);
+    empty_index(s, directory);
     format_segment_path(path, directory, s->header.base_index, ".log");
     int status = remove_if_there(s->env, path);
     if (status != 0)

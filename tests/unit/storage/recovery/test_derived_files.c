@@ -111,6 +111,20 @@ static void test_recovery_removes_orphaned_index(void **state)
     fixture_check(f);
 }
 
+static void test_recovery_reports_corruption_if_oldest_segment_is_lost(void **state)
+{
+    struct fixture *f = *state;
+    char path[HELPER_PATH_MAX];
+
+    (void)fixture_several_segments(f);
+    fixture_close(f, true);
+    fixture_segment_path(f, 1, ".log", path);
+    assert_int_equal(remove(path), 0);
+    fixture_open(f);
+    assert_true(f->recovery.corrupt);
+    assert_int_equal(f->recovery.corrupt_index, 1);
+}
+
 static void test_recovery_ignores_stale_or_corrupt_clean_shutdown_marker(void **state)
 {
     struct fixture *f = *state;
@@ -206,6 +220,7 @@ int main(void)
         TEST(test_recovery_rebuilds_unreadable_index_and_marker),
         TEST(test_log_continues_an_index_whose_last_page_has_become_unreadable),
         TEST(test_recovery_removes_orphaned_index),
+        TEST(test_recovery_reports_corruption_if_oldest_segment_is_lost),
         TEST(test_recovery_ignores_stale_or_corrupt_clean_shutdown_marker),
         TEST(test_recovery_succeeds_if_index_or_marker_is_not_a_regular_file),
         TEST(test_recovery_reports_corruption_if_segment_is_not_a_regular_file),

@@ -127,7 +127,7 @@ static void test_logs_that_roll_together_take_turns_and_are_replayed(void **stat
     crash_and_check(t);
 }
 
-static void test_roll_and_trim_take_four_syncs(void **state)
+static void test_roll_and_trim_take_five_syncs(void **state)
 {
     struct wal_test *t = *state;
     struct log *log = start(t);
@@ -140,7 +140,7 @@ static void test_roll_and_trim_take_four_syncs(void **state)
         trim(log);
         sim_run_for(t->sim, NS_PER_S);
     }
-    assert_int_equal(faults.syncs + faults.dir_syncs, 4);
+    assert_int_equal(faults.syncs + faults.dir_syncs, 5);
     assert_int_equal(wal_test_count_files(t, DIRECTORY, FORMAT_SYNCED_NAME), 1);
 }
 
@@ -509,7 +509,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WAL_TEST(test_appends_pass_the_stalled_rolls_and_trims_of_their_log),
         WAL_TEST(test_logs_that_roll_together_take_turns_and_are_replayed),
-        WAL_TEST(test_roll_and_trim_take_four_syncs),
+        WAL_TEST(test_roll_and_trim_take_five_syncs),
         WAL_TEST(test_write_behind_makes_one_call_of_each_kind),
         WAL_TEST(test_append_passes_a_swap_and_the_replay_keeps_its_result),
         WAL_TEST(test_queued_swap_ends_when_its_log_fails),
