@@ -92,6 +92,19 @@ void log_drop_removed_holes(struct log *log)
     }
 }
 
+/* Neighbors may share an unreadable page, which only a single write of all its bytes can repair. */
+static void join_neighbors(struct log *log)
+{
+    for (struct hole *hole = log->holes.first; hole != NULL && !log_is_blocked(log); hole = hole->next) {
+        while (hole->next != NULL && hole->next->segment == hole->segment &&
+               hole->next->span.from.index == hole->span.to.index) {
+            hole->span.to = hole->next->span.to;
+            hole->span.proof_term = hole->next->span.proof_term;
+            free_hole(&hole->next);
+        }
+    }
+}
+
 struct hole *log_add_hole(struct log *log, struct segment *s, const struct hole_span *span)
 {
     struct hole **link = &log->holes.first;
@@ -283,10 +296,12 @@ static void search_end(struct search *s)
 
     if (s->generation == log->generation && s->segment->place == SEGMENT_IN_PLACE && !log->closing &&
         !list_empty(&s->segment->node)) {
-        if (s->status == 1)
+        if (s->status == 1) {
             log_add_hole(log, s->segment, &s->span);
-        else
+            join_neighbors(log);
+        } else {
             note_misread(log, s);
+        }
     }
     segment_unref(s->segment);
     segment_index_close(&s->index);
