@@ -22,6 +22,7 @@ struct tally {
     bool is_elsewhere;   /* One has the entry, but this log cannot take it. */
     bool is_applied;     /* The snapshot of one covers it. */
     bool is_deleted;
+    bool can_refill; /* One that has deleted the entry has every committed one after it. */
     /* The first later entry that one of them may have, unless the index is LOG_HOLE_UNKNOWN. */
     uint64_t next_index, term_before_next;
     int64_t next_offset;
@@ -303,9 +304,17 @@ static void log_waiting(const struct patch_fetch *f, const struct log_hole *need
 static void conclude(struct patch_fetch *f)
 {
     const struct log_hole needed = log_patch_needs(f->group->log);
-    if (should_truncate(f, &needed)) {
+    bool truncates = should_truncate(f, &needed);
+    if (!truncates && f->tally.silent == 0 && !f->tally.is_elsewhere) {
+        if (give_up(f, &needed))
+            return;
+        /* The owner's old state needs deleted entries. Its first answer only begins the assessment. */
+        truncates =
+            f->tally.can_refill && is_blocking(f->group, &needed) && ++f->group->patching.refusals > 1;
+    }
+    if (truncates) {
         truncate_at_hole(f);
-    } else if (f->tally.silent != 0 || f->tally.is_elsewhere || !give_up(f, &needed)) {
+    } else {
         log_waiting(f, &needed);
         patch_fetch_abort(f->group);
     }
@@ -444,6 +453,7 @@ static bool note_absence(struct patch_fetch *f, const struct log_hole *needed,
         return response->error == 0;
     if (response->first_index > needed->first_index && response->first_offset >= needed->first_offset) {
         t->is_deleted = t->is_applied = true;
+        t->can_refill |= has_all_committed(f->group, source);
         note_next_entry(t, response->first_index, response->first_offset, response->first_term);
         /* A log that has applied the entry keeps what follows, if its owner does not need the record. */
         if (patch_snapshot_position(f->group).index >= needed->first_index)

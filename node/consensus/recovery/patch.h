@@ -20,6 +20,7 @@ struct patching {
     bool stops_replica;
     /* Of a stopped replica: where its log ends with all holes. The index is 0 if that is unknown. */
     uint64_t end_term, end_index;
+    unsigned refusals; /* Times that the owner has kept deleted entries which stop the replica. */
     uint64_t alarm_ms; /* Earliest time for the next log line about waiting. */
 };
 

@@ -464,7 +464,7 @@ static bool conclude(struct give_up *g, Flotilla__KnownLoss *report, struct cost
         report->effects |= LOSS_REVIVES_KEY;
     if (cost.is_free)
         add_markers(g->partition, report, &g->lost, markers);
-    else
+    else if (!g->lost.is_deleted) /* A replica that has deleted them has a newer state, which needs none. */
         known_loss_report(g->partition->broker->cluster, report);
     free(report->transactions);
     free(transactions);
@@ -474,7 +474,8 @@ static bool conclude(struct give_up *g, Flotilla__KnownLoss *report, struct cost
 static bool is_assessed(const struct give_up *g, const struct lost_entries *lost)
 {
     return sm_is(&g->state, ASSESSED) && g->lost.end_index == lost->end_index &&
-           g->lost.end_offset == lost->end_offset && g->lost.is_applied == lost->is_applied;
+           g->lost.end_offset == lost->end_offset && g->lost.is_applied == lost->is_applied &&
+           g->lost.is_deleted == lost->is_deleted;
 }
 
 bool give_up_decide(void *partition, struct lost_entries *lost, struct bytes *markers)
