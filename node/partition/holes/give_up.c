@@ -443,6 +443,16 @@ static void add_markers(const struct partition *p, const Flotilla__KnownLoss *lo
     }
 }
 
+/* Returns true if another replica must report the loss. One that has deleted the entries has a newer state,
+ * which needs none of them. One with a shorter hole may have a marker that this one would take for lost. */
+static bool is_left_to_peer(const struct give_up *g)
+{
+    struct log_hole hole;
+    return g->lost.is_deleted ||
+           (!g->lost.is_applied && find_hole(g->partition, g->lost.first_index, &hole) &&
+            hole.end_offset != g->lost.end_offset);
+}
+
 /* Returns true if the entries cost nothing, and otherwise reports their loss. */
 static bool conclude(struct give_up *g, Flotilla__KnownLoss *report, struct cost cost, struct bytes *markers)
 {
@@ -464,7 +474,7 @@ static bool conclude(struct give_up *g, Flotilla__KnownLoss *report, struct cost
         report->effects |= LOSS_REVIVES_KEY;
     if (cost.is_free)
         add_markers(g->partition, report, &g->lost, markers);
-    else if (!g->lost.is_deleted) /* A replica that has deleted them has a newer state, which needs none. */
+    else if (!is_left_to_peer(g))
         known_loss_report(g->partition->broker->cluster, report);
     free(report->transactions);
     free(transactions);
