@@ -328,13 +328,18 @@ static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse 
 static void note_silence(struct patch_fetch *f)
 {
     const struct consensus_options *o = &f->group->consensus->options;
-    if (raft_group_has_voter(f->group, f->peer) &&
+    const struct raft_group *g = f->group;
+    /* The metadata log expects every host, although few of them vote. */
+    bool may_have_joined =
+        !g->running && !g->snapshot_replaces_log && node_set_has(&g->members.preferred, f->peer);
+    if ((raft_group_has_voter(g, f->peer) || may_have_joined) &&
         (o->has_moved_away == NULL || !o->has_moved_away(o->data, f->group->id, f->peer)))
         f->tally.silent = f->peer;
 }
 
 /* The entry after the hole is requested too, because it may be the only one of the proof term. A stopped
- * replica knows only the members from its options, which may lack the leader. */
+ * replica knows only the members from its options, which may be outdated. It also asks the expected ones and
+ * the leader. */
 static void ask_next_member(struct patch_fetch *f)
 {
     struct raft_group *g = f->group;
@@ -350,9 +355,14 @@ static void ask_next_member(struct patch_fetch *f)
                                  ? needed.end_position - min_u64(needed.first_position, needed.end_position)
                                  : UINT64_MAX);
     message.is_patch = true;
-    while (f->tally.asked <= g->members.count && !should_truncate(f, &needed)) {
-        bool is_member = f->tally.asked++ < g->members.count;
-        f->peer = is_member ? g->members.ids[f->tally.asked - 1] : consensus_leader_of(c, g->id, NULL);
+    const struct members *m = &g->members;
+    const unsigned count = m->count + (g->running ? 0 : m->preferred.count);
+    while (f->tally.asked <= count && !should_truncate(f, &needed)) {
+        const unsigned i = f->tally.asked++;
+        bool is_member = i < m->count;
+        f->peer = is_member   ? m->ids[i]
+                  : i < count ? m->preferred.ids[i - m->count]
+                              : consensus_leader_of(c, g->id, NULL);
         if (f->peer == 0 || f->peer == c->options.node_id ||
             (!is_member && raft_group_has_replica(g, f->peer)))
             continue;
