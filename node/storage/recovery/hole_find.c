@@ -193,7 +193,7 @@ static bool has_wrong_term(const struct hole_search *s, const struct log_positio
 /* Returns true if a further hole fits between the chain and `next`, whose index or offset may be unknown. */
 static bool precedes(const struct chain *c, const struct log_position *next)
 {
-    return (next->index == 0 || c->end.index < next->index) &&
+    return c->end.position < next->position && (next->index == 0 || c->end.index < next->index) &&
            (next->offset < 0 || c->end.offset <= next->offset);
 }
 
@@ -226,15 +226,19 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
         position = c.end.position - 1;
         if (!is_plausible)
             continue;
-        bool is_certain = is_next || c.reaches_limit || chain_bytes(&c) >= LONG_CHAIN_BYTES;
+        bool is_long = chain_bytes(&c) >= LONG_CHAIN_BYTES;
+        /* No CRC covers the base offset, so a second batch must confirm it. */
+        bool is_confirmed = is_next || (is_long && chain_bytes(&c) > first.size);
+        bool is_certain = is_confirmed || c.reaches_limit;
         if (!precedes(&island, &c.first) && (is_certain || chain_bytes(&c) > chain_bytes(&island)))
             island = (struct chain){0};
-        if (chain_bytes(&island) == 0 && (is_certain || (c.first.index != 0 && precedes(&c, &s->limit)))) {
+        if (chain_bytes(&island) == 0 &&
+            (is_certain || ((c.first.index != 0 || is_long) && precedes(&c, &s->limit)))) {
             island = c;
             island_first = first;
         }
         /* Zeros can also follow a misdirected copy of the last batches. */
-        if (is_next || c.end.position == s->limit.position || chain_bytes(&c) >= LONG_CHAIN_BYTES)
+        if (is_confirmed || (c.reaches_limit && c.end.position == s->limit.position))
             break;
     }
     if (chain_bytes(&island) > 0)
