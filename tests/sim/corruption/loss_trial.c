@@ -153,7 +153,7 @@ static void note_destroyed(struct loss_trial *t, struct sim_node *n, const struc
                            unsigned *copies)
 {
     for (const struct stored_run *b = before->batches; b < before->batches + before->count; b++) {
-        const struct damage d = {n, t->topic.raft_group_id, *b, false};
+        const struct damage d = {n, t->topic.raft_group_id, *b, .is_tail = false};
         if (!stored_log_is_intact(before, b))
             bytes_append(&t->damages, &d, sizeof(d));
         else

@@ -224,12 +224,14 @@ static bool try_damage(struct scattered *s, struct round *o, const struct victim
         return false;
     const struct stored_run *first = draw_batch(s, l, count, &f), *last = first;
     if (!find_affected(l, &f, &first, &last) || last >= l->batches + count ||
-        stored_log_isolates(l, first, last) || would_hide_loss(&f))
+        stored_log_isolates(l, first, last) || would_hide_loss(&f) ||
+        (first->first.position == 0 && !stored_log_has_header(l, first->segment_index)))
         return false;
     struct damage d = {v->node,
                        o->raft_group_id,
                        {first->segment_index, first->first, last->end},
-                       .is_tail = last == l->batches + count - 1};
+                       .is_tail = last == l->batches + count - 1,
+                       .is_misdirected = f.kind == DAMAGE_MISDIRECTED};
     if ((d.is_tail && !o->may_damage_tail) || !has_copies(s, o, v->node, first, last))
         return false;
     if (d.is_tail) {
@@ -274,7 +276,12 @@ static void damage_replica(struct scattered *s, struct round *o, const struct vi
     cluster_group_directory(v->node, o->raft_group_id, directory);
     for (uint64_t left = 1 + draw(s, DAMAGES_MAX); left > 0; left--)
         damage_segment(s, o, v);
-    if (draw(s, 3) == 0)
+    /* The header of an index and the first batch are the two sources of an oldest segment's base offset. */
+    bool may_damage_index = true;
+    EACH_DAMAGE (d, &s->damages)
+        may_damage_index &= d->node != v->node || d->raft_group_id != o->raft_group_id ||
+                            d->run.first.position > 0 || d->run.segment_index == 1;
+    if (may_damage_index && draw(s, 3) == 0)
         damage_file(s, v->node, directory, ".idx", "index");
     for (size_t i = 0; i < sizeof(derived) / sizeof(derived[0]); i++)
         if (draw(s, 4) == 0)
@@ -441,6 +448,21 @@ static bool was_damaged(const struct scattered *s, const struct sim_node *n, uin
     return false;
 }
 
+/* Between two holes, a misdirected copy of batches may look more credible than the original. */
+static bool is_ambiguous(const struct scattered *s, const struct sim_node *n, uint64_t raft_group_id,
+                         uint64_t segment_index)
+{
+    unsigned count = 0;
+    bool has_copy = false;
+    EACH_DAMAGE (d, &s->history) {
+        bool is_here =
+            d->node == n && d->raft_group_id == raft_group_id && d->run.segment_index == segment_index;
+        count += is_here;
+        has_copy |= is_here && d->is_misdirected;
+    }
+    return count > 1 && has_copy;
+}
+
 /* A stopped replica copies the rest of the log if another one has deleted or compacted the entries that it
  * needs, or if a torn write has taken what followed its hole. */
 static bool may_truncate(const struct scattered *s, const struct raft_group *g, const struct log_hole *hole)
@@ -471,7 +493,7 @@ static void check_holes(void *data, struct sim_node *n, struct raft_group *g, st
             intact++;
         for (; last > first && !was_damaged(s, n, raft_group_id(g), last); last--)
             intact++;
-        if (intact > HOLE_EXCESS_MAX)
+        if (intact > HOLE_EXCESS_MAX && !is_ambiguous(s, n, raft_group_id(g), hole.segment_index))
             history_fail(&s->run->history,
                          "node %u repairs the entries %" PRIu64 " to %" PRIu64 " of Raft group %" PRIu64
                          ", although %" PRIu64 " of them are intact",

@@ -41,11 +41,23 @@ struct scan {
     struct bytes batches;
 };
 
-/* Takes the header from the open log, or else from the index file. */
-static bool find_header(const struct scan *s, uint64_t base_index, struct segment_header *header)
+static bool read_header(const struct stored_log *l, uint64_t base_index, struct segment_header *header)
 {
     char path[FORMAT_PATH_MAX];
     unsigned char data[FORMAT_INDEX_HEADER_SIZE];
+    *header = (struct segment_header){.base_index = 1};
+    format_segment_path(path, l->directory, base_index, ".idx");
+    const struct sim_inode *file = find_inode(l->node, path, STORED_LIVE);
+    size_t size = file != NULL && !unreadable_pages_touch(&file->unreadable, 0, 1)
+                      ? content_read(&file->live, data, sizeof(data), 0)
+                      : 0;
+    return base_index == 1 ||
+           (format_index_header_decode(data, size, header) == 0 && header->base_index == base_index);
+}
+
+/* Takes the header from the open log, or else from the index file. */
+static bool find_header(const struct scan *s, uint64_t base_index, struct segment_header *header)
+{
     const struct raft_group *g = cluster_replica_on(s->log->node, s->raft_group_id);
     const struct log *log = g != NULL ? raft_group_log(g) : NULL;
     if (log != NULL) {
@@ -55,12 +67,7 @@ static bool find_header(const struct scan *s, uint64_t base_index, struct segmen
                 return true;
         }
     }
-    *header = (struct segment_header){.base_index = 1};
-    format_segment_path(path, s->log->directory, base_index, ".idx");
-    const struct sim_inode *file = find_inode(s->log->node, path, STORED_LIVE);
-    size_t size = file != NULL ? content_read(&file->live, data, sizeof(data), 0) : 0;
-    return base_index == 1 ||
-           (format_index_header_decode(data, size, header) == 0 && header->base_index == base_index);
+    return read_header(s->log, base_index, header);
 }
 
 /* Moves `at` past the damage that covers it. Returns false if there is none. */
@@ -173,6 +180,12 @@ bool stored_log_is_intact(const struct stored_log *l, const struct stored_run *b
     int rv = log_position_advance(&at, data, size, BATCH_MAX_SIZE, true, &header);
     free(data);
     return rv == LOG_POSITION_ADVANCED && at.digest == batch->end.digest;
+}
+
+bool stored_log_has_header(const struct stored_log *l, uint64_t segment_index)
+{
+    struct segment_header header;
+    return read_header(l, segment_index, &header);
 }
 
 void stored_log_path(const struct stored_log *l, uint64_t segment_index, char path[FORMAT_PATH_MAX])

@@ -19,6 +19,7 @@ struct damage {
     uint64_t raft_group_id;
     struct stored_run run;
     bool is_tail; /* No intact batch that the journal records as durable follows. */
+    bool is_misdirected;
 };
 
 #define EACH_DAMAGE(d, array)                                                                                \
@@ -46,6 +47,8 @@ bool stored_log_isolates(const struct stored_log *l, const struct stored_run *fi
                          const struct stored_run *last);
 /* Returns true if a batch of the scan is still intact. */
 bool stored_log_is_intact(const struct stored_log *l, const struct stored_run *batch);
+/* Returns true if a start would know the base offset of the segment without its first batch. */
+bool stored_log_has_header(const struct stored_log *l, uint64_t segment_index);
 void stored_log_path(const struct stored_log *l, uint64_t segment_index, char path[FORMAT_PATH_MAX]);
 
 uint64_t stored_file_size(const struct sim_node *n, const char *path); /* Returns 0 if it does not exist. */
