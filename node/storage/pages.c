@@ -7,6 +7,8 @@
 /* A page is given up only after this many errors, because an error can also occur in transfer. */
 enum { READ_ATTEMPTS = 4 };
 
+static const unsigned char zeros[FILE_PAGE_BYTES];
+
 void last_page_add(struct last_page *page, const void *data, size_t size)
 {
     size_t kept = (page->size + size) % FILE_PAGE_BYTES;
@@ -19,7 +21,6 @@ void last_page_add(struct last_page *page, const void *data, size_t size)
 
 struct env_iovec page_padding(uint64_t end, uint64_t limit)
 {
-    static const unsigned char zeros[FILE_PAGE_BYTES];
     uint64_t size = (FILE_PAGE_BYTES - end % FILE_PAGE_BYTES) % FILE_PAGE_BYTES;
 
     return (struct env_iovec){zeros, (size_t)min_u64(size, limit - min_u64(end, limit))};
@@ -63,6 +64,33 @@ ssize_t pages_read(struct env_file *file, void *data, size_t size, uint64_t posi
     if (status == 0 && bad->count > 1 && (uint64_t)bad->count * FILE_PAGE_BYTES >= file_size)
         status = ERR_IO;
     return status != 0 ? status : (ssize_t)size;
+}
+
+static bool is_unreadable(struct env_file *file, uint64_t position)
+{
+    struct unreadable bad;
+    unsigned char byte;
+
+    return pages_read(file, &byte, 1, position, &bad) == 1 && bad.count > 0;
+}
+
+int pages_overwrite(struct env_file *file, const void *data, size_t size, uint64_t position)
+{
+    struct env_iovec parts[3] = {{zeros, 0}, {data, size}, {zeros, 0}};
+    const uint64_t end = position + size;
+    uint64_t file_size;
+
+    int status = env_file_write(file, &parts[1], 1, position);
+    if (status != ERR_IO || env_file_size(file, &file_size) != 0)
+        return status;
+
+    if (is_unreadable(file, position))
+        parts[0].size = position % FILE_PAGE_BYTES;
+    if (is_unreadable(file, end))
+        parts[2] = page_padding(end, file_size);
+    if (parts[0].size == 0 && parts[2].size == 0)
+        return status;
+    return env_file_write(file, parts, 3, position - parts[0].size);
 }
 
 bool unreadable_overlaps(const struct unreadable *bad, uint64_t begin, uint64_t end)

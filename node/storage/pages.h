@@ -34,6 +34,9 @@ struct unreadable {
  * in `bad` unless that is NULL. Returns ERR_IO if they exceed UNREADABLE_MAX, or if the file has several
  * pages and none can be read, because the disk may then merely be disconnected. */
 ssize_t pages_read(struct env_file *file, void *data, size_t size, uint64_t position, struct unreadable *bad);
+/* Writes over a part of a file. The kernel rejects a write to a part of an unreadable page, so the rest of
+ * such a page is replaced with zeros, which a checksum then rejects as well. Returns 0 or an error. */
+int pages_overwrite(struct env_file *file, const void *data, size_t size, uint64_t position);
 /* Returns true if one of the pages overlaps the range of the file from `begin` up to `end`. */
 bool unreadable_overlaps(const struct unreadable *bad, uint64_t begin, uint64_t end);
 

@@ -9,6 +9,7 @@
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_cleaning.h"
 #include "node/storage/log/log_internal.h"
+#include "node/storage/pages.h"
 #include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -237,8 +238,7 @@ static void write_work(struct env_work *job)
     if (p->span.to.position == LOG_HOLE_UNKNOWN)
         p->status = env_file_truncate(file, p->span.from.position);
     if (p->status == 0)
-        p->status = env_file_write(file, &(struct env_iovec){p->batches.data, p->batches.size}, 1,
-                                   p->span.from.position);
+        p->status = pages_overwrite(file, p->batches.data, p->batches.size, p->span.from.position);
     if (p->status == 0 && (p->status = env_file_sync(file)) != 0)
         p->segment->writer.sync_failed = true;
     if (p->status == 0)

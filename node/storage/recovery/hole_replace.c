@@ -1,4 +1,5 @@
 /* Replaces a hole with batches that differ from the ones it had. */
+#include "node/storage/pages.h"
 #include "node/storage/recovery/hole.h"
 #include "node/storage/segment/index_file.h"
 #include "node/storage/segment/swap.h"
@@ -92,7 +93,7 @@ static int copy_bytes(struct env_file *from, uint64_t position, uint64_t end, st
 
 static int write_batches(struct env_file *file, const struct bytes *batches, uint64_t position)
 {
-    int status = env_file_write(file, &(struct env_iovec){batches->data, batches->size}, 1, position);
+    int status = pages_overwrite(file, batches->data, batches->size, position);
 
     return status != 0 ? status : env_file_sync(file);
 }

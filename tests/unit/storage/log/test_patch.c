@@ -130,6 +130,21 @@ static void test_hole_stays_if_the_disk_is_full(void **state)
     assert_int_equal(log_writable(f->log), 0);
 }
 
+static void test_patch_of_part_of_an_unreadable_page_is_written(void **state)
+{
+    struct fixture *f = *state;
+    char path[HELPER_PATH_MAX];
+
+    fixture_segment_path(f, 1, ".log", path);
+    faults_make_unreadable(&f->faults, path, log_patch_needs(f->log).first_position);
+    assert_int_equal(offer_entry(f, BAD_INDEX), 0);
+    RUN_UNTIL(f->env, patch.status != PENDING);
+
+    assert_true(patch.is_filled);
+    assert_int_equal(faults_unreadable_count(&f->faults, path), 0);
+    assert_int_equal(read_from(f, BAD_OFFSET - 1), ERR_CORRUPT);
+}
+
 static void test_patch_of_truncated_range_is_not_written(void **state)
 {
     struct fixture *f = *state;
@@ -178,6 +193,7 @@ int main(void)
         TEST(test_hole_affects_no_other_read_or_append),
         TEST(test_gap_replaces_the_hole_when_the_log_closes),
         TEST(test_hole_stays_if_the_disk_is_full),
+        TEST(test_patch_of_part_of_an_unreadable_page_is_written),
         TEST(test_patch_of_truncated_range_is_not_written),
         TEST(test_no_flush_follows_the_failed_sync_of_a_patch),
         TEST(test_log_fails_if_its_patch_cannot_be_read),
