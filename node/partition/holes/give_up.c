@@ -447,10 +447,19 @@ static void add_markers(const struct partition *p, const Flotilla__KnownLoss *lo
  * which needs none of them. One with a shorter hole may have a marker that this one would take for lost. */
 static bool is_left_to_peer(const struct give_up *g)
 {
+    const struct partition *p = g->partition;
     struct log_hole hole;
-    return g->lost.is_deleted ||
-           (!g->lost.is_applied && find_hole(g->partition, g->lost.first_index, &hole) &&
-            hole.end_offset != g->lost.end_offset);
+    if (g->lost.is_deleted)
+        return true;
+    if (!find_hole(p, g->lost.first_index, &hole) || hole.end_offset == g->lost.end_offset)
+        return false;
+    if (!g->lost.is_applied)
+        return true;
+
+    /* The list of aborts, or a snapshot at the end of the run, shows where each transaction has ended. */
+    struct snapshot s = snapshot_load(p);
+    snapshot_close(&s);
+    return log_is_blocked(raft_group_log(p->group)) && g->lost.end_index != s.index + 1;
 }
 
 /* Returns true if the entries cost nothing, and otherwise reports their loss. */
