@@ -71,6 +71,9 @@ void run_check_nodes(struct run *r)
 
 bool run_step(struct run *r)
 {
+    /* After a violation, callers return without waiting for the callbacks that point into their stacks. */
+    if (r->history.violation[0] != '\0')
+        return false;
     if (!archive_workload_advance(r->archive, r->sim, 1 + sim_random(r->sim, STEP_NS)))
         return false;
     cluster_step(&r->cluster);

@@ -130,14 +130,16 @@ static bool may_cost_vote(struct scattered *s)
            nemesis_all_nodes_up(s->nemesis) && nemesis_all_replicas_intact(s->nemesis->cluster);
 }
 
-/* Returns true if each of the batches has an intact and durable copy on a voter of another host. */
+/* Returns true if each of the batches has an intact and durable copy on a voter of another host. A copy
+ * after the voter's commit index may belong to a catch-up, which discards it when it starts again. */
 static bool has_copies(const struct scattered *s, const struct round *o, const struct sim_node *victim,
                        const struct stored_run *first, const struct stored_run *last)
 {
     struct stored_log others[CLUSTER_MAX_NODES];
     unsigned count = 0;
     for (const struct victim *v = o->victims; v < o->victims + o->count; v++)
-        if (v->node->host != victim->host && is_voter(v->node, o->raft_group_id))
+        if (v->node->host != victim->host && is_voter(v->node, o->raft_group_id) &&
+            v->limit_index >= last->first.index)
             stored_log_init(&others[count++], v->node, o->raft_group_id, STORED_DURABLE, &s->damages);
     uint64_t index = first->first.index;
     for (unsigned i = 0; i < count && first <= last;) {
@@ -463,18 +465,25 @@ static bool is_ambiguous(const struct scattered *s, const struct sim_node *n, ui
     return count > 1 && has_copy;
 }
 
-/* A stopped replica copies the rest of the log if another one has deleted or compacted the entries that it
- * needs, or if a torn write has taken what followed its hole. */
-static bool may_truncate(const struct scattered *s, const struct raft_group *g, const struct log_hole *hole)
+static bool has_rewritten(const struct sim_node *n, const struct damage *d)
 {
-    CLUSTER_FOR_EACH_NODE (n, &s->run->cluster) {
-        const struct raft_group *other = cluster_replica_on(n, raft_group_id(g));
-        const struct log *log = other != NULL && other != g ? raft_group_log(other) : NULL;
-        if (log != NULL &&
-            (log_first_index(log) > hole->first_index || log->cleaning.cleaned_offset > hole->first_offset))
-            return true;
+    const struct raft_group *g = cluster_replica_on(n, d->raft_group_id);
+    const struct log *log = g != NULL ? raft_group_log(g) : NULL;
+    return log != NULL &&
+           (log_first_index(log) > d->run.first.index || log->cleaning.cleaned_offset > d->run.first.offset);
+}
+
+/* A stopped replica copies the rest of its log if another one has deleted or compacted the entries that it
+ * needs. It can find the hole and truncate within one step, so the check starts from the damage. */
+static void excuse_truncations(const struct scattered *s)
+{
+    EACH_DAMAGE (d, &s->damages) {
+        const struct raft_group *g = cluster_replica_on(d->node, d->raft_group_id);
+        if (g != NULL && raft_group_role(g) != RAFT_GROUP_FAILED && !probe_awaits_patch(g))
+            continue;
+        CLUSTER_FOR_EACH_NODE (n, &s->run->cluster)
+            d->node->was_corrupted |= n != d->node && has_rewritten(n, d);
     }
-    return hole->end_offset < 0;
 }
 
 /* A replica fetches the entries of its holes, so those must be about the damaged ones. */
@@ -486,7 +495,7 @@ static void check_holes(void *data, struct sim_node *n, struct raft_group *g, st
     (void)p;
     for (struct log_hole h = {0}; probe_awaits_patch(g) && log != NULL && h.end_index != LOG_HOLE_UNKNOWN &&
                                   log_next_hole(log, h.end_index, &h);)
-        n->was_corrupted |= may_truncate(s, g, &h);
+        n->was_corrupted |= h.end_offset < 0; /* A torn write has taken what followed the hole. */
     while (log != NULL && log_next_hole(log, hole.end_index, &hole) && hole.end_index != LOG_HOLE_UNKNOWN) {
         uint64_t first = hole.first_index, last = hole.end_index - 1, intact = 0;
         for (; first <= last && !was_damaged(s, n, raft_group_id(g), first); first++)
@@ -521,6 +530,7 @@ void scattered_check(struct scattered *s)
     if (s == NULL || s->is_audited)
         return;
     check_losses(s);
+    excuse_truncations(s);
     CLUSTER_FOR_EACH_NODE (n, &s->run->cluster)
         if (n->has_run && cluster_node_is_up(n) && !n->was_corrupted)
             cluster_each_group(n, check_holes, s);
