@@ -397,6 +397,21 @@ static void retry_later(struct catchup *u)
     end_chunk(u, 0);
 }
 
+/* If this log has the entry before the leader's first one, the Log Matching Property confirms all that the
+ * leader has deleted. The log then stays, because it may have the last intact copy of a later entry. */
+static void pass_deleted_range(struct catchup *u, const Flotilla__CatchupResponse *response)
+{
+    if (response->first_term != 0 &&
+        libraft_term_at(u->group->libraft, response->first_index - 1) == response->first_term) {
+        u->next = response->first_index;
+        end_chunk(u, 0);
+        advance(u);
+        return;
+    }
+    start_over(u, response->first_index, response->first_term, response->first_offset,
+               "the leader has deleted the requested range");
+}
+
 static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
                         const struct slice *payload)
 {
@@ -406,8 +421,7 @@ static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse 
     if (!response_is_in_range(u, response))
         reject_response(u, "catch-up response out of range");
     else if (response->error == ERR_NOT_FOUND && response->first_index > u->next)
-        start_over(u, response->first_index, response->first_term, response->first_offset,
-                   "the leader has deleted the requested range");
+        pass_deleted_range(u, response);
     else if (response->error == ERR_OVERLOADED)
         retry_later(u);
     else if (response->error != 0 || response->first_index > u->next)

@@ -222,6 +222,33 @@ static void test_conflicting_entries_stay_removed_after_crash_in_next_catchup(vo
     simulated_settle(&simulated);
 }
 
+/* Its log may have the last intact copy of an entry, so the replica must not start over. */
+static void test_catchup_keeps_a_log_that_overlaps_the_trimmed_log_of_the_leader(void **state)
+{
+    *state = &simulated;
+    simulated_init(&simulated, NODES, 1);
+    cluster->entry_memory_bytes = BUDGET;
+    cluster->segment_bytes = BUDGET;
+    simulated_bring_up(&simulated);
+    behind = simulated_follower(&simulated);
+    group()->entry_memory_bytes = 1 << 30; /* Without a snapshot, a restart forgets the commit index. */
+    simulated_propose(&simulated, 20, PAYLOAD);
+    simulated_kill(&simulated, behind);
+    simulated_propose(&simulated, 20, PAYLOAD);
+
+    struct raft_group *leader = cluster_leader(cluster, 0)->groups[0].group;
+    sim_run_for(simulated.sim, 2000ull * MS);
+    assert_int_equal(raft_group_trim(leader, 10), 10);
+    sim_run_for(simulated.sim, 2000ull * MS);
+    assert_true(log_first_index(raft_group_log(leader)) > 5);
+
+    simulated_start(&simulated, behind);
+    simulated_await_open(&simulated, behind);
+    simulated_settle(&simulated);
+    assert_int_equal(group()->consensus->counts.catchups_done, 1);
+    assert_int_equal(log_first_index(raft_group_log(group())), 1);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
@@ -233,6 +260,8 @@ int main(void)
         TEST(test_catchup_completes_after_serving_replica_reopens),
         TEST(test_catchup_waits_for_journal_without_polling),
         TEST(test_conflicting_entries_stay_removed_after_crash_in_next_catchup),
+        cmocka_unit_test_teardown(test_catchup_keeps_a_log_that_overlaps_the_trimmed_log_of_the_leader,
+                                  simulated_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
