@@ -16,7 +16,14 @@
 
 #define LOSS_ALERT "data_loss"
 
-enum { BATCHES_MAX = 60, CHECKPOINT_MS = 3000, HOLD_MAX_MS = 3000, POLL_MS = 50, ATTEMPTS = 20 };
+enum {
+    BATCHES_MAX = 60,
+    CHECKPOINT_MS = 3000,
+    HOLD_MAX_MS = 3000,
+    POLL_MS = 50,
+    ATTEMPTS = 20,
+    RESTARTS = 3
+};
 
 enum stop_kind { STOP_NONE, STOP_KILL, STOP_CRASH, STOP_GRACEFUL, STOP_KINDS };
 
@@ -104,12 +111,15 @@ static bool is_stored(struct loss_trial *t)
 /* A graceful stop replaces a checkpoint that is not due for a long time. */
 static void await_stored(struct loss_trial *t)
 {
-    FOR_STEPS (t->run, CHECKPOINT_MS)
-        if (is_stored(t))
-            return;
-    EACH_REPLICA (n, t)
-        stop(t, *n, STOP_GRACEFUL);
-    start_all(t);
+    /* A later change of the leader appends an entry that needs another checkpoint. */
+    for (unsigned i = 0; i < RESTARTS; i++) {
+        FOR_STEPS (t->run, i == 0 ? CHECKPOINT_MS : RUN_CONVERGE_MS / 4)
+            if (is_stored(t))
+                return;
+        EACH_REPLICA (n, t)
+            stop(t, *n, STOP_GRACEFUL);
+        start_all(t);
+    }
     FOR_STEPS (t->run, RUN_CONVERGE_MS)
         if (is_stored(t))
             return;
