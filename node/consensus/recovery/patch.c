@@ -104,6 +104,7 @@ int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__
         return log_is_blocked(g->log) ? ERR_NOT_READY : 0;
     if (hole.first_index > index)
         return 0;
+    hole = log_hole_first_run(hole);
     source->hole_end_offset = hole.end_offset;
     if (hole.end_index == LOG_HOLE_UNKNOWN)
         return hole.first_index == index || hole.end_offset < 0 ? ERR_CORRUPT : ERR_NOT_READY;
@@ -301,12 +302,36 @@ static void log_waiting(const struct patch_fetch *f, const struct log_hole *need
         needed->first_offset, f->tally.silent);
 }
 
+/* Gives up the entries before the hole's island, if there is one. A peer that has a part of the island, or
+ * what follows it, reveals its index. Returns like give_up. */
+static bool give_up_first_run(struct patch_fetch *f, const struct log_hole *needed)
+{
+    const struct log_island *island = &needed->island;
+    const struct log *log = f->group->log;
+    struct log_hole run = log_hole_first_run(*needed);
+    struct tally *t = &f->tally;
+    if (island->position == 0)
+        return give_up(f, needed);
+
+    /* The patches so far may have led to the island, with other sizes than the original batches. */
+    if (run.first_offset == island->offset &&
+        offer(f, &(struct log_patch_offer){.source = log_cleaning(log), .is_last = true}))
+        return true;
+
+    if (t->next_index != LOG_HOLE_UNKNOWN && t->next_offset > island->offset &&
+        t->next_offset <= island->end_offset)
+        run.least_end_index =
+            max_u64(run.least_end_index,
+                    t->next_index - min_u64(t->next_index, log_patch_count_island(log, t->next_offset)));
+    return give_up(f, &run);
+}
+
 static void conclude(struct patch_fetch *f)
 {
     const struct log_hole needed = log_patch_needs(f->group->log);
     bool truncates = should_truncate(f, &needed);
     if (!truncates && f->tally.silent == 0 && !f->tally.is_elsewhere) {
-        if (give_up(f, &needed))
+        if (give_up_first_run(f, &needed))
             return;
         /* The owner's old state needs deleted entries. Its first answer only begins the assessment. */
         truncates =
@@ -396,7 +421,9 @@ static size_t usable_size(const struct raft_group *g, const struct log_hole *nee
         if (*is_compacted)
             break;
         at += header.size;
-        if ((uint64_t)header.leader_epoch == needed->proof_term ||
+        bool leads_to_island = (uint64_t)header.leader_epoch == needed->island.term &&
+                               header.base_offset <= needed->island.offset;
+        if ((uint64_t)header.leader_epoch == needed->proof_term || leads_to_island ||
             index <= response->source->commit_index + 1)
             size = at;
     }
@@ -451,7 +478,7 @@ static bool note_absence(struct patch_fetch *f, const struct log_hole *needed,
     struct tally *t = &f->tally;
     /* A peer with a shorter hole of unknown length gives the entries up first, and then supplies the rest. */
     if (source->hole_end_index == 0 && source->hole_end_offset > needed->first_offset &&
-        source->hole_end_offset < needed->end_offset &&
+        source->hole_end_offset < log_hole_first_run(*needed).end_offset &&
         (source->snapshot_index >= needed->first_index ||
          patch_snapshot_position(f->group).index < needed->first_index))
         t->is_elsewhere = true;
@@ -464,7 +491,7 @@ static bool note_absence(struct patch_fetch *f, const struct log_hole *needed,
     /* Only the offset shows whether the entry lies in a hole whose last index the peer does not know. */
     if (response->error == ERR_NOT_READY && source->hole_end_offset > 0)
         return source->hole_end_offset > needed->first_offset ||
-               source->hole_end_offset == needed->end_offset;
+               source->hole_end_offset == log_hole_first_run(*needed).end_offset;
     if (response->error != ERR_NOT_FOUND)
         return response->error == 0;
     if (response->first_index > needed->first_index && response->first_offset >= needed->first_offset) {

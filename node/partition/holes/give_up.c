@@ -113,9 +113,14 @@ static bool is_stopped(const struct partition *p)
            consensus_running_group(p->broker->options.consensus, p->raft_group_id) == NULL;
 }
 
+/* Finds the hole with the entry, up to its island. */
 static bool find_hole(const struct partition *p, uint64_t index, struct log_hole *hole)
 {
-    return log_next_hole(raft_group_log(p->group), index, hole) && hole->first_index <= index;
+    if (!log_next_hole(raft_group_log(p->group), index, hole) || hole->first_index > index)
+        return false;
+
+    *hole = log_hole_first_run(*hole);
+    return true;
 }
 
 struct offset_run partition_hole_from(const struct partition *p, int64_t offset)
@@ -478,6 +483,15 @@ static bool conclude(struct give_up *g, Flotilla__KnownLoss *report, struct cost
         t->first_offset = cut[i].first_offset;
         t->outcome = cut[i].is_aborted ? LOSS_ABORT : LOSS_UNDECIDED;
     }
+    /* The estimate for the entries before an island is the lowest possible, but each marker needs an index.
+     */
+    struct log_hole hole;
+    if (count > 0 && find_hole(g->partition, g->lost.first_index, &hole) && hole.island.position != 0 &&
+        hole.end_offset == g->lost.end_offset && g->lost.end_index == hole.least_end_index)
+        report->end_index = max_u64(
+            report->end_index, min_u64(g->lost.first_index + count +
+                                           (count < (uint64_t)(g->lost.end_offset - g->lost.first_offset)),
+                                       hole.island.most_index));
     report->effects = cost.effects;
     if (topic_config_compacts(&g->partition->config) && has_offsets(&g->lost))
         report->effects |= LOSS_REVIVES_KEY;

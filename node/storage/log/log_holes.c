@@ -28,8 +28,7 @@ bool log_is_blocked(const struct log *log)
 struct log_hole log_describe_hole(const struct hole *hole, const struct log_position *from)
 {
     const struct log_position *to = &hole->span.to;
-
-    return (struct log_hole){.first_index = from->index,
+    struct log_hole found = {.first_index = from->index,
                              .end_index = to->index,
                              .least_end_index = max_u64(hole->least_end_index, from->index + 1),
                              .first_offset = from->offset,
@@ -39,7 +38,12 @@ struct log_hole log_describe_hole(const struct hole *hole, const struct log_posi
                              .proof_term = hole->span.proof_term,
                              .segment_index = hole->segment != NULL ? hole->segment->header.base_index : 0,
                              .first_position = from->position,
-                             .end_position = to->position};
+                             .end_position = to->position,
+                             .island = hole->span.island};
+
+    found.island.least_index = max_u64(found.island.least_index, from->index + 1);
+    /* A replica would truncate a hole that nothing follows. */
+    return to->offset < 0 ? log_hole_first_run(found) : found;
 }
 
 bool log_next_hole(const struct log *log, uint64_t index, struct log_hole *found)
@@ -100,6 +104,8 @@ static void join_neighbors(struct log *log)
                hole->next->span.from.index == hole->span.to.index) {
             hole->span.to = hole->next->span.to;
             hole->span.proof_term = hole->next->span.proof_term;
+            if (hole->span.island.position == 0)
+                hole->span.island = hole->next->span.island;
             free_hole(&hole->next);
         }
     }
@@ -174,6 +180,7 @@ struct search {
     struct index_span stretch;   /* Between the known holes, from an index entry before the failure on. */
     struct log_position failure; /* Where the read has stopped. */
     int read_status;
+    struct snapshot_end snapshot;
     uint64_t generation;
     bool is_sealed;
     int status; /* 1 if `span` is a hole, 0 if there is none, or an error. */
@@ -219,13 +226,18 @@ static struct log_position known_after(const struct search *s, uint64_t position
 /* A hole may continue through any number of index entries. [worker] */
 static void find_end(struct search *s, struct env_file *file)
 {
-    struct hole_search search = {.file = file, .max_batch_bytes = s->log->max_batch_bytes};
+    struct hole_search search = {.file = file,
+                                 .max_batch_bytes = s->log->max_batch_bytes,
+                                 .known_index = s->snapshot.index + 1,
+                                 .known_offset = s->snapshot.next_offset};
     struct hole_span part = {.to = s->span.from};
 
     do {
         part.from = part.to;
         search.limit = known_after(s, part.from.position);
         hole_find_end(&search, &part);
+        if (s->span.island.position == 0)
+            s->span.island = part.island;
     } while (part.to.position == search.limit.position && part.to.position < s->stretch.to.position &&
              !hole_is_readable(file, &part.to, s->stretch.to.position, search.max_batch_bytes));
     s->span.to = part.to;
@@ -240,7 +252,7 @@ static void search_work(struct env_work *job)
     s->status = segment_file_open_reader(s->segment, SEGMENT_IN_PLACE, s->log->directory, &file);
     /* The writer of the active segment would continue in the deleted file. */
     if (s->status == ERR_NOT_FOUND && s->is_sealed) {
-        s->span = (struct hole_span){s->stretch.from, s->stretch.to, s->stretch.to.term, 0};
+        s->span = (struct hole_span){s->stretch.from, s->stretch.to, .proof_term = s->stretch.to.term};
         s->status = 1;
     } else if (s->status == 0) {
         s->status = find_invalid(s, file, &s->span.from);
@@ -263,6 +275,7 @@ static struct search *search_create(struct log *log, struct segment *segment, co
                         .index = *index,
                         .failure = *at,
                         .read_status = read_status,
+                        .snapshot = log_snapshot_end(&log->options),
                         .generation = log->generation,
                         .is_sealed = segment != log_active(log) && segment->written == segment->end.position};
     s->index.entries = memory_alloc((index->n + 1) * sizeof(*index->entries));

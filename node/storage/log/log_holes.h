@@ -17,6 +17,16 @@
 
 #define LOG_HOLE_UNKNOWN UINT64_MAX
 
+/* Valid data batches inside a hole whose indexes nothing reveals. They may also come from a misdirected
+ * write, so they count as entries only once a patch, or the replacement of lost entries, has reached them. */
+struct log_island {
+    uint64_t position; /* In the file. 0 if there is no island. */
+    int64_t offset, end_offset;
+    uint64_t term;
+    uint64_t least_index, most_index; /* The range for the first batch that the known entries allow. */
+    bool is_confirmed;                /* It is too long for a misdirected page. */
+};
+
 struct log_hole {
     /* The entries, and their offsets. Only in a blocked log can the ends be unknown: the index alone if the
      * next intact entries do not reveal it, and the offset too (-1) if no intact entry follows. */
@@ -30,7 +40,22 @@ struct log_hole {
     /* The base index of the segment, and the range of its file. The end is unknown if no batch follows in
      * that file. */
     uint64_t segment_index, first_position, end_position;
+    struct log_island island; /* The first one. */
 };
+
+/* Returns the part of the hole before its island, whose end index is unknown, or else all of it. */
+static inline struct log_hole log_hole_first_run(struct log_hole hole)
+{
+    if (hole.island.position == 0)
+        return hole;
+
+    hole.end_index = LOG_HOLE_UNKNOWN;
+    hole.least_end_index = hole.island.least_index;
+    hole.end_offset = hole.island.offset;
+    hole.end_position = hole.island.position;
+    hole.last_term = hole.proof_term = hole.island.term;
+    return hole;
+}
 
 /* Works like log_open, but truncates the log where that would block it. */
 int log_open_truncating(const struct log_options *options, struct log_open_req *req,
@@ -42,13 +67,15 @@ bool log_next_hole(const struct log *log, uint64_t index, struct log_hole *hole)
 
 /* Returns the part of the hole that the running attempt still needs. */
 struct log_hole log_patch_needs(const struct log *log);
+/* Returns the number of batches in that part's island before `offset`. It blocks on reading them. */
+uint64_t log_patch_count_island(const struct log *log, int64_t offset);
 
 struct log_patch_offer {
     /* Complete batches that continue at the first needed entry. Those after the hole are ignored. */
     const void *batches;
     size_t size;
     struct log_cleaning source; /* The progress of compaction in the log that they come from. */
-    bool is_last;               /* They end a hole whose last index is unknown. */
+    bool is_last;               /* They end a hole whose last index is unknown, or reach its island. */
 };
 /* Copies the batches, and returns:
  * - 1 if the attempt needs further batches now.

@@ -168,6 +168,14 @@ void log_drop_segment(struct segment *s);
 void log_fail(struct log *log, int status, const char *action);
 void log_close_progress(struct log *log);
 
+/* ---- log_open.c ---- */
+/* The last entry that the snapshot in the journal covers, and the offset after it. Zeros if there is none. */
+struct snapshot_end {
+    uint64_t index;
+    int64_t next_offset;
+};
+struct snapshot_end log_snapshot_end(const struct log_options *options);
+
 /* ---- log_append.c ---- */
 void log_start_segment(struct log *log); /* Seals the active segment and creates the next one. */
 

@@ -174,19 +174,28 @@ static void opening_hole_found(struct env_work *job)
     opening_finish(container_of(job, struct log_open_req, job)->private_);
 }
 
+struct snapshot_end log_snapshot_end(const struct log_options *options)
+{
+    struct journal_group state = {0};
+    struct snapshot_end end = {0};
+
+    if (options->journal != NULL)
+        journal_get(options->journal, options->raft_group_id, &state);
+    Flotilla__SnapshotRecord *record =
+        flotilla__snapshot_record__unpack(NULL, state.snapshot.size, state.snapshot.data);
+    if (record != NULL)
+        end = (struct snapshot_end){record->index, record->next_offset};
+    flotilla__snapshot_record__free_unpacked(record, NULL);
+    return end;
+}
+
 /* The snapshot ties one index to an offset, which may be the only way to count the entries in the hole. */
 static void opening_block(struct opening *o)
 {
-    struct journal_group state;
+    const struct snapshot_end snapshot = log_snapshot_end(&o->options);
 
-    journal_get(o->options.journal, o->options.raft_group_id, &state);
-    Flotilla__SnapshotRecord *record =
-        flotilla__snapshot_record__unpack(NULL, state.snapshot.size, state.snapshot.data);
-    if (record != NULL) {
-        o->recovery.snapshot_index = record->index;
-        o->recovery.snapshot_offset = record->next_offset;
-        flotilla__snapshot_record__free_unpacked(record, NULL);
-    }
+    o->recovery.snapshot_index = snapshot.index;
+    o->recovery.snapshot_offset = snapshot.next_offset;
     env_work(o->options.env, &o->req->job, opening_find_hole_work, opening_hole_found);
 }
 
@@ -247,6 +256,7 @@ static void opening_recover(struct opening *o)
     o->recovery.may_be_patched = options->needs_patch != NULL;
     o->recovery.verify_all = state.corrupt && !o->recovery.may_be_patched;
     o->keeps_holes &= o->recovery.may_be_patched;
+    o->recovery.keeps_holes = o->keeps_holes;
     o->recovery.is_replayed = state.mark == JOURNAL_MARK_NONE;
     env_work(options->env, &o->req->job, opening_inspect_work, opening_inspected);
 }

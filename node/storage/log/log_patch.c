@@ -10,6 +10,7 @@
 #include "node/storage/log/log_cleaning.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/pages.h"
+#include "node/storage/segment/walker.h"
 #include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -45,6 +46,7 @@ struct log_patch {
     struct log_position at; /* After `batches`. */
     bool is_original;       /* No batch is rewritten, or contradicts the fingerprint. */
     bool is_complete;       /* `at` is the end of `span`. */
+    bool ends_at_island;    /* `span` was shortened to it. A read finds the rest of the hole again. */
     bool changes_aborts;    /* A marker is a replacement, so the index may list other aborts than the file. */
     bool stays_unreadable;  /* The written batches cannot be read back. */
     struct log_cleaning cleaning;
@@ -121,8 +123,10 @@ static void succeed(struct log_patch *p)
     struct log *log = p->log;
     struct hole *hole = hole_of(p);
 
-    if (hole != NULL && (!p->is_complete || p->span.to.index != hole->span.to.index)) {
+    if (hole != NULL &&
+        (!p->is_complete || (p->span.to.index != hole->span.to.index && !p->ends_at_island))) {
         hole->span.from = p->at;
+        hole->span.lacks_offset = false;
         hole->failures = 0;
         log->generation++;
     } else if (hole != NULL && !log->closing) {
@@ -376,6 +380,8 @@ bool log_patch_write_closed(struct log *log)
     if (p == NULL)
         return false;
     segment_aborts_each(&p->segment->aborts, p->span.from.offset, p->at.offset, note_abort, p);
+    if (p->span.lacks_offset)
+        p->segment->header.base_offset = p->span.from.offset;
     p->status = hole_replace(p->segment, log->directory, &p->span, &p->batches,
                              !is_unindexed(p) && !p->changes_aborts);
     return true;
@@ -399,6 +405,51 @@ struct log_hole log_patch_needs(const struct log *log)
     return log_describe_hole(hole != NULL ? hole : &(struct hole){.span = p->span}, &p->at);
 }
 
+uint64_t log_patch_count_island(const struct log *log, int64_t offset)
+{
+    const struct log_patch *p = log->holes.patch;
+    const struct log_position first = {.position = p->span.island.position, .offset = p->span.island.offset};
+    struct env_file *file;
+    struct walker w;
+
+    if (segment_file_open_reader(p->segment, SEGMENT_IN_PLACE, log->directory, &file) != 0)
+        return 0;
+
+    walker_init(&w, file, &first, p->span.to.position, log->max_batch_bytes, true);
+    (void)walker_seek_offset(&w, offset);
+    const uint64_t count = w.at.index;
+    walker_close(&w);
+    env_file_close(p->segment->env, file);
+    return count;
+}
+
+/* Ends the span at its island if the batches lead to it: to the byte, or as the last that any replica has. */
+static void reach_island(struct log_patch *p, bool is_last)
+{
+    const struct log_island *island = &p->span.island;
+
+    if (island->position == 0 || p->is_complete || p->batches.size == 0 || p->at.offset != island->offset ||
+        p->at.term != island->term || (p->at.position != island->position && !is_last))
+        return;
+
+    p->span.to = p->at;
+    p->span.to.position = island->position;
+    p->is_complete = p->ends_at_island = true;
+}
+
+/* Returns true if the batches have passed the island, which is then not needed, or not of this log. */
+static bool drop_passed_island(struct log_patch *p)
+{
+    const struct log_island *island = &p->span.island;
+
+    if (island->position == 0 || p->ends_at_island ||
+        (p->at.offset <= island->offset && p->at.term <= island->term && p->at.index <= island->most_index))
+        return false;
+
+    p->span.island = hole_of(p)->span.island = (struct log_island){0};
+    return true;
+}
+
 /* Returns true if the batch at `at` is the first after the hole. Without its index, its offset tells. */
 static bool is_after_hole(const struct log_patch *p, const struct batch_header *next)
 {
@@ -413,7 +464,8 @@ static bool is_after_hole(const struct log_patch *p, const struct batch_header *
 /* Ends the span at the next index entry once it is large. */
 static void limit_span(struct log_patch *p)
 {
-    if (p->batches.size < PART_BYTES || is_unindexed(p) || p->span.to.index != hole_of(p)->span.to.index)
+    if (p->batches.size < PART_BYTES || p->is_complete || is_unindexed(p) ||
+        p->span.to.index != hole_of(p)->span.to.index)
         return;
     struct log_position next = segment_find(p->segment, p->log->directory, index_key_of(p->at.index)).to;
     if (next.index < p->span.to.index)
@@ -449,6 +501,8 @@ static bool take_batch(struct log_patch *p, const unsigned char *batch, const st
 
     if (!batch_crc_ok(batch, offered))
         return false;
+    if (p->span.lacks_offset && start == 0)
+        p->span.from.offset = p->at.offset = offered->base_offset;
     append_clipped(p, batch, offered->size);
     if (log_position_advance(&p->at, p->batches.data + start, p->batches.size - start,
                              p->log->max_batch_bytes, false, &header) != LOG_POSITION_ADVANCED)
@@ -474,12 +528,20 @@ static bool take_batches(struct log_patch *p, const unsigned char *batches, size
     for (size_t at = 0; at < size && !p->is_complete; at += header.size) {
         if (batch_header_decode(batches + at, size - at, size - at, &header) != 0)
             return false;
+        if (p->span.island.is_confirmed && !batch_is_control(&header))
+            reach_island(p, true);
         if (!is_after_hole(p, &header) && !take_batch(p, batches + at, &header))
             return false;
         p->is_complete = is_after_hole(p, header.base_offset == p->at.offset ? &header : NULL);
+        reach_island(p, false);
         limit_span(p);
     }
-    p->is_complete |= is_last && to->index == LOG_HOLE_UNKNOWN;
+    /* The bytes between original batches and the island were further entries. */
+    if (size > 0 || !p->is_original || p->at.position + BATCH_HEADER_SIZE > p->span.island.position)
+        reach_island(p, is_last);
+    p->is_complete |= is_last && to->index == LOG_HOLE_UNKNOWN && p->span.island.position == 0;
+    if (size == 0 && !p->is_complete)
+        return false;
     return !p->is_complete || (p->batches.size > 0 && (to->offset < 0 || p->at.offset == to->offset) &&
                                (to->term == 0 || p->at.term == to->term));
 }
@@ -502,6 +564,8 @@ static bool fits_in_place(const struct log_patch *p)
 
     if (!is_unindexed(p))
         return p->is_complete && p->is_original && p->at.position == end;
+    if (p->span.island.position != 0 && !p->is_complete)
+        return p->at.position < p->span.island.position;
     return end == LOG_HOLE_UNKNOWN || (p->is_complete ? p->at.position == end : p->at.position < end);
 }
 
@@ -522,8 +586,13 @@ int log_patch_offer(struct log *log, const struct log_patch_offer *offer)
         p->at = before.at;
         p->span = before.span;
         p->is_original = before.is_original;
-        p->is_complete = false;
+        p->is_complete = p->ends_at_island = false;
         return ERR_CONFLICT;
+    }
+    /* Without its island, the hole has no end, and the next attempt treats it as a lost tail. */
+    if (drop_passed_island(p) && p->span.to.offset < 0) {
+        finish(p);
+        return 0;
     }
     note_source(p, offer->source);
     if (fits_in_place(p) && (p->is_complete || p->batches.size >= PART_BYTES)) {

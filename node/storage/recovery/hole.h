@@ -10,7 +10,10 @@ struct hole_span {
     /* In `to`, the index and the byte position may be LOG_HOLE_UNKNOWN, the offset -1, and the term 0. */
     struct log_position from, to;
     uint64_t proof_term; /* See struct log_hole. */
-    uint64_t followers;  /* If only the index is unknown, the number of intact entries from `to` on. */
+    uint64_t followers;  /* If only the index is unknown, the least number of entries from `to` on. */
+    struct log_island island;
+    uint64_t island_distance; /* The number of entries from its first up to `to`, or 0 if that is unknown. */
+    bool lacks_offset; /* The hole begins a log without an index header, so `from.offset` may be too low. */
 };
 
 /* Works like pages_read, but an unreadable page is not all zeros, which would look like the end of the log.
@@ -29,14 +32,16 @@ struct hole_search {
     /* The search stops at this byte position. Unless the index is unknown, the other fields are those of the
      * entry that follows there. */
     struct log_position limit;
-    /* An index and the offset of its entry that the caller knows from elsewhere, or zeros. */
+    /* An index and the offset of its entry that the caller knows from elsewhere, or zeros. Without
+     * `may_lack_index`, they only narrow the range of an island. */
     uint64_t known_index;
     int64_t known_offset;
     bool may_lack_index; /* The caller accepts an end whose index is unknown, although the limit has one. */
 };
 /* Finds the first intact batch after the invalid one at `span->from`, and sets the other fields of `span`.
  * Without one, `span->to` is the limit. A data batch does not store its index, so that is counted back from a
- * control batch or a known position, or forward over a single batch whose header is still plausible. */
+ * control batch or a known position, or forward over a single batch whose header is still plausible.
+ * Short runs of batches for which that fails stay in the hole, and the first is its island. */
 void hole_find_end(const struct hole_search *search, struct hole_span *span);
 
 /* Replaces the bytes of `span` in the file of a closed log, atomically. With another size, it needs space for

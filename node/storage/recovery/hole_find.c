@@ -83,6 +83,7 @@ static bool read_control(const struct hole_search *s, uint64_t position, struct 
 struct chain {
     struct log_position first; /* Its index is 0 if it is unknown. */
     struct log_position end;   /* While that is so, its index counts the batches. */
+    uint64_t likely_index;     /* Of the first batch, by hole_search.known_index; or 0. */
     bool reaches_limit;
 };
 
@@ -140,7 +141,9 @@ static struct chain follow_chain(const struct hole_search *s, uint64_t position,
         c.reaches_limit = only_zeros_follow(s, c.end.position); /* The zeros may have been control batches. */
     }
     if (known_count != 0 && s->known_index > known_count)
-        anchor_chain(&c, s->known_index - known_count + c.end.index);
+        c.likely_index = s->known_index - known_count;
+    if (c.likely_index != 0 && s->may_lack_index)
+        anchor_chain(&c, c.likely_index + c.end.index);
     return c;
 }
 
@@ -167,13 +170,29 @@ static void end_at(const struct hole_search *s, struct hole_span *span, const st
     span->to.term = may_begin_term && span->proof_term != span->from.term ? 0 : span->proof_term;
     if (c->first.index == 0) {
         span->to.index = LOG_HOLE_UNKNOWN;
-        span->followers = c->end.index;
+        bool precedes_hole = s->limit.index != LOG_HOLE_UNKNOWN && !c->reaches_limit;
+        span->followers = c->end.index + precedes_hole;
     }
 }
 
 static uint64_t chain_bytes(const struct chain *c)
 {
     return c->end.position - c->first.position;
+}
+
+/* Returns true if the batch after the chain continues its offsets but not its term, and is more credible. */
+static bool is_outvoted(const struct hole_search *s, const struct log_position *from, const struct chain *c)
+{
+    struct batch_header next;
+
+    if (!read_header(s, c->end.position, &next) || next.base_offset != c->end.offset)
+        return false;
+
+    const struct chain rest = follow_chain(s, c->end.position, &next);
+    const uint64_t term = (uint64_t)next.leader_epoch;
+    if (batch_is_control(&next))
+        return chain_bytes(&rest) > 0 && term < c->end.term;
+    return term != c->end.term && (term == from->term || chain_bytes(&rest) > next.size);
 }
 
 /* No CRC covers the term of a data batch, so a neighbor must confirm that of a chain with only one. */
@@ -186,6 +205,8 @@ static bool has_wrong_term(const struct hole_search *s, const struct log_positio
         return false;
     if (c->end.position == s->limit.position && s->limit.term != 0)
         return c->end.term != s->limit.term;
+    if (is_outvoted(s, from, c))
+        return true;
     return from->term != 0 && follows_one_entry(s, from, c) && read_header(s, from->position, &bad) &&
            !batch_is_control(&bad);
 }
@@ -197,16 +218,108 @@ static bool precedes(const struct chain *c, const struct log_position *next)
            (next->offset < 0 || c->end.offset <= next->offset);
 }
 
+/* No CRC covers the base offset, so a second batch must confirm it. */
+static bool confirms_itself(const struct chain *c, const struct batch_header *first)
+{
+    return chain_bytes(c) >= LONG_CHAIN_BYTES && chain_bytes(c) > first->size;
+}
+
+/* ---- islands ---- */
+
+/* Returns true if the invalid batch at `from` contains the position, as the header after it confirms. */
+static bool is_in_value(const struct hole_search *s, const struct log_position *from, uint64_t position)
+{
+    struct batch_header bad, next;
+
+    return read_header(s, from->position, &bad) && position < from->position + bad.size &&
+           read_header(s, from->position + bad.size, &next) &&
+           next.base_offset == from->offset + batch_offset_count(&bad);
+}
+
+/* Appends a chain without an index to an array of them. Of two that are out of order, the longer stays. */
+static void add_island(struct bytes *islands, const struct chain *c)
+{
+    for (; islands->size > 0; islands->size -= sizeof(*c)) {
+        const struct chain *last = (const struct chain *)(islands->data + islands->size) - 1;
+        if (last->end.offset <= c->first.offset && last->end.term <= c->end.term)
+            break;
+        if (chain_bytes(last) >= chain_bytes(c))
+            return;
+    }
+    bytes_append(islands, c, sizeof(*c));
+}
+
+static bool lies_in(const struct chain *c, const struct hole_span *span)
+{
+    return c->end.position < span->to.position && (span->to.offset < 0 || c->end.offset <= span->to.offset) &&
+           (span->proof_term == 0 || c->end.term <= span->proof_term);
+}
+
+/* Keeps the batches on their side of the known entry. */
+static void narrow_island(const struct hole_search *s, const struct chain *c, struct log_island *island)
+{
+    if (c->likely_index >= island->least_index && c->likely_index <= island->most_index)
+        island->least_index = island->most_index = c->likely_index;
+    else if (s->known_offset <= c->first.offset)
+        island->least_index =
+            max_u64(island->least_index, s->known_index + (s->known_offset < c->first.offset));
+    else if (s->known_index > c->end.index)
+        island->most_index = min_u64(island->most_index, s->known_index - c->end.index - 1);
+}
+
+/* Chooses the first island for which the hole has enough indexes, with at least one on each side. */
+static void choose_island(const struct hole_search *s, struct hole_span *span, const struct bytes *islands)
+{
+    const struct chain *chains = (const struct chain *)islands->data;
+    const struct log_position *from = &span->from;
+    uint64_t index = min_u64(span->to.index, s->limit.index), distance = 0;
+    struct chain next = {.first = span->to};
+    bool is_counted = true;
+
+    for (size_t i = islands->size / sizeof(*chains); i > 0; i--) {
+        const struct chain *c = &chains[i - 1];
+        bool has_barrier_and_data =
+            from->term != 0 && c->end.term != from->term && c->first.offset > from->offset;
+        struct log_island island = {.position = c->first.position,
+                                    .offset = c->first.offset,
+                                    .end_offset = c->end.offset,
+                                    .term = c->end.term,
+                                    .least_index = from->index + 1 + has_barrier_and_data,
+                                    .most_index = index - min_u64(index, c->end.index + 1)};
+        struct batch_header first;
+        island.is_confirmed = read_header(s, island.position, &first) && confirms_itself(c, &first);
+        narrow_island(s, c, &island);
+        if (c->first.position > span->to.position && span->to.index == LOG_HOLE_UNKNOWN)
+            span->followers += c->end.index + 1;
+        if (!lies_in(c, span) || island.least_index > island.most_index)
+            continue;
+
+        is_counted = is_counted && follows_one_entry(s, &c->end, &next);
+        distance = is_counted ? distance + c->end.index + 1 : 0;
+        if (is_counted && span->to.index != LOG_HOLE_UNKNOWN)
+            island.least_index = island.most_index;
+        span->island = island;
+        span->island_distance = distance;
+        next = *c;
+        index = island.most_index;
+    }
+}
+
+/* ---- the search ---- */
+
 /* A short chain before the next damage may have the last copy of its entries. It ends the hole if it knows
  * its index, and no longer chain shows that it is out of order. */
 void hole_find_end(const struct hole_search *s, struct hole_span *span)
 {
     const struct log_position *from = &span->from;
     uint64_t position = from->position;
-    struct batch_header first, island_first = {0};
-    struct chain island = {0};
+    struct batch_header first, best_first = {0};
+    struct chain best = {0};
+    struct bytes islands = {0};
 
     span->to = s->limit;
+    span->island = (struct log_island){0};
+    span->followers = span->island_distance = 0;
     span->proof_term = s->limit.term;
     for (bool is_first = true;
          recovery_tail_search(s->file, from, position + 1, s->limit.position, s->max_batch_bytes, &position);
@@ -224,23 +337,30 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
         if (chain_bytes(&c) == 0 || has_wrong_term(s, from, &c, &first))
             continue;
         position = c.end.position - 1;
-        if (!is_plausible)
+        if (c.first.index == 0 && c.first.position >= from->position + BATCH_HEADER_SIZE &&
+            precedes(&c, &s->limit) && !is_in_value(s, from, c.first.position))
+            add_island(&islands, &c);
+        if (!is_plausible ||
+            (confirms_itself(&best, &best_first) && best.first.index == 0 && !precedes(&best, &c.first)))
             continue;
         bool is_long = chain_bytes(&c) >= LONG_CHAIN_BYTES;
-        /* No CRC covers the base offset, so a second batch must confirm it. */
-        bool is_confirmed = is_next || (is_long && chain_bytes(&c) > first.size);
+        bool is_confirmed = is_next || confirms_itself(&c, &first);
         bool is_certain = is_confirmed || c.reaches_limit;
-        if (!precedes(&island, &c.first) && (is_certain || chain_bytes(&c) > chain_bytes(&island)))
-            island = (struct chain){0};
-        if (chain_bytes(&island) == 0 &&
-            (is_certain || ((c.first.index != 0 || is_long) && precedes(&c, &s->limit)))) {
-            island = c;
-            island_first = first;
+        bool may_end = is_certain || ((c.first.index != 0 || is_long) && precedes(&c, &s->limit));
+        /* An estimate of a chain's index must leave room for all that follows, so it becomes an island. */
+        if (precedes(&best, &c.first) ? best.first.index == 0 && may_end
+                                      : is_certain || chain_bytes(&c) > chain_bytes(&best))
+            best = (struct chain){0};
+        if (chain_bytes(&best) == 0 && may_end) {
+            best = c;
+            best_first = first;
         }
         /* Zeros can also follow a misdirected copy of the last batches. */
-        if (is_confirmed || (c.reaches_limit && c.end.position == s->limit.position))
+        if ((is_confirmed && c.first.index != 0) || (c.reaches_limit && c.end.position == s->limit.position))
             break;
     }
-    if (chain_bytes(&island) > 0)
-        end_at(s, span, &island, &island_first);
+    if (chain_bytes(&best) > 0)
+        end_at(s, span, &best, &best_first);
+    choose_island(s, span, &islands);
+    bytes_close(&islands);
 }

@@ -253,7 +253,7 @@ static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base
     candidate_read_index(r, c, base_index, at);
     if (!c->header_ok)
         status = candidate_derive_header(c, at);
-    if (status != 0)
+    if (status != 0 && !(status == ERR_IO && r->may_be_patched))
         return recovery_failed(r, status, "read", path);
     enum recovery_match match = c->body_trusted && c->covered.position > 0
                                     ? recovery_check_fingerprint(r, c->file, &c->segment->fingerprint)
@@ -442,6 +442,42 @@ static int recovery_reject_spliced(struct recovery *r, struct candidate *c)
     return 0;
 }
 
+/* Returns true if the batches after the only valid one agree with each other, and so outvote it. */
+static bool candidate_first_is_outvoted(const struct recovery *r, const struct candidate *c)
+{
+    struct log_position at = c->segment->end;
+    struct batch_header header;
+    struct walker w;
+
+    if (!c->ends_with_data || c->last_batch.position != 0 ||
+        !recovery_read_header(r, c->file, at.position, &header))
+        return false;
+
+    at.offset = header.base_offset;
+    at.term = 0;
+    walker_init(&w, c->file, &at, c->size, r->max_batch_bytes, true);
+    bool is_outvoted = walker_next(&w, &header, NULL) == 1 &&
+                       (batch_is_control(&header) || walker_next(&w, &header, NULL) == 1);
+    walker_close(&w);
+    return is_outvoted;
+}
+
+/* Without an index header, the oldest segment has its base offset from its first batch, where no CRC covers
+ * it. If that batch is corrupt, only a lower limit is known until a patch supplies the offset. */
+static void recovery_doubt_base_offset(struct recovery *r, struct candidate *c)
+{
+    struct segment *s = c->segment;
+
+    if (!segment_is_empty(s) && !candidate_first_is_outvoted(r, c))
+        return;
+
+    s->header.base_offset = 0;
+    s->end = segment_begin(s);
+    segment_note_truncation(s, 0);
+    recovery_mark_corrupt(r, s->end.index);
+    r->hole.lacks_offset = true;
+}
+
 static int recovery_segment(struct recovery *r, unsigned i, const struct clean_marker *marker)
 {
     struct candidate c;
@@ -453,6 +489,9 @@ static int recovery_segment(struct recovery *r, unsigned i, const struct clean_m
         status = last ? recovery_last(r, &c, marker) : recovery_sealed(r, &c, r->files[i + 1].base_index);
         if (status == 0 && r->report.corrupt)
             status = recovery_reject_spliced(r, &c);
+        if (status == 0 && r->report.corrupt && r->keeps_holes && i == 0 && !c.header_ok &&
+            c.segment->header.base_index > 1)
+            recovery_doubt_base_offset(r, &c);
     }
     if (c.file != NULL)
         env_file_close(r->env, c.file);
@@ -478,7 +517,7 @@ static void recovery_drop_headerless(struct recovery *r)
 {
     struct segment *s;
 
-    if (r->kept_count != 1 || r->file_count != 1)
+    if (r->kept_count != 1 || r->file_count != 1 || r->hole.lacks_offset)
         return;
     s = LIST_ITEM(list_first(&r->segments), struct segment, node);
     if (!r->files[0].header_missing || !segment_is_empty(s) || s->header.base_index == 1)

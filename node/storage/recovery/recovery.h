@@ -24,6 +24,7 @@ struct recovery {
     /* True if reads can deal with holes. An unreadable sector then counts as corruption, and not as an error.
      */
     bool may_be_patched;
+    bool keeps_holes;        /* True if corruption leads to recovery_find_hole, and not to recovery_repair. */
     uint64_t snapshot_index; /* Only for recovery_find_hole, like the offset after that entry; 0 if none. */
     int64_t snapshot_offset;
 

@@ -183,6 +183,22 @@ static bool find_segment_begin(const struct recovery *r, uint64_t base_index, st
     return base_index > r->end.index && at->offset >= r->end.offset;
 }
 
+/* Takes the offset from the snapshot, or from an invalid batch that leads exactly to the end of the hole, so
+ * that a loss names no more offsets than necessary. Returns false if neither has it. */
+static bool raise_first_offset(struct recovery *r, struct env_file *file)
+{
+    struct hole_span *hole = &r->hole;
+    struct batch_header bad;
+
+    if (hole->from.index > r->snapshot_index)
+        hole->from.offset = r->snapshot_offset;
+    else if (recovery_read_header(r, file, 0, &bad) && bad.size == hole->to.position &&
+             bad.last_offset_delta >= -1 && bad.base_offset >= 0 &&
+             bad.base_offset == hole->to.offset - batch_offset_count(&bad))
+        hole->from.offset = bad.base_offset;
+    return hole->from.offset > 0;
+}
+
 void recovery_find_hole(struct recovery *r)
 {
     const struct log_position unknown = {
@@ -195,7 +211,7 @@ void recovery_find_hole(struct recovery *r)
     unsigned next = r->kept_count;
     char path[FORMAT_PATH_MAX];
 
-    r->hole = (struct hole_span){.from = r->end, .to = unknown};
+    r->hole = (struct hole_span){.from = r->end, .to = unknown, .lacks_offset = r->hole.lacks_offset};
     r->least_end_index = max_u64(r->recorded_durable_index, r->snapshot_index) + 1;
     if (r->kept_count == 0 || (r->next_is_foreign && recovery_set_aside(r, r->files[next++].base_index) != 0))
         return;
@@ -206,12 +222,20 @@ void recovery_find_hole(struct recovery *r)
         return;
     if (env_file_size(s.file, &s.limit.position) == 0)
         hole_find_end(&s, &r->hole);
+    if (r->hole.lacks_offset && raise_first_offset(r, s.file))
+        hole_find_end(&s, &r->hole);
     env_file_close(r->env, s.file);
     if (r->hole.to.position == s.limit.position)
         r->hole.to.position = LOG_HOLE_UNKNOWN;
     if (s.limit.index != LOG_HOLE_UNKNOWN)
-        r->least_end_index = s.limit.index - 1; /* A further hole precedes the next segment. */
+        r->least_end_index = s.limit.index;
     r->least_end_index -= min_u64(r->hole.followers, r->least_end_index);
     if (r->snapshot_offset < r->hole.to.offset)
         r->least_end_index = max_u64(r->least_end_index, r->snapshot_index + 2);
+
+    struct log_island *island = &r->hole.island;
+    if (r->hole.island_distance != 0 && r->hole.to.index == LOG_HOLE_UNKNOWN &&
+        r->least_end_index > r->hole.island_distance)
+        island->least_index = max_u64(
+            island->least_index, min_u64(r->least_end_index - r->hole.island_distance, island->most_index));
 }

@@ -225,9 +225,7 @@ static bool try_damage(struct scattered *s, struct round *o, const struct victim
     if (count == 0 || f.kind == DAMAGE_KINDS)
         return false;
     const struct stored_run *first = draw_batch(s, l, count, &f), *last = first;
-    if (!find_affected(l, &f, &first, &last) || last >= l->batches + count ||
-        stored_log_isolates(l, first, last) || would_hide_loss(&f) ||
-        (first->first.position == 0 && !stored_log_has_header(l, first->segment_index)))
+    if (!find_affected(l, &f, &first, &last) || last >= l->batches + count || would_hide_loss(&f))
         return false;
     struct damage d = {v->node,
                        o->raft_group_id,
@@ -273,17 +271,12 @@ static void damage_file(struct scattered *s, struct sim_node *n, const char *dir
 
 static void damage_replica(struct scattered *s, struct round *o, const struct victim *v)
 {
-    static const char *const derived[] = {FORMAT_TRACE_SUFFIX, ".side", ".ids", ".keys", "clean"};
+    static const char *const derived[] = {FORMAT_TRACE_SUFFIX, ".side", ".ids", ".keys", "clean", "oldest"};
     char directory[CLUSTER_PATH_SIZE];
     cluster_group_directory(v->node, o->raft_group_id, directory);
     for (uint64_t left = 1 + draw(s, DAMAGES_MAX); left > 0; left--)
         damage_segment(s, o, v);
-    /* The header of an index and the first batch are the two sources of an oldest segment's base offset. */
-    bool may_damage_index = true;
-    EACH_DAMAGE (d, &s->damages)
-        may_damage_index &= d->node != v->node || d->raft_group_id != o->raft_group_id ||
-                            d->run.first.position > 0 || d->run.segment_index == 1;
-    if (may_damage_index && draw(s, 3) == 0)
+    if (draw(s, 3) == 0)
         damage_file(s, v->node, directory, ".idx", "index");
     for (size_t i = 0; i < sizeof(derived) / sizeof(derived[0]); i++)
         if (draw(s, 4) == 0)

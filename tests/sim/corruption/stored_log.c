@@ -138,33 +138,6 @@ const struct stored_run *stored_log_find(const struct stored_log *l, uint64_t in
     return NULL;
 }
 
-/* Follows the batches next to `b`, in the direction of `step`, up to the next hole. */
-static bool has_island_beside(const struct stored_log *l, const struct stored_run *b, ptrdiff_t step)
-{
-    enum { ISLAND_BYTES = 8192 };
-    uint64_t bytes = 0;
-    for (; bytes < ISLAND_BYTES; b += step) {
-        char path[FORMAT_PATH_MAX];
-        stored_log_path(l, b->segment_index, path);
-        if (b == (step < 0 ? l->batches : l->batches + l->count - 1))
-            return bytes > 0 &&
-                   (step < 0 ? b->first.position > 0 : !stored_file_ends_at(l->node, path, b->end.position));
-        const struct stored_run *low = step < 0 ? b - 1 : b, *next = b + step;
-        if (low[0].end.index != low[1].first.index)
-            return bytes > 0;
-        if (next->segment_index != b->segment_index || next->first.offset == next->end.offset)
-            return false; /* A control batch has its index. */
-        bytes += next->end.position - next->first.position;
-    }
-    return false;
-}
-
-bool stored_log_isolates(const struct stored_log *l, const struct stored_run *first,
-                         const struct stored_run *last)
-{
-    return has_island_beside(l, first, -1) || has_island_beside(l, last, 1);
-}
-
 bool stored_log_is_intact(const struct stored_log *l, const struct stored_run *batch)
 {
     char path[FORMAT_PATH_MAX];
@@ -180,12 +153,6 @@ bool stored_log_is_intact(const struct stored_log *l, const struct stored_run *b
     int rv = log_position_advance(&at, data, size, BATCH_MAX_SIZE, true, &header);
     free(data);
     return rv == LOG_POSITION_ADVANCED && at.digest == batch->end.digest;
-}
-
-bool stored_log_has_header(const struct stored_log *l, uint64_t segment_index)
-{
-    struct segment_header header;
-    return read_header(l, segment_index, &header);
 }
 
 void stored_log_path(const struct stored_log *l, uint64_t segment_index, char path[FORMAT_PATH_MAX])

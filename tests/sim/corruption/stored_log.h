@@ -41,14 +41,8 @@ void stored_log_init(struct stored_log *l, const struct sim_node *n, uint64_t ra
 void stored_log_close(struct stored_log *l);
 /* Returns the intact batch or gap with this entry, or NULL. */
 const struct stored_run *stored_log_find(const struct stored_log *l, uint64_t index);
-/* Returns true if the loss of these batches would leave a few data batches between two holes. A node cannot
- * tell those from misdirected sectors, and treats them as part of one hole. */
-bool stored_log_isolates(const struct stored_log *l, const struct stored_run *first,
-                         const struct stored_run *last);
 /* Returns true if a batch of the scan is still intact. */
 bool stored_log_is_intact(const struct stored_log *l, const struct stored_run *batch);
-/* Returns true if a start would know the base offset of the segment without its first batch. */
-bool stored_log_has_header(const struct stored_log *l, uint64_t segment_index);
 void stored_log_path(const struct stored_log *l, uint64_t segment_index, char path[FORMAT_PATH_MAX]);
 
 uint64_t stored_file_size(const struct sim_node *n, const char *path); /* Returns 0 if it does not exist. */

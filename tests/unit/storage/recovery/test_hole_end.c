@@ -44,22 +44,32 @@ static void erase(uint64_t first_index, uint64_t end_index)
     memset(entry_at(first_index), 0, (size_t)(entry_at(end_index) - entry_at(first_index)));
 }
 
-static void expect_hole(struct fixture *f, uint64_t first_index, uint64_t end_index, bool knows_limit)
+/* Searches the segment, and frees it. */
+static struct hole_span find_end(struct fixture *f, uint64_t first_index, struct hole_search search)
 {
-    struct hole_search search = {.max_batch_bytes = BATCH_MAX_SIZE, .limit = positions[ENTRIES + 1]};
     struct hole_span span = {.from = positions[first_index]};
     char path[HELPER_PATH_MAX];
 
-    if (!knows_limit)
-        search.limit = (struct log_position){segment.size, LOG_HOLE_UNKNOWN, -1, 0, -1, 0};
+    search.max_batch_bytes = BATCH_MAX_SIZE;
     snprintf(path, sizeof(path), "%.400s/segment", f->directory);
-    assert_int_equal(env_file_open(f->env, path, ENV_WRITE | ENV_CREATE, &search.file), 0);
+    assert_int_equal(env_file_open(f->env, path, ENV_WRITE | ENV_CREATE | ENV_TRUNCATE, &search.file), 0);
     assert_int_equal(env_file_write(search.file, &(struct env_iovec){segment.data, segment.size}, 1, 0), 0);
     hole_find_end(&search, &span);
     env_file_close(f->env, search.file);
     bytes_close(&segment);
+    return span;
+}
+
+static struct hole_span expect_hole(struct fixture *f, uint64_t first_index, uint64_t end_index,
+                                    bool knows_limit)
+{
+    const struct log_position unknown = {segment.size, LOG_HOLE_UNKNOWN, -1, 0, -1, 0};
+    struct hole_span span = find_end(
+        f, first_index, (struct hole_search){.limit = knows_limit ? positions[ENTRIES + 1] : unknown});
+
     assert_int_equal(span.to.position, positions[end_index].position);
     assert_int_equal(span.to.index, end_index);
+    return span;
 }
 
 static void test_short_run_with_a_control_batch_ends_the_hole(void **state)
@@ -88,6 +98,59 @@ static void test_next_batch_with_a_corrupt_term_belongs_to_the_hole(void **state
     expect_hole(*state, 20, 22, true);
 }
 
+/* The control batch could have begun that term. */
+static void test_corrupt_term_after_a_corrupt_control_batch_belongs_to_the_hole(void **state)
+{
+    build_segment();
+    entry_at(COMMAND_INDEX)[BATCH_HEADER_SIZE + 20] ^= 1;
+    entry_at(COMMAND_INDEX + 1)[EPOCH_POSITION] ^= 8;
+    expect_hole(*state, COMMAND_INDEX, COMMAND_INDEX + 2, true);
+}
+
+static void test_short_run_without_an_index_is_an_island(void **state)
+{
+    build_segment();
+    erase(20, 23);
+    erase(25, 27);
+    const struct log_island island = expect_hole(*state, 20, 27, true).island;
+    assert_int_equal(island.position, positions[23].position);
+    assert_int_equal(island.end_offset, positions[25].offset);
+    assert_int_equal(island.least_index, 21);
+    assert_int_equal(island.most_index, 24);
+}
+
+static void test_island_before_a_plausible_header_has_its_index(void **state)
+{
+    build_segment();
+    erase(20, 23);
+    entry_at(25)[BATCH_HEADER_SIZE + 20] ^= 1;
+    const struct log_island island = expect_hole(*state, 20, 26, true).island;
+    assert_int_equal(island.least_index, 23);
+    assert_int_equal(island.most_index, 23);
+}
+
+static void test_misdirected_copy_of_later_batches_is_no_island(void **state)
+{
+    build_segment();
+    erase(20, 27);
+    memcpy(entry_at(22), entry_at(30), (size_t)(entry_at(32) - entry_at(30)));
+    assert_int_equal(expect_hole(*state, 20, 27, true).island.position, 0);
+}
+
+static void test_preallocated_space_before_the_next_segment_counts_as_no_entry(void **state)
+{
+    struct hole_search search = {.may_lack_index = true};
+
+    build_segment();
+    erase(20, 23);
+    memset(bytes_extend(&segment, 4096), 0, 4096);
+    search.limit = positions[ENTRIES + 1];
+    search.limit.position = segment.size;
+    const struct hole_span span = find_end(*state, 20, search);
+    assert_int_equal(span.to.position, positions[23].position);
+    assert_int_equal(span.followers, ENTRIES + 1 - 23);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
 
 int main(void)
@@ -96,6 +159,11 @@ int main(void)
         TEST(test_short_run_with_a_control_batch_ends_the_hole),
         TEST(test_misdirected_copy_of_the_last_batches_does_not_end_the_hole),
         TEST(test_next_batch_with_a_corrupt_term_belongs_to_the_hole),
+        TEST(test_corrupt_term_after_a_corrupt_control_batch_belongs_to_the_hole),
+        TEST(test_short_run_without_an_index_is_an_island),
+        TEST(test_island_before_a_plausible_header_has_its_index),
+        TEST(test_misdirected_copy_of_later_batches_is_no_island),
+        TEST(test_preallocated_space_before_the_next_segment_counts_as_no_entry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
