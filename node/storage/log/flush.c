@@ -1,6 +1,7 @@
 /* Executes the file operations of one flush on a worker thread. */
 #include "node/storage/log/flush.h"
 #include "node/env/sabotage.h"
+#include "node/storage/segment/oldest.h"
 #include "node/storage/segment/swap.h"
 #include "node/storage/transient.h"
 #include "proto/util/memory.h"
@@ -187,6 +188,14 @@ static int flush_create_segment(struct flush *r, struct log_operation *op)
     return segment_file_create(op->segment, r->directory);
 }
 
+static int flush_remove_segment(struct flush *r, struct segment *s)
+{
+    int status = oldest_remove(r->env, r->directory, &s->writer.sync_failed);
+
+    r->noted_oldest = 0;
+    return status != 0 ? status : segment_file_remove(s, r->directory);
+}
+
 static int flush_change_files(struct flush *r, struct log_operation *op)
 {
     switch (op->kind) {
@@ -197,7 +206,7 @@ static int flush_change_files(struct flush *r, struct log_operation *op)
     case OPERATION_TRUNCATE:
         return segment_file_truncate(op->segment, r->directory, op->position);
     case OPERATION_REMOVE:
-        return segment_file_remove(op->segment, r->directory);
+        return flush_remove_segment(r, op->segment);
     case OPERATION_SWAP:
         return swap_run(op->segment, r->directory,
                         &(struct swap){op->segment->header.base_index, op->swap_end_index});
@@ -256,6 +265,14 @@ static void flush_note_synced(struct flush *r)
         r->is_marked = segment_mark_synced(r->env, r->directory, true) == 0;
 }
 
+/* Until this succeeds, a loss of the segment would only go unnoticed, so errors are ignored. */
+static void flush_note_oldest(struct flush *r)
+{
+    if (r->oldest.base_index != 0 && r->oldest.base_index != r->noted_oldest &&
+        oldest_write(r->env, r->directory, &r->oldest) == 0)
+        r->noted_oldest = r->oldest.base_index;
+}
+
 void flush_run(struct flush *r)
 {
     struct write_buffer *g = memory_alloc(sizeof(*g));
@@ -268,6 +285,8 @@ void flush_run(struct flush *r)
     r->done = r->status == 0 || flush_can_retry(r, r->status) ? g->written : 0;
     if (r->status == 0 && r->syncs && r->active != NULL)
         flush_note_synced(r);
+    if (r->status == 0)
+        flush_note_oldest(r);
     if (r->status == 0 && r->unsynced.segment != NULL)
         env_file_start_writeback(r->unsynced.segment->writer.file, r->unsynced.begin,
                                  r->unsynced.end - r->unsynced.begin);

@@ -68,6 +68,10 @@ struct flush {
     struct bytes index_records; /* To be appended to its index after the sync. */
     bool may_mark;              /* False if a queued operation may be half done (see segment_mark_synced). */
     bool is_marked;             /* True if that marker is known to exist. Carries over. */
+    /* The oldest segment, for segment/oldest.h, or zeros; and the base index in that file, which carries
+     * over. */
+    struct segment_header oldest;
+    uint64_t noted_oldest;
     int status;    /* 0, or the error that stopped the flush. This and the following fields are results. */
     unsigned done; /* Number of operations, from the first, that are complete. */
     bool is_indexed; /* True if `index_records` were written. */

@@ -218,6 +218,10 @@ static void log_run_flush(struct log *log, enum flush_kind kind)
     log->flush_kind = kind;
     r->may_mark = !may_be_half_done(&log->wal.logged) && !may_be_half_done(&log->wal.logging) &&
                   !may_be_half_done(&log->operations);
+    /* The loss of an only segment shows in the durable index. During a reset, the files are another log's. */
+    bool has_oldest =
+        log->options.needs_patch != NULL && log_oldest(log) != log_active(log) && !log_is_removing(log);
+    r->oldest = has_oldest ? log_oldest(log)->header : (struct segment_header){0};
     log_index_begin_flush(log);
     log->wal.needs_write = log->wal.needs_write && !list_empty(&log->wal.logged);
     env_work(log->options.env, &log->flush_job, log_flush_work, log_flush_done);

@@ -1,6 +1,7 @@
 /* The repair step of recovery, which truncates, renames and syncs segments and rebuilds indexes. */
 #include "node/storage/data_dir.h"
 #include "node/storage/recovery/recovery.h"
+#include "node/storage/segment/oldest.h"
 #include "node/storage/segment/swap.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -36,6 +37,18 @@ static void list_oldest(void *data, const char *name)
         o->first_segment = base_index;
 }
 
+static int create_empty_segment(struct recovery *r, uint64_t base_index)
+{
+    char path[FORMAT_PATH_MAX];
+    struct env_file *file;
+
+    format_segment_path(path, r->directory, base_index, ".log");
+    int status = env_file_open(r->env, path, ENV_WRITE | ENV_CREATE, &file);
+    if (status == 0)
+        env_file_close(r->env, file);
+    return status;
+}
+
 static int restore_segment(struct recovery *r, uint64_t base_index)
 {
     char path[FORMAT_PATH_MAX];
@@ -47,17 +60,28 @@ static int restore_segment(struct recovery *r, uint64_t base_index)
         return 0;
     (void)env_file_size(file, &size);
     env_file_close(r->env, file);
-    if (size <= FORMAT_INDEX_HEADER_SIZE)
-        return 0;
-    format_segment_path(path, r->directory, base_index, ".log");
-    int status = env_file_open(r->env, path, ENV_WRITE | ENV_CREATE, &file);
-    if (status == 0)
-        env_file_close(r->env, file);
-    return status;
+    return size > FORMAT_INDEX_HEADER_SIZE ? create_empty_segment(r, base_index) : 0;
 }
 
-/* Only its index shows that an oldest segment is lost, and was not deleted by retention. An empty file in its
- * place makes that a hole like any other. */
+/* A full disk may leave the segment without its header, which a patch can do without. */
+static int restore_named_segment(struct recovery *r, const struct oldest_files *o)
+{
+    struct segment_header header;
+
+    if (!r->may_be_patched || o->first_segment <= 1 || !oldest_read(r->env, r->directory, &header) ||
+        header.raft_group_id != r->raft_group_id || header.base_index >= o->first_segment)
+        return 0;
+
+    if (o->indexes.size == 0 || *(const uint64_t *)o->indexes.data > header.base_index) {
+        struct segment *s = segment_create(r->env, &header);
+        (void)segment_write_header(s, r->directory, true);
+        segment_unref(s);
+    }
+    return create_empty_segment(r, header.base_index);
+}
+
+/* Only its index or the file `oldest` shows that an oldest segment is lost, and was not deleted by retention.
+ * An empty file in its place makes that a hole like any other. */
 static int restore_oldest_segments(struct recovery *r)
 {
     struct oldest_files o = {0};
@@ -68,6 +92,8 @@ static int restore_oldest_segments(struct recovery *r)
     for (size_t i = 0; i < o.indexes.size / sizeof(*indexes) && indexes[i] < o.first_segment && status == 0;
          i++)
         status = restore_segment(r, indexes[i]);
+    if (status == 0)
+        status = restore_named_segment(r, &o);
     bytes_close(&o.indexes);
     return status;
 }
@@ -146,7 +172,9 @@ int recovery_set_aside(struct recovery *r, uint64_t base_index)
 
     format_segment_path(from, r->directory, base_index, ".log");
     format_segment_path(to, r->directory, base_index, ".log.damaged");
-    int status = env_rename(r->env, from, to);
+    int status = oldest_remove(r->env, r->directory, &(bool){false});
+    if (status == 0)
+        status = env_rename(r->env, from, to);
     if (status != 0)
         return repair_failed(r, status, "rename", from);
     format_segment_path(from, r->directory, base_index, ".idx");

@@ -2,6 +2,8 @@
  * without snapshots, and both on running and on stopped nodes. */
 #include "node/consensus/raft_group_internal.h"
 #include "node/storage/format.h"
+#include "node/storage/log/log_internal.h"
+#include "node/storage/segment/walker.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,11 +30,17 @@ static struct log *log_of(unsigned node)
     return raft_group_log(cluster->nodes[node].groups[0].group);
 }
 
-static void path_of(unsigned node, const char *suffix, char path[FORMAT_PATH_MAX])
+static void segment_path_of(unsigned node, uint64_t base_index, const char *suffix,
+                            char path[FORMAT_PATH_MAX])
 {
     char directory[300];
     snprintf(directory, sizeof directory, "%s/g0", cluster->nodes[node].dir);
-    format_segment_path(path, directory, 1, suffix);
+    format_segment_path(path, directory, base_index, suffix);
+}
+
+static void path_of(unsigned node, const char *suffix, char path[FORMAT_PATH_MAX])
+{
+    segment_path_of(node, 1, suffix, path);
 }
 
 static void damage(unsigned node, uint64_t position)
@@ -115,17 +123,201 @@ static void the_same_hole_waits_for_the_owner(void)
     assert_whole(ENTRIES);
 }
 
+/* ---- damage to single batches ---- */
+
+enum { SMALL_PAYLOAD = 100, FIRST_ERASED = 20, BASE_OFFSET_BYTE = 6 };
+
+static struct log_position starts[NODES][ENTRIES]; /* Of the batches with these offsets. */
+
+static void write_small_entries(void)
+{
+    simulated_propose(&simulated, ENTRIES, SMALL_PAYLOAD);
+    simulated_propose(&simulated, ENTRIES, PAYLOAD);
+    simulated_settle(&simulated);
+    sim_run_for(simulated.sim, 30000ull * MS);
+    for (unsigned i = 0; i < NODES; i++) {
+        char path[FORMAT_PATH_MAX];
+        struct env_file *file;
+        struct walker w;
+        path_of(i, ".log", path);
+        assert_int_equal(env_file_open(cluster->nodes[i].env, path, ENV_READ, &file), 0);
+        walker_init(&w, file, &(struct log_position){.index = 1}, UINT32_MAX, BATCH_MAX_SIZE, true);
+        for (int64_t offset = 0; offset < ENTRIES; offset++) {
+            assert_int_equal(walker_seek_offset(&w, offset), 1);
+            starts[i][offset] = w.at;
+        }
+        walker_close(&w);
+        env_file_close(cluster->nodes[i].env, file);
+    }
+    simulated_kill_all(&simulated);
+}
+
+/* Leaves no header by which the batches could be counted. */
+static void erase(unsigned node, int64_t offset, int64_t end_offset)
+{
+    const uint64_t position = starts[node][offset].position;
+    char path[FORMAT_PATH_MAX];
+    path_of(node, ".log", path);
+    assert_int_equal(sim_disk_overwrite(simulated.hosts[node], path, position,
+                                        starts[node][end_offset].position - position, NULL, 0),
+                     0);
+    path_of(node, ".idx", path);
+    if (variant.lacks_index)
+        assert_int_not_equal(sim_disk_corrupt(simulated.hosts[node], path, 0, SIM_TRUNCATED_FILE),
+                             ERR_NOT_FOUND);
+}
+
+static void the_last_copy_is_an_island(void)
+{
+    write_small_entries();
+    erase(0, FIRST_ERASED, FIRST_ERASED + 2);
+    erase(0, FIRST_ERASED + 3, FIRST_ERASED + 5);
+    erase(1, FIRST_ERASED + 2, FIRST_ERASED + 3);
+    erase(2, FIRST_ERASED + 2, FIRST_ERASED + 3);
+    simulated_start_all(&simulated);
+    for (unsigned i = 0; i < NODES; i++)
+        (void)simulated_scrub(&simulated, i);
+    sim_run_for(simulated.sim, 5000ull * MS);
+    assert_whole(2 * ENTRIES);
+    assert_int_equal(cluster->hole.first_index, 0);
+}
+
+static bool has_record(unsigned node, int64_t offset)
+{
+    char path[FORMAT_PATH_MAX];
+    struct batch_header header;
+    struct env_file *file;
+    struct walker w;
+    path_of(node, ".log", path);
+    assert_int_equal(env_file_open(cluster->nodes[node].env, path, ENV_READ, &file), 0);
+    walker_init(&w, file, &(struct log_position){.index = 1}, UINT32_MAX, BATCH_MAX_SIZE, true);
+    assert_int_equal(walker_seek_offset(&w, offset), 1);
+    assert_int_equal(walker_next(&w, &header, NULL), 1);
+    walker_close(&w);
+    env_file_close(cluster->nodes[node].env, file);
+    return !batch_is_control(&header) && header.record_count > 0;
+}
+
+static void islands_outlast_a_loss(void)
+{
+    static const char lost[] = "xxx..xx.x";
+    write_small_entries();
+    for (unsigned i = 0; i < NODES; i++)
+        for (int64_t n = 0; lost[n] != '\0'; n++)
+            if (lost[n] == 'x')
+                erase(i, FIRST_ERASED + n, FIRST_ERASED + n + 1);
+    memset(cluster->hashes, 0, ORACLE_SIZE * sizeof *cluster->hashes);
+    cluster->gives_up = true;
+    simulated_start_all(&simulated);
+    for (unsigned i = 0; i < 3 * NODES; i++) {
+        (void)simulated_scrub(&simulated, i % NODES);
+        sim_run_for(simulated.sim, 2000ull * MS);
+    }
+    assert_whole(2 * ENTRIES);
+    for (unsigned i = 0; i < NODES; i++)
+        for (int64_t n = 0; n < (int64_t)sizeof lost; n++)
+            assert_int_equal(has_record(i, FIRST_ERASED + n), lost[n] != 'x');
+}
+
+/* ---- the oldest segment ---- */
+
+enum { MANY = 6 * ENTRIES };
+
+static struct segment_header oldest[NODES];
+
+static void write_and_trim(int64_t offset)
+{
+    simulated_propose(&simulated, MANY, PAYLOAD);
+    simulated_settle(&simulated);
+    sim_run_for(simulated.sim, 30000ull * MS);
+    for (unsigned i = 0; i < NODES; i++)
+        (void)raft_group_trim(cluster->nodes[i].groups[0].group, offset);
+    sim_run_for(simulated.sim, 30000ull * MS);
+    for (unsigned i = 0; i < NODES; i++) {
+        oldest[i] = log_oldest(log_of(i))->header;
+        assert_int_equal(oldest[i].base_offset > 0, offset > 0);
+    }
+}
+
+static void assert_start_is_kept(void)
+{
+    assert_whole(MANY);
+    assert_int_equal(cluster->hole.first_index, 0);
+    assert_int_equal(log_first_index(log_of(0)), oldest[0].base_index);
+    assert_int_equal(log_start_offset(log_of(0)), oldest[0].base_offset);
+}
+
+static void lose_two_oldest_segments(int64_t trimmed_offset)
+{
+    write_and_trim(trimmed_offset);
+    const uint64_t indexes[] = {oldest[0].base_index, log_oldest(log_of(0))->end.index};
+    simulated_kill_all(&simulated);
+    for (unsigned i = 0; i < 4; i++) {
+        char path[FORMAT_PATH_MAX];
+        segment_path_of(0, indexes[i / 2], i % 2 == 0 ? ".log" : ".idx", path);
+        sim_disk_lose_file(simulated.hosts[0], path);
+    }
+    simulated_start_all(&simulated);
+    assert_start_is_kept();
+}
+
+static void the_first_segments_are_deleted(void)
+{
+    lose_two_oldest_segments(0);
+}
+
+static void the_oldest_retained_segments_are_deleted(void)
+{
+    lose_two_oldest_segments(2 * ENTRIES);
+}
+
+/* Each replica has a hole, so none can simply copy another one. */
+static void the_oldest_segment_lacks_its_offset(void)
+{
+    char path[FORMAT_PATH_MAX];
+    write_and_trim(2 * ENTRIES);
+    simulated_kill_all(&simulated);
+    for (unsigned i = 0; i < NODES; i++) {
+        struct sim_host *host = simulated.hosts[i];
+        const uint64_t position = i * 4 * PAGE;
+        segment_path_of(i, oldest[i].base_index, ".idx", path);
+        assert_int_equal(sim_disk_flip(host, path, 20), 0);
+        segment_path_of(i, oldest[i].base_index, ".log", path);
+        assert_int_equal(
+            variant.damage == FLIPPED_BIT  ? sim_disk_flip(host, path, position + BASE_OFFSET_BYTE)
+            : variant.damage == LOST_WRITE ? sim_disk_overwrite(host, path, position, PAGE, NULL, 0)
+                                           : sim_disk_make_unreadable(host, path, position),
+            0);
+    }
+    simulated_start_all(&simulated);
+    assert_start_is_kept();
+    assert_in_range(cluster->nodes[0].consensus->counts.catchup_bytes, 1, 8 * PAGE);
+}
+
+static void run_variant(void (*test)(void))
+{
+    print_message("damage=%u snapshots=%d stopped=%d lacks_index=%d\n", variant.damage, variant.has_snapshots,
+                  variant.is_stopped, variant.lacks_index);
+    simulated_init(&simulated, NODES, 1);
+    cluster->entry_memory_bytes = variant.has_snapshots ? 64 * 1024 : 0;
+    simulated_bring_up(&simulated);
+    test();
+    simulated_tear_down(&(void *){&simulated});
+}
+
+static void run_stopped_variants(void (*test)(void))
+{
+    for (unsigned i = 0; i < 4; i++) {
+        variant = (struct variant){LOST_WRITE, i % 2, true, i >= 2};
+        run_variant(test);
+    }
+}
+
 static void run_variants(void (*test)(void))
 {
     for (unsigned i = 0; i < DAMAGES * 6; i++) {
         variant = (struct variant){(enum damage)(i / 6), i % 2, i % 6 >= 2, i % 6 >= 4};
-        print_message("damage=%u snapshots=%d stopped=%d lacks_index=%d\n", variant.damage,
-                      variant.has_snapshots, variant.is_stopped, variant.lacks_index);
-        simulated_init(&simulated, NODES, 1);
-        cluster->entry_memory_bytes = variant.has_snapshots ? 64 * 1024 : 0;
-        simulated_bring_up(&simulated);
-        test();
-        simulated_tear_down(&(void *){&simulated});
+        run_variant(test);
     }
 }
 
@@ -141,11 +333,44 @@ static void test_only_the_entries_without_a_copy_are_given_up(void **state)
     run_variants(the_same_hole_waits_for_the_owner);
 }
 
+static void test_batch_between_two_holes_repairs_the_other_replicas(void **state)
+{
+    (void)state;
+    run_stopped_variants(the_last_copy_is_an_island);
+}
+
+static void test_batches_between_lost_ones_are_kept(void **state)
+{
+    (void)state;
+    run_stopped_variants(islands_outlast_a_loss);
+}
+
+static void test_oldest_segment_without_header_and_first_batch_is_patched(void **state)
+{
+    (void)state;
+    for (enum damage kind = 0; kind < DAMAGES; kind++) {
+        variant = (struct variant){kind, true, true, true};
+        run_variant(the_oldest_segment_lacks_its_offset);
+    }
+}
+
+static void test_oldest_segments_deleted_with_their_indexes_are_fetched(void **state)
+{
+    (void)state;
+    variant = (struct variant){LOST_WRITE, true, true, true};
+    run_variant(the_first_segments_are_deleted);
+    run_variant(the_oldest_retained_segments_are_deleted);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_entries_with_one_intact_copy_need_no_operator),
         cmocka_unit_test(test_only_the_entries_without_a_copy_are_given_up),
+        cmocka_unit_test(test_batch_between_two_holes_repairs_the_other_replicas),
+        cmocka_unit_test(test_batches_between_lost_ones_are_kept),
+        cmocka_unit_test(test_oldest_segment_without_header_and_first_batch_is_patched),
+        cmocka_unit_test(test_oldest_segments_deleted_with_their_indexes_are_fetched),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
