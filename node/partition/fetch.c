@@ -80,7 +80,7 @@ static void finish(struct fetch_req *req, int status)
     struct env *env = p->broker->env;
     /* A follower's log cancels its reads when a snapshot replaces it. */
     if (req->on_follower && (status == ERR_OFFSET_OUT_OF_RANGE || status == ERR_CORRUPT ||
-                             (status == ERR_CANCELED && !req->canceled)))
+                             status == ERR_REPLICA_FAILED || (status == ERR_CANCELED && !req->canceled)))
         status = ERR_NOT_LEADER;
     req->state = FETCH_DONE;
     req->status = status;
@@ -225,6 +225,14 @@ static void after_read(struct fetch_req *req, int status)
         finish(req, status);
 }
 
+int partition_read_error(const struct partition *p, int64_t offset, int status)
+{
+    const struct offset_set *lost = &p->lost_offsets.unreadable;
+    if (status == ERR_CORRUPT && (offset < 0 ? lost->runs > 0 : offset_set_has(lost, offset)))
+        return status;
+    return status == ERR_CORRUPT || status == ERR_IO || status == ERR_NOT_FOUND ? ERR_REPLICA_FAILED : status;
+}
+
 static void on_read(struct partition_read *source, int status)
 {
     struct fetch_req *req = container_of(source, struct fetch_req, source);
@@ -232,7 +240,7 @@ static void on_read(struct partition_read *source, int status)
     /* The log cancels its reads when it closes. */
     if (!partition_is_running(p))
         status = ERR_NOT_LEADER;
-    after_read(req, partition_read_error(p, status));
+    after_read(req, partition_read_error(p, req->offset, status));
     partition_unref(p);
 }
 

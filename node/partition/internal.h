@@ -157,15 +157,6 @@ void partition_close(struct partition *p, void (*closed)(struct partition *p));
 void partition_configure(struct partition *p, const struct topic_config *config);
 /* Hides the records below `offset` from readers. Their segments are deleted once the snapshot covers them. */
 void partition_delete_below(struct partition *p, int64_t offset);
-/* Translates a storage error into the error that the client receives. A hole stays ERR_CORRUPT, because
- * no peer has supplied its entries. Any other failure stops this replica, so the client should retry on
- * another one. */
-static inline int partition_read_error(const struct partition *p, int status)
-{
-    if (status == ERR_CORRUPT && partition_hole_from(p, -1).end < INT64_MAX)
-        return status;
-    return status == ERR_CORRUPT || status == ERR_IO || status == ERR_NOT_FOUND ? ERR_REPLICA_FAILED : status;
-}
 
 static inline bool partition_is_running(const struct partition *p)
 {

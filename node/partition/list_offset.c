@@ -28,7 +28,7 @@ static void finish(struct list_offset_req *req, int status)
  * ERR_NOT_LEADER. */
 static int translate(const struct partition *p, int status)
 {
-    return partition_is_running(p) ? partition_read_error(p, status) : ERR_NOT_LEADER;
+    return partition_is_running(p) ? partition_read_error(p, -1, status) : ERR_NOT_LEADER;
 }
 
 static void on_end_confirmed(struct read_index_req *read_index, int status)

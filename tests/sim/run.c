@@ -55,7 +55,6 @@ void run_check_nodes(struct run *r)
 {
     if (run_is_disaster(r->options))
         ranks_update(&r->history.ranks);
-    r->history.may_have_holes = r->nemesis.faulty_disk != NULL || r->scattered != NULL;
     checks_step(&r->checks, r->nemesis.faulty_disk);
     time_checks_step(&r->time_checks);
     metadata_checks_step(&r->metadata_checks);

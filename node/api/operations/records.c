@@ -8,6 +8,7 @@
 #include "node/service/data/positions.h"
 #include "node/service/data/produce.h"
 #include "node/service/schemas/text_search.h"
+#include "proto/lost_records.h"
 #include "proto/partitioner.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -347,6 +348,8 @@ void records_fetch(struct api_call *call, struct record_fetch *r)
 
 const char *records_explain(int status)
 {
+    if (status == ERR_CORRUPT)
+        return LOST_RECORDS_MESSAGE;
     return status == ERR_TOO_LARGE ? "the next batch exceeds 16 MiB; read it with another protocol" : NULL;
 }
 

@@ -36,6 +36,7 @@ enum loss_effect {
     LOSS_DROPS_OFFSETS = 1 << 4,      /* Committed offsets of consumer groups can be lost. */
     LOSS_DROPS_TRANSACTIONS = 1 << 5, /* The state of a transaction coordinator can be lost. */
     LOSS_STOPS_PARTITION = 1 << 6,    /* The partition is stopped until the loss is accepted. */
+    LOSS_READS_BUCKET = 1 << 7, /* The bucket has the records, and supplies them after the acceptance. */
 };
 
 /* The results of these lookups are valid until the metadata changes. */

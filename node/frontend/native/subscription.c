@@ -5,6 +5,7 @@
 #include "node/service/data/cursor.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
+#include "proto/lost_records.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -148,10 +149,7 @@ static void send_push(struct native_subscription *s, Flotilla__Status *status, s
 
 static void end_subscription(struct native_subscription *s, int error)
 {
-    const char *message = error == ERR_CORRUPT
-                              ? "the next records are corrupt, and no replica has supplied them; "
-                                "check flotilla cluster status"
-                              : NULL;
+    const char *message = error == ERR_CORRUPT ? LOST_RECORDS_MESSAGE : NULL;
     Flotilla__Status status = status_routed(error, message, &cursor_position(s->cursor)->route);
     struct request *r = s->request;
     s->request = NULL;

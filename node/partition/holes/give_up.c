@@ -358,6 +358,18 @@ static struct cost cost_of_unapplied(const struct partition *p, const struct los
     return cost;
 }
 
+static bool is_in_bucket(const struct lost_entries *lost, const struct snapshot *s)
+{
+    struct remote_log remote = {0};
+    const bool is_covered = lost->is_applied && lost->end_offset > lost->first_offset && s->state != NULL &&
+                            remote_log_decode(&remote, s->state->remote.data, s->state->remote.len) == 0 &&
+                            !remote_log_is_empty(&remote) &&
+                            remote.first_offset <= max_i64(lost->first_offset, s->state->log_start_offset) &&
+                            lost->end_offset <= remote_log_end_offset(&remote);
+    remote_log_close(&remote);
+    return is_covered;
+}
+
 static struct cost cost_of_stopped(const struct partition *p, const struct lost_entries *lost)
 {
     struct snapshot s = snapshot_load(p);
@@ -372,6 +384,10 @@ static struct cost cost_of_stopped(const struct partition *p, const struct lost_
         cost.is_free = p->machine != NULL || lost->is_deleted || !has_offsets(lost) ||
                        (lost->end_offset >= 0 && lost->end_offset <= max_i64(start, p->deleted_below));
     }
+    /* A stopped replica cannot await the eviction. The accepted loss keeps readers from its gap until then.
+     */
+    if (is_in_bucket(lost, &s))
+        cost.effects |= LOSS_READS_BUCKET;
     snapshot_close(&s);
     cost.effects |= LOSS_STOPS_PARTITION;
     return cost;
@@ -613,12 +629,17 @@ void give_up_note_losses(struct partition *p)
             continue;
         if (loss->state == LOSS_OPEN) {
             offset_set_add(&lost->unreadable, loss->first_offset, loss->end_offset);
+        } else if ((loss->effects & LOSS_READS_BUCKET) != 0) {
+            lost->replaced_end = max_i64(lost->replaced_end, loss->end_offset);
         } else { /* The markers have the first offsets. */
             offset_set_add(&lost->given_up, loss->first_offset + (int64_t)loss->n_transactions,
                            loss->end_offset);
             lost->reported_ms = max_i64(lost->reported_ms, loss->time_ms);
         }
     }
+    if (p->phase != PARTITION_CLOSING && lost->replaced_end > p->tiering.evicted_offset &&
+        !remote_log_is_empty(&p->tiering.log))
+        tiering_evict_below(p, lost->replaced_end);
     OFFSET_SET_FOR_EACH (run, &lost->given_up, 0, p->high_watermark) {
         if (offset_set_skip(&p->skips, run.first) >= run.end)
             continue;

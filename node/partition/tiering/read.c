@@ -64,13 +64,15 @@ bool partition_is_remote(const struct partition *p, int64_t offset)
            !partition_is_deleted(p, offset);
 }
 
-/* The bucket also serves the offsets of a hole in the local log. */
+/* The bucket also serves the offsets of a hole in the local log, and those up to a gap that has replaced one.
+ */
 static bool reads_bucket(const struct partition *p, int64_t offset)
 {
     const struct remote_log *log = &p->tiering.log;
     return partition_is_remote(p, offset) ||
            (!remote_log_is_empty(log) && offset >= log->first_offset && offset < remote_log_end_offset(log) &&
-            partition_hole_from(p, offset).first <= offset && !partition_is_deleted(p, offset));
+            (offset < p->lost_offsets.replaced_end || partition_hole_from(p, offset).first <= offset) &&
+            !partition_is_deleted(p, offset));
 }
 
 /* ---- loads ---- */

@@ -15,7 +15,9 @@
 #include "node/queue/leader/sparing.h"
 #include "node/queue/leader/stats.h"
 #include "node/queue/leader/totals.h"
+#include "node/queue/leader/unreadable.h"
 #include "node/queue/leader/unused.h"
+#include "proto/lost_records.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -363,6 +365,20 @@ static struct output *execute(struct served_queue *q, struct leader_request *r, 
     }
 }
 
+/* Works like execute, but fails a request that keeps waiting for records that no replica can read. */
+static struct output *execute_or_fail(struct served_queue *q, struct leader_request *r, bool is_unsettled)
+{
+    (void)unreadable_end_wait(q);
+    struct output *o = execute(q, r, is_unsettled);
+    if (o != NULL || !unreadable_end_wait(q) || waits_for_counts(q, r))
+        return o;
+
+    o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    o->result.error = ERR_CORRUPT;
+    o->message = memory_strdup(LOST_RECORDS_MESSAGE);
+    return o;
+}
+
 void requests_plan(struct served_queue *q, bool is_unsettled, unsigned records)
 {
     uint64_t visited_ranges = 0; /* Every request but a scan may visit all open ranges. */
@@ -379,7 +395,7 @@ void requests_plan(struct served_queue *q, bool is_unsettled, unsigned records)
         if (r->kind != FLOTILLA__QUEUE_FRAME__BODY_SCAN)
             visited_ranges += q->state->open.count;
         q->is_waiting = false;
-        struct output *result = execute(q, r, is_unsettled);
+        struct output *result = execute_or_fail(q, r, is_unsettled);
         if (result != NULL) {
             (q->leader->is_primary ? outputs_push : outputs_send_now)(&q->leader->outputs, result);
             plan_checkpoint(&q->leader->plan);

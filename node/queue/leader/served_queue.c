@@ -26,6 +26,7 @@
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
+#include "node/queue/leader/unreadable.h"
 #include "node/queue/leader/unused.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
@@ -301,6 +302,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     holders_end_grace(q);
     line_advance(q);
     listing_finish(q);
+    (void)unreadable_end_wait(q);
     bool is_waiting = run_step(q, records, backlog_note_losses);
     is_waiting |= run_step(q, records, timer_reapply_delay);
     is_waiting |= run_step(q, records, leases_expire);
@@ -338,7 +340,8 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     served_queue_begin_step(q, records);
     const bool stalls = is_stalled(q, is_waiting || q->is_dispatching);
     if (stalls)
-        takes_reject_stalled(q);
+        takes_reject_stalled(q, ERR_REMOTE_UNAVAILABLE);
+    unreadable_fail_consumers(q);
     dispatch_finish_polls(q, is_waiting || q->is_dispatching, stalls);
     takes_finish(q, is_waiting || q->is_dispatching);
     line_send_offers(q);
@@ -442,6 +445,7 @@ static enum read_result read_record(struct served_queue *q, int64_t offset, stru
     if (status == ERR_OFFSET_OUT_OF_RANGE && offset + relocated_by < l->log->ops->start_offset(l->log))
         return READ_DELETED;
     if (status != ERR_CORRUPT) {
+        unreadable_note_wait(q, offset + relocated_by);
         q->is_waiting = true;
         return READ_LATER;
     }

@@ -104,6 +104,10 @@ struct served_queue {
     uint64_t free_cost;  /* What the step may still spend without `pace`. */
     struct pace pace;
     bool is_waiting;
+    struct {
+        bool is_awaited;    /* A step has stopped at such a record since the last unreadable_end_wait. */
+        uint64_t since_ns;  /* All passes since then have stopped at one. Otherwise it is 0. */
+    } unreadable;           /* See unreadable.h. */
     bool reports_usage;     /* Private to capacity.c. */
     bool is_dormant;        /* Passes leave it out. See leader.c. */
     uint64_t seen_removals; /* The leader's `planned_removals` when that began. */

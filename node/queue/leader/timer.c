@@ -5,6 +5,7 @@
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/ranks.h"
 #include "node/queue/leader/totals.h"
+#include "node/queue/leader/unreadable.h"
 
 /* The timer stops while a queue has this many ready messages in open ranges. */
 enum { READY_WINDOW = 1024, WIDE_READY_WINDOW = 32768 };
@@ -319,6 +320,8 @@ void timer_advance(struct served_queue *q)
         side_index_demand(index,
                           max_i64(q->timer.indexed_end, max_i64(q->timer.older.end, q->timer.newer.end)));
     struct due_position unindexed = update_unindexed(q, index_end);
+    if (index_end < q->timer.indexed_end || (index_end < q->timer.older.end && is_due(q, unindexed)))
+        unreadable_note_wait(q, index_end);
     if (index_end < q->timer.indexed_end) {
         q->is_waiting = true;
         return;
@@ -338,6 +341,8 @@ void timer_advance(struct served_queue *q)
         struct due_position next = is_missing ? last : entry.position;
         if (!due_position_before(next, unindexed)) {
             q->is_waiting = is_due(q, unindexed);
+            if (!q->is_waiting) /* The index may make no progress before then. */
+                leader_wake_at(q->leader, unindexed.due_ms);
             has_caught_up = true;
             break;
         }

@@ -1,8 +1,14 @@
 #include "node/queue/leader/unreadable.h"
+#include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/timer.h"
+#include "proto/util/units.h"
 
-enum { RETRY_MS = 5000 };
+enum {
+    RETRY_MS = 5000,
+    PATIENCE_MS = 500, /* A single pass proves nothing, because the next one may postpone the record. */
+};
 
 static int64_t count_from(const struct served_queue *q, int64_t offset)
 {
@@ -19,6 +25,7 @@ bool unreadable_postpone(struct served_queue *q, const struct range *r)
     range.time_ms = q->leader->now_ms + RETRY_MS;
     PLAN(q, OPERATION_PUT, .range = range);
     leader_wake_in(q->leader, 0);
+    q->unreadable.since_ns = 0;
     return true;
 }
 
@@ -35,4 +42,37 @@ int64_t unreadable_take_up(struct served_queue *q, int64_t offset)
     unreadable_postpone(q, &(struct range){.first = offset, .end = end});
     limits_recount(q);
     return end - offset;
+}
+
+void unreadable_note_wait(struct served_queue *q, int64_t offset)
+{
+    q->unreadable.is_awaited |= offset_set_has(&queue_log_losses(q->leader->log)->unreadable, offset);
+}
+
+bool unreadable_end_wait(struct served_queue *q)
+{
+    const bool was_awaited = q->unreadable.is_awaited;
+    q->unreadable.is_awaited = false;
+    return was_awaited;
+}
+
+void unreadable_fail_consumers(struct served_queue *q)
+{
+    const uint64_t now_ns = env_now_ns(q->leader->log->env);
+    if (!unreadable_end_wait(q) || q->settings.paused != QUEUE_RUNNING) {
+        q->unreadable.since_ns = 0;
+        return;
+    }
+
+    if (q->unreadable.since_ns == 0)
+        q->unreadable.since_ns = now_ns;
+    const uint64_t until_ns = q->unreadable.since_ns + PATIENCE_MS * NS_PER_MS;
+    if (now_ns < until_ns) {
+        leader_wake_in(q->leader, until_ns - now_ns);
+        return;
+    }
+
+    q->unreadable.since_ns = 0; /* A client that returns gets the same time to find a message. */
+    takes_reject_stalled(q, ERR_CORRUPT);
+    holders_end_stalled(q, ERR_CORRUPT);
 }

@@ -136,9 +136,8 @@ static void on_read(struct log_read_req *req, int status)
         reset_search(s);
         move_to(&x->working, op);
     } else if (op->failure == 0) {
-        const int64_t offset = s->result.offset;
-        op->failure =
-            partition_hole_from(x->partition, offset).first <= offset ? ERR_CORRUPT : ERR_NOT_LEADER;
+        const bool is_lost = partition_read_error(x->partition, s->result.offset, status) == ERR_CORRUPT;
+        op->failure = is_lost ? ERR_CORRUPT : ERR_NOT_LEADER;
     }
     for (unsigned i = 0; status == 0 && i < req->n; i++)
         slice_unref(&req->slices[i]);

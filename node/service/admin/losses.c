@@ -30,6 +30,7 @@ static const struct {
     {LOSS_DROPS_TRANSACTIONS, "drops_transactions",
      "The state of transactions can be lost. Check for open ones with `flotilla transaction list`."},
     {LOSS_STOPS_PARTITION, "stops_partition", "The partition is stopped until the loss is accepted."},
+    {LOSS_READS_BUCKET, "reads_bucket", "The bucket has the records, and readers get them from there."},
 };
 
 static void set_integer(json_t *item, const char *name, int64_t value)
@@ -74,7 +75,7 @@ static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
     int64_t records = loss->end_offset - loss->first_offset;
     if (loss->end_offset < 0)
         add_sentence(cost, "An unknown number of records is %s. New records get much higher offsets.", verb);
-    else if (records > 0)
+    else if (records > 0 && (loss->effects & LOSS_READS_BUCKET) == 0)
         add_sentence(cost, "At most %" PRId64 " %s %s. All other records stay.", records,
                      records == 1 ? "record is" : "records are", verb);
     else
@@ -124,6 +125,9 @@ static void set_if_known(json_t *item, const char *name, int64_t value)
 
 static const char *way_back(const Flotilla__KnownLoss *loss)
 {
+    if ((loss->effects & LOSS_READS_BUCKET) != 0)
+        return "Accept the loss. That gives up only the copies on the disks, and the bucket supplies the "
+               "records.";
     if (loss->is_final)
         return "If you have a backup, `flotilla restore` can copy the records to a new topic or queue. If "
                "you have "

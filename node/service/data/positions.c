@@ -201,7 +201,8 @@ static void on_batch_read(struct fetch_req *fetch, int status)
     for (unsigned i = 0; i < fetch->read.n; i++)
         slice_unref(&fetch->read.slices[i]);
     const struct partition *partition = router_replica(&search->call->partition);
-    if (status == 0 || (status == ERR_CORRUPT && !search->was_in_hole && partition != NULL &&
+    const bool is_unreadable = status == ERR_CORRUPT || status == ERR_REPLICA_FAILED;
+    if (status == 0 || (is_unreadable && !search->was_in_hole && partition != NULL &&
                         partition_hole_from(partition, search->probe).first <= search->probe))
         continue_search(search);
     else

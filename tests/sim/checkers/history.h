@@ -38,7 +38,6 @@ struct history {
     /* NULL unless the run judges pauses (pauses.h). The clients then cause no failures or stalls themselves.
      */
     struct pauses *pauses;
-    bool may_have_holes; /* True once a disk may be corrupt. A reader then gets an error until a patch. */
     struct ranks ranks;
     struct history_partition *partitions[HISTORY_TOPICS][HISTORY_PARTITIONS];
     struct history_producer *producers[HISTORY_PRODUCERS];

@@ -112,9 +112,6 @@ void model_fail_on_error(struct model_client *c, int16_t api_key, int16_t error)
         {LIMIT_TRANSACTION_PARTITIONS, KAFKA_ERR_POLICY_VIOLATION},
         {LIMIT_TRANSACTION_PARTITIONS, KAFKA_ERR_TRANSACTION_ABORTABLE},
     };
-    if (error == KAFKA_ERR_CORRUPT_MESSAGE && api_key != KAFKA_API_PRODUCE &&
-        c->options.history->may_have_holes)
-        return;
     for (size_t i = 0; i < sizeof(of_limits) / sizeof(of_limits[0]); i++)
         if (of_limits[i].error == error &&
             tiny_limits_has(c->options.history->ranks.cluster, of_limits[i].limit))

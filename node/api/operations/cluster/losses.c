@@ -31,7 +31,7 @@ static const struct field loss_fields[] = {
     INTEGER("before_ms", OPTIONAL, "The timestamp of the record after the loss."),
     STRING("effects", REQUIRED | LIST,
            "Any of repeats_job, repeats_move, repeats_duplicate, revives_key, drops_offsets, "
-           "drops_transactions and stops_partition."),
+           "drops_transactions, stops_partition and reads_bucket."),
     OBJECT("transactions", REQUIRED | LIST, transaction_fields, "The transactions whose end may be missing."),
     BOOLEAN("final", REQUIRED,
             "True if the partition continues without the records even before the acceptance."),

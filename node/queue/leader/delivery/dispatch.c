@@ -638,7 +638,7 @@ void dispatch_messages(struct served_queue *q)
             w->rank = find_next_rank(q, &d, w);
     }
     if (searches_find_stalled(q, may_lease(q)))
-        holders_end_stalled(q);
+        holders_end_stalled(q, ERR_QUEUE_STATE_FULL);
 }
 
 void dispatch_finish_polls(struct served_queue *q, bool is_waiting, bool is_stalled)

@@ -308,15 +308,17 @@ void holders_evict(struct served_queue *q)
     }
 }
 
-void holders_end_stalled(struct served_queue *q)
+void holders_end_stalled(struct served_queue *q, int error)
 {
     for (size_t i = q->holders->all.count; i-- > 0;) {
         struct holder *h = q->holders->all.items[i];
-        if (!h->is_attached || !search_is_stalled(h->search) || leases_of(q, &h->id, 0) != NULL ||
+        if (!h->is_attached || leases_of(q, &h->id, 0) != NULL ||
             (!h->waiter.has_credit && h->waiter.room == 0))
             continue;
+        if (error == ERR_CORRUPT ? h->waiter.set_aside > 0 : !search_is_stalled(h->search))
+            continue;
         struct recipient to = holder_recipient(q, h);
-        send_detached(q, &to, ERR_QUEUE_STATE_FULL);
+        send_detached(q, &to, error);
         leader_wake_in(q->leader, 0); /* Another consumer may become the active one. */
         end_holder(q, h);
     }

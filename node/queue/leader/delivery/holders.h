@@ -107,8 +107,9 @@ void holders_node_died(struct served_queue *q, uint32_t node_id);
 void holders_end_grace(struct served_queue *q);
 /* Implements `evicts` of QueueSeek. It removes none if another consumer would remain. */
 void holders_evict(struct served_queue *q);
-/* Ends the holders that wait for a stalled search, with ERR_QUEUE_STATE_FULL, once they have no lease. */
-void holders_end_stalled(struct served_queue *q);
+/* Ends the waiting holders that have no lease: with ERR_QUEUE_STATE_FULL those whose search is stalled, and
+ * with ERR_CORRUPT all that have no offer either. */
+void holders_end_stalled(struct served_queue *q, int error);
 /* Feeds acknowledgements to the breaker. */
 void holders_note_done(struct served_queue *q, uint64_t count);
 /* Feeds failed messages to the breaker. Returns how many of them may become dead letters, which is none from

@@ -15,6 +15,7 @@ struct listing {
     struct served_queue *queue;
     struct queue_listing listing;
     bool is_loading;
+    int last_error; /* Of the latest listing. ERR_CORRUPT means that the index cannot pass lost records. */
     bool is_for_latest; /* The cursor was below `latest-before` at first. */
     uint64_t overdue_ns, retry_ns, uses;
     struct page {
@@ -39,6 +40,7 @@ static void on_listed(struct queue_listing *listing, int status, const struct by
 {
     struct listing *l = container_of(listing, struct listing, listing);
     l->is_loading = false;
+    l->last_error = status;
     leader_wake(l->queue->leader);
     if (status != 0) {
         note_failure(l, status);
@@ -158,6 +160,8 @@ static enum read_result await_page(struct served_queue *q, int64_t offset, bool 
     load(q->listing, offset, is_latest);
     if (!is_latest && (!q->listing->is_loading || env_now_ns(log->env) >= q->listing->overdue_ns))
         return READ_DONE;
+    if (q->listing->last_error == ERR_CORRUPT)
+        q->unreadable.is_awaited = true;
     leader_wake_in(q->leader, RETRY_MS * NS_PER_MS);
     q->is_waiting = true;
     return READ_LATER;

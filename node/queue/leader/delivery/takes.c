@@ -429,12 +429,12 @@ bool takes_serve_retries(struct served_queue *q)
 }
 
 /* A message can be readable while takes are stalled. Offers and takes must then not alternate rapidly. */
-void takes_reject_stalled(struct served_queue *q)
+void takes_reject_stalled(struct served_queue *q, int error)
 {
     while (!list_empty(&q->takes)) {
         struct take *t = take_of(list_first(&q->takes));
         t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
-        t->result->result.error = ERR_REMOTE_UNAVAILABLE;
+        t->result->result.error = error;
         outputs_push(&q->leader->outputs, t->result);
         note_response(q, t, false);
     }

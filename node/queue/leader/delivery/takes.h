@@ -19,8 +19,8 @@ bool takes_may_serve(struct served_queue *q, const struct line_waiter *w);
 /* Responds with up to `limit` messages from `run` on. The later messages of a key do not count. */
 bool takes_serve(struct served_queue *q, struct line_waiter *w, struct run *run, uint64_t limit);
 
-/* Fails the takes without a message with ERR_REMOTE_UNAVAILABLE, so that they try other partitions. */
-void takes_reject_stalled(struct served_queue *q);
+/* Fails the takes without a message with ERR_REMOTE_UNAVAILABLE or ERR_CORRUPT. They try other partitions. */
+void takes_reject_stalled(struct served_queue *q, int error);
 /* Completes the responses of this pass. With `is_waiting`, a take without a message stays for the next one.
  */
 void takes_finish(struct served_queue *q, bool is_waiting);

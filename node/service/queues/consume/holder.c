@@ -2,13 +2,16 @@
 
 #include "node/base/assert.h"
 #include "node/env/limit_usage.h"
+#include "proto/lost_records.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {
     SETTLEMENTS_PER_REQUEST = 32,
     RANGES_PER_SETTLEMENT = 1024, /* Adding one moves the others, and a client chooses their order. */
+    STALL_WAIT_MS = 5000,
 };
 
 /* A leader returns a lost node's messages in the order of the holders' ids. This bit puts the consumers
@@ -659,6 +662,19 @@ void holder_reattach(struct receiver_holder *h)
         log_client_reconnect(&h->client);
 }
 
+/* The queue's other logs may still have messages, so the receiver ends only once none has arrived for a
+ * while. */
+static void note_lost_records(struct receiver_holder *h)
+{
+    struct holder_owner *owner = h->owner;
+    if (owner->stalled_since_ns == 0)
+        owner->stalled_since_ns = now_ns(h);
+    if (now_ns(h) - owner->stalled_since_ns < STALL_WAIT_MS * NS_PER_MS)
+        log_client_retry(&h->client);
+    else
+        fail(h, ERR_CORRUPT, LOST_RECORDS_MESSAGE);
+}
+
 bool holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame, const struct slice *payload)
 {
     struct receiver_holder *h;
@@ -668,6 +684,7 @@ bool holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame,
     h->owner->changed(h->owner);
     switch (frame->body_case) {
     case FLOTILLA__QUEUE_FRAME__BODY_DELIVER:
+        h->owner->stalled_since_ns = 0;
         receive_messages(h, frame->deliver, payload);
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_OFFER:
@@ -685,6 +702,8 @@ bool holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame,
             fail(h, ERR_UNKNOWN_QUEUE, "the queue has been deleted");
         else if (frame->detached->error == ERR_LEASE_LOST)
             fail(h, ERR_LEASE_LOST, "a seek has restarted the queue");
+        else if (frame->detached->error == ERR_CORRUPT)
+            note_lost_records(h);
         else if (frame->detached->error == ERR_QUEUE_STATE_FULL)
             fail(h, ERR_QUEUE_STATE_FULL,
                  "the selector cannot reach its next message, because too many earlier messages do not match "

@@ -42,6 +42,7 @@ struct holder_owner {
     bool is_topic_consumer;
     bool has_dropped_settlements; /* A leader has rejected a holder that came back with some. */
     uint64_t settle_position;     /* Counts the holders' requests to settle. */
+    uint64_t stalled_since_ns;    /* When a log first reported lost records since the last delivery, or 0. */
 
     void (*changed)(struct holder_owner *owner); /* Reports that holder_advance or a delivery may be due. */
     void (*lease_lost)(struct holder_owner *owner, struct message_ref ref, int cause);

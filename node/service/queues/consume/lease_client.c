@@ -7,6 +7,7 @@
 #include "node/cluster/role.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queue_access.h"
+#include "proto/lost_records.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -28,6 +29,8 @@ const char *lease_error_text(const struct service *s, int status)
                "AMQP or libflotilla";
     case ERR_LEASE_LOST:
         return "the lease has ended, because it has expired or the message was settled already";
+    case ERR_CORRUPT:
+        return LOST_RECORDS_MESSAGE;
     case ERR_TIMED_OUT:
         return "the queue has no leader; the outcome may be applied when it has one again";
     default:

@@ -22,7 +22,7 @@ struct lease_partition {
     struct log_client log;
     struct log_head head;
     bool has_lost_waits;     /* Private to waits.c. */
-    bool is_stalled;         /* The last take has failed with ERR_REMOTE_UNAVAILABLE. */
+    int stall_error;         /* ERR_REMOTE_UNAVAILABLE or ERR_CORRUPT if the last take has failed so, or 0. */
     uint64_t ready, undelivered, delivered; /* According to the last response. */
     struct list batches;                    /* Of uncommitted settlements, oldest first. */
     Flotilla__ReaderPosition position;      /* Its `reader` is 0 until a take has carried it. */

@@ -70,7 +70,8 @@ struct lease_receive {
     bool (*deliver)(void *data, const struct delivery *delivery);
     /* Reports 0, also without messages; ERR_LEADER_NOT_AVAILABLE if there is no message and a partition has
      * not responded for 10 seconds; ERR_REMOTE_UNAVAILABLE if there is none and a partition has waited for
-     * the bucket for 5; or one of the errors above, for example after the queue's deletion. */
+     * the bucket for 5, or ERR_CORRUPT if it waits for lost records; or one of the errors above, for example
+     * after the queue's deletion. */
     lease_cb done;
     const char *message; /* Explains an error of lease_receive or `done`, and lives as long as the service. */
 

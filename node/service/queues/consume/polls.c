@@ -18,7 +18,7 @@
 
 enum {
     GATHER_MS = 250,      /* A poll whose first leases are running waits this long for further partitions. */
-    STALL_WAIT_MS = 5000, /* A poll without messages waits at least this long for a slow bucket. */
+    STALL_WAIT_MS = 5000, /* A poll without messages waits at least this long for a stalled partition. */
     WAITER_BYTES = 400,   /* A leader's memory for a poll in its line. */
 };
 
@@ -373,8 +373,9 @@ static void on_taken(struct log_request *request, const Flotilla__QueueResult *r
 {
     struct lease_poll *poll = container_of(request, struct lease_poll, request);
     struct lease_partition *p = poll->taking_from;
-    p->is_stalled = result->error == ERR_REMOTE_UNAVAILABLE;
-    if (p->is_stalled) {
+    const bool is_stalled = result->error == ERR_REMOTE_UNAVAILABLE || result->error == ERR_CORRUPT;
+    p->stall_error = is_stalled ? result->error : 0;
+    if (is_stalled) {
         end_take(poll, result);
         return;
     }
@@ -519,23 +520,25 @@ static void sleep_until(struct lease_poll *poll, uint64_t until_ns, enum poll_st
 }
 
 /* An empty result means that every partition was empty, so it waits for those without a leader, and for
- * those whose records are delayed in the bucket. */
+ * those whose records are delayed in the bucket or unreadable. */
 static void wait_or_finish(struct lease_poll *poll, uint64_t now_ns)
 {
-    bool has_visited_all = true, is_stalled = false;
+    bool has_visited_all = true;
+    int stall_error = 0;
     for (uint32_t i = 0; i < poll->partition_count; i++) {
         has_visited_all &= poll->has_visited[i];
-        is_stalled |= poll->client->partitions[i]->is_stalled;
+        if (stall_error == 0)
+            stall_error = poll->client->partitions[i]->stall_error;
     }
     uint64_t until_ns = poll->requested_until_ns;
     if (!has_visited_all)
         until_ns = max_u64(until_ns, poll->start_ns + LEASE_LEADER_TIMEOUT_MS * NS_PER_MS);
-    else if (is_stalled)
+    else if (stall_error != 0)
         until_ns = max_u64(until_ns, poll->start_ns + STALL_WAIT_MS * NS_PER_MS);
     const bool is_extended = until_ns > poll->wait_until_ns;
     poll->wait_until_ns = until_ns;
     if (now_ns >= until_ns)
-        finish(poll, !has_visited_all ? ERR_LEADER_NOT_AVAILABLE : is_stalled ? ERR_REMOTE_UNAVAILABLE : 0);
+        finish(poll, has_visited_all ? stall_error : ERR_LEADER_NOT_AVAILABLE);
     else if (is_extended) /* Its takes may not have left it in the lines. */
         wake(poll);
     else

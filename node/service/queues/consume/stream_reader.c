@@ -12,6 +12,7 @@
 #include "node/service/queue_access.h"
 #include "node/session/pools.h"
 #include "proto/error.h"
+#include "proto/lost_records.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -73,7 +74,8 @@ static void stop(struct stream_reader *r)
 /* Most errors end with the next election, or when this node learns that the stream is deleted. */
 static void note_error(struct stream_reader *r, int status)
 {
-    if (status == ERR_SHUTTING_DOWN || status == ERR_OFFSET_OUT_OF_RANGE || status == ERR_UNSUPPORTED)
+    if (status == ERR_SHUTTING_DOWN || status == ERR_OFFSET_OUT_OF_RANGE || status == ERR_UNSUPPORTED ||
+        status == ERR_CORRUPT)
         r->status = status;
     else
         delay(r, RETRY_MS);
@@ -240,6 +242,8 @@ static int check(struct stream_reader *r, char *message, size_t size)
                  stream->vhost);
     else if (status == ERR_TOPIC_DENIED && topic != NULL)
         snprintf(message, size, "user '%s' may not read topic '%s'", r->session->user, topic);
+    else if (status == ERR_CORRUPT)
+        snprintf(message, size, "%s", LOST_RECORDS_MESSAGE);
     else if (status == ERR_OVERLOADED)
         snprintf(message, size, "%s", r->denial);
     else if (name != NULL && (status == ERR_OFFSET_OUT_OF_RANGE || status == ERR_UNSUPPORTED))

@@ -1,5 +1,6 @@
 /* Tests uploads, eviction and retention of a partition with remote storage. */
 #include "node/cluster/archive_changes.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/env/env_ops.h"
 #include "node/partition/tiering/work.h"
 #include "node/storage/log/log_cleaning.h"
@@ -627,6 +628,53 @@ static int fetch_one_batch(int64_t offset, int64_t *next_offset)
     return status;
 }
 
+static const Flotilla__KnownLoss *first_loss(unsigned node)
+{
+    size_t count;
+    Flotilla__KnownLoss *const *losses = known_losses(cluster_metadata(cluster.nodes[node]->cluster), &count);
+    return count > 0 ? losses[0] : NULL;
+}
+
+static void test_blocked_log_gets_its_corrupt_records_from_the_bucket(void **state)
+{
+    char directory[256], path[300];
+    struct client c;
+    (void)state;
+    open_topic_with_replicas(unit_seed(), 1,
+                             "'remote.storage.enable': 'true', 'local.retention.bytes': '65536'");
+    write_batches(100);
+    settle();
+    WAIT_UNTIL(remote_log_end_offset(remote()) > 4 * BATCH_RECORDS);
+    WAIT_UNTIL(raft_group_secure_snapshot(leading()->group, raft_group_applied_index(leading()->group)));
+    const unsigned node = leader();
+    const uint64_t index = log_first_index(partition_storage(leading()));
+    assert_int_equal(partition_local_start_offset(leading()), 0);
+    partition_directory(leading(), directory, sizeof directory);
+    local_nodes_stop_node(&cluster, node, false);
+    snprintf(path, sizeof path, "%s/%020" PRIu64 ".log", directory, index);
+    assert_int_equal(sim_disk_flip(cluster.hosts[node], path, 2 * BATCH_BYTES), 0);
+    snprintf(path, sizeof path, "%s/%020" PRIu64 ".idx", directory, index);
+    assert_int_equal(sim_disk_lose_file(cluster.hosts[node], path), 0);
+    local_nodes_start_node(&cluster, node);
+
+    WAIT_UNTIL(first_loss(node) != NULL);
+    assert_int_equal(first_loss(node)->effects, LOSS_STOPS_PARTITION | LOSS_READS_BUCKET);
+    local_nodes_connect(&cluster, node, &c);
+    json_decref(result);
+    assert_int_equal(client_run(&c, &result, "acceptLoss", "{'id': %d, 'revision': %d}",
+                                (int)first_loss(node)->id, (int)first_loss(node)->revision),
+                     0);
+    client_close(&c);
+
+    for (int64_t offset = 0, next; offset < 10 * BATCH_RECORDS; offset = next) {
+        assert_int_equal(fetch_one_batch(offset, &next), 0);
+        assert_int_equal(next, offset + BATCH_RECORDS);
+    }
+    WAIT_UNTIL(partition_local_start_offset(leading()) >= first_loss(node)->end_offset);
+    assert_int_equal(leading()->skips.runs, 0);
+    assert_history(0);
+}
+
 static void assert_gap_keeps_follower_start(unsigned uploaded_batches)
 {
     open_with_history(TIERED, uploaded_batches);
@@ -698,6 +746,7 @@ int main(int argc, char **argv)
         TEST(test_remote_log_that_outlives_turning_off_does_not_enter_a_compacted_topic),
         TEST(test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts),
         TEST(test_only_replica_with_corrupt_uploaded_records_keeps_its_history),
+        TEST(test_blocked_log_gets_its_corrupt_records_from_the_bucket),
         TEST(test_follower_with_a_gap_keeps_its_start_offset),
         TEST(test_follower_with_a_gap_before_its_first_chunk_keeps_its_start_offset),
         TEST(test_leader_with_a_gap_keeps_the_older_history),
