@@ -1,6 +1,7 @@
 /* Executes the file operations of one flush on a worker thread. */
 #include "node/storage/log/flush.h"
 #include "node/env/sabotage.h"
+#include "node/storage/pages.h"
 #include "node/storage/segment/oldest.h"
 #include "node/storage/segment/swap.h"
 #include "node/storage/transient.h"
@@ -40,6 +41,13 @@ bool flush_can_retry(const struct flush *r, int status)
     return error_is_transient(status) && !r->sync_failed;
 }
 
+/* The last page of a log that syncs its own file, so that a small append need not read it. */
+struct kept_page {
+    uint64_t end; /* The file position after the last write, or UINT64_MAX if the files have changed since. */
+    bool is_complete; /* False until the writes have reached the beginning of a page. */
+    struct last_page page;
+};
+
 /* Collects slices for one pwritev call. */
 struct write_buffer {
     struct flush *flush;
@@ -49,6 +57,7 @@ struct write_buffer {
     struct bytes joined; /* The content of iov[0] after write_buffer_join. */
     /* Only the first `n` elements are initialized, because most flushes need few. */
     struct env_iovec iov[FLUSH_IOV_MAX];
+    unsigned char repeated[FILE_PAGE_BYTES]; /* The content of iov[0] after write_buffer_repeat_page. */
 };
 
 static int write_buffer_write(struct write_buffer *g)
@@ -94,14 +103,59 @@ static int flush_sync(struct flush *r)
     return 0;
 }
 
-/* Appends zeros to a small write, so the next flushes do not need to update the file's metadata. */
+static bool write_buffer_is_small(const struct write_buffer *g)
+{
+    return g->n > 0 && g->flush->adds_zeros && g->flush->bytes <= SMALL_FLUSH_BYTES;
+}
+
+/* Remembers the page in which the write ends, and lets a small write repeat the one in which it begins. */
+static void write_buffer_repeat_page(struct write_buffer *g)
+{
+    struct kept_page *k = g->flush->kept_page;
+
+    if (k == NULL && write_buffer_is_small(g)) {
+        k = g->flush->kept_page = memory_zalloc(sizeof(*k));
+        k->end = UINT64_MAX;
+    }
+    if (k == NULL || g->n == 0)
+        return;
+
+    const size_t before = g->position % FILE_PAGE_BYTES;
+    const bool repeats =
+        k->end == g->position && k->is_complete && write_buffer_is_small(g) && g->n < FLUSH_IOV_MAX;
+    k->is_complete = (k->end == g->position && k->is_complete) || before == 0 ||
+                     g->flush->unsynced.end - g->position + before >= FILE_PAGE_BYTES;
+    k->end = g->flush->unsynced.end;
+    k->page.size = before;
+    memcpy(g->repeated, k->page.bytes, before);
+    for (unsigned i = 0; i < g->n; i++)
+        last_page_add(&k->page, g->iov[i].data, g->iov[i].size);
+    if (!repeats || before == 0)
+        return;
+
+    memmove(&g->iov[1], &g->iov[0], g->n++ * sizeof(g->iov[0]));
+    g->iov[0] = (struct env_iovec){g->repeated, before};
+    g->position -= before;
+}
+
+static void flush_forget_page(struct flush *r)
+{
+    if (r->kept_page != NULL)
+        r->kept_page->end = UINT64_MAX;
+}
+
+/* Appends zeros to a small write, so the next flushes do not need to update the file's metadata, and at least
+ * up to the end of its page. */
 static void write_buffer_add_zeros(struct write_buffer *g)
 {
     static const unsigned char zeros[4096];
+    const struct unsynced_range *range = &g->flush->unsynced;
 
-    if (g->n == 0 || !g->flush->adds_zeros || g->flush->bytes > SMALL_FLUSH_BYTES)
+    if (!write_buffer_is_small(g))
         return;
-    uint64_t left = segment_file_zeros(g->flush->unsynced.segment, g->flush->unsynced.end);
+    uint64_t left = segment_file_zeros(range->segment, range->end);
+    if (left == 0)
+        left = page_padding(range->end, range->segment->writer.allocated).size;
     while (left > 0 && g->n < FLUSH_IOV_MAX) {
         size_t size = left < sizeof(zeros) ? (size_t)left : sizeof(zeros);
         g->iov[g->n++] = (struct env_iovec){zeros, size};
@@ -111,6 +165,7 @@ static void write_buffer_add_zeros(struct write_buffer *g)
 
 static int write_buffer_finish(struct write_buffer *g, unsigned operations, bool syncs)
 {
+    write_buffer_repeat_page(g);
     write_buffer_add_zeros(g);
     int status = write_buffer_write(g);
 
@@ -222,6 +277,7 @@ static int flush_file_operation(struct flush *r, struct log_operation *op)
     if (op->kind == OPERATION_FENCE)
         return 0;
     op->segment->writer.sync_failed = r->is_marked = false;
+    flush_forget_page(r);
     int status = r->directory_missing ? 0 : segment_mark_synced(r->env, r->directory, false);
     if (status == 0)
         status = flush_change_files(r, op);
@@ -287,6 +343,8 @@ void flush_run(struct flush *r)
         flush_note_synced(r);
     if (r->status == 0)
         flush_note_oldest(r);
+    else
+        flush_forget_page(r);
     if (r->status == 0 && r->unsynced.segment != NULL)
         env_file_start_writeback(r->unsynced.segment->writer.file, r->unsynced.begin,
                                  r->unsynced.end - r->unsynced.begin);

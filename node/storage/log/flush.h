@@ -72,6 +72,7 @@ struct flush {
      * over. */
     struct segment_header oldest;
     uint64_t noted_oldest;
+    struct kept_page *kept_page; /* NULL until the first small flush with `adds_zeros`. The log frees it. */
     int status;    /* 0, or the error that stopped the flush. This and the following fields are results. */
     unsigned done; /* Number of operations, from the first, that are complete. */
     bool is_indexed; /* True if `index_records` were written. */

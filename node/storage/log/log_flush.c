@@ -4,6 +4,7 @@
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
+#include <stdlib.h>
 
 static const uint64_t retry_ns = 200 * NS_PER_MS;
 static const uint64_t durable_index_delay_ns = NS_PER_S;
@@ -429,6 +430,8 @@ void log_flush_close(struct log *log)
     flusher_withdraw_background(&log->maintenance_client);
     flusher_release_file(log->options.flusher, &log->file);
     log_close_file(&log->file);
+    free(log->flush.kept_page);
+    log->flush.kept_page = NULL;
     abort_all(log, &log->wal.logged, log->status);
 }
 

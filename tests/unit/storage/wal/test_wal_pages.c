@@ -44,6 +44,24 @@ static void test_appends_never_write_a_part_of_a_page(void **state)
     wal_test_check_logs(t);
 }
 
+static void test_small_appends_without_a_wal_never_write_a_part_of_a_page(void **state)
+{
+    struct wal_test *t = *state;
+    char directory[FORMAT_PATH_MAX], path[FORMAT_PATH_MAX];
+
+    t->wal_bytes = 0;
+    t->segment_bytes = 1 << 20;
+    wal_test_start(t);
+    for (unsigned i = 0; i < 100; i++)
+        append(t, 0, 100 + i * 397 % 3900);
+    data_dir_group_path(t->data_dir, 1, directory, sizeof(directory));
+    format_segment_path(path, directory, 1, ".log");
+    assert_int_equal(sim_disk_partial_writes(t->host, path), 0);
+    sim_host_crash(t->host);
+    wal_test_start(t);
+    wal_test_check_logs(t);
+}
+
 static void test_next_write_restores_an_unreadable_last_page(void **state)
 {
     struct wal_test *t = *state;
@@ -132,6 +150,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         WAL_TEST(test_appends_never_write_a_part_of_a_page),
+        WAL_TEST(test_small_appends_without_a_wal_never_write_a_part_of_a_page),
         WAL_TEST(test_next_write_restores_an_unreadable_last_page),
         WAL_TEST(test_unreadable_page_in_a_record_costs_one_log),
         WAL_TEST(test_unreadable_page_after_the_frames_costs_nothing),
