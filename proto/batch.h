@@ -39,7 +39,8 @@
  *
  * Compaction leaves two kinds of batches behind. A thinned batch has lost some or all of its records but
  * keeps its range of offsets. A GAP replaces a run of entries of one term. Its index and nextOffset are those
- * of the first entry, and its payload is the index (8) and the offset (8) after the last.
+ * of the first entry, and its payload is the index (8) and the offset (8) after the last. A GAP that
+ * replaces lost entries may be padded with zeros to their size.
  *
  * A migration (migration.h) proposes batches that are thinned from the start. They have the sparse bit, which
  * Kafka leaves unused and its clients ignore, until compaction rewrites them.
