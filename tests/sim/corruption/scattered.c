@@ -130,28 +130,46 @@ static bool may_cost_vote(struct scattered *s)
            nemesis_all_nodes_up(s->nemesis) && nemesis_all_replicas_intact(s->nemesis->cluster);
 }
 
+/* Returns the index up to which the replica has intact entries from `index` on. The durable file may be one
+ * that a compaction is replacing, so the visible file must have them too. */
+static uint64_t copy_end(const struct stored_log logs[2], uint64_t index, uint64_t term)
+{
+    const struct stored_run *durable = stored_log_find(&logs[0], index);
+    const struct stored_run *live = stored_log_find(&logs[1], index);
+    if (durable == NULL || live == NULL || durable->end.term != term)
+        return index;
+    return min_u64(durable->end.index, live->end.index);
+}
+
 /* Returns true if each of the batches has an intact and durable copy on a voter of another host. A copy
  * after the voter's commit index may belong to a catch-up, which discards it when it starts again. */
 static bool has_copies(const struct scattered *s, const struct round *o, const struct sim_node *victim,
                        const struct stored_run *first, const struct stored_run *last)
 {
-    struct stored_log others[CLUSTER_MAX_NODES];
+    struct stored_log others[CLUSTER_MAX_NODES][2];
     unsigned count = 0;
-    for (const struct victim *v = o->victims; v < o->victims + o->count; v++)
-        if (v->node->host != victim->host && is_voter(v->node, o->raft_group_id) &&
-            v->limit_index >= last->first.index)
-            stored_log_init(&others[count++], v->node, o->raft_group_id, STORED_DURABLE, &s->damages);
+    for (const struct victim *v = o->victims; v < o->victims + o->count; v++) {
+        if (v->node->host == victim->host || !is_voter(v->node, o->raft_group_id) ||
+            v->limit_index < last->first.index)
+            continue;
+        stored_log_init(&others[count][0], v->node, o->raft_group_id, STORED_DURABLE, &s->damages);
+        stored_log_init(&others[count++][1], v->node, o->raft_group_id, STORED_LIVE, &s->damages);
+    }
+
     uint64_t index = first->first.index;
     for (unsigned i = 0; i < count && first <= last;) {
-        const struct stored_run *copy = stored_log_find(&others[i++], index);
-        if (copy == NULL || copy->end.term != first->end.term)
+        uint64_t end = copy_end(others[i++], index, first->end.term);
+        if (end == index)
             continue;
         i = 0;
-        for (index = copy->end.index; first <= last && first->end.index <= index;)
+        for (index = end; first <= last && first->end.index <= index;)
             first++;
     }
-    while (count > 0)
-        stored_log_close(&others[--count]);
+
+    for (unsigned i = 0; i < count; i++) {
+        stored_log_close(&others[i][0]);
+        stored_log_close(&others[i][1]);
+    }
     return first > last;
 }
 
