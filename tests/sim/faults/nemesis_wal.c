@@ -214,6 +214,8 @@ struct wal_target {
     uint64_t visited, count;
     struct wal_frame frame, other;                 /* Two random detectable frames, if `count` is not 0. */
     struct place place, other_place, oldest_place; /* Of their files, and of the oldest one. */
+    struct wal_frame last; /* The newest synced frame, which may look like a torn one. */
+    struct place last_place;
     bool is_region;
 };
 
@@ -228,6 +230,7 @@ static int sample_frame(void *data, const struct wal_frame *frame, const struct 
 {
     struct wal_target *t = data;
     (void)record, (void)bytes;
+    t->last = *frame;
     if (frame->number == t->visited || frame->number > t->last_detectable)
         return 0;
     t->visited = frame->number;
@@ -262,6 +265,7 @@ static void find_target(struct wal_target *t, struct nemesis *n, struct sim_node
         return;
     t->place = place_of(node, t->directory, t->frame.file);
     t->other_place = place_of(node, t->directory, t->other.file);
+    t->last_place = place_of(node, t->directory, t->last.file);
     t->oldest_place = place_of(node, t->directory, t->oldest_file);
     t->is_region = w->options.shared != NULL;
 }
@@ -280,6 +284,14 @@ static const char *flip_bit(const struct wal_target *t)
     uint64_t position = t->frame.position + nemesis_draw(t->nemesis, size_of(&t->frame));
     return sim_disk_flip(t->node->host, t->place.path, t->place.offset + position) == 0 ? "wal_bits_flipped"
                                                                                         : NULL;
+}
+
+static const char *flip_last_write(const struct wal_target *t)
+{
+    uint64_t position = wal_frame_bytes_position(&t->last) + nemesis_draw(t->nemesis, t->last.record_bytes);
+    return sim_disk_flip(t->node->host, t->last_place.path, t->last_place.offset + position) == 0
+               ? "wal_last_writes_flipped"
+               : NULL;
 }
 
 /* Replaces the whole frame, or some of its sectors. */
@@ -360,7 +372,10 @@ bool nemesis_damage_wal(struct nemesis *n, struct sim_node *node, uint64_t down_
     else
         cluster_crash(node, down_ns);
     node->interrupted_starts = nemesis_draw(n, 4) == 0;
-    const char *counter = damages[nemesis_draw(n, sizeof(damages) / sizeof(damages[0]))](&t);
+    /* A doubtful replica counts as intact, and only a targeted fault delays the next one until its repair. */
+    const char *counter = n->targeted.node != NULL && nemesis_draw(n, 3) == 0
+                              ? flip_last_write(&t)
+                              : damages[nemesis_draw(n, sizeof(damages) / sizeof(damages[0]))](&t);
     if (counter != NULL)
         report(n, node, counter);
     return true;

@@ -437,7 +437,9 @@ void run_choose_upgrade(const struct run_options *o, struct sim_cluster_options 
 /* Adjusts the settings to a deliberate bug that most of them would hide. */
 void run_expose_sabotage(struct sim_storage_options *o, enum sabotage sabotage)
 {
-    if (is_between(sabotage, SABOTAGE_WAL_NOT_SYNCED, SABOTAGE_WAL_LOSS_IGNORED) && o->wal_bytes == 0)
+    bool needs_wal = is_between(sabotage, SABOTAGE_WAL_NOT_SYNCED, SABOTAGE_WAL_LOSS_IGNORED) ||
+                     sabotage == SABOTAGE_DOUBT_IGNORED;
+    if (needs_wal && o->wal_bytes == 0)
         o->wal_bytes = 1024 * 1024;
     /* The records of removed entries and of rolls must stay in the WAL until the next restart. */
     if (sabotage == SABOTAGE_WAL_FENCE_SKIPPED ||
