@@ -14,8 +14,8 @@ data=${FLOTILLA_DATA_DIR:?}
 repair=${data%/*}/at-next-start
 if [ "${1:-}" = --at-next-start ]; then
     case ${2:-} in
-    --force-recover | --discard-stopped-replicas) echo "$2" >"$repair" && exit ;;
-    *) echo "usage: flotilla-pod --at-next-start --force-recover|--discard-stopped-replicas" >&2 && exit 2 ;;
+    --force-recover | --discard-stopped-replicas | --drop-doubtful-writes | --drop-doubtful-writes=yes) echo "$2" >"$repair" && exit ;;
+    *) echo "usage: flotilla-pod --at-next-start --force-recover|--discard-stopped-replicas|--drop-doubtful-writes[=yes]" >&2 && exit 2 ;;
     esac
 fi
 

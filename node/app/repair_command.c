@@ -8,7 +8,7 @@
 #include "node/storage/core_dirs.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/format.h"
-#include "node/storage/journal/journal.h"
+#include "node/storage/journal/journal_doubt.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
@@ -16,6 +16,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
+
+/* The doubtful writes of all cores. */
+struct doubt_list {
+    unsigned count;
+    bool has_metadata;
+    size_t size;
+    char text[800]; /* A line for each of the first ones. */
+};
 
 struct repair_run {
     struct env *env;
@@ -27,6 +35,7 @@ struct repair_run {
     uint64_t sequence; /* Sequence number of the last journal record written. */
     int status;        /* The first error, or 0. */
     bool is_closed;
+    struct doubt_list *doubts;
     char *message;
     size_t message_size;
 };
@@ -76,6 +85,7 @@ static int repair_other_cores(struct repair_run *r)
         struct repair_run other = {.env = r->env,
                                    .config = config,
                                    .command = r->command,
+                                   .doubts = r->doubts,
                                    .message = r->message,
                                    .message_size = r->message_size};
         rv = repair_directory(&other);
@@ -223,6 +233,79 @@ static int accept_restored_copy(struct repair_run *r)
     return 0;
 }
 
+/* A lost tail is corruption, which this command does not accept. The first entry can be written again, and a
+ * further core has no vote in the metadata log. */
+static void drop_if_doubtful(void *data, uint64_t group_id)
+{
+    enum { LISTED_MAX = 8 };
+    struct repair_run *r = data;
+    struct doubt_list *d = r->doubts;
+    struct journal_doubt doubt = journal_get_doubt(r->journal, group_id);
+    bool is_metadata = group_id == METADATA_GROUP_ID;
+    if (doubt.index <= 1 || doubt.index == JOURNAL_DOUBT_UNBOUNDED || (is_metadata && !is_first_core(r)))
+        return;
+
+    struct journal_group state;
+    journal_get(r->journal, group_id, &state);
+    d->has_metadata |= is_metadata;
+    if (d->count++ < LISTED_MAX)
+        d->size +=
+            (size_t)snprintf(d->text + d->size, sizeof d->text - d->size,
+                             "  Raft group %016" PRIx64 ": entries after %" PRIu64 ", up to %" PRIu64 "\n",
+                             group_id, state.recorded_durable_index, doubt.index);
+
+    if (r->command == REPAIR_DROP_DOUBTS) {
+        journal_put_must_skip(r->journal, group_id, true);
+        r->sequence = journal_clear_doubt(r->journal, group_id);
+    }
+}
+
+static int drop_doubtful_writes(struct repair_run *r)
+{
+    const struct doubt_list *d = r->doubts;
+    int rv = repair_other_cores(r);
+    if (rv != 0)
+        return rv;
+
+    journal_each(r->journal, drop_if_doubtful, r);
+    if (d->count == 0) {
+        snprintf(r->message, r->message_size, "no replica in %s has a doubtful write", r->config->data_dir);
+        return 0;
+    }
+
+    snprintf(
+        r->message, r->message_size,
+        "replicas with an invalid last write: %u\n%s"
+        "Such a write was almost certainly incomplete, and not acknowledged. If it was corrupted instead, "
+        "its records are lost, and the missing node's replica may stop when it returns. These partitions "
+        "skip to much higher offsets. %s\n%s",
+        d->count, d->text,
+        d->has_metadata ? "The metadata is among them, so all others can skip too, and transactions, "
+                          "group memberships and sessions can end."
+                        : "No other partition is affected.",
+        r->command == REPAIR_DROP_DOUBTS
+            ? "The writes are dropped. Start the node without --drop-doubtful-writes"
+            : "Nothing was changed. To accept this, repeat the command with --drop-doubtful-writes=yes");
+    return 0;
+}
+
+static int run_command(struct repair_run *r)
+{
+    switch (r->command) {
+    case REPAIR_FORCE_BOOTSTRAP:
+        return force_bootstrap(r);
+    case REPAIR_FORCE_RECOVER:
+        return force_recover(r);
+    case REPAIR_ACCEPT_COPY:
+        return accept_restored_copy(r);
+    case REPAIR_SHOW_DOUBTS:
+    case REPAIR_DROP_DOUBTS:
+        return drop_doubtful_writes(r);
+    default:
+        return discard_stopped_replicas(r);
+    }
+}
+
 /* ---- the journal ---- */
 
 static void on_journal_durable(void *data, uint64_t sequence)
@@ -266,10 +349,7 @@ static int run_on_journal(struct repair_run *r, struct logger *logger)
     int rv = journal_open(&options, &r->journal, r->message, r->message_size);
     if (rv != 0)
         return rv;
-    rv = r->command == REPAIR_FORCE_BOOTSTRAP ? force_bootstrap(r)
-         : r->command == REPAIR_FORCE_RECOVER ? force_recover(r)
-         : r->command == REPAIR_ACCEPT_COPY   ? accept_restored_copy(r)
-                                              : discard_stopped_replicas(r);
+    rv = run_command(r);
     if (rv == 0)
         rv = sync_journal(r);
     journal_close(r->journal, on_journal_closed, r);
@@ -304,6 +384,7 @@ int repair_command_run(struct env *env, const struct node_config *config, enum r
     struct repair_run r = {.env = env,
                            .config = &complete,
                            .command = command,
+                           .doubts = &(struct doubt_list){0},
                            .message = message,
                            .message_size = message_size};
     int rv = config_complete(&complete, message, message_size);

@@ -40,6 +40,10 @@ enum problem_severity {
     X(WAL_LOSS, "wal_loss", NOT_READY,                                                                       \
       "Copy the data directory, then accept the loss with flotillad --force-recover. See "                   \
       "docs/how-to/repair-corruption.md.")                                                                   \
+    X(DOUBTFUL_WRITE, "doubtful_write", NOT_READY,                                                           \
+      "Start the missing node. If it cannot return, stop this node and run flotillad "                       \
+      "--drop-doubtful-writes with its settings, which first shows the cost. See "                           \
+      "docs/how-to/repair-corruption.md.")                                                                   \
     X(DATA_LOSS, "data_loss", UNHEALTHY,                                                                     \
       "Run `flotilla cluster losses`. A disk snapshot or the backup may still have the records: see "        \
       "docs/how-to/repair-corruption.md. Otherwise run `flotilla cluster accept-loss --all`.")               \

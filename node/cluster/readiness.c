@@ -8,6 +8,8 @@
 #include "node/rpc/cluster_level.h"
 #include "proto/error.h"
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 /* A node that has no controller for longer than this is considered cut off from the majority. A normal
  * election takes less time. */
@@ -123,6 +125,44 @@ static void check_wal_losses(const struct cluster *c, struct problem_list *list)
             list, PROBLEM_WAL_LOSS,
             "%u partitions, such as %s, are stopped: their only replica lost records in the write-ahead log",
             stopped, name);
+    }
+}
+
+/* The Raft groups that wait because of a doubtful last write. */
+struct doubts {
+    unsigned count;
+    uint32_t awaited; /* A node for which the first one waits. */
+    char names[240];
+};
+
+static void add_doubt(const struct cluster *c, uint64_t raft_group_id, const struct raft_group *group,
+                      struct doubts *d)
+{
+    enum { NAMED_MAX = 4 };
+    char name[REPLICA_NAME_SIZE];
+    uint32_t awaited = group != NULL ? raft_group_awaited_voter(group) : 0;
+    if (awaited == 0 || d->count++ >= NAMED_MAX) {
+        return;
+    }
+
+    size_t size = strlen(d->names);
+    d->awaited = d->count == 1 ? awaited : d->awaited;
+    snprintf(d->names + size, sizeof d->names - size, "%s%s", size > 0 ? ", " : "",
+             raft_group_id == METADATA_GROUP_ID ? "the metadata" : replica_name(c, raft_group_id, name));
+}
+
+static void check_doubts(const struct cluster *c, struct problem_list *list)
+{
+    struct doubts d = {0};
+    add_doubt(c, METADATA_GROUP_ID, c->metadata_log.group, &d);
+    for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
+        add_doubt(c, r->raft_group_id, running_group(c, r), &d);
+    }
+
+    if (d.count > 0) {
+        problem_add(list, PROBLEM_DOUBTFUL_WRITE,
+                    "%u replica%s for node %" PRIu32 ", which may have the last write before the crash: %s",
+                    d.count, d.count == 1 ? " waits" : "s wait", host_of_node(d.awaited), d.names);
     }
 }
 
@@ -359,6 +399,7 @@ void readiness_check(struct cluster *c, struct problem_list *list)
         return;
     }
     check_wal_losses(c, list);
+    check_doubts(c, list);
     if (readiness_disk_is_stalled(c)) {
         problem_add(list, PROBLEM_DISK_STALLED,
                     "the metadata waits for the slow disk, so this node cannot route messages to queues");

@@ -65,12 +65,17 @@ static enum repair_command repair_command_named(const char *name)
            : strcmp(name, "force-recover") == 0            ? REPAIR_FORCE_RECOVER
            : strcmp(name, "discard-stopped-replicas") == 0 ? REPAIR_DISCARD_STOPPED
            : strcmp(name, "accept-restored-copy") == 0     ? REPAIR_ACCEPT_COPY
+           : strcmp(name, "drop-doubtful-writes") == 0     ? REPAIR_SHOW_DOUBTS
                                                            : REPAIR_NONE;
 }
 
 static bool apply_switch(struct node_config *config, const char *name, const char *value)
 {
     enum repair_command repair = repair_command_named(name);
+    if (repair == REPAIR_SHOW_DOUBTS && value != NULL && strcmp(value, "yes") == 0) {
+        config->repair = REPAIR_DROP_DOUBTS;
+        return true;
+    }
     if (repair != REPAIR_NONE && value == NULL) {
         config->repair = repair;
         return true;

@@ -52,6 +52,8 @@ static const char help_more[] =
     "  --force-recover             recover from this node after most disks were lost\n"
     "  --discard-stopped-replicas  set aside replicas that conflict with a leader\n"
     "  --accept-restored-copy      start on a copy that the peers reject as outdated\n"
+    "  --drop-doubtful-writes      stop waiting for a missing node after a power cut;\n"
+    "                              shows the cost, and acts only with =yes\n"
     "\n"
     "Settings:\n";
 

@@ -37,6 +37,8 @@ static const char head[] =
     "committed records conflict with the leader's. They are then copied again from their leaders.\n"
     ".TP\n\\fB\\-\\-accept\\-restored\\-copy\\fR\nLet the peers accept this data directory although the node "
     "has run on a newer one. The node forgets what it acknowledged in between.\n"
+    ".TP\n\\fB\\-\\-drop\\-doubtful\\-writes\\fR[=yes]\nStop waiting for a missing node that may have the "
+    "last write before a power cut. Without =yes, it only shows the cost.\n"
     ".SH SETTINGS\n";
 
 static const char tail[] =

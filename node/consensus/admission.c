@@ -77,6 +77,7 @@ void admission_receive(struct raft_group *g, struct message *message)
     bool jumps = !reason && g->running && term_jumps(g, message);
     if (!reason && !jumps) {
         disarm_outsider(g, message);
+        doubt_inherit_skip(g, message);
         raft_inbox_receive(g, message);
         return;
     }

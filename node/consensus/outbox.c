@@ -76,6 +76,8 @@ static void annotate(const struct raft_group *g, struct message *message)
         message->forced = survey_forces(g);
         message->has_more_peers = members_exceed_pair(g);
     }
+    if (message->type == MESSAGE_REQUEST_VOTE_RESULT || message->type == MESSAGE_SURVEY_RESULT)
+        message->must_skip = g->leader.must_skip;
     uninitialized_annotate(g, message);
 }
 

@@ -217,6 +217,9 @@ bool raft_group_joined(const struct raft_group *g);
 /* With detects_wiped_disk: returns true while this replica is empty and may not bootstrap a cluster. `reason`
  * then names the peers that it waits for: "node 2 does not respond, node 3 holds data". */
 bool raft_group_awaits_bootstrap(struct raft_group *g, char *reason, size_t reason_size);
+/* Returns a missing voter for which this replica waits because of a doubtful last write (decision 2),
+ * although a majority responds. Otherwise returns 0. */
+uint32_t raft_group_awaited_voter(const struct raft_group *g);
 
 /* A proposal of one record batch. The Raft group writes the base offset and leader epoch into the batch in
  * place. The caller owns the struct and keeps it in place until `cb`. */

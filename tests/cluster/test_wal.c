@@ -172,16 +172,6 @@ static void lose_majority(struct scenario *s, unsigned count, bool (*fault)(cons
     }
 }
 
-static void test_majority_with_wal_loss_is_repaired_from_the_last_copy(void **state)
-{
-    (void)state;
-    struct scenario *s = start_filled();
-    lose_majority(s, NODES - 1, corrupt_delete_wal);
-    scenario_wait_settled(s);
-    scenario_audit(s);
-    scenario_end(s);
-}
-
 static int64_t produce_one(struct scenario *s, const char *topic)
 {
     struct flotilla_producer *producer;
@@ -193,6 +183,18 @@ static int64_t produce_one(struct scenario *s, const char *topic)
                      0);
     flotilla_producer_destroy(producer);
     return offset;
+}
+
+/* The third node cannot know that it has everything that the other two had committed. */
+static void test_majority_with_wal_loss_is_repaired_from_the_last_copy(void **state)
+{
+    (void)state;
+    struct scenario *s = start_filled();
+    lose_majority(s, NODES - 1, corrupt_delete_wal);
+    scenario_wait_settled(s);
+    scenario_audit(s);
+    assert_true(produce_one(s, s->topic) > UINT32_MAX);
+    scenario_end(s);
 }
 
 static void test_wal_loss_on_all_nodes_waits_until_it_is_accepted(void **state)
@@ -209,6 +211,120 @@ static void test_wal_loss_on_all_nodes_waits_until_it_is_accepted(void **state)
     scenario_wait_settled(s);
     assert_true(produce_one(s, s->topic) > UINT32_MAX);
     scenario_end(s);
+}
+
+static bool lists_loss_of_idle_partition(void *scenario)
+{
+    struct scenario *s = scenario;
+    char tool[CORRUPTION_PATH_MAX], command[2 * CORRUPTION_PATH_MAX];
+    local_program("flotilla", tool, sizeof(tool));
+    snprintf(command, sizeof(command), "'%s' cluster losses --bootstrap %s | grep -q logged/1", tool,
+             s->bootstrap);
+    return system(command) == 0;
+}
+
+/* No journal knows the lost frame, so no log has a hole, and any partition may have had records in it. */
+static void test_last_frame_lost_on_all_nodes_waits_until_it_is_accepted(void **state)
+{
+    (void)state;
+    struct scenario *s = start_filled();
+    cli_sleep_ms(DURABLE_INDEX_LAG_MS);
+    produce_one(s, s->topic);
+    lose_majority(s, NODES, corrupt_cut_last_frame);
+    wait_until(lists_loss_of_idle_partition, s, TIMEOUT_MS, "the loss is recorded");
+    assert_false(local_wait_ready(&s->cluster, 1000));
+
+    wait_until(accept_losses, s, TIMEOUT_MS, "the partitions are online after the losses are accepted");
+    scenario_wait_settled(s);
+    assert_true(produce_one(s, s->topic) > UINT32_MAX);
+    scenario_end(s);
+}
+
+/* ---- a torn write while a node stays away ---- */
+
+struct awaited_problem {
+    struct local_node *node;
+    const char *text;
+};
+
+static bool reports_problem(void *data)
+{
+    const struct awaited_problem *p = data;
+    int status = 0;
+    char *body = scrape(p->node, NULL, "/readyz", &status);
+    bool reports = status == 503 && body != NULL && strstr(body, p->text) != NULL;
+    free(body);
+    return reports;
+}
+
+static void tear_last_write(const struct replica_files *files)
+{
+    char path[CORRUPTION_PATH_MAX];
+    struct bytes content;
+    replica_files_path(files, files->count - 1, ".log", path);
+    assert_true(corruption_read(path, &content));
+    memset(bytes_extend(&content, 200), 0xab, 200);
+    assert_true(corruption_write(path, &content));
+    bytes_close(&content);
+}
+
+/* Node 1 stays down, and node 2 has a torn write in the metadata log or in the partition. Returns the next
+ * offset of another topic. */
+static int64_t drop_doubtful_write(bool is_in_metadata, const char *problem, const char *cost)
+{
+    struct scenario *s = scenario_start("logged", 1, RECORDS, RECORDS);
+    struct awaited_problem waiting = {&s->cluster.nodes[1], problem};
+    char data[CORRUPTION_PATH_MAX];
+    struct replica_files files;
+    assert_int_equal(
+        flotilla_topic_create(s->client, &FLOTILLA_TOPIC(.name = "other", .partitions = 1, .replicas = NODES),
+                              TIMEOUT_MS, NULL, 0),
+        0);
+    scenario_verify(s);
+    scenario_wait_settled(s);
+
+    /* Node 2 stops last, so that node 3 has no entry of a later term, which would settle the doubt. */
+    scenario_stop_node(s, 1);
+    assert_int_equal(produce_one(s, "other"), 0);
+    cli_sleep_ms(DURABLE_INDEX_LAG_MS);
+    scenario_kill(s, 3);
+    scenario_stop_node(s, 2);
+    scenario_data_path(s, 2, "", data);
+    assert_true(is_in_metadata ? replica_files_find_group(data, 0, &files)
+                               : replica_files_find(data, &files));
+    tear_last_write(&files);
+
+    scenario_start_node(s, 3);
+    for (int start = 0; start < 2; start++) {
+        scenario_start_node(s, 2);
+        wait_until(reports_problem, &waiting, TIMEOUT_MS, problem);
+        scenario_stop_node(s, 2);
+        scenario_repair(s, 2, start == 0 ? "--drop-doubtful-writes" : "--drop-doubtful-writes=yes", cost);
+    }
+
+    scenario_start_node(s, 2);
+    scenario_wait_endpoint(s, 2, "/readyz");
+    assert_true(produce_one(s, s->topic) > UINT32_MAX);
+    int64_t other_offset = produce_one(s, "other");
+    scenario_restart_node(s, 1);
+    scenario_end(s);
+    return other_offset;
+}
+
+static void test_dropping_a_doubtful_write_affects_only_its_partition(void **state)
+{
+    (void)state;
+    assert_int_equal(drop_doubtful_write(false,
+                                         "1 replica waits for node 1, which may have the last write before "
+                                         "the crash: logged/0",
+                                         "No other partition is affected"),
+                     1);
+}
+
+static void test_dropping_a_doubtful_write_of_the_metadata_restores_the_controller(void **state)
+{
+    (void)state;
+    drop_doubtful_write(true, "before the crash: the metadata", "The metadata is among them");
 }
 
 /* ---- a partition's only replica ---- */
@@ -230,18 +346,9 @@ static unsigned fill_sole_replica(struct scenario *s)
     return node;
 }
 
-static bool reports_loss(void *node)
-{
-    int status = 0;
-    char *body = scrape(node, NULL, "/readyz", &status);
-    bool reports =
-        status == 503 && body != NULL && strstr(body, "lost records in the write-ahead log") != NULL;
-    free(body);
-    return reports;
-}
-
 static void expect_stopped_until_forced(struct scenario *s, unsigned node)
 {
+    struct awaited_problem loss = {&s->cluster.nodes[node - 1], "lost records in the write-ahead log"};
     char doctor[256];
     snprintf(doctor, sizeof(doctor), "doctor -- --node-id %u --cluster-id %s --data-dir", node,
              s->cluster.cluster_id);
@@ -249,7 +356,7 @@ static void expect_stopped_until_forced(struct scenario *s, unsigned node)
         long from = scenario_log_size(s, node);
         scenario_start_node(s, node);
         scenario_wait_log(s, node, from, "group=sole/0 msg=\"the only replica has lost records in the WAL");
-        wait_until(reports_loss, &s->cluster.nodes[node - 1], TIMEOUT_MS, "/readyz reports the loss");
+        wait_until(reports_problem, &loss, TIMEOUT_MS, "/readyz reports the loss");
         assert_false(local_wait_ready(&s->cluster, 1000));
         scenario_audit(s); /* The other topic is not affected. */
         (start == 0 ? scenario_kill : scenario_stop_node)(s, node);
@@ -343,6 +450,9 @@ int main(void)
         cmocka_unit_test(test_missing_wal_file_is_repaired),
         cmocka_unit_test(test_majority_with_wal_loss_is_repaired_from_the_last_copy),
         cmocka_unit_test(test_wal_loss_on_all_nodes_waits_until_it_is_accepted),
+        cmocka_unit_test(test_last_frame_lost_on_all_nodes_waits_until_it_is_accepted),
+        cmocka_unit_test(test_dropping_a_doubtful_write_affects_only_its_partition),
+        cmocka_unit_test(test_dropping_a_doubtful_write_of_the_metadata_restores_the_controller),
         cmocka_unit_test(test_only_replica_with_missing_wal_file_waits_for_the_operator),
         cmocka_unit_test(test_only_replica_with_corrupt_wal_record_loses_only_that_record),
         cmocka_unit_test(test_only_replica_continues_if_wal_corruption_hits_another_replica),

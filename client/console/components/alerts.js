@@ -22,7 +22,7 @@ const REMEDIES = [
     backup_behind backup_claimed backup_conflict backup_damaged backup_history_damaged demoted history_kept remote_object_damaged
     remote_storage_failing restore_stuck restore_unfinished superseded unassigned waiting_for_archive` },
   { label: 'Open nodes', page: () => link('nodes'), codes: `
-    awaiting_bootstrap leaderless majority_lost no_controller no_majority replica_missing under_replicated upgrade_incomplete` },
+    awaiting_bootstrap doubtful_write leaderless majority_lost no_controller no_majority replica_missing under_replicated upgrade_incomplete` },
   { label: 'Open node', page: ({ node }) => link('nodes', node), codes: `
     address_conflict catching_up clock_skewed core_unresponsive cores_limited corruption disk_failed disk_slow disk_stalled disks_unencrypted
     joining link_relayed node_down out_of_sync replica_contradicted replica_stopped secrets_key_missing secrets_unencrypted secrets_unreadable

@@ -1,5 +1,6 @@
 /* Decides which logs cover a doubtful or lost tail; see doubt.h. */
 #include "node/consensus/recovery/doubt.h"
+#include "node/consensus/lost_entries.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
 #include "node/storage/journal/journal_doubt.h"
@@ -45,35 +46,75 @@ static bool reaches(uint64_t term, uint64_t index, uint64_t end_term, uint64_t e
     return term > end_term || (term == end_term && index >= end_index);
 }
 
-/* Returns true if the reports prove that a log that ends at (term, index) lacks nothing that a voter has.
- *
- * If a configuration is among the lost entries, a learner may have become a voter. A last write has at most
+/* What the voters have reported, including this replica if it votes. */
+struct tally {
+    unsigned responding;
+    unsigned unknown_ends; /* The voters whose logs may have been longer than anything shows. */
+    uint32_t missing;      /* A node whose report is still needed, or 0. */
+    bool is_complete;      /* True if no unheard voter can exist. */
+    uint64_t longest;      /* The highest last index. */
+    uint64_t term, index;  /* The end of the most up-to-date log of a peer. */
+};
+
+static void add_report(struct tally *t, const struct follower *f)
+{
+    t->responding += f->is_voter;
+    t->unknown_ends += f->is_voter && (f->is_wiped || f->report.end_is_unknown);
+
+    /* A wiped replica never campaigns, and the entries that only it has were not counted as stored. */
+    if (f->is_wiped)
+        return;
+    t->longest = max_u64(t->longest, f->report.last_index);
+    if (!reaches(t->term, t->index, f->report.last_term, f->report.last_index)) {
+        t->term = f->report.last_term;
+        t->index = f->report.last_index;
+    }
+}
+
+/* If a configuration is among the lost entries, a learner may have become a voter. A last write has at most
  * one, because a change waits until every voter has stored the previous one. A lost tail can have any number,
  * so its voters are then unknown. */
-static bool covers_reports(const struct raft_group *g, uint64_t term, uint64_t index)
+static struct tally count_reports(const struct raft_group *g)
 {
     struct journal_group state;
     journal_get(g->consensus->options.journal, g->id, &state);
     bool lacks_members = state.members.index > g->members.index;
-    if (members_is_only_voter(g) || (lacks_members && doubt_is_lost_tail(g)))
-        return false;
-    uint64_t longest = libraft_last_index(g->libraft);
+    bool votes = raft_group_has_voter(g, g->consensus->options.node_id);
+    struct tally t = {.responding = votes,
+                      .unknown_ends = votes && doubt_is_lost_tail(g),
+                      .longest = libraft_last_index(g->libraft)};
+
     FOLLOWERS_FOREACH (f, &g->followers) {
         if (!f->is_voter && !(lacks_members && members_may_vote(g, f->node_id)))
             continue;
-        if (f->report_expires_ms == 0 && survey_has_moved_away(g, f->node_id))
-            continue;
-        if (f->report_expires_ms == 0)
-            return false;
-        /* A wiped replica never campaigns, and the entries that only it has were not counted as stored. */
-        if (f->is_wiped)
-            continue;
-        if (!reaches(term, index, f->report.last_term, f->report.last_index))
-            return false;
-        longest = max_u64(longest, f->report.last_index);
+        if (f->report_expires_ms != 0)
+            add_report(&t, f);
+        else if (survey_has_moved_away(g, f->node_id))
+            t.unknown_ends += f->is_voter;
+        else
+            t.missing = f->node_id;
     }
-    /* Otherwise entries are known to have no copy, and only an operator may give them up. */
-    return longest >= doubt_of(g).synced_index && reaches(term, index, state.commit_term, state.commit_index);
+
+    t.is_complete = t.missing == 0 && !members_is_only_voter(g) && !(lacks_members && doubt_is_lost_tail(g));
+    return t;
+}
+
+static bool all_tails_are_lost(const struct raft_group *g, const struct tally *t)
+{
+    return doubt_is_lost_tail(g) && t->unknown_ends == g->members.voter_count;
+}
+
+/* Returns true if the reports prove that a log that ends at (term, index) lacks nothing that a voter has, and
+ * nothing shows that further entries existed. Only an operator may give those up. */
+static bool covers_reports(const struct raft_group *g, uint64_t term, uint64_t index)
+{
+    struct journal_group state;
+    journal_get(g->consensus->options.journal, g->id, &state);
+    const struct tally t = count_reports(g);
+
+    return t.is_complete && reaches(term, index, t.term, t.index) && !all_tails_are_lost(g, &t) &&
+           t.longest >= doubt_of(g).synced_index &&
+           reaches(term, index, state.commit_term, state.commit_index);
 }
 
 bool doubt_is_covered_by(const struct raft_group *g, uint64_t term, uint64_t index)
@@ -92,8 +133,82 @@ bool doubt_is_settled(const struct raft_group *g)
            (last >= doubt_of(g).index || doubt_is_covered_by(g, libraft_term_at(g->libraft, last), last));
 }
 
+uint32_t raft_group_awaited_voter(const struct raft_group *g)
+{
+    if (!g->running || !doubt_exists(g) || doubt_is_lost_tail(g) || raft_group_leader(g) != 0 ||
+        !raft_group_has_voter(g, g->consensus->options.node_id))
+        return 0;
+
+    const struct tally t = count_reports(g);
+    return members_is_majority(&g->members, t.responding) ? t.missing : 0;
+}
+
+/* ---- entries that may have been committed, and have no copy ---- */
+
+/* The metadata log has no offsets, and its flag means a loss in the whole cluster. */
+static bool can_begin_skip(const struct raft_group *g)
+{
+    return g->running && g->callbacks->next_offset != NULL && !g->leader.must_skip;
+}
+
+void doubt_note_reports(struct raft_group *g)
+{
+    if (!doubt_is_lost_tail(g) || !can_begin_skip(g) ||
+        !members_is_majority(&g->members, count_reports(g).unknown_ends))
+        return;
+
+    LOG(g->consensus->options.logger, LOG_ERROR,
+        "most replicas have lost the end of their logs, so the latest records may have no copy", "group=%s",
+        g->name);
+    leader_note_loss(g);
+}
+
+/* Every majority includes a replica with a lost tail, and that has the flag: it has either counted the others
+ * itself, or one of them has settled earlier and reports the flag instead of its unknown end. */
+void doubt_inherit_skip(struct raft_group *g, const struct message *message)
+{
+    if (!message->must_skip || !can_begin_skip(g) || raft_group_leader(g) != 0)
+        return;
+
+    if (message->type == MESSAGE_SURVEY_RESULT ? doubt_is_lost_tail(g)
+                                               : message->request_vote_result.vote_granted)
+        leader_note_loss(g);
+}
+
+/* The replica with the most up-to-date log reports the loss. Once that is accepted, it forces a recovery. */
+static void offer_lost_tail(struct raft_group *g)
+{
+    enum { INTERVAL_MS = 1000 };
+    const uint64_t now_ms = env_now_ms(raft_group_env(g)), last = libraft_last_index(g->libraft);
+    if (g->callbacks->gives_up == NULL || g->survey.mark != JOURNAL_MARK_NONE ||
+        now_ms < g->repair.give_up_ms)
+        return;
+
+    const struct tally t = count_reports(g);
+    if (!t.is_complete || !all_tails_are_lost(g, &t) ||
+        !reaches(libraft_term_at(g->libraft, last), last, t.term, t.index))
+        return;
+
+    struct bytes markers = {0}; /* The next leader writes them, as after any lost tail. */
+    struct lost_entries lost = {.first_index = last + 1,
+                                .end_index = last + 2,
+                                .first_offset = log_end_offset(g->log),
+                                .end_offset = -1};
+    g->repair.give_up_ms = now_ms + INTERVAL_MS;
+    if (g->callbacks->gives_up(g->data, &lost, &markers)) {
+        leader_note_loss(g);
+        g->survey.mark = JOURNAL_MARK_RECOVER;
+        journal_put_mark(g->consensus->options.journal, g->id, g->survey.mark);
+    }
+    bytes_close(&markers);
+}
+
 void doubt_tick(struct raft_group *g)
 {
-    if (doubt_exists(g) && raft_group_leader(g) == 0 && g->life.failed_status == 0)
-        survey_request_reports(g);
+    if (!doubt_exists(g) || raft_group_leader(g) != 0 || g->life.failed_status != 0)
+        return;
+
+    survey_request_reports(g);
+    doubt_note_reports(g); /* A voter may have been removed since the last report. */
+    offer_lost_tail(g);
 }

@@ -4,13 +4,18 @@
  *
  * Such a replica does not campaign, and votes only for a candidate that cannot lack those entries. While it
  * has no leader, it surveys the other voters. An entry that none of them has was not committed, or has no
- * copy left. Once all have reported, the most up-to-date report therefore replaces the bounds. */
+ * copy left. Once all have reported, the most up-to-date report therefore replaces the bounds.
+ *
+ * Torn writes on all voters are normal after a power cut, but lost tails are not. If a majority does not know
+ * where its logs ended, it may have committed entries that no report shows, so the next leader skips offsets.
+ * If no voter knows that, the tail is a loss, which only the Raft group's owner can give up. */
 #ifndef CONSENSUS_RECOVERY_DOUBT_H
 #define CONSENSUS_RECOVERY_DOUBT_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
+struct message;
 struct raft_group;
 
 /* Loads the doubt from the journal. Call it after opening the log and before starting libraft. */
@@ -24,6 +29,10 @@ bool doubt_is_covered_by(const struct raft_group *g, uint64_t term, uint64_t ind
 bool doubt_is_settled(const struct raft_group *g);
 /* Ends the doubt of a replica that is not corrupt. */
 void doubt_clear(struct raft_group *g);
+/* Call it after storing a peer's report, and before the next vote. */
+void doubt_note_reports(struct raft_group *g);
+/* Takes over the duty to skip offsets from a peer on whose vote or report this replica is about to rely. */
+void doubt_inherit_skip(struct raft_group *g, const struct message *message);
 void doubt_tick(struct raft_group *g);
 
 #endif

@@ -156,9 +156,7 @@ void repair_tick(struct raft_group *g)
                   "if a majority of them is corrupt, do not restore an older backup, and see "
                   "docs/how-to/repair-corruption.md"
                 : "a replica cannot tell whether it had acknowledged its last, invalid write: start the "
-                  "nodes "
-                  "of its other replicas, or accept the risk with flotillad --force-recover on this node; "
-                  "see "
+                  "nodes of its other replicas, or run flotillad --drop-doubtful-writes on this node; see "
                   "docs/how-to/repair-corruption.md#a-doubtful-last-write",
             "group=%s", g->name);
     }

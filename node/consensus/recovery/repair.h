@@ -18,6 +18,7 @@ struct repair {
     uint64_t known_end_index; /* Index of the log's last entry before the corruption; 0 if unknown. */
     uint64_t target_term;     /* Term of the leader that set target_commit; 0 if there is no target. */
     uint64_t target_commit;   /* The repair is complete once this index is applied. */
+    uint64_t give_up_ms;      /* Earliest time to ask again whether a lost tail is given up (doubt.h). */
     uint64_t alarm_ms;        /* Time at which to log that there is no leader; 0 while there is one. */
 };
 

@@ -54,6 +54,7 @@ static struct replica_report own_report(struct raft_group *g)
         .last_term = libraft_term_at(g->libraft, last),
         .holds_data =
             g->repair.is_corrupt || log_end_offset(g->log) > 0 || uninitialized_node_has_other_groups(g),
+        .end_is_unknown = g->repair.is_corrupt && g->repair.known_end_index == 0,
     };
 }
 
@@ -78,6 +79,7 @@ void survey_receive(struct raft_group *g, const struct message *message)
     f->is_wiped = message->incarnation != 0;
     f->report_expires_ms =
         env_now_ms(raft_group_env(g)) + REPORT_VALID_TIMEOUTS * g->consensus->options.election_timeout_ms;
+    doubt_note_reports(g);
 }
 
 void survey_request_reports(struct raft_group *g)

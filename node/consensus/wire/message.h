@@ -91,6 +91,7 @@ struct replica_report {
     uint64_t last_index;
     uint64_t last_term;
     bool holds_data;
+    bool end_is_unknown; /* The replica has lost entries, and does not know how many. */
 };
 
 struct message {
@@ -119,6 +120,7 @@ struct message {
     bool founding;       /* AppendEntries, InstallSnapshot: the recipient is a bootstrap member */
     bool forced;         /* RequestVote: part of a forced recovery (recovery/survey.h) */
     bool has_more_peers; /* RequestVote: the candidate knows a member besides itself and the recipient */
+    bool must_skip;      /* The results of RequestVote and of a survey: the sender's flag (journal.h) */
 };
 
 /* Releases the entries or the snapshot of a received message. The numeric fields remain valid. */

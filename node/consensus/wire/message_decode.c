@@ -211,6 +211,7 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
         message->has_more_peers = h->has_more_peers;
         return decode_vote(h, &message->request_vote);
     case MESSAGE_REQUEST_VOTE_RESULT:
+        message->must_skip = h->must_skip;
         return decode_vote_result(h, &message->request_vote_result);
     case MESSAGE_INSTALL_SNAPSHOT:
         message->founding = h->founding;
@@ -224,7 +225,9 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
         return 0;
     case MESSAGE_SURVEY:
     case MESSAGE_SURVEY_RESULT:
-        message->report = (struct replica_report){h->last_log_index, h->last_log_term, h->holds_data};
+        message->report =
+            (struct replica_report){h->last_log_index, h->last_log_term, h->holds_data, h->end_is_unknown};
+        message->must_skip = h->must_skip;
         message->incarnation = h->incarnation;
         return 0;
     case MESSAGE_SUBSCRIBE_COMMITS:

@@ -106,6 +106,8 @@ static void encode_survey(Flotilla__RaftMessage *h, const struct message *messag
     h->last_log_index = message->report.last_index;
     h->last_log_term = message->report.last_term;
     h->holds_data = message->report.holds_data;
+    h->end_is_unknown = message->report.end_is_unknown;
+    h->must_skip = message->must_skip;
     h->incarnation = message->incarnation;
 }
 
@@ -131,6 +133,7 @@ void message_encode(struct message_encoder *e, const struct message *message)
         break;
     case MESSAGE_REQUEST_VOTE_RESULT:
         encode_vote_result(&e->header, &message->request_vote_result);
+        e->header.must_skip = message->must_skip;
         break;
     case MESSAGE_INSTALL_SNAPSHOT:
         encode_install(e, message);

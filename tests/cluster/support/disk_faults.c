@@ -351,6 +351,13 @@ bool corrupt_truncate_wal(const char *path)
     return find_middle_frame(path, &frame) && corruption_truncate(path, wal_frame_bytes_position(&frame));
 }
 
+bool corrupt_cut_last_frame(const char *path)
+{
+    struct wal_frame frame;
+    unsigned count = find_frame(path, 0, &frame);
+    return count > 0 && find_frame(path, count - 1, &frame) > 0 && corruption_truncate(path, frame.position);
+}
+
 bool corrupt_delete_wal(const char *path)
 {
     return unlink(path) == 0;

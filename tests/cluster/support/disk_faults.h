@@ -57,6 +57,7 @@ bool scenario_find_wal_file(struct scenario *s, unsigned node, char *out);
 bool corrupt_flip_wal(const char *path); /* Flips a bit in a record. */
 bool corrupt_truncate_wal(const char *path);
 bool corrupt_delete_wal(const char *path);
+bool corrupt_cut_last_frame(const char *path);
 
 struct disk_fault {
     const char *name;

@@ -104,7 +104,7 @@ static bool has_replacement(const struct cluster_operator *o)
 }
 
 /* Removing the lost node ends a partition's wait for its report, but needs a leader of the metadata log. This
- * stands for --force-recover, without its restart and its skipped offsets. */
+ * stands for --drop-doubtful-writes, without its restart and its skipped offsets. */
 static void end_metadata_doubt(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     if (p != NULL || !doubt_exists(g) || g->repair.is_corrupt || raft_group_leader(g) != 0)

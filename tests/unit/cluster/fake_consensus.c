@@ -481,6 +481,12 @@ bool raft_group_joined(const struct raft_group *g)
     return g->world->wiped_node != g->node_id;
 }
 
+uint32_t raft_group_awaited_voter(const struct raft_group *g)
+{
+    (void)g;
+    return 0;
+}
+
 bool raft_group_awaits_bootstrap(struct raft_group *g, char *reason, size_t reason_size)
 {
     (void)g, (void)reason, (void)reason_size;

@@ -141,24 +141,59 @@ static void test_one_intact_copy_is_enough(void **state)
     }
 }
 
-static void mark_lost_tails(void)
+static void mark_lost_tails(unsigned nodes)
 {
-    for (unsigned i = 0; i < NODES; i++)
+    for (unsigned i = 0; i < nodes; i++)
         journal_put_lost_tail(cluster->nodes[i].journal, GROUP_ID);
     sim_run_for(simulated.sim, 100ull * MS);
 }
 
-static void test_lost_tails_on_all_nodes_are_settled_once_all_have_reported(void **state)
+/* The first `nodes` lose their tails. Node 2 keeps the record, and starts last. */
+static void lose_tails(void **state, unsigned nodes)
 {
     begin(state, NODES);
-    mark_lost_tails();
+    mark_lost_tails(nodes);
     uint64_t position = commit_and_kill();
     simulated_corrupt(&simulated, 0, position);
     simulated_corrupt(&simulated, 1, position);
     simulated_start_all_but(&simulated, 2);
     assert_false(leads_within(3000));
     simulated_start(&simulated, 2);
+}
+
+static void test_lost_tails_of_a_majority_are_settled_once_all_have_reported(void **state)
+{
+    lose_tails(state, NODES - 1);
     expect_recovery();
+    assert_int_equal(cluster->hole.first_index, 0);
+}
+
+static void test_lost_tails_on_all_nodes_wait_until_they_are_given_up(void **state)
+{
+    lose_tails(state, NODES);
+    assert_false(leads_within(5000));
+    assert_int_equal(cluster->hole.first_index, record_index + 1);
+    assert_int_equal(cluster->hole.end_offset, -1);
+
+    cluster->gives_up = true;
+    sim_run_for(simulated.sim, 2000ull * MS);
+    assert_true(cluster->nodes[2].groups[0].failed); /* It restarts with its remaining entries. */
+    node_reopen_group(&cluster->nodes[2], 0);
+    expect_recovery();
+}
+
+static void test_awaited_voter_is_named_only_while_a_majority_responds(void **state)
+{
+    struct roles r = corrupt_last_write(state);
+    assert_false(leads_within(1000));
+    assert_int_equal(raft_group_awaited_voter(group_of(r.victim)), r.intact + 1);
+    assert_int_equal(raft_group_awaited_voter(group_of(r.laggard)), 0);
+
+    simulated_kill(&simulated, r.laggard);
+    simulated_kill(&simulated, r.victim);
+    simulated_start(&simulated, r.victim);
+    assert_false(leads_within(1000));
+    assert_int_equal(raft_group_awaited_voter(group_of(r.victim)), 0);
 }
 
 static void test_synced_entry_without_a_copy_is_not_given_up(void **state)
@@ -210,7 +245,9 @@ int main(void)
         TEST(test_forced_recovery_ends_the_wait),
         TEST(test_replica_in_doubt_elects_a_candidate_that_has_the_entry),
         TEST(test_one_intact_copy_is_enough),
-        TEST(test_lost_tails_on_all_nodes_are_settled_once_all_have_reported),
+        TEST(test_lost_tails_of_a_majority_are_settled_once_all_have_reported),
+        TEST(test_lost_tails_on_all_nodes_wait_until_they_are_given_up),
+        TEST(test_awaited_voter_is_named_only_while_a_majority_responds),
         TEST(test_synced_entry_without_a_copy_is_not_given_up),
         TEST(test_power_cuts_need_no_operator_once_all_nodes_are_back),
     };
