@@ -289,6 +289,7 @@
     X(HOLE_CUTS_LOG, "a replica that no peer can patch discards the entries after its hole")                 \
     X(LOSS_EXCEEDED, "giving up a hole also removes the next intact batch")                                  \
     X(LOST_MARKER_OMITTED, "a hole is given up without a replacement for its marker")                        \
+    X(SET_ASIDE_FORGOTTEN, "a replica that opens does not check for set-aside files")                        \
     X(LIMIT_RETRIED, "a router repeats a request that has met a limit, instead of reporting that")           \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \

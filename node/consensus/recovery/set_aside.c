@@ -2,6 +2,7 @@
 #include "node/consensus/recovery/set_aside.h"
 #include "node/base/state_machine.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/env/sabotage.h"
 #include "node/storage/damaged_files.h"
 #include "node/storage/wal/wal.h"
 #include "proto/util/memory.h"
@@ -112,6 +113,8 @@ void set_aside_keep(struct raft_group *g)
 
 void set_aside_watch(struct raft_group *g)
 {
+    if (env_sabotaged(raft_group_env(g), SABOTAGE_SET_ASIDE_FORGOTTEN))
+        return;
     if (g->leader.must_skip || g->survey.mark == JOURNAL_MARK_RECOVER)
         set_aside_keep(g);
     else
@@ -279,10 +282,15 @@ void set_aside_close(struct set_aside *s, void (*closed)(struct consensus *c))
     closed(c);
 }
 
+uint64_t set_aside_bytes(const struct consensus *c)
+{
+    return c->set_aside != NULL ? c->set_aside->bytes : 0;
+}
+
 void set_aside_describe(const struct consensus *c, char *text, size_t size)
 {
     size_t used = strlen(text);
-    if (c->set_aside != NULL && c->set_aside->bytes >= MIB)
+    if (set_aside_bytes(c) >= MIB)
         snprintf(text + used, size - used, "; *.damaged files take %" PRIu64 " MiB",
-                 c->set_aside->bytes / MIB);
+                 set_aside_bytes(c) / MIB);
 }

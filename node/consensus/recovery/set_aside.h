@@ -9,6 +9,7 @@
 #define CONSENSUS_RECOVERY_SET_ASIDE_H
 
 #include <stddef.h>
+#include <stdint.h>
 
 struct consensus;
 struct raft_group;
@@ -25,6 +26,7 @@ void set_aside_watch(struct raft_group *g);
  */
 void set_aside_keep(struct raft_group *g);
 
+uint64_t set_aside_bytes(const struct consensus *c); /* Returns the size of the files, as last counted. */
 /* Appends the size of the files to a message about disk space, unless it is below 1 MiB. */
 void set_aside_describe(const struct consensus *c, char *text, size_t size);
 

@@ -160,6 +160,12 @@ void stored_log_path(const struct stored_log *l, uint64_t segment_index, char pa
     format_segment_path(path, l->directory, segment_index, ".log");
 }
 
+const struct sim_entries *stored_directory(const struct sim_node *n, const char *path)
+{
+    const struct sim_inode *directory = find_inode(n, path, STORED_LIVE);
+    return directory != NULL ? &directory->live_entries : NULL;
+}
+
 uint64_t stored_file_size(const struct sim_node *n, const char *path)
 {
     const struct sim_inode *file = find_inode(n, path, STORED_LIVE);

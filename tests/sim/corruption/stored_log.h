@@ -45,6 +45,8 @@ const struct stored_run *stored_log_find(const struct stored_log *l, uint64_t in
 bool stored_log_is_intact(const struct stored_log *l, const struct stored_run *batch);
 void stored_log_path(const struct stored_log *l, uint64_t segment_index, char path[FORMAT_PATH_MAX]);
 
+/* Returns the present entries of a directory, or NULL if it does not exist. */
+const struct sim_entries *stored_directory(const struct sim_node *n, const char *path);
 uint64_t stored_file_size(const struct sim_node *n, const char *path); /* Returns 0 if it does not exist. */
 /* Returns true if the file has only zeros from `position` on. */
 bool stored_file_ends_at(const struct sim_node *n, const char *path, uint64_t position);

@@ -8,6 +8,7 @@
 #include "tests/sim/checkers/level_checks.h"
 #include "tests/sim/clients/search_audit.h"
 #include "tests/sim/compaction/compaction_workload.h"
+#include "tests/sim/corruption/set_aside_checks.h"
 #include "tests/sim/exchanges/exchange_workload.h"
 #include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/migration/migration_workload.h"
@@ -174,6 +175,7 @@ static void converge(struct run *r)
                  remote_workload_is_settled(r->remote, why, sizeof(why)) &&
                  scattered_is_settled(r->scattered, why, sizeof(why)) &&
                  checks_converged(&r->checks, why, sizeof(why)) &&
+                 set_aside_checks_settled(&r->cluster, why, sizeof(why)) &&
                  schema_workload_is_settled(r->schemas, why, sizeof(why)) &&
                  placement_checks_settled(&r->placement_checks, why, sizeof(why)) &&
                  metadata_checks_listeners_published(&r->metadata_checks, why, sizeof(why)) &&
