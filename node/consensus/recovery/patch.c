@@ -292,9 +292,10 @@ static void log_waiting(const struct patch_fetch *f, const struct log_hole *need
 {
     struct raft_group *g = f->group;
     uint64_t now_ms = env_now_ms(raft_group_env(g));
-    if (now_ms < g->patching.alarm_ms)
+    uint64_t *alarm_ms = f->tally.silent != 0 ? &g->patching.silence_alarm_ms : &g->patching.loss_alarm_ms;
+    if (now_ms < *alarm_ms)
         return;
-    g->patching.alarm_ms = now_ms + ALARM_MS;
+    *alarm_ms = now_ms + ALARM_MS;
     LOG(g->consensus->options.logger, LOG_ERROR,
         f->tally.silent != 0 ? "a corrupt entry waits for a replica that may have it: start that node"
                              : "no replica has a corrupt entry; see docs/how-to/repair-corruption.md",

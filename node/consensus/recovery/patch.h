@@ -21,7 +21,8 @@ struct patching {
     /* Of a stopped replica: where its log ends with all holes. The index is 0 if that is unknown. */
     uint64_t end_term, end_index;
     unsigned refusals; /* Times that the owner has kept deleted entries which stop the replica. */
-    uint64_t alarm_ms; /* Earliest time for the next log line about waiting. */
+    /* The earliest times for the next log lines about a silent replica, and about a lost entry. */
+    uint64_t silence_alarm_ms, loss_alarm_ms;
 };
 
 /* These two implement log_options.needs_patch and log_options.patched. */
