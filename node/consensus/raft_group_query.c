@@ -180,8 +180,11 @@ void raft_group_add_backlog(const struct raft_group *g, struct raft_group_backlo
 
 int raft_group_failure(const struct raft_group *g, const char **message)
 {
+    const char *obstacle = g->patching.stops_replica
+                               ? "its log is corrupt, and waits for an intact copy or an accepted loss"
+                               : "";
     if (message != NULL)
-        *message = g->life.failed_message != NULL ? g->life.failed_message : "";
+        *message = g->life.failed_message != NULL ? g->life.failed_message : obstacle;
     return g->life.failed_status;
 }
 

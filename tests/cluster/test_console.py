@@ -23,6 +23,7 @@ import amqp_client
 from browser import Console, console, expect
 from test_http_api import Client, cluster, eventually
 from test_http_decoding import AVRO_ORDER, AVRO_PAYLOAD, prefixed, register
+from tls_node import TlsNode
 
 ORDER = '{"order":9007199254740993,"item":"lamp"}'  # JavaScript's numbers would round this id.
 HOSTILE = '<img id=injected src=x>{{7*7}}"/?#%41+&'
@@ -187,6 +188,22 @@ def test_losses():
         tab.click("Accept", tab.row("solo/0 has lost all its records"))
         tab.submit("Accept the loss")
         expect(tab.row("solo/0")).to_contain_text("done")
+
+
+def test_lost_markers():
+    import lost_markers  # It installs a Kafka client, which the other cases do not need.
+    node = TlsNode(os.path.realpath(sys.argv[1]))
+    node.access_options += lost_markers.OPTIONS
+    with node, console("http://" + node.address("http", "plaintext")) as tab:
+        lost_markers.lose_markers(node, int(time.time()))
+        tab.open("losses")
+        for topic, outcome in ("paid", "commit"), ("refused", "abort"):
+            tab.click("Accept", tab.row(f"{topic}/0"))
+            tab.click("Accept the loss", tab.dialog)
+            expect(tab.dialog.locator("select:invalid")).to_be_visible()
+            tab.submit("Accept the loss", {f"Transaction of {lost_markers.TRANSACTIONAL_IDS[topic]}": outcome})
+            expect(tab.row(f"{topic}/0")).to_contain_text("done")
+        lost_markers.check_outcomes(node)
 
 
 def check_redraw_keeps_the_users_state(c, tab, api):
@@ -1116,7 +1133,7 @@ def test_policies():
         tab.submit("Save")
 
 
-for argument in sys.argv[2:] or ["story", "nodes", "definitions", "policies", "pages", "schemas", "login", "backup", "recovery"]:
+for argument in sys.argv[2:] or ["story", "nodes", "losses", "lost_markers", "definitions", "policies", "pages", "schemas", "login", "backup", "recovery"]:
     case, _, only = argument.partition(":")
     globals()["test_" + case]()
     print("passed:", argument, flush=True)

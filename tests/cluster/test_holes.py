@@ -1,16 +1,19 @@
 #!/usr/bin/env python3
 """test_holes.py BUILD_DIR: flips a bit in the only copy of a topic and of a queue, and follows the advice.
 
-Until the command, readers get an error and no intact byte leaves the disk. Afterwards, only the batch is missing."""
+Until the command, readers get an error and no intact byte leaves the disk. Afterwards, only the batch is missing.
+On a second node, the batches are the markers of transactions, whose outcomes the operator chooses."""
 import glob
 import os
 import re
 import subprocess
 import sys
+import time
 import urllib.error
 import urllib.request
 
 sys.dont_write_bytecode = True
+import lost_markers
 from tls_node import TlsNode
 
 build = os.path.realpath(sys.argv[1])
@@ -90,3 +93,27 @@ with node:
     read = consume()
     node.check(read.returncode == 0 and ALL - LOST <= numbers(read.stdout, "orders") < ALL, "only the batch is missing")
     node.check("data_loss" not in flotilla("cluster", "status", "--json").stdout, "the status no longer shows the loss")
+
+node = TlsNode(build)
+node.access_options += lost_markers.OPTIONS
+with node:
+    first_s = int(time.time()) - 100
+    lost_markers.lose_markers(node, first_s)
+    status = flotilla("cluster", "status").stdout
+    node.check("its log is corrupt" in status, f"the status explains the stopped replicas: {status}")
+
+    shown = flotilla("cluster", "accept-loss", "--all", "--yes", "--commit", "payer")
+    node.check(shown.returncode != 0 and "--commit refuser or --abort refuser" in shown.stderr, f"a choice is missing: {shown.stderr}")
+    node.check(flotilla("cluster", "losses").stdout.count(" open ") == 2, "nothing is accepted without it")
+    for side, time_s in ("before", first_s + 2), ("after", first_s + 3):
+        sentence = time.strftime(f"The record {side} the loss has the timestamp %F %T UTC.", time.gmtime(time_s))
+        node.check(shown.stdout.count(sentence) == 2, f"the cost has '{sentence}': {shown.stdout}")
+
+    accepted = flotilla("cluster", "accept-loss", "--all", "--yes", "--commit", "payer", "--abort", "refuser")
+    node.check(accepted.returncode == 0, f"the losses are carried out: {accepted.stderr}")
+    lost_markers.check_outcomes(node)
+    node.process.kill()
+    node.process.wait()
+    node.start()
+    node.check(lost_markers.read_committed(node, "refused") == ["before", "after", "next"], "the abort outlasts a restart")
+    node.wait_until(lambda: "corruption" in flotilla("cluster", "alerts", "--json").stdout, "the alert fires again")

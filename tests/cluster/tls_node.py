@@ -91,6 +91,9 @@ class TlsNode:
         self.process.send_signal(signal.SIGHUP)
 
     def __enter__(self):
+        return self.start()
+
+    def start(self, probe="/readyz"):
         listeners = ",".join(f"{security}={protocol}://{self.address(protocol, security)}?security={security}"
                              for protocol, security in self.ports)
         with open(self.path("log"), "w") as log:
@@ -99,7 +102,7 @@ class TlsNode:
                  "--listeners", listeners, *self.access_options, "--tls-cert-file", self.path("node.pem"),
                  "--tls-key-file", self.path("node.key"), "--tls-client-ca-file", self.path("ca.pem")], stderr=log)
         try:
-            self.wait_until(lambda: self.get("/readyz"), "the node is ready")
+            self.wait_until(lambda: self.get(probe), f"{probe} succeeds")
         except SystemExit:
             print(f"the node's exit status is {self.process.poll()}")
             self.process.kill()

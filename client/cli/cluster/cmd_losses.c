@@ -149,6 +149,17 @@ static bool check_names(const struct acceptance *a, const struct cli_list *list,
     return true;
 }
 
+static void ask_for_choice(const struct acceptance *a, const json_t *loss, const json_t *transaction)
+{
+    char number[24];
+    const char *name = cli_member_text(transaction, "transactional_id");
+    snprintf(number, sizeof number, "%" PRId64, cli_member_integer(transaction, "producer_id"));
+    if (name[0] == '\0')
+        name = number;
+    cli_error(a->command, "loss %" PRId64 " needs either --commit %s or --abort %s",
+              cli_member_integer(loss, "id"), name, name);
+}
+
 /* Returns false after printing the choices that are missing. */
 static bool check_choices(const struct acceptance *a)
 {
@@ -157,8 +168,7 @@ static bool check_choices(const struct acceptance *a)
     FOR_EACH_ITEM (loss, a->losses) {
         FOR_EACH_ITEM (t, cli_member(loss, "transactions")) {
             if (is(t, "outcome", "undecided") && has(&a->commits, t) == has(&a->aborts, t)) {
-                int64_t id = cli_member_integer(t, "producer_id");
-                cli_error(a->command, "choose either --commit %" PRId64 " or --abort %" PRId64, id, id);
+                ask_for_choice(a, loss, t);
                 is_complete = false;
             }
         }

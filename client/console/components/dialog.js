@@ -53,7 +53,7 @@ const choices = ({ options = [] }) => (Array.isArray(options) ? options.map(o =>
 function control(field, texts, busy) {
   const { name, type, required } = field, shared = { id: `field-${name}`, ...bind(texts, name) };
   if (field.options)
-    return html`<select ${shared} disabled=${busy}>${choices(field).map(([value, label]) => html`<option value=${value}>${label}</option>`)}</select>`;
+    return html`<select ${shared} required=${required} disabled=${busy}>${choices(field).map(([value, label]) => html`<option value=${value}>${label}</option>`)}</select>`;
   if (type === 'textarea' || type === 'pairs')
     return html`<textarea ${shared} rows=${field.rows || (type === 'pairs' ? 2 : 6)} required=${required} readonly=${busy} spellcheck="false"/>`;
   return html`

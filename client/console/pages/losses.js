@@ -10,14 +10,16 @@ import { component, html } from '../core/view.js';
 const TONES = { open: 'bad', accepted: 'info', done: 'good' };
 
 function askToAccept({ id, revision, summary, cost, way_back: wayBack, transactions }) {
-  const undecided = transactions.filter(t => t.outcome === 'undecided').map(t => t.producer_id);
+  const undecided = transactions.filter(t => t.outcome === 'undecided');
   ask({
-    title: `Accept loss ${id}?`, action: 'Accept the loss', danger: true, text: [fmt.sentence(summary), ...cost, wayBack].join(' '),
-    fields: undecided.map(producer => ({
-      name: `p${producer}`, label: `Transaction of producer ${producer}`, options: { '': 'Choose an outcome', abort: 'Abort', commit: 'Commit' },
+    title: `Accept loss ${id}?`, action: 'Accept the loss', danger: true, wide: true,
+    text: [fmt.sentence(summary), ...cost, wayBack].map(sentence => html`<span class="line">${sentence}</span>`),
+    fields: undecided.map(t => ({
+      name: `p${t.producer_id}`, label: `Transaction of ${t.transactional_id ?? `producer ${t.producer_id}`}`, required: true,
+      options: { '': 'Choose an outcome', abort: 'Abort: consumers never get its records', commit: 'Commit: consumers get its records' },
     })),
     async submit(values) {
-      const chosen = outcome => undecided.filter(producer => values[`p${producer}`] === outcome);
+      const chosen = outcome => undecided.map(t => t.producer_id).filter(producer => values[`p${producer}`] === outcome);
       await change('POST', `losses/${id}/accept`, { revision, commit: chosen('commit'), abort: chosen('abort') });
       return `Accepted loss ${id}.`;
     },

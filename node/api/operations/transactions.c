@@ -87,10 +87,24 @@ static unsigned select_states(const struct api_call *call)
     return states;
 }
 
+static bool selects_producer(const struct api_call *call, int64_t producer_id)
+{
+    const char *ids = api_string(call, "producer_ids", NULL);
+    if (ids == NULL)
+        return true;
+    for (char *end;; ids = end + 1) {
+        if (strtoll(ids, &end, 10) == producer_id && end != ids)
+            return true;
+        if (*end != ',')
+            return false;
+    }
+}
+
 static void add_transaction(void *data, const struct transaction_view *view)
 {
     const struct listing *l = data;
-    if ((l->states >> view->state & 1) && age_ms(l->call, view) >= api_integer(l->call, "min_age_ms", -1))
+    if ((l->states >> view->state & 1) && age_ms(l->call, view) >= api_integer(l->call, "min_age_ms", -1) &&
+        selects_producer(l->call, view->producer_id))
         json_array_append_new(l->items, summarize(l->call, view));
 }
 
@@ -103,8 +117,11 @@ static int list_local_transactions(struct api_call *call, json_t *items)
 static void list_transactions(struct api_call *call)
 {
     static const struct coordinated_list list = {TRANSACTIONS_TOPIC, "id", list_local_transactions, NULL};
+    const char *ids = api_string(call, "producer_ids", "");
     if (select_states(call) == 0)
         api_fail(call, ERR_INVALID_ARGUMENT, "state must be " STATES);
+    else if (ids[strspn(ids, "0123456789,")] != '\0')
+        api_fail(call, ERR_INVALID_ARGUMENT, "producer_ids must be numbers, separated by commas");
     else
         gather_list(call, &list);
 }
@@ -242,6 +259,8 @@ const struct api_operation transaction_operations[] = {
                                                  "Only these states, separated by commas: " STATES "."),
                                           INTEGER_IN("min_age_ms", OPTIONAL, 0, INT64_MAX,
                                                      "Only unfinished transactions with at least this age."),
+                                          STRING_IN("producer_ids", OPTIONAL, 1, 2048,
+                                                    "Only the ids of these producers, separated by commas."),
                                           PAGE_PARAMETERS,
                                           {0}},
      .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_transactions},

@@ -50,6 +50,7 @@ struct give_up {
     struct marker_scan scan;
     int scan_status;
     struct bytes transactions; /* struct cut_transaction, in the order of their markers. */
+    int64_t previous_ms, next_ms; /* As in struct marker_scan. */
 };
 
 static void check_give_up(const struct state_machine *m)
@@ -256,6 +257,8 @@ static void finish_scan(struct give_up *g)
     if (g->transactions.size > 0)
         qsort(g->transactions.data, g->transactions.size / sizeof(struct cut_transaction),
               sizeof(struct cut_transaction), compare_transactions);
+    g->previous_ms = g->scan.previous_ms;
+    g->next_ms = g->scan.next_ms;
     marker_scan_close(&g->scan);
     sm_move(&g->state, ASSESSED);
 }
@@ -303,8 +306,9 @@ static bool choose_scan_start(struct give_up *g)
     return may_be_open;
 }
 
-/* Unless it is blocked, a log lists all of its aborts. An applied commit needs no marker. */
-static void start_scan(struct give_up *g, const struct lost_entries *lost)
+/* Unless it is blocked, a log lists all of its aborts. An applied commit needs no marker. Only an operator
+ * needs the timestamps. */
+static void start_scan(struct give_up *g, const struct lost_entries *lost, bool needs_operator)
 {
     struct partition *p = g->partition;
     char directory[4096];
@@ -314,11 +318,18 @@ static void start_scan(struct give_up *g, const struct lost_entries *lost)
         .env = p->broker->env, .directory = memory_strdup(directory), .hole_offset = lost->first_offset};
     bytes_clear(&g->transactions);
     sm_move(&g->state, SCANNING);
-    if ((lost->is_applied && !log_is_blocked(raft_group_log(p->group))) || !may_have_marker(p, lost) ||
-        !choose_scan_start(g)) {
+
+    const bool needs_transactions = (!lost->is_applied || log_is_blocked(raft_group_log(p->group))) &&
+                                    may_have_marker(p, lost) && choose_scan_start(g);
+    if (!needs_transactions && !needs_operator) {
         finish_scan(g);
         return;
     }
+    if (!needs_transactions) {
+        g->scan.from_index = UINT64_MAX;
+        g->scan.from_offset = INT64_MAX;
+    }
+    g->scan.from_index = min_u64(g->scan.from_index, lost->first_index - 1);
     partition_ref(p);
     env_work(p->broker->env, &g->work, scan, on_scanned);
 }
@@ -508,6 +519,8 @@ static bool conclude(struct give_up *g, Flotilla__KnownLoss *report, struct cost
             report->end_index, min_u64(g->lost.first_index + count +
                                            (count < (uint64_t)(g->lost.end_offset - g->lost.first_offset)),
                                        hole.island.most_index));
+    report->after_ms = g->previous_ms;
+    report->before_ms = g->next_ms;
     report->effects = cost.effects;
     if (topic_config_compacts(&g->partition->config) && has_offsets(&g->lost))
         report->effects |= LOSS_REVIVES_KEY;
@@ -544,10 +557,13 @@ bool give_up_decide(void *partition, struct lost_entries *lost, struct bytes *ma
     if (is_running && awaits_eviction(p, lost))
         return false;
     struct give_up *g = use(p, lost->first_index);
-    if (!is_busy(g) && !is_assessed(g, lost))
-        start_scan(g, lost);
-    return is_assessed(g, lost) &&
-           conclude(g, &report, is_running ? cost_of_running(p, lost) : cost_of_stopped(p, lost), markers);
+    if (is_busy(g))
+        return false;
+
+    const struct cost cost = is_running ? cost_of_running(p, lost) : cost_of_stopped(p, lost);
+    if (!is_assessed(g, lost))
+        start_scan(g, lost, !cost.is_free && !lost->is_deleted);
+    return is_assessed(g, lost) && conclude(g, &report, cost, markers);
 }
 
 /* ---- following the table ---- */

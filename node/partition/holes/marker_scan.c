@@ -51,6 +51,17 @@ static void note_after(struct marker_scan *s, struct cut_transaction *t, const s
     s->undecided -= t->end != MAYBE_ENDED;
 }
 
+static void note_time(struct marker_scan *s, const struct batch_header *header, bool is_before)
+{
+    if (!batch_is_served(header) || header->record_count == 0 || s->has_next_record)
+        return;
+    if (is_before)
+        s->previous_ms = max_i64(header->max_timestamp_ms, 0);
+    else
+        s->next_ms = max_i64(header->base_timestamp_ms, 0);
+    s->has_next_record = !is_before;
+}
+
 static void note_batch(struct marker_scan *s, const struct batch_header *header, const unsigned char *batch)
 {
     const bool is_before = header->base_offset < s->hole_offset;
@@ -61,7 +72,8 @@ static void note_batch(struct marker_scan *s, const struct batch_header *header,
         else if (t != NULL && t->end == MAYBE_ENDED)
             note_after(s, t, header, batch);
     }
-    s->is_done = !is_before && s->undecided == 0;
+    note_time(s, header, is_before);
+    s->is_done = s->has_next_record && s->undecided == 0;
 }
 
 /* ---- files ---- */

@@ -3,7 +3,9 @@
  *
  * A transaction that is open before the hole has not ended in it if the producer's next marker has the same
  * first offset. If that marker has another one, or the producer continues without a transaction, it has.
- * Otherwise the log cannot tell. */
+ * Otherwise the log cannot tell.
+ *
+ * The scan also finds the timestamps of the records next to the hole. */
 #ifndef PARTITION_HOLES_MARKER_SCAN_H
 #define PARTITION_HOLES_MARKER_SCAN_H
 
@@ -29,16 +31,19 @@ struct marker_scan {
     struct env *env;
     char *directory;     /* Owned. */
     uint64_t from_index; /* The scan begins with the segment of this entry, */
-    int64_t from_offset; /* and ignores the batches below this offset. */
+    int64_t from_offset; /* and ignores the transactions below this offset. */
     int64_t hole_offset; /* The first offset of the hole. */
 
     struct id_map transactions; /* Result: struct cut_transaction, by producer id plus 1. */
+    /* Result: the timestamps of the last record before the hole and of the first after it, or 0. */
+    int64_t previous_ms, next_ms;
     bool is_done;
 
     struct bytes segments; /* private from here */
     size_t segment;
     struct log_position at;
     size_t undecided;
+    bool has_next_record;
 };
 
 /* Adds a transaction that is open at `from_offset`, unless its producer has one. Returns it. */

@@ -71,7 +71,7 @@ static void add_time(json_t *cost, const char *side, int64_t time_ms)
 
 static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
 {
-    const char *verb = loss->is_final ? "gone" : "given up";
+    const char *verb = loss->is_final || loss->state == LOSS_DONE ? "gone" : "given up";
     int64_t records = loss->end_offset - loss->first_offset;
     if (loss->end_offset < 0)
         add_sentence(cost, "An unknown number of records is %s. New records get much higher offsets.", verb);
@@ -86,22 +86,46 @@ static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
     add_time(cost, "after", loss->before_ms);
 }
 
-static void add_transaction(json_t *item, const Flotilla__LostTransaction *t)
+/* Returns an empty text if the id is unknown. */
+static const char *transactional_id(const json_t *transactions, const Flotilla__LostTransaction *t)
+{
+    for (size_t i = 0; i < json_array_size(transactions); i++) {
+        const json_t *listed = json_array_get(transactions, i), *id = json_object_get(listed, "id");
+        if (json_is_string(id) &&
+            json_integer_value(json_object_get(listed, "producer_id")) == t->producer_id)
+            return json_string_value(id);
+    }
+    return t->transactional_id;
+}
+
+static void add_transaction(json_t *item, const Flotilla__LostTransaction *t, const char *id)
 {
     static const char *const results[LOSS_OUTCOMES] = {
         "has no known outcome. Committing it shows its records to consumers, and aborting it hides them",
         "is committed", "is aborted"};
-    bool has_id = t->transactional_id[0] != '\0';
-    json_array_append_new(json_object_get(item, "transactions"),
-                          json_pack("{sI si sI so* ss sb}", "producer_id", (json_int_t)t->producer_id,
-                                    "producer_epoch", t->producer_epoch, "first_offset",
-                                    (json_int_t)t->first_offset, "transactional_id",
-                                    has_id ? text_of(t->transactional_id) : NULL, "outcome",
-                                    outcomes[t->outcome], "chosen", t->is_chosen));
+    bool has_id = id[0] != '\0';
+    json_array_append_new(
+        json_object_get(item, "transactions"),
+        json_pack("{sI si sI so* ss sb}", "producer_id", (json_int_t)t->producer_id, "producer_epoch",
+                  t->producer_epoch, "first_offset", (json_int_t)t->first_offset, "transactional_id",
+                  has_id ? text_of(id) : NULL, "outcome", outcomes[t->outcome], "chosen", t->is_chosen));
     add_sentence(json_object_get(item, "cost"),
                  "The transaction of producer %" PRId64 "%s%.300s%s from offset %" PRId64 " %s.",
-                 t->producer_id, has_id ? " (" : "", t->transactional_id, has_id ? ")" : "", t->first_offset,
+                 t->producer_id, has_id ? " (transactional id " : "", id, has_id ? ")" : "", t->first_offset,
                  results[t->outcome]);
+}
+
+static void add_transactions(json_t *item, const Flotilla__KnownLoss *loss, const json_t *transactions)
+{
+    bool needs_choice = false;
+    for (size_t i = 0; i < loss->n_transactions; i++) {
+        add_transaction(item, loss->transactions[i], transactional_id(transactions, loss->transactions[i]));
+        needs_choice |= loss->transactions[i]->outcome == LOSS_UNDECIDED;
+    }
+    if (needs_choice)
+        add_sentence(json_object_get(item, "cost"),
+                     "Choose the outcome that the transaction had in its other partitions, or in its "
+                     "producer's log. The choice cannot be undone.");
 }
 
 static void add_place(json_t *item, const struct metadata *m, uint64_t raft_group_id)
@@ -137,7 +161,7 @@ static const char *way_back(const Flotilla__KnownLoss *loss)
            "backup, `flotilla restore` can copy the records to a new topic or queue.";
 }
 
-static json_t *describe(const struct metadata *m, const Flotilla__KnownLoss *loss)
+static json_t *describe(const struct metadata *m, const json_t *transactions, const Flotilla__KnownLoss *loss)
 {
     char summary[LOSS_SUMMARY_SIZE];
     json_t *cost = json_array(), *names = json_array();
@@ -162,15 +186,33 @@ static json_t *describe(const struct metadata *m, const Flotilla__KnownLoss *los
     for (size_t i = 0; i < sizeof effects / sizeof effects[0]; i++) {
         if ((loss->effects & effects[i].bit) != 0) {
             json_array_append_new(names, json_string(effects[i].name));
-            add_sentence(cost, "%s", effects[i].sentence);
+            if (effects[i].bit != LOSS_STOPS_PARTITION || loss->state == LOSS_OPEN)
+                add_sentence(cost, "%s", effects[i].sentence);
         }
     }
-    for (size_t i = 0; i < loss->n_transactions; i++)
-        add_transaction(item, loss->transactions[i]);
+    add_transactions(item, loss, transactions);
     return item;
 }
 
-int losses_list(const struct session *session, int64_t skip, int64_t limit, json_t *items, int64_t *total)
+void losses_name_producers(const struct session *session, uint64_t id, char text[LOSS_PRODUCERS_SIZE])
+{
+    text[0] = '\0';
+    if (admin_may_read_losses(session) != 0)
+        return;
+
+    size_t count, named = 0, used = 0;
+    Flotilla__KnownLoss *const *losses = known_losses(view_metadata(session->service), &count);
+    for (size_t i = 0; i < count; i++) {
+        if (id != 0 ? losses[i]->id != id : losses[i]->state != LOSS_OPEN)
+            continue;
+        for (size_t j = 0; j < losses[i]->n_transactions && named < LOSS_PRODUCERS_MAX; j++)
+            used += (size_t)snprintf(text + used, LOSS_PRODUCERS_SIZE - used, "%s%" PRId64,
+                                     named++ > 0 ? "," : "", losses[i]->transactions[j]->producer_id);
+    }
+}
+
+int losses_list(const struct session *session, const json_t *transactions, int64_t skip, int64_t limit,
+                json_t *items, int64_t *total)
 {
     int status = admin_may_read_losses(session);
     if (status != 0)
@@ -182,11 +224,11 @@ int losses_list(const struct session *session, int64_t skip, int64_t limit, json
     for (uint32_t state = 0; state < LOSS_STATES; state++)
         for (size_t i = 0; i < count; i++)
             if (losses[i]->state == state && ++*total > skip && *total <= skip + limit)
-                json_array_append_new(items, describe(m, losses[i]));
+                json_array_append_new(items, describe(m, transactions, losses[i]));
     return 0;
 }
 
-int losses_describe(const struct session *session, uint64_t id, json_t **item)
+int losses_describe(const struct session *session, const json_t *transactions, uint64_t id, json_t **item)
 {
     int status = admin_may_read_losses(session);
     if (status != 0)
@@ -195,6 +237,6 @@ int losses_describe(const struct session *session, uint64_t id, json_t **item)
     const Flotilla__KnownLoss *loss = known_loss_by_id(m, id);
     if (loss == NULL)
         return ERR_NOT_FOUND;
-    *item = describe(m, loss);
+    *item = describe(m, transactions, loss);
     return 0;
 }

@@ -43,22 +43,44 @@ static const struct field loss_fields[] = {
     {0},
 };
 
-static void list_losses(struct api_call *call)
+static void respond_with_list(struct api_call *call, const json_t *transactions)
 {
     struct api_page page = api_page_start(call);
-    int status = losses_list(call->session, page.skip, page.limit, page.items, &page.total);
+    int status = losses_list(call->session, transactions, page.skip, page.limit, page.items, &page.total);
     api_finish_page(call, &page, status, NULL);
 }
 
-static void get_loss(struct api_call *call)
+static void respond_with_loss(struct api_call *call, const json_t *transactions)
 {
     json_t *loss;
-    int status = losses_describe(call->session, (uint64_t)api_integer(call, "id", 0), &loss);
+    int status = losses_describe(call->session, transactions, (uint64_t)api_integer(call, "id", 0), &loss);
     if (status == 0)
         api_respond(call, loss);
     else
         api_fail(call, status,
                  status == ERR_NOT_FOUND ? "there is no such loss; it may have been repaired" : NULL);
+}
+
+/* A missing coordinator or right costs only the transactional ids. */
+static void on_transactions(void *data, unsigned status, json_t *body)
+{
+    struct api_call *call = data;
+    const json_t *transactions = status < 400 ? json_object_get(body, "items") : NULL;
+    if (api_integer(call, "id", 0) != 0)
+        respond_with_loss(call, transactions);
+    else
+        respond_with_list(call, transactions);
+}
+
+static void show_losses(struct api_call *call)
+{
+    char producers[LOSS_PRODUCERS_SIZE];
+    losses_name_producers(call->session, (uint64_t)api_integer(call, "id", 0), producers);
+    if (producers[0] == '\0')
+        on_transactions(call, 0, NULL);
+    else
+        api_run(call, operation_by_id("listTransactions"), json_pack("{ss}", "producer_ids", producers),
+                on_transactions, call);
 }
 
 static int64_t *producer_ids(struct api_call *call, const char *name, size_t *count)
@@ -93,9 +115,9 @@ static const struct field acceptance_fields[] = {
 const struct api_operation loss_operations[] = {
     {"listLosses", "GET", "/v1/losses", "List the known losses of records, the open ones first",
      "monitor on the cluster", (const struct field[]){PAGE_PARAMETERS, {0}},
-     .result = (const struct field[]){PAGE_RESULT(loss_fields), {0}}, .run = list_losses},
+     .result = (const struct field[]){PAGE_RESULT(loss_fields), {0}}, .run = show_losses},
     {"getLoss", "GET", "/v1/losses/{id}", "Describe a loss and its cost", "monitor on the cluster",
-     loss_parameters, .result = loss_fields, .run = get_loss},
+     loss_parameters, .result = loss_fields, .run = show_losses},
     {"acceptLoss", "POST", "/v1/losses/{id}/accept", "Give up the records of a loss", "alter on the cluster",
      loss_parameters, acceptance_fields, .is_idempotent = true, .run = accept_loss},
     {0},
