@@ -67,7 +67,6 @@ struct replica {
     bool erase_after_stop; /* The replica's files are erased after it stops. */
     bool will_reopen;      /* The replica is started again after it stops. */
     bool has_caught_up;    /* The replica has caught up since it started (see readiness.c). */
-    bool loss_was_known;   /* The journal had the flag or mark of an earlier loss at the replica's start. */
     int failure;           /* The error with which the replica last stopped or failed to start. */
     struct retry retry;
     uint64_t retry_ns;          /* Time of the next start attempt in state REPLICA_FAILED. */

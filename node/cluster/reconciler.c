@@ -9,7 +9,7 @@
 #include "node/cluster/recovery/known_losses.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
-#include "node/storage/log/log.h"
+#include "node/storage/journal/journal_reports.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -282,24 +282,22 @@ static void add_queue_effects(void *data, const struct queue_meta *q)
     ((Flotilla__KnownLoss *)data)->effects |= LOSS_REPEATS_JOB | LOSS_REPEATS_MOVE;
 }
 
-/* An only replica that cuts its corrupt log sets the journal's flag while it opens. */
+/* An only replica that cuts its corrupt log records that while it opens, possibly in an earlier process. */
 static void report_cut(struct cluster *c, const struct replica *replica)
 {
     const struct metadata *m = c->metadata_log.metadata;
+    const struct journal_cut cut = journal_get_cut(c->options.journal, replica->raft_group_id);
+    if (cut.id == 0)
+        return;
     const struct partition_meta *partition;
-    struct journal_group state;
-    journal_get(c->options.journal, replica->raft_group_id, &state);
-    if (!state.must_skip || replica->loss_was_known)
-        return;
     const struct topic_meta *topic = metadata_topic_by_group(m, replica->raft_group_id, &partition);
-    const struct raft_group *group =
-        c->options.replicas->group(c->options.replicas_data, replica->raft_group_id);
-    if (topic == NULL || group == NULL)
+    if (topic == NULL)
         return;
+
     Flotilla__KnownLoss loss = final_loss(LOSS_TAIL, topic, partition);
-    loss.occurrence = (uint64_t)cluster_time_ms(c);
-    if (log_size_bytes(raft_group_log(group)) > 0)
-        loss.first_offset = log_end_offset(raft_group_log(group));
+    loss.occurrence = cut.id;
+    if (cut.offset >= 0)
+        loss.first_offset = cut.offset;
     if (topic_config_compacts(&topic->config) && !topic->internal)
         loss.effects |= LOSS_REVIVES_KEY;
     metadata_each_queue_of_topic(m, topic->id, add_queue_effects, &loss);
@@ -369,7 +367,6 @@ static void start(struct cluster *c, struct replica *replica)
     if (hold_for_operator(c, replica) || awaits_loss_record(c, topic, partition, &state)) {
         return;
     }
-    replica->loss_was_known = state.must_skip || state.mark == JOURNAL_MARK_RECOVER;
     replica->state = REPLICA_STARTING;
     struct replica_start options = {.campaign_immediately = should_campaign(c, partition),
                                     .joins = joins(c, partition)};

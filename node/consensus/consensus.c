@@ -4,13 +4,23 @@
 #include "node/consensus/libraft/heap.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/set_aside.h"
+#include "node/env/corruption.h"
 #include "node/env/limit_usage.h"
+#include "node/storage/journal/journal_reports.h"
 #include <stdlib.h>
 #include <string.h>
 
 enum { ARENA_LIMIT_BYTES = 64 << 20 };
 
 /* ---- lifecycle ---- */
+
+/* Otherwise a repair at a start, followed by a restart, would hide a failing disk. */
+static void record_corruption(struct consensus *c)
+{
+    const int64_t time_ms = corruption_take_news(c->options.env);
+    if (time_ms != 0)
+        journal_put_corruption_ms_lazy(c->options.journal, time_ms);
+}
 
 static void on_tick(struct env_timer *timer)
 {
@@ -23,6 +33,7 @@ static void on_tick(struct env_timer *timer)
     leaders_tick(c);
     entry_memory_tick(c);
     set_aside_tick(c->set_aside);
+    record_corruption(c);
 }
 
 static void set_defaults(struct consensus_options *o)
@@ -128,6 +139,7 @@ struct consensus *consensus_create(const struct consensus_options *options)
     struct consensus *c = memory_zalloc(sizeof *c);
     c->options = *options;
     set_defaults(&c->options);
+    corruption_resume(options->env, journal_get_corruption_ms(options->journal));
     c->rpc = options->rpc;
     list_init(&c->groups);
     append_window_init(&c->append_window, options->env, proposals_on_due);
@@ -178,6 +190,7 @@ void consensus_close(struct consensus *c, void (*closed)(void *data), void *data
     c->closing = true;
     c->closed = closed;
     c->closed_data = data;
+    record_corruption(c);
     env_timer_stop(c->options.env, &c->tick);
     env_timer_stop(c->options.env, &c->hold_timer);
     append_window_close(&c->append_window);

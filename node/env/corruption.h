@@ -28,6 +28,14 @@ struct corruption_summary {
 };
 void corruption_summarize(struct env *env, struct corruption_summary *summary);
 
+/* These two let the caller store the time of the latest note, so that the alert outlasts a restart. */
+
+/* Returns the wall-clock time if there has been a note since the previous call, and otherwise 0. The cluster
+ * time would not do, because a start does not know it yet. */
+int64_t corruption_take_news(struct env *env);
+/* Continues the period of a note that an earlier process took at the wall-clock time `time_ms`, or 0. */
+void corruption_resume(struct env *env, int64_t time_ms);
+
 /* env_init and env_close call these. */
 void corruption_init(struct env *env);
 void corruption_close(struct env *env);

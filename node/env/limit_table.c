@@ -81,6 +81,10 @@ static const struct limit_spec table[LIMIT_IDS] = {
           4 * KIB, 64 * KIB, "delete unused versions permanently"),
     FIXED(SUBJECT_VERSIONS, "subject_versions", "versions", "subject", REJECTS, OBJECT, 10000, 2, 8,
           "delete unused versions permanently"),
+    FIXED(LOSSES, "losses", "losses that are not carried out", "cluster", DEGRADES, EXEMPT, 1024, 0, 0,
+          "accept the listed losses, so that the others appear"),
+    FIXED(LOSS_BYTES, "loss_bytes", "bytes of losses that are not carried out", "cluster", DEGRADES, EXEMPT,
+          2 * MIB, 0, 0, "accept the listed losses, so that the others appear"),
     FIXED(TOPIC_LABEL_BYTES, "topic_label_bytes", "bytes of labels, attributes and subjects of topics",
           "cluster", REJECTS, CREATOR, 4 * MIB, 1 * KIB, 8 * KIB, "remove some labels"),
 

@@ -43,6 +43,8 @@ enum limit_id {
     LIMIT_QUOTAS,
     LIMIT_REGISTRY_BYTES,
     LIMIT_SUBJECT_VERSIONS,
+    LIMIT_LOSSES,
+    LIMIT_LOSS_BYTES,
     LIMIT_TOPIC_LABEL_BYTES, /* The last of those. */
 
     /* Producers and transactions. */

@@ -58,7 +58,7 @@ OBJECT_SCOPES = {"classic group", "consumer group", "partition", "partition of a
 # The rows that need no share. Add one only if a client without a right on the cluster cannot use it to stop another user.
 EXEMPT = {name: reason for reason, names in {
     "only users with a right on the cluster fill it": "NODES CORES VHOSTS VHOST_POLICIES ARCHIVE_LISTINGS BALANCE_REPORTS",
-    "only nodes fill it": "LOG_PATCHES SNAPSHOT_FETCH_BYTES JOINS",
+    "only nodes fill it": "LOG_PATCHES SNAPSHOT_FETCH_BYTES LOSSES LOSS_BYTES JOINS",
     "no user is known yet": "PRELOGIN_CONNECTIONS OAUTH_GRANTS PEER_HANDSHAKES",
     "queues take turns, and no client can delay what it counts": "TRANSIT_BYTES",
     "it only saves repeated reads": "READ_CURSORS REMOTE_LOADS QUEUE_WORKING_SET",

@@ -303,7 +303,7 @@ static void print_journal_record(void *data, const struct inspect_journal_record
         return;
     }
     printf("  @%-10" PRIu64 " frame %-6" PRIu64, r->position, r->frame);
-    if (r->type != INSPECT_JOURNAL_WAL)
+    if (r->type != INSPECT_JOURNAL_WAL && r->type != INSPECT_JOURNAL_CORRUPTION_TIME)
         printf(" group %-6" PRIu64, r->raft_group_id);
     printf(" %s", inspect_journal_type_name(r->type));
     switch (r->type) {
@@ -352,6 +352,8 @@ static void print_journal_record(void *data, const struct inspect_journal_record
             printf(" up to term %" PRIu64 " index %" PRIu64, r->doubt_term, r->doubt_index);
         break;
     case INSPECT_JOURNAL_SCRUB:
+    case INSPECT_JOURNAL_CUT:
+    case INSPECT_JOURNAL_CORRUPTION_TIME:
     case INSPECT_JOURNAL_DELETE:
         break;
     }

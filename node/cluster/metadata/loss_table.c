@@ -1,4 +1,5 @@
 /* Applies the commands for the table of losses; see recovery/known_losses.h. */
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/record.h"
 #include "node/cluster/recovery/known_losses.h"
@@ -112,7 +113,7 @@ void losses_close(struct loss_table *t)
 int losses_decode(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot)
 {
     for (size_t i = 0; i < snapshot->n_losses; i++) {
-        if (i == KNOWN_LOSSES_MAX || !is_valid(snapshot->losses[i]))
+        if (i == metadata_limit(m, LIMIT_LOSSES) || !is_valid(snapshot->losses[i]))
             return ERR_CORRUPT;
         append(&m->losses, snapshot->losses[i]);
     }
@@ -123,17 +124,32 @@ int losses_decode(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot
 
 /* ---- reports ---- */
 
-/* Returns true if the table can hold `loss` as well, or in place of its former revision. */
-static bool has_space(const struct loss_table *t, const Flotilla__KnownLoss *loss, bool counts_history)
+/* The last loss may exceed the limit of bytes. Whether a report fits then does not depend on its size, so
+ * every node knows from the table alone that reports may be waiting. */
+static struct loss_usage measure(const struct metadata *m, uint64_t omitted_id, bool counts_history)
 {
-    size_t count = 1, bytes = definition_size(&loss->base);
-    for (size_t i = 0; i < t->count; i++) {
-        if (t->items[i]->id != loss->id && (counts_history || t->items[i]->state != LOSS_DONE)) {
-            count++;
-            bytes += definition_size(&t->items[i]->base);
+    struct loss_usage usage = {0};
+    for (size_t i = 0; i < m->losses.count; i++) {
+        const Flotilla__KnownLoss *loss = m->losses.items[i];
+        if (loss->id != omitted_id && (counts_history || loss->state != LOSS_DONE)) {
+            usage.count++;
+            usage.bytes += definition_size(&loss->base);
         }
     }
-    return count <= KNOWN_LOSSES_MAX && bytes <= KNOWN_LOSSES_BYTES_MAX;
+    usage.is_full =
+        usage.count >= metadata_limit(m, LIMIT_LOSSES) || usage.bytes >= metadata_limit(m, LIMIT_LOSS_BYTES);
+    return usage;
+}
+
+struct loss_usage known_losses_usage(const struct metadata *m)
+{
+    return measure(m, 0, false);
+}
+
+/* Returns true if the table can hold `loss` as well, or in place of its former revision. */
+static bool has_space(const struct metadata *m, const Flotilla__KnownLoss *loss, bool counts_history)
+{
+    return !measure(m, loss->id, counts_history).is_full;
 }
 
 /* The reports of different nodes are ordered, so that they cannot keep changing a loss in turn. */
@@ -176,15 +192,16 @@ int command_check_report_loss(const struct command_check *c, const Flotilla__Met
         return command_reject(c, ERR_INVALID_ARGUMENT, "the report of a loss is invalid");
     if (!has_log(c->m, command->report_loss))
         return command_reject(c, ERR_UNKNOWN_PARTITION, "the partition was deleted");
-    if (merge(c->m, command->report_loss, &next) && !has_space(&c->m->losses, &next, false))
-        return command_reject(c, ERR_TOO_LARGE, "the table of losses is full; accept some of them");
-    return 0;
+    if (!merge(c->m, command->report_loss, &next) || has_space(c->m, &next, false))
+        return 0;
+    const bool has_too_many = known_losses_usage(c->m).count >= metadata_limit(c->m, LIMIT_LOSSES);
+    return command_reject_at_limit(c, has_too_many ? LIMIT_LOSSES : LIMIT_LOSS_BYTES);
 }
 
 bool losses_need_report(const struct metadata *m, const Flotilla__KnownLoss *report)
 {
     Flotilla__KnownLoss next;
-    return has_log(m, report) && merge(m, report, &next) && has_space(&m->losses, &next, false);
+    return has_log(m, report) && merge(m, report, &next) && has_space(m, &next, false);
 }
 
 int command_report_loss(struct metadata *m, const Flotilla__MetadataCommand *command)
@@ -193,7 +210,7 @@ int command_report_loss(struct metadata *m, const Flotilla__MetadataCommand *com
     Flotilla__KnownLoss next;
     if (!merge(m, command->report_loss, &next))
         return 0;
-    for (size_t i = 0; !has_space(t, &next, true);) {
+    for (size_t i = 0; !has_space(m, &next, true);) {
         while (t->items[i]->state != LOSS_DONE)
             i++;
         remove_at(t, i);

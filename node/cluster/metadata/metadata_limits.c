@@ -1,6 +1,7 @@
 /* Measures the metadata's tables; see metadata_limits.h. */
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/util/minmax.h"
@@ -86,6 +87,10 @@ uint64_t metadata_usage(const struct metadata *m, enum limit_id id, int64_t now_
     case LIMIT_SAVED_CURSORS:
     case LIMIT_USER_SAVED_CURSORS:
         return live_cursors(&t->saved_cursors, id == LIMIT_USER_SAVED_CURSORS, now_ms);
+    case LIMIT_LOSSES:
+        return known_losses_usage(m).count;
+    case LIMIT_LOSS_BYTES:
+        return known_losses_usage(m).bytes;
     case LIMIT_USER_ROLES:
         return acl_table_membership_count(m->access.acls, NULL);
     case LIMIT_USER_PERMISSIONS:

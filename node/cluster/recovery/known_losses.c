@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/record.h"
 #include "node/env/sabotage.h"
+#include "node/storage/journal/journal_reports.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -44,7 +45,7 @@ const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLo
                  loss->end_offset - 1);
     int used = name_log(m, loss->raft_group_id, text, LOSS_SUMMARY_SIZE);
     snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used, "%s %s: %s node %" PRIu32 "%s",
-             loss->is_final ? " has lost" : " lacks", extent,
+             loss->is_final || loss->state == LOSS_DONE ? " has lost" : " lacks", extent,
              loss->kind == LOSS_EMPTY_REPLICA ? "its only replica has restarted empty on"
                                               : "the log is corrupt on",
              host_id, loss->kind == LOSS_EMPTY_REPLICA ? "" : ", and no replica has an intact copy");
@@ -56,8 +57,15 @@ void known_losses_check(const struct cluster *c, struct problem_list *list)
     char summary[LOSS_SUMMARY_SIZE];
     const Flotilla__KnownLoss *oldest;
     size_t count = known_losses_open(c->metadata_log.metadata, &oldest);
+    if (known_losses_usage(c->metadata_log.metadata).is_full) {
+        problem_add(list, PROBLEM_DATA_LOSS,
+                    "the table of losses is full, so there may be more than it lists; %zu are not accepted",
+                    count);
+        return;
+    }
     if (count == 0)
         return;
+
     known_loss_summary(c->metadata_log.metadata, oldest, summary);
     if (count == 1)
         problem_add(list, PROBLEM_DATA_LOSS, "loss %" PRIu64 " is not accepted: %s", oldest->id, summary);
@@ -109,6 +117,15 @@ static bool is_pending(const struct cluster *c, const Flotilla__KnownLoss *repor
     return known_loss_find(m, report) == NULL && !metadata_group_was_deleted(m, report->raft_group_id);
 }
 
+static void finish_report(struct cluster *c, Flotilla__KnownLoss *report)
+{
+    const struct journal_cut cut = journal_get_cut(c->options.journal, report->raft_group_id);
+    if (cut.id != 0 && cut.id == report->occurrence)
+        journal_put_cut(c->options.journal, report->raft_group_id, (struct journal_cut){0});
+    reconciler_note_loss_recorded(c, report->raft_group_id);
+    definition_free(report);
+}
+
 /* A replaced disk may have had thousands of replicas, so each round takes only the oldest reports. */
 static void on_timer(struct env_timer *timer)
 {
@@ -120,8 +137,7 @@ static void on_timer(struct env_timer *timer)
             known_loss_report(c, p->reports[i]);
             p->reports[kept++] = p->reports[i];
         } else {
-            reconciler_note_loss_recorded(c, p->reports[i]->raft_group_id);
-            definition_free(p->reports[i]);
+            finish_report(c, p->reports[i]);
         }
     }
     memmove(p->reports + kept, p->reports + taken, (p->count - taken) * sizeof *p->reports);

@@ -6,7 +6,9 @@
  *                |   \--accept, if is_final-------/
  *                \--end--> removed
  *
- * A loss is removed with its topic. The oldest DONE ones make space for new ones. */
+ * A loss is removed with its topic. The oldest DONE ones make space for new ones. If the others reach
+ * LIMIT_LOSSES or LIMIT_LOSS_BYTES, the table is *full*: the replicas keep repeating their reports, and the
+ * status is an error that says so. */
 #ifndef CLUSTER_RECOVERY_KNOWN_LOSSES_H
 #define CLUSTER_RECOVERY_KNOWN_LOSSES_H
 
@@ -15,9 +17,6 @@
 
 struct cluster;
 struct metadata;
-
-/* A report that does not fit is rejected until the operator has accepted other losses. */
-enum { KNOWN_LOSSES_MAX = 1024, KNOWN_LOSSES_BYTES_MAX = 2 << 20 };
 
 /* The values of these four enums are stored in the metadata log. */
 enum loss_kind {
@@ -44,6 +43,11 @@ Flotilla__KnownLoss *const *known_losses(const struct metadata *m, size_t *count
 const Flotilla__KnownLoss *known_loss_by_id(const struct metadata *m, uint64_t id);
 /* Returns the number of open losses. If there is one, stores the first in `oldest`, which may be NULL. */
 size_t known_losses_open(const struct metadata *m, const Flotilla__KnownLoss **oldest);
+struct loss_usage {
+    uint64_t count, bytes;
+    bool is_full;
+};
+struct loss_usage known_losses_usage(const struct metadata *m); /* Of those that are not DONE. */
 /* Returns the newest loss with the kind, Raft group, first index and occurrence of `report`, or NULL. */
 const Flotilla__KnownLoss *known_loss_find(const struct metadata *m, const Flotilla__KnownLoss *report);
 /* Returns true if `report` ends at no later index or offset than `loss`. Check this before you act on an

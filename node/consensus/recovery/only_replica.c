@@ -12,6 +12,8 @@
  * With `snapshot_replaces_log`, a lost entry means lost state, such as a topic and with it all of its
  * records. Such a replica continues by itself only if its snapshot covers the lost entries. */
 #include "node/consensus/raft_group_internal.h"
+#include "node/storage/journal/journal_reports.h"
+#include "proto/util/minmax.h"
 
 static void accept_corruption(struct raft_group *g)
 {
@@ -125,14 +127,32 @@ bool only_replica_continues(const struct raft_group *g)
     return members_is_only_voter(g) && !awaits_survey;
 }
 
+/* The record becomes durable together with `must_skip`, and stays until the metadata has the loss. An earlier
+ * cut that is still unreported becomes part of this one. */
+static void record_cut(struct raft_group *g)
+{
+    struct journal *journal = g->consensus->options.journal;
+    const struct journal_cut earlier = journal_get_cut(journal, g->id);
+    struct journal_cut cut = {env_random(raft_group_env(g)) | 1, -1};
+    if (log_last_index(g->log) >= log_first_index(g->log))
+        cut.offset = log_end_offset(g->log);
+    if (earlier.id != 0)
+        cut.offset = min_i64(cut.offset, earlier.offset);
+    journal_put_cut(journal, g->id, cut);
+}
+
 bool only_replica_note_opened(struct raft_group *g)
 {
     if (has_lost_last_copy(g))
         return false;
     if (!only_replica_continues(g))
         return true;
+
+    const bool was_accepted = g->leader.must_skip;
     if (g->repair.is_corrupt)
         accept_corruption(g);
     only_replica_fit_snapshot(g);
+    if (g->leader.must_skip && !was_accepted && g->callbacks->next_offset != NULL)
+        record_cut(g);
     return true;
 }

@@ -76,6 +76,8 @@ enum inspect_journal_type {
     INSPECT_JOURNAL_MEMBERS = 12,
     INSPECT_JOURNAL_SCRUB = 13,
     INSPECT_JOURNAL_DOUBT = 14,
+    INSPECT_JOURNAL_CUT = 15,
+    INSPECT_JOURNAL_CORRUPTION_TIME = 16,
 };
 
 struct inspect_journal_record {

@@ -38,6 +38,10 @@ const char *inspect_journal_type_name(enum inspect_journal_type type)
         return "scrub";
     case INSPECT_JOURNAL_DOUBT:
         return "doubt";
+    case INSPECT_JOURNAL_CUT:
+        return "cut";
+    case INSPECT_JOURNAL_CORRUPTION_TIME:
+        return "corruption_time";
     }
     return "unknown";
 }

@@ -111,6 +111,11 @@ static void journal_encode_file(struct journal *j)
     journal_header_encode(&j->flush.image,
                           (struct journal_header){j->next_frame_number, j->options.owner, j->id});
     j->flush.frames = 0;
+    if (j->corruption_ms != 0) {
+        unsigned char time[8];
+        store_be64(time, (uint64_t)j->corruption_ms);
+        journal_record_encode(&body, JOURNAL_CORRUPTION_TIME, 0, time, sizeof(time));
+    }
     if (j->scrub.index != 0) {
         unsigned char index[8];
         store_be64(index, j->scrub.index);

@@ -68,10 +68,12 @@ static bool journal_record_is_known(const struct journal_record *record)
     case JOURNAL_DURABLE_INDEX:
     case JOURNAL_INCARNATION:
     case JOURNAL_SCRUB:
+    case JOURNAL_CORRUPTION_TIME:
         return size == 8;
     case JOURNAL_HARD_STATE:
     case JOURNAL_FETCHED:
     case JOURNAL_COMMIT:
+    case JOURNAL_CUT:
         return size == 16;
     case JOURNAL_MARK:
         return size == 8 && (n[0] & ~(uint64_t)JOURNAL_MUST_SKIP) <= JOURNAL_MARK_WAL_LOSS;

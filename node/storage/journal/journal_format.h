@@ -40,6 +40,8 @@ enum journal_record_type {
     JOURNAL_MEMBERS = 12,
     JOURNAL_SCRUB = 13, /* Payload: the index of struct journal_scrub. It replaces that of any group. */
     JOURNAL_DOUBT = 14, /* Payload: the fields of struct journal_doubt. */
+    JOURNAL_CUT = 15,   /* Payload: the fields of struct journal_cut. */
+    JOURNAL_CORRUPTION_TIME = 16, /* Payload: milliseconds since 1970. It has no group. */
 };
 enum {
     JOURNAL_MUST_SKIP = 0x100,

@@ -6,12 +6,14 @@
 #include "node/storage/journal/journal.h"
 #include "node/storage/journal/journal_doubt.h"
 #include "node/storage/journal/journal_format.h"
+#include "node/storage/journal/journal_reports.h"
 #include "node/storage/pages.h"
 
 struct journal_entry {
     uint64_t raft_group_id;
     struct journal_group state; /* Holds a reference to its snapshot. */
     struct journal_doubt doubt;
+    struct journal_cut cut;
     struct list node; /* Link in journal.groups. */
 };
 
@@ -51,6 +53,7 @@ struct journal {
     struct id_map groups_by_id;
     struct journal_wal wal;
     struct journal_scrub scrub;
+    int64_t corruption_ms;
     uint64_t live_bytes; /* Size that a compacted file would have. */
     /* After a compaction failed for lack of space, the file size at which to retry; otherwise 0. */
     uint64_t compact_after;

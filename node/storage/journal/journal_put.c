@@ -235,6 +235,16 @@ void journal_put_wal_lazy(struct journal *j, const struct journal_wal *wal)
     (void)journal_put_wal_record(j, wal, true);
 }
 
+void journal_put_cut(struct journal *j, uint64_t raft_group_id, struct journal_cut cut)
+{
+    (void)journal_put_numbers(j, JOURNAL_CUT, raft_group_id, cut.id, (uint64_t)cut.offset, 16, false);
+}
+
+void journal_put_corruption_ms_lazy(struct journal *j, int64_t time_ms)
+{
+    (void)journal_put_numbers(j, JOURNAL_CORRUPTION_TIME, 0, (uint64_t)time_ms, 0, 8, true);
+}
+
 void journal_put_scrub_lazy(struct journal *j, struct journal_scrub scrub)
 {
     (void)journal_put_numbers(j, JOURNAL_SCRUB, scrub.raft_group_id, scrub.index, 0, 8, true);

@@ -53,7 +53,8 @@ static void journal_set_snapshot(struct journal *j, struct journal_entry *e, con
 
 void journal_apply(struct journal *j, const struct journal_record *record)
 {
-    bool has_group = record->type != JOURNAL_WAL && record->type != JOURNAL_SCRUB;
+    bool has_group = record->type != JOURNAL_WAL && record->type != JOURNAL_SCRUB &&
+                     record->type != JOURNAL_CORRUPTION_TIME;
     struct journal_entry *e = has_group ? journal_entry(j, record->raft_group_id) : NULL;
 
     switch (record->type) {
@@ -78,6 +79,9 @@ void journal_apply(struct journal *j, const struct journal_record *record)
         break;
     case JOURNAL_DOUBT:
         e->doubt = (struct journal_doubt){record->numbers[0], record->numbers[1], record->numbers[2]};
+        break;
+    case JOURNAL_CUT:
+        e->cut = (struct journal_cut){record->numbers[0], (int64_t)record->numbers[1]};
         break;
     case JOURNAL_FETCHED:
         e->state.fetched_from = record->numbers[0];
@@ -106,6 +110,9 @@ void journal_apply(struct journal *j, const struct journal_record *record)
         break;
     case JOURNAL_SCRUB:
         j->scrub = (struct journal_scrub){record->raft_group_id, record->numbers[0]};
+        break;
+    case JOURNAL_CORRUPTION_TIME:
+        j->corruption_ms = (int64_t)record->numbers[0];
         break;
     case JOURNAL_DELETE:
         journal_drop(j, e);
@@ -169,6 +176,10 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
     store_be64(numbers + 16, e->doubt.synced_index);
     if (e->doubt.index != 0)
         journal_record_encode(out, JOURNAL_DOUBT, e->raft_group_id, numbers, JOURNAL_DOUBT_SIZE);
+    store_be64(numbers, e->cut.id);
+    store_be64(numbers + 8, (uint64_t)e->cut.offset);
+    if (e->cut.id != 0)
+        journal_record_encode(out, JOURNAL_CUT, e->raft_group_id, numbers, 16);
     store_be64(numbers, e->state.fetched_from);
     store_be64(numbers + 8, e->state.fetched_after_term);
     if (e->state.fetched_from != 0)
@@ -206,6 +217,12 @@ void journal_free_state(struct journal *j)
     id_map_close(&j->groups_by_id);
     j->wal = (struct journal_wal){0};
     j->scrub = (struct journal_scrub){0};
+    j->corruption_ms = 0;
+}
+
+int64_t journal_get_corruption_ms(const struct journal *j)
+{
+    return j->corruption_ms;
 }
 
 struct journal_scrub journal_get_scrub(const struct journal *j)
@@ -230,6 +247,13 @@ struct journal_doubt journal_get_doubt(const struct journal *j, uint64_t raft_gr
     const struct journal_entry *e = journal_find(j, raft_group_id);
 
     return e != NULL ? e->doubt : (struct journal_doubt){0};
+}
+
+struct journal_cut journal_get_cut(const struct journal *j, uint64_t raft_group_id)
+{
+    const struct journal_entry *e = journal_find(j, raft_group_id);
+
+    return e != NULL ? e->cut : (struct journal_cut){0};
 }
 
 void journal_each(const struct journal *j, void (*each)(void *data, uint64_t raft_group_id), void *data)

@@ -1,7 +1,10 @@
 /* Tests that complete nodes record the losses of an only replica, and raise the alert for corruption. */
 #include "node/app/node_internal.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/env/corruption.h"
 #include "node/env/env_ops.h"
+#include "node/env/limit_usage.h"
+#include "node/storage/journal/journal_reports.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
@@ -91,6 +94,12 @@ static void start_victim(void)
     run_for(SETTLE_MS);
 }
 
+static void restart_victim(void)
+{
+    local_nodes_kill_node(&cluster, VICTIM);
+    start_victim();
+}
+
 static void replace_disk(void)
 {
     local_nodes_kill_node(&cluster, VICTIM);
@@ -126,8 +135,7 @@ static int set_up(void **state)
 static void check_error_lasts_until_acceptance(const char *loss, const char *acceptance)
 {
     expect("listLosses", loss);
-    local_nodes_kill_node(&cluster, VICTIM);
-    start_victim();
+    restart_victim();
     expect("getCluster", "'healthy':false,'problems':[{'code':'data_loss'");
     expect("listAlerts", "'code':'data_loss'");
     assert_true(local_nodes_metric(&cluster, 1, "flotilla_losses_unaccepted") == 1);
@@ -169,16 +177,53 @@ static void test_replaced_disk_of_one_of_three_replicas_is_no_loss(void **state)
     expect_no("listAlerts", "corruption");
 }
 
-static void test_only_replica_that_continues_with_an_unknown_end_is_a_loss(void **state)
+static void lose_end_of_log(void)
 {
-    (void)state;
-    CREATE("[3]");
     struct raft_group *g = (struct raft_group *)victim_group();
     journal_put_corrupt(cluster.nodes[VICTIM]->journal, g->id, true);
     raft_group_fail(g, ERR_CORRUPT, "the journal is outdated");
     run_for(2 * SETTLE_MS);
+}
+
+static void test_only_replica_that_continues_with_an_unknown_end_is_a_loss(void **state)
+{
+    (void)state;
+    CREATE("[3]");
+    lose_end_of_log();
     check_error_lasts_until_acceptance("t/0 has lost its records from offset 5 on",
                                        "{'id': 1, 'revision': 1}");
+}
+
+static void test_cut_whose_report_has_not_committed_is_reported_after_a_restart(void **state)
+{
+    (void)state;
+    CREATE("[3]");
+    cluster.nodes[VICTIM]->env->sabotage = SABOTAGE_LOSS_FORGOTTEN;
+    lose_end_of_log();
+    produce_batch();
+    expect("listLosses", "'total':0");
+
+    restart_victim();
+    check_error_lasts_until_acceptance("t/0 has lost its records from offset 5 on",
+                                       "{'id': 1, 'revision': 1}");
+    assert_int_equal(journal_get_cut(cluster.nodes[VICTIM]->journal, victim_group()->id).id, 0);
+}
+
+static void test_loss_that_does_not_fit_is_an_error_and_appears_later(void **state)
+{
+    (void)state;
+    for (int i = 0; i < NODES; i++)
+        limit_override(cluster.nodes[i]->env, LIMIT_LOSSES, 1);
+    CREATE("[3]");
+    lose_end_of_log();
+    produce_batch();
+    lose_end_of_log();
+    expect("listLosses", "'total':1");
+    expect("getCluster", "the table of losses is full");
+
+    assert_int_equal(call("acceptLoss", "{'id': 1, 'revision': 1}"), 0);
+    run_for(SETTLE_MS);
+    expect("listLosses", "'id':2,'revision':1,'state':'open'");
 }
 
 static void test_repaired_corruption_raises_an_alert(void **state)
@@ -206,10 +251,30 @@ static void test_corrupt_file_that_a_start_restores_raises_an_alert(void **state
         assert_int_equal(sim_disk_flip(cluster.hosts[VICTIM], path, 30), 0);
         start_victim();
         expect("listAlerts", files[i][0] == 'j' ? "journal, now repaired" : "identity file, now repaired");
-        local_nodes_kill_node(&cluster, VICTIM);
-        start_victim();
+        restart_victim();
         assert_true(local_nodes_metric(&cluster, VICTIM, "flotilla_corruptions_total") == 0);
     }
+}
+
+static void test_alert_for_corruption_lasts_its_period_across_restarts(void **state)
+{
+    (void)state;
+    CREATE("[3, 1, 2]");
+    corrupt_second_batch();
+    restart_victim();
+    journal_rewrite(cluster.nodes[VICTIM]->journal, victim_group()->id);
+    run_for(SETTLE_MS);
+    restart_victim();
+    expect("listAlerts", "'subject':'node 3','message':'the node has found corruption in its files before");
+
+    /* This saves simulating an hour. */
+    const int64_t time_ms = journal_get_corruption_ms(cluster.nodes[VICTIM]->journal);
+    journal_put_corruption_ms_lazy(cluster.nodes[VICTIM]->journal, time_ms - CORRUPTION_RECENT_MS + 90000);
+    run_for(2000);
+    restart_victim();
+    assert_true(local_nodes_metric(&cluster, VICTIM, "flotilla_corruption_recent") == 1);
+    run_for(60000);
+    assert_true(local_nodes_metric(&cluster, VICTIM, "flotilla_corruption_recent") == 0);
 }
 
 int main(void)
@@ -220,6 +285,9 @@ int main(void)
         TEST(test_replaced_disk_with_forgotten_loss_looks_healthy),
         TEST(test_replaced_disk_of_one_of_three_replicas_is_no_loss),
         TEST(test_only_replica_that_continues_with_an_unknown_end_is_a_loss),
+        TEST(test_cut_whose_report_has_not_committed_is_reported_after_a_restart),
+        TEST(test_loss_that_does_not_fit_is_an_error_and_appears_later),
+        TEST(test_alert_for_corruption_lasts_its_period_across_restarts),
         TEST(test_repaired_corruption_raises_an_alert),
         TEST(test_corrupt_file_that_a_start_restores_raises_an_alert),
     };

@@ -1,5 +1,6 @@
 /* Replaces the journal and the data directory for the nodes of fake_consensus.h. Both pointers are really the
  * node's struct consensus. */
+#include "node/storage/journal/journal_reports.h"
 #include "tests/unit/cluster/fake_consensus.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -30,6 +31,17 @@ uint64_t journal_put_mark(struct journal *j, uint64_t group, enum journal_mark m
     (void)group;
     (void)mark;
     return 0;
+}
+
+struct journal_cut journal_get_cut(const struct journal *j, uint64_t group)
+{
+    (void)j, (void)group;
+    return (struct journal_cut){0};
+}
+
+void journal_put_cut(struct journal *j, uint64_t group, struct journal_cut cut)
+{
+    (void)j, (void)group, (void)cut;
 }
 
 uint64_t journal_put_wiped(struct journal *j, uint64_t group)

@@ -1,5 +1,6 @@
 /* Tests the table of known losses in the metadata. */
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "proto/error.h"
 #include <setjmp.h>
@@ -185,11 +186,13 @@ static void test_losses_are_removed_with_their_topic(void **state)
 static void test_full_table_drops_only_finished_losses(void **state)
 {
     struct metadata *m = *state;
-    for (uint64_t i = 1; i <= KNOWN_LOSSES_MAX; i++)
+    for (uint64_t i = 1; i <= metadata_limit(m, LIMIT_LOSSES); i++)
         assert_int_equal(report(m, hole(i, i + 1)), 0);
     assert_int_equal(accept_loss(m, 9, 1, 0, 0), 0);
     assert_int_equal(report(m, hole(0, 1)), ERR_TOO_LARGE);
+    assert_true(known_losses_usage(m).is_full);
     assert_int_equal(APPLY(m, END_LOSS, end_loss, 9), 0);
+    assert_false(known_losses_usage(m).is_full);
     assert_int_equal(report(m, hole(0, 1)), 0);
     assert_null(known_loss_by_id(m, 9));
     assert_non_null(known_loss_by_id(m, 1));

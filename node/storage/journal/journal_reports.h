@@ -1,0 +1,20 @@
+/* The journal's records of what the node must still report after a restart. */
+#ifndef STORAGE_JOURNAL_JOURNAL_REPORTS_H
+#define STORAGE_JOURNAL_JOURNAL_REPORTS_H
+
+#include "node/storage/journal/journal.h"
+
+/* An only replica has continued without the end of its log, and the cluster metadata may lack that loss. */
+struct journal_cut {
+    uint64_t id;    /* A random number that identifies the loss, or 0 if there is none. */
+    int64_t offset; /* The first missing offset, or -1 if no entry remains. */
+};
+struct journal_cut journal_get_cut(const struct journal *j, uint64_t raft_group_id);
+/* Replaces the group's cut. A zeroed one removes it. */
+void journal_put_cut(struct journal *j, uint64_t raft_group_id, struct journal_cut cut);
+
+/* The wall-clock time at which the node last found corruption (env/corruption.h), or 0. */
+int64_t journal_get_corruption_ms(const struct journal *j);
+void journal_put_corruption_ms_lazy(struct journal *j, int64_t time_ms);
+
+#endif
