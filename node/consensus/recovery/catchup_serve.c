@@ -2,6 +2,7 @@
  * committed entries. Those have the same index, term and offsets on all replicas, so a leader change or a
  * compaction during the catch-up is harmless. A patch (patch.h) gets any durable entry. */
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/recovery/adoption.h"
 #include "node/consensus/recovery/catchup.h"
 #include "proto/crc32c.h"
 #include "proto/util/minmax.h"
@@ -86,10 +87,12 @@ static int serve_snapshot(struct raft_group *g, uint32_t from, uint64_t correlat
                           const Flotilla__CatchupRequest *request)
 {
     Flotilla__CatchupResponse response = FLOTILLA__CATCHUP_RESPONSE__INIT;
-    struct slice chunk = large_snapshot_read(g, from, request);
+    struct slice chunk = request->is_patch ? adoption_read(g, request, &response.snapshot_crc)
+                                           : large_snapshot_read(g, from, request);
     if (chunk.size == 0)
         return ERR_NOT_FOUND;
-    response.snapshot_crc = crc32c(0, chunk.data, chunk.size);
+    if (!request->is_patch)
+        response.snapshot_crc = crc32c(0, chunk.data, chunk.size);
     send_response(g->consensus, from, correlation, &response, &chunk);
     return 0;
 }
@@ -125,6 +128,8 @@ static int serve_patch(struct raft_group *g, uint32_t from, uint64_t correlation
     Flotilla__PatchSource source = FLOTILLA__PATCH_SOURCE__INIT;
     if ((!g->running && !g->patching.stops_replica) || g->life.failed_status != 0 || g->life.closing)
         return ERR_NOT_READY;
+    if (request->snapshot_index != 0)
+        return serve_snapshot(g, from, correlation, request);
     if (request->from_index == 0 || request->from_index > request->to_index)
         return ERR_INVALID_ARGUMENT;
     struct range_read *s = range_read_create(g, from, correlation);

@@ -1,6 +1,7 @@
 /* Fetches the entries of a hole, and decides what happens if no replica has them. */
 #include "node/consensus/recovery/patch.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/recovery/adoption.h"
 #include "node/consensus/recovery/set_aside.h"
 #include "node/env/sabotage.h"
 #include "node/storage/log/log_cleaning.h"
@@ -23,6 +24,9 @@ struct tally {
     bool is_applied;     /* The snapshot of one covers it. */
     bool is_deleted;
     bool can_refill; /* One that has deleted the entry has every committed one after it. */
+    /* The newest snapshot that covers the entry and that this replica may adopt, or zeros. */
+    uint32_t snapshot_peer;
+    uint64_t snapshot_index;
     /* The first later entry that one of them may have, unless the index is LOG_HOLE_UNKNOWN. */
     uint64_t next_index, term_before_next;
     int64_t next_offset;
@@ -33,6 +37,7 @@ struct patch_fetch {
     struct raft_group *group;
     struct tally tally;
     uint32_t peer;
+    struct adoption adoption;
     struct env_task task;
     struct journal_wait wait;
 };
@@ -100,6 +105,8 @@ int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__
         source->is_whole = !repair_is_pending(g) && raft_group_joined(g);
         source->is_leader = raft_group_is_ready_leader(g);
     }
+    if (g->patching.stops_replica && g->patching.end_index != 0 && index > g->patching.end_index)
+        return 0;
     if (!log_next_hole(g->log, index, &hole))
         return log_is_blocked(g->log) ? ERR_NOT_READY : 0;
     if (hole.first_index > index)
@@ -119,6 +126,7 @@ static void fetch_free(struct patch_fetch *f)
 {
     struct raft_group *g = f->group;
     pull_stop(g->consensus, &f->pull);
+    adoption_close(&f->adoption);
     env_task_stop(raft_group_env(g), &f->task);
     journal_wait_stop(&f->wait);
     g->patching.fetch = NULL;
@@ -199,7 +207,7 @@ static bool should_truncate(const struct patch_fetch *f, const struct log_hole *
     const struct tally *t = &f->tally;
     bool is_uncommitted = !members_is_majority(&g->members, g->members.voter_count - t->never_had);
     bool is_forced = g->callbacks->gives_up == NULL && g->survey.mark == JOURNAL_MARK_RECOVER;
-    return is_blocking(g, needed) &&
+    return is_blocking(g, needed) && t->snapshot_peer == 0 &&
            (t->is_replaceable || is_uncommitted || (is_tail(needed) && (t->is_elsewhere || t->is_deleted)) ||
             (is_forced && (is_tail(needed) || needed->first_index > patch_snapshot_position(g).index)));
 }
@@ -346,6 +354,50 @@ static void conclude(struct patch_fetch *f)
     }
 }
 
+/* ---- adopting a snapshot ---- */
+
+static void on_snapshot_stored(struct journal_wait *wait, int status)
+{
+    struct raft_group *g = container_of(wait, struct patch_fetch, wait)->group;
+    (void)status; /* The node stops if its journal has failed. */
+    patch_fetch_abort(g);
+    reopen(g);
+}
+
+static void on_adopted(struct adoption *adoption, uint64_t sequence)
+{
+    struct patch_fetch *f = container_of(adoption, struct patch_fetch, adoption);
+    if (sequence != 0)
+        journal_wait(f->group->consensus->options.journal, &f->wait, sequence, on_snapshot_stored);
+    else
+        conclude(f);
+}
+
+/* Notes a peer that lacks the entry. One that has deleted or compacted it refills this log if it can, because
+ * its snapshot may not fit the older records. */
+static void note_snapshot(struct patch_fetch *f, const struct log_hole *needed,
+                          const Flotilla__CatchupResponse *response, bool can_refill)
+{
+    const uint64_t index = response->source->snapshot_index;
+    bool is_removed = response->error == ERR_NOT_FOUND || response->cleaned_offset > needed->first_offset;
+    bool is_unapplied = patch_snapshot_position(f->group).index < needed->first_index;
+    if (index < needed->first_index || index <= f->tally.snapshot_index || (is_removed && can_refill) ||
+        !is_unapplied || is_tail(needed) || !is_blocking(f->group, needed) ||
+        !adoption_is_possible(f->group, index))
+        return;
+
+    f->tally.snapshot_peer = f->peer;
+    f->tally.snapshot_index = index;
+}
+
+static void adopt_or_conclude(struct patch_fetch *f)
+{
+    const uint32_t peer = f->tally.snapshot_peer;
+    f->tally.snapshot_peer = 0;
+    if (peer == 0 || adoption_start(&f->adoption, f->group, peer, f->tally.snapshot_index, on_adopted) != 0)
+        conclude(f);
+}
+
 /* ---- asking the other replicas ---- */
 
 static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
@@ -396,7 +448,7 @@ static void ask_next_member(struct patch_fetch *f)
             return;
         note_silence(f);
     }
-    conclude(f);
+    adopt_or_conclude(f);
 }
 
 /* Returns the size of the leading batches that are certainly this log's: by the Log Matching Property, those
@@ -520,6 +572,8 @@ static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse 
         return;
     if (!is_described || !note_absence(f, &needed, response))
         note_silence(f);
+    else
+        note_snapshot(f, &needed, response, has_all_committed(f->group, response->source));
     ask_next_member(f);
 }
 

@@ -4,6 +4,7 @@
  * the replica keeps its role, unless it needs the entries to start: then it stays *stopped*, and only
  * exchanges patches. If no replica has an entry, one of these follows:
  *
+ * - A stopped replica adopts a peer's snapshot that covers the entry (adoption.h).
  * - A stopped replica truncates its log if another one has everything that may be committed, or if a majority
  *   never had the entry. It is then repaired as in repair.h.
  * - If all voters have responded, the entries are lost, and the owner decides (lost_entries.h).

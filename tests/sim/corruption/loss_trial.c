@@ -172,12 +172,11 @@ static void note_destroyed(struct loss_trial *t, struct sim_node *n, const struc
     }
 }
 
-/* Each replica loses the same batch, and whichever neighbors its own damage includes. An only one may lose
- * two. */
+/* Each replica loses the same one or two batches, and whichever neighbors its own damage includes. */
 static void destroy(struct loss_trial *t)
 {
     unsigned copies[LOSSY_OFFSETS_MAX] = {0};
-    uint64_t indexes[2] = {0}, count = t->topic.replica_count == 1 && draw(t, 2) == 0 ? 2 : 1;
+    uint64_t indexes[2] = {0}, count = 1 + draw(t, 2);
     enum stop_kind kind = (enum stop_kind)draw(t, STOP_KINDS);
     EACH_REPLICA (n, t)
         stop(t, *n, draw(t, 8) == 0 ? (enum stop_kind)draw(t, STOP_KINDS) : kind);

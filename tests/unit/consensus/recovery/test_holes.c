@@ -43,11 +43,11 @@ static void path_of(unsigned node, const char *suffix, char path[FORMAT_PATH_MAX
     segment_path_of(node, 1, suffix, path);
 }
 
-static void damage(unsigned node, uint64_t position)
+static void damage_segment(unsigned node, uint64_t base_index, uint64_t position)
 {
     struct sim_host *host = simulated.hosts[node];
     char path[FORMAT_PATH_MAX];
-    path_of(node, ".log", path);
+    segment_path_of(node, base_index, ".log", path);
     assert_int_equal(variant.damage == FLIPPED_BIT ? sim_disk_flip(host, path, position)
                      : variant.damage == LOST_WRITE
                          ? sim_disk_overwrite(host, path, position / PAGE * PAGE, PAGE, NULL, 0)
@@ -58,9 +58,14 @@ static void damage(unsigned node, uint64_t position)
         env_file_drop_cache(file, 0, ENV_TO_THE_END);
         env_file_close(cluster->nodes[node].env, file);
     }
-    path_of(node, ".idx", path);
+    segment_path_of(node, base_index, ".idx", path);
     if (variant.lacks_index)
         assert_int_not_equal(sim_disk_corrupt(host, path, 0, SIM_TRUNCATED_FILE), ERR_NOT_FOUND);
+}
+
+static void damage(unsigned node, uint64_t position)
+{
+    damage_segment(node, 1, position);
 }
 
 /* Damages the first segment of each node, `distance` bytes further on than on the previous one. */
@@ -313,6 +318,60 @@ static void run_stopped_variants(void (*test)(void))
     }
 }
 
+/* Only the first node has a snapshot, which covers the first of two holes. The others stop at that hole, and
+ * without an index cannot read what follows it. */
+static void stop_at_two_holes(void)
+{
+    enum { UNCOVERED_ENTRIES = 20 };
+    uint64_t base_indexes[NODES], positions[NODES];
+    simulated_kill(&simulated, 0);
+    cluster->entry_memory_bytes = 128 * 1024;
+    simulated_start(&simulated, 0);
+    simulated_await_open(&simulated, 0);
+    const struct raft_group *g = cluster->nodes[0].groups[0].group;
+    while (raft_group_snapshot_index(g) == 0 ||
+           raft_group_snapshot_index(g) + UNCOVERED_ENTRIES > log_last_index(log_of(0))) {
+        simulated_propose(&simulated, 1, PAYLOAD);
+        simulated_settle(&simulated);
+    }
+    sim_run_for(simulated.sim, 3000ull * MS);
+
+    for (unsigned i = 0; i < NODES; i++) {
+        const struct segment *s = log_active(log_of(i));
+        base_indexes[i] = s->header.base_index;
+        positions[i] = s->end.position - UNCOVERED_ENTRIES * PAYLOAD * 3 / 4;
+        assert_true(positions[i] < s->end.position);
+    }
+    const int64_t end_offset = log_end_offset(log_of(0));
+    simulated_kill_all(&simulated);
+    for (unsigned i = 0; i < NODES; i++) {
+        variant.lacks_index = i > 0;
+        damage(i, 2 * PAGE + 100);
+        damage_segment(i, base_indexes[i], positions[i]);
+    }
+
+    simulated_start_all(&simulated);
+    sim_run_for(simulated.sim, 5000ull * MS);
+    assert_int_not_equal(cluster->hole.first_index, 0);
+    memset(cluster->hashes, 0, ORACLE_SIZE * sizeof *cluster->hashes);
+    cluster->gives_up = true;
+    sim_run_for(simulated.sim, 10000ull * MS);
+    assert_whole(end_offset);
+}
+
+static void test_two_holes_with_different_snapshots_are_given_up(void **state)
+{
+    (void)state;
+    for (enum damage kind = 0; kind < DAMAGES; kind++) {
+        variant = (struct variant){.damage = kind};
+        simulated_init(&simulated, NODES, 1);
+        cluster->state_bytes = kind == FLIPPED_BIT ? 3 << 19 : 0; /* It needs two chunks. */
+        simulated_bring_up(&simulated);
+        stop_at_two_holes();
+        simulated_tear_down(&(void *){&simulated});
+    }
+}
+
 static void run_variants(void (*test)(void))
 {
     for (unsigned i = 0; i < DAMAGES * 6; i++) {
@@ -366,6 +425,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_entries_with_one_intact_copy_need_no_operator),
+        cmocka_unit_test(test_two_holes_with_different_snapshots_are_given_up),
         cmocka_unit_test(test_only_the_entries_without_a_copy_are_given_up),
         cmocka_unit_test(test_batch_between_two_holes_repairs_the_other_replicas),
         cmocka_unit_test(test_batches_between_lost_ones_are_kept),
