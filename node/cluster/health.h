@@ -37,9 +37,6 @@ enum problem_severity {
       "Read the node's log. Do not delete the replica's files unless the log advises it.")                   \
     X(REPLICA_CONTRADICTED, "replica_contradicted", NOT_READY,                                               \
       "Keep this node's files: they may be the last copy. See docs/how-to/lost-majority.md.")                \
-    X(WAL_LOSS, "wal_loss", NOT_READY,                                                                       \
-      "Copy the data directory, then accept the loss with flotillad --force-recover. See "                   \
-      "docs/how-to/repair-corruption.md.")                                                                   \
     X(DOUBTFUL_WRITE, "doubtful_write", NOT_READY,                                                           \
       "Start the missing node. If it cannot return, stop this node and run flotillad "                       \
       "--drop-doubtful-writes with its settings, which first shows the cost. See "                           \

@@ -106,28 +106,6 @@ static bool check_contradictions(const struct cluster *c, struct problem_list *l
     return contradicted > 0;
 }
 
-static bool has_wal_loss(const struct cluster *c, const struct replica *r)
-{
-    return r->state == REPLICA_FAILED && cluster_replica_has_wal_loss(c, r->raft_group_id);
-}
-
-static void check_wal_losses(const struct cluster *c, struct problem_list *list)
-{
-    char name[REPLICA_NAME_SIZE];
-    unsigned stopped = 0;
-    for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
-        if (has_wal_loss(c, r) && stopped++ == 0) {
-            replica_name(c, r->raft_group_id, name);
-        }
-    }
-    if (stopped > 0) {
-        problem_add(
-            list, PROBLEM_WAL_LOSS,
-            "%u partitions, such as %s, are stopped: their only replica lost records in the write-ahead log",
-            stopped, name);
-    }
-}
-
 /* The Raft groups that wait because of a doubtful last write. */
 struct doubts {
     unsigned count;
@@ -182,8 +160,7 @@ static void check_failures(const struct cluster *c, struct problem_list *list)
     unsigned total = 0, failed = 0;
     for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
         total += is_leaving(r) ? 0 : 1;
-        if (!is_leaving(r) && replica_failed(r, running_group(c, r)) && !has_wal_loss(c, r) &&
-            failed++ == 0) {
+        if (!is_leaving(r) && replica_failed(r, running_group(c, r)) && failed++ == 0) {
             first = r;
         }
     }
@@ -398,7 +375,6 @@ void readiness_check(struct cluster *c, struct problem_list *list)
         problem_add(list, PROBLEM_STARTING, "the node is starting or shutting down");
         return;
     }
-    check_wal_losses(c, list);
     check_doubts(c, list);
     if (readiness_disk_is_stalled(c)) {
         problem_add(list, PROBLEM_DISK_STALLED,

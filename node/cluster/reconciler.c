@@ -115,13 +115,6 @@ bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_grou
     return state.mark == JOURNAL_MARK_CONTRADICTED;
 }
 
-bool cluster_replica_has_wal_loss(const struct cluster *c, uint64_t raft_group_id)
-{
-    struct journal_group state;
-    journal_get(c->options.journal, raft_group_id, &state);
-    return state.mark == JOURNAL_MARK_WAL_LOSS;
-}
-
 /* Returns true if the metadata records the replica's deletion, so its files may be erased. Files are kept if
  * the partition is merely unknown, if a recovery has lost its creation, or if this replica or the metadata
  * replica has committed entries that conflict with a leader's. The other nodes may have been rolled back,
@@ -336,17 +329,11 @@ static bool should_campaign(const struct cluster *c, const struct partition_meta
 static bool hold_for_operator(struct cluster *c, struct replica *replica)
 {
     char name[REPLICA_NAME_SIZE];
-    if (cluster_replica_is_contradicted(c, replica->raft_group_id)) {
-        LOG(c->logger, LOG_ERROR, "a contradicted replica stays stopped; see docs/how-to/lost-majority.md",
-            "group=%s", replica_name(c, replica->raft_group_id, name));
-    } else if (cluster_replica_has_wal_loss(c, replica->raft_group_id)) {
-        LOG(c->logger, LOG_ERROR,
-            "the only replica has lost records in the WAL: it keeps its files and stays stopped; see "
-            "docs/how-to/repair-corruption.md",
-            "group=%s", replica_name(c, replica->raft_group_id, name));
-    } else {
+    if (!cluster_replica_is_contradicted(c, replica->raft_group_id)) {
         return false;
     }
+    LOG(c->logger, LOG_ERROR, "a contradicted replica stays stopped; see docs/how-to/lost-majority.md",
+        "group=%s", replica_name(c, replica->raft_group_id, name));
     replica->state = REPLICA_FAILED;
     replica->retry_ns = UINT64_MAX;
     return true;

@@ -3,6 +3,7 @@
 #include "node/consensus/recovery/set_aside.h"
 #include "node/env/corruption.h"
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static const char only_voter_advice[] =
@@ -185,6 +186,33 @@ static bool is_blank(const struct raft_group *g, const struct journal_group *sta
            log_last_index(g->log) < FIRST_INDEX && state->snapshot.size == 0;
 }
 
+static int open_log(struct raft_group *g);
+
+struct reopening {
+    struct raft_group *group;
+    uint64_t missing_index;
+};
+
+static void on_log_closed(void *data)
+{
+    const struct reopening r = *(struct reopening *)data;
+    free(data);
+    only_replica_expect_entry(r.group, r.missing_index);
+    int rv = open_log(r.group);
+    if (rv != 0)
+        finish_open(r.group, rv, "can't open the replica's log again");
+}
+
+/* Only the recovery of a log can block it at a hole. */
+static void reopen_with_tail_hole(struct raft_group *g)
+{
+    struct log *log = g->log;
+    struct reopening *r = memory_alloc(sizeof *r);
+    *r = (struct reopening){g, log_last_index(log) + 1};
+    g->log = NULL;
+    log_close(log, false, on_log_closed, r);
+}
+
 static void on_log_open(struct log_open_req *req, int status, struct log *log,
                         const struct log_recovery *recovery)
 {
@@ -200,6 +228,10 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     g->fetched.prev_term = state.fetched_after_term;
     if (log_is_blocked(log) && await_patch(g, recovery))
         return;
+    if (only_replica_may_lack_tail(g)) {
+        reopen_with_tail_hole(g);
+        return;
+    }
     note_recovery(g, recovery, &state);
     doubt_note_opened(g);
     if (!only_replica_check_state(g)) {
@@ -208,10 +240,7 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     }
     check_journal(g, &state);
     bool may_bootstrap = !is_blank(g, &state) || uninitialized_note_blank(g, &state);
-    if (!only_replica_note_opened(g)) {
-        finish_open(g, ERR_CORRUPT, "the only replica has lost records in the WAL");
-        return;
-    }
+    only_replica_note_opened(g);
     uninitialized_note_opened(g, state.snapshot.size > 0);
     if (!g->life.closing && may_bootstrap && is_blank(g, &state))
         bootstrap(g, state.term);

@@ -75,8 +75,6 @@ static const struct alert_rule rules[] = {
     {"replica_stopped", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/repair-corruption.md", NULL},
     {"replica_contradicted", ALERT_ON_NODE, ERROR, 0, 10000,
      "how-to/lost-majority.md#disks-that-are-lost-or-rolled-back", NULL},
-    {"wal_loss", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/repair-corruption.md#a-corrupt-write-ahead-log",
-     NULL},
     {"doubtful_write", ALERT_ON_NODE, ERROR, 5000, 400, "how-to/repair-corruption.md#a-doubtful-last-write",
      NULL},
     {"data_loss", ALERT_ON_CLUSTER, ERROR, 0, 400, "how-to/repair-corruption.md#accept-a-loss", NULL},

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -72,11 +73,6 @@ static void corrupt_wal(struct scenario *s, unsigned node, bool (*fault)(const c
     scenario_verify_files(s, node);
     assert_true(scenario_find_wal_file(s, node, path) && fault(path));
     expect_tool(s, node, "log verify", CLI_DATA_LOSS, path);
-}
-
-static void force_recover(struct scenario *s, unsigned node)
-{
-    scenario_repair(s, node, "--force-recover", "may now lead without an intact majority");
 }
 
 /* Accepts the losses that are known so far. Returns true once all nodes are ready. */
@@ -346,47 +342,65 @@ static unsigned fill_sole_replica(struct scenario *s)
     return node;
 }
 
-static void expect_stopped_until_forced(struct scenario *s, unsigned node)
+static bool reports_tail_loss(void *scenario)
 {
-    struct awaited_problem loss = {&s->cluster.nodes[node - 1], "lost records in the write-ahead log"};
-    char doctor[256];
-    snprintf(doctor, sizeof(doctor), "doctor -- --node-id %u --cluster-id %s --data-dir", node,
-             s->cluster.cluster_id);
+    struct scenario *s = scenario;
+    char tool[CORRUPTION_PATH_MAX], command[2 * CORRUPTION_PATH_MAX];
+    local_program("flotilla", tool, sizeof(tool));
+    snprintf(command, sizeof(command),
+             "'%s' cluster status --bootstrap %s | grep -q 'sole/0 lacks its records'", tool, s->bootstrap);
+    return system(command) == 0;
+}
+
+/* The loss must outlast a restart, and stop only its own partition. */
+static void accept_tail_loss(struct scenario *s, unsigned node)
+{
     for (int start = 0; start < 2; start++) {
         long from = scenario_log_size(s, node);
         scenario_start_node(s, node);
-        scenario_wait_log(s, node, from, "group=sole/0 msg=\"the only replica has lost records in the WAL");
-        wait_until(reports_problem, &loss, TIMEOUT_MS, "/readyz reports the loss");
+        scenario_wait_log(s, node, from, "peer=0 msg=\"no replica has");
+        wait_until(reports_tail_loss, s, TIMEOUT_MS, "the status reports the loss");
         assert_false(local_wait_ready(&s->cluster, 1000));
-        scenario_audit(s); /* The other topic is not affected. */
-        (start == 0 ? scenario_kill : scenario_stop_node)(s, node);
-        expect_tool(s, node, doctor, CLI_FAILED, "lost records in the write-ahead log");
+        scenario_audit(s);
+        if (start == 0)
+            scenario_kill(s, node);
     }
-    force_recover(s, node);
-    scenario_restart_node(s, node);
+    assert_int_equal(count_in_log(s, node, "giving up entries"), 0);
+
+    wait_until(accept_losses, s, TIMEOUT_MS, "the partition is online after the loss is accepted");
+    assert_true(produce_one(s, "sole") > UINT32_MAX);
 }
 
 static void test_only_replica_with_missing_wal_file_waits_for_the_operator(void **state)
 {
     (void)state;
     struct scenario *s = start_filled();
-    char path[CORRUPTION_PATH_MAX], error[64];
+    char path[CORRUPTION_PATH_MAX];
     unsigned node = fill_sole_replica(s);
     scenario_kill(s, node);
     corrupt_wal(s, node, corrupt_delete_wal, path);
-    scenario_start_node(s, node);
-    /* The log has a hole only if the journal has recorded by now that it had the entries. */
-    snprintf(error, sizeof(error), "level=error node=%u group=sole/0 ", node);
-    scenario_wait_log(s, node, 0, error);
-    if (scenario_log_has(s, node, 0, "group=sole/0 file=")) {
-        assert_false(local_wait_ready(&s->cluster, 1000));
-        wait_until(accept_losses, s, TIMEOUT_MS, "the partition is online after the loss is accepted");
-    } else {
-        scenario_kill(s, node);
-        expect_stopped_until_forced(s, node);
-    }
-    assert_true(produce_one(s, "sole") > UINT32_MAX);
+    accept_tail_loss(s, node);
     scenario_wait_log(s, node, 0, "group=sole/0 end_offset=0 next_offset=");
+    scenario_end(s);
+}
+
+/* Removes the unused end of the file, which might have had further frames. */
+static bool truncate_last_page(const char *path)
+{
+    struct stat file;
+    return stat(path, &file) == 0 && truncate(path, file.st_size - 4096) == 0;
+}
+
+static void test_only_replica_with_unknown_end_of_wal_keeps_its_records(void **state)
+{
+    (void)state;
+    struct scenario *s = start_filled();
+    char path[CORRUPTION_PATH_MAX];
+    unsigned node = fill_sole_replica(s);
+    scenario_kill(s, node);
+    corrupt_wal(s, node, truncate_last_page, path);
+    accept_tail_loss(s, node);
+    scenario_wait_log(s, node, 0, "group=sole/0 end_offset=10 next_offset=");
     scenario_end(s);
 }
 
@@ -454,6 +468,7 @@ int main(void)
         cmocka_unit_test(test_dropping_a_doubtful_write_affects_only_its_partition),
         cmocka_unit_test(test_dropping_a_doubtful_write_of_the_metadata_restores_the_controller),
         cmocka_unit_test(test_only_replica_with_missing_wal_file_waits_for_the_operator),
+        cmocka_unit_test(test_only_replica_with_unknown_end_of_wal_keeps_its_records),
         cmocka_unit_test(test_only_replica_with_corrupt_wal_record_loses_only_that_record),
         cmocka_unit_test(test_only_replica_continues_if_wal_corruption_hits_another_replica),
     };

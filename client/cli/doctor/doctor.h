@@ -38,7 +38,7 @@ void doctor_clock(struct doctor_report *r);
 void doctor_disk(struct doctor_report *r, const struct node_config *config);
 /* Writes the path, or its nearest parent that exists. */
 void doctor_nearest_existing(const char *path, char *out, size_t size);
-/* Reports the replicas that wait for the operator, from the journal (replicas.c). */
+/* Reports the files that recovery has set aside (replicas.c). */
 void doctor_replicas(struct doctor_report *r, const struct node_config *config);
 /* Network checks (network.c). */
 void doctor_ports(struct doctor_report *r, const struct node_config *config);

@@ -26,7 +26,7 @@ const REMEDIES = [
   { label: 'Open node', page: ({ node }) => link('nodes', node), codes: `
     address_conflict catching_up clock_skewed core_unresponsive cores_limited corruption disk_failed disk_slow disk_stalled disks_unencrypted
     joining link_relayed node_down out_of_sync replica_contradicted replica_stopped secrets_key_missing secrets_unencrypted secrets_unreadable
-    starting version_too_old wal_loss` },
+    starting version_too_old` },
 ];
 
 /** Shows alerts with the same message in one row. If they have different pages, only their subjects link there. */

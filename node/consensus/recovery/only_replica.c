@@ -1,6 +1,6 @@
 /* Recovery of a Raft group's only replica whose log was truncated, because the operator has given up its tail
- * (patch.h), or is marked as corrupt for another reason. It continues with the entries that remain. After a
- * loss in the WAL, it does so only on the operator's command (decision 69).
+ * (patch.h), or is marked as corrupt for another reason. It continues with the entries that remain. A
+ * possible loss in the WAL becomes such a tail first (decision 69).
  *
  * The state machine is restored from the newest snapshot, which may be beyond the end of that log. The
  * snapshot's position is then moved back to the end of the log, so that the new entries that replace the lost
@@ -105,19 +105,28 @@ bool only_replica_check_state(struct raft_group *g)
     return true;
 }
 
-/* Decides, now that the log is recovered, whether a damaged WAL has cost the last copy of any entry. */
-static bool has_lost_last_copy(struct raft_group *g)
+static bool has_wal_mark(const struct journal_group *state)
 {
-    struct journal *journal = g->consensus->options.journal;
+    return state->mark == JOURNAL_MARK_WAL_DAMAGED || state->mark == JOURNAL_MARK_WAL_LOSS;
+}
+
+static void clear_mark(struct raft_group *g)
+{
+    g->survey.mark = JOURNAL_MARK_NONE;
+    journal_put_mark(g->consensus->options.journal, g->id, g->survey.mark);
+}
+
+bool only_replica_may_lack_tail(const struct raft_group *g)
+{
     struct journal_group state;
-    journal_get(journal, g->id, &state);
-    if (state.mark == JOURNAL_MARK_WAL_DAMAGED) {
-        state.mark =
-            members_is_only_voter(g) && g->repair.is_corrupt ? JOURNAL_MARK_WAL_LOSS : JOURNAL_MARK_NONE;
-        g->survey.mark = state.mark;
-        journal_put_mark(journal, g->id, state.mark);
-    }
-    return state.mark == JOURNAL_MARK_WAL_LOSS;
+    journal_get(g->consensus->options.journal, g->id, &state);
+    return has_wal_mark(&state) && state.corrupt && members_is_only_voter(g);
+}
+
+void only_replica_expect_entry(struct raft_group *g, uint64_t index)
+{
+    journal_put_durable_index(g->consensus->options.journal, g->id, index);
+    clear_mark(g);
 }
 
 bool only_replica_continues(const struct raft_group *g)
@@ -141,12 +150,14 @@ static void record_cut(struct raft_group *g)
     journal_put_cut(journal, g->id, cut);
 }
 
-bool only_replica_note_opened(struct raft_group *g)
+void only_replica_note_opened(struct raft_group *g)
 {
-    if (has_lost_last_copy(g))
-        return false;
+    struct journal_group state;
+    journal_get(g->consensus->options.journal, g->id, &state);
+    if (has_wal_mark(&state))
+        clear_mark(g);
     if (!only_replica_continues(g))
-        return true;
+        return;
 
     const bool was_accepted = g->leader.must_skip;
     if (g->repair.is_corrupt)
@@ -154,5 +165,4 @@ bool only_replica_note_opened(struct raft_group *g)
     only_replica_fit_snapshot(g);
     if (g->leader.must_skip && !was_accepted && g->callbacks->next_offset != NULL)
         record_cut(g);
-    return true;
 }

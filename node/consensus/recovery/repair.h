@@ -36,9 +36,13 @@ void repair_tick(struct raft_group *g);
 void repair_advance(struct raft_group *g);
 
 /* Lets a Raft group's only replica, which has no source for a repair, continue with its remaining entries
- * (only_replica.c). Call it after opening the log and before starting libraft. Returns false if the replica
- * must stay stopped instead, with JOURNAL_MARK_WAL_LOSS. */
-bool only_replica_note_opened(struct raft_group *g);
+ * (only_replica.c). Call it after opening the log and before starting libraft. */
+void only_replica_note_opened(struct raft_group *g);
+/* Returns true if a damaged WAL may have had the last copy of entries after the end of the log. */
+bool only_replica_may_lack_tail(const struct raft_group *g);
+/* Records that the closed log should have the entry `index`. It then opens with a hole at its end, which is
+ * given up like any other. */
+void only_replica_expect_entry(struct raft_group *g, uint64_t index);
 /* Returns true for an only voter, unless a forced recovery must first find out whether a learner still has
  * the state that it has lost. */
 bool only_replica_continues(const struct raft_group *g);

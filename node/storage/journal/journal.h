@@ -56,7 +56,7 @@ enum journal_mark {
     JOURNAL_MARK_RECOVER = 3,
     /* A replay lacked records of this log, whose segment may have them. Opening the replica resolves this. */
     JOURNAL_MARK_WAL_DAMAGED = 4,
-    /* The replica must not be opened, because it has lost entries in the WAL and no other replica exists. */
+    /* Only 1.0.0-rc.1 wrote it, for an only replica. It is handled like JOURNAL_MARK_WAL_DAMAGED. */
     JOURNAL_MARK_WAL_LOSS = 5,
 };
 
