@@ -472,16 +472,27 @@ static void limit_span(struct log_patch *p)
         p->span.to = next;
 }
 
+/* A gap has only the term of its last entry, which a replica that has lost the entry may have guessed. */
+static uint64_t term_of_gap(const struct log_patch *p, const struct batch_gap *gap)
+{
+    if (gap->end_index >= p->span.to.index && p->span.to.term != 0)
+        return p->span.to.term;
+    return p->span.proof_term != 0 && gap->end_index > p->span.to.index
+               ? min_u64(gap->term, p->span.proof_term)
+               : gap->term;
+}
+
 /* Appends the batch, or the part of a gap that lies in the span. */
 static void append_clipped(struct log_patch *p, const unsigned char *batch, size_t size)
 {
     struct batch_gap gap;
 
     if (!batch_gap_decode(batch, size, &gap) || gap.index > p->at.index || gap.end_index <= p->at.index ||
-        (gap.index == p->at.index && gap.end_index <= p->span.to.index)) {
+        (gap.index == p->at.index && gap.end_index <= p->span.to.index && gap.term == term_of_gap(p, &gap))) {
         bytes_append(&p->batches, batch, size);
         return;
     }
+    gap.term = term_of_gap(p, &gap);
     gap.index = p->at.index;
     gap.offset = p->at.offset;
     if (gap.end_index > p->span.to.index) {
