@@ -31,6 +31,7 @@ struct loss_trial {
     struct run *run;
     struct lossy_topic topic;
     uint64_t last_index;                  /* The journals of all replicas record it as durable. */
+    uint64_t snapshot_index;              /* Of the replica that has taken a snapshot halfway, or 0. */
     struct bytes damages;                 /* An array of struct damage, with one batch each. */
     bool is_destroyed[LOSSY_OFFSETS_MAX]; /* On all replicas. */
 };
@@ -92,6 +93,22 @@ static void restart_some(struct loss_trial *t)
 
 /* ---- destruction ---- */
 
+/* In half of the trials, one replica takes a snapshot halfway, so that the replicas need different entries.
+ */
+static void write_records(struct loss_trial *t)
+{
+    lossy_topic_write(&t->topic, 5 + (unsigned)draw(t, BATCHES_MAX / 2));
+    const struct sim_node *n = t->topic.replicas[draw(t, t->topic.replica_count)];
+    uint64_t index = draw(t, 2) == 0 && log_on(t, n) != NULL ? log_last_index(log_on(t, n)) : 0;
+    FOR_STEPS (t->run, CHECKPOINT_MS) {
+        struct raft_group *g = cluster_replica_on(n, t->topic.raft_group_id);
+        if (g == NULL || raft_group_secure_snapshot(g, index))
+            break;
+    }
+    t->snapshot_index = index;
+    lossy_topic_write(&t->topic, 5 + (unsigned)draw(t, BATCHES_MAX / 2));
+}
+
 /* Returns true once the segments of all replicas have every record, and their journals know that. */
 static bool is_stored(struct loss_trial *t)
 {
@@ -146,12 +163,14 @@ static void damage_batch(struct loss_trial *t, const struct stored_log *l, const
     file_damage_apply(&f, "last copy", t->run->options->verbose);
 }
 
-/* Favors the markers, whose loss affects other records. */
-static uint64_t draw_index(const struct loss_trial *t, const struct stored_log *l)
+/* Favors the markers, whose loss affects other records. A snapshot separates the first from the second. */
+static uint64_t draw_index(const struct loss_trial *t, const struct stored_log *l, bool is_first)
 {
-    uint64_t index = 0;
+    uint64_t first = 2, end = t->last_index, index = 0;
+    if (t->snapshot_index > first && t->snapshot_index + 1 < end)
+        *(is_first ? &end : &first) = t->snapshot_index + 1;
     for (uint64_t left = draw(t, 2) == 0 ? 1 : ATTEMPTS; left > 0; left--) {
-        index = 2 + draw(t, t->last_index - 2);
+        index = first + draw(t, end - first);
         const struct stored_run *b = stored_log_find(l, index);
         if (b->end.offset > b->first.offset && t->topic.records[b->first.offset].size == 0)
             break;
@@ -187,7 +206,7 @@ static void destroy(struct loss_trial *t)
         stored_log_init(&l, *n, t->topic.raft_group_id, STORED_LIVE, &t->damages);
         for (uint64_t i = 0; i < count; i++) {
             if (indexes[i] == 0)
-                indexes[i] = draw_index(t, &l);
+                indexes[i] = draw_index(t, &l, i == 0);
             damage_batch(t, &l, stored_log_find(&l, indexes[i]),
                          file_damage_draw_kind(t->run->sim, FAULTS_ALL));
         }
@@ -379,7 +398,7 @@ void loss_trial_run(struct run *r)
     lossy_topic_create(&t->topic, r);
     if (has_failed(t))
         return;
-    lossy_topic_write(&t->topic, 10 + (unsigned)draw(t, BATCHES_MAX));
+    write_records(t);
     await_stored(t);
     destroy(t);
     while (await_loss(t)) {
