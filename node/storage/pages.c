@@ -66,12 +66,13 @@ ssize_t pages_read(struct env_file *file, void *data, size_t size, uint64_t posi
     return status != 0 ? status : (ssize_t)size;
 }
 
+/* It reads the first byte of the page, because the file may end before `position`. */
 static bool is_unreadable(struct env_file *file, uint64_t position)
 {
     struct unreadable bad;
     unsigned char byte;
 
-    return pages_read(file, &byte, 1, position, &bad) == 1 && bad.count > 0;
+    return pages_read(file, &byte, 1, position - position % FILE_PAGE_BYTES, &bad) == 1 && bad.count > 0;
 }
 
 int pages_overwrite(struct env_file *file, const void *data, size_t size, uint64_t position)

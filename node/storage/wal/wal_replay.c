@@ -1,6 +1,7 @@
 /* Copies the WAL's records to their segments (see wal_replay.h). */
 #include "node/storage/wal/wal_replay.h"
 #include "node/env/sabotage.h"
+#include "node/storage/pages.h"
 #include "node/storage/segment/segment.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -148,7 +149,7 @@ static int write_record(struct wal_replay *r, struct wal_replica *replica, const
     if (status != 0 || replica->file == NULL || record->segment_index != replica->segment_index)
         return status;
     r->bytes += record->size;
-    return env_file_write(replica->file, &(struct env_iovec){bytes, record->size}, 1, record->position);
+    return pages_overwrite(replica->file, bytes, record->size, record->position);
 }
 
 static int visit(void *data, const struct wal_frame *frame, const struct wal_record *record,

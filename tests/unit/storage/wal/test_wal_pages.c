@@ -134,6 +134,26 @@ static void test_unreadable_page_with_the_last_frame_is_not_the_end_of_the_wal(v
     assert_true(wal_test_is_corrupt(t, 0));
 }
 
+/* The first replay leaves an entry in the page that the second one writes to. */
+static void test_replay_into_an_unreadable_page_costs_one_log(void **state)
+{
+    struct wal_test *t = *state;
+
+    for (int start = 0; start < 2; start++) {
+        wal_test_start(t);
+        wal_test_fill(t, LOGS, 1);
+        sim_run_for(t->sim, 100 * NS_PER_MS);
+        wal_test_fill(t, LOGS, 1);
+        sim_host_kill(t->host);
+    }
+    assert_int_equal(
+        sim_disk_make_unreadable(t->host, "/data/groups/0000000000000001/00000000000000000001.log", 0), 0);
+
+    wal_test_start(t);
+    assert_true(wal_test_is_corrupt(t, 0));
+    wal_test_check_log(t, 1);
+}
+
 static void test_file_without_a_readable_page_stops_the_start(void **state)
 {
     struct wal_test *t = *state;
@@ -156,6 +176,7 @@ int main(void)
         WAL_TEST(test_unreadable_page_after_the_frames_costs_nothing),
         WAL_TEST(test_unreadable_page_of_the_unused_next_file_costs_nothing),
         WAL_TEST(test_unreadable_page_with_the_last_frame_is_not_the_end_of_the_wal),
+        WAL_TEST(test_replay_into_an_unreadable_page_costs_one_log),
         WAL_TEST(test_file_without_a_readable_page_stops_the_start),
     };
 
