@@ -134,26 +134,30 @@ enum { SMALL_PAYLOAD = 100, FIRST_ERASED = 20, BASE_OFFSET_BYTE = 6 };
 
 static struct log_position starts[NODES][ENTRIES]; /* Of the batches with these offsets. */
 
+static void note_starts(unsigned node, int64_t end_offset)
+{
+    char path[FORMAT_PATH_MAX];
+    struct env_file *file;
+    struct walker w;
+    path_of(node, ".log", path);
+    assert_int_equal(env_file_open(cluster->nodes[node].env, path, ENV_READ, &file), 0);
+    walker_init(&w, file, &(struct log_position){.index = 1}, UINT32_MAX, BATCH_MAX_SIZE, true);
+    for (int64_t offset = 0; offset < end_offset; offset++) {
+        assert_int_equal(walker_seek_offset(&w, offset), 1);
+        starts[node][offset] = w.at;
+    }
+    walker_close(&w);
+    env_file_close(cluster->nodes[node].env, file);
+}
+
 static void write_small_entries(void)
 {
     simulated_propose(&simulated, ENTRIES, SMALL_PAYLOAD);
     simulated_propose(&simulated, ENTRIES, PAYLOAD);
     simulated_settle(&simulated);
     sim_run_for(simulated.sim, 30000ull * MS);
-    for (unsigned i = 0; i < NODES; i++) {
-        char path[FORMAT_PATH_MAX];
-        struct env_file *file;
-        struct walker w;
-        path_of(i, ".log", path);
-        assert_int_equal(env_file_open(cluster->nodes[i].env, path, ENV_READ, &file), 0);
-        walker_init(&w, file, &(struct log_position){.index = 1}, UINT32_MAX, BATCH_MAX_SIZE, true);
-        for (int64_t offset = 0; offset < ENTRIES; offset++) {
-            assert_int_equal(walker_seek_offset(&w, offset), 1);
-            starts[i][offset] = w.at;
-        }
-        walker_close(&w);
-        env_file_close(cluster->nodes[i].env, file);
-    }
+    for (unsigned i = 0; i < NODES; i++)
+        note_starts(i, ENTRIES);
     simulated_kill_all(&simulated);
 }
 
@@ -222,6 +226,51 @@ static void islands_outlast_a_loss(void)
     for (unsigned i = 0; i < NODES; i++)
         for (int64_t n = 0; n < (int64_t)sizeof lost; n++)
             assert_int_equal(has_record(i, FIRST_ERASED + n), lost[n] != 'x');
+}
+
+/* No replica can count the entries in its hole. The longer holes include records that the first replica has.
+ */
+static void the_shortest_hole_is_the_loss(void)
+{
+    write_small_entries();
+    for (unsigned i = 0; i < NODES; i++)
+        erase(i, FIRST_ERASED, FIRST_ERASED + (i == 0 ? 2 : 5));
+    simulated_start_all(&simulated);
+    for (unsigned i = 0; i < NODES; i++)
+        (void)simulated_scrub(&simulated, i);
+    for (unsigned ms = 0; ms < 5000; ms++) {
+        sim_run_for(simulated.sim, MS);
+        assert_in_range(cluster->hole.end_offset, 0, FIRST_ERASED + 2);
+    }
+
+    memset(cluster->hashes, 0, ORACLE_SIZE * sizeof *cluster->hashes);
+    cluster->gives_up = true;
+    sim_run_for(simulated.sim, 5000ull * MS);
+    assert_whole(2 * ENTRIES);
+    for (unsigned i = 0; i < NODES; i++)
+        assert_true(has_record(i, FIRST_ERASED + 2));
+}
+
+/* No CRC covers the base offset, so a large batch with a wrong one looks like the end of the hole before it.
+ */
+static void a_large_batch_has_a_wrong_offset(void)
+{
+    enum { LARGE_PAYLOAD = 10000, COUNT = 20, ERASED = 5 };
+    char path[FORMAT_PATH_MAX];
+    simulated_propose(&simulated, COUNT, LARGE_PAYLOAD);
+    simulated_settle(&simulated);
+    sim_run_for(simulated.sim, 30000ull * MS);
+    note_starts(0, COUNT);
+    simulated_kill_all(&simulated);
+
+    erase(0, ERASED, ERASED + 1);
+    path_of(0, ".log", path);
+    assert_int_equal(
+        sim_disk_flip(simulated.hosts[0], path, starts[0][ERASED + 1].position + BASE_OFFSET_BYTE), 0);
+    simulated_start_all(&simulated);
+    assert_whole(COUNT);
+    assert_true(cluster->nodes[0].consensus->counts.patches >= 1);
+    assert_in_range(cluster->nodes[0].consensus->counts.catchup_bytes, 0, 5 * LARGE_PAYLOAD);
 }
 
 /* ---- the oldest segment ---- */
@@ -421,6 +470,20 @@ static void test_oldest_segments_deleted_with_their_indexes_are_fetched(void **s
     run_variant(the_oldest_retained_segments_are_deleted);
 }
 
+static void test_longer_holes_of_unknown_length_are_not_reported_as_lost(void **state)
+{
+    (void)state;
+    variant = (struct variant){.is_stopped = true, .lacks_index = true};
+    run_variant(the_shortest_hole_is_the_loss);
+}
+
+static void test_large_batch_with_a_wrong_offset_does_not_end_a_hole(void **state)
+{
+    (void)state;
+    variant = (struct variant){.is_stopped = true, .lacks_index = true};
+    run_variant(a_large_batch_has_a_wrong_offset);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -429,6 +492,8 @@ int main(void)
         cmocka_unit_test(test_only_the_entries_without_a_copy_are_given_up),
         cmocka_unit_test(test_batch_between_two_holes_repairs_the_other_replicas),
         cmocka_unit_test(test_batches_between_lost_ones_are_kept),
+        cmocka_unit_test(test_longer_holes_of_unknown_length_are_not_reported_as_lost),
+        cmocka_unit_test(test_large_batch_with_a_wrong_offset_does_not_end_a_hole),
         cmocka_unit_test(test_oldest_segment_without_header_and_first_batch_is_patched),
         cmocka_unit_test(test_oldest_segments_deleted_with_their_indexes_are_fetched),
     };
