@@ -5,6 +5,7 @@
  * replica that is created while the node runs affects readiness only after it has first caught up. As a
  * result, load balancers and rolling restarts react to node failures, but not to elections or new topics. */
 #include "node/cluster/internal.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/rpc/cluster_level.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -149,6 +150,22 @@ static bool is_leaving(const struct replica *r)
     return (r->state == REPLICA_LEAVING || r->state == REPLICA_STOPPING) && !r->will_reopen;
 }
 
+/* A partition that waits for a decision on a loss is stopped on all of its nodes. If that made them unready,
+ * a load balancer would cut the clients off from every other partition. The problem `data_loss` reports it.
+ */
+static bool awaits_operator(const struct cluster *c, const struct replica *r)
+{
+    size_t count;
+    Flotilla__KnownLoss *const *losses = known_losses(c->metadata_log.metadata, &count);
+    for (size_t i = 0; i < count; i++) {
+        if (losses[i]->raft_group_id == r->raft_group_id && losses[i]->state == LOSS_OPEN &&
+            (losses[i]->effects & LOSS_STOPS_PARTITION) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static enum problem_kind kind_of_failure(int error)
 {
     return error == ERR_IO ? PROBLEM_DISK_FAILED : PROBLEM_REPLICA_STOPPED;
@@ -160,7 +177,8 @@ static void check_failures(const struct cluster *c, struct problem_list *list)
     unsigned total = 0, failed = 0;
     for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
         total += is_leaving(r) ? 0 : 1;
-        if (!is_leaving(r) && replica_failed(r, running_group(c, r)) && failed++ == 0) {
+        if (!is_leaving(r) && replica_failed(r, running_group(c, r)) && !awaits_operator(c, r) &&
+            failed++ == 0) {
             first = r;
         }
     }
@@ -206,7 +224,7 @@ static void count(const struct cluster *c, struct replica *r, struct tally *tall
     if (group == NULL) {
         tally->not_running += r->is_established ? 1 : 0;
     } else if (!update_caught_up(group, &r->has_caught_up)) {
-        tally->behind += r->is_established ? 1 : 0;
+        tally->behind += r->is_established && !awaits_operator(c, r) ? 1 : 0;
     } else {
         r->is_established = true;
     }

@@ -99,8 +99,9 @@ node.access_options += lost_markers.OPTIONS
 with node:
     first_s = int(time.time()) - 100
     lost_markers.lose_markers(node, first_s)
-    status = flotilla("cluster", "status").stdout
-    node.check("its log is corrupt" in status, f"the status explains the stopped replicas: {status}")
+    node.wait_until(lambda: http_status("/readyz") == 200, "the node is ready to serve its other partitions")
+    status = flotilla("cluster", "status")
+    node.check(status.returncode != 0 and "flotilla cluster" in status.stdout, f"the status advises: {status.stdout}")
 
     shown = flotilla("cluster", "accept-loss", "--all", "--yes", "--commit", "payer")
     node.check(shown.returncode != 0 and "--commit refuser or --abort refuser" in shown.stderr, f"a choice is missing: {shown.stderr}")
