@@ -54,6 +54,7 @@ struct scattered {
     struct bytes damages; /* An array of struct damage, without those that are known to be repaired. */
     struct bytes history; /* The same, with them. */
     uint64_t review_ms, wal_ms;
+    uint64_t metadata_version; /* The highest that a review has seen. */
 };
 
 static uint64_t draw(const struct scattered *s, uint64_t limit)
@@ -101,11 +102,15 @@ static bool is_repaired(const struct scattered *s, const struct damage *d)
     return index >= end;
 }
 
+/* Nodes that restart have old metadata at first, in which a replica may not be a voter yet. */
 static void forget_repaired(struct scattered *s)
 {
+    const struct metadata *m = cluster_newest_metadata(&s->run->cluster);
     struct bytes kept = {0};
-    if (run_now_ms(s->run) < s->review_ms)
+    if (run_now_ms(s->run) < s->review_ms || m == NULL || metadata_version(m) < s->metadata_version)
         return;
+
+    s->metadata_version = metadata_version(m);
     s->review_ms = run_now_ms(s->run) + REVIEW_MS;
     EACH_DAMAGE (d, &s->damages) {
         if (is_repaired(s, d))
