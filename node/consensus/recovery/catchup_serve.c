@@ -67,20 +67,28 @@ static void on_range(struct log_range_req *req, int status)
     respond(s, &response, status == 0 ? &payload : NULL);
 }
 
-/* Responds to a request for a deleted range with the position at which the log now starts. The first retained
- * batch was read only to obtain its index, its offset and the previous term. */
+/* Responds to a request for a deleted range with the position at which the log now starts. */
+static void respond_with_start(struct range_read *s, uint64_t index, int64_t offset, uint64_t previous_term)
+{
+    Flotilla__CatchupResponse response = FLOTILLA__CATCHUP_RESPONSE__INIT;
+    response.error = ERR_NOT_FOUND;
+    response.first_index = index;
+    response.first_offset = offset;
+    response.first_term = previous_term;
+    respond(s, &response, NULL);
+}
+
+/* The first retained batch was read only to obtain its position. */
 static void on_first_range(struct log_range_req *req, int status)
 {
-    struct range_read *s = container_of(req, struct range_read, req);
-    Flotilla__CatchupResponse response = FLOTILLA__CATCHUP_RESPONSE__INIT;
-    response.error = status == 0 ? ERR_NOT_FOUND : status;
-    if (status == 0) {
-        response.first_index = req->first_index;
-        response.first_term = req->previous_term;
-        response.first_offset = req->first_offset;
-        slice_unref(&req->bytes);
+    if (status != 0) {
+        on_range(req, status);
+        return;
     }
-    respond(s, &response, NULL);
+
+    slice_unref(&req->bytes);
+    respond_with_start(container_of(req, struct range_read, req), req->first_index, req->first_offset,
+                       req->previous_term);
 }
 
 static int serve_snapshot(struct raft_group *g, uint32_t from, uint64_t correlation,
@@ -112,7 +120,15 @@ static struct range_read *range_read_create(const struct raft_group *g, uint32_t
 static int read_range(struct raft_group *g, struct range_read *s, uint64_t from, uint64_t to,
                       size_t max_bytes)
 {
-    uint64_t first = log_first_index(g->log);
+    const uint64_t first = log_first_index(g->log);
+    struct log_hole hole;
+
+    /* The patch of a hole at the start may itself wait for the requester. */
+    if (from < first && log_next_hole(g->log, first, &hole) && hole.first_index == first) {
+        respond_with_start(s, first, hole.first_offset, hole.previous_term);
+        return 0;
+    }
+
     int rv = from < first ? log_read_range(g->log, &s->req, first, first, 1, on_first_range)
                           : log_read_range(g->log, &s->req, from, to, max_bytes, on_range);
     if (rv != 0)

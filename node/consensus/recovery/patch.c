@@ -529,6 +529,7 @@ static bool note_absence(struct patch_fetch *f, const struct log_hole *needed,
 {
     const Flotilla__PatchSource *source = response->source;
     struct tally *t = &f->tally;
+    t->is_applied |= source->snapshot_index >= needed->first_index;
     /* A peer with a shorter hole of unknown length gives the entries up first, and then supplies the rest. */
     if (source->hole_end_index == 0 && source->hole_end_offset > needed->first_offset &&
         source->hole_end_offset < log_hole_first_run(*needed).end_offset &&
@@ -536,7 +537,6 @@ static bool note_absence(struct patch_fetch *f, const struct log_hole *needed,
          patch_snapshot_position(f->group).index < needed->first_index))
         t->is_elsewhere = true;
     if (response->error == ERR_CORRUPT) {
-        t->is_applied |= source->snapshot_index >= needed->first_index;
         if (source->hole_end_index > needed->first_index && source->hole_end_offset >= needed->first_offset)
             note_next_entry(t, source->hole_end_index, source->hole_end_offset, source->hole_last_term);
         return true;

@@ -348,6 +348,25 @@ static void the_oldest_segment_lacks_its_offset(void)
     assert_in_range(cluster->nodes[0].consensus->counts.catchup_bytes, 1, 8 * PAGE);
 }
 
+/* The logs begin at different entries. The second replica's first batch is behind the hole that blocks the
+ * first replica, which needs to know that the second has deleted the entries of that hole. */
+static void a_log_begins_with_a_hole(void)
+{
+    write_and_trim(0);
+    for (unsigned i = 1; i < NODES; i++)
+        (void)raft_group_trim(cluster->nodes[i].groups[0].group, i * 2 * ENTRIES);
+    sim_run_for(simulated.sim, 30000ull * MS);
+    const uint64_t base_index = log_first_index(log_of(1));
+    assert_in_range(base_index, 2, log_first_index(log_of(2)) - 1);
+
+    simulated_kill_all(&simulated);
+    damage(0, 2 * PAGE + 100);
+    damage_segment(1, base_index, 100);
+    cluster->gives_up = true;
+    simulated_start_all(&simulated);
+    assert_whole(MANY);
+}
+
 static void run_variant(void (*test)(void))
 {
     print_message("damage=%u snapshots=%d stopped=%d lacks_index=%d\n", variant.damage, variant.has_snapshots,
@@ -470,6 +489,13 @@ static void test_oldest_segments_deleted_with_their_indexes_are_fetched(void **s
     run_variant(the_oldest_retained_segments_are_deleted);
 }
 
+static void test_log_that_begins_with_a_hole_reports_its_deleted_entries(void **state)
+{
+    (void)state;
+    variant = (struct variant){FLIPPED_BIT, true, true, true};
+    run_variant(a_log_begins_with_a_hole);
+}
+
 static void test_longer_holes_of_unknown_length_are_not_reported_as_lost(void **state)
 {
     (void)state;
@@ -496,6 +522,7 @@ int main(void)
         cmocka_unit_test(test_large_batch_with_a_wrong_offset_does_not_end_a_hole),
         cmocka_unit_test(test_oldest_segment_without_header_and_first_batch_is_patched),
         cmocka_unit_test(test_oldest_segments_deleted_with_their_indexes_are_fetched),
+        cmocka_unit_test(test_log_that_begins_with_a_hole_reports_its_deleted_entries),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
