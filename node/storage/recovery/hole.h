@@ -38,6 +38,8 @@ struct hole_search {
     int64_t known_offset;
     bool may_lack_index; /* The caller accepts an end whose index is unknown, although the limit has one. */
 };
+/* Returns false unless an intact control batch is at `position`. It does not keep the payload. */
+bool hole_read_control(const struct hole_search *search, uint64_t position, struct batch_control *control);
 /* Finds the first intact batch after the invalid one at `span->from`, and sets the other fields of `span`.
  * Without one, `span->to` is the limit. A data batch does not store its index, so that is counted back from a
  * control batch or a known position, or forward over a single batch whose header is still plausible.

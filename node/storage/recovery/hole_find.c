@@ -65,8 +65,7 @@ static bool read_header(const struct hole_search *s, uint64_t position, struct b
            batch_header_decode(bytes, sizeof(bytes), s->max_batch_bytes, header) == 0;
 }
 
-/* Returns false unless an intact control batch is at `position`. It does not keep the payload. */
-static bool read_control(const struct hole_search *s, uint64_t position, struct batch_control *control)
+bool hole_read_control(const struct hole_search *s, uint64_t position, struct batch_control *control)
 {
     struct batch_header header;
 
@@ -126,7 +125,7 @@ static struct chain follow_chain(const struct hole_search *s, uint64_t position,
 
     c.end = c.first;
     walk_chain(s, &c, &known_count); /* A control batch stops it, because the index differs. */
-    if (read_control(s, c.end.position, &control) && control.next_offset == c.end.offset) {
+    if (hole_read_control(s, c.end.position, &control) && control.next_offset == c.end.offset) {
         anchor_chain(&c, control.index);
         walk_chain(s, &c, &known_count);
     }
@@ -162,7 +161,7 @@ static void end_at(const struct hole_search *s, struct hole_span *span, const st
                    const struct batch_header *first)
 {
     struct batch_control control;
-    bool may_begin_term = read_control(s, c->first.position, &control) &&
+    bool may_begin_term = hole_read_control(s, c->first.position, &control) &&
                           (control.type == BATCH_CONTROL_BARRIER || control.type == BATCH_CONTROL_CHANGE);
 
     span->proof_term = (uint64_t)first->leader_epoch;

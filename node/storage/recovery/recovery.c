@@ -442,28 +442,53 @@ static int recovery_reject_spliced(struct recovery *r, struct candidate *c)
     return 0;
 }
 
-/* Returns true if the batches after the only valid one agree with each other, and so outvote it. */
-static bool candidate_first_is_outvoted(const struct recovery *r, const struct candidate *c)
+/* Only a control batch begins a term. */
+static bool may_follow_in_term(const struct batch_header *next, int32_t term)
 {
-    struct log_position at = c->segment->end;
-    struct batch_header header;
-    struct walker w;
-
-    if (!c->ends_with_data || c->last_batch.position != 0 ||
-        !recovery_read_header(r, c->file, at.position, &header))
-        return false;
-
-    at.offset = header.base_offset;
-    at.term = 0;
-    walker_init(&w, c->file, &at, c->size, r->max_batch_bytes, true);
-    bool is_outvoted = walker_next(&w, &header, NULL) == 1 &&
-                       (batch_is_control(&header) || walker_next(&w, &header, NULL) == 1);
-    walker_close(&w);
-    return is_outvoted;
+    return batch_is_control(next) ? next->leader_epoch >= term : next->leader_epoch == term;
 }
 
-/* Without an index header, the oldest segment has its base offset from its first batch, where no CRC covers
- * it. If that batch is corrupt, only a lower limit is known until a patch supplies the offset. */
+/* Returns true if the offset and term of the batch at `position` are credible: its CRC covers them, the next
+ * header continues them, or it is intact and no header follows that could. */
+static bool candidate_has_witness(const struct recovery *r, const struct candidate *c, uint64_t position,
+                                  struct batch_header *witness)
+{
+    const struct hole_search search = {.file = c->file, .max_batch_bytes = r->max_batch_bytes};
+    struct batch_control control;
+    struct batch_header next;
+
+    if (!recovery_read_header(r, c->file, position, witness))
+        return false;
+    if (batch_is_control(witness))
+        return hole_read_control(&search, position, &control);
+
+    const struct log_position at = {.position = position, .offset = witness->base_offset};
+    if (!recovery_read_header(r, c->file, position + witness->size, &next))
+        return hole_is_readable(c->file, &at, c->size, r->max_batch_bytes);
+    return next.base_offset == batch_next_offset(witness) && may_follow_in_term(&next, witness->leader_epoch);
+}
+
+/* Returns true if a credible later batch contradicts the only valid one. */
+static bool candidate_first_is_outvoted(const struct recovery *r, const struct candidate *c)
+{
+    const struct log_position *end = &c->segment->end;
+    struct batch_header witness;
+    uint64_t position;
+
+    if (!c->ends_with_data || c->last_batch.position != 0)
+        return false;
+
+    if (candidate_has_witness(r, c, end->position, &witness))
+        return witness.base_offset != end->offset || !may_follow_in_term(&witness, (int32_t)end->term);
+
+    return recovery_tail_search(c->file, &(struct log_position){0}, end->position + 1, c->size,
+                                r->max_batch_bytes, &position) &&
+           candidate_has_witness(r, c, position, &witness) &&
+           (witness.base_offset < end->offset || (uint64_t)witness.leader_epoch < end->term);
+}
+
+/* Without an index header, the oldest segment has its base offset and term from its first batch, where no CRC
+ * covers them. If that batch is corrupt, only a lower limit is known until a patch supplies the offset. */
 static void recovery_doubt_base_offset(struct recovery *r, struct candidate *c)
 {
     struct segment *s = c->segment;
@@ -475,7 +500,7 @@ static void recovery_doubt_base_offset(struct recovery *r, struct candidate *c)
     s->end = segment_begin(s);
     segment_note_truncation(s, 0);
     recovery_mark_corrupt(r, s->end.index);
-    r->hole.lacks_offset = true;
+    r->hole.lacks_offset = r->keeps_holes;
 }
 
 static int recovery_segment(struct recovery *r, unsigned i, const struct clean_marker *marker)
@@ -489,8 +514,7 @@ static int recovery_segment(struct recovery *r, unsigned i, const struct clean_m
         status = last ? recovery_last(r, &c, marker) : recovery_sealed(r, &c, r->files[i + 1].base_index);
         if (status == 0 && r->report.corrupt)
             status = recovery_reject_spliced(r, &c);
-        if (status == 0 && r->report.corrupt && r->keeps_holes && i == 0 && !c.header_ok &&
-            c.segment->header.base_index > 1)
+        if (status == 0 && r->report.corrupt && i == 0 && !c.header_ok && c.segment->header.base_index > 1)
             recovery_doubt_base_offset(r, &c);
     }
     if (c.file != NULL)
@@ -511,13 +535,13 @@ static int recovery_segment(struct recovery *r, unsigned i, const struct clean_m
     return status;
 }
 
-/* Drops the only segment if it is empty and has no index header. The node crashed while creating it, and its
- * base offset is unknown. */
+/* Drops the only kept segment if it is empty and has no index header, so that its base offset is unknown. The
+ * node crashed while creating it, or its first batch is corrupt. */
 static void recovery_drop_headerless(struct recovery *r)
 {
     struct segment *s;
 
-    if (r->kept_count != 1 || r->file_count != 1 || r->hole.lacks_offset)
+    if (r->kept_count != 1 || r->hole.lacks_offset)
         return;
     s = LIST_ITEM(list_first(&r->segments), struct segment, node);
     if (!r->files[0].header_missing || !segment_is_empty(s) || s->header.base_index == 1)

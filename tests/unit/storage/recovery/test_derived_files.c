@@ -125,6 +125,47 @@ static void test_recovery_reports_corruption_if_oldest_segment_is_lost(void **st
     assert_int_equal(f->recovery.corrupt_index, 1);
 }
 
+enum { OFFSET_BYTE = 6, TERM_BYTE = 15, MAGIC_BYTE = 16, RECORD_BYTE = 100 };
+
+/* Flips one byte in each of the first two batches of an oldest segment that has lost its index. Returns the
+ * number of its entries that recovery keeps. A byte of 0 leaves the first batch intact. */
+static uint64_t count_kept_without_index(struct fixture *f, uint64_t first_byte, uint64_t second_byte)
+{
+    const struct inner_segments inner = fixture_several_segments(f);
+    const uint64_t first_size = f->model.entries[inner.second - 1].entry.bytes.size;
+    char path[HELPER_PATH_MAX];
+
+    fixture_close(f, true);
+    fixture_segment_path(f, 1, ".log", path);
+    assert_int_equal(remove(path), 0);
+    fixture_segment_path(f, 1, ".idx", path);
+    assert_int_equal(remove(path), 0);
+    fixture_segment_path(f, inner.second, ".idx", path);
+    assert_int_equal(remove(path), 0);
+    if (first_byte != 0)
+        helper_flip(inner.second_path, first_byte, 64);
+    helper_flip(inner.second_path, first_size + second_byte, 64);
+
+    fixture_open(f);
+    assert_true(f->recovery.corrupt);
+    return f->recovery.corrupt_index - inner.second;
+}
+
+static void test_first_batch_with_a_wrong_term_is_outvoted_by_corrupt_batches(void **state)
+{
+    assert_int_equal(count_kept_without_index(*state, TERM_BYTE, RECORD_BYTE), 0);
+}
+
+static void test_first_batch_with_a_wrong_offset_is_outvoted_across_a_hole(void **state)
+{
+    assert_int_equal(count_kept_without_index(*state, OFFSET_BYTE, MAGIC_BYTE), 0);
+}
+
+static void test_intact_first_batch_is_not_outvoted_by_one_wrong_term(void **state)
+{
+    assert_int_equal(count_kept_without_index(*state, 0, TERM_BYTE), 1);
+}
+
 static void test_recovery_ignores_stale_or_corrupt_clean_shutdown_marker(void **state)
 {
     struct fixture *f = *state;
@@ -221,6 +262,9 @@ int main(void)
         TEST(test_log_continues_an_index_whose_last_page_has_become_unreadable),
         TEST(test_recovery_removes_orphaned_index),
         TEST(test_recovery_reports_corruption_if_oldest_segment_is_lost),
+        TEST(test_first_batch_with_a_wrong_term_is_outvoted_by_corrupt_batches),
+        TEST(test_first_batch_with_a_wrong_offset_is_outvoted_across_a_hole),
+        TEST(test_intact_first_batch_is_not_outvoted_by_one_wrong_term),
         TEST(test_recovery_ignores_stale_or_corrupt_clean_shutdown_marker),
         TEST(test_recovery_succeeds_if_index_or_marker_is_not_a_regular_file),
         TEST(test_recovery_reports_corruption_if_segment_is_not_a_regular_file),
