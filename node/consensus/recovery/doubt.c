@@ -205,10 +205,14 @@ static void offer_lost_tail(struct raft_group *g)
 
 void doubt_tick(struct raft_group *g)
 {
-    if (!doubt_exists(g) || raft_group_leader(g) != 0 || g->life.failed_status != 0)
+    if (raft_group_leader(g) != 0 || g->life.failed_status != 0)
         return;
 
-    survey_request_reports(g);
+    if (doubt_exists(g) || g->repair.known_end_index != 0)
+        survey_request_reports(g);
+    if (!doubt_exists(g))
+        return;
+
     doubt_note_reports(g); /* A voter may have been removed since the last report. */
     offer_lost_tail(g);
 }

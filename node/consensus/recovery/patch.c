@@ -98,6 +98,7 @@ int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__
     source->commit_index = max_u64(source->snapshot_index, state.commit_index);
     source->last_index = log_last_index(g->log);
     source->last_term = log_last_term(g->log);
+    source->highest_index = repair_highest_index(g);
     if (g->running) {
         source->commit_index = max_u64(source->commit_index, libraft_commit_index(g->libraft));
         source->last_index = libraft_last_index(g->libraft);
@@ -555,7 +556,8 @@ static bool note_absence(struct patch_fetch *f, const struct log_hole *needed,
         if (patch_snapshot_position(f->group).index >= needed->first_index)
             return true;
     } else {
-        t->never_had += source->is_whole && raft_group_has_voter(f->group, f->peer);
+        t->never_had += source->highest_index != 0 && source->highest_index < needed->first_index &&
+                        raft_group_has_voter(f->group, f->peer);
     }
     t->is_replaceable |= has_all_committed(f->group, source);
     return true;

@@ -10,7 +10,8 @@
  * There are two exceptions:
  * - If the replica knows where its log ended, all acknowledged entries are at or before that position. It
  *   votes as it would have with its complete log: for any candidate whose log is at least as up to date. Once
- *   its own durable log is that up to date, it lacks nothing and is repaired, even without a leader.
+ *   its own durable log is that up to date, it lacks nothing and is repaired, even without a leader. So it is
+ *   if all other voters report that they never had an entry after its last: the lost ones were not committed.
  * - In a Raft group of two, the other replica has every committed entry, unless it is corrupt too and then
  *   does not campaign. The corrupt replica votes for the other one, and discards the entries that the other
  *   one lacks.
@@ -20,10 +21,25 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/set_aside.h"
 #include "node/env/sabotage.h"
+#include "node/storage/journal/journal_doubt.h"
+#include "proto/util/minmax.h"
 
 bool repair_is_pending(const struct raft_group *g)
 {
     return g->repair.is_corrupt || doubt_exists(g);
+}
+
+/* A stopped replica counts as corrupt, so only the journal shows whether it had lost entries before. */
+uint64_t repair_highest_index(const struct raft_group *g)
+{
+    const struct journal *journal = g->consensus->options.journal;
+    struct journal_group state;
+    journal_get(journal, g->id, &state);
+    const uint64_t end = g->running ? libraft_last_index(g->libraft) : g->patching.end_index;
+    if (end == 0 || (state.corrupt && state.known_end_index == 0) || (g->running && !raft_group_joined(g)))
+        return 0;
+
+    return max_u64(end, max_u64(state.known_end_index, journal_get_doubt(journal, g->id).index));
 }
 
 void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index)
@@ -170,20 +186,36 @@ static bool has_applied_target(const struct raft_group *g)
            libraft_term_at(lr, libraft_commit_index(lr)) == libraft_term(lr);
 }
 
+/* Returns true if the reports show that no majority has stored an entry after `index`. The voters are unknown
+ * if a configuration is among the lost entries. */
+static bool is_uncommitted_after(const struct raft_group *g, uint64_t index)
+{
+    struct journal_group state;
+    FOLLOWERS_FOREACH (f, &g->followers)
+        if (f->is_voter &&
+            (f->report_expires_ms == 0 || f->report.highest_index == 0 || f->report.highest_index > index))
+            return false;
+
+    journal_get(g->consensus->options.journal, g->id, &state);
+    return g->members.voter_count > 1 && state.members.index <= g->members.index &&
+           state.commit_index <= index;
+}
+
 /* A requested reload is about to discard entries, so the log does not count until it has happened. */
-static bool has_stored_known_end(const struct raft_group *g)
+static bool has_stored_all_committed(const struct raft_group *g)
 {
     uint64_t last = libraft_last_index(g->libraft);
     return g->reload.from_index == 0 && !libraft_is_writing(g->libraft) &&
            log_durable_index(g->log) >= last &&
-           covers_known_end(&g->repair, libraft_term_at(g->libraft, last), last);
+           (covers_known_end(&g->repair, libraft_term_at(g->libraft, last), last) ||
+            (g->repair.known_end_index != 0 && is_uncommitted_after(g, last)));
 }
 
 static bool lacks_nothing(const struct raft_group *g)
 {
     if (doubt_exists(g) && !doubt_is_settled(g))
         return false;
-    return !g->repair.is_corrupt || doubt_is_lost_tail(g) || has_stored_known_end(g);
+    return !g->repair.is_corrupt || doubt_is_lost_tail(g) || has_stored_all_committed(g);
 }
 
 void repair_advance(struct raft_group *g)

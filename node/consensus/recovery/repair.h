@@ -24,6 +24,9 @@ struct repair {
 
 /* Returns true if the replica is corrupt or in doubt, and therefore does not campaign. */
 bool repair_is_pending(const struct raft_group *g);
+/* Returns the highest index that the replica has or may have acknowledged, or 0 if that is unknown. The
+ * replica must be running, or stopped by a hole. */
+uint64_t repair_highest_index(const struct raft_group *g);
 /* Marks the replica as corrupt before its entries up to (term, index) are discarded. */
 void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index);
 /* Returns true if the message must be dropped because this replica may not vote or campaign. */

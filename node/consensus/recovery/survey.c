@@ -55,6 +55,7 @@ static struct replica_report own_report(struct raft_group *g)
         .holds_data =
             g->repair.is_corrupt || log_end_offset(g->log) > 0 || uninitialized_node_has_other_groups(g),
         .end_is_unknown = g->repair.is_corrupt && g->repair.known_end_index == 0,
+        .highest_index = repair_highest_index(g),
     };
 }
 

@@ -225,8 +225,8 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
         return 0;
     case MESSAGE_SURVEY:
     case MESSAGE_SURVEY_RESULT:
-        message->report =
-            (struct replica_report){h->last_log_index, h->last_log_term, h->holds_data, h->end_is_unknown};
+        message->report = (struct replica_report){h->last_log_index, h->last_log_term, h->holds_data,
+                                                  h->end_is_unknown, h->highest_index};
         message->must_skip = h->must_skip;
         message->incarnation = h->incarnation;
         return 0;

@@ -107,6 +107,7 @@ static void encode_survey(Flotilla__RaftMessage *h, const struct message *messag
     h->last_log_term = message->report.last_term;
     h->holds_data = message->report.holds_data;
     h->end_is_unknown = message->report.end_is_unknown;
+    h->highest_index = message->report.highest_index;
     h->must_skip = message->must_skip;
     h->incarnation = message->incarnation;
 }

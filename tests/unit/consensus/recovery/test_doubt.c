@@ -207,6 +207,35 @@ static void test_synced_entry_without_a_copy_is_not_given_up(void **state)
     assert_false(leads_within(5000));
 }
 
+/* The leader stores many records. One follower is in doubt about the first, and the other gets none. */
+static void test_hole_after_the_doubtful_entries_of_a_peer_is_no_loss(void **state)
+{
+    begin(state, NODES);
+    const unsigned leader = simulated_leader(&simulated), doubter = simulated_follower(&simulated);
+    const struct log *log = raft_group_log(group_of(leader));
+    const uint64_t first_position = log_size_bytes(log) + PAYLOAD / 2;
+    simulated_kill(&simulated, NODES - leader - doubter);
+    simulated_propose(&simulated, 1, PAYLOAD);
+    record_index = cluster->committed;
+    record_term = libraft_term(group_of(leader)->libraft);
+    simulated_kill(&simulated, doubter);
+
+    uint64_t position = 0;
+    for (unsigned i = 0; i < 40; i++) {
+        position = i == 30 ? log_size_bytes(log) + PAYLOAD / 2 : position;
+        assert_true(cluster_propose(cluster, cluster_leader(cluster, 0), 0, PAYLOAD));
+        sim_run_for(simulated.sim, 2ull * MS);
+    }
+    sim_run_for(simulated.sim, 3000ull * MS);
+    simulated_kill(&simulated, leader);
+
+    simulated_corrupt(&simulated, doubter, first_position);
+    simulated_corrupt(&simulated, leader, position);
+    simulated_start_all(&simulated);
+    expect_recovery();
+    assert_int_equal(cluster->hole.first_index, 0);
+}
+
 /* Returns the number of power cuts of all nodes after which two of them do not elect a leader. */
 static unsigned count_waits(unsigned cuts, uint64_t pause_ns)
 {
@@ -249,6 +278,7 @@ int main(void)
         TEST(test_lost_tails_on_all_nodes_wait_until_they_are_given_up),
         TEST(test_awaited_voter_is_named_only_while_a_majority_responds),
         TEST(test_synced_entry_without_a_copy_is_not_given_up),
+        TEST(test_hole_after_the_doubtful_entries_of_a_peer_is_no_loss),
         TEST(test_power_cuts_need_no_operator_once_all_nodes_are_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
