@@ -161,7 +161,13 @@ static bool offer(struct patch_fetch *f, const struct log_patch_offer *batches)
     return result >= 0;
 }
 
-/* Of a hole that no intact entry follows. */
+/* Returns true if a patch can tell where the hole ends. */
+static bool has_end(const struct log_hole *hole)
+{
+    return hole->end_index != LOG_HOLE_UNKNOWN || hole->end_offset >= 0;
+}
+
+/* Of a hole after which no entry has a known offset. Without a patch, the log ends there. */
 static bool is_tail(const struct log_hole *hole)
 {
     return hole->end_offset < 0;
@@ -429,7 +435,7 @@ static void ask_next_member(struct patch_fetch *f)
     message.from_index = needed.first_index;
     message.to_index = needed.end_index;
     message.max_bytes = (uint32_t)min_u64(
-        pull_chunk_bytes(c), is_tail(&needed) ? 1
+        pull_chunk_bytes(c), !has_end(&needed) ? 1
                              : needed.end_index == LOG_HOLE_UNKNOWN
                                  ? needed.end_position - min_u64(needed.first_position, needed.end_position)
                                  : UINT64_MAX);
@@ -503,7 +509,7 @@ static bool take_batches(struct patch_fetch *f, const struct log_hole *needed,
     bool diverges = response->first_index == needed->first_index && response->first_term != 0 &&
                     needed->previous_term != 0 && response->first_term != needed->previous_term &&
                     needed->first_index > patch_snapshot_position(g).index + 1;
-    size_t size = diverges || is_tail(needed) ? 0 : usable_size(g, needed, response, payload, &is_compacted);
+    size_t size = diverges || !has_end(needed) ? 0 : usable_size(g, needed, response, payload, &is_compacted);
     const struct log_cleaning source = {response->cleaned_offset, response->horizon_offset, 0};
     g->consensus->counts.catchup_bytes += payload->size;
     if (size > 0 && offer(f, &(struct log_patch_offer){payload->data, size, source, false}))

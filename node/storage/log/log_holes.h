@@ -29,7 +29,8 @@ struct log_island {
 
 struct log_hole {
     /* The entries, and their offsets. Only in a blocked log can the ends be unknown: the index alone if the
-     * next intact entries do not reveal it, and the offset too (-1) if no intact entry follows. */
+     * next intact entries do not reveal it, the offset alone (-1) if the next segment begins with another
+     * hole, and both if no intact entry follows. */
     uint64_t first_index, end_index;
     int64_t first_offset, end_offset;
     uint64_t least_end_index; /* For an unknown end: with a lower one, the log would lack synced entries. */

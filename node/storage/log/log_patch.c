@@ -512,6 +512,8 @@ static bool take_batch(struct log_patch *p, const unsigned char *batch, const st
 
     if (!batch_crc_ok(batch, offered))
         return false;
+    if (to->offset < 0 && batch_gap_decode(batch, offered->size, &gap) && gap.end_index > to->index)
+        return false; /* It cannot be clipped. */
     if (p->span.lacks_offset && start == 0)
         p->span.from.offset = p->at.offset = offered->base_offset;
     append_clipped(p, batch, offered->size);

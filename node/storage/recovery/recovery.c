@@ -442,58 +442,14 @@ static int recovery_reject_spliced(struct recovery *r, struct candidate *c)
     return 0;
 }
 
-/* Only a control batch begins a term. */
-static bool may_follow_in_term(const struct batch_header *next, int32_t term)
-{
-    return batch_is_control(next) ? next->leader_epoch >= term : next->leader_epoch == term;
-}
-
-/* Returns true if the offset and term of the batch at `position` are credible: its CRC covers them, the next
- * header continues them, or it is intact and no header follows that could. */
-static bool candidate_has_witness(const struct recovery *r, const struct candidate *c, uint64_t position,
-                                  struct batch_header *witness)
-{
-    const struct hole_search search = {.file = c->file, .max_batch_bytes = r->max_batch_bytes};
-    struct batch_control control;
-    struct batch_header next;
-
-    if (!recovery_read_header(r, c->file, position, witness))
-        return false;
-    if (batch_is_control(witness))
-        return hole_read_control(&search, position, &control);
-
-    const struct log_position at = {.position = position, .offset = witness->base_offset};
-    if (!recovery_read_header(r, c->file, position + witness->size, &next))
-        return hole_is_readable(c->file, &at, c->size, r->max_batch_bytes);
-    return next.base_offset == batch_next_offset(witness) && may_follow_in_term(&next, witness->leader_epoch);
-}
-
-/* Returns true if a credible later batch contradicts the only valid one. */
-static bool candidate_first_is_outvoted(const struct recovery *r, const struct candidate *c)
-{
-    const struct log_position *end = &c->segment->end;
-    struct batch_header witness;
-    uint64_t position;
-
-    if (!c->ends_with_data || c->last_batch.position != 0)
-        return false;
-
-    if (candidate_has_witness(r, c, end->position, &witness))
-        return witness.base_offset != end->offset || !may_follow_in_term(&witness, (int32_t)end->term);
-
-    return recovery_tail_search(c->file, &(struct log_position){0}, end->position + 1, c->size,
-                                r->max_batch_bytes, &position) &&
-           candidate_has_witness(r, c, position, &witness) &&
-           (witness.base_offset < end->offset || (uint64_t)witness.leader_epoch < end->term);
-}
-
 /* Without an index header, the oldest segment has its base offset and term from its first batch, where no CRC
  * covers them. If that batch is corrupt, only a lower limit is known until a patch supplies the offset. */
 static void recovery_doubt_base_offset(struct recovery *r, struct candidate *c)
 {
     struct segment *s = c->segment;
+    bool has_one_batch = c->ends_with_data && c->last_batch.position == 0;
 
-    if (!segment_is_empty(s) && !candidate_first_is_outvoted(r, c))
+    if (!segment_is_empty(s) && !(has_one_batch && recovery_first_is_outvoted(r, c->file, c->size, &s->end)))
         return;
 
     s->header.base_offset = 0;

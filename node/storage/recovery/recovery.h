@@ -88,6 +88,10 @@ bool recovery_read_header(const struct recovery *r, struct env_file *file, uint6
 /* Fills in report.known_end_term and report.known_end_index if it is certain where the log ended before the
  * corruption (recovery_end.c). [worker] */
 void recovery_find_end(struct recovery *r);
+/* Returns true if a credible later batch contradicts the offset or term of the data batch that begins the
+ * file and ends at `end`. [worker] */
+bool recovery_first_is_outvoted(const struct recovery *r, struct env_file *file, uint64_t file_size,
+                                const struct log_position *end);
 /* Describes the hole at which recovery_inspect has stopped. It changes no file, except that it renames a
  * segment of another log in the hole to *.damaged. [worker] */
 void recovery_find_hole(struct recovery *r);

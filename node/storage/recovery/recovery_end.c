@@ -150,9 +150,75 @@ void recovery_find_end(struct recovery *r)
     env_file_close(r->env, s.file);
 }
 
+/* ---- the beginning of a segment without an index header ---- */
+
+/* Only a control batch begins a term. */
+static bool may_follow_in_term(const struct batch_header *next, int32_t term)
+{
+    return batch_is_control(next) ? next->leader_epoch >= term : next->leader_epoch == term;
+}
+
+/* Returns true if the CRC of the batch is right. That of a data batch covers neither its offset nor its term.
+ */
+static bool is_intact(const struct recovery *r, struct env_file *file, uint64_t position,
+                      const struct batch_header *header)
+{
+    const struct hole_search search = {.file = file, .max_batch_bytes = r->max_batch_bytes};
+    const struct log_position at = {.position = position, .offset = header->base_offset};
+
+    if (batch_is_control(header))
+        return hole_read_control(&search, position, &(struct batch_control){0});
+    return hole_is_readable(file, &at, position + header->size, r->max_batch_bytes);
+}
+
+/* Returns true if the offset and term of the batch at `position` are credible: its CRC covers them, the next
+ * header continues them, or it is intact and no header follows that could. */
+static bool read_witness(const struct recovery *r, struct env_file *file, uint64_t position,
+                         struct batch_header *witness)
+{
+    struct batch_header next;
+
+    if (!recovery_read_header(r, file, position, witness))
+        return false;
+    if (batch_is_control(witness) || !recovery_read_header(r, file, position + witness->size, &next))
+        return is_intact(r, file, position, witness);
+    return next.base_offset == batch_next_offset(witness) && may_follow_in_term(&next, witness->leader_epoch);
+}
+
+bool recovery_first_is_outvoted(const struct recovery *r, struct env_file *file, uint64_t file_size,
+                                const struct log_position *end)
+{
+    struct batch_header witness;
+    uint64_t position;
+
+    if (read_witness(r, file, end->position, &witness))
+        return witness.base_offset != end->offset || !may_follow_in_term(&witness, (int32_t)end->term);
+
+    return recovery_tail_search(file, &(struct log_position){0}, end->position + 1, file_size,
+                                r->max_batch_bytes, &position) &&
+           read_witness(r, file, position, &witness) &&
+           (witness.base_offset < end->offset || (uint64_t)witness.leader_epoch < end->term);
+}
+
+/* Returns the base offset of the segment, or -1 if no credible batch gives it. */
+static int64_t derive_base_offset(const struct recovery *r, struct env_file *file)
+{
+    struct batch_header first, second;
+
+    if (read_witness(r, file, 0, &first))
+        return first.base_offset;
+    if (!recovery_read_header(r, file, 0, &first) || !read_witness(r, file, first.size, &second))
+        return -1;
+
+    bool is_counted = !batch_is_control(&first) && is_intact(r, file, 0, &first) && second.base_offset >= 0 &&
+                      batch_offset_count(&first) >= 0;
+    return is_counted ? max_i64(second.base_offset - batch_offset_count(&first), -1) : -1;
+}
+
 /* ---- the end of the hole ---- */
 
-/* Sets `at` to the beginning of a segment that follows the hole. Returns false if that is unknown. */
+/* Sets `at` to the beginning of a segment that follows the hole, whose offset may be unknown. Returns false
+ * if the segment cannot continue the log. */
 static bool find_segment_begin(const struct recovery *r, uint64_t base_index, struct log_position *at)
 {
     char path[FORMAT_PATH_MAX];
@@ -169,18 +235,21 @@ static bool find_segment_begin(const struct recovery *r, uint64_t base_index, st
         }
         env_file_close(r->env, index.file);
     }
+    if (at->offset < 0 && base_index == r->snapshot_index + 1)
+        at->offset = r->snapshot_offset;
+
     format_segment_path(path, r->directory, base_index, ".log");
     if (env_file_open(r->env, path, ENV_READ, &file) == 0) {
         bool is_read = recovery_read_header(r, file, 0, &first);
-        if (is_read && at->offset < 0)
-            at->offset = first.base_offset;
+        if (at->offset < 0)
+            at->offset = derive_base_offset(r, file);
         /* The replay of the WAL may have guessed the previous term from a batch that begins a new one. */
         if (is_read && batch_is_control(&first) && (uint64_t)first.leader_epoch == at->term &&
             at->term != r->end.term)
             at->term = 0;
         env_file_close(r->env, file);
     }
-    return base_index > r->end.index && at->offset >= r->end.offset;
+    return base_index > r->end.index && (at->offset < 0 || at->offset >= r->end.offset);
 }
 
 /* Takes the offset from the snapshot, or from an invalid batch that leads exactly to the end of the hole, so
@@ -227,6 +296,9 @@ void recovery_find_hole(struct recovery *r)
     env_file_close(r->env, s.file);
     if (r->hole.to.position == s.limit.position)
         r->hole.to.position = LOG_HOLE_UNKNOWN;
+    /* A gap in place of these entries can end only where the offset is known, which is at the snapshot. */
+    if (r->hole.to.offset < 0 && r->hole.to.index <= r->snapshot_index)
+        r->hole.to.index = LOG_HOLE_UNKNOWN;
     if (s.limit.index != LOG_HOLE_UNKNOWN)
         r->least_end_index = s.limit.index;
     r->least_end_index -= min_u64(r->hole.followers, r->least_end_index);

@@ -151,6 +151,49 @@ static void test_preallocated_space_before_the_next_segment_counts_as_no_entry(v
     assert_int_equal(span.followers, ENTRIES + 1 - 23);
 }
 
+static bool declines_patch(void *data)
+{
+    (void)data;
+    return false;
+}
+
+/* Blocks the log with a hole at the end of its second segment. The third loses its index, and gets a flipped
+ * byte in its first header. Returns the hole, and sets `offset` to the third one's base offset. */
+static struct log_hole block_before_bad_header(struct fixture *f, uint64_t byte, int64_t *offset)
+{
+    const struct inner_segments inner = fixture_several_segments(f);
+    char path[HELPER_PATH_MAX];
+    struct log_hole hole;
+
+    fixture_close(f, true);
+    helper_truncate(inner.second_path, 2000);
+    helper_flip(inner.third_path, byte, 64);
+    fixture_segment_path(f, inner.third, ".idx", path);
+    assert_int_equal(remove(path), 0);
+
+    f->options.needs_patch = declines_patch;
+    fixture_open(f);
+    assert_true(log_next_hole(f->log, 0, &hole));
+    assert_int_equal(hole.end_index, inner.third);
+    *offset = f->model.entries[inner.third - 1].base_offset;
+    return hole;
+}
+
+static void test_wrong_offset_at_the_beginning_of_the_next_segment_is_corrected(void **state)
+{
+    int64_t offset;
+    const struct log_hole hole = block_before_bad_header(*state, 2, &offset);
+
+    assert_int_equal(hole.end_offset, offset);
+}
+
+static void test_hole_ends_at_a_next_segment_whose_offset_is_unknown(void **state)
+{
+    int64_t offset;
+
+    assert_int_equal(block_before_bad_header(*state, EPOCH_POSITION + 1, &offset).end_offset, -1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
 
 int main(void)
@@ -164,6 +207,8 @@ int main(void)
         TEST(test_island_before_a_plausible_header_has_its_index),
         TEST(test_misdirected_copy_of_later_batches_is_no_island),
         TEST(test_preallocated_space_before_the_next_segment_counts_as_no_entry),
+        TEST(test_wrong_offset_at_the_beginning_of_the_next_segment_is_corrected),
+        TEST(test_hole_ends_at_a_next_segment_whose_offset_is_unknown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
