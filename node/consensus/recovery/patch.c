@@ -112,6 +112,9 @@ int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__
         return log_is_blocked(g->log) ? ERR_NOT_READY : 0;
     if (hole.first_index > index)
         return 0;
+    /* The patch of the earlier entries may yet lead to an intact copy of this one. */
+    if (hole.island.position != 0 && index > max_u64(hole.first_index, hole.island.searched_index))
+        return ERR_NOT_READY;
     hole = log_hole_first_run(hole);
     source->hole_end_offset = hole.end_offset;
     if (hole.end_index == LOG_HOLE_UNKNOWN)

@@ -25,6 +25,7 @@ struct log_island {
     uint64_t term;
     uint64_t least_index, most_index; /* The range for the first batch that the known entries allow. */
     bool is_confirmed;                /* It is too long for a misdirected page. */
+    uint64_t searched_index; /* It hides no other island up to this entry, which a patch has reached. */
 };
 
 struct log_hole {
@@ -80,7 +81,8 @@ struct log_patch_offer {
 };
 /* Copies the batches, and returns:
  * - 1 if the attempt needs further batches now.
- * - 0 if it has ended. log_options.patched follows once the hole is filled, possibly inside this call.
+ * - 0 if the owner's part has ended. log_options.patched follows once the hole is filled, possibly inside
+ * this call. If the log finds no continuation in its own file, it calls log_options.needs_patch again.
  * - ERR_CONFLICT if the batches cannot be this log's. The attempt continues without them. */
 int log_patch_offer(struct log *log, const struct log_patch_offer *offer);
 void log_patch_abort(struct log *log);

@@ -25,12 +25,14 @@ enum {
     BUFFER_MAX_BYTES = 256 * 1024 * 1024,
 };
 
-enum { PATCH_CHECKING, PATCH_FETCHING, PATCH_QUEUED, PATCH_WRITING, PATCH_CLOSING };
+enum { PATCH_CHECKING, PATCH_FETCHING, PATCH_SEARCHING, PATCH_QUEUED, PATCH_WRITING, PATCH_CLOSING };
 
 static const struct sm_state patch_states[] = {
     /* The first batch is read again, because the error may have passed. */
     [PATCH_CHECKING] = {"checking", SM_BIT(PATCH_FETCHING)},
-    [PATCH_FETCHING] = {"fetching", SM_BIT(PATCH_QUEUED) | SM_BIT(PATCH_CLOSING)},
+    [PATCH_FETCHING] = {"fetching", SM_BIT(PATCH_SEARCHING) | SM_BIT(PATCH_QUEUED) | SM_BIT(PATCH_CLOSING)},
+    /* The file is searched for the entries after the batches so far. */
+    [PATCH_SEARCHING] = {"searching", SM_BIT(PATCH_FETCHING)},
     /* It waits for the running flush, and no other may start, because that could truncate the file. */
     [PATCH_QUEUED] = {"queued", SM_BIT(PATCH_WRITING)},
     [PATCH_WRITING] = {"writing", 0},
@@ -49,6 +51,7 @@ struct log_patch {
     bool ends_at_island;    /* `span` was shortened to it. A read finds the rest of the hole again. */
     bool changes_aborts;    /* A marker is a replacement, so the index may list other aborts than the file. */
     bool stays_unreadable;  /* The written batches cannot be read back. */
+    struct snapshot_end snapshot; /* For the search. */
     struct log_cleaning cleaning;
     uint64_t sequence; /* While closing, that of the journal's record of `cleaning`. */
     struct journal_wait wait;
@@ -79,6 +82,14 @@ static struct hole *hole_of(const struct log_patch *p)
 static bool is_unindexed(const struct log_patch *p)
 {
     return log_is_blocked(p->log) && p->span.from.index >= p->log->end.index;
+}
+
+/* Returns true if the island is not needed any more, or is not of this log. */
+static bool has_passed_island(const struct log_patch *p)
+{
+    const struct log_island *island = &p->span.island;
+
+    return p->at.offset > island->offset || p->at.term > island->term || p->at.index > island->most_index;
 }
 
 /* ---- beginning and ending an attempt ---- */
@@ -127,6 +138,8 @@ static void succeed(struct log_patch *p)
         (!p->is_complete || (p->span.to.index != hole->span.to.index && !p->ends_at_island))) {
         hole->span.from = p->at;
         hole->span.lacks_offset = false;
+        if (has_passed_island(p))
+            hole->span.island = (struct log_island){0};
         hole->failures = 0;
         log->generation++;
     } else if (hole != NULL && !log->closing) {
@@ -153,18 +166,24 @@ static void check_work(struct env_work *job)
     env_file_close(p->segment->env, file);
 }
 
+static void ask_owner(struct log_patch *p)
+{
+    struct log *log = p->log;
+
+    if (hole_of(p) == NULL || log->closing || !log->options.needs_patch(log->options.data))
+        fail(p);
+}
+
 static void check_done(struct env_work *job)
 {
     struct log_patch *p = container_of(job, struct log_patch, job);
-    struct log *log = p->log;
 
     if (p->is_complete) {
         succeed(p);
         return;
     }
     sm_move(&p->life, PATCH_FETCHING);
-    if (hole_of(p) == NULL || log->closing || !log->options.needs_patch(log->options.data))
-        fail(p);
+    ask_owner(p);
 }
 
 /* New holes come first, because reads wait for them. The others take turns. */
@@ -423,6 +442,13 @@ uint64_t log_patch_count_island(const struct log *log, int64_t offset)
     return count;
 }
 
+static void end_early(struct log_patch *p, uint64_t position)
+{
+    p->span.to = p->at;
+    p->span.to.position = position;
+    p->is_complete = p->ends_at_island = true;
+}
+
 /* Ends the span at its island if the batches lead to it: to the byte, or as the last that any replica has. */
 static void reach_island(struct log_patch *p, bool is_last)
 {
@@ -432,22 +458,7 @@ static void reach_island(struct log_patch *p, bool is_last)
         p->at.term != island->term || (p->at.position != island->position && !is_last))
         return;
 
-    p->span.to = p->at;
-    p->span.to.position = island->position;
-    p->is_complete = p->ends_at_island = true;
-}
-
-/* Returns true if the batches have passed the island, which is then not needed, or not of this log. */
-static bool drop_passed_island(struct log_patch *p)
-{
-    const struct log_island *island = &p->span.island;
-
-    if (island->position == 0 || p->ends_at_island ||
-        (p->at.offset <= island->offset && p->at.term <= island->term && p->at.index <= island->most_index))
-        return false;
-
-    p->span.island = hole_of(p)->span.island = (struct log_island){0};
-    return true;
+    end_early(p, island->position);
 }
 
 /* Returns true if the batch at `at` is the first after the hole. Without its index, its offset tells. */
@@ -582,6 +593,88 @@ static bool fits_in_place(const struct log_patch *p)
     return end == LOG_HOLE_UNKNOWN || (p->is_complete ? p->at.position == end : p->at.position < end);
 }
 
+/* Returns false if the attempt needs further batches first. */
+static bool begin_writing(struct log_patch *p)
+{
+    if (fits_in_place(p) && (p->is_complete || p->batches.size >= PART_BYTES)) {
+        if (is_unindexed(p))
+            (void)record_cleaning(p);
+        sm_move(&p->life, PATCH_QUEUED);
+        log_patch_resume(p->log);
+        return true;
+    }
+    if (!p->is_complete)
+        return false;
+
+    write_at_close(p);
+    return true;
+}
+
+/* ---- searching for further islands ---- */
+
+/* Returns the first island after the batches, whose first index is at least `least_index`. [worker] */
+static struct log_island find_island(const struct log_patch *p, struct env_file *file, uint64_t end,
+                                     uint64_t least_index)
+{
+    struct hole_search search = {.file = file,
+                                 .max_batch_bytes = p->log->max_batch_bytes,
+                                 .limit = p->span.to,
+                                 .known_index = p->snapshot.index + 1,
+                                 .known_offset = p->snapshot.next_offset};
+    struct hole_span rest = {.from = p->at};
+
+    search.limit.position = end;
+    rest.from.position = p->span.from.position;
+    rest.from.index = least_index - 1;
+    hole_find_end(&search, &rest);
+    return rest.island;
+}
+
+/* A hole names only its first island, which may be a misdirected copy that hides the last copy of an entry.
+ */
+static void search_work(struct env_work *job)
+{
+    struct log_patch *p = container_of(job, struct log_patch, job);
+    struct env_file *file;
+    uint64_t end = 0;
+
+    if (segment_file_open_reader(p->segment, SEGMENT_IN_PLACE, p->log->directory, &file) != 0)
+        return;
+
+    (void)env_file_size(file, &end);
+    end = min_u64(end, p->span.to.position);
+    if (p->at.position < end && hole_is_readable(file, &p->at, end, p->log->max_batch_bytes)) {
+        end_early(p, p->at.position);
+    } else if (has_passed_island(p)) {
+        p->span.island = find_island(p, file, end, p->at.index);
+        if (p->span.island.offset > p->at.offset)
+            p->span.island = find_island(p, file, end, p->at.index + 1);
+    }
+    env_file_close(p->segment->env, file);
+}
+
+static void search_done(struct env_work *job)
+{
+    struct log_patch *p = container_of(job, struct log_patch, job);
+    struct hole *hole = hole_of(p);
+
+    sm_move(&p->life, PATCH_FETCHING);
+    if (hole == NULL || p->log->closing) {
+        fail(p);
+        return;
+    }
+
+    if (!p->is_complete && has_passed_island(p))
+        p->span.island = (struct log_island){0};
+    p->span.island.searched_index = p->is_complete ? 0 : p->at.index;
+    hole->span.island = p->span.island;
+    /* Without an island, the hole has no end, and the next attempt treats it as a lost tail. */
+    if (p->span.island.position == 0 && p->span.to.offset < 0)
+        finish(p);
+    else if (!begin_writing(p))
+        ask_owner(p);
+}
+
 int log_patch_offer(struct log *log, const struct log_patch_offer *offer)
 {
     struct log_patch *p = log->holes.patch;
@@ -602,21 +695,13 @@ int log_patch_offer(struct log *log, const struct log_patch_offer *offer)
         p->is_complete = p->ends_at_island = false;
         return ERR_CONFLICT;
     }
-    /* Without its island, the hole has no end, and the next attempt treats it as a lost tail. */
-    if (drop_passed_island(p) && p->span.to.offset < 0) {
-        finish(p);
-        return 0;
-    }
+
     note_source(p, offer->source);
-    if (fits_in_place(p) && (p->is_complete || p->batches.size >= PART_BYTES)) {
-        if (is_unindexed(p))
-            (void)record_cleaning(p);
-        sm_move(&p->life, PATCH_QUEUED);
-        log_patch_resume(log);
-    } else if (p->is_complete) {
-        write_at_close(p);
-    } else {
-        return 1;
-    }
+    if (p->is_complete || p->span.island.position == 0)
+        return begin_writing(p) ? 0 : 1;
+
+    p->snapshot = log_snapshot_end(&log->options);
+    sm_move(&p->life, PATCH_SEARCHING);
+    env_work(log->options.env, &p->job, search_work, search_done);
     return 0;
 }
