@@ -465,7 +465,7 @@ static bool is_only_voter(const struct partition_meta *partition, const struct j
 /* Returns false while opening the replica could bring back a deleted or moved one. After a restart the
  * metadata begins at its last snapshot, which may predate a deletion that this node has begun or completed.
  * Existing replicas do not wait, so they can serve without a controller. These wait for current metadata:
- * - A replica without local state, or one that was erased for a move.
+ * - A replica without local state, or a wiped one, whose erasure may have begun.
  * - An only voter. After a crash during its erasure, it would continue with the remains of its log.
  * - A replica in a forced recovery. If its log is empty, it surveys the voters that the metadata names when
  *   it opens, and a voter that has since moved away never responds. */
@@ -474,8 +474,7 @@ static bool may_open(const struct cluster *c, const struct partition_meta *parti
     struct journal_group state;
     journal_get(c->options.journal, partition->raft_group_id, &state);
     bool has_state = state.term != 0 || state.corrupt;
-    bool may_be_erased =
-        (state.wiped && removal_metadata_is_behind(c, partition)) || is_only_voter(partition, &state);
+    bool may_be_erased = state.wiped || is_only_voter(partition, &state);
     return (has_state && !may_be_erased && state.mark != JOURNAL_MARK_RECOVER) || has_caught_up(c);
 }
 

@@ -421,6 +421,30 @@ void journal_put_scrub_lazy(struct journal *j, struct journal_scrub scrub)
     ((struct fixture *)j)->cluster.scrub = scrub;
 }
 
+uint64_t journal_put_wiped(struct journal *j, uint64_t raft_group_id)
+{
+    ((struct fixture *)j)->cluster.wiped_group_id = raft_group_id;
+    return 1;
+}
+
+bool journal_waits_for_space(const struct journal *j)
+{
+    return ((const struct fixture *)j)->cluster.is_journal_full;
+}
+
+void journal_wait(struct journal *j, struct journal_wait *wait, uint64_t sequence,
+                  void (*cb)(struct journal_wait *wait, int status))
+{
+    (void)sequence;
+    if (!journal_waits_for_space(j))
+        cb(wait, 0);
+}
+
+void journal_wait_stop(struct journal_wait *wait)
+{
+    (void)wait;
+}
+
 void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int status)
 {
     struct fixture *f = (struct fixture *)c;

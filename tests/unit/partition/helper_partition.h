@@ -15,6 +15,8 @@ struct fake_cluster {
     unsigned failed;
     struct journal_scrub scrub;
     uint64_t erased_group_id; /* The Raft group id that was last removed from the journal. */
+    uint64_t wiped_group_id;
+    bool is_journal_full; /* No put becomes durable. */
     bool clock_untrusted;
     bool is_behind; /* On the metadata. */
 };

@@ -90,6 +90,20 @@ static void test_erase_removes_files_and_journal_record(void **state)
     assert_int_equal(f->cluster.stopped, 1);
 }
 
+static void test_erase_waits_for_its_mark_unless_the_disk_is_full(void **state)
+{
+    struct fixture *f = *state;
+    f->cluster.is_journal_full = true;
+    start_and_open(f);
+    stop(f, true);
+    fixture_run(f);
+    assert_int_equal(f->cluster.wiped_group_id, 42);
+    assert_string_equal(f->env.removed, "");
+
+    fake_env_advance(&f->env, 200);
+    assert_int_equal(f->cluster.erased_group_id, 42);
+}
+
 static void test_failed_erase_keeps_journal_record(void **state)
 {
     struct fixture *f = *state;
@@ -333,6 +347,7 @@ int main(void)
         TEST(test_replica_is_visible_only_after_opening),
         TEST(test_stopped_replica_can_restart_if_not_erased),
         TEST(test_erase_removes_files_and_journal_record),
+        TEST(test_erase_waits_for_its_mark_unless_the_disk_is_full),
         TEST(test_failed_erase_keeps_journal_record),
         TEST(test_erase_of_replica_that_is_not_running_removes_files),
         TEST(test_failed_open_is_reported_and_can_be_retried),
