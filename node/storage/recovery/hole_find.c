@@ -141,9 +141,19 @@ static struct chain follow_chain(const struct hole_search *s, uint64_t position,
     }
     if (known_count != 0 && s->known_index > known_count)
         c.likely_index = s->known_index - known_count;
-    if (c.likely_index != 0 && s->may_lack_index)
-        anchor_chain(&c, c.likely_index + c.end.index);
     return c;
+}
+
+/* Control batches take no offsets, so the known entry may also be a corrupt one right after the chain. */
+static bool is_likely_index_certain(const struct hole_search *s, const struct chain *c)
+{
+    struct batch_header next;
+
+    if (c->likely_index == 0 || !s->may_lack_index)
+        return false;
+    return c->end.offset > s->known_offset || c->reaches_limit ||
+           (read_header(s, c->end.position, &next) && next.base_offset == c->end.offset &&
+            next.record_count > 0 && !batch_is_control(&next));
 }
 
 /* Returns true if the invalid batch's size and offsets lead exactly to the chain, so that it is one entry. */
@@ -328,6 +338,8 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
         struct chain c = follow_chain(s, position, &first);
         if (c.first.index == 0 && is_first && follows_one_entry(s, from, &c))
             c.first.index = from->index + 1;
+        if (is_likely_index_certain(s, &c))
+            anchor_chain(&c, c.likely_index + c.end.index);
         bool is_next = is_first && c.first.index == from->index + 1 && follows_one_entry(s, from, &c);
         bool is_plausible =
             c.first.index == 0

@@ -151,6 +151,21 @@ static void test_preallocated_space_before_the_next_segment_counts_as_no_entry(v
     assert_int_equal(span.followers, ENTRIES + 1 - 23);
 }
 
+/* The entry before the control batch ends at the same offset. */
+static void test_snapshot_at_a_corrupt_control_batch_gives_no_index(void **state)
+{
+    struct hole_search search = {.known_index = COMMAND_INDEX + 1, .may_lack_index = true};
+
+    build_segment();
+    erase(3, 6);
+    entry_at(COMMAND_INDEX)[BATCH_HEADER_SIZE + 20] ^= 1;
+    search.known_offset = positions[COMMAND_INDEX + 1].offset;
+    search.limit = positions[ENTRIES + 1];
+    const struct hole_span span = find_end(*state, 3, search);
+    assert_int_equal(span.island.position, positions[6].position);
+    assert_int_equal(span.to.index, COMMAND_INDEX + 1);
+}
+
 static bool declines_patch(void *data)
 {
     (void)data;
@@ -207,6 +222,7 @@ int main(void)
         TEST(test_island_before_a_plausible_header_has_its_index),
         TEST(test_misdirected_copy_of_later_batches_is_no_island),
         TEST(test_preallocated_space_before_the_next_segment_counts_as_no_entry),
+        TEST(test_snapshot_at_a_corrupt_control_batch_gives_no_index),
         TEST(test_wrong_offset_at_the_beginning_of_the_next_segment_is_corrected),
         TEST(test_hole_ends_at_a_next_segment_whose_offset_is_unknown),
     };
