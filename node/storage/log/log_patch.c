@@ -252,7 +252,10 @@ static void write_work(struct env_work *job)
     char path[FORMAT_PATH_MAX];
     struct env_file *file;
 
-    if (is_unindexed(p) && (p->status = segment_distrust(env, directory)) == 0)
+    /* Until the file that recovery has put in the place of a lost segment is durable, the records of its
+     * index may be all that tells the loss from retention. */
+    if (is_unindexed(p) && (p->status = segment_distrust(env, directory)) == 0 &&
+        (p->status = env_dir_sync(env, directory)) == 0)
         p->status = segment_truncate_index(p->segment, directory, p->span.from.position);
     format_segment_path(path, directory, p->segment->header.base_index, ".log");
     if (p->status != 0 || (p->status = env_file_open(env, path, ENV_WRITE | ENV_CREATE, &file)) != 0)

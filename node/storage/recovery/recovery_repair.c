@@ -49,6 +49,7 @@ static int create_empty_segment(struct recovery *r, uint64_t base_index)
     return status;
 }
 
+/* An error must end the recovery, which would otherwise remove the index as a leftover. */
 static int restore_segment(struct recovery *r, uint64_t base_index)
 {
     char path[FORMAT_PATH_MAX];
@@ -56,11 +57,13 @@ static int restore_segment(struct recovery *r, uint64_t base_index)
     uint64_t size = 0;
 
     format_segment_path(path, r->directory, base_index, ".idx");
-    if (env_file_open(r->env, path, ENV_READ, &file) != 0)
-        return 0;
-    (void)env_file_size(file, &size);
+    int status = env_file_open(r->env, path, ENV_READ, &file);
+    if (status != 0)
+        return status == ERR_NOT_A_FILE ? 0 : status;
+
+    status = env_file_size(file, &size);
     env_file_close(r->env, file);
-    return size > FORMAT_INDEX_HEADER_SIZE ? create_empty_segment(r, base_index) : 0;
+    return status == 0 && size > FORMAT_INDEX_HEADER_SIZE ? create_empty_segment(r, base_index) : status;
 }
 
 /* A full disk may leave the segment without its header, which a patch can do without. */
@@ -85,9 +88,11 @@ static int restore_named_segment(struct recovery *r, const struct oldest_files *
 static int restore_oldest_segments(struct recovery *r)
 {
     struct oldest_files o = {0};
-    int status = 0;
+    int status = env_dir_list(r->env, r->directory, list_oldest, &o);
 
-    (void)env_dir_list(r->env, r->directory, list_oldest, &o); /* The inspection reports an error. */
+    if (status == ERR_NOT_FOUND)
+        return 0;
+
     const uint64_t *indexes = (const uint64_t *)o.indexes.data;
     for (size_t i = 0; i < o.indexes.size / sizeof(*indexes) && indexes[i] < o.first_segment && status == 0;
          i++)

@@ -350,6 +350,36 @@ static void the_oldest_retained_segments_are_deleted(void)
     lose_two_oldest_segments(2 * ENTRIES);
 }
 
+static bool has_fetched(void *data)
+{
+    const struct test_node *node = data;
+    const struct raft_group *g = node->groups[0].group;
+    return g != NULL && node->consensus->counts.catchup_bytes > 0 && g->patching.fetch == NULL;
+}
+
+/* Only the index shows that the segment existed. The power fails while the patch is written. */
+static void the_power_fails_while_the_oldest_segment_is_fetched(void)
+{
+    char path[FORMAT_PATH_MAX];
+    write_and_trim(0);
+    for (unsigned cut = 0; cut < 24; cut++) {
+        simulated_kill(&simulated, 0);
+        snprintf(path, sizeof path, "%.200s/g0/oldest", cluster->nodes[0].dir);
+        sim_disk_lose_file(simulated.hosts[0], path);
+        path_of(0, ".log", path);
+        assert_int_equal(sim_disk_lose_file(simulated.hosts[0], path), 0);
+
+        simulated_start(&simulated, 0);
+        assert_true(sim_run_until(simulated.sim, 3000ull * MS, has_fetched, &cluster->nodes[0]));
+        sim_run_for(simulated.sim, cut * MS / 16);
+        simulated_crash(&simulated, 0);
+        simulated_start(&simulated, 0);
+        sim_run_for(simulated.sim, 3000ull * MS);
+        assert_int_equal(log_first_index(log_of(0)), 1);
+    }
+    assert_start_is_kept();
+}
+
 /* Each replica has a hole, so none can simply copy another one. */
 static void the_oldest_segment_lacks_its_offset(void)
 {
@@ -513,6 +543,7 @@ static void test_oldest_segments_deleted_with_their_indexes_are_fetched(void **s
     variant = (struct variant){LOST_WRITE, true, true, true};
     run_variant(the_first_segments_are_deleted);
     run_variant(the_oldest_retained_segments_are_deleted);
+    run_variant(the_power_fails_while_the_oldest_segment_is_fetched);
 }
 
 static void test_log_that_begins_with_a_hole_reports_its_deleted_entries(void **state)
