@@ -201,7 +201,10 @@ static bool is_outvoted(const struct hole_search *s, const struct log_position *
     const uint64_t term = (uint64_t)next.leader_epoch;
     if (batch_is_control(&next))
         return chain_bytes(&rest) > 0 && term < c->end.term;
-    return term != c->end.term && (term == from->term || chain_bytes(&rest) > next.size);
+
+    /* Terms are small numbers, so a flipped bit mostly raises one. */
+    return (term >= from->term && term < c->end.term) ||
+           (term != c->end.term && chain_bytes(&rest) > next.size);
 }
 
 /* No CRC covers the term of a data batch, so a neighbor must confirm that of a chain with only one. */
@@ -214,7 +217,7 @@ static bool has_wrong_term(const struct hole_search *s, const struct log_positio
         return false;
     if (c->end.position == s->limit.position && s->limit.term != 0)
         return c->end.term != s->limit.term;
-    if (is_outvoted(s, from, c))
+    if ((s->limit.term != 0 && c->end.term > s->limit.term) || is_outvoted(s, from, c))
         return true;
     return from->term != 0 && follows_one_entry(s, from, c) && read_header(s, from->position, &bad) &&
            !batch_is_control(&bad);

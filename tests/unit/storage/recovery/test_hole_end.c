@@ -107,6 +107,21 @@ static void test_corrupt_term_after_a_corrupt_control_batch_belongs_to_the_hole(
     expect_hole(*state, COMMAND_INDEX, COMMAND_INDEX + 2, true);
 }
 
+/* The next batch contradicts the term, or else only the limit does. */
+static void test_corrupt_term_between_two_holes_does_not_end_the_first(void **state)
+{
+    for (int knows_limit = 0; knows_limit < 2; knows_limit++) {
+        build_segment();
+        positions[COMMAND_INDEX].term = TERM - 1;
+        entry_at(COMMAND_INDEX)[BATCH_HEADER_SIZE + 20] ^= 1;
+        entry_at(COMMAND_INDEX + 1)[EPOCH_POSITION] ^= 8;
+        erase(COMMAND_INDEX + (knows_limit ? 2 : 3), 20);
+        const struct log_position unknown = {segment.size, LOG_HOLE_UNKNOWN, -1, 0, -1, 0};
+        const struct hole_search search = {.limit = knows_limit ? positions[ENTRIES + 1] : unknown};
+        assert_int_equal(find_end(*state, COMMAND_INDEX, search).to.position, positions[20].position);
+    }
+}
+
 static void test_short_run_without_an_index_is_an_island(void **state)
 {
     build_segment();
@@ -218,6 +233,7 @@ int main(void)
         TEST(test_misdirected_copy_of_the_last_batches_does_not_end_the_hole),
         TEST(test_next_batch_with_a_corrupt_term_belongs_to_the_hole),
         TEST(test_corrupt_term_after_a_corrupt_control_batch_belongs_to_the_hole),
+        TEST(test_corrupt_term_between_two_holes_does_not_end_the_first),
         TEST(test_short_run_without_an_index_is_an_island),
         TEST(test_island_before_a_plausible_header_has_its_index),
         TEST(test_misdirected_copy_of_later_batches_is_no_island),
