@@ -237,7 +237,6 @@ void log_schedule_patch(struct log *log)
  * while no other replica takes over. [worker] */
 static void read_back(struct log_patch *p, struct env_file *file)
 {
-    env_file_drop_cache(file, p->span.from.position, p->batches.size);
     if (env_file_read(file, p->batches.data, p->batches.size, p->span.from.position) == ERR_IO) {
         p->status = ERR_IO;
         p->stays_unreadable = true;
@@ -265,7 +264,7 @@ static void write_work(struct env_work *job)
         p->status = env_file_truncate(file, p->span.from.position);
     if (p->status == 0)
         p->status = pages_overwrite(file, p->batches.data, p->batches.size, p->span.from.position);
-    if (p->status == 0 && (p->status = env_file_sync(file)) != 0)
+    if (p->status == 0 && (p->status = hole_sync_patch(file, p->span.from.position)) != 0)
         p->segment->writer.sync_failed = true;
     if (p->status == 0)
         read_back(p, file);

@@ -46,6 +46,9 @@ bool hole_read_control(const struct hole_search *search, uint64_t position, stru
  * Short runs of batches for which that fails stay in the hole, and the first is its island. */
 void hole_find_end(const struct hole_search *search, struct hole_span *span);
 
+/* Syncs the batches that were written over a hole, and evicts them from the cache. After a failed sync,
+ * the cache would otherwise hide that the disk still has the hole, even from a restarted process. */
+int hole_sync_patch(struct env_file *file, uint64_t position);
 /* Replaces the bytes of `span` in the file of a closed log, atomically. With another size, it needs space for
  * a copy of the segment. The index file keeps its records after the hole only if `is_indexed`. */
 int hole_replace(struct segment *s, const char *directory, const struct hole_span *span,

@@ -91,11 +91,20 @@ static int copy_bytes(struct env_file *from, uint64_t position, uint64_t end, st
     return status;
 }
 
+int hole_sync_patch(struct env_file *file, uint64_t position)
+{
+    int status = env_file_sync(file);
+
+    /* Linux keeps a page that the range covers only in part. */
+    env_file_drop_cache(file, position - position % FILE_PAGE_BYTES, ENV_TO_THE_END);
+    return status;
+}
+
 static int write_batches(struct env_file *file, const struct bytes *batches, uint64_t position)
 {
     int status = pages_overwrite(file, batches->data, batches->size, position);
 
-    return status != 0 ? status : env_file_sync(file);
+    return status != 0 ? status : hole_sync_patch(file, position);
 }
 
 static int write_copy(const struct index_copy *c, const char *directory, struct env_file *old,

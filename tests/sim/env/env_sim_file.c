@@ -327,12 +327,27 @@ static bool file_is_cached(struct env_file *file, uint64_t position, size_t size
     return position % 3 == 1;
 }
 
+/* The pages that a failed sync has left as clean give way to those on the disk. */
+static void reload_diverged(struct sim_inode *inode, uint64_t position)
+{
+    if (!inode->diverged || !list_empty(&inode->dirty) || position >= inode->live.size)
+        return;
+
+    unsigned char *data = memory_alloc(inode->live.size - position);
+    size_t size = content_read(&inode->durable, data, inode->live.size - position, position);
+    if (size > 0)
+        content_write(&inode->live, data, size, position);
+    free(data);
+}
+
 static void file_evict(struct env_file *file, uint64_t position, uint64_t size)
 {
     struct sim_file *f = file_of(file);
     if (f->inode == NULL)
         return;
     disk_of(f)->evicted_bytes += size;
+    if (size == ENV_TO_THE_END)
+        reload_diverged(f->inode, position);
     if (position == 0 && size == ENV_TO_THE_END)
         f->is_evicted = true;
 }

@@ -109,6 +109,28 @@ static void different_holes_are_patched(void)
     }
 }
 
+static void the_sync_of_a_patch_fails(void)
+{
+    char path[FORMAT_PATH_MAX];
+    simulated_propose(&simulated, ENTRIES, PAYLOAD);
+    simulated_settle(&simulated);
+    sim_run_for(simulated.sim, 3000ull * MS);
+    simulated_kill(&simulated, 0);
+    damage(0, 2 * PAGE + 100);
+    path_of(0, ".log", path);
+    sim_disk_fail_next_sync(simulated.hosts[0], path);
+    simulated_start(&simulated, 0);
+    sim_run_for(simulated.sim, 3000ull * MS);
+
+    simulated_kill(&simulated, 0);
+    simulated_start(&simulated, 0);
+    simulated_await_repair(&simulated, 0);
+    simulated_crash(&simulated, 0);
+    simulated_start(&simulated, 0);
+    assert_whole(ENTRIES);
+    assert_int_equal(cluster->nodes[0].consensus->counts.patches, 0);
+}
+
 static void the_same_hole_waits_for_the_owner(void)
 {
     damage_all(0);
@@ -567,9 +589,18 @@ static void test_large_batch_with_a_wrong_offset_does_not_end_a_hole(void **stat
     run_variant(a_large_batch_has_a_wrong_offset);
 }
 
+/* The page cache must not hide that the disk still has the hole. */
+static void test_patch_whose_sync_failed_is_repeated(void **state)
+{
+    (void)state;
+    variant = (struct variant){FLIPPED_BIT, .is_stopped = true};
+    run_variant(the_sync_of_a_patch_fails);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_patch_whose_sync_failed_is_repeated),
         cmocka_unit_test(test_entries_with_one_intact_copy_need_no_operator),
         cmocka_unit_test(test_two_holes_with_different_snapshots_are_given_up),
         cmocka_unit_test(test_only_the_entries_without_a_copy_are_given_up),
