@@ -5,6 +5,7 @@
 #include "node/storage/log/log_holes.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include "tests/sim/checkers/probe.h"
 #include "tests/sim/corruption/file_damage.h"
@@ -315,6 +316,19 @@ static bool names_only_destroyed(const struct loss_trial *t, const Flotilla__Kno
     return true;
 }
 
+/* Returns the end of the indexes that get other entries. If the loss has a wrong estimate as its end, the
+ * intact batches up to the next hole move to other indexes too (decision 184). */
+static uint64_t end_of_changes(const struct loss_trial *t, const Flotilla__KnownLoss *loss)
+{
+    uint64_t true_end = 0, last_end = loss->end_index;
+    EACH_DAMAGE (d, &t->damages) {
+        last_end = max_u64(last_end, d->run.end.index);
+        if (d->run.end.offset == loss->end_offset)
+            true_end = max_u64(true_end, d->run.end.index);
+    }
+    return true_end == loss->end_index ? true_end : last_end;
+}
+
 static void accept_loss(struct loss_trial *t, const Flotilla__KnownLoss *loss)
 {
     const int64_t first = loss->first_offset, end = loss->end_offset;
@@ -331,7 +345,8 @@ static void accept_loss(struct loss_trial *t, const Flotilla__KnownLoss *loss)
     counters_add(t->run->counters,
                  (loss->effects & LOSS_STOPS_PARTITION) != 0 ? "losses_unapplied" : "losses_applied", 1);
     t->topic.may_repeat_jobs |= (loss->effects & LOSS_REPEATS_JOB) != 0;
-    checks_forget_entries(&t->run->checks, t->topic.raft_group_id, loss->first_index, loss->end_index);
+    checks_forget_entries(&t->run->checks, t->topic.raft_group_id, loss->first_index,
+                          end_of_changes(t, loss));
     run_note(t->run, "accept a loss");
     unsigned status = calls_run(t->run, "acceptLoss", arguments, &body);
     if (status >= 300 && status != 404 && status != 409) /* A report may have changed or withdrawn it. */
