@@ -267,6 +267,16 @@ static bool lies_in(const struct chain *c, const struct hole_span *span)
            (span->proof_term == 0 || c->end.term <= span->proof_term);
 }
 
+/* Orders the chains without an index. One that cannot belong to the hole must not displace one that can. */
+static void select_islands(const struct hole_span *span, const struct bytes *chains, struct bytes *islands)
+{
+    for (size_t at = 0; at < chains->size; at += sizeof(struct chain)) {
+        const struct chain *c = (const struct chain *)(chains->data + at);
+        if (c->first.position >= span->to.position || lies_in(c, span))
+            add_island(islands, c);
+    }
+}
+
 /* Keeps the batches on their side of the known entry. */
 static void narrow_island(const struct hole_search *s, const struct chain *c, struct log_island *island)
 {
@@ -327,7 +337,7 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
     uint64_t position = from->position;
     struct batch_header first, best_first = {0};
     struct chain best = {0};
-    struct bytes islands = {0};
+    struct bytes unindexed = {0}, islands = {0};
 
     span->to = s->limit;
     span->island = (struct log_island){0};
@@ -353,7 +363,7 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
         position = c.end.position - 1;
         if (c.first.index == 0 && c.first.position >= from->position + BATCH_HEADER_SIZE &&
             precedes(&c, &s->limit) && !is_in_value(s, from, c.first.position))
-            add_island(&islands, &c);
+            bytes_append(&unindexed, &c, sizeof(c));
         if (!is_plausible ||
             (confirms_itself(&best, &best_first) && best.first.index == 0 && !precedes(&best, &c.first)))
             continue;
@@ -375,6 +385,8 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
     }
     if (chain_bytes(&best) > 0)
         end_at(s, span, &best, &best_first);
+    select_islands(span, &unindexed, &islands);
     choose_island(s, span, &islands);
+    bytes_close(&unindexed);
     bytes_close(&islands);
 }

@@ -214,19 +214,20 @@ static void the_last_copy_is_an_island(void)
 }
 
 /* The misdirected copy is longer than the island, and precedes it in the file with later offsets. */
-static void a_misdirected_copy_hides_the_island(void)
+static void hide_the_island(bool is_source_in_hole)
 {
-    enum { COPY = FIRST_ERASED + 1, ISLAND = FIRST_ERASED + 8, SOURCE = ISLAND + 2, COPIED = 3 };
+    enum { COPY = FIRST_ERASED + 1, ISLAND = FIRST_ERASED + 8, END = ISLAND + 7, COPIED = 3 };
+    const int64_t source = is_source_in_hole ? ISLAND + 2 : END + 10;
     const struct log_position *at = starts[0];
     char path[FORMAT_PATH_MAX];
     write_small_entries();
     path_of(0, ".log", path);
     erase(0, FIRST_ERASED, ISLAND);
     assert_int_equal(sim_disk_overwrite(simulated.hosts[0], path, at[COPY].position,
-                                        at[SOURCE + COPIED].position - at[SOURCE].position, path,
-                                        at[SOURCE].position),
+                                        at[source + COPIED].position - at[source].position, path,
+                                        at[source].position),
                      0);
-    erase(0, ISLAND + 1, SOURCE + COPIED + 2);
+    erase(0, ISLAND + 1, END);
     for (unsigned i = 1; i < NODES; i++)
         erase(i, ISLAND, ISLAND + 1);
 
@@ -236,6 +237,16 @@ static void a_misdirected_copy_hides_the_island(void)
     sim_run_for(simulated.sim, 5000ull * MS);
     assert_whole(2 * ENTRIES);
     assert_int_equal(cluster->hole.first_index, 0);
+}
+
+static void a_copy_of_lost_batches_hides_the_island(void)
+{
+    hide_the_island(true);
+}
+
+static void a_copy_of_later_batches_hides_the_island(void)
+{
+    hide_the_island(false);
 }
 
 static bool has_record(unsigned node, int64_t offset)
@@ -541,7 +552,8 @@ static void test_batch_between_two_holes_repairs_the_other_replicas(void **state
 {
     (void)state;
     run_stopped_variants(the_last_copy_is_an_island);
-    run_stopped_variants(a_misdirected_copy_hides_the_island);
+    run_stopped_variants(a_copy_of_lost_batches_hides_the_island);
+    run_stopped_variants(a_copy_of_later_batches_hides_the_island);
 }
 
 static void test_batches_between_lost_ones_are_kept(void **state)
