@@ -124,6 +124,7 @@ static void on_coordinator(void *data, const void *response)
         return;
     model_connection_set_address(&m->client.coordinator, found.host, found.port);
     m->coordinator = COORDINATOR_FOUND;
+    m->contact_ms = 0; /* It may be another coordinator. */
 }
 
 static void find_coordinator(struct model_member *m)

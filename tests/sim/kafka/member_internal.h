@@ -60,7 +60,7 @@ struct model_member {
     bool needs_report;     /* True if the member's partitions have changed since its last heartbeat. */
     bool has_contact;      /* True if the last heartbeat succeeded, so the next may omit unchanged fields. */
     bool has_lost_request; /* True once a connection has failed with a request in flight. */
-    uint64_t contact_ms;   /* Time of the last response to a heartbeat, or 0 if it failed. */
+    uint64_t contact_ms;   /* Time of this coordinator's last response to a heartbeat, or 0 if it failed. */
 };
 
 /* ---- member.c ---- */
