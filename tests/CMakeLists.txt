@@ -150,6 +150,7 @@ foreach(name votes scenario pair planned_stop frozen_node slow_disk rollout hist
   target_link_libraries(unit_sim_${name} PRIVATE simulator)
 endforeach()
 unit_tests(storage storage sim_env)
+target_link_libraries(unit_storage_recovery_marker_scan PRIVATE partition) # The partition's tests fake the storage.
 unit_tests(security security sim_env test_certificates)
 unit_tests(rpc rpc sim_env test_certificates)
 unit_tests(consensus consensus sim_env)

@@ -132,7 +132,13 @@ static void pass_hole(struct marker_scan *s, struct env_file *file, uint64_t siz
     struct hole_span span = {.from = s->at};
     hole_find_end(&search, &span);
     s->at = span.to;
-    if (span.to.position <= span.from.position)
+    /* The hole reaches over all intact batches whose indexes are unknown, and those have transactions too. */
+    if (span.island.position != 0)
+        s->at = (struct log_position){.position = span.island.position,
+                                      .index = span.island.least_index,
+                                      .offset = span.island.offset,
+                                      .term = span.island.term};
+    if (s->at.position <= span.from.position)
         s->at.position = size;
 }
 
