@@ -329,6 +329,18 @@ static void choose_island(const struct hole_search *s, struct hole_span *span, c
 
 /* ---- the search ---- */
 
+/* Returns the longest of the chains that precedes `next`, or NULL. */
+static const struct chain *longest_before(const struct bytes *chains, const struct chain *next)
+{
+    const struct chain *all = (const struct chain *)chains->data, *longest = NULL;
+
+    for (size_t i = 0; i < chains->size / sizeof(*all); i++)
+        if (precedes(&all[i], &next->first) &&
+            (longest == NULL || chain_bytes(&all[i]) > chain_bytes(longest)))
+            longest = &all[i];
+    return longest;
+}
+
 /* A short chain before the next damage may have the last copy of its entries. It ends the hole if it knows
  * its index, and no longer chain shows that it is out of order. */
 void hole_find_end(const struct hole_search *s, struct hole_span *span)
@@ -337,7 +349,7 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
     uint64_t position = from->position;
     struct batch_header first, best_first = {0};
     struct chain best = {0};
-    struct bytes unindexed = {0}, islands = {0};
+    struct bytes indexed = {0}, unindexed = {0}, islands = {0};
 
     span->to = s->limit;
     span->island = (struct log_island){0};
@@ -371,6 +383,8 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
         bool is_confirmed = is_next || confirms_itself(&c, &first);
         bool is_certain = is_confirmed || c.reaches_limit;
         bool may_end = is_certain || ((c.first.index != 0 || is_long) && precedes(&c, &s->limit));
+        if (may_end && c.first.index != 0)
+            bytes_append(&indexed, &c, sizeof(c));
         /* An estimate of a chain's index must leave room for all that follows, so it becomes an island. */
         if (precedes(&best, &c.first) ? best.first.index == 0 && may_end
                                       : is_certain || chain_bytes(&c) > chain_bytes(&best))
@@ -383,10 +397,17 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
         if ((is_confirmed && c.first.index != 0) || (c.reaches_limit && c.end.position == s->limit.position))
             break;
     }
+    /* A chain may have lost against a longer one, which a later one has then refuted. */
+    for (const struct chain *c;
+         (c = longest_before(&indexed, &best)) != NULL && read_header(s, c->first.position, &first);) {
+        best = *c;
+        best_first = first;
+    }
     if (chain_bytes(&best) > 0)
         end_at(s, span, &best, &best_first);
     select_islands(span, &unindexed, &islands);
     choose_island(s, span, &islands);
+    bytes_close(&indexed);
     bytes_close(&unindexed);
     bytes_close(&islands);
 }

@@ -144,6 +144,19 @@ static void test_island_before_a_plausible_header_has_its_index(void **state)
     assert_int_equal(island.most_index, 23);
 }
 
+static void test_refuted_copy_does_not_hide_a_shorter_run(void **state)
+{
+    unsigned char copy[8 * 2 * VALUE_BYTES];
+
+    build_segment();
+    const size_t size = (size_t)(entry_at(17) - entry_at(10));
+    memcpy(copy, entry_at(10), size);
+    erase(2, 11);
+    erase(14, 15);
+    memcpy(entry_at(3), copy, size);
+    expect_hole(*state, 2, 11, true);
+}
+
 static void test_misdirected_copy_of_later_batches_is_no_island(void **state)
 {
     build_segment();
@@ -236,6 +249,7 @@ int main(void)
         TEST(test_corrupt_term_between_two_holes_does_not_end_the_first),
         TEST(test_short_run_without_an_index_is_an_island),
         TEST(test_island_before_a_plausible_header_has_its_index),
+        TEST(test_refuted_copy_does_not_hide_a_shorter_run),
         TEST(test_misdirected_copy_of_later_batches_is_no_island),
         TEST(test_preallocated_space_before_the_next_segment_counts_as_no_entry),
         TEST(test_snapshot_at_a_corrupt_control_batch_gives_no_index),
