@@ -330,6 +330,10 @@ static void start_scan(struct give_up *g, const struct lost_entries *lost, bool 
         g->scan.from_offset = INT64_MAX;
     }
     g->scan.from_index = min_u64(g->scan.from_index, lost->first_index - 1);
+
+    size_t size;
+    const void *pending = log_patch_pending(raft_group_log(p->group), lost->first_index, &size);
+    marker_scan_add_patch(&g->scan, pending, size);
     partition_ref(p);
     env_work(p->broker->env, &g->work, scan, on_scanned);
 }

@@ -76,6 +76,37 @@ static void note_batch(struct marker_scan *s, const struct batch_header *header,
     s->is_done = s->has_next_record && s->undecided == 0;
 }
 
+/* ---- the unfinished patch ---- */
+
+void marker_scan_add_patch(struct marker_scan *s, const unsigned char *batches, size_t size)
+{
+    struct batch_header header;
+    for (size_t at = 0; at < size && batch_header_decode(batches + at, size - at, size - at, &header) == 0;
+         at += header.size) {
+        s->patch_offsets = max_i64(s->patch_offsets, s->hole_offset - header.base_offset);
+        if (header.base_offset < s->hole_offset)
+            bytes_append(&s->patch, &header, sizeof header);
+    }
+}
+
+/* A batch before the hole needs only its header. */
+static void note_patch(struct marker_scan *s)
+{
+    for (size_t at = 0; at < s->patch.size; at += sizeof(struct batch_header))
+        note_batch(s, (const void *)(s->patch.data + at), NULL);
+    bytes_clear(&s->patch);
+}
+
+/* The patch takes the place of whatever the files have at its offsets. */
+static void note_stored(struct marker_scan *s, const struct batch_header *header, const unsigned char *batch)
+{
+    const bool is_before_patch = header->base_offset < s->hole_offset - s->patch_offsets;
+    if (!is_before_patch)
+        note_patch(s);
+    if (is_before_patch || header->base_offset >= s->hole_offset)
+        note_batch(s, header, batch);
+}
+
 /* ---- files ---- */
 
 static void add_segment(void *data, const char *name)
@@ -153,7 +184,7 @@ static void scan_file(struct marker_scan *s, struct env_file *file, uint64_t siz
         begin_segment(s, file);
     walker_init(&w, file, &s->at, size, BATCH_MAX_SIZE, true);
     while (!s->is_done && w.at.position < end && (result = walker_next(&w, &header, &batch)) == 1)
-        note_batch(s, &header, batch);
+        note_stored(s, &header, batch);
     s->at = w.at;
     walker_close(&w);
     if (result < 0)
@@ -166,9 +197,14 @@ int marker_scan_step(struct marker_scan *s)
     struct env_file *file;
     uint64_t size = 0;
     int status = segment_count(s) == 0 ? list_segments(s) : 0;
-    s->is_done = status == 0 && s->segment == segment_count(s);
-    if (status != 0 || s->is_done)
+    if (status != 0)
         return status;
+    if (s->segment == segment_count(s)) {
+        note_patch(s);
+        s->is_done = true;
+        return 0;
+    }
+
     status = segment_open_batches(s->env, s->directory, base_index_of(s, s->segment), false, path, &file);
     if (status == 0) {
         if ((status = env_file_size(file, &size)) == 0)
@@ -191,6 +227,7 @@ void marker_scan_close(struct marker_scan *s)
         free(t);
     id_map_close(&s->transactions);
     bytes_close(&s->segments);
+    bytes_close(&s->patch);
     free(s->directory);
     *s = (struct marker_scan){0};
 }

@@ -40,6 +40,8 @@ struct marker_scan {
     bool is_done;
 
     struct bytes segments; /* private from here */
+    struct bytes patch;    /* struct batch_header of the patch's batches, until the scan reaches them. */
+    int64_t patch_offsets; /* The number of offsets that they cover, up to `hole_offset`. */
     size_t segment;
     struct log_position at;
     size_t undecided;
@@ -49,6 +51,8 @@ struct marker_scan {
 /* Adds a transaction that is open at `from_offset`, unless its producer has one. Returns it. */
 struct cut_transaction *marker_scan_add(struct marker_scan *s, int64_t producer_id, int16_t epoch,
                                         int64_t first_offset);
+/* Adds the complete batches just before `hole_offset` that an unfinished patch has not written yet. */
+void marker_scan_add_patch(struct marker_scan *s, const unsigned char *batches, size_t size);
 /* Reads a limited number of bytes. Returns 0, or an error after which it may be repeated. [worker] */
 int marker_scan_step(struct marker_scan *s);
 void marker_scan_close(struct marker_scan *s); /* Leaves it zeroed. */

@@ -69,6 +69,9 @@ bool log_next_hole(const struct log *log, uint64_t index, struct log_hole *hole)
 
 /* Returns the part of the hole that the running attempt still needs. */
 struct log_hole log_patch_needs(const struct log *log);
+/* Returns the batches that lead up to that part, which no file has yet. They are valid until the next offer.
+ * Without an attempt that needs the entry `index` next, it sets `size` to 0. */
+const void *log_patch_pending(const struct log *log, uint64_t index, size_t *size);
 /* Returns the number of batches in that part's island before `offset`. It blocks on reading them. */
 uint64_t log_patch_count_island(const struct log *log, int64_t offset);
 

@@ -426,6 +426,15 @@ struct log_hole log_patch_needs(const struct log *log)
     return log_describe_hole(hole != NULL ? hole : &(struct hole){.span = p->span}, &p->at);
 }
 
+const void *log_patch_pending(const struct log *log, uint64_t index, size_t *size)
+{
+    const struct log_patch *p = log->holes.patch;
+    bool is_pending = p != NULL && sm_is(&p->life, PATCH_FETCHING) && p->at.index == index;
+
+    *size = is_pending ? p->batches.size : 0;
+    return is_pending ? p->batches.data : NULL;
+}
+
 uint64_t log_patch_count_island(const struct log *log, int64_t offset)
 {
     const struct log_patch *p = log->holes.patch;

@@ -1,6 +1,7 @@
 /* Tests the search for the transactions that are open at a hole, on a simulated disk. */
 #include "node/partition/holes/marker_scan.h"
 #include "node/storage/format.h"
+#include "proto/marker.h"
 #include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
 #include <setjmp.h>
@@ -64,8 +65,33 @@ static void test_transaction_between_two_holes_is_found(void **state)
     sim_destroy(sim);
 }
 
+static void test_marker_in_unfinished_patch_ends_transaction(void **state)
+{
+    struct sim *sim = sim_create(1);
+    struct marker_scan scan = {.env = sim_host_env(sim_host_create(sim, "node")),
+                               .directory = memory_strdup("/log"),
+                               .hole_offset = SECOND_HOLE + 1};
+    struct bytes patch = {0};
+    (void)state;
+
+    write_segment(scan.env, scan.directory);
+    marker_encode(&patch, &(struct marker){.producer_id = PRODUCER_ID, .first_offset = OPEN_OFFSET});
+    batch_stamp(patch.data, SECOND_HOLE, TERM);
+    marker_scan_add_patch(&scan, patch.data, patch.size);
+    while (!scan.is_done)
+        assert_int_equal(marker_scan_step(&scan), 0);
+
+    assert_int_equal(scan.transactions.count, 0);
+    bytes_close(&patch);
+    marker_scan_close(&scan);
+    sim_destroy(sim);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_transaction_between_two_holes_is_found)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_transaction_between_two_holes_is_found),
+        cmocka_unit_test(test_marker_in_unfinished_patch_ends_transaction),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
