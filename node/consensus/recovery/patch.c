@@ -170,7 +170,7 @@ static bool has_end(const struct log_hole *hole)
     return hole->end_index != LOG_HOLE_UNKNOWN || hole->end_offset >= 0;
 }
 
-/* Of a hole after which no entry has a known offset. Without a patch, the log ends there. */
+/* Of a hole after which no entry has a known offset. */
 static bool is_tail(const struct log_hole *hole)
 {
     return hole->end_offset < 0;
@@ -218,7 +218,7 @@ static bool should_truncate(const struct patch_fetch *f, const struct log_hole *
     bool is_uncommitted = !members_is_majority(&g->members, g->members.voter_count - t->never_had);
     bool is_forced = g->callbacks->gives_up == NULL && g->survey.mark == JOURNAL_MARK_RECOVER;
     return is_blocking(g, needed) && t->snapshot_peer == 0 &&
-           (t->is_replaceable || is_uncommitted || (is_tail(needed) && (t->is_elsewhere || t->is_deleted)) ||
+           (t->is_replaceable || is_uncommitted || (!has_end(needed) && (t->is_elsewhere || t->is_deleted)) ||
             (is_forced && (is_tail(needed) || needed->first_index > patch_snapshot_position(g).index)));
 }
 
@@ -239,11 +239,17 @@ static struct lost_entries find_lost(const struct patch_fetch *f, const struct l
         .is_applied = snapshot.index >= needed->first_index && needed->segment_index != 0,
         .is_deleted = t->is_deleted};
     *term = needed->last_term;
-    if (t->next_index < needed->end_index && (is_tail(needed) || t->next_offset <= needed->end_offset)) {
+    bool peer_ends_hole = is_tail(needed)
+                              ? t->next_index != LOG_HOLE_UNKNOWN && t->next_index <= needed->end_index
+                              : t->next_index < needed->end_index && t->next_offset <= needed->end_offset;
+    if (peer_ends_hole) {
         lost.end_index = t->next_index;
         lost.end_offset = t->next_offset;
         *term = t->term_before_next;
     }
+    /* The next segment begins with a hole too, which gets the offsets of both. */
+    if (has_end(needed) && lost.end_offset < 0)
+        lost.end_offset = lost.first_offset;
     if (lost.is_applied && (lost.end_index > snapshot.index + 1 || lost.end_offset < 0)) {
         lost.end_index = snapshot.index + 1;
         lost.end_offset = snapshot.next_offset;
@@ -295,7 +301,7 @@ static bool give_up(struct patch_fetch *f, const struct log_hole *needed)
     if (is_given_up && lost.end_offset < 0) {
         give_up_tail(f);
     } else if (is_given_up) {
-        if (is_tail(needed) && g->callbacks->next_offset != NULL)
+        if (!has_end(needed) && g->callbacks->next_offset != NULL)
             journal_put_must_skip(g->consensus->options.journal, g->id, true);
         replacement_encode(g, needed, &lost, term, &markers, &batches);
         is_given_up = offer(f, &(struct log_patch_offer){batches.data, batches.size, log_cleaning(g->log),

@@ -296,9 +296,6 @@ void recovery_find_hole(struct recovery *r)
     env_file_close(r->env, s.file);
     if (r->hole.to.position == s.limit.position)
         r->hole.to.position = LOG_HOLE_UNKNOWN;
-    /* A gap in place of these entries can end only where the offset is known, which is at the snapshot. */
-    if (r->hole.to.offset < 0 && r->hole.to.index <= r->snapshot_index)
-        r->hole.to.index = LOG_HOLE_UNKNOWN;
     if (s.limit.index != LOG_HOLE_UNKNOWN)
         r->least_end_index = s.limit.index;
     r->least_end_index -= min_u64(r->hole.followers, r->least_end_index);

@@ -336,6 +336,7 @@ static void a_large_batch_has_a_wrong_offset(void)
 enum { MANY = 6 * ENTRIES };
 
 static struct segment_header oldest[NODES];
+static struct log_position first_end; /* Of the first node's oldest segment. */
 
 static void write_and_trim(int64_t offset)
 {
@@ -349,6 +350,7 @@ static void write_and_trim(int64_t offset)
         oldest[i] = log_oldest(log_of(i))->header;
         assert_int_equal(oldest[i].base_offset > 0, offset > 0);
     }
+    first_end = log_oldest(log_of(0))->end;
 }
 
 static void assert_start_is_kept(void)
@@ -453,6 +455,41 @@ static void a_log_begins_with_a_hole(void)
     cluster->gives_up = true;
     simulated_start_all(&simulated);
     assert_whole(MANY);
+}
+
+/* Nothing gives the replica the offset at which its hole meets the second segment. */
+static void damage_a_segment_boundary(unsigned node)
+{
+    char path[FORMAT_PATH_MAX];
+    damage(node, first_end.position - 100);
+    segment_path_of(node, first_end.index, ".log", path);
+    assert_int_equal(sim_disk_overwrite(simulated.hosts[node], path, 0, PAGE, NULL, 0), 0);
+    segment_path_of(node, first_end.index, ".idx", path);
+    sim_disk_lose_file(simulated.hosts[node], path);
+}
+
+static void the_last_copy_follows_a_segment_without_an_offset(void)
+{
+    write_and_trim(0);
+    simulated_kill_all(&simulated);
+    damage_a_segment_boundary(0);
+    for (unsigned i = 1; i < NODES; i++)
+        damage_segment(i, first_end.index, 4 * PAGE);
+    simulated_start_all(&simulated);
+    assert_start_is_kept();
+}
+
+static void no_replica_has_the_offset_of_a_segment(void)
+{
+    write_and_trim(0);
+    simulated_kill_all(&simulated);
+    for (unsigned i = 0; i < NODES; i++)
+        damage_a_segment_boundary(i);
+    cluster->gives_up = true;
+    simulated_start_all(&simulated);
+    sim_run_for(simulated.sim, 10000ull * MS);
+    assert_whole(MANY);
+    assert_in_range(cluster->hole.end_offset, first_end.offset + 1, first_end.offset + PAGE / PAYLOAD + 1);
 }
 
 static void run_variant(void (*test)(void))
@@ -587,6 +624,14 @@ static void test_log_that_begins_with_a_hole_reports_its_deleted_entries(void **
     run_variant(a_log_begins_with_a_hole);
 }
 
+static void test_hole_before_a_segment_without_an_offset_is_no_tail(void **state)
+{
+    (void)state;
+    variant = (struct variant){FLIPPED_BIT, true, true, true};
+    run_variant(the_last_copy_follows_a_segment_without_an_offset);
+    run_variant(no_replica_has_the_offset_of_a_segment);
+}
+
 static void test_longer_holes_of_unknown_length_are_not_reported_as_lost(void **state)
 {
     (void)state;
@@ -618,6 +663,7 @@ int main(void)
         cmocka_unit_test(test_only_the_entries_without_a_copy_are_given_up),
         cmocka_unit_test(test_batch_between_two_holes_repairs_the_other_replicas),
         cmocka_unit_test(test_batches_between_lost_ones_are_kept),
+        cmocka_unit_test(test_hole_before_a_segment_without_an_offset_is_no_tail),
         cmocka_unit_test(test_longer_holes_of_unknown_length_are_not_reported_as_lost),
         cmocka_unit_test(test_large_batch_with_a_wrong_offset_does_not_end_a_hole),
         cmocka_unit_test(test_oldest_segment_without_header_and_first_batch_is_patched),
