@@ -51,8 +51,13 @@ bool hole_has_healed(struct env_file *file, const struct hole_span *span, uint64
     for (struct log_position at = w.at; walker_next(&w, &header, NULL) == 1; at = w.at)
         last = at;
     walker_close(&w);
+
+    /* Without a previous term, the walker accepts any. Only the batches after the hole contradict it. */
+    if (span->proof_term != 0 && w.at.term > span->proof_term)
+        return false;
     if (span->to.position != LOG_HOLE_UNKNOWN)
-        return w.at.position == span->to.position && w.at.offset == span->to.offset;
+        return w.at.position == span->to.position && w.at.offset == span->to.offset &&
+               (span->to.term == 0 || w.at.term == span->to.term);
     return recovery_tail_check_splice(file, &last, &w.at, max_batch_bytes, &is_spliced) == 0 &&
            (!is_spliced || last.position > span->from.position);
 }

@@ -438,6 +438,21 @@ static void the_oldest_segment_lacks_its_offset(void)
     assert_in_range(cluster->nodes[0].consensus->counts.catchup_bytes, 1, 8 * PAGE);
 }
 
+/* Without a previous term, the first batch looks valid by itself. */
+static void the_oldest_segment_lacks_its_term(void)
+{
+    enum { TERM_BYTE = 13 };
+    char path[FORMAT_PATH_MAX];
+    write_and_trim(2 * ENTRIES);
+    simulated_kill(&simulated, 0);
+    segment_path_of(0, oldest[0].base_index, ".idx", path);
+    assert_int_equal(sim_disk_flip(simulated.hosts[0], path, 20), 0);
+    segment_path_of(0, oldest[0].base_index, ".log", path);
+    assert_int_equal(sim_disk_flip(simulated.hosts[0], path, TERM_BYTE), 0);
+    simulated_start(&simulated, 0);
+    assert_start_is_kept();
+}
+
 /* The logs begin at different entries. The second replica's first batch is behind the hole that blocks the
  * first replica, which needs to know that the second has deleted the entries of that hole. */
 static void a_log_begins_with_a_hole(void)
@@ -606,6 +621,7 @@ static void test_oldest_segment_without_header_and_first_batch_is_patched(void *
         variant = (struct variant){kind, true, true, true};
         run_variant(the_oldest_segment_lacks_its_offset);
     }
+    run_variant(the_oldest_segment_lacks_its_term);
 }
 
 static void test_oldest_segments_deleted_with_their_indexes_are_fetched(void **state)
