@@ -19,6 +19,7 @@ struct range_read {
     uint32_t to;
     uint64_t correlation;
     uint64_t patched_index; /* The first requested entry if it is for a patch, or else 0. */
+    const struct log_behind *behind; /* The result, if the entry is behind the hole that blocks the log. */
 };
 
 static void send_response(struct consensus *c, uint32_t to, uint64_t correlation,
@@ -33,6 +34,22 @@ static void send_response(struct consensus *c, uint32_t to, uint64_t correlation
     rpc_send(c->rpc, to, &message);
 }
 
+/* Corrects the description of a blocked log, which seems to end at its hole. Returns the response's error. */
+static int describe_behind(const struct raft_group *g, const struct range_read *s,
+                           Flotilla__PatchSource *source)
+{
+    struct journal_group state;
+    journal_get(g->consensus->options.journal, g->id, &state);
+    source->hole_end_offset = 0;
+    source->hole_end_index = source->hole_last_term = 0;
+    if (s->behind->batch.size == 0)
+        return patch_describe_hole(s->behind->hole, s->patched_index, source);
+
+    /* The requester compares this term with its own, to rule out that the entry is the one that it needs. */
+    source->last_term = g->patching.end_index != 0 ? g->patching.end_term : state.term;
+    return 0;
+}
+
 /* Responds to a read. A patch also needs to know the replica, which may have changed or closed meanwhile. */
 static void respond(struct range_read *s, Flotilla__CatchupResponse *response, struct slice *payload)
 {
@@ -41,7 +58,9 @@ static void respond(struct range_read *s, Flotilla__CatchupResponse *response, s
     if (s->patched_index != 0 && g != NULL && g->log == s->log && g->life.failed_status == 0 &&
         !g->life.closing) {
         int status = patch_describe_source(g, s->patched_index, &source);
-        if (response->error == ERR_CORRUPT)
+        if (s->behind != NULL)
+            response->error = describe_behind(g, s, &source);
+        else if (response->error == ERR_CORRUPT)
             response->error = status != 0 ? status : ERR_NOT_READY;
         response->source = &source;
     }
@@ -89,6 +108,18 @@ static void on_first_range(struct log_range_req *req, int status)
     slice_unref(&req->bytes);
     respond_with_start(container_of(req, struct range_read, req), req->first_index, req->first_offset,
                        req->previous_term);
+}
+
+static void on_behind(void *data, int status, struct log_behind *result)
+{
+    struct range_read *s = data;
+    s->behind = status != ERR_NOT_READY ? result : NULL;
+    s->req = (struct log_range_req){.bytes = result->batch,
+                                    .first_index = result->first_index,
+                                    .last_index = result->last_index,
+                                    .previous_term = result->previous_term,
+                                    .first_offset = result->first_offset};
+    on_range(&s->req, status == 0 ? 0 : ERR_CORRUPT);
 }
 
 static int serve_snapshot(struct raft_group *g, uint32_t from, uint64_t correlation,
@@ -150,7 +181,12 @@ static int serve_patch(struct raft_group *g, uint32_t from, uint64_t correlation
         return ERR_INVALID_ARGUMENT;
     struct range_read *s = range_read_create(g, from, correlation);
     s->patched_index = request->from_index;
-    if (patch_describe_source(g, request->from_index, &source) != 0)
+    int status = patch_describe_source(g, request->from_index, &source);
+    /* The patch that would unblock this log may itself wait for the requester. */
+    if (status == ERR_NOT_READY && log_read_behind(g->log, request->from_index, on_behind, s) == 0)
+        return 0;
+
+    if (status != 0)
         response.error = ERR_CORRUPT;
     else if (request->from_index > log_durable_index(g->log))
         response.error = request->from_index > log_last_index(g->log) ? ERR_NOT_FOUND : ERR_NOT_READY;

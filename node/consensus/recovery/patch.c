@@ -89,6 +89,21 @@ void patch_note_filled(void *group, bool needs_reopening)
         reopen(g);
 }
 
+int patch_describe_hole(struct log_hole hole, uint64_t index, Flotilla__PatchSource *source)
+{
+    /* The patch of the earlier entries may yet lead to an intact copy of this one. */
+    if (hole.island.position != 0 && index > max_u64(hole.first_index, hole.island.searched_index))
+        return ERR_NOT_READY;
+
+    hole = log_hole_first_run(hole);
+    source->hole_end_offset = hole.end_offset;
+    if (hole.end_index == LOG_HOLE_UNKNOWN)
+        return hole.first_index == index || hole.end_offset < 0 ? ERR_CORRUPT : ERR_NOT_READY;
+    source->hole_end_index = hole.end_index;
+    source->hole_last_term = hole.last_term;
+    return ERR_CORRUPT;
+}
+
 int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__PatchSource *source)
 {
     struct journal_group state;
@@ -112,16 +127,7 @@ int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__
         return log_is_blocked(g->log) ? ERR_NOT_READY : 0;
     if (hole.first_index > index)
         return 0;
-    /* The patch of the earlier entries may yet lead to an intact copy of this one. */
-    if (hole.island.position != 0 && index > max_u64(hole.first_index, hole.island.searched_index))
-        return ERR_NOT_READY;
-    hole = log_hole_first_run(hole);
-    source->hole_end_offset = hole.end_offset;
-    if (hole.end_index == LOG_HOLE_UNKNOWN)
-        return hole.first_index == index || hole.end_offset < 0 ? ERR_CORRUPT : ERR_NOT_READY;
-    source->hole_end_index = hole.end_index;
-    source->hole_last_term = hole.last_term;
-    return ERR_CORRUPT;
+    return patch_describe_hole(hole, index, source);
 }
 
 /* ---- an attempt ---- */

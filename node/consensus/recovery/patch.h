@@ -46,6 +46,8 @@ void patch_stop_replica(struct raft_group *g, const struct log_recovery *recover
 /* Describes this replica for a peer that has asked for the entry `index`. Returns 0 if the entry may be
  * readable, ERR_CORRUPT if it is in a hole, or ERR_NOT_READY if it is behind the hole that blocks the log. */
 int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__PatchSource *source);
+/* Does the same for a hole that begins at or before the entry, and sets only the fields about the hole. */
+int patch_describe_hole(struct log_hole hole, uint64_t index, Flotilla__PatchSource *source);
 
 /* Appends the batches that replace lost entries to `out` (replacement.c). They continue at the beginning of
  * `hole`, and end in `term`. `markers` holds struct marker. An estimated `end_index` may rise. */

@@ -67,6 +67,19 @@ bool log_is_blocked(const struct log *log);
 /* Finds the first hole that ends after the entry `index`. Returns false if there is none. */
 bool log_next_hole(const struct log *log, uint64_t index, struct log_hole *hole);
 
+struct log_behind {
+    struct slice batch;                              /* The callback owns the reference. */
+    uint64_t first_index, last_index, previous_term; /* As in struct log_range_req. */
+    int64_t first_offset;
+    struct log_hole hole; /* Only with ERR_CORRUPT. */
+};
+/* Reads an entry behind the hole that blocks the log. `cb` receives 0 and the batch, ERR_CORRUPT and a
+ * further hole that may have the entry, or ERR_NOT_READY if the files do not show where the entry is. Returns
+ * 0, or ERR_NOT_READY without calling back if the log is not blocked before `index`, or such a read is
+ * running. */
+int log_read_behind(struct log *log, uint64_t index,
+                    void (*cb)(void *data, int status, struct log_behind *result), void *data);
+
 /* Returns the part of the hole that the running attempt still needs. */
 struct log_hole log_patch_needs(const struct log *log);
 /* Returns the batches that lead up to that part, which no file has yet. They are valid until the next offer.

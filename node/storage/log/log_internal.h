@@ -50,6 +50,11 @@ struct hole {
     unsigned failures; /* Number of failed attempts. Reads wait only for the first. */
 };
 
+struct behind_cursor {
+    uint64_t segment_index; /* The segment's base index. */
+    struct log_position at;
+};
+
 /* The holes (log_holes.c), and the attempts to fill them (log_patch.c). */
 struct log_holes {
     struct hole *first; /* In ascending order. */
@@ -61,6 +66,8 @@ struct log_holes {
     struct env_timer timer;  /* Starts the next. */
     uint64_t attempted_index;
     bool awaits_close; /* No further attempt starts, because the log must be opened again. */
+    bool is_reading_behind;      /* See log_read_behind. */
+    struct behind_cursor behind; /* Where the last such read has ended. Its index is 0 before the first. */
 };
 
 /* The kinds of flushes. A log runs one at a time, and each begins with the `logged` operations. */

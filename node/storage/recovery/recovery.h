@@ -92,6 +92,9 @@ void recovery_find_end(struct recovery *r);
  * file and ends at `end`. [worker] */
 bool recovery_first_is_outvoted(const struct recovery *r, struct env_file *file, uint64_t file_size,
                                 const struct log_position *end);
+/* Sets `at` to the beginning of a segment after `end`, whose offset may be unknown. Returns false if the
+ * segment cannot continue the log. [worker] */
+bool recovery_find_segment_begin(const struct recovery *r, uint64_t base_index, struct log_position *at);
 /* Describes the hole at which recovery_inspect has stopped. It changes no file, except that it renames a
  * segment of another log in the hole to *.damaged. [worker] */
 void recovery_find_hole(struct recovery *r);

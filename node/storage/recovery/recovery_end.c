@@ -217,9 +217,7 @@ static int64_t derive_base_offset(const struct recovery *r, struct env_file *fil
 
 /* ---- the end of the hole ---- */
 
-/* Sets `at` to the beginning of a segment that follows the hole, whose offset may be unknown. Returns false
- * if the segment cannot continue the log. */
-static bool find_segment_begin(const struct recovery *r, uint64_t base_index, struct log_position *at)
+bool recovery_find_segment_begin(const struct recovery *r, uint64_t base_index, struct log_position *at)
 {
     char path[FORMAT_PATH_MAX];
     struct batch_header first;
@@ -284,7 +282,7 @@ void recovery_find_hole(struct recovery *r)
     r->least_end_index = max_u64(r->recorded_durable_index, r->snapshot_index) + 1;
     if (r->kept_count == 0 || (r->next_is_foreign && recovery_set_aside(r, r->files[next++].base_index) != 0))
         return;
-    if (next < r->file_count && !find_segment_begin(r, r->files[next].base_index, &s.limit))
+    if (next < r->file_count && !recovery_find_segment_begin(r, r->files[next].base_index, &s.limit))
         return;
     format_segment_path(path, r->directory, r->files[r->kept_count - 1].base_index, ".log");
     if (env_file_open(r->env, path, ENV_READ, &s.file) != 0)

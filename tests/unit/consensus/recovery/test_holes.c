@@ -567,6 +567,48 @@ static void stop_at_two_holes(void)
     assert_whole(end_offset);
 }
 
+/* The first node cannot adopt the snapshots of the others, which are beyond the end of its log. Their holes
+ * are longer, and they can give up the first entry only together with a patch of the rest. */
+static void the_last_copy_is_behind_a_hole(void)
+{
+    write_small_entries();
+    simulated_start_all_but(&simulated, 0);
+    simulated_propose(&simulated, 5, PAYLOAD);
+    sim_run_for(simulated.sim, 3000ull * MS);
+    for (unsigned i = 1; i < NODES; i++) {
+        struct raft_group *g = cluster->nodes[i].groups[0].group;
+        for (unsigned left = 100; left > 0 && !raft_group_secure_snapshot(g, log_last_index(log_of(i)));
+             left--)
+            sim_run_for(simulated.sim, 100ull * MS);
+    }
+    sim_run_for(simulated.sim, 3000ull * MS);
+    const int64_t end_offset = log_end_offset(log_of(1));
+
+    simulated_kill(&simulated, 1);
+    simulated_kill(&simulated, 2);
+    for (unsigned i = 1; i < NODES; i++)
+        erase(i, FIRST_ERASED, FIRST_ERASED + 2);
+    variant.lacks_index = true;
+    damage(0, starts[0][FIRST_ERASED].position + SMALL_PAYLOAD);
+
+    simulated_start_all(&simulated);
+    memset(cluster->hashes, 0, ORACLE_SIZE * sizeof *cluster->hashes);
+    cluster->gives_up = true;
+    sim_run_for(simulated.sim, 5000ull * MS);
+    for (unsigned i = 1; i < NODES; i++)
+        (void)simulated_scrub(&simulated, i);
+    sim_run_for(simulated.sim, 10000ull * MS);
+    assert_whole(end_offset);
+    assert_true(has_record(1, FIRST_ERASED + 1));
+}
+
+static void test_blocked_log_serves_the_entries_behind_its_hole(void **state)
+{
+    (void)state;
+    variant = (struct variant){FLIPPED_BIT, .is_stopped = true};
+    run_variant(the_last_copy_is_behind_a_hole);
+}
+
 static void test_two_holes_with_different_snapshots_are_given_up(void **state)
 {
     (void)state;
@@ -675,6 +717,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_patch_whose_sync_failed_is_repeated),
         cmocka_unit_test(test_entries_with_one_intact_copy_need_no_operator),
+        cmocka_unit_test(test_blocked_log_serves_the_entries_behind_its_hole),
         cmocka_unit_test(test_two_holes_with_different_snapshots_are_given_up),
         cmocka_unit_test(test_only_the_entries_without_a_copy_are_given_up),
         cmocka_unit_test(test_batch_between_two_holes_repairs_the_other_replicas),
