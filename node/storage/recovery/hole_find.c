@@ -377,6 +377,9 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
                 : c.first.index > from->index && c.first.index < s->limit.index;
         if (chain_bytes(&c) == 0 || has_wrong_term(s, from, &c, &first))
             continue;
+        /* The chain repeats the hole's first entry, but its later batches may be the only copies. */
+        if (c.first.index != 0 && c.first.index <= from->index)
+            continue;
         position = c.end.position - 1;
         if (c.first.index == 0 && c.first.position >= from->position + BATCH_HEADER_SIZE &&
             precedes(&c, &s->limit) && !is_in_value(s, from, c.first.position))

@@ -90,6 +90,15 @@ static void test_misdirected_copy_of_the_last_batches_does_not_end_the_hole(void
     expect_hole(*state, 3, 10, false);
 }
 
+/* A patch that has ended at a misdirected copy leaves the original batches behind that copy. */
+static void test_run_that_repeats_the_first_entry_ends_the_hole_after_it(void **state)
+{
+    build_segment();
+    erase(5, 10);
+    positions[10].position = positions[5].position;
+    expect_hole(*state, 10, 11, false);
+}
+
 static void test_next_batch_with_a_corrupt_term_belongs_to_the_hole(void **state)
 {
     build_segment();
@@ -244,6 +253,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_short_run_with_a_control_batch_ends_the_hole),
         TEST(test_misdirected_copy_of_the_last_batches_does_not_end_the_hole),
+        TEST(test_run_that_repeats_the_first_entry_ends_the_hole_after_it),
         TEST(test_next_batch_with_a_corrupt_term_belongs_to_the_hole),
         TEST(test_corrupt_term_after_a_corrupt_control_batch_belongs_to_the_hole),
         TEST(test_corrupt_term_between_two_holes_does_not_end_the_first),
