@@ -235,6 +235,15 @@ static bool precedes(const struct chain *c, const struct log_position *next)
            (next->offset < 0 || c->end.offset <= next->offset);
 }
 
+/* The further hole has no bytes if the file was truncated right after the chain. */
+static bool precedes_limit(const struct hole_search *s, const struct chain *c)
+{
+    struct log_position limit = s->limit;
+
+    limit.position += !c->reaches_limit && c->end.position == limit.position;
+    return precedes(c, &limit);
+}
+
 /* No CRC covers the base offset, so a second batch must confirm it. */
 static bool confirms_itself(const struct chain *c, const struct batch_header *first)
 {
@@ -266,18 +275,20 @@ static void add_island(struct bytes *islands, const struct chain *c)
     bytes_append(islands, c, sizeof(*c));
 }
 
-static bool lies_in(const struct chain *c, const struct hole_span *span)
+static bool lies_in(const struct hole_search *s, const struct chain *c, const struct hole_span *span)
 {
-    return c->end.position < span->to.position && (span->to.offset < 0 || c->end.offset <= span->to.offset) &&
+    return (c->end.position < span->to.position || span->to.position == s->limit.position) &&
+           (span->to.offset < 0 || c->end.offset <= span->to.offset) &&
            (span->proof_term == 0 || c->end.term <= span->proof_term);
 }
 
 /* Orders the chains without an index. One that cannot belong to the hole must not displace one that can. */
-static void select_islands(const struct hole_span *span, const struct bytes *chains, struct bytes *islands)
+static void select_islands(const struct hole_search *s, const struct hole_span *span,
+                           const struct bytes *chains, struct bytes *islands)
 {
     for (size_t at = 0; at < chains->size; at += sizeof(struct chain)) {
         const struct chain *c = (const struct chain *)(chains->data + at);
-        if (c->first.position >= span->to.position || lies_in(c, span))
+        if (c->first.position >= span->to.position || lies_in(s, c, span))
             add_island(islands, c);
     }
 }
@@ -318,7 +329,7 @@ static void choose_island(const struct hole_search *s, struct hole_span *span, c
         narrow_island(s, c, &island);
         if (c->first.position > span->to.position && span->to.index == LOG_HOLE_UNKNOWN)
             span->followers += c->end.index + 1;
-        if (!lies_in(c, span) || island.least_index > island.most_index)
+        if (!lies_in(s, c, span) || island.least_index > island.most_index)
             continue;
 
         is_counted = is_counted && follows_one_entry(s, &c->end, &next);
@@ -373,7 +384,7 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
         bool is_next = is_first && c.first.index == from->index + 1 && follows_one_entry(s, from, &c);
         bool is_plausible =
             c.first.index == 0
-                ? s->limit.index == LOG_HOLE_UNKNOWN || (s->may_lack_index && precedes(&c, &s->limit))
+                ? s->limit.index == LOG_HOLE_UNKNOWN || (s->may_lack_index && precedes_limit(s, &c))
                 : c.first.index > from->index && c.first.index < s->limit.index;
         if (chain_bytes(&c) == 0 || has_wrong_term(s, from, &c, &first))
             continue;
@@ -382,7 +393,7 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
             continue;
         position = c.end.position - 1;
         if (c.first.index == 0 && c.first.position >= from->position + BATCH_HEADER_SIZE &&
-            precedes(&c, &s->limit) && !is_in_value(s, from, c.first.position))
+            precedes_limit(s, &c) && !is_in_value(s, from, c.first.position))
             bytes_append(&unindexed, &c, sizeof(c));
         if (!is_plausible ||
             (confirms_itself(&best, &best_first) && best.first.index == 0 && !precedes(&best, &c.first)))
@@ -390,7 +401,7 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
         bool is_long = chain_bytes(&c) >= LONG_CHAIN_BYTES;
         bool is_confirmed = is_next || confirms_itself(&c, &first);
         bool is_certain = is_confirmed || c.reaches_limit;
-        bool may_end = is_certain || ((c.first.index != 0 || is_long) && precedes(&c, &s->limit));
+        bool may_end = is_certain || ((c.first.index != 0 || is_long) && precedes_limit(s, &c));
         if (may_end && c.first.index != 0)
             bytes_append(&indexed, &c, sizeof(c));
         /* An estimate of a chain's index must leave room for all that follows, so it becomes an island. */
@@ -413,7 +424,7 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
     }
     if (chain_bytes(&best) > 0)
         end_at(s, span, &best, &best_first);
-    select_islands(span, &unindexed, &islands);
+    select_islands(s, span, &unindexed, &islands);
     choose_island(s, span, &islands);
     bytes_close(&indexed);
     bytes_close(&unindexed);

@@ -188,6 +188,18 @@ static void test_preallocated_space_before_the_next_segment_counts_as_no_entry(v
     assert_int_equal(span.followers, ENTRIES + 1 - 23);
 }
 
+static void test_run_at_the_end_of_a_truncated_segment_is_an_island(void **state)
+{
+    struct hole_search search = {.may_lack_index = true};
+
+    build_segment();
+    erase(20, 23);
+    segment.size = positions[25].position;
+    search.limit = positions[ENTRIES + 1];
+    search.limit.position = segment.size;
+    assert_int_equal(find_end(*state, 20, search).island.position, positions[23].position);
+}
+
 /* The entry before the control batch ends at the same offset. */
 static void test_snapshot_at_a_corrupt_control_batch_gives_no_index(void **state)
 {
@@ -262,6 +274,7 @@ int main(void)
         TEST(test_refuted_copy_does_not_hide_a_shorter_run),
         TEST(test_misdirected_copy_of_later_batches_is_no_island),
         TEST(test_preallocated_space_before_the_next_segment_counts_as_no_entry),
+        TEST(test_run_at_the_end_of_a_truncated_segment_is_an_island),
         TEST(test_snapshot_at_a_corrupt_control_batch_gives_no_index),
         TEST(test_wrong_offset_at_the_beginning_of_the_next_segment_is_corrected),
         TEST(test_hole_ends_at_a_next_segment_whose_offset_is_unknown),
