@@ -72,7 +72,10 @@ static void on_range(struct log_range_req *req, int status)
 {
     struct range_read *s = container_of(req, struct range_read, req);
     Flotilla__CatchupResponse response = FLOTILLA__CATCHUP_RESPONSE__INIT;
-    response.error = status;
+
+    /* The entry was deleted during the read. To a patch, ERR_NOT_FOUND without the log's start would mean
+     * that the log ends before the entry. */
+    response.error = status == ERR_NOT_FOUND && s->patched_index != 0 ? ERR_NOT_READY : status;
     if (status == 0) {
         (void)learner_rate_account(s->consensus, s->raft_group_id, s->to, req->bytes.size);
         response.first_index = req->first_index;
