@@ -24,6 +24,8 @@ struct tally {
     bool is_applied;     /* The snapshot of one covers it. */
     bool is_deleted;
     bool can_refill; /* One that has deleted the entry has every committed one after it. */
+    uint32_t refiller;     /* The last one that has every committed entry, or 0. */
+    uint64_t refill_index; /* Its commit index. */
     /* The newest snapshot that covers the entry and that this replica may adopt, or zeros. */
     uint32_t snapshot_peer;
     uint64_t snapshot_index;
@@ -118,7 +120,8 @@ int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__
         source->commit_index = max_u64(source->commit_index, libraft_commit_index(g->libraft));
         source->last_index = libraft_last_index(g->libraft);
         source->last_term = libraft_term_at(g->libraft, source->last_index);
-        source->is_whole = !repair_is_pending(g) && raft_group_joined(g);
+        source->is_whole =
+            !repair_is_pending(g) && raft_group_joined(g) && !log_next_hole(g->log, index, &hole);
         source->is_leader = raft_group_is_ready_leader(g);
     }
     if (g->patching.stops_replica && g->patching.end_index != 0 && index > g->patching.end_index)
@@ -217,15 +220,58 @@ static bool is_blocking(const struct raft_group *g, const struct log_hole *neede
     return index != 0 && log_next_hole(g->log, needed->first_index, &hole) && hole.first_index == index;
 }
 
-static bool should_truncate(const struct patch_fetch *f, const struct log_hole *needed)
+/* Returns true if the entries from the hole on need no other copy. */
+static bool is_disposable(const struct patch_fetch *f, const struct log_hole *needed)
 {
     const struct raft_group *g = f->group;
     const struct tally *t = &f->tally;
     bool is_uncommitted = !members_is_majority(&g->members, g->members.voter_count - t->never_had);
     bool is_forced = g->callbacks->gives_up == NULL && g->survey.mark == JOURNAL_MARK_RECOVER;
-    return is_blocking(g, needed) && t->snapshot_peer == 0 &&
-           (t->is_replaceable || is_uncommitted || (!has_end(needed) && (t->is_elsewhere || t->is_deleted)) ||
-            (is_forced && (is_tail(needed) || needed->first_index > patch_snapshot_position(g).index)));
+    return is_uncommitted || (!has_end(needed) && (t->is_replaceable || t->is_elsewhere || t->is_deleted)) ||
+           (is_forced && (is_tail(needed) || needed->first_index > patch_snapshot_position(g).index));
+}
+
+static bool should_truncate(const struct patch_fetch *f, const struct log_hole *needed)
+{
+    return is_blocking(f->group, needed) && f->tally.snapshot_peer == 0 &&
+           (f->tally.is_replaceable || is_disposable(f, needed));
+}
+
+static void on_verified(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
+                        const struct slice *payload);
+
+/* Truncates once the refiller has read its entries from `index` on. It may have corruption that it has not
+ * found yet, of entries whose last copy is in this log. */
+static void verify_refiller(struct patch_fetch *f, uint64_t index)
+{
+    struct raft_group *g = f->group;
+    Flotilla__CatchupRequest message = FLOTILLA__CATCHUP_REQUEST__INIT;
+    message.raft_group_id = g->id;
+    message.from_index = index;
+    message.to_index =
+        min_u64(f->tally.refill_index, g->patching.end_index != 0 ? g->patching.end_index : UINT64_MAX);
+    message.max_bytes = (uint32_t)pull_chunk_bytes(g->consensus);
+    message.is_patch = true;
+
+    if (index > message.to_index)
+        truncate_at_hole(f);
+    else if (pull_start(g->consensus, &f->pull, f->tally.refiller, &message, TIMEOUT_MS, on_verified) != 0)
+        patch_fetch_abort(g);
+}
+
+static void on_verified(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
+                        const struct slice *payload)
+{
+    struct patch_fetch *f = container_of(pull, struct patch_fetch, pull);
+    const bool is_whole = response->source != NULL && response->source->is_whole;
+    (void)payload;
+
+    if (is_whole && response->error == 0)
+        verify_refiller(f, response->last_index + 1);
+    else if (is_whole && response->error == ERR_NOT_FOUND && response->first_index != 0)
+        verify_refiller(f, response->first_index);
+    else
+        patch_fetch_abort(f->group);
 }
 
 /* ---- giving up ---- */
@@ -368,8 +414,10 @@ static void conclude(struct patch_fetch *f)
         truncates =
             f->tally.can_refill && is_blocking(f->group, &needed) && ++f->group->patching.refusals > 1;
     }
-    if (truncates) {
+    if (truncates && is_disposable(f, &needed)) {
         truncate_at_hole(f);
+    } else if (truncates) {
+        verify_refiller(f, needed.first_index);
     } else {
         log_waiting(f, &needed);
         patch_fetch_abort(f->group);
@@ -590,6 +638,10 @@ static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse 
     struct patch_fetch *f = container_of(pull, struct patch_fetch, pull);
     const struct log_hole needed = log_patch_needs(f->group->log);
     bool is_described = response->source != NULL;
+    if (is_described && has_all_committed(f->group, response->source)) {
+        f->tally.refiller = f->peer;
+        f->tally.refill_index = response->source->commit_index;
+    }
     if (is_described && response->error == 0 && response->first_index <= needed.first_index &&
         take_batches(f, &needed, response, payload))
         return;

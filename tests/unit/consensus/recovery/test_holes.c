@@ -507,6 +507,25 @@ static void no_replica_has_the_offset_of_a_segment(void)
     assert_in_range(cluster->hole.end_offset, first_end.offset + 1, first_end.offset + PAGE / PAYLOAD + 1);
 }
 
+/* The first replica can only be refilled, because the others have deleted the entries of its hole. They have
+ * not yet found their own hole, whose last copy is behind that one. */
+static void the_last_copy_is_behind_a_deleted_entry(void)
+{
+    write_and_trim(0);
+    for (unsigned i = 1; i < NODES; i++)
+        (void)raft_group_trim(cluster->nodes[i].groups[0].group, 2 * ENTRIES);
+    sim_run_for(simulated.sim, 30000ull * MS);
+    const uint64_t base_index = log_oldest(log_of(1))->end.index;
+
+    simulated_kill_all(&simulated);
+    damage(0, 2 * PAGE + 100);
+    variant.lacks_index = false;
+    for (unsigned i = 1; i < NODES; i++)
+        damage_segment(i, base_index, 2 * PAGE + 100);
+    simulated_start_all(&simulated);
+    assert_whole(MANY);
+}
+
 static void run_variant(void (*test)(void))
 {
     print_message("damage=%u snapshots=%d stopped=%d lacks_index=%d\n", variant.damage, variant.has_snapshots,
@@ -690,6 +709,13 @@ static void test_hole_before_a_segment_without_an_offset_is_no_tail(void **state
     run_variant(no_replica_has_the_offset_of_a_segment);
 }
 
+static void test_replica_with_a_last_copy_does_not_truncate(void **state)
+{
+    (void)state;
+    variant = (struct variant){FLIPPED_BIT, true, true, true};
+    run_variant(the_last_copy_is_behind_a_deleted_entry);
+}
+
 static void test_longer_holes_of_unknown_length_are_not_reported_as_lost(void **state)
 {
     (void)state;
@@ -728,6 +754,7 @@ int main(void)
         cmocka_unit_test(test_oldest_segment_without_header_and_first_batch_is_patched),
         cmocka_unit_test(test_oldest_segments_deleted_with_their_indexes_are_fetched),
         cmocka_unit_test(test_log_that_begins_with_a_hole_reports_its_deleted_entries),
+        cmocka_unit_test(test_replica_with_a_last_copy_does_not_truncate),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
