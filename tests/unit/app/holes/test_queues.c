@@ -272,11 +272,13 @@ static void test_consumer_keeps_its_other_partition_until_that_is_idle(void **st
     receiver->acknowledges = true;
     memset(publisher, 0, sizeof *publisher);
     test_publisher_open(publisher, &f.at[0], (struct publisher_options){0});
-    for (unsigned i = 0; i < 40; i++) {
+    for (unsigned i = 0, end = expected + 20; expected < end; i++) {
         test_publish(publisher, "q", 1);
         test_publisher_confirm(publisher);
-        expected += publisher->partition[i] == 1;
-        router_fixture_run(&f, 500);
+        if (publisher->partition[i] == 1) {
+            expected++;
+            router_fixture_run(&f, 1000);
+        }
     }
     assert_true(receiver->end_status == 0 && receiver->count == expected);
     AWAIT(receiver->end_status == ERR_CORRUPT);
