@@ -504,13 +504,15 @@ static uint64_t term_of_gap(const struct log_patch *p, const struct batch_gap *g
                : gap->term;
 }
 
-/* Appends the batch, or the part of a gap that lies in the span. */
+/* Appends the batch, or the part of a gap that lies in the span. The first offset of a gap is too low if it
+ * replaces the beginning of a log that had lost its base offset. */
 static void append_clipped(struct log_patch *p, const unsigned char *batch, size_t size)
 {
     struct batch_gap gap;
 
     if (!batch_gap_decode(batch, size, &gap) || gap.index > p->at.index || gap.end_index <= p->at.index ||
-        (gap.index == p->at.index && gap.end_index <= p->span.to.index && gap.term == term_of_gap(p, &gap))) {
+        (gap.index == p->at.index && gap.offset >= p->at.offset && gap.end_index <= p->span.to.index &&
+         gap.term == term_of_gap(p, &gap))) {
         bytes_append(&p->batches, batch, size);
         return;
     }

@@ -103,11 +103,11 @@ static void test_hole_affects_no_other_read_or_append(void **state)
     assert_int_equal(log_writable(f->log), 0);
 }
 
-static void replace_with_gap(struct fixture *f, uint64_t term)
+static void replace_with_gap(struct fixture *f, struct batch_gap offered)
 {
     struct bytes gap = {0};
 
-    batch_gap_encode(&gap, &(struct batch_gap){2, BAD_INDEX + 9, term, 0, BAD_OFFSET + 9});
+    batch_gap_encode(&gap, &offered);
     assert_int_equal(
         log_patch_offer(f->log, &(struct log_patch_offer){.batches = gap.data, .size = gap.size}), 0);
     bytes_close(&gap);
@@ -120,12 +120,17 @@ static void replace_with_gap(struct fixture *f, uint64_t term)
 
 static void test_gap_replaces_the_hole_when_the_log_closes(void **state)
 {
-    replace_with_gap(*state, 1);
+    replace_with_gap(*state, (struct batch_gap){2, BAD_INDEX + 9, 1, 0, BAD_OFFSET + 9});
 }
 
 static void test_gap_of_another_term_gets_that_of_the_hole(void **state)
 {
-    replace_with_gap(*state, 2);
+    replace_with_gap(*state, (struct batch_gap){2, BAD_INDEX + 9, 2, 0, BAD_OFFSET + 9});
+}
+
+static void test_gap_with_too_low_an_offset_gets_that_of_the_hole(void **state)
+{
+    replace_with_gap(*state, (struct batch_gap){BAD_INDEX, BAD_INDEX + 1, 1, 0, BAD_OFFSET + 1});
 }
 
 static void test_hole_stays_if_the_disk_is_full(void **state)
@@ -202,6 +207,7 @@ int main(void)
         TEST(test_hole_affects_no_other_read_or_append),
         TEST(test_gap_replaces_the_hole_when_the_log_closes),
         TEST(test_gap_of_another_term_gets_that_of_the_hole),
+        TEST(test_gap_with_too_low_an_offset_gets_that_of_the_hole),
         TEST(test_hole_stays_if_the_disk_is_full),
         TEST(test_patch_of_part_of_an_unreadable_page_is_written),
         TEST(test_patch_of_truncated_range_is_not_written),
