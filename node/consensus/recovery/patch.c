@@ -390,16 +390,18 @@ static bool give_up_first_run(struct patch_fetch *f, const struct log_hole *need
     if (island->position == 0)
         return give_up(f, needed);
 
-    /* The patches so far may have led to the island, with other sizes than the original batches. */
-    if (run.first_offset == island->offset &&
-        offer(f, &(struct log_patch_offer){.source = log_cleaning(log), .is_last = true}))
-        return true;
-
+    uint64_t island_index = 0;
     if (t->next_index != LOG_HOLE_UNKNOWN && t->next_offset > island->offset &&
         t->next_offset <= island->end_offset)
-        run.least_end_index =
-            max_u64(run.least_end_index,
-                    t->next_index - min_u64(t->next_index, log_patch_count_island(log, t->next_offset)));
+        island_index = t->next_index - min_u64(t->next_index, log_patch_count_island(log, t->next_offset));
+
+    /* The patches so far may have led to the island, with other sizes than the original batches. */
+    const struct log_patch_offer nothing = {
+        .source = log_cleaning(log), .is_last = true, .meets_island = island_index == run.first_index};
+    if (run.first_offset == island->offset && offer(f, &nothing))
+        return true;
+
+    run.least_end_index = max_u64(run.least_end_index, island_index);
     return give_up(f, &run);
 }
 
@@ -575,7 +577,7 @@ static bool take_batches(struct patch_fetch *f, const struct log_hole *needed,
     size_t size = diverges || !has_end(needed) ? 0 : usable_size(g, needed, response, payload, &is_compacted);
     const struct log_cleaning source = {response->cleaned_offset, response->horizon_offset, 0};
     g->consensus->counts.catchup_bytes += payload->size;
-    if (size > 0 && offer(f, &(struct log_patch_offer){payload->data, size, source, false}))
+    if (size > 0 && offer(f, &(struct log_patch_offer){payload->data, size, source, .is_last = false}))
         return true;
     f->tally.is_replaceable |= has_all_committed(g, response->source);
     /* An uncommitted entry of an earlier term is another entry, which the end of the peer's log confirms. */

@@ -94,6 +94,7 @@ struct log_patch_offer {
     size_t size;
     struct log_cleaning source; /* The progress of compaction in the log that they come from. */
     bool is_last;               /* They end a hole whose last index is unknown, or reach its island. */
+    bool meets_island; /* The island is known to have the next index, wherever it lies in the file. */
 };
 /* Copies the batches, and returns:
  * - 1 if the attempt needs further batches now.

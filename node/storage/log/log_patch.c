@@ -557,8 +557,10 @@ static bool take_batch(struct log_patch *p, const unsigned char *batch, const st
            (p->span.proof_term == 0 || p->at.term <= p->span.proof_term);
 }
 
-static bool take_batches(struct log_patch *p, const unsigned char *batches, size_t size, bool is_last)
+static bool take_batches(struct log_patch *p, const struct log_patch_offer *offer)
 {
+    const unsigned char *batches = offer->batches;
+    const size_t size = offer->size;
     const struct log_position *to = &p->span.to;
     struct batch_header header;
 
@@ -573,10 +575,11 @@ static bool take_batches(struct log_patch *p, const unsigned char *batches, size
         reach_island(p, false);
         limit_span(p);
     }
-    /* The bytes between original batches and the island were further entries. */
-    if (size > 0 || !p->is_original || p->at.position + BATCH_HEADER_SIZE > p->span.island.position)
-        reach_island(p, is_last);
-    p->is_complete |= is_last && to->index == LOG_HOLE_UNKNOWN && p->span.island.position == 0;
+    /* The bytes between original batches and the island were further entries, unless it is a shifted copy. */
+    if (size > 0 || !p->is_original || offer->meets_island ||
+        p->at.position + BATCH_HEADER_SIZE > p->span.island.position)
+        reach_island(p, offer->is_last);
+    p->is_complete |= offer->is_last && to->index == LOG_HOLE_UNKNOWN && p->span.island.position == 0;
     if (size == 0 && !p->is_complete)
         return false;
     return !p->is_complete || (p->batches.size > 0 && (to->offset < 0 || p->at.offset == to->offset) &&
@@ -700,7 +703,7 @@ int log_patch_offer(struct log *log, const struct log_patch_offer *offer)
     /* The log may have a record whose tombstone the source has removed from these entries. */
     if (offer->source.horizon_offset >
             max_i64(p->at.offset, max_i64(log->cleaning.cleaned_offset, log->cleaning.horizon_offset)) ||
-        !take_batches(p, offer->batches, offer->size, offer->is_last)) {
+        !take_batches(p, offer)) {
         p->batches.size = before.batches.size;
         p->at = before.at;
         p->span = before.span;
