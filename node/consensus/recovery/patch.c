@@ -93,6 +93,8 @@ void patch_note_filled(void *group, bool needs_reopening)
 
 int patch_describe_hole(struct log_hole hole, uint64_t index, Flotilla__PatchSource *source)
 {
+    if (hole.has_copy)
+        return ERR_NOT_READY;
     /* The patch of the earlier entries may yet lead to an intact copy of this one. */
     if (hole.island.position != 0 && index > max_u64(hole.first_index, hole.island.searched_index))
         return ERR_NOT_READY;

@@ -39,7 +39,8 @@ struct log_hole log_describe_hole(const struct hole *hole, const struct log_posi
                              .segment_index = hole->segment != NULL ? hole->segment->header.base_index : 0,
                              .first_position = from->position,
                              .end_position = to->position,
-                             .island = hole->span.island};
+                             .island = hole->span.island,
+                             .has_copy = hole->span.copy_position != 0 && hole->failures == 0};
 
     found.island.least_index = max_u64(found.island.least_index, from->index + 1);
     /* A replica would truncate a hole that nothing follows. */

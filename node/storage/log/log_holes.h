@@ -43,6 +43,7 @@ struct log_hole {
      * that file. */
     uint64_t segment_index, first_position, end_position;
     struct log_island island; /* The first one. */
+    bool has_copy; /* The file has the entry in the wrong place, so the log needs no patch from its owner. */
 };
 
 /* Returns the part of the hole before its island, whose end index is unknown, or else all of it. */

@@ -51,6 +51,7 @@ struct log_patch {
     bool ends_at_island;    /* `span` was shortened to it. A read finds the rest of the hole again. */
     bool changes_aborts;    /* A marker is a replacement, so the index may list other aborts than the file. */
     bool stays_unreadable;  /* The written batches cannot be read back. */
+    struct bytes copy;      /* See hole_span.copy_position. */
     struct snapshot_end snapshot; /* For the search. */
     struct log_cleaning cleaning;
     uint64_t sequence; /* While closing, that of the journal's record of `cleaning`. */
@@ -101,6 +102,7 @@ static void patch_free(struct log_patch *p)
     if (p->segment != NULL)
         segment_unref(p->segment);
     bytes_close(&p->batches);
+    bytes_close(&p->copy);
     free(p);
 }
 
@@ -163,6 +165,12 @@ static void check_work(struct env_work *job)
     p->is_complete =
         env_file_size(file, &size) == 0 &&
         hole_has_healed(file, &p->span, min_u64(size, p->span.to.position), p->log->max_batch_bytes);
+
+    if (p->span.copy_position != 0) {
+        size = p->span.to.position - p->span.copy_position;
+        if (env_file_read(file, bytes_extend(&p->copy, size), size, p->span.copy_position) != (ssize_t)size)
+            p->copy.size = 0;
+    }
     env_file_close(p->segment->env, file);
 }
 
@@ -182,8 +190,11 @@ static void check_done(struct env_work *job)
         succeed(p);
         return;
     }
+
+    const struct log_patch_offer copy = {p->copy.data, p->copy.size, log_cleaning(p->log), false};
     sm_move(&p->life, PATCH_FETCHING);
-    ask_owner(p);
+    if (copy.size == 0 || p->log->closing || log_patch_offer(p->log, &copy) != 0)
+        ask_owner(p);
 }
 
 /* New holes come first, because reads wait for them. The others take turns. */

@@ -13,6 +13,9 @@ struct hole_span {
     uint64_t followers;  /* If only the index is unknown, the least number of entries from `to` on. */
     struct log_island island;
     uint64_t island_distance; /* The number of entries from its first up to `to`, or 0 if that is unknown. */
+    /* The position of an intact copy of the hole's only entry, which ends at `to`, or 0. A patch that has
+     * ended at a misdirected copy leaves the original batches behind that. */
+    uint64_t copy_position;
     bool lacks_offset; /* The hole begins a log without an index header, so `from.offset` may be too low. */
 };
 

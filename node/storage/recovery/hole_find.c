@@ -88,6 +88,7 @@ struct chain {
     struct log_position first; /* Its index is 0 if it is unknown. */
     struct log_position end;   /* While that is so, its index counts the batches. */
     uint64_t likely_index;     /* Of the first batch, by hole_search.known_index; or 0. */
+    uint64_t copy_position;    /* Of the hole's first entry, if that precedes the first batch; or 0. */
     bool reaches_limit;
 };
 
@@ -345,6 +346,25 @@ static void choose_island(const struct hole_search *s, struct hole_span *span, c
 
 /* ---- the search ---- */
 
+/* Removes the entries up to the hole's first from a chain that repeats them, because its later batches may be
+ * the only copies. Returns false if none remains. Otherwise it updates `first`. */
+static bool skip_repeated(const struct hole_search *s, const struct log_position *from, struct chain *c,
+                          struct batch_header *first)
+{
+    struct walker w;
+
+    walker_init(&w, s->file, &c->first, c->end.position, s->max_batch_bytes, true);
+    bool is_found = walker_seek_index(&w, from->index) == 1;
+    const struct log_position copy = w.at;
+    is_found = is_found && walker_next(&w, first, NULL) == 1;
+    c->first = (struct log_position){w.at.position, w.at.index, w.at.offset, .max_timestamp_ms = -1};
+    walker_close(&w);
+
+    c->copy_position = copy.index == from->index ? copy.position : 0;
+    return is_found && (copy.index < from->index || copy.offset == from->offset) && chain_bytes(c) > 0 &&
+           read_header(s, c->first.position, first);
+}
+
 /* Returns the longest of the chains that precedes `next`, or NULL. */
 static const struct chain *longest_before(const struct bytes *chains, const struct chain *next)
 {
@@ -381,15 +401,14 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
             c.first.index = from->index + 1;
         if (is_likely_index_certain(s, &c))
             anchor_chain(&c, c.likely_index + c.end.index);
+        if (c.first.index != 0 && c.first.index <= from->index && !skip_repeated(s, from, &c, &first))
+            continue;
         bool is_next = is_first && c.first.index == from->index + 1 && follows_one_entry(s, from, &c);
         bool is_plausible =
             c.first.index == 0
                 ? s->limit.index == LOG_HOLE_UNKNOWN || (s->may_lack_index && precedes_limit(s, &c))
                 : c.first.index > from->index && c.first.index < s->limit.index;
         if (chain_bytes(&c) == 0 || has_wrong_term(s, from, &c, &first))
-            continue;
-        /* The chain repeats the hole's first entry, but its later batches may be the only copies. */
-        if (c.first.index != 0 && c.first.index <= from->index)
             continue;
         position = c.end.position - 1;
         if (c.first.index == 0 && c.first.position >= from->position + BATCH_HEADER_SIZE &&
@@ -424,6 +443,7 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
     }
     if (chain_bytes(&best) > 0)
         end_at(s, span, &best, &best_first);
+    span->copy_position = best.copy_position;
     select_islands(s, span, &unindexed, &islands);
     choose_island(s, span, &islands);
     bytes_close(&indexed);

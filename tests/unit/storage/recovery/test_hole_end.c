@@ -95,8 +95,9 @@ static void test_run_that_repeats_the_first_entry_ends_the_hole_after_it(void **
 {
     build_segment();
     erase(5, 10);
+    const uint64_t original = positions[10].position;
     positions[10].position = positions[5].position;
-    expect_hole(*state, 10, 11, false);
+    assert_int_equal(expect_hole(*state, 10, 11, false).copy_position, original);
 }
 
 static void test_next_batch_with_a_corrupt_term_belongs_to_the_hole(void **state)
