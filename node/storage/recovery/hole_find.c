@@ -150,14 +150,17 @@ static struct chain follow_chain(const struct hole_search *s, uint64_t position,
     return c;
 }
 
-/* Control batches take no offsets, so the known entry may also be a corrupt one right after the chain. */
+/* Control batches take no offsets, so the known entry may also be a corrupt one right after the chain, or one
+ * in the next segment. */
 static bool is_likely_index_certain(const struct hole_search *s, const struct chain *c)
 {
     struct batch_header next;
 
     if (c->likely_index == 0 || !s->may_lack_index)
         return false;
-    return c->end.offset > s->known_offset || c->reaches_limit ||
+
+    bool is_last_known = s->limit.index == LOG_HOLE_UNKNOWN || s->limit.index == s->known_index;
+    return c->end.offset > s->known_offset || (c->reaches_limit && is_last_known) ||
            (read_header(s, c->end.position, &next) && next.base_offset == c->end.offset &&
             next.record_count > 0 && !batch_is_control(&next));
 }

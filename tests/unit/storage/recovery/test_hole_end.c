@@ -216,6 +216,22 @@ static void test_snapshot_at_a_corrupt_control_batch_gives_no_index(void **state
     assert_int_equal(span.to.index, COMMAND_INDEX + 1);
 }
 
+static void test_snapshot_at_a_control_batch_in_the_next_segment_gives_no_index(void **state)
+{
+    static const unsigned char preallocated[4096];
+    struct hole_search search = {.known_index = ENTRIES + 2, .may_lack_index = true};
+
+    build_segment();
+    erase(20, 23);
+    bytes_append(&segment, preallocated, sizeof(preallocated));
+    search.limit = positions[ENTRIES + 1];
+    search.limit.position = segment.size;
+    search.known_offset = search.limit.offset;
+    const struct hole_span span = find_end(*state, 20, search);
+    assert_int_equal(span.to.position, positions[23].position);
+    assert_int_equal(span.to.index, LOG_HOLE_UNKNOWN);
+}
+
 static bool declines_patch(void *data)
 {
     (void)data;
@@ -277,6 +293,7 @@ int main(void)
         TEST(test_preallocated_space_before_the_next_segment_counts_as_no_entry),
         TEST(test_run_at_the_end_of_a_truncated_segment_is_an_island),
         TEST(test_snapshot_at_a_corrupt_control_batch_gives_no_index),
+        TEST(test_snapshot_at_a_control_batch_in_the_next_segment_gives_no_index),
         TEST(test_wrong_offset_at_the_beginning_of_the_next_segment_is_corrected),
         TEST(test_hole_ends_at_a_next_segment_whose_offset_is_unknown),
     };
