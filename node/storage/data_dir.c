@@ -198,7 +198,7 @@ static int data_dir_check_journal(const struct data_dir *d, const struct error_b
         c, ERR_CORRUPT,
         "%s is missing although there are replicas in %s: restore it, or, while all other nodes are "
         "up and in sync, remove this node's data directory: the node then restarts empty and copies its data "
-        "from the others",
+        "from the others. For a cluster's only node, see docs/how-to/restore.md",
         d->journal_path, d->path);
 }
 

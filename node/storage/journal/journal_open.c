@@ -99,6 +99,7 @@ struct copy_scan {
     uint64_t end; /* End of the valid frames. */
     uint64_t next_frame_number;
     bool torn;  /* True if nonzero bytes follow the valid frames. */
+    bool is_merged; /* True if the file is corrupt, and `content` has frames of the other copy. */
     int status; /* If nonzero, the copy is unusable and `problem` gives the reason. */
     char problem[128];
 };
@@ -190,6 +191,14 @@ static bool has_lost_frames(const struct copy_scan *f)
                                          f->next_frame_number) >= 0;
 }
 
+/* The zeros of an unreadable page must not pass as the end of the frames, or as a torn tail. */
+static bool may_hide_frames(const struct copy_scan *f, uint64_t end)
+{
+    bool is_torn = !is_zero(f->content.data + end, f->content.size - end);
+
+    return unreadable_overlaps(&f->bad, end, is_torn ? f->content.size : end + JOURNAL_FRAME_HEADER_SIZE);
+}
+
 static int scan_check(struct copy_scan *f)
 {
     const struct journal *j = f->copy->journal;
@@ -208,8 +217,7 @@ static int scan_check(struct copy_scan *f)
     if (status == ERR_UNSUPPORTED_VERSION)
         return scan_fail(f, status, "has a record of a later version in the frame at byte %" PRIu64, f->end);
     f->torn = !is_zero(f->content.data + f->end, f->content.size - f->end);
-    /* The zeros of an unreadable page must not pass as the end of the frames, or as a torn tail. */
-    if (unreadable_overlaps(&f->bad, 0, f->torn ? f->content.size : f->end + JOURNAL_FRAME_HEADER_SIZE))
+    if (unreadable_overlaps(&f->bad, 0, f->end) || may_hide_frames(f, f->end))
         return scan_fail(f, ERR_CORRUPT, "is unreadable at byte %" PRIu64, f->bad.pages[0]);
     if (status != 0 || has_lost_frames(f))
         return scan_fail(f, ERR_CORRUPT, "is corrupt at byte %" PRIu64, f->end);
@@ -278,9 +286,79 @@ static int scan_merge_later_frames(struct copy_scan *f, const struct copy_scan *
     return 0;
 }
 
+/* Returns the size of the frame if the copy has it intact at `at`, or else 0. */
+static size_t intact_frame_size(const struct copy_scan *f, size_t at, uint64_t id, uint64_t frame_number)
+{
+    struct reader body;
+    uint64_t found;
+
+    if (at >= f->content.size ||
+        journal_frame_decode(f->content.data + at, f->content.size - at, id, &found, &body) != 0)
+        return 0;
+    return found == frame_number ? JOURNAL_FRAME_HEADER_SIZE + reader_left(&body) : 0;
+}
+
+/* Appends each frame to `merged`, which holds `header`, from a copy that has it intact. Returns false if a
+ * frame may be lost: a later one exists, or no copy with the last one shows what follows it. */
+static bool merge_frames(const struct copy_scan scan[JOURNAL_COPIES], struct journal_header header,
+                         struct bytes *merged)
+{
+    uint64_t number = header.first_frame_number;
+    size_t last_at = 0;
+
+    for (unsigned i = 0; i < JOURNAL_COPIES;) {
+        size_t size = intact_frame_size(&scan[i], merged->size, header.id, number);
+        if (size == 0) {
+            i++;
+            continue;
+        }
+        last_at = merged->size;
+        bytes_append(merged, scan[i].content.data + last_at, size);
+        number++;
+        i = 0;
+    }
+
+    bool has_end = false;
+    for (const struct copy_scan *f = scan; f < scan + JOURNAL_COPIES; f++) {
+        if (journal_find_frame(f->content.data, f->content.size, 0, header.id, number) >= 0)
+            return false;
+        has_end |=
+            intact_frame_size(f, last_at, header.id, number - 1) > 0 && !may_hide_frames(f, merged->size);
+    }
+    return has_end;
+}
+
+/* Makes one of two corrupt copies intact in memory, if each frame has an intact copy. The frames keep their
+ * positions, so writing the result over either file endangers none of them. */
+static void merge_corrupt_copies(struct copy_scan scan[JOURNAL_COPIES])
+{
+    /* A corrupt header leaves zeros. After a crash in a rewrite, only the newer file has the newest state. */
+    struct copy_scan *f = &scan[scan[1].header.first_frame_number > scan[0].header.first_frame_number];
+    const struct copy_scan *other = &scan[f == &scan[0]];
+    struct bytes merged = {0};
+
+    if (f->header.first_frame_number == 0 || (other->header.id != 0 && other->header.id != f->header.id))
+        return;
+
+    bytes_append(&merged, f->content.data, JOURNAL_HEADER_SIZE);
+    if (!merge_frames(scan, f->header, &merged)) {
+        bytes_close(&merged);
+        return;
+    }
+
+    bytes_close(&f->content);
+    f->content = merged;
+    f->bad = (struct unreadable){0};
+    f->is_merged = true;
+    f->status = scan_check(f);
+}
+
 /* Returns the intact copy with the most frames, or NULL if neither is usable. */
 static struct copy_scan *choose_copy(struct copy_scan scan[JOURNAL_COPIES])
 {
+    if (scan[0].status == ERR_CORRUPT && scan[1].status == ERR_CORRUPT)
+        merge_corrupt_copies(scan);
+
     bool second =
         scan[1].status == 0 && (scan[0].status != 0 || scan[1].next_frame_number > scan[0].next_frame_number);
     struct copy_scan *best = &scan[second];
@@ -313,7 +391,7 @@ static int report_unusable(const struct copy_scan scan[JOURNAL_COPIES], char *me
         message, message_size,
         "%s %s, and %s %s: votes and terms would be lost. Restore one of them, or, while all other nodes "
         "are up and in sync, remove this node's data directory: the node then restarts empty and copies its "
-        "data from the others",
+        "data from the others. For a cluster's only node, see docs/how-to/restore.md",
         scan[0].copy->path, scan[0].problem, scan[1].copy->path, scan[1].problem);
     return scan[scan[0].status == ERR_NOT_FOUND].status;
 }
@@ -377,6 +455,12 @@ static int journal_reconcile_copies(struct journal *j, struct copy_scan *best, c
     return 0;
 }
 
+static void log_restoring(const struct journal *j, const struct copy_scan *f)
+{
+    LOG(j->options.logger, LOG_WARN, "journal: restoring a corrupt or missing copy from the other copy",
+        "file=%s cause=\"%s\"", f->copy->path, f->problem);
+}
+
 static int journal_resume(struct journal *j, struct copy_scan *best, const struct copy_scan *other)
 {
     int status = scan_replay(best, j);
@@ -386,9 +470,10 @@ static int journal_resume(struct journal *j, struct copy_scan *best, const struc
     last_page_add(&j->last_page, best->content.data, (size_t)best->end);
     j->next_frame_number = best->next_frame_number;
     j->outdated = best->header.owner != j->options.owner;
+    if (best->is_merged)
+        log_restoring(j, best);
     if (other->status != 0)
-        LOG(j->options.logger, LOG_WARN, "journal: restoring a corrupt or missing copy from the other copy",
-            "file=%s cause=\"%s\"", other->copy->path, other->problem);
+        log_restoring(j, other);
     else if (other->status == 0 && other->next_frame_number < best->next_frame_number)
         LOG(j->options.logger, LOG_WARN,
             "journal: restoring a copy that lacks the last frame from the other copy",

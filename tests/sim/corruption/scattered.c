@@ -292,6 +292,79 @@ static void damage_file(struct scattered *s, struct sim_node *n, const char *dir
     file_damage_apply(&f, what, s->nemesis->verbose);
 }
 
+/* Returns the end of the frame at `at` if both copies have it intact, or else 0. */
+static size_t shared_frame_end(unsigned char *const data[JOURNAL_COPIES], size_t size, size_t at)
+{
+    struct journal_header header;
+    struct reader body;
+    uint64_t number;
+    if (journal_header_decode(data[0], size, &header) != 0)
+        return 0;
+
+    size_t end = JOURNAL_HEADER_SIZE; /* The header counts as the first frame. */
+    if (at > 0 && journal_frame_decode(data[0] + at, size - at, header.id, &number, &body) != 0)
+        return 0;
+    if (at > 0)
+        end = at + JOURNAL_FRAME_HEADER_SIZE + reader_left(&body);
+    return memcmp(data[0] + at, data[1] + at, end - at) == 0 ? end : 0;
+}
+
+/* Flips a bit in each copy of a stopped node's journal, in different frames. */
+static void damage_both_journals(struct scattered *s, struct sim_node *n)
+{
+    struct file_damage f[JOURNAL_COPIES] = {{n, .kind = DAMAGE_FLIPPED}, {n, .kind = DAMAGE_FLIPPED}};
+    unsigned char *data[JOURNAL_COPIES];
+    size_t size = SIZE_MAX, count = 0;
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
+        size_t file_size;
+        snprintf(f[i].path, sizeof(f[i].path), "%s/journal%s", n->config.data_dir, journal_copy_suffix[i]);
+        data[i] = stored_file_read(n, f[i].path, &file_size);
+        size = min_u64(size, file_size);
+    }
+
+    for (size_t at = 0, end; (end = shared_frame_end(data, size, at)) != 0; at = end, count++) {
+        uint64_t slot = count < JOURNAL_COPIES ? count : draw(s, count + 1);
+        if (slot < JOURNAL_COPIES)
+            file_damage_draw_range(&f[slot], at + draw(s, end - at));
+    }
+
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
+        if (count >= JOURNAL_COPIES)
+            file_damage_apply(&f[i], "both journals", s->nemesis->verbose);
+        free(data[i]);
+    }
+}
+
+/* Returns true if a copy of the journal is intact from its header to its last frame. */
+static bool is_journal_intact(const struct sim_node *n, const char *name)
+{
+    char path[FORMAT_PATH_MAX];
+    struct journal_header header;
+    size_t size, at = 0;
+    format_path(path, n->config.data_dir, name);
+    unsigned char *data = stored_file_read(n, path, &size);
+    for (size_t end; (end = shared_frame_end((unsigned char *[]){data, data}, size, at)) != 0;)
+        at = end;
+
+    bool is_intact = journal_header_decode(data, size, &header) == 0 && stored_file_ends_at(n, path, at);
+    free(data);
+    return is_intact;
+}
+
+/* One copy alone is the one that nemesis_corrupt_journal chooses, which relies on the other. */
+static void damage_journal(struct scattered *s, struct sim_node *n)
+{
+    const bool is_first = n->first_core->disk_of % 2 == 0;
+    if (!is_journal_intact(n, is_first ? "journal.copy" : "journal"))
+        return;
+
+    bool may_flip = (s->run->options->faults & FAULT_BIT(FAULT_BIT_FLIP)) != 0;
+    if (may_flip && n->first_core->node == NULL && draw(s, 2) == 0)
+        damage_both_journals(s, n);
+    else
+        damage_file(s, n, n->config.data_dir, is_first ? "journal" : "journal.copy", "journal");
+}
+
 static void damage_replica(struct scattered *s, struct round *o, const struct victim *v)
 {
     static const char *const derived[] = {FORMAT_TRACE_SUFFIX, ".side", ".ids", ".keys", "clean", "oldest"};
@@ -304,10 +377,8 @@ static void damage_replica(struct scattered *s, struct round *o, const struct vi
     for (size_t i = 0; i < sizeof(derived) / sizeof(derived[0]); i++)
         if (draw(s, 4) == 0)
             damage_file(s, v->node, directory, derived[i], "side file");
-    /* The other copy must stay intact, so this is the one that nemesis_corrupt_journal chooses. */
-    if (draw(s, 8) == 0)
-        damage_file(s, v->node, v->node->config.data_dir,
-                    v->node->first_core->disk_of % 2 == 0 ? "journal" : "journal.copy", "journal");
+    if (draw(s, 4) == 0)
+        damage_journal(s, v->node);
 }
 
 /* ---- rounds ---- */

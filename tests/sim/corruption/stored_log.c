@@ -182,6 +182,15 @@ bool stored_file_ends_at(const struct sim_node *n, const char *path, uint64_t po
     return position >= size;
 }
 
+unsigned char *stored_file_read(const struct sim_node *n, const char *path, size_t *size)
+{
+    const struct sim_inode *file = find_inode(n, path, STORED_LIVE);
+    *size = 0;
+    if (file == NULL || unreadable_pages_touch(&file->unreadable, 0, file->live.size))
+        return NULL;
+    return read_file(file, STORED_LIVE, size);
+}
+
 bool stored_file_draw(const struct sim_node *n, const char *directory, const char *suffix,
                       char path[FORMAT_PATH_MAX])
 {

@@ -50,6 +50,8 @@ const struct sim_entries *stored_directory(const struct sim_node *n, const char 
 uint64_t stored_file_size(const struct sim_node *n, const char *path); /* Returns 0 if it does not exist. */
 /* Returns true if the file has only zeros from `position` on. */
 bool stored_file_ends_at(const struct sim_node *n, const char *path, uint64_t position);
+/* Returns the present content, which the caller frees, or NULL if the file is missing or has a bad page. */
+unsigned char *stored_file_read(const struct sim_node *n, const char *path, size_t *size);
 /* Draws one of the directory's files whose name ends with `suffix`. Returns false if there is none. */
 bool stored_file_draw(const struct sim_node *n, const char *directory, const char *suffix,
                       char path[FORMAT_PATH_MAX]);

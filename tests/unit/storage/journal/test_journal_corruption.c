@@ -1,5 +1,5 @@
-/* Tests journal recovery: a torn tail is discarded, one corrupt copy is restored, and two corrupt copies are
- * rejected. */
+/* Tests journal recovery: a torn tail is discarded, a frame with one intact copy is restored, and the loss
+ * of both copies of a frame is rejected. */
 #include "node/storage/journal/journal_format.h"
 #include "tests/unit/storage/helper_journal.h"
 #include <stdio.h>
@@ -327,6 +327,47 @@ static void test_journal_fails_to_open_if_copy_is_a_directory(void **state)
 
 /* ---- corruption of both copies ---- */
 
+static void test_journal_merges_copies_that_are_corrupt_in_different_frames(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t ends[4];
+
+    three_frames(f, ends);
+    for (unsigned first = 0; first < 4; first++) { /* The header, and each frame. */
+        for (unsigned second = 0; second < 4; second++) {
+            if (first == second)
+                continue;
+            helper_flip(fixture_journal_copy(f, 0), ends[first] - 1 - prng_below(&f->prng, 36), 1);
+            helper_flip(fixture_journal_copy(f, 1), ends[second] - 1 - prng_below(&f->prng, 36), 1);
+            fixture_open_journal(f);
+            fixture_expect_group(f, 1, 3, 1, 0, false, "");
+            fixture_close_journal(f);
+        }
+    }
+    fixture_open_journal(f);
+}
+
+static void test_journal_merges_copies_with_different_unreadable_pages(void **state)
+{
+    static unsigned char large[3 * 4096];
+    struct fixture *f = *state;
+    struct slice snapshot = slice_copy(large, sizeof(large));
+    struct journal_group g;
+
+    fixture_sync_journal(f, journal_put_snapshot(f->journal, 1, snapshot));
+    fixture_sync_journal(f, journal_put_snapshot(f->journal, 2, snapshot));
+    fixture_close_journal(f);
+    slice_unref(&snapshot);
+    faults_make_unreadable(&f->faults, fixture_journal_copy(f, 0), 0);
+    faults_make_unreadable(&f->faults, fixture_journal_copy(f, 1), 4 * 4096);
+
+    fixture_open_journal(f);
+    for (uint64_t id = 1; id <= 2; id++) {
+        journal_get(f->journal, id, &g);
+        assert_int_equal(g.snapshot.size, sizeof(large));
+    }
+}
+
 static void test_journal_fails_to_open_if_both_copies_are_corrupt(void **state)
 {
     struct fixture *f = *state;
@@ -456,6 +497,8 @@ int main(void)
         TEST(test_journal_does_not_take_unreadable_last_page_for_its_end),
         TEST(test_journal_does_not_use_stale_copy),
         TEST(test_journal_fails_to_open_if_copy_is_a_directory),
+        TEST(test_journal_merges_copies_that_are_corrupt_in_different_frames),
+        TEST(test_journal_merges_copies_with_different_unreadable_pages),
         TEST(test_journal_fails_to_open_if_both_copies_are_corrupt),
         TEST(test_journal_loses_no_vote_after_bit_flip_in_page_cache),
         TEST(test_journal_with_invalid_headers_is_rejected),
