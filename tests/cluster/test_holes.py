@@ -118,3 +118,18 @@ with node:
     node.start()
     node.check(lost_markers.read_committed(node, "refused") == ["before", "after", "next"], "the abort outlasts a restart")
     node.wait_until(lambda: "corruption" in flotilla("cluster", "alerts", "--json").stdout, "the alert fires again")
+
+    flotilla("topic", "create", "orders", "--partitions", "1")
+    for i in range(7):
+        flotilla("produce", "orders", input=f"orders-{i:06}-\n")
+    node.process.terminate()
+    node.process.wait()
+    node.check(all(flip(f"orders-{i:06}-") for i in (1, 3, 5)), "the records are in a segment")
+    node.start()
+    node.wait_until(lambda: " open " in flotilla("cluster", "losses").stdout, "the first hole is reported")
+    first = re.search(r"(\d+) +open ", flotilla("cluster", "losses").stdout)[1]
+    accepted = flotilla("cluster", "accept-loss", first, "--yes")
+    node.check(accepted.returncode != 0 and "continue with" in accepted.stderr, f"the next hole is named: {accepted.stderr}")
+    accepted = flotilla("cluster", "accept-loss", "--all", "--yes")
+    node.check(accepted.returncode == 0 and accepted.stdout.count("(open") == 2, f"--all shows and accepts both: {accepted}")
+    node.check(numbers(consume().stdout, "orders") == {0, 2, 4, 6}, "only the three batches are missing")

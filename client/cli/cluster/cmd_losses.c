@@ -98,6 +98,7 @@ struct acceptance {
     int64_t revision;
     struct cli_list commits, aborts;
     json_t *losses;
+    size_t shown, done; /* The number of leading losses whose cost was shown, and that are carried out. */
 };
 
 /* Loads the loss with this id or, given 0, all that are not done. */
@@ -177,11 +178,11 @@ static bool check_choices(const struct acceptance *a)
 }
 
 /* Shows the cost. Returns -1 to continue, or an exit status after printing why not. */
-static int confirm(const struct acceptance *a)
+static int confirm(struct acceptance *a)
 {
     const json_t *loss;
     bool has_open = false;
-    FOR_EACH_ITEM (loss, a->losses) {
+    for (; (loss = json_array_get(a->losses, a->shown)) != NULL; a->shown++) {
         print_cost(a->session.target.json ? stderr : stdout, loss);
         has_open |= is(loss, "state", "open");
     }
@@ -208,7 +209,59 @@ static int submit(struct acceptance *a, const json_t *loss)
                     NULL);
 }
 
-/* Updates `loss` until it is done. It can also disappear, with its topic or from a full history. */
+static bool is_listed(const struct acceptance *a, const json_t *loss)
+{
+    const json_t *listed;
+    FOR_EACH_ITEM (listed, a->losses)
+        if (cli_member_integer(listed, "id") == cli_member_integer(loss, "id"))
+            return true;
+    return false;
+}
+
+static bool stops_same_partition(const json_t *loss, const json_t *other)
+{
+    static const char *const names[] = {"topic", "queue", "vhost"};
+    const json_t *effect;
+    bool is_same = cli_member_integer(loss, "partition") == cli_member_integer(other, "partition");
+    for (size_t i = 0; i < CLI_COUNT(names); i++)
+        is_same = is_same && is(other, names[i], cli_member_text(loss, names[i]));
+
+    FOR_EACH_ITEM (effect, cli_member(other, "effects"))
+        if (is_same && strcmp(json_string_value(effect), "stops_partition") == 0)
+            return true;
+    return false;
+}
+
+/* A stopped partition assesses its next hole only after the previous one is given up, and no loss of it is
+ * done before it runs. Adds such a further loss to the list, or returns an error without --all. */
+static int add_next_loss(struct acceptance *a, const json_t *accepted)
+{
+    json_t *result, *loss;
+    int status = cli_call_all(&a->session, "listLosses", json_object(), &result);
+    FOR_EACH_ITEM (loss, cli_member(result, "items")) {
+        if (!is(loss, "state", "open") || !stops_same_partition(accepted, loss) || is_listed(a, loss))
+            continue;
+        if (a->all) {
+            json_array_append(a->losses, loss);
+            continue;
+        }
+        snprintf(CLI_ERROR(a->session),
+                 "loss %" PRId64 " is accepted, but another one keeps its partition stopped; continue with "
+                 "flotilla cluster accept-loss %" PRId64,
+                 cli_member_integer(accepted, "id"), cli_member_integer(loss, "id"));
+        status = FLOTILLA_ERR_CORRUPT;
+    }
+    json_decref(result);
+    return status;
+}
+
+static bool needs_confirmation(const struct acceptance *a)
+{
+    return a->shown < json_array_size(a->losses);
+}
+
+/* Updates `loss` until it is done, or a further loss needs a confirmation. It can also disappear, with its
+ * topic or from a full history. */
 static int await_done(struct acceptance *a, json_t *loss)
 {
     struct cli_session *s = &a->session;
@@ -222,6 +275,8 @@ static int await_done(struct acceptance *a, json_t *loss)
         json_object_update_new(loss, current);
         if (is(loss, "state", "done"))
             return 0;
+        if ((status = add_next_loss(a, loss)) != 0 || needs_confirmation(a))
+            return status;
         if (cli_now_ns() >= deadline_ns) {
             snprintf(CLI_ERROR(*s),
                      "loss %" PRId64 " is accepted, but its replicas have not carried it out yet; check "
@@ -232,16 +287,22 @@ static int await_done(struct acceptance *a, json_t *loss)
     }
 }
 
-static int carry_out(struct acceptance *a)
+/* Accepts the losses from the index `first` on, and waits for all. */
+static int carry_out(struct acceptance *a, size_t first)
 {
     json_t *loss;
     int status = 0;
-    FOR_EACH_ITEM (loss, a->losses)
-        if (status == 0 && is(loss, "state", "open"))
+    for (size_t i = first; status == 0 && (loss = json_array_get(a->losses, i)) != NULL; i++)
+        if (is(loss, "state", "open"))
             status = submit(a, loss);
-    FOR_EACH_ITEM (loss, a->losses)
-        if (status == 0 && (status = await_done(a, loss)) == 0 && !a->session.target.json)
+
+    for (; status == 0 && (loss = json_array_get(a->losses, a->done)) != NULL; a->done++) {
+        if ((status = await_done(a, loss)) != 0 || needs_confirmation(a))
+            return status;
+        if (!a->session.target.json)
             printf("accepted loss %" PRId64 "\n", cli_member_integer(loss, "id"));
+    }
+
     if (status == 0 && a->session.target.json)
         cli_print_json(
             json_pack("{sO sI}", "items", a->losses, "total", (json_int_t)json_array_size(a->losses)));
@@ -264,8 +325,11 @@ static int run_acceptance(struct acceptance *a)
     if (rc >= 0)
         return rc;
     int status = load(a, id);
-    if (status == 0 && (rc = confirm(a)) < 0)
-        status = carry_out(a);
+    for (size_t first = 0; status == 0 && (rc = confirm(a)) < 0; first = a->shown) {
+        status = carry_out(a, first);
+        if (!needs_confirmation(a))
+            break;
+    }
     int failure = cli_end(a->command, s, status);
     return failure >= 0 ? failure : rc >= 0 ? rc : CLI_OK;
 }
