@@ -75,6 +75,9 @@ struct startup {
     uint64_t bytes;
     bool is_torn;
     uint64_t last_unlisted_file; /* 0 if the journal lists every file that has frames. */
+    bool has_replayed_all;       /* The replay has skipped no record. */
+    struct bytes unknown_logs;   /* The Raft group id of each record that may be newer than the journal. */
+    uint64_t newer_file;         /* A listed file with a record that certainly is, or 0. */
 };
 
 static void add_replica(void *data, uint64_t raft_group_id)
@@ -120,6 +123,7 @@ static int replay_in_passes(struct startup *s, char *message, size_t message_siz
         w->state.is_damaged |= report_problems(w, &replay.scan, from == 0);
         s->bytes += replay.bytes;
         s->is_torn |= replay.scan.is_torn;
+        s->has_replayed_all = !replay.has_other_records;
     }
     return 0;
 }
@@ -150,19 +154,105 @@ static void record_results(struct startup *s, uint64_t start_ns)
             "replicas=%zu", unknown);
 }
 
-/* ---- files that are newer than the journal ---- */
+/* ---- records and files that are newer than the journal ---- */
+
+static void record_unknown_end(struct wal *w, uint64_t raft_group_id)
+{
+    struct journal_group state;
+
+    journal_get(w->options.journal, raft_group_id, &state);
+    if (!state.corrupt || state.known_end_index != 0)
+        record_result(w, &(struct wal_replica){.raft_group_id = raft_group_id, .end_is_unknown = true});
+}
+
+static void log_old_journal(const struct wal *w, uint64_t file)
+{
+    char path[FORMAT_PATH_MAX], quoted[FORMAT_PATH_MAX + 64];
+
+    wal_file_path(path, w->directory, file);
+    corruption_note(w->options.env, CORRUPTION_FOUND, "the journal, which is older than a log", path);
+    LOG(w->options.logger, LOG_ERROR,
+        "the journal is older than the WAL: the replicas with records in this file are treated as corrupt",
+        "file=%s", logger_quote(quoted, sizeof(quoted), path));
+}
+
+static bool has_other_incarnation(void *data, const struct wal_record *record)
+{
+    const struct startup *s = data;
+    struct journal_group state;
+
+    journal_get(s->wal->options.journal, record->raft_group_id, &state);
+    return state.wal_incarnation != record->incarnation;
+}
+
+static void ignore_name(void *data, const char *name)
+{
+    (void)data, (void)name;
+}
+
+/* An incarnation and a term are durable in the journal before their first record. A record is therefore not a
+ * fenced one if it follows those of the journal's incarnation, or has a later term than an existing log. */
+static bool is_newer_than_journal(const struct startup *s, const struct wal_frame *frame,
+                                  const struct wal_record *record, const unsigned char *bytes)
+{
+    const struct wal_options *o = &s->wal->options;
+    const struct wal_replica key = {.raft_group_id = record->raft_group_id};
+    const struct wal_replica *replica =
+        s->count > 0 ? bsearch(&key, s->replicas, s->count, sizeof(key), compare_replicas) : NULL;
+    char directory[FORMAT_PATH_MAX];
+    struct journal_group state;
+    struct batch_header first;
+
+    if (replica != NULL && replica->last_frame != 0 && replica->last_frame < frame->number)
+        return true;
+
+    /* Term 1 is stored lazily. */
+    journal_get(o->journal, record->raft_group_id, &state);
+    if (bytes == NULL || state.corrupt ||
+        batch_header_decode(bytes, record->size, record->size, &first) != 0 || first.leader_epoch <= 1 ||
+        (uint64_t)first.leader_epoch <= state.term)
+        return false;
+
+    data_dir_group_path(o->data_dir, record->raft_group_id, directory, sizeof(directory));
+    return env_dir_list(o->env, directory, ignore_name, NULL) == 0;
+}
+
+static int note_skipped_record(void *data, const struct wal_frame *frame, const struct wal_record *record,
+                               const unsigned char *bytes)
+{
+    struct startup *s = data;
+
+    /* The journal had every incarnation of the frames that it knows. */
+    if (frame->number <= s->wal->state.synced_frame)
+        return 0;
+
+    bytes_put_u64(&s->unknown_logs, record->raft_group_id);
+    if (s->newer_file == 0 && is_newer_than_journal(s, frame, record, bytes))
+        s->newer_file = frame->file;
+    return 0;
+}
+
+/* The replay skips the records of other incarnations as fenced. If the journal has lost its end, they may
+ * instead be the newest ones. This runs before the fences of the replay. */
+static int check_skipped_records(struct startup *s, char *message, size_t message_size)
+{
+    struct wal_scan scan = replay_of(s->wal, NULL, 0).scan;
+
+    scan.selects = has_other_incarnation;
+    scan.visit = note_skipped_record;
+    scan.data = s;
+    int status = s->has_replayed_all ? 0 : wal_scan_run(&scan);
+    if (status != 0)
+        snprintf(message, message_size, "cannot read %.120s: %s%s", s->wal->directory, error_text(status),
+                 data_dir_advice(status));
+    return status;
+}
 
 static void record_unlisted_frame(struct wal *w, const struct wal_frame *frame,
                                   const unsigned char *directory)
 {
-    for (uint32_t i = 0; i < frame->record_count; i++) {
-        struct wal_replica replica = {.raft_group_id = wal_directory_record(directory, i).raft_group_id,
-                                      .end_is_unknown = true};
-        struct journal_group state;
-        journal_get(w->options.journal, replica.raft_group_id, &state);
-        if (!state.corrupt || state.known_end_index != 0)
-            record_result(w, &replica);
-    }
+    for (uint32_t i = 0; i < frame->record_count; i++)
+        record_unknown_end(w, wal_directory_record(directory, i).raft_group_id);
 }
 
 /* An old journal also lacks votes, so the reports of the other voters cannot repair a lost tail. */
@@ -193,7 +283,7 @@ static void check_unlisted_file(void *data, const char *name)
 {
     struct startup *s = data;
     struct wal *w = s->wal;
-    char path[FORMAT_PATH_MAX], quoted[FORMAT_PATH_MAX + 64];
+    char path[FORMAT_PATH_MAX];
     struct bytes content;
     uint64_t number;
 
@@ -205,25 +295,28 @@ static void check_unlisted_file(void *data, const char *name)
     bytes_init(&content);
     if (wal_file_read_all(w->options.env, path, &content) == 0 &&
         record_unlisted_frames(w, number, &content)) {
-        LOG(w->options.logger, LOG_ERROR,
-            "the journal is older than the WAL: the replicas with records in this file are treated as "
-            "corrupt",
-            "file=%s", logger_quote(quoted, sizeof(quoted), path));
+        log_old_journal(w, number);
         s->last_unlisted_file = number;
     }
     bytes_close(&content);
 }
 
 /* Later files get higher numbers than the unlisted ones, which are kept for the operator. */
-static void check_unlisted_files(struct startup *s)
+static void check_old_journal(struct startup *s)
 {
     struct wal *w = s->wal;
 
     (void)env_dir_list(w->options.env, w->directory, check_unlisted_file, s);
-    if (s->last_unlisted_file == 0)
+    if (s->last_unlisted_file == 0 && s->newer_file == 0)
         return;
+
+    if (s->newer_file != 0)
+        log_old_journal(w, s->newer_file);
+    for (size_t at = 0; at < s->unknown_logs.size; at += sizeof(uint64_t))
+        record_unknown_end(w, load_be64(s->unknown_logs.data + at));
     journal_each(w->options.journal, withdraw_doubt, w->options.journal);
-    w->state.end_file = s->last_unlisted_file + 1;
+    if (s->last_unlisted_file != 0)
+        w->state.end_file = s->last_unlisted_file + 1;
     w->state.is_damaged = true;
 }
 
@@ -236,14 +329,17 @@ int wal_recover(struct wal *w, char *message, size_t message_size)
     if (s.count > 0)
         qsort(s.replicas, s.count, sizeof(s.replicas[0]), compare_replicas);
     int status = replay_in_passes(&s, message, message_size);
+    if (status == 0)
+        status = check_skipped_records(&s, message, message_size);
     if (status == 0) {
         record_results(&s, start_ns);
         w->inherited = w->state;
-        check_unlisted_files(&s);
+        check_old_journal(&s);
         w->awaits_replay = !list_empty(&w->orphans);
         if (!w->awaits_replay)
             wal_files_discard(w);
     }
+    bytes_close(&s.unknown_logs);
     free(s.replicas);
     return status;
 }

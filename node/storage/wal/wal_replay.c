@@ -26,7 +26,11 @@ static struct wal_replica *replica_of(const struct wal_replay *r, const struct w
 
 static bool selects(void *data, const struct wal_record *record)
 {
-    return replica_of(data, record) != NULL;
+    struct wal_replay *r = data;
+    bool is_selected = replica_of(r, record) != NULL;
+
+    r->has_other_records |= !is_selected;
+    return is_selected;
 }
 
 static int replica_failed(struct wal_replay *r, struct wal_replica *replica, int status)

@@ -18,9 +18,9 @@ struct wal_replica {
     uint64_t lost_index;
     uint64_t doubtful_index; /* The last entry of an invalid record in a frame that may be torn, or 0. */
     bool lacks_space; /* The replay must be repeated for this replica, whose other results are invalid. */
+    uint64_t last_frame; /* Of the last intact record, or 0. */
 
-    uint64_t last_frame; /* private from here */
-    uint64_t invalid_frame, invalid_index;
+    uint64_t invalid_frame, invalid_index; /* private from here */
     bool is_located;
     bool is_synced;         /* See segment_mark_synced. */
     uint64_t segment_index; /* Of the newest segment. */
@@ -39,6 +39,7 @@ struct wal_replay {
 
     /* Results. */
     uint64_t bytes;
+    bool has_other_records; /* A record belongs to another log or incarnation. */
     char message[256]; /* The cause of an error, and the remedy. */
 };
 

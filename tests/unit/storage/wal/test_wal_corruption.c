@@ -1,6 +1,6 @@
 /* Tests the replay of a corrupt WAL. Every log that may have lost an acknowledged entry must open as corrupt,
  * and the others should not. */
-#include "node/storage/journal/journal_doubt.h"
+#include "node/storage/journal/journal_internal.h"
 #include "node/storage/wal/wal_scan.h"
 #include "tests/unit/storage/helper_wal.h"
 #include <setjmp.h>
@@ -166,6 +166,29 @@ static void test_missing_file_costs_every_log_that_uses_the_wal(void **state)
     assert_int_equal(journal_get_doubt(t->journal, 1).index, JOURNAL_DOUBT_UNBOUNDED);
 }
 
+/* Kills the process after log 0 has written records that need more than the journal's present frames. */
+static void lose_end_of_journal(struct wal_test *t)
+{
+    wal_test_start(t);
+    wal_test_fill(t, USED, 1);
+    sim_run_for(t->sim, 3 * NS_PER_S);
+    const uint64_t end = t->journal->position;
+
+    wal_test_close_log(t, 0);
+    wal_test_open_log(t, 0);
+    wal_test_append(t, 0, 1, WAL_TEST_ENTRY_BYTES);
+    wal_test_settle(t);
+    sim_host_kill(t->host);
+    assert_int_equal(sim_disk_corrupt(t->host, "/data/journal", end, SIM_TRUNCATED_FILE), 0);
+    assert_int_equal(sim_disk_corrupt(t->host, "/data/journal.copy", end, SIM_TRUNCATED_FILE), 0);
+}
+
+static void test_records_whose_incarnation_the_journal_has_lost_are_not_taken_for_fenced(void **state)
+{
+    lose_end_of_journal(*state);
+    restart_and_expect(*state, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -178,6 +201,7 @@ int main(void)
         WAL_TEST(test_lost_last_frame_is_detected_from_the_journal),
         WAL_TEST(test_truncated_file_costs_every_log_that_uses_the_wal),
         WAL_TEST(test_missing_file_costs_every_log_that_uses_the_wal),
+        WAL_TEST(test_records_whose_incarnation_the_journal_has_lost_are_not_taken_for_fenced),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
