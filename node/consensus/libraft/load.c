@@ -312,6 +312,10 @@ static int plan_and_load(struct libraft *lr, struct load_plan *plan, struct load
     int rv = load_around_holes(lr, plan, loader);
     if (loader->stray_index == 0)
         return rv;
+    if (only_replica_advance_snapshot(lr->group)) {
+        loader->stray_index = 0;
+        return plan_and_load(lr, plan, loader);
+    }
     if (!strays_were_fetched(lr, plan))
         return ERR_CORRUPT;
     /* A rewritten entry never begins a term, so its predecessor has the same one. */

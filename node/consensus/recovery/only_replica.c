@@ -6,12 +6,18 @@
  * snapshot's position is then moved back to the end of the log, so that the new entries that replace the lost
  * ones are applied. If no usable entries remain, the log restarts after the snapshot.
  *
+ * If the journal has lost the newest snapshot, entries after the remaining one may be deleted or rewritten.
+ * The snapshot's position is then moved past them, which keeps their records and loses their effect on the
+ * state.
+ *
  * With remote storage, the log restarts at the end of the remote log if it would not reach that. Any earlier,
  * offsets would have two different records. Any later, the gap would cost all remote records.
  *
  * With `snapshot_replaces_log`, a lost entry means lost state, such as a topic and with it all of its
  * records. Such a replica continues by itself only if its snapshot covers the lost entries. */
+#include "node/consensus/libraft/configuration.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/env/corruption.h"
 #include "node/storage/journal/journal_reports.h"
 #include "proto/util/minmax.h"
 
@@ -125,7 +131,14 @@ bool only_replica_may_lack_tail(const struct raft_group *g)
 
 void only_replica_expect_entry(struct raft_group *g, uint64_t index)
 {
-    journal_put_durable_index(g->consensus->options.journal, g->id, index);
+    struct journal *journal = g->consensus->options.journal;
+    struct journal_group state;
+    journal_get(journal, g->id, &state);
+    /* An old journal may not know the replica, which would count as empty once its tail is given up. */
+    if (state.term == 0)
+        journal_put_hard_state(journal, g->id, BOOTSTRAP_TERM, 0);
+
+    journal_put_durable_index(journal, g->id, index);
     clear_mark(g);
 }
 
@@ -150,6 +163,89 @@ static void record_cut(struct raft_group *g)
     journal_put_cut(journal, g->id, cut);
 }
 
+/* ---- a snapshot that is too old for the log ---- */
+
+struct advance {
+    Flotilla__SnapshotRecord record; /* It is moved to each entry that cannot be applied. */
+    int64_t offset;                  /* After the entries so far. */
+    uint64_t next_index, configuration_index;
+};
+
+static int advance_over(void *data, const struct log_entry *entry)
+{
+    struct advance *a = data;
+    struct slice bytes = entry->bytes;
+    struct batch_header header;
+    struct batch_gap gap;
+    if (entry->kind == LOG_CHANGE)
+        a->configuration_index = entry->index;
+    else if (entry->kind == LOG_GAP && batch_gap_decode(bytes.data, bytes.size, &gap))
+        a->offset = gap.end_offset;
+    else if (entry->kind == LOG_DATA && batch_header_decode(bytes.data, bytes.size, bytes.size, &header) == 0)
+        a->offset = batch_next_offset(&header);
+
+    /* The term before the log's first entry is unknown here, so the snapshot covers that entry too. */
+    bool follows_deleted = entry->index > a->next_index;
+    a->next_index = log_entry_end_index(entry);
+    if (follows_deleted || log_entry_is_rewritten(entry)) {
+        a->record.index = a->next_index - 1;
+        a->record.term = entry->term;
+        a->record.next_offset = a->offset;
+        a->record.configuration_index = a->configuration_index;
+    }
+    slice_unref(&bytes);
+    return 0;
+}
+
+/* A hole ends the search, and is patched before the next one. */
+static bool advance_snapshot(struct raft_group *g, const Flotilla__SnapshotRecord *old)
+{
+    struct advance a = {*old, log_start_offset(g->log), old->index + 1,
+                        max_u64(old->configuration_index, FIRST_INDEX)};
+    (void)log_load(g->log, max_u64(a.next_index, log_first_index(g->log)), log_last_index(g->log),
+                   advance_over, &a);
+    if (a.record.index <= old->index)
+        return false;
+
+    LOG(g->consensus->options.logger, LOG_ERROR,
+        "the only replica has lost its snapshot: it keeps its records, and continues with an older state",
+        "group=%s index=%llu end_index=%llu", g->name, (unsigned long long)old->index + 1,
+        (unsigned long long)a.record.index + 1);
+    corruption_note(raft_group_env(g), CORRUPTION_FOUND, "the journal, which is older than a log", g->name);
+    struct slice configuration = configuration_encode_voters(&g->consensus->options.node_id, 1);
+    a.record.configuration = (ProtobufCBinaryData){configuration.size, configuration.data};
+    put_snapshot(g, &a.record);
+    slice_unref(&configuration);
+
+    leader_note_loss(g);
+    if (g->callbacks->next_offset != NULL)
+        record_cut(g);
+    return true;
+}
+
+/* Remote records that the log does not continue take precedence; see fit_to_log. */
+static bool leaves_remote_gap(const struct raft_group *g, const Flotilla__SnapshotRecord *record)
+{
+    int64_t end = g->callbacks->remote_end != NULL
+                      ? g->callbacks->remote_end(record->state.data, record->state.len)
+                      : 0;
+    return end > 0 && end < log_start_offset(g->log);
+}
+
+bool only_replica_advance_snapshot(struct raft_group *g)
+{
+    static const Flotilla__SnapshotRecord none = FLOTILLA__SNAPSHOT_RECORD__INIT;
+    /* An old journal may not know of other voters, whose state must not differ from this one. */
+    if (g->snapshot_replaces_log || !members_is_only_voter(g) || g->members.assumed.count != 1)
+        return false;
+
+    Flotilla__SnapshotRecord *record = unpack_snapshot(g);
+    const Flotilla__SnapshotRecord *old = record != NULL ? record : &none;
+    bool has_advanced = !leaves_remote_gap(g, old) && advance_snapshot(g, old);
+    flotilla__snapshot_record__free_unpacked(record, NULL);
+    return has_advanced;
+}
+
 void only_replica_note_opened(struct raft_group *g)
 {
     struct journal_group state;
@@ -162,6 +258,8 @@ void only_replica_note_opened(struct raft_group *g)
     const bool was_accepted = g->leader.must_skip;
     if (g->repair.is_corrupt)
         accept_corruption(g);
+    if (log_first_index(g->log) > patch_snapshot_position(g).index + 1)
+        (void)only_replica_advance_snapshot(g);
     only_replica_fit_snapshot(g);
     if (g->leader.must_skip && !was_accepted && g->callbacks->next_offset != NULL)
         record_cut(g);

@@ -56,5 +56,8 @@ bool only_replica_awaits_operator(const struct raft_group *g, uint64_t index);
 bool only_replica_check_state(struct raft_group *g);
 /* Makes the snapshot and the log of such a replica fit together. libraft must not be running. */
 void only_replica_fit_snapshot(struct raft_group *g);
+/* Moves a partition's snapshot past the entries that retention has deleted or compaction has rewritten, and
+ * records the loss of their effect. Returns false if there are none, or if other replicas may exist. */
+bool only_replica_advance_snapshot(struct raft_group *g);
 
 #endif

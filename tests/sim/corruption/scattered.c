@@ -317,7 +317,7 @@ static void damage_both_journals(struct scattered *s, struct sim_node *n)
     size_t size = SIZE_MAX, count = 0;
     for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
         size_t file_size;
-        snprintf(f[i].path, sizeof(f[i].path), "%s/journal%s", n->config.data_dir, journal_copy_suffix[i]);
+        format_path(f[i].path, n->config.data_dir, i == 0 ? "journal" : "journal.copy");
         data[i] = stored_file_read(n, f[i].path, &file_size);
         size = min_u64(size, file_size);
     }

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -345,6 +346,51 @@ static void test_only_replica_restarts_with_compacted_log(void **state)
     assert_recovers(leader);
 }
 
+/* Restarts the only replica with `snapshot` in place of its newest one, and expects all of its records. */
+static void restart_with_snapshot(struct slice snapshot)
+{
+    const int64_t start = log_start_offset(group(leader)->log), end = log_end_offset(group(leader)->log);
+    journal_put_snapshot(cluster->nodes[leader].journal, GROUP_ID, snapshot);
+    sim_run_for(simulated.sim, 10 * MS);
+    simulated_kill(&simulated, leader);
+    cluster->committed = 0; /* The oracle's hashes include the effect of the skipped entries. */
+    memset(cluster->hashes, 0, ORACLE_SIZE * sizeof *cluster->hashes);
+    simulated_start(&simulated, leader);
+
+    assert_true(simulated_run_until(&simulated, 5000, simulated_has_leader, &simulated));
+    assert_true(log_start_offset(group(leader)->log) <= start);
+    assert_int_equal(log_end_offset(group(leader)->log), end);
+    cluster->nodes[leader].groups[0].applied = 0;
+    simulated_propose(&simulated, 5, 1000);
+    assert_int_equal(cluster->nodes[leader].groups[0].next_offset, end + 5);
+}
+
+static struct slice copy_snapshot(void)
+{
+    struct journal_group state;
+    journal_get(cluster->nodes[leader].journal, GROUP_ID, &state);
+    return slice_copy(state.snapshot.data, state.snapshot.size);
+}
+
+static void test_only_replica_with_too_old_snapshot_keeps_its_records(void **state)
+{
+    (void)state;
+    simulated_propose(&simulated, 10, PAYLOAD);
+    struct slice snapshots[] = {copy_snapshot(), {0}};
+    assert_true(snapshots[0].size > 0);
+
+    for (unsigned i = 0; i < 4; i++) {
+        simulated_propose(&simulated, 100, PAYLOAD);
+        if (i < 2)
+            compact(leader, 4, 3);
+        else
+            assert_true(raft_group_trim(group(leader), INT64_MAX) > 0);
+        sim_run_for(simulated.sim, 2000ull * MS);
+        restart_with_snapshot(snapshots[i % 2]);
+    }
+    slice_unref(&snapshots[0]);
+}
+
 int main(void)
 {
 #define TEST(name)  cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
@@ -360,6 +406,7 @@ int main(void)
         TEST(test_corrupt_compacted_replica_is_repaired_from_differently_compacted_one),
         ALONE(test_restart_after_many_removed_entries_keeps_memory_budget),
         ALONE(test_only_replica_restarts_with_compacted_log),
+        ALONE(test_only_replica_with_too_old_snapshot_keeps_its_records),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
