@@ -11,7 +11,8 @@ struct lost_entries {
     /* At least one entry. The owner may replace `end_index` with that of an earlier report of the same run,
      * because replicas can only estimate it if no later entry reveals its index. */
     uint64_t first_index, end_index;
-    /* Possibly no offset. The end is -1 if the log has lost its tail, whose extent is unknown. */
+    /* Possibly no offset. The end is -1 if the log has lost its tail, whose extent is unknown. If a hole in
+     * the next segment gets the offsets, the owner may raise the end by one for each marker. */
     int64_t first_offset, end_offset;
     /* True if this replica's snapshot has the effect of the entries. Only their records are lost then, and a
      * gap replaces them. Otherwise the replica is stopped, and will apply their replacement: a barrier if the

@@ -97,6 +97,33 @@ def lose_markers(node, first_s):
     node.wait_until(lambda: node.get("/v1/losses").count('"transactional_id"') == 2, "both losses are reported")
 
 
+def lose_marker_before_next_segment(node, topic):
+    """Aborts one transaction, and commits the records 0 to 6 in the next, one or two to a segment. Zeroes the abort marker,
+    the record 0 after it and the record 1 that begins the next segment, and deletes the index files."""
+    client = producer(node, "splitter")
+    client.begin_transaction()
+    send(client, topic, "aborted")
+    client.abort_transaction(TIMEOUT_S)
+    client.begin_transaction()
+    for i in range(7):
+        send(client, topic, str(i) * (40000 if i == 0 else 30000))
+    client.commit_transaction(TIMEOUT_S)
+    node.wait_until(lambda: len(read_committed(node, topic)) == 7, "the commit marker is written")
+    node.process.terminate()
+    node.process.wait()
+
+    [first], [second] = segments_with(node, b"0" * 30000), segments_with(node, b"1" * 30000)
+    assert first != second
+    with open(first, "r+b") as file:
+        file.seek(file.read().index(b"aborted") + len(b"aborted") + 1)  # The count of headers ends the batch.
+        file.write(bytes(os.path.getsize(first) - file.tell()))
+    with open(second, "r+b") as file:
+        file.write(bytes(30000))
+    for path in glob.glob(os.path.join(os.path.dirname(first), "*.idx")):
+        os.remove(path)
+    node.start()
+
+
 def check_outcomes(node):
     """Checks that the operator's choices have taken effect, and that both producers can continue."""
     for topic, expected in ("paid", ["before", "first", "second", "after"]), ("refused", ["before", "after"]):

@@ -133,3 +133,11 @@ with node:
     accepted = flotilla("cluster", "accept-loss", "--all", "--yes")
     node.check(accepted.returncode == 0 and accepted.stdout.count("(open") == 2, f"--all shows and accepts both: {accepted}")
     node.check(numbers(consume().stdout, "orders") == {0, 2, 4, 6}, "only the three batches are missing")
+
+    flotilla("topic", "create", "split", "--partitions", "1", "-c", "segment.bytes=65536")
+    lost_markers.lose_marker_before_next_segment(node, "split")
+    node.wait_until(lambda: " open " in flotilla("cluster", "losses").stdout, "a hole across two segments is reported")
+    accepted = flotilla("cluster", "accept-loss", "--all", "--yes", "--abort", "splitter")
+    node.check(accepted.returncode == 0, f"its losses are carried out: {accepted.stderr}")
+    values = [value[0] for value in lost_markers.read_committed(node, "split")]
+    node.check(values == list("23456"), f"the aborted record stays hidden, and the intact ones remain: {values}")

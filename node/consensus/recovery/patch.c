@@ -324,6 +324,8 @@ static bool owner_gives_up(struct raft_group *g, struct lost_entries *lost, stru
     bool gives_up = g->callbacks->gives_up(g->data, &reported, markers);
     if (gives_up && reported.end_index > lost->first_index)
         lost->end_index = reported.end_index;
+    if (gives_up)
+        lost->end_offset = max_i64(lost->end_offset, reported.end_offset);
     return gives_up;
 }
 

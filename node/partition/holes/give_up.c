@@ -183,6 +183,15 @@ static bool is_estimated(const struct partition *p, const struct lost_entries *l
     return !find_hole(p, lost->first_index, &hole) || hole.end_index == LOG_HOLE_UNKNOWN;
 }
 
+/* Returns true if the entries end their segment, and the next one begins with a hole. That hole gets the
+ * offsets of both, except for one for each marker that these entries supply. */
+static bool shares_offsets(const struct partition *p, const struct lost_entries *lost)
+{
+    struct log_hole hole;
+    return !has_offsets(lost) && find_hole(p, lost->first_index, &hole) && hole.end_offset < 0 &&
+           hole.end_index == lost->end_index;
+}
+
 static bool is_one_batch(const struct partition *p, const struct lost_entries *lost)
 {
     return lost->end_index == lost->first_index + 1 && has_offsets(lost) && !is_estimated(p, lost);
@@ -195,7 +204,7 @@ static bool may_have_marker(const struct partition *p, const struct lost_entries
     const uint64_t size = size_of(p, lost), marker_size = marker.size;
     bytes_close(&marker);
     if (!is_one_batch(p, lost))
-        return has_offsets(lost);
+        return has_offsets(lost) || shares_offsets(p, lost);
     return lost->end_offset == lost->first_offset + 1 && (size == 0 || size == marker_size);
 }
 
@@ -250,13 +259,17 @@ static void finish_scan(struct give_up *g)
     if (has_offsets(&g->lost))
         log_each_abort(raft_group_log(g->partition->group), g->lost.first_offset, g->lost.first_offset,
                        add_abort, g);
+    const bool is_shared = shares_offsets(g->partition, &g->lost);
     size_t cursor = 0;
     for (struct cut_transaction *t; (t = id_map_next(&g->scan.transactions, &cursor)) != NULL;)
-        if (t->end != ENDED_LATER)
+        if (t->end == ENDED_IN_HOLE || (t->end == MAYBE_ENDED && !is_shared))
             bytes_append(&g->transactions, t, sizeof *t);
     if (g->transactions.size > 0)
         qsort(g->transactions.data, g->transactions.size / sizeof(struct cut_transaction),
               sizeof(struct cut_transaction), compare_transactions);
+    if (is_shared) /* The next hole has the indexes for the other markers. */
+        g->transactions.size = min_u64(g->transactions.size, (g->lost.end_index - g->lost.first_index) *
+                                                                 sizeof(struct cut_transaction));
     g->previous_ms = g->scan.previous_ms;
     g->next_ms = g->scan.next_ms;
     marker_scan_close(&g->scan);
@@ -487,7 +500,8 @@ static bool is_left_to_peer(const struct give_up *g)
     struct log_hole hole;
     if (g->lost.is_deleted)
         return true;
-    if (!find_hole(p, g->lost.first_index, &hole) || hole.end_offset == g->lost.end_offset)
+    if (!find_hole(p, g->lost.first_index, &hole) || hole.end_offset == g->lost.end_offset ||
+        shares_offsets(p, &g->lost))
         return false;
     if (!g->lost.is_applied)
         return true;
@@ -523,6 +537,10 @@ static bool conclude(struct give_up *g, Flotilla__KnownLoss *report, struct cost
             report->end_index, min_u64(g->lost.first_index + count +
                                            (count < (uint64_t)(g->lost.end_offset - g->lost.first_offset)),
                                        hole.island.most_index));
+    if (count > 0 && shares_offsets(g->partition, &g->lost)) {
+        report->end_offset += (int64_t)count;
+        cost.is_free = false;
+    }
     report->after_ms = g->previous_ms;
     report->before_ms = g->next_ms;
     report->effects = cost.effects;
@@ -554,6 +572,8 @@ bool give_up_decide(void *partition, struct lost_entries *lost, struct bytes *ma
     if (loss != NULL && loss->end_offset == lost->end_offset && is_estimated(p, lost))
         lost->end_index = report.end_index = loss->end_index;
     if (loss != NULL && loss->state == LOSS_ACCEPTED && known_loss_covers(loss, &report)) {
+        if (shares_offsets(p, lost))
+            lost->end_offset += (int64_t)min_u64(loss->n_transactions, lost->end_index - lost->first_index);
         add_markers(p, loss, lost, markers);
         return true;
     }
