@@ -191,7 +191,8 @@ static void check_done(struct env_work *job)
         return;
     }
 
-    const struct log_patch_offer copy = {p->copy.data, p->copy.size, log_cleaning(p->log), false};
+    const struct log_patch_offer copy = {
+        .batches = p->copy.data, .size = p->copy.size, .source = log_cleaning(p->log)};
     sm_move(&p->life, PATCH_FETCHING);
     if (copy.size == 0 || p->log->closing || log_patch_offer(p->log, &copy) != 0)
         ask_owner(p);
