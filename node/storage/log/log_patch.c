@@ -25,14 +25,25 @@ enum {
     BUFFER_MAX_BYTES = 256 * 1024 * 1024,
 };
 
-enum { PATCH_CHECKING, PATCH_FETCHING, PATCH_SEARCHING, PATCH_QUEUED, PATCH_WRITING, PATCH_CLOSING };
+enum {
+    PATCH_CHECKING,
+    PATCH_FETCHING,
+    PATCH_SEARCHING,
+    PATCH_RECORDING,
+    PATCH_QUEUED,
+    PATCH_WRITING,
+    PATCH_CLOSING
+};
 
 static const struct sm_state patch_states[] = {
     /* The first batch is read again, because the error may have passed. */
     [PATCH_CHECKING] = {"checking", SM_BIT(PATCH_FETCHING)},
-    [PATCH_FETCHING] = {"fetching", SM_BIT(PATCH_SEARCHING) | SM_BIT(PATCH_QUEUED) | SM_BIT(PATCH_CLOSING)},
+    [PATCH_FETCHING] = {"fetching", SM_BIT(PATCH_SEARCHING) | SM_BIT(PATCH_RECORDING) | SM_BIT(PATCH_QUEUED) |
+                                        SM_BIT(PATCH_CLOSING)},
     /* The file is searched for the entries after the batches so far. */
     [PATCH_SEARCHING] = {"searching", SM_BIT(PATCH_FETCHING)},
+    /* It waits for the journal's record of `cleaning`, and does not keep the log from closing. */
+    [PATCH_RECORDING] = {"recording", SM_BIT(PATCH_QUEUED)},
     /* It waits for the running flush, and no other may start, because that could truncate the file. */
     [PATCH_QUEUED] = {"queued", SM_BIT(PATCH_WRITING)},
     [PATCH_WRITING] = {"writing", 0},
@@ -391,6 +402,11 @@ bool log_patch_may_close(struct log *log)
 
     if (p == NULL)
         return true;
+    if (sm_is(&p->life, PATCH_RECORDING)) {
+        patch_free(p);
+        return true;
+    }
+
     if (p->sequence == 0)
         journal_wait(journal, &p->wait, p->sequence = record_cleaning(p), on_recorded);
     if (hole_of(p) == NULL || journal_waits_for_space(journal) || p->status != 0)
@@ -621,14 +637,46 @@ static bool fits_in_place(const struct log_patch *p)
     return end == LOG_HOLE_UNKNOWN || (p->is_complete ? p->at.position == end : p->at.position < end);
 }
 
+static void queue_write(struct log_patch *p)
+{
+    sm_move(&p->life, PATCH_QUEUED);
+    log_patch_resume(p->log);
+}
+
+static void on_recorded_in_place(struct journal_wait *wait, int status)
+{
+    struct log_patch *p = container_of(wait, struct log_patch, wait);
+
+    log_read_begun(p->log);
+    if (status != 0 || p->log->closing)
+        fail(p);
+    else
+        queue_write(p);
+}
+
+/* The batches for an unindexed hole may be less compacted than the lost ones. If a crash kept them but not
+ * the lowered progress, no compaction would remove their obsolete records. */
+static void write_in_place(struct log_patch *p)
+{
+    struct log *log = p->log;
+    const struct log_cleaning before = log->cleaning;
+    const uint64_t sequence = is_unindexed(p) ? record_cleaning(p) : 0;
+
+    if (log_cleaning_equal(before, log->cleaning)) {
+        queue_write(p);
+        return;
+    }
+
+    sm_move(&p->life, PATCH_RECORDING);
+    log_read_ended(log);
+    journal_wait(log->options.journal, &p->wait, sequence, on_recorded_in_place);
+}
+
 /* Returns false if the attempt needs further batches first. */
 static bool begin_writing(struct log_patch *p)
 {
     if (fits_in_place(p) && (p->is_complete || p->batches.size >= PART_BYTES)) {
-        if (is_unindexed(p))
-            (void)record_cleaning(p);
-        sm_move(&p->life, PATCH_QUEUED);
-        log_patch_resume(p->log);
+        write_in_place(p);
         return true;
     }
     if (!p->is_complete)
