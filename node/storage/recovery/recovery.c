@@ -443,8 +443,9 @@ static int recovery_reject_spliced(struct recovery *r, struct candidate *c)
 }
 
 /* Without an index header, the oldest segment has its base offset and term from its first batch, where no CRC
- * covers them. If that batch is corrupt, only a lower limit is known until a patch supplies the offset. */
-static void recovery_doubt_base_offset(struct recovery *r, struct candidate *c)
+ * covers them. If that batch is corrupt, only a lower limit is known until a patch supplies the offset. A
+ * header that was rebuilt then has the offset, but not the term. */
+static void recovery_doubt_first_batch(struct recovery *r, struct candidate *c)
 {
     struct segment *s = c->segment;
     bool has_one_batch = c->ends_with_data && c->last_batch.position == 0;
@@ -452,11 +453,22 @@ static void recovery_doubt_base_offset(struct recovery *r, struct candidate *c)
     if (!segment_is_empty(s) && !(has_one_batch && recovery_first_is_outvoted(r, c->file, c->size, &s->end)))
         return;
 
-    s->header.base_offset = 0;
+    if (!c->header_ok)
+        s->header.base_offset = 0;
     s->end = segment_begin(s);
     segment_note_truncation(s, 0);
     recovery_mark_corrupt(r, s->end.index);
-    r->hole.lacks_offset = r->keeps_holes;
+    r->hole.lacks_offset = r->keeps_holes && !c->header_ok;
+}
+
+/* A data batch has the term of the entry before it. With that in the header, every read checks the batch. */
+static void recovery_derive_previous_term(const struct recovery *r, struct candidate *c)
+{
+    struct batch_header first;
+
+    if (!segment_is_empty(c->segment) && recovery_read_header(r, c->file, 0, &first) &&
+        !batch_is_control(&first))
+        c->segment->header.previous_term = (uint64_t)first.leader_epoch;
 }
 
 static int recovery_segment(struct recovery *r, unsigned i, const struct clean_marker *marker)
@@ -470,8 +482,12 @@ static int recovery_segment(struct recovery *r, unsigned i, const struct clean_m
         status = last ? recovery_last(r, &c, marker) : recovery_sealed(r, &c, r->files[i + 1].base_index);
         if (status == 0 && r->report.corrupt)
             status = recovery_reject_spliced(r, &c);
-        if (status == 0 && r->report.corrupt && i == 0 && !c.header_ok && c.segment->header.base_index > 1)
-            recovery_doubt_base_offset(r, &c);
+
+        bool lacks_term = i == 0 && c.segment->header.base_index > 1 && c.segment->header.previous_term == 0;
+        if (status == 0 && lacks_term && r->report.corrupt)
+            recovery_doubt_first_batch(r, &c);
+        if (status == 0 && lacks_term && !c.header_ok)
+            recovery_derive_previous_term(r, &c);
     }
     if (c.file != NULL)
         env_file_close(r->env, c.file);

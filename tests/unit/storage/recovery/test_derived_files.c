@@ -1,8 +1,10 @@
 /* Tests that indexes and the clean shutdown marker are rebuilt, so their corruption never changes the log. */
+#include "node/storage/format.h"
 #include "tests/unit/storage/helper_recovery.h"
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 static void test_recovery_rebuilds_missing_or_corrupt_indexes(void **state)
 {
@@ -161,6 +163,29 @@ static void test_first_batch_with_a_wrong_offset_is_outvoted_across_a_hole(void 
     assert_int_equal(count_kept_without_index(*state, OFFSET_BYTE, MAGIC_BYTE), 0);
 }
 
+static void test_rebuilt_header_of_the_oldest_segment_reveals_a_wrong_term(void **state)
+{
+    struct fixture *f = *state;
+    const struct inner_segments inner = fixture_several_segments(f);
+    char path[HELPER_PATH_MAX];
+
+    fixture_close(f, true);
+    fixture_segment_path(f, 1, ".log", path);
+    assert_int_equal(remove(path), 0);
+    fixture_segment_path(f, 1, ".idx", path);
+    assert_int_equal(remove(path), 0);
+    fixture_segment_path(f, inner.second, ".idx", path);
+    assert_int_equal(remove(path), 0);
+    fixture_open(f);
+    fixture_close(f, true);
+
+    assert_int_equal(truncate(path, FORMAT_INDEX_HEADER_SIZE), 0);
+    helper_flip(inner.second_path, TERM_BYTE, 64);
+    fixture_open(f);
+    assert_true(f->recovery.corrupt);
+    assert_int_equal(f->recovery.corrupt_index, inner.second);
+}
+
 static void test_intact_first_batch_is_not_outvoted_by_one_wrong_term(void **state)
 {
     assert_int_equal(count_kept_without_index(*state, 0, TERM_BYTE), 1);
@@ -264,6 +289,7 @@ int main(void)
         TEST(test_recovery_reports_corruption_if_oldest_segment_is_lost),
         TEST(test_first_batch_with_a_wrong_term_is_outvoted_by_corrupt_batches),
         TEST(test_first_batch_with_a_wrong_offset_is_outvoted_across_a_hole),
+        TEST(test_rebuilt_header_of_the_oldest_segment_reveals_a_wrong_term),
         TEST(test_intact_first_batch_is_not_outvoted_by_one_wrong_term),
         TEST(test_recovery_ignores_stale_or_corrupt_clean_shutdown_marker),
         TEST(test_recovery_succeeds_if_index_or_marker_is_not_a_regular_file),
