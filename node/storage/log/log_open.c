@@ -242,6 +242,14 @@ static void opening_inspected(struct env_work *job)
     journal_wait(journal, &o->wait, sequence, opening_corruption_recorded);
 }
 
+/* Returns false if the log may begin after its snapshot: while it is being refilled, or on an only replica,
+ * which advances its snapshot instead. Only a replica with peers records a commit index. */
+static bool may_patch_prefix(const struct journal_group *state)
+{
+    return state->commit_index != 0 && !state->members.is_only_voter && !state->corrupt &&
+           state->fetched_from == 0;
+}
+
 static void opening_recover(struct opening *o)
 {
     const struct log_options *options = &o->options;
@@ -257,6 +265,8 @@ static void opening_recover(struct opening *o)
     o->recovery.verify_all = state.corrupt && !o->recovery.may_be_patched;
     o->keeps_holes &= o->recovery.may_be_patched;
     o->recovery.keeps_holes = o->keeps_holes;
+    if (o->keeps_holes && may_patch_prefix(&state))
+        o->recovery.needed_index = log_snapshot_end(options).index + 1;
     o->recovery.is_replayed = state.mark == JOURNAL_MARK_NONE;
     env_work(options->env, &o->req->job, opening_inspect_work, opening_inspected);
 }

@@ -25,6 +25,7 @@ struct recovery {
      */
     bool may_be_patched;
     bool keeps_holes;        /* True if corruption leads to recovery_find_hole, and not to recovery_repair. */
+    uint64_t needed_index;   /* Retention cannot have deleted the entries from this one on. 0 if unknown. */
     uint64_t snapshot_index; /* Only for recovery_find_hole, like the offset after that entry; 0 if none. */
     int64_t snapshot_offset;
 

@@ -83,8 +83,19 @@ static int restore_named_segment(struct recovery *r, const struct oldest_files *
     return create_empty_segment(r, header.base_index);
 }
 
-/* Only its index or the file `oldest` shows that an oldest segment is lost, and was not deleted by retention.
- * An empty file in its place makes that a hole like any other. */
+/* The directory is listed again, because the other evidence may have restored an earlier segment. */
+static int restore_needed_segment(struct recovery *r)
+{
+    struct oldest_files o = {0};
+    int status = env_dir_list(r->env, r->directory, list_oldest, &o);
+
+    bytes_close(&o.indexes);
+    return status == 0 && o.first_segment > r->needed_index ? create_empty_segment(r, r->needed_index)
+                                                            : status;
+}
+
+/* Its index, the file `oldest` or the snapshot shows that an oldest segment is lost, and was not deleted by
+ * retention. An empty file in its place makes that a hole like any other. */
 static int restore_oldest_segments(struct recovery *r)
 {
     struct oldest_files o = {0};
@@ -99,6 +110,8 @@ static int restore_oldest_segments(struct recovery *r)
         status = restore_segment(r, indexes[i]);
     if (status == 0)
         status = restore_named_segment(r, &o);
+    if (status == 0 && r->needed_index != 0 && o.first_segment > r->needed_index)
+        status = restore_needed_segment(r);
     bytes_close(&o.indexes);
     return status;
 }

@@ -415,6 +415,24 @@ static void the_power_fails_while_the_oldest_segment_is_fetched(void)
     assert_start_is_kept();
 }
 
+static void no_file_shows_the_deleted_segment(void)
+{
+    static const char *const names[] = {"00000000000000000001.log", "00000000000000000001.idx", "oldest"};
+    char path[FORMAT_PATH_MAX];
+    write_and_trim(0);
+    assert_int_equal(raft_group_snapshot_index(cluster->nodes[0].groups[0].group), 0);
+    simulated_kill_all(&simulated);
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        snprintf(path, sizeof path, "%s/g0/%s", cluster->nodes[0].dir, names[i]);
+        sim_disk_lose_file(simulated.hosts[0], path);
+    }
+    for (unsigned i = 1; i < NODES; i++)
+        damage_segment(i, first_end.index, 4 * PAGE);
+
+    simulated_start_all(&simulated);
+    assert_start_is_kept();
+}
+
 /* Each replica has a hole, so none can simply copy another one. */
 static void the_oldest_segment_lacks_its_offset(void)
 {
@@ -691,6 +709,8 @@ static void test_oldest_segments_deleted_with_their_indexes_are_fetched(void **s
     variant = (struct variant){LOST_WRITE, true, true, true};
     run_variant(the_first_segments_are_deleted);
     run_variant(the_oldest_retained_segments_are_deleted);
+    variant.has_snapshots = false;
+    run_variant(no_file_shows_the_deleted_segment);
     run_variant(the_power_fails_while_the_oldest_segment_is_fetched);
 }
 
