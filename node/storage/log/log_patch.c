@@ -76,7 +76,8 @@ static void check_patch(const struct state_machine *m)
     const struct log_patch *p = container_of(m, struct log_patch, life);
 
     ASSERT(p->at.position == p->span.from.position + p->batches.size);
-    ASSERT(sm_is_any(m, SM_BIT(PATCH_CHECKING) | SM_BIT(PATCH_FETCHING)) || p->batches.size > 0);
+    ASSERT(sm_is_any(m, SM_BIT(PATCH_CHECKING) | SM_BIT(PATCH_FETCHING) | SM_BIT(PATCH_CLOSING)) ||
+           p->batches.size > 0);
     ASSERT(!sm_is(m, PATCH_CLOSING) || p->is_complete);
 }
 
@@ -610,7 +611,11 @@ static bool take_batches(struct log_patch *p, const struct log_patch_offer *offe
     p->is_complete |= offer->is_last && to->index == LOG_HOLE_UNKNOWN && p->span.island.position == 0;
     if (size == 0 && !p->is_complete)
         return false;
-    return !p->is_complete || (p->batches.size > 0 && (to->offset < 0 || p->at.offset == to->offset) &&
+
+    /* A patch that has ended at a misdirected copy of the hole's last entry leaves a hole without entries. */
+    bool has_effect =
+        p->batches.size > 0 || (to->index == LOG_HOLE_UNKNOWN && to->position != LOG_HOLE_UNKNOWN);
+    return !p->is_complete || (has_effect && (to->offset < 0 || p->at.offset == to->offset) &&
                                (to->term == 0 || p->at.term == to->term));
 }
 

@@ -172,15 +172,20 @@ static void note_starts(unsigned node, int64_t end_offset)
     env_file_close(cluster->nodes[node].env, file);
 }
 
-static void write_small_entries(void)
+static void stop_with_known_starts(void)
 {
-    simulated_propose(&simulated, ENTRIES, SMALL_PAYLOAD);
-    simulated_propose(&simulated, ENTRIES, PAYLOAD);
     simulated_settle(&simulated);
     sim_run_for(simulated.sim, 30000ull * MS);
     for (unsigned i = 0; i < NODES; i++)
         note_starts(i, ENTRIES);
     simulated_kill_all(&simulated);
+}
+
+static void write_small_entries(void)
+{
+    simulated_propose(&simulated, ENTRIES, SMALL_PAYLOAD);
+    simulated_propose(&simulated, ENTRIES, PAYLOAD);
+    stop_with_known_starts();
 }
 
 /* Leaves no header by which the batches could be counted. */
@@ -247,6 +252,30 @@ static void a_copy_of_lost_batches_hides_the_island(void)
 static void a_copy_of_later_batches_hides_the_island(void)
 {
     hide_the_island(false);
+}
+
+/* Only the copy has that entry. After it, the first replica has a hole without any entry. */
+static void the_last_entry_of_the_hole_is_a_copy(void)
+{
+    enum { COPY = FIRST_ERASED + 1, LAST = FIRST_ERASED + 4 };
+    const struct log_position *at = starts[0];
+    char path[FORMAT_PATH_MAX];
+    simulated_propose(&simulated, ENTRIES, SMALL_PAYLOAD); /* No later segment reveals an index. */
+    stop_with_known_starts();
+    path_of(0, ".log", path);
+    erase(0, FIRST_ERASED, LAST);
+    assert_int_equal(sim_disk_overwrite(simulated.hosts[0], path, at[COPY].position,
+                                        at[LAST + 1].position - at[LAST].position, path, at[LAST].position),
+                     0);
+    for (unsigned i = 0; i < NODES; i++)
+        erase(i, LAST, LAST + 1);
+
+    simulated_start_all(&simulated);
+    for (unsigned i = 0; i < NODES; i++)
+        (void)simulated_scrub(&simulated, i);
+    sim_run_for(simulated.sim, 5000ull * MS);
+    assert_whole(ENTRIES);
+    assert_int_equal(cluster->nodes[0].consensus->counts.patches, 2);
 }
 
 static bool has_record(unsigned node, int64_t offset)
@@ -646,6 +675,13 @@ static void test_blocked_log_serves_the_entries_behind_its_hole(void **state)
     run_variant(the_last_copy_is_behind_a_hole);
 }
 
+static void test_hole_without_entries_is_removed(void **state)
+{
+    (void)state;
+    variant = (struct variant){.is_stopped = true, .lacks_index = true};
+    run_variant(the_last_entry_of_the_hole_is_a_copy);
+}
+
 static void test_two_holes_with_different_snapshots_are_given_up(void **state)
 {
     (void)state;
@@ -764,6 +800,7 @@ int main(void)
         cmocka_unit_test(test_patch_whose_sync_failed_is_repeated),
         cmocka_unit_test(test_entries_with_one_intact_copy_need_no_operator),
         cmocka_unit_test(test_blocked_log_serves_the_entries_behind_its_hole),
+        cmocka_unit_test(test_hole_without_entries_is_removed),
         cmocka_unit_test(test_two_holes_with_different_snapshots_are_given_up),
         cmocka_unit_test(test_only_the_entries_without_a_copy_are_given_up),
         cmocka_unit_test(test_batch_between_two_holes_repairs_the_other_replicas),
