@@ -10,6 +10,7 @@
 #include "proto/util/units.h"
 
 enum { CHUNK_BYTES = 64 * 1024 }; /* Limit on one read or append, which the event loop parses or encodes. */
+enum { PATCH_WAIT_MS = 10000 };
 
 #define STATE_FIRING   "firing"
 #define STATE_RESOLVED "resolved"
@@ -28,6 +29,7 @@ struct event_writer {
     bool is_busy; /* True while a read or an append is in flight. */
     uint64_t term;
     int64_t next_offset;
+    uint64_t skip_ms;        /* When to skip the hole at next_offset, or 0 if there is none. */
     struct open_event *open; /* Hash table: the result of the events before next_offset. */
     struct fetch_req fetch;
     struct env_timer pause;
@@ -59,6 +61,7 @@ static void restart_at(struct event_writer *w, int64_t offset)
     while (w->open != NULL)
         remove_open(w, w->open);
     w->next_offset = offset;
+    w->skip_ms = 0;
 }
 
 static void apply_record(struct event_writer *w, const struct record *r)
@@ -207,6 +210,24 @@ static struct partition *led_partition(const struct service *s)
     return p != NULL && partition_check_leader(p, &leader_id, &epoch) == 0 ? p : NULL;
 }
 
+/* Returns false while a hole at the next offset may soon be patched. A lasting one is skipped, which can
+ * repeat an event, because it must not keep the alert about it from being written. */
+static bool pass_hole(struct event_writer *w, struct partition *p)
+{
+    const struct offset_run hole = partition_hole_from(p, w->next_offset);
+    const uint64_t now_ms = env_now_ms(w->service->env);
+
+    if (hole.first <= w->next_offset && hole.end > w->next_offset) {
+        if (w->skip_ms == 0)
+            w->skip_ms = now_ms + PATCH_WAIT_MS;
+        if (now_ms < w->skip_ms)
+            return false;
+        w->next_offset = hole.end;
+    }
+    w->skip_ms = 0;
+    return true;
+}
+
 static void advance(struct event_writer *w)
 {
     struct partition *p = w->is_busy ? NULL : led_partition(w->service);
@@ -218,10 +239,9 @@ static void advance(struct event_writer *w)
         restart_at(w, env_sabotaged(w->service->env, SABOTAGE_EVENTS_UNREAD) ? partition_high_watermark(p)
                                                                              : partition_start_offset(p));
     w->term = term;
-    /* A hole must not keep the alert about it from being written. At worst, an event is repeated. */
-    const struct offset_run hole = partition_hole_from(p, w->next_offset);
-    if (hole.first <= w->next_offset)
-        w->next_offset = hole.end;
+    if (!pass_hole(w, p))
+        return;
+
     if (w->next_offset < partition_high_watermark(p)) {
         w->is_busy = true;
         w->fetch = (struct fetch_req){0};

@@ -5,7 +5,8 @@
  * learns of its own events by reading them too, so neither an election nor an append with an unknown outcome
  * needs special handling.
  *
- * Invariant: within the topic's retention, the events of one key alternate between firing and resolved. */
+ * Invariant: within the topic's retention, the events of one key alternate between firing and resolved.
+ * Only a hole in the topic that no patch fills for 10 seconds can break it. */
 #ifndef MONITOR_EVENTS_H
 #define MONITOR_EVENTS_H
 
