@@ -456,7 +456,11 @@ static void note_snapshot(struct patch_fetch *f, const struct log_hole *needed,
 {
     const uint64_t index = response->source->snapshot_index;
     bool is_removed = response->error == ERR_NOT_FOUND || response->cleaned_offset > needed->first_offset;
-    bool is_unapplied = patch_snapshot_position(f->group).index < needed->first_index;
+    /* A peer's gap may begin before this replica's snapshot, and end after it. */
+    const uint64_t last_needed =
+        response->error == 0 ? min_u64(response->last_index, needed->end_index - 1) : 0;
+    const uint64_t own_index = patch_snapshot_position(f->group).index;
+    bool is_unapplied = own_index < min_u64(index, max_u64(needed->first_index, last_needed));
     if (index < needed->first_index || index <= f->tally.snapshot_index || (is_removed && can_refill) ||
         !is_unapplied || is_tail(needed) || !is_blocking(f->group, needed) ||
         !adoption_is_possible(f->group, index))
