@@ -230,6 +230,29 @@ static bool candidate_has_hole_at_start(const struct recovery *r, const struct c
            recovery_check_fingerprint(r, c->file, &last) == RECOVERY_MATCHES;
 }
 
+/* Returns true if the unexpected batch in the file comes from a misdirected write: the other batch of the
+ * fingerprint is in place, and the unexpected one does not continue the segment, as it would in another file.
+ */
+static bool candidate_has_stray_batch(const struct recovery *r, const struct candidate *c)
+{
+    const struct log_position begin = segment_begin(c->segment);
+    struct segment_fingerprint first = c->segment->fingerprint;
+    struct batch_header header;
+    struct walker w;
+
+    first.has_last = false;
+    bool is_last = recovery_check_fingerprint(r, c->file, &first) == RECOVERY_MATCHES;
+    if (is_last ? !first.has_first : !candidate_has_hole_at_start(r, c))
+        return false;
+
+    const uint64_t position = is_last ? first.last_position : 0;
+    walker_init(&w, c->file, &begin, c->size, r->max_batch_bytes, false);
+    while (w.at.position <= position && walker_next(&w, &header, NULL) == 1)
+        continue;
+    walker_close(&w);
+    return w.at.position <= position;
+}
+
 static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base_index,
                           const struct log_position *at)
 {
@@ -258,6 +281,8 @@ static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base
     enum recovery_match match = c->body_trusted && c->covered.position > 0
                                     ? recovery_check_fingerprint(r, c->file, &c->segment->fingerprint)
                                     : RECOVERY_MATCHES;
+    if (match == RECOVERY_FOREIGN && candidate_has_stray_batch(r, c))
+        match = RECOVERY_CORRUPT;
     c->foreign = c->foreign || match == RECOVERY_FOREIGN;
     if (c->body_trusted &&
         (match != RECOVERY_MATCHES || r->verify_all || !candidate_first_batch_fits(r, c)) &&

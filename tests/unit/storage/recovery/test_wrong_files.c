@@ -135,6 +135,17 @@ static void test_recovery_reports_log_end_as_unknown_if_last_segment_is_forged(v
     assert_int_equal(fixture_known_end(f), 0);
 }
 
+static void test_misdirected_batch_at_the_end_does_not_make_a_segment_foreign(void **state)
+{
+    struct fixture *f = *state;
+    struct inner_segments inner = fixture_several_segments(f);
+    const struct slice stray = f->model.entries[inner.second - 1].entry.bytes;
+
+    fixture_close(f, true);
+    helper_fill(inner.second_path, (inner.third - inner.second - 1) * stray.size, stray.data, stray.size);
+    fixture_expect_corruption(f, inner.third - 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
 
 int main(void)
@@ -149,6 +160,7 @@ int main(void)
         TEST(test_recovery_reports_forged_segment_as_corruption),
         TEST(test_recovery_reports_older_copy_of_segment_as_corruption),
         TEST(test_recovery_reports_log_end_as_unknown_if_last_segment_is_forged),
+        TEST(test_misdirected_batch_at_the_end_does_not_make_a_segment_foreign),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
