@@ -1,0 +1,194 @@
+"""The harness of the runbook tests, which runbooks.txt lists.
+
+A runbook test makes one mistake on real nodes under real clients, and then does only what Flotilla prints:
+
+    def test_node_is_killed():
+        with rehearsal() as r:
+            r.local("kill", "3")
+            r.expect("node_down", "Start the node")
+            r.local("restart", "3")
+
+Leaving the block checks that the cluster is healthy, that the expected codes are gone, and that every message is accounted for."""
+import collections
+import contextlib
+import itertools
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+
+from test_http_api import Cluster
+
+BUILD = os.path.realpath(sys.argv[1])
+TIMEOUT_S = 120
+TOPIC, GROUP, QUEUE = "payments", "books", "receipts"
+
+
+def wait_until(condition, what):
+    """Returns the first true result of `condition`. `what` is the text of a failure, or a function that returns it."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while not (result := condition()):
+        assert time.monotonic() < deadline, f"timed out: {what() if callable(what) else what}"
+        time.sleep(0.2)
+    return result
+
+
+def command_in(text, start):
+    """Returns the first command that `text` quotes in backticks and that begins with `start`. It must have no placeholder."""
+    commands = [command for command in re.findall(r"`([^`]+)`", text) if command.startswith(start)]
+    assert commands, f"no `{start}` is advised in: {text}"
+    assert not re.search(r" [A-Z]{2,}\b", commands[0]), f"`{commands[0]}` cannot be pasted"
+    return commands[0]
+
+
+class Clients:
+    """A producer and a consumer group on TOPIC, and a sender on QUEUE. Each message is a number."""
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.sent, self.acknowledged = {TOPIC: set(), QUEUE: set()}, {TOPIC: set(), QUEUE: set()}
+        self.numbers = itertools.count()
+        self.output = tempfile.NamedTemporaryFile("a")
+        self.consumer = self.thread = None
+        self.stopping = threading.Event()
+
+    def start(self):
+        self.stopping.clear()
+        self.thread = threading.Thread(target=self.work)
+        self.thread.start()
+
+    def work(self):
+        while not self.stopping.wait(0.3):
+            self.keep_consumer_running()
+            self.send(TOPIC)
+            self.send(QUEUE)
+
+    def keep_consumer_running(self):
+        if self.consumer is None or self.consumer.poll() is not None:
+            self.consumer = subprocess.Popen(["flotilla", "consume", TOPIC, "--group", GROUP, "--from", "beginning"],
+                                             env=self.cluster.environment, stdout=self.output, stderr=subprocess.DEVNULL)
+
+    def send(self, target):
+        """Returns True if five new messages were acknowledged. Otherwise their outcome is unknown."""
+        values = [str(next(self.numbers)) for _ in range(5)]
+        self.sent[target].update(values)
+        command = ["produce"] if target == TOPIC else ["queue", "send"]
+        try:
+            subprocess.run(["flotilla", *command, target, *values], env=self.cluster.environment, capture_output=True, timeout=5, check=True)
+        except subprocess.SubprocessError:
+            return False
+        self.acknowledged[target].update(values)
+        return True
+
+    def stop(self):
+        self.stopping.set()
+        if self.thread is not None:
+            self.thread.join()
+        if self.consumer is not None:
+            self.consumer.terminate()
+            self.consumer.wait()
+
+    def give_up(self, target):
+        """Allows the loss of all that `target` has acknowledged so far. Call it only after Flotilla has announced that loss."""
+        self.acknowledged[target] = set()
+
+    def account(self):
+        """Checks that writes work, that no acknowledged message is missing, and that none is invented or stored twice."""
+        self.stop()
+        for target in TOPIC, QUEUE:
+            wait_until(lambda: self.send(target), f"{target} accepts no writes")
+
+        stored = {TOPIC: self.cluster.tool("consume", TOPIC, "--from", "beginning", "--exit-at-end").split(), QUEUE: []}
+
+        def drain():
+            stored[QUEUE] += self.cluster.tool("queue", "receive", QUEUE, "--count", "0", "--timeout", "1s").split()
+            return self.acknowledged[QUEUE] <= set(stored[QUEUE])
+
+        wait_until(drain, lambda: f"{QUEUE} has lost {sorted(self.acknowledged[QUEUE] - set(stored[QUEUE]))}")
+        for target, values in stored.items():
+            assert not (lost := self.acknowledged[target] - set(values)), f"{target} has lost {sorted(lost)}"
+            assert not (invented := set(values) - self.sent[target]), f"{target} has invented {sorted(invented)}"
+            assert not (twice := [v for v, n in collections.Counter(values).items() if n > 1]), f"{target} has repeated {twice}"
+
+        def skipped():
+            self.keep_consumer_running()
+            with open(self.output.name) as file:
+                return self.acknowledged[TOPIC] - set(file.read().split())
+
+        wait_until(lambda: not skipped(), lambda: f"the group has skipped {sorted(skipped())}")
+
+
+class Rehearsal(Cluster):
+    """A cluster of `flotilla local` with clients. The files of node N are in `directory`/node-N."""
+
+    def __init__(self, directory, *options):
+        super().__init__(directory, *options)
+        self.clients = Clients(self)
+        self.expected = set()
+
+    def shell(self, command, check=True):
+        """Runs a command line as an operator would. Returns its output, including the errors."""
+        result = subprocess.run(["bash", "-c", command], env=self.environment, text=True, stdin=subprocess.DEVNULL,
+                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=TIMEOUT_S)
+        assert not check or result.returncode == 0, f"`{command}` exited with {result.returncode}: {result.stdout}"
+        return result.stdout
+
+    def restart(self, node, **variables):
+        """Restarts a node with further environment variables, such as FLOTILLA_CORES or LD_PRELOAD."""
+        subprocess.run(["flotilla", "local", "restart", str(node), "--dir", self.directory], env={**os.environ, **variables},
+                       capture_output=True, check=True)
+
+    def report(self, command):
+        result = subprocess.run(["flotilla", "cluster", command, "--json"], env=self.environment, capture_output=True, text=True)
+        return json.loads(result.stdout or "{}")
+
+    def findings(self):
+        """Returns the problems of the status, and then the alerts."""
+        return self.report("status").get("problems", []) + self.report("alerts").get("items", [])
+
+    def expect(self, code, *phrases):
+        """Waits for a problem or an alert, and returns its message and advice. A step that has no command, such as
+        starting a machine, must be one of the `phrases`, which the text must contain."""
+        found = wait_until(lambda: [f for f in self.findings() if f["code"] == code], lambda: f"no {code} in {self.findings()}")
+        self.expected.add(code)
+        text = f"{found[0]['message']}. {found[0]['advice']}"
+        for phrase in phrases:
+            assert phrase in text, f"{code} does not advise '{phrase}': {text}"
+        return text
+
+    def follow(self, text, start, confirm=False, check=True):
+        """Runs the command of `text` that begins with `start`, and returns its output. `confirm` answers its question."""
+        command = command_in(text, start) + (" --yes" if confirm else "")
+        print(f"  $ {command}", flush=True)
+        return self.shell(command, check)
+
+    def wait_until_healthy(self, lasting=()):
+        """`lasting` has the codes of alerts that outlast their cause by design."""
+        def left():
+            return [f for f in self.findings() if f["severity"] == "error" or f["code"] in self.expected - set(lasting)]
+
+        wait_until(lambda: self.report("status").get("healthy") and not left(), lambda: f"the advice has left {left()}")
+
+
+@contextlib.contextmanager
+def rehearsal(*options, lasting=()):
+    """Yields a Rehearsal whose clients have had messages acknowledged. `options` go to `flotilla local start`, with
+    {} replaced by a scratch directory, which is also the member `scratch`. See wait_until_healthy for `lasting`."""
+    with tempfile.TemporaryDirectory() as scratch, contextlib.ExitStack() as cleanup:
+        cleanup.callback(subprocess.run, ["flotilla", "local", "destroy", "--dir", f"{scratch}/c"], capture_output=True)
+        r = Rehearsal(f"{scratch}/c", *(option.replace("{}", scratch) for option in options))
+        r.scratch = scratch
+        r.tool("topic", "create", TOPIC, "--partitions", "3")
+        r.tool("queue", "create", QUEUE)
+
+        cleanup.callback(r.clients.stop)
+        r.clients.start()
+        wait_until(lambda: all(r.clients.acknowledged.values()), "the clients get no acknowledgement")
+        yield r
+
+        r.wait_until_healthy(lasting)
+        r.clients.account()
