@@ -1,6 +1,7 @@
 /* Tests that consumers with ack_policy none need no commit, and what they see of failures (decision 210). */
 #include "tests/unit/frontend/nats/helper_consumers.h"
 
+#include "node/env/env_ops.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/runtime_internal.h"
 #include "proto/util/units.h"
@@ -157,16 +158,38 @@ static void test_destructive_read_waits_for_its_commit(void **state)
     assert_string_equal(receive(1), "b:1.2.2.3");
 }
 
-static void test_successor_continues_at_the_position_of_another_node(void **state)
+/* Returns the two messages that follow b and c, after the leader has died without saving those. */
+static const char *pull_from_successor(void)
 {
-    (void)state;
     begin_reading(1);
     assert_string_equal(pull(2), "b:1.2.2.3 c:1.3.3.2");
     nats_client_close(&puller);
     connect_puller(leader + 2);
     local_nodes_kill_node(&cluster, leader);
-    assert_string_equal(pull(2), "d:1.4.4.1 e:1.5.5.0");
+    return pull(2);
+}
+
+static void test_successor_continues_at_the_position_of_another_node(void **state)
+{
+    (void)state;
+    assert_string_equal(pull_from_successor(), "d:1.4.4.1 e:1.5.5.0");
     restart_leader();
+}
+
+static void set_sabotage(enum sabotage sabotage)
+{
+    for (unsigned i = 0; i < NODES; i++)
+        cluster.nodes[i]->env->sabotage = sabotage;
+}
+
+/* Random seeds hardly ever kill a leader in this state. */
+static void test_sabotage_reader_position_ignored_repeats_messages(void **state)
+{
+    (void)state;
+    set_sabotage(SABOTAGE_READER_POSITION_IGNORED);
+    assert_string_equal(pull_from_successor(), "b:1.2.7.3 c:1.3.8.2");
+    restart_leader();
+    set_sabotage(SABOTAGE_NONE);
 }
 
 /* The successor needs several passes, and finds fewer messages than were delivered. */
@@ -242,6 +265,7 @@ int main(void)
         TEST(test_uncommitted_removal_is_not_passed),
         TEST(test_destructive_read_waits_for_its_commit),
         TEST(test_successor_continues_at_the_position_of_another_node),
+        TEST(test_sabotage_reader_position_ignored_repeats_messages),
         TEST(test_successor_catches_up_through_a_filter_and_a_removal),
         TEST(test_lost_position_leaves_a_gap_in_the_sequences),
         TEST(test_planned_stop_keeps_the_position),
