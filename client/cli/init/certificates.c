@@ -241,7 +241,8 @@ bool authority_renew(const struct authority *authority, X509 *old, const struct 
     char url[CRL_URL_SIZE];
     struct certificate_request completed = *request;
     if (X509_check_ca(old) != 0) {
-        return init_fail(error, "the certificate belongs to a CA; create a new CA with `flotilla cert ca`");
+        return init_fail(error, "the certificate belongs to a CA; renew it by naming the cluster's "
+                                "directory, or create a new CA with `flotilla cert ca`");
     }
     if (!has_new_key && !crl_check_not_revoked(authority, old, error)) {
         return false;
@@ -392,9 +393,6 @@ static bool load_key_pair(struct key_pair *authority, const char *directory, str
     if (X509_check_ca(authority->certificate) == 0) {
         return init_fail(error, "%s is not the certificate of a CA", path);
     }
-    if (X509_cmp_current_time(X509_get0_notAfter(authority->certificate)) <= 0) {
-        return init_fail(error, "%s has expired; create a new CA with `flotilla cert ca`", path);
-    }
     FILE *file = fopen(init_path(path, directory, "ca.key"), "re");
     if (file == NULL) {
         return init_fail(error, "cannot read %s: %s", path, strerror(errno));
@@ -405,8 +403,64 @@ static bool load_key_pair(struct key_pair *authority, const char *directory, str
            init_fail(error, "%s does not contain the private key of ca.crt", path);
 }
 
-bool authority_load(struct authority *authority, const char *directory, struct init_error *error)
+static bool load(struct authority *authority, const char *directory, struct init_error *error)
 {
     snprintf(authority->directory, INIT_PATH_SIZE, "%s", directory);
     return load_key_pair(&authority->pair, directory, error) && load_crl_url(authority, error);
+}
+
+static bool lasts_for(const X509 *certificate, int64_t duration_ms)
+{
+    time_t end = time(NULL) + (time_t)(duration_ms / 1000);
+    return X509_cmp_time(X509_get0_notAfter(certificate), &end) > 0;
+}
+
+bool authority_load(struct authority *authority, const char *directory, struct init_error *error)
+{
+    return load(authority, directory, error) &&
+           (lasts_for(authority->pair.certificate, 0) ||
+            init_fail(error,
+                      "%s/ca.crt has expired; renew it with `flotilla cert renew flotilla-cluster`, or "
+                      "create a new CA with `flotilla cert ca`",
+                      directory));
+}
+
+/* The name, the key and the extensions stay, so the old and the new certificate verify the same signatures.
+ */
+static bool extend(struct authority *authority, int64_t lifetime_ms, struct init_error *error)
+{
+    char path[INIT_PATH_SIZE];
+    X509 *c = authority->pair.certificate;
+    if (!set_serial(c) || !set_validity(c, c, lifetime_ms) ||
+        X509_sign(c, authority->pair.key, EVP_sha256()) <= 0) {
+        return init_fail_openssl(error, "renew the CA");
+    }
+
+    /* The certificate is written last, so that a repetition after a failure renews the list too. */
+    return crl_reissue(authority, error) &&
+           write_certificate(c, init_replace_file, init_path(path, authority->directory, "ca.crt"), error);
+}
+
+bool authority_load_extended(struct authority *authority, const char *directory, int64_t needed_ms,
+                             struct init_error *error)
+{
+    if (!load(authority, directory, error)) {
+        return false;
+    }
+
+    /* Only its own issuer can extend an intermediate CA. */
+    X509 *c = authority->pair.certificate;
+    if (X509_verify(c, authority->pair.key) != 1) {
+        return lasts_for(c, 0) ||
+               init_fail(error, "%s/ca.crt has expired; get a new one from its issuer", directory);
+    }
+    if (lasts_for(c, needed_ms)) {
+        return true;
+    }
+
+    /* OpenSSL caches the digest of a certificate, so the changed one is read again. */
+    bool ok = extend(authority, needed_ms > AUTHORITY_LIFETIME_MS ? needed_ms : AUTHORITY_LIFETIME_MS, error);
+    key_pair_close(&authority->pair);
+    *authority = (struct authority){0};
+    return ok && load(authority, directory, error);
 }

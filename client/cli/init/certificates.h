@@ -57,6 +57,9 @@ bool crl_url_check(const char *url, struct init_error *error);
 bool authority_create(struct authority *authority, const char *directory, int64_t lifetime_ms,
                       const char *crl_url, struct init_error *error);
 bool authority_load(struct authority *authority, const char *directory, struct init_error *error);
+/* Like authority_load, but renews the CA and its CRL, with the same key, if it expires within `needed_ms`. */
+bool authority_load_extended(struct authority *authority, const char *directory, int64_t needed_ms,
+                             struct init_error *error);
 /* Creates a key and its certificate. */
 bool authority_issue(const struct authority *authority, const struct certificate_request *request,
                      struct key_pair *issued, struct init_error *error);

@@ -3,9 +3,12 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/init/crl.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <openssl/pem.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #define DEFAULT_AUTHORITY "flotilla-cluster/ca"
 #define AUTHORITY_OPTION(directory)                                                                          \
@@ -142,6 +145,115 @@ static bool renew_file(const struct authority *authority, const char *path, stru
     return ok;
 }
 
+/* Returns true if the file has the authority's certificate, in any version, and no other. */
+static bool trusts_only(const struct authority *authority, const char *path)
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return false;
+    }
+
+    X509 *first = PEM_read_X509(file, NULL, NULL, NULL), *second = PEM_read_X509(file, NULL, NULL, NULL);
+    bool is_only =
+        first != NULL && second == NULL && EVP_PKEY_eq(X509_get0_pubkey(first), authority->pair.key) == 1;
+    X509_free(first);
+    X509_free(second);
+    fclose(file);
+    return is_only;
+}
+
+/* Updates the copies of the CA's files in the directory of a node or a client, unless they are current. */
+static bool update_trust(const struct authority *authority, const char *directory, struct init_error *error)
+{
+    char path[INIT_PATH_SIZE], crl_path[INIT_PATH_SIZE];
+    if (access(init_path(path, directory, "ca.crt"), F_OK) != 0) {
+        return true;
+    }
+    if (!trusts_only(authority, path)) {
+        cli_line(stdout, "kept     %s, which has another CA; update it by hand from %s/ca.crt", path,
+                 authority->directory);
+        return true;
+    }
+
+    X509 *copy = certificate_read(path, error);
+    bool is_current = copy != NULL && X509_cmp(copy, authority->pair.certificate) == 0;
+    X509_free(copy);
+    if (is_current) {
+        return true;
+    }
+
+    bool has_crl = access(init_path(crl_path, directory, "ca.crl"), F_OK) == 0;
+    bool ok = (!has_crl || crl_copy(authority, crl_path, error)) &&
+              key_pair_replace(&(struct key_pair){.certificate = authority->pair.certificate}, path, error);
+    if (ok) {
+        cli_line(stdout, "renewed  %s%s", path, has_crl ? " and ca.crl" : ", which every client needs");
+    }
+    return ok;
+}
+
+static bool renew_node(const struct authority *authority, const char *directory, struct renewal *r,
+                       unsigned *count, struct init_error *error)
+{
+    char path[INIT_PATH_SIZE];
+    if (access(init_path(path, directory, "node.crt"), F_OK) != 0) {
+        return true;
+    }
+
+    /* The directory of a node that was removed may remain, with a revoked certificate. */
+    struct init_error cause;
+    X509 *old = certificate_read(path, &cause);
+    bool is_renewable = old != NULL && (r->has_new_key || crl_check_not_revoked(authority, old, &cause)) &&
+                        check_same_issuer(authority, path, &cause);
+    X509_free(old);
+    if (!is_renewable) {
+        cli_line(stdout, "kept     %s: %s", path, cause.text);
+        return true;
+    }
+
+    cli_line(stdout, "renewed  %s", path);
+    fflush(stdout);
+    ++*count;
+    return renew_file(authority, path, r, error);
+}
+
+/* Renews every node's certificate in a directory of `flotilla init`, and its CA if that would limit them. */
+static bool renew_cluster(const char *directory, struct renewal *r, struct init_error *error)
+{
+    char path[INIT_PATH_SIZE];
+    struct authority authority = {0};
+    struct dirent **entries = NULL;
+    unsigned renewed = 0;
+    int count = scandir(directory, &entries, NULL, alphasort);
+    bool ok = count >= 0 ? authority_load_extended(&authority, init_path(path, directory, "ca"),
+                                                   r->request.lifetime_ms, error)
+                         : init_fail(error, "cannot read %s: %s", directory, strerror(errno));
+
+    for (int i = 0; i < count; i++) {
+        init_path(path, directory, entries[i]->d_name);
+        ok = ok && (entries[i]->d_name[0] == '.' || (update_trust(&authority, path, error) &&
+                                                     renew_node(&authority, path, r, &renewed, error)));
+        free(entries[i]);
+    }
+    free(entries);
+    key_pair_close(&authority.pair);
+
+    if (ok && renewed == 0) {
+        return init_fail(error,
+                         "%.200s has no node.crt that its CA can renew; name each file, and its CA with --ca",
+                         directory);
+    }
+    if (ok) {
+        cli_hint("Copy the renewed files to their nodes, which load them within 5 s.");
+    }
+    return ok;
+}
+
+static bool is_directory(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 && S_ISDIR(status.st_mode);
+}
+
 static int renew(const struct cli_command *self, int argc, char **argv)
 {
     const char *const default_directory = DEFAULT_AUTHORITY;
@@ -156,9 +268,14 @@ static int renew(const struct cli_command *self, int argc, char **argv)
         CRL_URL_OPTION(r.request.crl_url),
     };
     int status = parse(self, options, CLI_COUNT(options), argc, argv, &path);
-    if (status < 0) {
+    struct init_error error;
+    if (status < 0 && is_directory(path)) {
+        bool ok = directory == default_directory && r.hosts.count == 0
+                      ? renew_cluster(path, &r, &error)
+                      : init_fail(&error, "--ca and --san apply to one certificate; name its file");
+        status = finish(self, ok, &error);
+    } else if (status < 0) {
         struct authority authority = {0};
-        struct init_error error;
         bool ok = authority_load(&authority, directory, &error) &&
                   (directory != default_directory || check_same_issuer(&authority, path, &error)) &&
                   renew_file(&authority, path, &r, &error);
@@ -256,9 +373,10 @@ const struct cli_command cert_commands[] = {
     },
     {
         .name = "cert renew",
-        .arguments = "FILE",
-        .summary = "Replace a certificate by a new one with the same key and names",
+        .arguments = "FILE|DIR",
+        .summary = "Renew a certificate, or all those of a cluster, with the same keys and names",
         .examples =
+            "  flotilla cert renew flotilla-cluster\n"
             "  flotilla cert renew flotilla-cluster/node-1/node.crt\n"
             "  flotilla cert renew flotilla-cluster/node-1/node.crt --ca new-ca --san ten.example.org",
         .run = renew,

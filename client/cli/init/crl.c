@@ -30,6 +30,26 @@ static X509_CRL *read_crl(const struct authority *authority, struct init_error *
     return crl;
 }
 
+/* Like read_crl, for a change. Without the lock, one of two concurrent changes would be lost. The caller must
+ * call unlock_crl, even after a failure. */
+static X509_CRL *lock_crl(const struct authority *authority, int *lock, struct init_error *error)
+{
+    *lock = open(authority->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (*lock < 0 || flock(*lock, LOCK_EX) != 0) {
+        init_fail(error, "cannot lock %s: %s", authority->directory, strerror(errno));
+        return NULL;
+    }
+    return read_crl(authority, error);
+}
+
+static void unlock_crl(X509_CRL *crl, int lock)
+{
+    X509_CRL_free(crl);
+    if (lock >= 0) {
+        close(lock);
+    }
+}
+
 static bool write_crl(const X509_CRL *crl, const char *path, struct init_error *error)
 {
     char *data = NULL;
@@ -90,6 +110,15 @@ bool crl_create(const struct authority *authority, struct init_error *error)
     ok = ok ? publish(authority, crl, error) : init_fail_openssl(error, "create the CRL");
     X509_EXTENSION_free(key_id);
     X509_CRL_free(crl);
+    return ok;
+}
+
+bool crl_reissue(const struct authority *authority, struct init_error *error)
+{
+    int lock;
+    X509_CRL *crl = lock_crl(authority, &lock, error);
+    bool ok = crl != NULL && publish(authority, crl, error);
+    unlock_crl(crl, lock);
     return ok;
 }
 
@@ -163,18 +192,12 @@ bool crl_revoke(const struct authority *authority, X509 *certificate, unsigned *
         return init_fail(error, "the CA in %s has not issued this certificate; select its CA with --ca",
                          authority->directory);
     }
-    /* Without the lock, one of two concurrent revocations would be lost. */
-    int lock = open(authority->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool ok = (lock >= 0 && flock(lock, LOCK_EX) == 0) ||
-              init_fail(error, "cannot lock %s: %s", authority->directory, strerror(errno));
-    X509_CRL *crl = ok ? read_crl(authority, error) : NULL;
+    int lock;
+    X509_CRL *crl = lock_crl(authority, &lock, error);
     *added = 0;
-    ok = crl != NULL && add_entry(crl, certificate, added, error) &&
-         add_entries_for_key(authority, crl, X509_get0_pubkey(certificate), added, error) &&
-         (*added == 0 || publish(authority, crl, error));
-    X509_CRL_free(crl);
-    if (lock >= 0) {
-        close(lock);
-    }
+    bool ok = crl != NULL && add_entry(crl, certificate, added, error) &&
+              add_entries_for_key(authority, crl, X509_get0_pubkey(certificate), added, error) &&
+              (*added == 0 || publish(authority, crl, error));
+    unlock_crl(crl, lock);
     return ok;
 }
