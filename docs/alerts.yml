@@ -1,5 +1,6 @@
 # Prometheus rules for a Flotilla cluster whose nodes are scraped (port 9392, /metrics) by a job named flotilla.
 # The runbook is in docs/how-to/monitor.md. tests/cluster/test_alerts.py triggers each rule on a real cluster.
+# node/monitor/alert_metrics.c pairs each rule with the built-in alerts for the same fault.
 groups:
   - name: flotilla
     rules:
@@ -248,7 +249,7 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} received corrupt or invalid messages from a peer"}
       - alert: FlotillaCertificateExpiring
-        expr: (flotilla_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 14
+        expr: (flotilla_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 28
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanize }} days"}
       - alert: FlotillaCertificateExpiryImminent
@@ -272,3 +273,12 @@ groups:
         expr: flotilla_uptime_seconds < 120
         labels: {severity: info}
         annotations: {summary: "{{ $labels.instance }} started within the last two minutes"}
+      # The built-in alerts that have no rule above. Every node exports those of the whole cluster.
+      - alert: FlotillaBuiltInError
+        expr: max by (code) (flotilla_alerts_without_rule{severity="error"}) > 0
+        labels: {severity: critical}
+        annotations: {summary: "the alert {{ $labels.code }} fires; flotilla cluster alerts shows the remedy"}
+      - alert: FlotillaBuiltInWarning
+        expr: max by (code) (flotilla_alerts_without_rule{severity="warning"}) > 0
+        labels: {severity: warning}
+        annotations: {summary: "the alert {{ $labels.code }} fires; flotilla cluster alerts shows the remedy"}

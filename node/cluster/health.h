@@ -3,6 +3,7 @@
 #ifndef CLUSTER_HEALTH_H
 #define CLUSTER_HEALTH_H
 
+#include "node/security/key_findings.h"
 #include <stdbool.h>
 
 enum problem_severity {
@@ -64,6 +65,13 @@ enum problem_severity {
       "Copy secrets-key-file from another node, and restart this one.")                                      \
     X(SECRETS_UNENCRYPTED, "secrets_unencrypted", WARNING,                                                   \
       "Start every node with the same secrets-key-file. See docs/how-to/secrets-key.md.")                    \
+    X(CERTIFICATE_EXPIRING, "certificate_expiring", WARNING, KEY_RENEWAL_ADVICE)                             \
+    X(CERTIFICATE_EXPIRY_IMMINENT, "certificate_expiry_imminent", WARNING, KEY_RENEWAL_ADVICE)               \
+    X(CERTIFICATE_EXPIRED, "certificate_expired", UNHEALTHY, KEY_RENEWAL_ADVICE)                             \
+    X(REVOCATION_LIST_DUE, "revocation_list_due", WARNING, KEY_RENEWAL_ADVICE)                               \
+    X(CERTIFICATE_REVOKED, "certificate_revoked", UNHEALTHY, KEY_REPLACEMENT_ADVICE)                         \
+    X(CERTIFICATE_RELOAD_FAILING, "certificate_reload_failing", WARNING,                                     \
+      "Correct the named file before the node restarts. Until then, the node uses the previous one.")        \
     X(DISKS_UNENCRYPTED, "disks_unencrypted", WARNING,                                                       \
       "Encrypt the node's disks and set disks-encrypted, or turn require-encryption off.")                   \
     X(SUPERSEDED, "superseded", UNHEALTHY,                                                                   \

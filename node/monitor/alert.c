@@ -7,6 +7,7 @@
 enum { WARNING, ERROR };
 
 #define DISK_RUNBOOK    "how-to/troubleshoot.md#the-disk-is-full"
+#define RENEWAL_RUNBOOK "how-to/certificates.md#renew-a-certificate"
 #define UPGRADE_RUNBOOK "how-to/upgrade.md#upgrade-the-cluster"
 
 static const struct alert_rule rules[] = {
@@ -57,6 +58,39 @@ static const struct alert_rule rules[] = {
     {"group_stalled", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-group-commits-nothing",
      "Find the consumer with flotilla group describe, and read its log or restart it. If the alert names a "
      "producer, find its id with flotilla transaction list, and end it with flotilla transaction abort."},
+    {"breaker_tripped", ALERT_ON_QUEUE, ERROR, 0, 5000, "queues/work-queue.md#retries-and-dead-letters",
+     "Read the errors with `flotilla queue dead list QUEUE`, fix the consumers, and run `flotilla queue "
+     "resume QUEUE`."},
+    {"queue_state_full", ALERT_ON_QUEUE, WARNING, 30000, 10000, "queues/operations.md#open-messages",
+     "Find the consumers that fail or hang with `flotilla queue consumers QUEUE`, and repair or restart "
+     "them."},
+    {"messages_lost", ALERT_ON_QUEUE, ERROR, 0, 10000, "reference/alerts.md#messages-are-dropped",
+     "The node's log names the cause. If it is retention, run `flotilla queue alter QUEUE --hold true`, and "
+     "raise the topic's retention.bytes or add consumers."},
+
+    /* The conditions of metric_checks.h. */
+    {"descriptors_low", ALERT_ON_NODE, WARNING, 10000, 10000, "reference/sizing.md",
+     "Raise the limit of open files (LimitNOFILE or ulimit -n) and restart the node, or stop the clients "
+     "that leak connections."},
+    {"memory_high", ALERT_ON_NODE, WARNING, 60000, 30000, "reference/sizing.md",
+     "Add memory, or lower memory-bytes and restart the node, before the kernel kills it."},
+    {"replica_move_stuck", ALERT_ON_CLUSTER, WARNING, 60000, 10000,
+     "how-to/balance.md#a-move-does-not-finish", "Remove the cause that `flotilla cluster moves` shows."},
+    {"compaction_failing", ALERT_ON_NODE, WARNING, 0, 10000, DISK_RUNBOOK,
+     "Find the cause in the node's log, and free space on its disk. Until then, the partition grows."},
+    {"tombstones_held", ALERT_ON_NODE, WARNING, 3600000, 10000, "how-to/nodes.md#remove-a-dead-node",
+     "Start or remove the node that `flotilla cluster status` names, or repair its compaction."},
+    {"transaction_overdue", ALERT_ON_NODE, ERROR, 60000, 10000,
+     "reference/alerts.md#partitions-lack-a-leader-or-replicas",
+     "Repair the partitions that lack a leader or disk space, which `flotilla cluster status` shows."},
+    {"audit_incomplete", ALERT_ON_NODE, WARNING, 0, 10000,
+     "reference/authentication.md#limits-of-the-audit-log",
+     "Check the space and the permissions of audit-log-file, or stop the client that floods the audit log."},
+    {"issuer_unreachable", ALERT_ON_NODE, WARNING, 40000, 5000, "reference/authentication.md#methods",
+     "Repair the issuer or the network to it. The node's log has the cause, and the node retries every 10 "
+     "s."},
+    {"peer_messages_corrupt", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/troubleshoot.md#report-a-bug",
+     "Check the memory and the network cards of the nodes, and that only nodes can reach the peer port."},
 
     /* The problems of cluster/health.h, which has their advice. The first four are normal for a short time.
      */
@@ -94,6 +128,13 @@ static const struct alert_rule rules[] = {
      NULL},
     {"secrets_unencrypted", ALERT_ON_NODE, WARNING, 30000, 5000, "how-to/secrets-key.md#give-a-cluster-a-key",
      NULL},
+    {"certificate_expiring", ALERT_ON_NODE, WARNING, 0, 1400, RENEWAL_RUNBOOK, NULL},
+    {"certificate_expiry_imminent", ALERT_ON_NODE, ERROR, 0, 1400, RENEWAL_RUNBOOK, NULL},
+    {"certificate_expired", ALERT_ON_NODE, ERROR, 0, 1400, RENEWAL_RUNBOOK, NULL},
+    {"revocation_list_due", ALERT_ON_NODE, WARNING, 0, 1400, RENEWAL_RUNBOOK, NULL},
+    {"certificate_revoked", ALERT_ON_NODE, ERROR, 0, 1400, "how-to/certificates.md#revoke-a-certificate",
+     NULL},
+    {"certificate_reload_failing", ALERT_ON_NODE, WARNING, 12000, 1400, RENEWAL_RUNBOOK, NULL},
     {"disks_unencrypted", ALERT_ON_NODE, WARNING, 3000, 5000, "reference/alerts.md#problem-codes", NULL},
     {"superseded", ALERT_ON_NODE, ERROR, 0, 5000, "how-to/standby.md#fail-back", NULL},
     {"waiting_for_archive", ALERT_ON_NODE, ERROR, 0, 5000, "how-to/standby.md#a-cluster-starts", NULL},
@@ -119,6 +160,12 @@ static const struct alert_rule rules[] = {
     {"cores_limited", ALERT_ON_NODE, WARNING, 3000, 5000, "reference/alerts.md#problem-codes", NULL},
     {"upgrade_incomplete", ALERT_ON_NODE, WARNING, 30000, 5000, UPGRADE_RUNBOOK, NULL},
 };
+
+const struct alert_rule *alert_rules(size_t *count)
+{
+    *count = sizeof(rules) / sizeof(rules[0]);
+    return rules;
+}
 
 const struct alert_rule *alert_rule_find(const char *code)
 {

@@ -26,6 +26,8 @@ struct alert_rule {
     const char *advice;  /* Use alert_rule_advice. */
 };
 
+/* Returns the array of all rules, and stores its length. */
+const struct alert_rule *alert_rules(size_t *count);
 /* Returns NULL for an unknown code, which may come from a newer node. */
 const struct alert_rule *alert_rule_find(const char *code);
 const char *alert_rule_advice(const struct alert_rule *rule);

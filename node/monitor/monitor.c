@@ -7,6 +7,7 @@
 #include "node/coordinator/offsets/offsets.h"
 #include "node/env/corruption.h"
 #include "node/env/limit_usage.h"
+#include "node/monitor/alert_metrics.h"
 #include "node/monitor/events.h"
 #include "node/monitor/limit_gauges.h"
 #include "node/monitor/observer.h"
@@ -59,8 +60,7 @@ struct monitor {
 
     struct alert_table alerts;
     struct event_writer *events;
-    unsigned firing[2]; /* Indexed by is_error. */
-    struct metric firing_metrics[2];
+    struct alert_metrics *alert_metrics;
     struct metric remote_failing_metric, remote_damaged_metric;
     struct metric losses_metric, corruption_metric, corruptions_metric;
     struct metric cores_metric, wanted_cores_metric, utilization_metric;
@@ -371,10 +371,7 @@ static void on_alert_changed(void *data, const struct alert *alert, bool fires)
 {
     struct monitor *m = data;
     char subject[ALERT_SUBJECT_SIZE];
-    if (fires)
-        m->firing[alert->rule->is_error]++;
-    else
-        m->firing[alert->rule->is_error]--;
+    alert_metrics_count(m->alert_metrics, alert->rule, fires);
     if (core_of_node(m->service->config->node_id) != 0) /* The cores share one log. */
         return;
     logger_quote(subject, sizeof(subject), alert->subject);
@@ -402,11 +399,6 @@ static void on_tick(struct env_timer *timer)
     /* The ticks follow the cluster's clock, so that all nodes take their samples together. */
     uint64_t delay_ms = TICK_MS + 1 - (uint64_t)cluster_time_ms(s->cluster) % TICK_MS;
     env_timer_start(s->env, &m->tick, delay_ms * NS_PER_MS, on_tick);
-}
-
-static double read_firing(void *data)
-{
-    return *(const unsigned *)data;
 }
 
 static double read_cores(void *data)
@@ -508,11 +500,7 @@ struct monitor *monitor_create(const struct monitoring *monitoring)
     m->events = event_writer_create(s, &m->alerts);
     observer_start(&m->observer, monitoring, &m->alerts);
     (void)update_own_report(m);
-    for (int is_error = 0; is_error < 2; is_error++)
-        metrics_add_gauge(s->metrics, &m->firing_metrics[is_error], "flotilla_alerts_firing",
-                          "Built-in alerts of the whole cluster that fire, by severity.",
-                          is_error ? "severity=\"error\"" : "severity=\"warning\"", read_firing,
-                          &m->firing[is_error]);
+    m->alert_metrics = alert_metrics_create(s->metrics);
     add_core_metrics(m);
     add_damage_metrics(m);
     metrics_add_gauge(s->metrics, &m->remote_failing_metric, "flotilla_remote_failing",
@@ -545,8 +533,7 @@ void monitor_destroy(struct monitor *m)
 {
     while (m->members != NULL)
         remove_member(m, m->members);
-    metrics_remove(&m->firing_metrics[false]);
-    metrics_remove(&m->firing_metrics[true]);
+    alert_metrics_destroy(m->alert_metrics);
     metrics_remove(&m->remote_failing_metric);
     metrics_remove(&m->remote_damaged_metric);
     metrics_remove(&m->losses_metric);

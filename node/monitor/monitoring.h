@@ -6,6 +6,7 @@
 /* The parts of one node. Its owner sets each while that part runs, and the struct outlives all of them. */
 struct monitoring {
     struct service *service;
+    const struct keyring *keyring;
     struct monitor *monitor;
     struct scrapes *scrapes;
     struct tracer *tracer;

@@ -5,6 +5,7 @@
 #include "node/config/config.h"
 #include "node/monitor/limit_gauges.h"
 #include "node/monitor/monitor.h"
+#include "node/security/keyring.h"
 #include "node/service/backup/backup_state.h"
 #include "node/service/backup/restore.h"
 #include "node/service/topic_figures.h"
@@ -85,12 +86,27 @@ int node_health_describe(const struct monitoring *monitoring, const struct sessi
     return denial;
 }
 
+static void add_key_finding(void *list, enum key_finding finding, const char *message)
+{
+    static const enum problem_kind kinds[KEY_FINDINGS] = {
+        [KEY_EXPIRING] = PROBLEM_CERTIFICATE_EXPIRING,
+        [KEY_EXPIRY_IMMINENT] = PROBLEM_CERTIFICATE_EXPIRY_IMMINENT,
+        [KEY_EXPIRED] = PROBLEM_CERTIFICATE_EXPIRED,
+        [KEY_CRL_DUE] = PROBLEM_REVOCATION_LIST_DUE,
+        [KEY_REVOKED] = PROBLEM_CERTIFICATE_REVOKED,
+        [KEY_RELOAD_FAILING] = PROBLEM_CERTIFICATE_RELOAD_FAILING,
+    };
+    problem_add(list, kinds[finding], "%s", message);
+}
+
 void node_health_problems(const struct monitoring *monitoring, struct problem_list *list)
 {
     const struct service *s = monitoring->service;
     cluster_problems(s->cluster, list);
     backup_add_problems(s, list);
     restore_add_problems(s, list);
+    if (monitoring->keyring != NULL)
+        keyring_each_finding(monitoring->keyring, add_key_finding, list);
     monitor_add_problems(monitoring->monitor, list);
 }
 

@@ -40,13 +40,20 @@ enum {
  * that starts later. */
 enum { DEAD_LETTER_WINDOW_MS = 50000 };
 
+enum queue_fault {
+    FAULT_DEAD_LETTERS = 1 << 0,
+    FAULT_LOST_MESSAGES = 1 << 1,
+    FAULT_BREAKER = 1 << 2,
+    FAULT_STATE_FULL = 1 << 3,
+};
+
 /* A queue or a consumer group. The counts of a queue cover the partitions that this node leads. */
 struct watched {
     char *key, *vhost, *name; /* The key is that of its backlog alert. */
     bool is_group;
     uint64_t backlog;
     bool is_unknown; /* True if `backlog` lacks a partition. */
-    bool has_dead_letters;
+    unsigned faults; /* A set of enum queue_fault. */
     struct backlog_trend trend;
     UT_hash_handle hh;
 };
@@ -82,22 +89,35 @@ static void unwatch(struct observer *o, struct watched *w)
     free(w);
 }
 
+static unsigned faults_of(const struct queue_meta *q, const struct queue_figures *f, uint64_t now_ms)
+{
+    unsigned faults = 0;
+    if (f->dead_letter_ms != 0 && now_ms - f->dead_letter_ms < DEAD_LETTER_WINDOW_MS)
+        faults |= FAULT_DEAD_LETTERS;
+    if (f->lost_ms != 0 && now_ms - f->lost_ms < DEAD_LETTER_WINDOW_MS)
+        faults |= FAULT_LOST_MESSAGES;
+    if (q->settings.paused == QUEUE_PAUSED_BY_BREAKER)
+        faults |= FAULT_BREAKER;
+    if (f->is_state_full)
+        faults |= FAULT_STATE_FULL;
+    return faults;
+}
+
 /* The backlog includes the messages in flight, because a consumer without a prefetch limit, which is the
  * default in AMQP, falls behind without leaving any ready. Dead letters have an alert of their own. */
 static void count_queue(void *data, const struct queue_meta *q, const struct queue_figures *f)
 {
     struct observer *o = data;
     uint64_t backlog = f->is_dead_letter_queue ? 0 : f->ready + f->in_flight;
-    bool has_dead_letters =
-        f->dead_letter_ms != 0 && env_now_ms(o->service->env) - f->dead_letter_ms < DEAD_LETTER_WINDOW_MS;
+    unsigned faults = faults_of(q, f, env_now_ms(o->service->env));
     /* A transient queue ends with its node, so the cluster's total does not wait for it. */
     o->sample.values[SAMPLE_COVERED_QUEUE_PARTITIONS] += q->storage != QUEUE_TRANSIENT;
     o->sample.values[SAMPLE_QUEUE_READY] += f->is_dead_letter_queue ? 0 : f->ready;
-    if (backlog == 0 && !has_dead_letters)
+    if (backlog == 0 && faults == 0)
         return;
     struct watched *w = watch(o, false, q->vhost, q->name);
     w->backlog += backlog;
-    w->has_dead_letters |= has_dead_letters;
+    w->faults |= faults;
 }
 
 static void count_group(void *data, const char *group, int64_t lag)
@@ -118,7 +138,7 @@ static void sample_backlogs(struct observer *o)
     for (w = o->watched; w != NULL; w = w->hh.next) {
         w->backlog = 0;
         w->is_unknown = false;
-        w->has_dead_letters = false;
+        w->faults = 0;
     }
     queue_runtime_each_figures(o->service->queue_runtime, count_queue, o);
     o->sample.values[SAMPLE_COVERED_COORDINATORS] = consumer_lag_each(&o->lag, count_group, o);
@@ -126,7 +146,7 @@ static void sample_backlogs(struct observer *o)
         if (w->is_unknown) /* An unknown lag neither fires nor resolves an alert. */
             continue;
         backlog_trend_add(&w->trend, w->backlog);
-        if (w->backlog == 0 && !w->has_dead_letters)
+        if (w->backlog == 0 && w->faults == 0)
             unwatch(o, w);
     }
 }
@@ -181,6 +201,7 @@ static bool sample_if_due(struct observer *o, uint64_t now_ms)
     sample_traffic(o, now_ms - o->sampled_ms);
     sample_utilization(o, now_ms - o->sampled_ms);
     sample_backlogs(o);
+    metric_checks_sample(&o->metric_checks, s->metrics, now_ms);
     free(o->objects);
     o->objects = objects_pack_contributions(s, &o->lag, &o->objects_size);
     if (disk.size_bytes != 0)
@@ -299,6 +320,11 @@ static void add_limit(void *list, const char *code, const char *name, const char
     add_condition(list, code, &names, "%s", message);
 }
 
+static void add_metric_condition(void *list, const char *code, const char *message)
+{
+    add_condition(list, code, NULL, "%s", message);
+}
+
 static void add_drop(void *list, const char *vhost, const char *name, const char *cause)
 {
     const struct watched names = {.vhost = (char *)(uintptr_t)vhost, .name = (char *)(uintptr_t)name};
@@ -350,6 +376,20 @@ static void add_policy_conflict(void *data, const struct queue_meta *q)
     add_condition(list, "policy_conflict", &names, "%s", outcome.conflict);
 }
 
+static void add_queue_faults(struct condition_list *list, const struct watched *w)
+{
+    if (w->faults & FAULT_LOST_MESSAGES)
+        add_condition(list, "messages_lost", w,
+                      "unsettled messages were deleted from the topic, or are unreadable");
+    if (w->faults & FAULT_BREAKER)
+        add_condition(list, "breaker_tripped", w,
+                      "its breaker has paused it, because too many deliveries failed");
+    if (w->faults & FAULT_STATE_FULL)
+        add_condition(list, "queue_state_full", w, "it has too many open messages to deliver new ones");
+    if (w->faults & FAULT_DEAD_LETTERS)
+        add_condition(list, "dead_letters", w, "messages are becoming dead letters");
+}
+
 static void add_corruption(struct condition_list *list)
 {
     struct corruption_summary c;
@@ -368,6 +408,7 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
         if (strcmp(problems->items[i].code, "share_reached") != 0) /* Each limit has its own alert. */
             add_condition(list, problems->items[i].code, NULL, "%s", problems->items[i].message);
     add_corruption(list);
+    metric_checks_each(&o->metric_checks, add_metric_condition, list);
     if (o->disk.is_filling) {
         add_condition(list, "disk_filling", NULL,
                       "at its present rate, the disk will be full in %" PRIu64 " minutes",
@@ -390,8 +431,7 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
     queue_runtime_each_drop(o->service->queue_runtime, DEAD_LETTER_WINDOW_MS, add_drop, list);
     stalls_each(&o->lag.stalls, add_stall, list);
     for (const struct watched *w = o->watched; w != NULL; w = w->hh.next) {
-        if (w->has_dead_letters)
-            add_condition(list, "dead_letters", w, "messages are becoming dead letters");
+        add_queue_faults(list, w);
         if (w->trend.has_grown && w->is_group)
             add_condition(list, "group_backlog", w, "the lag has grown to %" PRIu64 " records",
                           w->is_unknown ? w->trend.peak : w->backlog);

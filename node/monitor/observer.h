@@ -6,6 +6,7 @@
 #include "node/monitor/alert_table.h"
 #include "node/monitor/consumer_lag.h"
 #include "node/monitor/history.h"
+#include "node/monitor/metric_checks.h"
 #include "node/monitor/node_health.h"
 #include "node/monitor/objects.h"
 #include "node/monitor/trend.h"
@@ -37,8 +38,9 @@ struct observer {
     size_t objects_size;
     uint64_t latencies[HISTOGRAM_BUCKETS];
     uint64_t totals[SAMPLE_COUNTS], latency_totals[HISTOGRAM_BUCKETS]; /* At the last sample. */
-    struct watched *watched; /* Hash table of the queues and groups with a backlog or new dead letters. */
+    struct watched *watched; /* Hash table of the queues and groups with a backlog or a fault. */
     struct disk_trend disk;
+    struct metric_checks metric_checks;
     struct limit_gauge *limits;
 };
 

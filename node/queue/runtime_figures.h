@@ -15,7 +15,8 @@ struct queue_figures {
     uint64_t unsettled; /* Those three, and the moving messages. */
     int64_t first_unsettled_offset;
     uint64_t dead_letter_ms; /* The env_now_ms at which new dead letters were last found, or 0. */
-    bool is_dead_letter_queue;
+    uint64_t lost_ms;        /* The same for lost messages. */
+    bool is_dead_letter_queue, is_state_full;
     uint64_t log_id;
 };
 

@@ -165,6 +165,7 @@ static void series_set(struct queue_series *series, const struct queue_stats *s,
     series->refreshed_ms = env_now_ms(series->env);
     figures_set(&series->figures, s);
     series->figures.is_dead_letter_queue = holds_dead_letters;
+    series->figures.is_state_full = s->is_state_full;
     series->figures.log_id = series->key.log_id;
 #define X(id, name, help, value) series->gauges[GAUGE_##id] = (double)(value);
     GAUGE_TABLE(X)
@@ -283,6 +284,9 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
     if (series == NULL && q->owner.session_id != 0 &&
         stats->ready + stats->in_flight < EXCLUSIVE_BACKLOG_MIN && !has_obstacle(&stats->obstacles))
         return;
+    /* The count of a new series includes the losses under earlier leaders. */
+    if (series != NULL && stats->lost > series->counters[COUNTER_lost])
+        series->figures.lost_ms = env_now_ms(walk->runtime->options.env);
     if (series == NULL)
         series = series_create(walk->runtime, q, walk->engine);
     if (stats->dead_lettered > stats->inherited_dead_lettered &&

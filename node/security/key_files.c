@@ -45,7 +45,7 @@ static void set_crl_files(struct key_source *source, const char *crl_path, const
 bool key_source_init(struct key_source *source, const struct node_config *config, enum tls_kind kind)
 {
     const struct security_config *c = &config->security;
-    *source = (struct key_source){.kind = kind};
+    *source = (struct key_source){.kind = kind, .host_id = host_of_node(config->node_id)};
     if (kind == TLS_FOR_CLIENTS) {
         set_file(source, TLS_PART_CERTIFICATE, "tls-cert-file", c->tls_cert_file);
         set_file(source, TLS_PART_KEY, "tls-key-file", c->tls_key_file);
@@ -58,8 +58,20 @@ bool key_source_init(struct key_source *source, const struct node_config *config
     set_file(source, TLS_PART_AUTHORITIES, "peer-ca-file", c->peer_ca_file);
     set_file(source, TLS_PART_PSKS, "peer-secret-file", c->peer_secret_file);
     set_crl_files(source, c->crl_file, "tls-client-ca-file", c->tls_client_ca_file);
-    keyring_peer_uri(config->cluster_id, host_of_node(config->node_id), source->peer_uri);
+    keyring_peer_uri(config->cluster_id, source->host_id, source->peer_uri);
     return c->peer_security != PEER_SECURITY_OFF;
+}
+
+bool key_source_init_outbound(struct key_source *source, const struct node_config *config, unsigned index)
+{
+    const struct {
+        const char *setting, *path;
+    } files[KEY_OUTBOUND_SOURCES] = {{"archive-ca-file", config->archive.ca_file},
+                                     {"oauth-ca-file", config->security.oauth_ca_file},
+                                     {"webhook-ca-file", config->webhook_ca_file}};
+    *source = (struct key_source){.is_outbound = true};
+    set_file(source, TLS_PART_AUTHORITIES, files[index].setting, files[index].path);
+    return files[index].path[0] != '\0';
 }
 
 static int reject(const struct key_file *file, const char *reason, char message[KEY_MESSAGE_SIZE])
@@ -209,6 +221,13 @@ static bool needs_context(const struct key_set *set, enum tls_kind kind, enum tl
 int key_set_build(struct key_set *set, struct tls *tls, const struct key_source *source, int64_t now_ms,
                   char message[KEY_MESSAGE_SIZE])
 {
+    if (source->is_outbound) {
+        set->report.authority_expiry_ms = tls_pem_trust_expiry_ms(set->texts[TLS_PART_AUTHORITIES], now_ms);
+        if (set->report.authority_expiry_ms != 0)
+            return 0;
+        return reject(&source->files[TLS_PART_AUTHORITIES], "it has no valid certificate", message);
+    }
+
     bool for_peers = source->kind == TLS_FOR_PEERS;
     struct tls_options options = {.kind = source->kind,
                                   .verify = for_peers ? TLS_VERIFY_REQUIRED : TLS_VERIFY_NONE,

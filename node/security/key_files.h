@@ -6,6 +6,7 @@
 
 #include "node/config/config.h"
 #include "node/env/tls/tls.h"
+#include "node/security/key_findings.h"
 
 enum { KEY_MESSAGE_SIZE = CONFIG_PATH_SIZE + 512 };
 
@@ -17,12 +18,19 @@ struct key_file {
 /* The settings for one kind of connection. They are copied, because a job may outlive the configuration. */
 struct key_source {
     enum tls_kind kind;
+    /* If true, the source has only CAs, which libcurl reads for each request. The keyring only dates them. */
+    bool is_outbound;
     struct key_file files[TLS_PARTS];
+    uint32_t host_id;
     char peer_uri[TLS_NAME_SIZE]; /* The name that a peer certificate must contain. */
 };
 
 /* Returns false if this kind of connection does not use TLS. */
 bool key_source_init(struct key_source *source, const struct node_config *config, enum tls_kind kind);
+
+enum { KEY_OUTBOUND_SOURCES = 3 };
+/* Initializes one of the sources for requests to other servers. Returns false if it has no file. */
+bool key_source_init_outbound(struct key_source *source, const struct node_config *config, unsigned index);
 
 /* One version of the files, and the contexts that were built from it. Start with a zeroed struct. */
 struct key_set {
@@ -39,6 +47,10 @@ int key_set_read(struct key_set *set, struct env *env, const struct key_source *
                  char message[KEY_MESSAGE_SIZE]);
 int key_set_build(struct key_set *set, struct tls *tls, const struct key_source *source, int64_t now_ms,
                   char message[KEY_MESSAGE_SIZE]);
+
+/* Visits the findings about the dates and the revocation of a set that was built. */
+void key_set_each_finding(const struct key_set *set, const struct key_source *source, int64_t now_ms,
+                          key_finding_visitor each, void *data);
 
 enum { KEY_DIGEST_SIZE = 32 };
 /* Computes a digest of the files' content, to detect changes. */

@@ -10,7 +10,7 @@
 
 /* The files are polled by content. File events and modification times miss the symbolic links that Kubernetes
  * swaps. */
-enum { CHECK_INTERVAL_MS = 5000, SLOT_METRICS_MAX = 8 };
+enum { CHECK_INTERVAL_MS = 5000, SLOT_METRICS_MAX = 8, SLOTS = TLS_KINDS + KEY_OUTBOUND_SOURCES };
 
 static const char *const kind_names[TLS_KINDS] = {[TLS_FOR_CLIENTS] = "client", [TLS_FOR_PEERS] = "peer"};
 
@@ -39,6 +39,7 @@ struct slot {
     struct load *load;              /* The job in flight, or NULL. */
     bool must_check_again;          /* A check was requested after that job had started. */
     char failure[KEY_MESSAGE_SIZE]; /* Why the last check failed; empty if it succeeded. */
+    int64_t checked_ms;             /* The wall time at which the last completed check began. */
     bool has_reported_stale_crl;
     uint64_t reloads;
     uint64_t reload_failures;
@@ -51,7 +52,7 @@ struct keyring {
     struct logger *logger;
     const struct node_config *config;
     struct tls *tls; /* NULL if TLS is not configured. */
-    struct slot slots[TLS_KINDS];
+    struct slot slots[SLOTS]; /* Indexed by enum tls_kind. The outbound sources follow. */
     struct env_timer timer;
     void (*listener_changed)(void *data);
     void *listener_data;
@@ -68,6 +69,11 @@ static struct load *load_create(struct slot *slot)
     load->source = slot->source;
     load->now_ms = env_wall_ms(load->env);
     memcpy(load->digest, slot->digest, KEY_DIGEST_SIZE);
+
+    /* Once a CA has expired, the same files count as new: they remain usable if they have another CA. */
+    int64_t authority_expiry_ms = slot->keys.report.authority_expiry_ms;
+    if (authority_expiry_ms != 0 && authority_expiry_ms <= load->now_ms)
+        memset(load->digest, 0, KEY_DIGEST_SIZE);
     return load;
 }
 
@@ -141,13 +147,18 @@ static void warn_once_if_crl_is_stale(struct slot *slot, int64_t now_ms)
         kind_names[slot->source.kind]);
 }
 
-static void adopt(struct slot *slot, struct load *load)
+static void take_keys(struct slot *slot, struct load *load)
 {
-    const struct keyring *k = slot->keyring;
     key_set_close(&slot->keys);
     slot->keys = load->keys;
     load->keys = (struct key_set){0};
     memcpy(slot->digest, load->digest, KEY_DIGEST_SIZE);
+}
+
+static void adopt(struct slot *slot, struct load *load)
+{
+    const struct keyring *k = slot->keyring;
+    take_keys(slot, load);
     slot->has_reported_stale_crl = false;
     warn_once_if_crl_is_stale(slot, load->now_ms);
     warn_about_crls(slot);
@@ -173,6 +184,13 @@ static void report_failure(struct slot *slot, const char *message)
 
 static void finish_check(struct slot *slot, struct load *load)
 {
+    /* The user of an outbound file reports it if it is unusable. */
+    if (slot->source.is_outbound) {
+        if (load->status == 0 && load->has_changed)
+            take_keys(slot, load);
+        return;
+    }
+
     if (load->status != 0) {
         report_failure(slot, load->message);
         return;
@@ -195,6 +213,7 @@ static void on_loaded(struct env_work *job)
     struct slot *slot = load->slot;
     if (slot != NULL) {
         slot->load = NULL;
+        slot->checked_ms = load->now_ms;
         finish_check(slot, load);
         warn_once_if_crl_is_stale(slot, load->now_ms);
         if (slot->must_check_again)
@@ -214,9 +233,28 @@ static void start_check(struct slot *slot)
 
 void keyring_reload(struct keyring *k)
 {
-    for (enum tls_kind kind = 0; kind < TLS_KINDS; kind++)
-        if (k->slots[kind].keyring != NULL)
-            start_check(&k->slots[kind]);
+    for (struct slot *slot = k->slots; slot < k->slots + SLOTS; slot++)
+        if (slot->keyring != NULL)
+            start_check(slot);
+}
+
+/* Only the next check finds out whether another CA replaces one that has just expired. The dates are
+ * therefore judged at the time of the last check, unless the checks hang. */
+static int64_t judged_ms(const struct slot *slot)
+{
+    int64_t now_ms = env_wall_ms(slot->keyring->env);
+    return llabs(now_ms - slot->checked_ms) <= 2 * CHECK_INTERVAL_MS ? slot->checked_ms : now_ms;
+}
+
+void keyring_each_finding(const struct keyring *k, key_finding_visitor each, void *data)
+{
+    for (const struct slot *slot = k->slots; slot < k->slots + SLOTS; slot++) {
+        if (slot->keyring == NULL)
+            continue;
+        key_set_each_finding(&slot->keys, &slot->source, judged_ms(slot), each, data);
+        if (slot->failure[0] != '\0')
+            each(data, KEY_RELOAD_FAILING, slot->failure);
+    }
 }
 
 static void on_timer(struct env_timer *timer)
@@ -302,6 +340,21 @@ static int open_slot(struct keyring *k, enum tls_kind kind, struct metrics *metr
     return rv;
 }
 
+static bool open_outbound_slot(struct keyring *k, unsigned index, struct metrics *metrics)
+{
+    struct slot *slot = &k->slots[TLS_KINDS + index];
+    if (!key_source_init_outbound(&slot->source, k->config, index))
+        return false;
+
+    slot->keyring = k;
+    struct load *load = load_create(slot);
+    load_run(&load->job);
+    finish_check(slot, load);
+    load_destroy(load);
+    add_expiry_metric(slot, metrics, TLS_PART_AUTHORITIES, &slot->keys.report.authority_expiry_ms);
+    return true;
+}
+
 int keyring_open(struct env *env, struct logger *logger, struct metrics *metrics,
                  const struct node_config *config, struct keyring **keyring, char *message,
                  size_t message_size)
@@ -317,7 +370,11 @@ int keyring_open(struct env *env, struct logger *logger, struct metrics *metrics
             return rv;
         }
     }
-    if (k->tls != NULL)
+
+    bool has_files = k->tls != NULL;
+    for (unsigned i = 0; i < KEY_OUTBOUND_SOURCES; i++)
+        has_files |= open_outbound_slot(k, i, metrics);
+    if (has_files)
         env_timer_start(env, &k->timer, CHECK_INTERVAL_MS * NS_PER_MS, on_timer);
     *keyring = k;
     return 0;
@@ -328,8 +385,7 @@ void keyring_close(struct keyring *k)
     if (k == NULL)
         return;
     env_timer_stop(k->env, &k->timer);
-    for (enum tls_kind kind = 0; kind < TLS_KINDS; kind++) {
-        struct slot *slot = &k->slots[kind];
+    for (struct slot *slot = k->slots; slot < k->slots + SLOTS; slot++) {
         if (slot->load != NULL)
             slot->load->slot = NULL;
         for (unsigned i = 0; i < slot->metric_count; i++)

@@ -11,6 +11,7 @@
 #include "node/base/metrics.h"
 #include "node/config/config.h"
 #include "node/env/tls/tls.h"
+#include "node/security/key_findings.h"
 
 struct keyring;
 
@@ -24,6 +25,8 @@ int keyring_open(struct env *env, struct logger *logger, struct metrics *metrics
 void keyring_close(struct keyring *k);
 /* Checks the files now, for example after SIGHUP, instead of at the next periodic check. */
 void keyring_reload(struct keyring *k);
+/* Visits the findings for the files in use, and for the CA files with which the node verifies servers. */
+void keyring_each_finding(const struct keyring *k, key_finding_visitor each, void *data);
 
 /* Return the current context, which is valid until the caller returns to the event loop, or NULL if that kind
  * of connection does not use TLS. */

@@ -149,6 +149,8 @@ def is_firing(expression, before, now):
             value = min(((v - time.time()) / int(found[2]) for _, v in now.values(node, found[1])), default=None)
         elif found := re.fullmatch(r"(\w+) / (\w+)", term):
             value = None if now.samples[node] is None else now.value(node, found[1]) / now.value(node, found[2])
+        elif found := re.fullmatch(r'max by \(code\) \((\w+)\{severity="(\w+)"\}\)', term):
+            value = max((v for labels, v in now.values(node, found[1]) if labels["severity"] == found[2]), default=None)
         elif term == "flotilla_limit_near":
             value = max((v for _, v in now.values(node, term)), default=None)
         elif found := re.fullmatch(r"sum\((\w+)\)", term):
@@ -181,6 +183,7 @@ def expect(before, *alerts):
 def expect_none(*but):
     """Waits until no alert fires, apart from those in `but`, and returns the samples of that moment."""
     but += ("FlotillaDiskLow",)  # depends on the host; see check_resources
+    but += ("FlotillaBuiltInWarning",)  # includes disk_filling, and alerts that outlast their cause
     for _ in range(100):
         before = Samples()
         time.sleep(0.3)
@@ -310,6 +313,17 @@ def check_loss_and_corruption(now):
         seen.add(alert)
 
 
+def check_general_rules(now):
+    """unit/monitor/alerts checks that the gauge follows the built-in alerts."""
+    codes = {labels["code"] for labels, _ in now.values(1, "flotilla_alerts_without_rule")}
+    if "disk_filling" not in codes or "node_down" in codes:
+        fail(f"the general rules cover {sorted(codes)}")
+    for alert in "FlotillaBuiltInError", "FlotillaBuiltInWarning":
+        if not is_firing(rules[alert], now, now.substitute(1, "flotilla_alerts_without_rule", 1)):
+            fail(f"{alert} does not fire")
+        seen.add(alert)
+
+
 def provoke_lag(before):
     flotilla("consume", "alerts", "--group", "slow", "--exit-at-end", "--bootstrap", bootstrap)
     load(count=11000)
@@ -382,7 +396,7 @@ def check_certificates():
             node.write_crl(hours)
             node.reload()
             node.wait_until(lambda: firing() == expected, f"exactly {expected} fire with a CRL due in {hours} h")
-        for days, expected in ((15, []), (13, alerts[:1]), (1, alerts[:2]), (90, [])):
+        for days, expected in ((29, []), (27, alerts[:1]), (1, alerts[:2]), (90, [])):
             node.issue("node", days=days)
             node.reload()
             node.wait_until(lambda: firing() == expected, f"exactly {expected} fire with {days} days left")
@@ -617,6 +631,7 @@ try:
     check_resources()
     check_relayed_link(healthy)
     check_stalled_group(healthy)
+    check_general_rules(healthy)
     check_loss_and_corruption(healthy)
     provoke_lag(healthy)
     check_pages(check_certificates() + access_metrics + queue_metrics + backup_metrics)

@@ -10,6 +10,13 @@ static int64_t wall_ms(void *env)
     return env_wall_ms(env);
 }
 
+static void add_finding(void *report, enum key_finding finding, const char *message)
+{
+    bool has_time = finding == KEY_EXPIRING || finding == KEY_CRL_DUE;
+    doctor_advise(doctor_add(report, has_time ? DOCTOR_CONSIDER : DOCTOR_CHANGE, "security", "%s", message),
+                  "%s", finding == KEY_REVOKED ? KEY_REPLACEMENT_ADVICE : KEY_RENEWAL_ADVICE);
+}
+
 static void check_credentials(struct doctor_report *r, const struct node_config *config)
 {
     char message[1400];
@@ -21,13 +28,20 @@ static void check_credentials(struct doctor_report *r, const struct node_config 
     metrics_init(&metrics);
     (void)config_identify(env, &node, message, sizeof(message)); /* doctor_disk reports its error. */
     if (keyring_open(env, logger, &metrics, &node, &keyring, message, sizeof(message)) == 0) {
-        doctor_add(r, DOCTOR_FINE, "security", "the node's TLS credentials are valid");
+        size_t count = r->count;
+        keyring_each_finding(keyring, add_finding, r);
+        bool has_credentials =
+            config->security.peer_security != PEER_SECURITY_OFF || config->security.tls_cert_file[0] != '\0';
+        if (has_credentials && r->count == count) {
+            doctor_add(r, DOCTOR_FINE, "security",
+                       "the node's TLS credentials are valid for at least %d more days", KEY_WARNING_DAYS);
+        }
         keyring_close(keyring);
     } else {
         doctor_advise(
             doctor_add(r, DOCTOR_CHANGE, "security", "%s", message),
             "correct the file, or run doctor as the node's user if it is unreadable: the node would "
-            "not start");
+            "not start. `flotilla cert renew flotilla-cluster` renews the files of flotilla init");
     }
     metrics_close(&metrics);
     logger_destroy(logger);
@@ -37,9 +51,7 @@ static void check_credentials(struct doctor_report *r, const struct node_config 
 void doctor_security(struct doctor_report *r, const struct node_config *config)
 {
     const struct security_config *s = &config->security;
-    if (s->peer_security != PEER_SECURITY_OFF || s->tls_cert_file[0] != '\0') {
-        check_credentials(r, config);
-    }
+    check_credentials(r, config);
     if (s->peer_security == PEER_SECURITY_ACCEPT || s->peer_security == PEER_SECURITY_PREFER) {
         doctor_advise(
             doctor_add(r, DOCTOR_CONSIDER, "security", "the peer port still accepts plain text"),

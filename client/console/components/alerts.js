@@ -7,9 +7,9 @@ const ALERTS_SHOWN = 5;
 
 // tests/style/test_links.py checks that every rule of node/monitor/alert.c appears here once.
 const REMEDIES = [
-  { label: 'Open dead letters', page: ({ queue, vhost }) => link('queues', queue, { vhost, tab: 'dead' }), codes: `dead_letters` },
-  { label: 'Open consumers', page: ({ queue, vhost }) => link('queues', queue, { vhost, tab: 'consumers' }), codes: `queue_backlog transaction_stuck` },
-  { label: 'Open settings', page: ({ queue, vhost }) => link('queues', queue, { vhost, tab: 'settings' }), codes: `messages_dropped move_blocked policy_conflict` },
+  { label: 'Open dead letters', page: ({ queue, vhost }) => link('queues', queue, { vhost, tab: 'dead' }), codes: `breaker_tripped dead_letters` },
+  { label: 'Open consumers', page: ({ queue, vhost }) => link('queues', queue, { vhost, tab: 'consumers' }), codes: `queue_backlog queue_state_full transaction_stuck` },
+  { label: 'Open settings', page: ({ queue, vhost }) => link('queues', queue, { vhost, tab: 'settings' }), codes: `messages_dropped messages_lost move_blocked policy_conflict` },
   { label: 'Open group', page: ({ group }) => link('groups', group), codes: `group_backlog group_stalled` },
   { label: 'Open exchanges', page: () => link('exchanges'), codes: `messages_unroutable` },
   { label: 'Open topics', page: () => link('topics'), codes: `disk_filling disk_low disk_full` },
@@ -22,8 +22,10 @@ const REMEDIES = [
     backup_behind backup_claimed backup_conflict backup_damaged backup_history_damaged demoted history_kept remote_object_damaged
     remote_storage_failing restore_stuck restore_unfinished superseded unassigned waiting_for_archive` },
   { label: 'Open nodes', page: () => link('nodes'), codes: `
-    awaiting_bootstrap doubtful_write leaderless majority_lost no_controller no_majority replica_missing under_replicated upgrade_incomplete` },
+    awaiting_bootstrap doubtful_write leaderless majority_lost no_controller no_majority replica_missing replica_move_stuck under_replicated upgrade_incomplete` },
   { label: 'Open node', page: ({ node }) => link('nodes', node), codes: `
+    audit_incomplete compaction_failing descriptors_low issuer_unreachable memory_high peer_messages_corrupt tombstones_held transaction_overdue
+    certificate_expired certificate_expiring certificate_expiry_imminent certificate_reload_failing certificate_revoked revocation_list_due
     address_conflict catching_up clock_skewed core_unresponsive cores_limited corruption disk_failed disk_slow disk_stalled disks_unencrypted
     joining link_relayed node_down out_of_sync replica_contradicted replica_stopped secrets_key_missing secrets_unencrypted secrets_unreadable
     starting version_too_old` },

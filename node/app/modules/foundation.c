@@ -196,7 +196,7 @@ static int listen_clients(struct module_start *s)
     sessions_init(&n->service.sessions);
     logins_open(&n->service.sessions);
     service_init(&n->service);
-    n->monitoring = (struct monitoring){.service = &n->service};
+    n->monitoring = (struct monitoring){.service = &n->service, .keyring = n->keyring};
     n->server = (struct server){.env = n->env,
                                 .logger = n->logger,
                                 .metrics = &n->metrics,

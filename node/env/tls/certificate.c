@@ -10,7 +10,7 @@
 #include <string.h>
 #include <time.h>
 
-enum { KEY_SECURITY_BITS_MIN = 112, DATE_SIZE = 32 };
+enum { KEY_SECURITY_BITS_MIN = 112, DATE_SIZE = 32, PRIVATE_AUTHORITIES_MAX = 16 };
 #define END_OF_YEAR_9999_MS INT64_C(253402300799000)
 
 const char *tls_take_error(void)
@@ -201,8 +201,10 @@ static int check_chain_dates(const struct tls_credentials *c, int64_t now_ms, st
         int64_t start_ms = time_ms(X509_get0_notBefore(certificate));
         int64_t end_ms = time_ms(X509_get0_notAfter(certificate));
         if (end_ms <= now_ms)
-            return reject(report, TLS_PART_CERTIFICATE, "%s expired at %s; renew it", which,
-                          format_date(end_ms, date));
+            return reject(
+                report, TLS_PART_CERTIFICATE,
+                "%s expired at %s; renew it, for example with `flotilla cert renew flotilla-cluster`", which,
+                format_date(end_ms, date));
         if (start_ms > now_ms)
             return reject(report, TLS_PART_CERTIFICATE, "%s is not valid before %s; check this host's clock",
                           which, format_date(start_ms, date));
@@ -211,16 +213,41 @@ static int check_chain_dates(const struct tls_credentials *c, int64_t now_ms, st
     return 0;
 }
 
+/* Returns the earliest expiry after `now_ms`, or 0 if there is none. */
+static int64_t next_expiry_ms(const STACK_OF(X509) * certificates, int64_t now_ms)
+{
+    int64_t next_ms = 0;
+    for (int i = 0; i < sk_X509_num(certificates); i++) {
+        int64_t end_ms = time_ms(X509_get0_notAfter(sk_X509_value(certificates, i)));
+        if (end_ms > now_ms && (next_ms == 0 || end_ms < next_ms))
+            next_ms = end_ms;
+    }
+    return next_ms;
+}
+
+int64_t tls_pem_trust_expiry_ms(struct tls_pem pem, int64_t now_ms)
+{
+    STACK_OF(X509) *authorities = certificates_parse(pem);
+    int64_t next_ms = next_expiry_ms(authorities, now_ms), last_ms = 0;
+    for (int i = 0; i < sk_X509_num(authorities); i++) {
+        int64_t end_ms = time_ms(X509_get0_notAfter(sk_X509_value(authorities, i)));
+        if (end_ms > last_ms)
+            last_ms = end_ms;
+    }
+
+    bool is_bundle = sk_X509_num(authorities) > PRIVATE_AUTHORITIES_MAX;
+    sk_X509_pop_free(authorities, X509_free);
+    return is_bundle || next_ms == 0 ? last_ms : next_ms;
+}
+
 /* Ignores an expired CA if another one remains, because a rotation may leave the old CA in the file. */
 static int check_authority_dates(const struct tls_credentials *c, int64_t now_ms, struct tls_report *report)
 {
-    for (int i = 0; i < sk_X509_num(c->authorities); i++) {
-        int64_t end_ms = time_ms(X509_get0_notAfter(sk_X509_value(c->authorities, i)));
-        if (end_ms > now_ms && (report->authority_expiry_ms == 0 || end_ms < report->authority_expiry_ms))
-            report->authority_expiry_ms = end_ms;
-    }
+    report->authority_expiry_ms = next_expiry_ms(c->authorities, now_ms);
     if (c->authorities != NULL && report->authority_expiry_ms == 0)
-        return reject(report, TLS_PART_AUTHORITIES, "every CA certificate in it has expired");
+        return reject(report, TLS_PART_AUTHORITIES,
+                      "every CA certificate in it has expired; renew it, for example with "
+                      "`flotilla cert renew flotilla-cluster`");
     return 0;
 }
 
@@ -250,9 +277,12 @@ static void describe_crls(const struct tls_credentials *c, struct tls_report *re
 {
     report->crl_next_update_ms = END_OF_YEAR_9999_MS;
     for (int i = 0; i < sk_X509_CRL_num(c->crls); i++) {
-        const ASN1_TIME *next_update = X509_CRL_get0_nextUpdate(sk_X509_CRL_value(c->crls, i));
-        if (next_update != NULL && time_ms(next_update) < report->crl_next_update_ms)
+        const X509_CRL *crl = sk_X509_CRL_value(c->crls, i);
+        const ASN1_TIME *next_update = X509_CRL_get0_nextUpdate(crl);
+        if (next_update != NULL && time_ms(next_update) < report->crl_next_update_ms) {
             report->crl_next_update_ms = time_ms(next_update);
+            report->crl_last_update_ms = time_ms(X509_CRL_get0_lastUpdate(crl));
+        }
     }
     for (int i = 0; i < sk_X509_num(c->authorities); i++)
         report->authorities_without_crl += !has_crl(c, sk_X509_value(c->authorities, i));

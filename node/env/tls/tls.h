@@ -134,6 +134,7 @@ struct tls_report {
     /* The earliest nextUpdate of the CRLs, in the same unit. It is 0 without CRLs, and the end of the year
      * 9999 if none has that field. */
     int64_t crl_next_update_ms;
+    int64_t crl_last_update_ms;       /* When that CRL was issued. */
     unsigned authorities_without_crl; /* 0 if there are no CRLs at all. */
     bool is_revoked;                  /* The CRLs list the certificate of the options themselves. */
     enum tls_part faulty_part;        /* After an error: the text that is at fault, and why. */
@@ -145,6 +146,10 @@ struct tls_report {
  * for a client, and be signed by one of the authorities. Each CRL must be signed by a CA of the options.
  * Returns 0 or ERR_INVALID_CONFIG. */
 int tls_check_certificates(const struct tls_options *options, int64_t now_ms, struct tls_report *report);
+/* Returns the expiry that limits a file of CAs with which the node verifies a server, or 0 if the file is
+ * malformed: that of the first CA to expire after `now_ms`. It is that of the last CA if all have expired, or
+ * if the file is a bundle of public CAs, of which one is always about to expire. */
+int64_t tls_pem_trust_expiry_ms(struct tls_pem pem, int64_t now_ms);
 /* Like tls_stream_certificate_name, for the first certificate of `pem`. */
 int tls_pem_name(struct tls_pem pem, enum tls_name type, unsigned index, char name[TLS_NAME_SIZE]);
 /* Returns true if a subject alternative name of the first certificate matches the host name or IP address. */

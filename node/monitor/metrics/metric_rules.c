@@ -8,6 +8,7 @@ const struct metric_rule_row metric_rule_rows[] = {
     /* The metadata and the cluster. */
     {"acls", RULE_FIRST},
     {"alerts_firing", RULE_FIRST},
+    {"alerts_without_rule", RULE_FIRST},
     {"backup_awaited", RULE_MAX},
     {"backup_behind", RULE_FIRST},
     {"backup_claimed", RULE_FIRST},

@@ -1,11 +1,15 @@
 /* Tests the rules, the damping and the trends behind the alerts, and the ring of samples. */
+#include "node/base/metrics_read.h"
 #include "node/cluster/health.h"
+#include "node/monitor/alert_metrics.h"
 #include "node/monitor/alert_table.h"
 #include "node/monitor/history.h"
+#include "node/monitor/metric_checks.h"
 #include "node/monitor/trend.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -120,6 +124,88 @@ static void test_disk_fills_only_if_it_is_low_and_shrinks_quickly(void **state)
     assert_int_equal(filling.minutes_left, 10);
 }
 
+static void test_only_an_alert_without_a_prometheus_rule_has_a_gauge(void **state)
+{
+    static const char name[] = "flotilla_alerts_without_rule",
+                      labels[] = "code=\"majority_lost\",severity=\"error\"";
+    struct metrics registry;
+    double value;
+    (void)state;
+    metrics_init(&registry);
+    struct alert_metrics *m = alert_metrics_create(&registry);
+
+    alert_metrics_count(m, alert_rule_find("node_down"), true);
+    alert_metrics_count(m, alert_rule_find("majority_lost"), true);
+    assert_true(metrics_read(&registry, name, labels, &value) && value == 1);
+    assert_true(metrics_gauge_sum(&registry, name) == 1);
+    assert_true(metrics_gauge_sum(&registry, "flotilla_alerts_firing") == 2);
+
+    alert_metrics_count(m, alert_rule_find("majority_lost"), false);
+    assert_true(metrics_gauge_sum(&registry, name) == 0);
+    alert_metrics_destroy(m);
+    metrics_close(&registry);
+}
+
+static double read_value(void *value)
+{
+    return *(const double *)value;
+}
+
+static void append_code(void *codes, const char *code, const char *message)
+{
+    (void)message;
+    assert_non_null(alert_rule_find(code));
+    strcat(codes, code);
+}
+
+static void test_metric_checks_follow_their_metrics(void **state)
+{
+    const struct {
+        const char *code, *metric, *total; /* The total is 100. */
+        double healthy, faulty;
+        bool is_counter;
+    } cases[] = {
+        {"descriptors_low", "flotilla_open_fds", "flotilla_max_fds", 80, 81, false},
+        {"memory_high", "flotilla_memory_resident_bytes", "flotilla_memory_limit_bytes", 80, 81, false},
+        {"replica_move_stuck", "flotilla_moves_stuck", "unused", 0, 1, false},
+        {"tombstones_held", "flotilla_cleaner_held_partitions", "unused", 0, 1, false},
+        {"transaction_overdue", "flotilla_transaction_overdue_seconds", "unused", 5, 6, false},
+        {"issuer_unreachable", "flotilla_oauth_keys", "unused", 1, 0, false},
+        {"issuer_unreachable", "flotilla_oauth_key_fetch_failures_total", "unused", 0, 1, true},
+        {"compaction_failing", "flotilla_cleaner_failures_total", "unused", 0, 1, true},
+        {"audit_incomplete", "flotilla_audit_write_errors_total", "unused", 0, 1, true},
+        {"audit_incomplete", "flotilla_audit_events_dropped_total", "unused", 0, 1, true},
+        {"peer_messages_corrupt", "flotilla_raft_messages_corrupt_total", "unused", 0, 1, true},
+        {"peer_messages_corrupt", "flotilla_rpc_messages_invalid_total", "unused", 0, 1, true},
+    };
+    (void)state;
+    assert_int_equal(sizeof(cases) / sizeof(cases[0]), METRIC_CHECKS);
+    for (size_t i = 0; i < METRIC_CHECKS; i++) {
+        struct metrics registry;
+        struct metric metrics[2];
+        struct metric_checks checks = {0};
+        double value, total = 100;
+        metrics_init(&registry);
+        metrics_add_gauge(&registry, &metrics[0], cases[i].metric, "", "", read_value, &value);
+        metrics_add_gauge(&registry, &metrics[1], cases[i].total, "", "", read_value, &total);
+
+        /* A counter keeps its value after the fault. */
+        const double values[] = {cases[i].healthy, cases[i].faulty,
+                                 cases[i].is_counter ? cases[i].faulty : cases[i].healthy};
+        for (unsigned step = 0; step < 3; step++) {
+            char codes[256] = "";
+            value = values[step];
+            metric_checks_sample(&checks, &registry, step * 600000);
+            metric_checks_each(&checks, append_code, codes);
+            assert_string_equal(codes, step == 1 ? cases[i].code : "");
+        }
+
+        metrics_remove(&metrics[0]);
+        metrics_remove(&metrics[1]);
+        metrics_close(&registry);
+    }
+}
+
 static void check_sample(void *count, const struct sample *sample)
 {
     ++*(unsigned *)count;
@@ -159,6 +245,8 @@ int main(void)
         TEST(test_node_alert_fires_although_queues_exceed_the_limit),
         TEST(test_backlog_grows_only_if_its_minimum_keeps_rising),
         TEST(test_disk_fills_only_if_it_is_low_and_shrinks_quickly),
+        TEST(test_only_an_alert_without_a_prometheus_rule_has_a_gauge),
+        TEST(test_metric_checks_follow_their_metrics),
         TEST(test_history_merges_shares_and_keeps_an_hour),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

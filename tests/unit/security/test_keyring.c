@@ -603,6 +603,110 @@ static void test_authority_without_crl_warns_and_stays_trusted(void **state)
     assert_true(accepts_client(f, &client));
 }
 
+static void add_finding(void *findings, enum key_finding finding, const char *message)
+{
+    (void)message;
+    *(unsigned *)findings |= 1u << finding;
+}
+
+/* Returns the findings at the next check, as a set. */
+static unsigned next_findings(struct fixture *f)
+{
+    unsigned findings = 0;
+    sim_run_for(f->sim, CHECK_INTERVAL_S * NS_PER_S);
+    keyring_each_finding(f->keyring, add_finding, &findings);
+    return findings;
+}
+
+static void create_authority_until(struct certificate *c, const char *subject, int64_t end_ms)
+{
+    certificate_create(c, NULL,
+                       &(struct certificate_options){subject, .not_after_ms = end_ms, .is_authority = true});
+}
+
+static void test_every_file_of_authorities_warns_before_its_expiry(void **state)
+{
+    struct fixture *f = *state;
+    struct node_config *c = &f->config;
+    char *settings[] = {c->security.tls_client_ca_file, c->security.peer_ca_file, c->security.oauth_ca_file,
+                        c->archive.ca_file, c->webhook_ca_file};
+    const struct {
+        int64_t left_ms;
+        unsigned findings;
+    } stages[] = {{INT64_C(29) * DAY_MS, 0},
+                  {INT64_C(27) * DAY_MS, 1u << KEY_EXPIRING},
+                  {DAY_MS, 1u << KEY_EXPIRY_IMMINENT},
+                  {7000, 1u << KEY_EXPIRY_IMMINENT}};
+    use_for_listeners(f);
+    use_for_peers(f);
+    certificate_write_file(f->env, "/ca2", f->ca.pem);
+
+    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
+        strcpy(settings[i], "/ca2");
+        open_keyring(f);
+        for (size_t k = 0; k < sizeof(stages) / sizeof(stages[0]); k++) {
+            struct certificate old;
+            char both[2 * sizeof(old.pem)];
+            create_authority_until(&old, "/CN=old", env_wall_ms(f->env) + stages[k].left_ms);
+            snprintf(both, sizeof(both), "%s%s", f->ca.pem, old.pem);
+            certificate_write_file(f->env, "/ca2", both);
+            assert_int_equal(next_findings(f), stages[k].findings);
+        }
+
+        /* A rotation may leave an expired CA in the file. */
+        assert_int_equal(next_findings(f), 0);
+        close_keyring(f);
+        strcpy(settings[i], "/ca");
+    }
+}
+
+static void test_certificate_that_expires_in_use_is_found(void **state)
+{
+    struct fixture *f = *state;
+    use_for_peers(f);
+    install(f, &(struct certificate_options){.names = NAMES, .not_after_ms = env_wall_ms(f->env) + 9000});
+    open_keyring(f);
+    assert_int_equal(next_findings(f), 1u << KEY_EXPIRY_IMMINENT);
+    assert_int_equal(next_findings(f), 1u << KEY_EXPIRED);
+
+    install(f, &(struct certificate_options){.names = NAMES});
+    assert_int_equal(next_findings(f), 0);
+}
+
+static void test_intermediate_in_the_chain_warns_before_its_expiry(void **state)
+{
+    struct fixture *f = *state;
+    struct certificate middle;
+    char chain[2 * sizeof(middle.pem)];
+    certificate_create(&middle, &f->ca,
+                       &(struct certificate_options){"/CN=middle", .is_authority = true,
+                                                     .not_after_ms = env_wall_ms(f->env) + 20 * DAY_MS});
+    certificate_create(&f->own, &middle, &(struct certificate_options){.names = NAMES});
+    snprintf(chain, sizeof(chain), "%s%s", f->own.pem, middle.pem);
+    certificate_write_file(f->env, "/cert", chain);
+    certificate_write_file(f->env, "/key", f->own.key_pem);
+
+    use_for_peers(f);
+    open_keyring(f);
+    assert_int_equal(next_findings(f), 1u << KEY_EXPIRING);
+}
+
+static void test_bundle_of_public_authorities_does_not_warn(void **state)
+{
+    struct fixture *f = *state;
+    struct certificate old;
+    static char bundle[20 * sizeof(old.pem)];
+    create_authority_until(&old, "/CN=old", env_wall_ms(f->env) + DAY_MS);
+    strcpy(bundle, old.pem);
+    for (int i = 0; i < 19; i++)
+        strcat(bundle, f->ca.pem);
+    certificate_write_file(f->env, "/bundle", bundle);
+
+    strcpy(f->config.webhook_ca_file, "/bundle");
+    open_keyring(f);
+    assert_int_equal(next_findings(f), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -627,6 +731,10 @@ int main(void)
         TEST(test_revoked_intermediate_is_rejected_whether_presented_or_trusted),
         TEST(test_stale_crl_warns_once_and_stays_in_force),
         TEST(test_authority_without_crl_warns_and_stays_trusted),
+        TEST(test_every_file_of_authorities_warns_before_its_expiry),
+        TEST(test_certificate_that_expires_in_use_is_found),
+        TEST(test_intermediate_in_the_chain_warns_before_its_expiry),
+        TEST(test_bundle_of_public_authorities_does_not_warn),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
