@@ -371,6 +371,10 @@ void sim_dir_make_durable(struct sim_inode *directory, uint64_t change)
         struct change *c = LIST_ITEM(node, struct change, node);
         next = node->next;
         if (c->number <= change && (c->directory == directory || c->from == directory)) {
+            /* Nothing can sync a removed directory, so its files would otherwise keep their space. */
+            struct sim_inode *old = sim_entries_find(&c->directory->durable_entries, c->name);
+            if (c->inode == NULL && old != NULL && old->directory)
+                sim_dir_make_durable(old, c->number);
             change_apply(c);
             change_free(c);
         }
