@@ -292,7 +292,9 @@ static int flush_operations(struct flush *r, struct write_buffer *g)
 
     LIST_FOR_EACH (node, &r->operations) {
         struct log_operation *op = LIST_ITEM(node, struct log_operation, node);
-        if (op->kind == OPERATION_WRITE) {
+        if (op->is_skipped) {
+            status = write_buffer_finish(g, i + 1, true);
+        } else if (op->kind == OPERATION_WRITE) {
             status = write_buffer_add(g, op, i);
         } else {
             bool syncs = op->kind != OPERATION_SEAL || !op->is_logged ||

@@ -33,6 +33,8 @@ struct log_operation {
     /* True if later appends may become durable before this change of the files has run. */
     bool is_background;
     bool is_logged; /* True once the operation has entered log_wal.logged. */
+    bool is_reset;  /* For REMOVE, true if a reset removes all segments. */
+    bool is_skipped; /* True if the operation does not run, because a reset would undo it. */
     /* The next two fields are accessed only on the loop. Truncating the log may lower them. */
     uint64_t last_index;        /* For WRITE, the last index that the operation makes durable. */
     uint64_t written_end;       /* For WRITE, the segment's readable size after the operation. */

@@ -199,7 +199,7 @@ int64_t log_retention_offset(const struct log *log, int64_t retention_bytes, int
                              int64_t limit_offset);
 /* Empties the log and restarts it at the given position, for a snapshot installation. A crash during the
  * reset leaves an empty log or the oldest segments of the old one, so the snapshot must be durable in the
- * journal first. */
+ * journal first. Appends that wait for disk space complete with ERR_CANCELED. */
 void log_reset(struct log *log, uint64_t next_index, uint64_t previous_term, int64_t next_offset);
 /* Applies a topic's new segment size and age limits. */
 void log_configure(struct log *log, uint64_t segment_bytes, uint64_t segment_ms);

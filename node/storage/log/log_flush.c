@@ -130,6 +130,21 @@ static void take_removals(struct list *operations, struct flush *r, uint64_t *li
     }
 }
 
+/* Skips the queued operations that a later reset would undo, because they may be waiting for the space that
+ * it frees. None of them is durable, so a crash leaves a state that the files had anyway. */
+static void skip_before_reset(struct list *operations)
+{
+    bool is_undone = false;
+
+    for (struct list *node = list_last(operations); node != operations; node = node->prev) {
+        struct log_operation *op = LIST_ITEM(node, struct log_operation, node);
+        is_undone |= op->is_reset;
+        if (is_undone && op->kind != OPERATION_REMOVE && op->kind != OPERATION_SWAP &&
+            op->kind != OPERATION_FENCE)
+            op->is_skipped = true;
+    }
+}
+
 /* Moves the logged operations up to the last roll into the flush. */
 static void log_take_rolls(struct log *log, struct flush *r)
 {
@@ -169,6 +184,8 @@ static bool log_fill_direct_flush(struct log *log, struct flush *r)
     if (log->no_space) {
         take_removals(&log->wal.logged, r, &limit_index);
         take_removals(&log->operations, r, &limit_index);
+        if (!log->directory_missing)
+            skip_before_reset(&log->operations);
     }
     if (!list_empty(&r->operations))
         return true;
@@ -335,10 +352,11 @@ static void complete_all(struct list *operations, int status)
     while (!list_empty(operations)) {
         struct log_operation *op = LIST_ITEM(list_first(operations), struct log_operation, node);
         struct log_append_req *req = op->req;
+        int result = status == 0 && op->is_skipped ? ERR_CANCELED : status;
         list_remove(&op->node);
         operation_destroy(op);
         if (req != NULL)
-            req->cb(req, status);
+            req->cb(req, result);
     }
 }
 
@@ -353,6 +371,8 @@ static void log_uncount(struct log *log, const struct log_operation *op)
 static void log_operation_done(struct log *log, struct log_operation *op)
 {
     log_uncount(log, op);
+    if (op->is_skipped)
+        return;
     if (op->kind == OPERATION_WRITE) {
         if (op->written_end > op->segment->written)
             op->segment->written = op->written_end;

@@ -148,7 +148,7 @@ void log_reset(struct log *log, uint64_t next_index, uint64_t previous_term, int
     log_cap_operations(log, NULL, 0, 0);
     log_wal_push_fence(log);
     while (log_active(log) != NULL)
-        log_remove_segment(log, log_active(log), sequence);
+        log_remove_segment(log, log_active(log), sequence)->is_reset = true;
     tail_truncate(&log->tail, 0);
     log_clear_cursors(log);
     log->generation++;
