@@ -18,6 +18,7 @@ void raft_group_stop(struct raft_group *g)
     leader_resign(g);
     raft_outbox_clear(&g->outbox);
     large_snapshot_stop(g);
+    deleted_range_stop(g);
 }
 
 /* ---- failing ---- */

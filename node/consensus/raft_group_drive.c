@@ -50,7 +50,10 @@ static void report_role(struct raft_group *g)
 /* Returns true if it carried out a requested reload. */
 static bool reload_when_idle(struct raft_group *g)
 {
-    if (g->reload.from_index == 0 || libraft_is_writing(g->libraft))
+    if (g->reload.from_index == 0)
+        return false;
+    /* The pending writes may be waiting for the space that the reset frees. */
+    if (libraft_is_writing(g->libraft) && !(g->reload.discards_all && raft_group_disk_is_full(g)))
         return false;
     if (g->reload.discards_all && journal_durable(g->consensus->options.journal) < g->repair.sequence)
         return false; /* The corrupt flag must be durable before acknowledged entries are discarded. */
@@ -147,6 +150,8 @@ void raft_group_tick(struct raft_group *g)
     doubt_tick(g);
     election_tick(g);
     repair_tick(g);
+    deleted_range_tick(g);
+    catchup_tick(g);
     in_sync_check(g);
     if (libraft_state(g->libraft) != LIBRAFT_LEADER && !may_campaign(g))
         libraft_expire_leader(g->libraft);

@@ -28,6 +28,7 @@
 #include "node/consensus/raft_group_lifecycle.h"
 #include "node/consensus/recovery/catchup.h"
 #include "node/consensus/recovery/contradiction.h"
+#include "node/consensus/recovery/deleted_range.h"
 #include "node/consensus/recovery/doubt.h"
 #include "node/consensus/recovery/large_snapshot.h"
 #include "node/consensus/recovery/patch.h"
@@ -90,6 +91,7 @@ struct raft_group {
     struct large_snapshots large_snapshots;
     struct fetched_suffix fetched;
     struct catchup *catchup; /* NULL unless a catch-up is running. */
+    struct deleted_range deleted_range;
     struct patching patching;
 
     struct reload reload;

@@ -2,6 +2,7 @@
 #include "node/consensus/leader/replica_progress.h"
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/recovery/full_follower.h"
 #include "node/storage/journal/stagger.h"
 #include "proto/node_id.h"
 
@@ -117,6 +118,19 @@ bool raft_group_disk_is_full(const struct raft_group *g)
 {
     return g->log != NULL &&
            (log_writable(g->log) == ERR_NO_SPACE || journal_waits_for_space(g->consensus->options.journal));
+}
+
+bool raft_group_has_full_replica(const struct raft_group *g)
+{
+    const struct consensus *c = g->consensus;
+    for (unsigned i = 0; i < g->members.count; i++) {
+        uint32_t node_id = g->members.ids[i];
+        if (consensus_disk_space(c, node_id) != DISK_SPACE_OK ||
+            (node_id != c->options.node_id && rpc_peer_is_up(c->rpc, node_id) &&
+             !consensus_peer_can_store(c, node_id)))
+            return true;
+    }
+    return raft_group_disk_is_full(g);
 }
 
 bool raft_group_lacks_space(const struct raft_group *g, enum disk_space level)

@@ -3,7 +3,8 @@
  * stall of the leader's disk therefore does not delay producers. Decision 35 explains the consequences.
  *
  * Likewise, a follower with a slow disk applies committed entries before it has stored them, if its node acts
- * on them (decision 118). It still acknowledges only durable entries (guard G1).
+ * on them (decision 118). So does one with a full disk, because such an entry may delete a topic. It still
+ * acknowledges only durable entries (guard G1).
  *
  * During a move between two cores of a host, a commit also needs a majority of the hosts (decision 150). */
 #include "node/consensus/libraft/instance.h"
@@ -84,9 +85,9 @@ static bool is_reached_without_leader(const struct libraft *lr, const struct app
 bool quorum_follower_runs_ahead(const struct libraft *lr)
 {
     const struct raft_group *g = lr->group;
-    return lr->consensus->disk_is_slow && g->leader.pushes_commits && lr->raft.state == RAFT_FOLLOWER &&
-           !raft_group_catching_up(g) && raft_group_joined(g) && !g->uninitialized.is_wiped &&
-           lr->unstored_bytes <= FOLLOWER_AHEAD_MAX_BYTES;
+    return g->leader.pushes_commits && (lr->consensus->disk_is_slow || raft_group_disk_is_full(g)) &&
+           lr->raft.state == RAFT_FOLLOWER && !raft_group_catching_up(g) && raft_group_joined(g) &&
+           !g->uninitialized.is_wiped && lr->unstored_bytes <= FOLLOWER_AHEAD_MAX_BYTES;
 }
 
 bool quorum_completes_early(const struct libraft *lr, const struct append_op *op)

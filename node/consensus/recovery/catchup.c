@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { RESPONSE_TIMEOUT_MS = 5000 };
+enum { RESPONSE_TIMEOUT_MS = 5000, SPACE_POLL_MS = 500 };
 
 /* The append of one chunk. It outlives an abort, because the log always calls back. */
 struct catchup_append {
@@ -22,6 +22,8 @@ struct catchup_append {
 /* ---- scheduling: one chunk at a time, for the partition with the fewest spare replicas ---- */
 
 static void request(struct catchup *u);
+static void advance_after(struct catchup *u, uint64_t delay_ns);
+static void schedule_chunk(struct consensus *c);
 
 /* Returns how many more in-sync replicas the partition has than a majority needs, not counting this one. At 0
  * or less, one more failure stops the partition and puts acknowledged records at risk. An unknown in-sync set
@@ -42,12 +44,25 @@ static void on_admitted(struct throttle_req *permit)
     request(container_of(permit, struct catchup, permit));
 }
 
+/* A chunk stays in memory until it is written, so a node with a full disk fetches only for the metadata log,
+ * which may order a deletion, and for a partition that has no majority without this replica. */
+static bool must_wait_for_space(const struct catchup *u)
+{
+    return u->spare_replicas >= 0 && !u->group->snapshot_replaces_log &&
+           consensus_disk_is_full(u->group->consensus);
+}
+
 static void on_next_chunk(struct env_timer *timer)
 {
     struct consensus *c = container_of(timer, struct consensus, catchup_timer);
     struct catchup *u = LIST_ITEM(list_first(&c->catchups_waiting), struct catchup, node);
     enum throttle_priority priority = u->spare_replicas <= 0 ? THROTTLE_URGENT : THROTTLE_NORMAL;
     list_remove(&u->node);
+    if (must_wait_for_space(u)) {
+        advance_after(u, SPACE_POLL_MS * NS_PER_MS);
+        schedule_chunk(c);
+        return;
+    }
     c->catchup_active = u;
     if (throttle_acquire(c->options.throttle, &u->permit, priority, pull_chunk_bytes(c), on_admitted))
         request(u);
@@ -81,6 +96,12 @@ static void end_chunk(struct catchup *u, size_t bytes)
     throttle_release(c->options.throttle, &u->permit, bytes);
     c->catchup_active = NULL;
     schedule_chunk(c);
+}
+
+void catchup_tick(struct raft_group *g)
+{
+    if (g->catchup && g->catchup->append && raft_group_disk_is_full(g))
+        end_chunk(g->catchup, 0);
 }
 
 static uint64_t target_index(const struct catchup *u)
@@ -309,8 +330,18 @@ static bool fit_to_snapshot(const struct catchup *u, struct log_entry *last)
     return fits;
 }
 
-/* Discards the log and continues at the given position. The discarded entries may have been acknowledged, so
- * the replica is marked as corrupt until it has caught up. */
+void catchup_discard_log(struct raft_group *g, const char *why)
+{
+    catchup_abort(g, why);
+    uint64_t last = libraft_last_index(g->libraft);
+    repair_note_end(g, libraft_term_at(g->libraft, last), last);
+    g->reload.discards_all = true;
+    g->reload.from_index = 1;
+    raft_group_wait_journal(g);
+    raft_group_advance(g);
+}
+
+/* Discards the log and continues at the given position. */
 static void start_over(struct catchup *u, uint64_t index, uint64_t previous_term, int64_t offset,
                        const char *why)
 {
@@ -322,13 +353,7 @@ static void start_over(struct catchup *u, uint64_t index, uint64_t previous_term
         queue_chunk(u);
         return;
     }
-    catchup_abort(g, why);
-    uint64_t last = libraft_last_index(g->libraft);
-    repair_note_end(g, libraft_term_at(g->libraft, last), last);
-    g->reload.discards_all = true;
-    g->reload.from_index = 1;
-    raft_group_wait_journal(g);
-    raft_group_advance(g);
+    catchup_discard_log(g, why);
 }
 
 static bool would_revive_keys(const struct catchup *u)
@@ -544,6 +569,8 @@ bool catchup_intercept(struct raft_group *g, struct message *message)
         catchup_abort(g, "newer term");
     if (g->catchup && message->type == MESSAGE_APPEND_ENTRIES && message->append_entries.n_entries > 0)
         return true; /* libraft's log and the log on disk differ until the install. */
+    if (g->reload.discards_all && message->type == MESSAGE_APPEND_ENTRIES)
+        return true; /* The recorded end of the log must cover every entry that is acknowledged. */
     if (message->type != MESSAGE_INSTALL_SNAPSHOT || message->term < libraft_term(g->libraft))
         return false;
     if (!snapshot_is_valid(s)) {

@@ -44,6 +44,12 @@ bool catchup_intercept(struct raft_group *g, struct message *message);
 void catchup_abort(struct raft_group *g, const char *why);
 void catchup_peer_lost(struct raft_group *g, uint32_t node_id);
 void catchup_journal_durable(struct raft_group *g);
+/* Aborts any catch-up, and requests a reload that discards the log and the snapshot. The entries may have
+ * been acknowledged, so the replica is marked as corrupt until it has caught up. libraft must have an entry.
+ */
+void catchup_discard_log(struct raft_group *g, const char *why);
+/* Lets other catch-ups run while this replica's chunk waits for disk space. */
+void catchup_tick(struct raft_group *g);
 /* Marks the entries from `from_index` on as fetched, in memory and in the journal. */
 void catchup_mark_fetched(struct raft_group *g, uint64_t from_index, uint64_t prev_term);
 /* Clears the fetched suffix, because libraft now accounts for every entry in the log. */

@@ -10,4 +10,7 @@
  * or if the disk has space again, and is valid until the next loop iteration. */
 struct slice raft_group_blocked_state(const struct raft_group *g);
 
+/* Returns true if any replica's disk is full, or has only its reserve left. */
+bool raft_group_has_full_replica(const struct raft_group *g);
+
 #endif

@@ -1,0 +1,20 @@
+/* A follower that waits for disk space stores no further entries, so it would never reach the one that lets
+ * it delete. It therefore asks the leader where its log starts, and discards what the leader has deleted
+ * (decision 51). The request needs no write, and works in any term and during a catch-up.
+ *
+ * Invariant: acknowledged entries are discarded only if the leader has deleted all of them. The replica then
+ * counts as corrupt until it has caught up (repair.h). */
+#ifndef CONSENSUS_RECOVERY_DELETED_RANGE_H
+#define CONSENSUS_RECOVERY_DELETED_RANGE_H
+
+#include "node/consensus/recovery/pull.h"
+
+struct deleted_range {
+    struct peer_pull pull;
+    uint64_t next_request_ms;
+};
+
+void deleted_range_tick(struct raft_group *g);
+void deleted_range_stop(struct raft_group *g); /* Cancels the request, if one is in flight. */
+
+#endif
