@@ -89,7 +89,7 @@ struct partition {
     int64_t retention_logged_offset;
     bool is_private;             /* The topic belongs to a queue, and keeps only the records that it holds. */
     bool is_internal;            /* Only the nodes write to the topic. */
-    struct env_timer trim_timer; /* Runs while a private partition applies entries. */
+    struct env_timer trim_timer; /* Runs while a private partition applies entries, or a disk is full. */
     uint64_t trim_checked_index; /* The applied index at the last check of a private partition. */
     uint64_t trim_delayed_until_ms; /* For an internal topic; see trim_delay.h. */
     struct cleaner_replica cleaner;
@@ -256,6 +256,8 @@ void retention_stop(struct broker *b);
 void retention_apply_start(struct partition *p);
 /* Schedules a check of a private partition, whose held offset or log start offset may have moved. */
 void retention_note_change(struct partition *p);
+/* Checks the partition every second, for as long as the disk of one of its replicas is full. */
+void retention_hurry(struct partition *p);
 
 /* ---- erase.c ---- */
 

@@ -465,6 +465,7 @@ void partition_configure(struct partition *p, const struct topic_config *config)
     if (partition_is_running(p))
         log_configure(raft_group_log(p->group), segment_bytes(p), segment_ms(p));
     removals_note_config(p);
+    retention_hurry(p);
     tiering_note_change(p);
     if (!topic_config_compacts(&p->config))
         cleaner_replica_abort(&p->cleaner);

@@ -17,6 +17,7 @@
 #include "proto/util/units.h"
 
 #include "node/cluster/role.h"
+#include "node/consensus/recovery/full_follower.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/partition/internal_topic.h"
@@ -28,6 +29,10 @@
 enum { PRIVATE_TRIM_MIN_BYTES = 1 << 20 };
 /* Longer than the journal delays a snapshot, so that each check can complete the previous one's trim. */
 static const uint64_t private_check_ns = 2 * NS_PER_S;
+/* The interval while a replica's disk is full. A deletion takes several checks, and writes wait for it. */
+static const uint64_t full_check_ns = NS_PER_S;
+
+static void partition_retain(struct partition *p);
 
 int64_t retention_held_offset(const struct partition *p)
 {
@@ -155,8 +160,10 @@ void retention_propose_start(struct partition *p, int64_t offset)
 void retention_apply_start(struct partition *p)
 {
     int64_t start = partition_start_offset(p);
-    if (start > log_start_offset(raft_group_log(p->group)))
+    if (start > log_start_offset(raft_group_log(p->group))) {
         trim(p, start);
+        retention_hurry(p); /* The rest waits for a snapshot. */
+    }
     if (p->machine != NULL || start <= p->start_offset || !raft_group_is_ready_leader(p->group))
         return;
     retention_propose_start(p, start);
@@ -239,8 +246,19 @@ static void check_private(struct partition *p)
 static void on_trim_timer(struct env_timer *timer)
 {
     struct partition *p = container_of(timer, struct partition, trim_timer);
-    if (partition_is_running(p))
+    if (!partition_is_running(p))
+        return;
+    if (p->is_private && !raft_group_has_full_replica(p->group))
         check_private(p);
+    else
+        partition_retain(p);
+}
+
+void retention_hurry(struct partition *p)
+{
+    if (partition_is_running(p) && p->broker->options.retention_check_ms > 0 &&
+        !env_timer_running(&p->trim_timer) && raft_group_has_full_replica(p->group))
+        env_timer_start(p->broker->env, &p->trim_timer, full_check_ns, on_trim_timer);
 }
 
 void retention_note_change(struct partition *p)
@@ -263,6 +281,7 @@ static void partition_retain(struct partition *p)
         retention_check(p);
         tiering_check(p);
     }
+    retention_hurry(p);
 }
 
 static void retain(void *is_critical, struct partition *p)

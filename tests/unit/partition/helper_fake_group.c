@@ -154,6 +154,11 @@ bool raft_group_disk_is_full(const struct raft_group *g)
     return of_group(g)->disk_is_full;
 }
 
+bool raft_group_has_full_replica(const struct raft_group *g)
+{
+    return raft_group_disk_is_full(g);
+}
+
 struct slice raft_group_blocked_state(const struct raft_group *g)
 {
     (void)g;

@@ -1,0 +1,70 @@
+#!/usr/bin/env python3
+"""test_runbooks_space.py BUILD_DIR [TEST...]: a topic outgrows the disk of one node; see runbook.py.
+
+That disk is a tmpfs in a private namespace, and the test is skipped where that is not permitted."""
+import contextlib
+import os
+import re
+import shutil
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+from runbook import rehearsal
+from test_http_api import run_cases
+from test_remote_storage import MIB, enter_namespaces
+
+DISK_BYTES, LOW_BYTES, RECORD_BYTES = 128 * MIB, 6 * MIB, 100_000
+
+
+@contextlib.contextmanager
+def small_disk():
+    """Yields a rehearsal with the topic clicks, and the data directory of node 3."""
+    with contextlib.ExitStack() as cleanup, rehearsal() as r:
+        data = f"{r.directory}/node-3/data"
+        disk = f"{r.scratch}.disk"
+        os.mkdir(disk)
+        cleanup.callback(os.rmdir, disk)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES},mode=700", "none", disk], check=True)
+        cleanup.callback(subprocess.run, ["umount", disk])
+
+        r.local("kill", "3")
+        subprocess.run(["cp", "-a", f"{data}/.", disk], check=True)
+        shutil.rmtree(data)
+        os.symlink(disk, data)
+        r.local("restart", "3")
+        r.tool("topic", "create", "clicks", "--assignment", "1,2,3")
+        r.wait_until_healthy()
+        yield r, disk
+
+
+def write_clicks(r, size):
+    records = "".join(os.urandom(RECORD_BYTES // 2).hex() + "\n" for _ in range(size // RECORD_BYTES))
+    subprocess.run(["flotilla", "produce", "clicks"], input=records, env=r.environment, text=True, capture_output=True, check=True)
+
+
+def shorten_retention(r, code):
+    """How much may be deleted is the operator's decision, so the advice has no command to paste."""
+    text = r.expect(code, "shorten retention", "the largest data")
+    r.tool("topic", "alter", re.search(r"the largest data: topic '(\w+)'", text)[1], "--config", "retention.ms=1s")
+
+
+def test_disk_runs_low():
+    with small_disk() as (r, disk):
+        while (excess := shutil.disk_usage(disk).free - LOW_BYTES) > 0:
+            write_clicks(r, max(excess // 3, 2 * RECORD_BYTES))
+        shorten_retention(r, "disk_low")
+
+
+def test_disk_fills_during_a_catch_up():
+    with small_disk() as (r, _):
+        r.local("kill", "3")
+        write_clicks(r, DISK_BYTES)
+        r.local("restart", "3")
+        shorten_retention(r, "disk_full")
+
+
+if "--inside" not in sys.argv:
+    enter_namespaces()
+sys.argv.remove("--inside")
+run_cases(globals())

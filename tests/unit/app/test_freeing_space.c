@@ -1,0 +1,230 @@
+/* A node whose disk is full recovers by itself once the data has been deleted. Each remedy is tried for each
+ * activity during which the disk can fill up. The disks never grow. */
+#include "node/app/node_internal.h"
+#include "node/consensus/consensus_internal.h"
+#include "proto/util/units.h"
+#include "tests/unit/support/router_clients.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum {
+    NODES = 3,
+    VICTIM = 2, /* The index of the node whose disk fills up. */
+    FREE_BYTES = 2 << 20,
+    MESSAGES = 80,
+    MESSAGE_BYTES = 64 << 10,
+    RECOVERY_MS = 15000, /* Far less than the interval of the retention checks. */
+};
+
+enum activity { FOLLOWING, CATCHING_UP, RESTARTED, CHANGING_LEADER, LEARNING, STORING_METADATA, ACTIVITIES };
+static const char *const activity_names[] = {"following",           "catching up", "restarted",
+                                             "changing the leader", "learning",    "storing metadata"};
+
+struct remedy {
+    const char *operation, *arguments;
+    const char *topic_settings; /* NULL for a queue. */
+};
+
+static const struct remedy remedies[] = {
+    {"alterTopic", "{'topic': 't', 'settings': {'retention.ms': '1000'}}", ""},
+    {"alterTopic", "{'topic': 't', 'settings': {'retention.bytes': '500000'}}", "'segment.bytes': '262144'"},
+    {"trimTopic", "{'topic': 't', 'offset': 80}", ""},
+    {"trimTopic", "{'topic': 't', 'offset': 70}", "'segment.bytes': '262144'"},
+    {"deleteTopic", "{'topic': 't'}", ""},
+    {"movePartition", "{'topic': 't', 'partition': 0, 'replicas': [1, 2]}", ""},
+    {"purgeQueue", "{'queue': 't'}", NULL},
+    {"deleteQueue", "{'queue': 't'}", NULL},
+};
+
+static struct local_nodes cluster;
+static struct client admin;
+static struct visitor visitor;
+static struct test_publisher publisher;
+
+static void configure(struct node_config *config)
+{
+    config->entry_memory_bytes = 256 << 10;
+    config->retention_check_ms = 60000;
+}
+
+static void run(uint64_t ms)
+{
+    sim_run_for(cluster.sim, ms * NS_PER_MS);
+}
+
+static void shrink_disk(unsigned index, uint64_t left_bytes)
+{
+    struct env_disk_usage disk;
+    assert_int_equal(env_disk_usage(local_nodes_env(&cluster, index), "/", &disk), 0);
+    sim_disk_capacity(cluster.hosts[index], disk.size_bytes - disk.free_bytes + left_bytes);
+}
+
+static void place_replicas(const char *replicas)
+{
+    assert_int_equal(
+        client_run(&admin, NULL, "movePartition", "{'topic': 't', 'partition': 0, 'replicas': %s}", replicas),
+        0);
+    run(5000);
+}
+
+static void begin(const struct remedy *remedy, uint64_t seed)
+{
+    uint8_t id[16];
+    local_nodes_open_simulated(&cluster, seed, NODES, configure);
+    local_nodes_connect(&cluster, 0, &admin);
+    visitor_init(&visitor, &cluster, 0, NULL);
+
+    if (remedy->topic_settings == NULL) {
+        visitor_declare(&visitor, "t", "");
+    } else {
+        create_configured_topic(&admin, "t", 1, NODES, remedy->topic_settings, id);
+        place_replicas("[2, 1, 3]");
+    }
+
+    test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
+    publisher.padding = MESSAGE_BYTES;
+}
+
+static void end(void)
+{
+    publisher_destroy(publisher.publisher);
+    client_close(&admin);
+    local_nodes_close(&cluster);
+}
+
+static void write_messages(const struct remedy *remedy)
+{
+    for (unsigned stored = 0; stored < MESSAGES;) {
+        if (remedy->topic_settings == NULL)
+            test_publish(&publisher, "t", 1);
+        else
+            test_publish_to_topic(&publisher, "t", 1);
+
+        if (test_publisher_await(&publisher) == 0)
+            stored++;
+        else
+            run(500); /* A leader with a full disk rejects writes until it has resigned. */
+    }
+}
+
+static void restart(unsigned index)
+{
+    local_nodes_stop_node(&cluster, index, false);
+    run(3000);
+    local_nodes_start_node(&cluster, index);
+}
+
+/* Uses up the last bytes, so that the node cannot store the remedy itself. */
+static void block_metadata_log(void)
+{
+    const struct raft_group *metadata = consensus_group(cluster.nodes[VICTIM]->consensus, METADATA_GROUP_ID);
+
+    for (unsigned i = 0; !raft_group_disk_is_full(metadata); i++) {
+        assert_true(i < 10000);
+        shrink_disk(VICTIM, 0);
+        assert_int_equal(
+            client_run(&admin, NULL, "alterDefaults", "{'settings': {'log.roll.ms': '%u'}}", 1000000 + i), 0);
+        run(10);
+    }
+}
+
+static void fill_disk(enum activity activity, const struct remedy *remedy)
+{
+    const bool is_away = activity == CATCHING_UP || activity == RESTARTED;
+
+    if (activity == LEARNING)
+        place_replicas("[2, 1]");
+    if (is_away)
+        local_nodes_stop_node(&cluster, VICTIM, true);
+    shrink_disk(VICTIM, FREE_BYTES);
+    write_messages(remedy);
+    if (is_away)
+        local_nodes_start_node(&cluster, VICTIM);
+    if (activity == LEARNING)
+        place_replicas("[2, 1, 3]");
+    run(5000);
+
+    if (activity == RESTARTED)
+        restart(VICTIM);
+    if (activity == CHANGING_LEADER)
+        restart(1);
+    if (activity == STORING_METADATA)
+        block_metadata_log();
+    run(5000);
+}
+
+static bool is_full(unsigned index)
+{
+    return local_nodes_metric(&cluster, index, "flotilla_replicas_disk_full") > 0 ||
+           local_nodes_metric(&cluster, index, "flotilla_disk_reserve_in_use") > 0;
+}
+
+static bool recovers(enum activity activity, const struct remedy *remedy, uint64_t seed)
+{
+    char reason[128] = "";
+    begin(remedy, seed);
+    fill_disk(activity, remedy);
+    assert_true(is_full(VICTIM));
+
+    assert_int_equal(client_run(&admin, NULL, remedy->operation, "%s", remedy->arguments), 0);
+    run(RECOVERY_MS);
+
+    const bool is_ready = cluster_ready(cluster.nodes[VICTIM]->cluster, reason, sizeof(reason));
+    const bool has_recovered = is_ready && !is_full(VICTIM);
+    if (!has_recovered)
+        print_message("no recovery: %s, %s %s: %s\n", activity_names[activity], remedy->operation,
+                      remedy->arguments, reason);
+    end();
+    return has_recovered;
+}
+
+static void test_full_node_recovers_after_each_remedy_in_each_activity(void **state)
+{
+    unsigned failures = 0, seed = 0;
+    (void)state;
+    for (size_t i = 0; i < sizeof(remedies) / sizeof(remedies[0]); i++)
+        for (enum activity activity = 0; activity < ACTIVITIES; activity++)
+            if (activity != LEARNING || remedies[i].topic_settings != NULL)
+                failures += !recovers(activity, &remedies[i], ++seed);
+    assert_int_equal(failures, 0);
+}
+
+static void test_writes_resume_within_seconds_after_all_disks_were_full(void **state)
+{
+    enum { RESUME_MS = 6000 };
+    const struct remedy *remedy = &remedies[0];
+    uint8_t id[16];
+    int status;
+    (void)state;
+    begin(remedy, 1);
+    client_close(&admin);
+    run(5000);
+    local_nodes_connect(&cluster, 1, &admin);
+    memcpy(id, metadata_topic(cluster_metadata(cluster.nodes[1]->cluster), "t")->id, sizeof(id));
+
+    for (unsigned i = 0; i < NODES; i++)
+        shrink_disk(i, FREE_BYTES);
+    run(1000);
+    do {
+        status = produce(&admin, id, 0, "x", 1000, -1, NULL);
+        run(50);
+    } while (status == 0);
+    assert_int_equal(status, ERR_READ_ONLY);
+    run(2000);
+
+    assert_int_equal(client_run(&admin, NULL, remedy->operation, "%s", remedy->arguments), 0);
+    run(RESUME_MS);
+    assert_int_equal(produce(&admin, id, 0, "x", 1000, -1, NULL), 0);
+    end();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_full_node_recovers_after_each_remedy_in_each_activity),
+        cmocka_unit_test(test_writes_resume_within_seconds_after_all_disks_were_full),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
