@@ -200,8 +200,8 @@ static bool is_enough(const struct fetch_op *f)
 {
     if (f->failed || f->full || f->is_withheld)
         return true;
-    return f->loading > 0 || f->bucket_failed || f->awaits_access ? f->size_bytes > 0
-                                                                  : f->size_bytes >= f->min_bytes;
+    size_t size = fetch_useful_bytes(f);
+    return f->loading > 0 || f->bucket_failed || f->awaits_access ? size > 0 : size >= f->min_bytes;
 }
 
 static bool is_overdue(const struct fetch_op *f)

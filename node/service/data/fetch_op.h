@@ -63,12 +63,20 @@ struct fetch_op {
     unsigned read_count;
     size_t reserved_bytes; /* Bytes reserved for the reads in flight. */
     size_t size_bytes;     /* Total size of the chunks. It is also counted in the service's fetched_bytes. */
+    size_t filler_bytes;   /* The part of it that only leads a Kafka client to the end of a partition. */
     /* Bytes that were read and dropped because they were hidden or exceeded a limit of the caller. */
     size_t discarded_bytes;
     unsigned chunk_count;
 
     struct fetch_item items[];
 };
+
+/* Returns the size that counts towards min_bytes. KafkaJS does not advance by a batch without records, so it
+ * would repeat its fetch without a pause if such a batch ended the wait. */
+static inline size_t fetch_useful_bytes(const struct fetch_op *f)
+{
+    return f->size_bytes - f->filler_bytes;
+}
 
 /* ---- fetch_pass.c ---- */
 

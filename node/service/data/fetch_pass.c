@@ -76,7 +76,7 @@ static void free_chunk_lists(struct fetch_op *f)
         item->chunk_count = item->chunk_capacity = 0;
     }
     f->service->fetched_bytes -= f->size_bytes;
-    f->size_bytes = 0;
+    f->size_bytes = f->filler_bytes = 0;
     f->chunk_count = 0;
 }
 
@@ -213,7 +213,7 @@ static size_t item_capacity(const struct fetch_item *item)
 static bool exceeds_caller_limits(const struct fetch_item *item, size_t size)
 {
     const struct fetch_op *f = item->fetch;
-    if (f->size_bytes == 0 || size == 0)
+    if (size == 0 || (fetch_useful_bytes(f) == 0 && item->partition->size_bytes == 0))
         return false;
     return size > item_capacity(item) || f->size_bytes + f->reserved_bytes + size > f->call->max_bytes;
 }
@@ -345,16 +345,27 @@ static int translate(struct fetch_read *read)
     return fetch_translate(f, partition, &read->req.read, read->reserved_bytes);
 }
 
-/* Releases the batches of a read if the caller must not get them. Returns true if it did. */
-static bool omit_empty_batches(const struct fetch_item *item, struct log_read_req *read)
+static bool has_records(const struct log_read_req *read)
 {
-    if (!item->fetch->call->omits_empty_batches || item->partition->size_bytes > 0)
-        return false;
     struct batch_walk walk = {.slices = read->slices, .count = read->n};
     struct batch_header header;
     for (struct slice batch; batch_walk_next(&walk, &header, &batch);)
         if (header.record_count > 0)
-            return false;
+            return true;
+    return false;
+}
+
+static bool is_filler(const struct fetch_item *item, const struct log_read_req *read)
+{
+    return item->fetch->call->is_kafka_client && read->next_offset >= item->partition->readable_end &&
+           !has_records(read);
+}
+
+/* Releases the batches of a read if the caller must not get them. Returns true if it did. */
+static bool omit_empty_batches(const struct fetch_item *item, struct log_read_req *read)
+{
+    if (!item->fetch->call->omits_empty_batches || item->partition->size_bytes > 0 || has_records(read))
+        return false;
     while (read->n > 0)
         slice_unref(&read->slices[--read->n]);
     read->size = 0;
@@ -382,6 +393,8 @@ static void handle_read(struct fetch_read *read, int status)
         /* The client does not pass omitted batches, so a pass that ended at them would do so forever. */
         if (!omit_empty_batches(item, result))
             item->fetch->discarded_bytes += read->req.hidden_bytes;
+        if (is_filler(item, result))
+            item->fetch->filler_bytes += result->size;
         add_chunks(item, result);
         bool advanced = result->next_offset > read->offset;
         /* The new position is a result too. A fetch that waited would read the hidden batches again. */
@@ -410,7 +423,7 @@ static void on_read(struct fetch_req *req, int status)
 
 static void continue_pass(struct fetch_op *f)
 {
-    unsigned reads_max = f->size_bytes > 0 ? CONCURRENT_READS : 1;
+    unsigned reads_max = fetch_useful_bytes(f) > 0 ? CONCURRENT_READS : 1;
     while (f->session != NULL && f->read_count < reads_max && f->next_item < f->call->partition_count) {
         struct fetch_item *item = &f->items[f->next_item];
         if (!read_item(item, item->partition->offset, 0))

@@ -315,7 +315,7 @@ static void test_kafka_epoch_ends_before_a_later_skip_and_after_its_own(void **s
     assert_int_equal(end_of_epoch(restored), first_new);
 }
 
-static void test_fetch_of_kafka_go_waits_before_a_trailing_skip(void **state)
+static void test_kafka_fetch_waits_before_a_trailing_skip(void **state)
 {
     struct kafka_client c;
     (void)state;
@@ -330,7 +330,7 @@ static void test_fetch_of_kafka_go_waits_before_a_trailing_skip(void **state)
         const struct kafka_fetch_response_partition *p = r->responses.items[0].partitions.items;
         assert_int_equal(p->records.size, version == 10 ? 0 : BATCH_HEADER_SIZE);
         assert_int_equal(p->high_watermark == 2, version == 10);
-        assert_int_equal(env_now_ms(cluster->env) - started_ms > 1900, version == 10);
+        assert_true(env_now_ms(cluster->env) - started_ms > 1900);
     }
     kafka_client_close(&c);
 }
@@ -460,7 +460,7 @@ int main(void)
         TEST(test_decided_transaction_commits_everywhere),
         TEST(test_idempotent_producer_learns_of_lost_batch_and_continues),
         TEST(test_kafka_epoch_ends_before_a_later_skip_and_after_its_own),
-        TEST(test_fetch_of_kafka_go_waits_before_a_trailing_skip),
+        TEST(test_kafka_fetch_waits_before_a_trailing_skip),
         TEST(test_event_id_from_before_restore_stays_valid),
         TEST(test_member_must_join_again_and_finds_restored_offset),
         TEST(test_receipt_of_lost_message_does_not_settle_a_new_one),
