@@ -582,17 +582,33 @@ uint32_t consumer_lag_each(const struct consumer_lag *lag,
     return is_complete ? lag->coordinators : 0;
 }
 
-int64_t consumer_lag_initial_offset(const struct monitor *m, const char *group, const char *topic,
-                                    uint32_t partition)
+static const struct lag_series *find_series(const struct monitor *m, const char *group, const char *topic,
+                                            uint32_t partition)
 {
     const struct consumer_lag *lag = monitor_consumer_lag(m);
     char encoded[GROUP_LABEL_SIZE], labels[LABELS_SIZE];
     if (lag == NULL || !encode_group(group, encoded))
-        return -1;
+        return NULL;
     size_t length = format_labels(labels, encoded, topic, partition);
     struct lag_series *series;
     HASH_FIND(hh, lag->series, labels, length, series);
+    return series;
+}
+
+int64_t consumer_lag_initial_offset(const struct monitor *m, const char *group, const char *topic,
+                                    uint32_t partition)
+{
+    const struct lag_series *series = find_series(m, group, topic, partition);
     return series != NULL ? initial_offset_of(series) : -1;
+}
+
+int64_t consumer_lag_pass_skip(const struct monitor *m, const char *group, const struct topic_meta *topic,
+                               uint32_t partition, int64_t offset)
+{
+    const struct lag_series *series = find_series(m, group, topic->name, partition);
+    if (series == NULL || memcmp(series->topic_id, topic->id, TOPIC_ID_SIZE) != 0)
+        return offset;
+    return offset_set_skip(&series->watermark->skips, offset);
 }
 
 void consumer_lag_each_partition(const struct consumer_lag *lag,

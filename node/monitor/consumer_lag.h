@@ -47,6 +47,10 @@ const struct consumer_lag *monitor_consumer_lag(const struct monitor *m);
  * on this coordinator, or -1 if it is unknown. Checks no right. */
 int64_t consumer_lag_initial_offset(const struct monitor *m, const char *group, const char *topic,
                                     uint32_t partition);
+/* Returns the first offset from `offset` on that the partition has not skipped, as far as the last refresh on
+ * the group's coordinator knows. A consumer gets the same records from both offsets. Checks no right. */
+int64_t consumer_lag_pass_skip(const struct monitor *m, const char *group, const struct topic_meta *topic,
+                               uint32_t partition, int64_t offset);
 
 struct partition_lag {
     const char *group;

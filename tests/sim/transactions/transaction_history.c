@@ -155,12 +155,30 @@ void txn_history_queued(struct txn_history *h, unsigned partition, const struct 
     counters_add(h->history->counters, "txn_records_queued", 1);
 }
 
+/* OffsetFetch may pass a skip, which is long and has no record that a reader has seen since the loss. */
+static bool is_same_position(const struct txn_history *h, unsigned partition, int64_t committed,
+                             int64_t fetched)
+{
+    enum { SKIP_MIN = 100000 };
+    if (committed < 0 || fetched < committed + SKIP_MIN)
+        return fetched == committed;
+    for (uint32_t i = 0; i < h->count; i++) {
+        const struct txn *t = h->txns[i];
+        for (const struct txn_record *r = t->records; r < t->records + t->record_count; r++)
+            if (r->partition == partition && r->outcomes != 0 && r->offset >= committed &&
+                r->offset < fetched)
+                return false;
+    }
+    return true;
+}
+
 void txn_history_offsets_fetched(struct txn_history *h, const int64_t offsets[TXN_INPUTS],
                                  const int64_t numbers[TXN_INPUTS], int64_t floor)
 {
     struct txn *t = numbers[0] >= 0 && numbers[0] < h->count ? h->txns[numbers[0]] : NULL;
     for (unsigned p = 0; p < TXN_INPUTS; p++)
-        if (numbers[p] != numbers[0] || offsets[p] != (t != NULL && t->has_offsets ? t->offsets[p] : -1))
+        if (numbers[p] != numbers[0] ||
+            !is_same_position(h, p, t != NULL && t->has_offsets ? t->offsets[p] : -1, offsets[p]))
             history_fail(h->history, "OffsetFetch returns offsets that no single transaction has committed");
     if (numbers[0] < floor)
         history_fail(h->history,

@@ -2,6 +2,7 @@
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/frontend/kafka/lookup.h"
+#include "node/monitor/consumer_lag.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -48,6 +49,21 @@ static bool fill_offset(struct fetch_group *g, struct kafka_offset_fetch_respons
     return true;
 }
 
+/* Kafka's tools subtract the offset from the partition's end, so they would count a skip as lag. The commit's
+ * epoch ends before the skip, and a consumer would take the difference for a truncation. */
+static void pass_skip(const struct fetch_group *g, const struct topic_meta *topic,
+                      struct kafka_offset_fetch_response_partition *p)
+{
+    const struct monitoring *monitoring = g->request->server->monitoring;
+    if (p->committed_offset < 0 || monitoring == NULL)
+        return;
+    int64_t offset = consumer_lag_pass_skip(monitoring->monitor, g->req.base.group, topic,
+                                            (uint32_t)p->partition_index, p->committed_offset);
+    if (offset != p->committed_offset)
+        p->committed_leader_epoch = -1;
+    p->committed_offset = offset;
+}
+
 /* Withholds an offset that an open transaction may still replace, if the client asks for that (KIP-447). */
 static void check_stable(const struct fetch_group *g, const uint8_t *topic_id,
                          struct kafka_offset_fetch_response_partition *p)
@@ -86,8 +102,10 @@ static bool fill_topic(struct fetch_group *g, bool with_offsets,
         if (!fill_offset(g, &t->partitions.items[i], partition, known ? &found : NULL))
             return false;
         t->partitions.items[i].error_code = denial;
-        if (topic != NULL)
-            check_stable(g, topic->id, &t->partitions.items[i]);
+        if (topic == NULL)
+            continue;
+        pass_skip(g, topic, &t->partitions.items[i]);
+        check_stable(g, topic->id, &t->partitions.items[i]);
     }
     return true;
 }
@@ -164,6 +182,7 @@ static bool fill_topic_from_offsets(struct fetch_group *g, const struct offset_c
     for (size_t i = 0; i < n; i++) {
         if (!fill_offset(g, &t->partitions.items[i], run[i].partition, &run[i]))
             return false;
+        pass_skip(g, topic, &t->partitions.items[i]);
         check_stable(g, topic->id, &t->partitions.items[i]);
     }
     return true;

@@ -204,6 +204,22 @@ static int64_t committed_offset(const char *topic)
     return offset;
 }
 
+static void test_kafka_offset_of_a_group_passes_a_skip_only_after_all_earlier_records(void **state)
+{
+    (void)state;
+    open_topic(14, SMALL_SEGMENTS);
+    write_batches(1);
+    CALL("resetGroup", "{'group': 'g', 'topic': 't', 'offset': 9}");
+    const int64_t floor = raise_floor();
+    run(5000);
+    assert_int_equal(committed_offset("t"), 9);
+    CALL("resetGroup", "{'group': 'g', 'topic': 't', 'offset': 10}");
+    assert_int_equal(committed_offset("t"), end_offset());
+    write_batches(1);
+    assert_int_equal(committed_offset("t"), floor);
+    close_cluster();
+}
+
 /* The member owns partition 0 of the topics `t` and `u`. */
 static void join_group(void)
 {
@@ -439,6 +455,7 @@ int main(void)
         cmocka_unit_test(test_offset_after_loss_exceeds_a_lost_skip_with_any_clock),
         cmocka_unit_test(test_later_loss_lands_higher_after_a_clock_was_ahead),
         cmocka_unit_test(test_fetch_inside_a_skip_continues_with_the_first_new_record),
+        cmocka_unit_test(test_kafka_offset_of_a_group_passes_a_skip_only_after_all_earlier_records),
         cmocka_unit_test(test_fetch_of_kafka_go_passes_removed_megabytes_and_a_skip),
         cmocka_unit_test(test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip),
         cmocka_unit_test(test_lag_shift_and_last_records_omit_a_skip),
