@@ -1,9 +1,16 @@
-/* The text with which every protocol explains ERR_CORRUPT to a reader that has reached lost records. */
+/* The texts that explain a loss of records in every protocol and command. */
 #ifndef PROTO_LOST_RECORDS_H
 #define PROTO_LOST_RECORDS_H
 
+/* For ERR_CORRUPT, if a reader has reached lost records. */
 #define LOST_RECORDS_MESSAGE                                                                                 \
     "the next records are corrupt, and no replica has an intact copy; an operator can check "                \
     "`flotilla cluster losses`, and continue with `flotilla cluster accept-loss`"
+
+/* Every command that can make logs skip offsets shows this before they do. */
+#define OFFSET_JUMP_NOTICE                                                                                   \
+    "The offsets of each log that may have lost records jump to about 15 digits, so that none is issued "    \
+    "twice. Tools that subtract offsets, such as Spark, need help: see docs/how-to/restore.md, and the "     \
+    "setting unsafe-offset-jump for a smaller jump."
 
 #endif

@@ -10,6 +10,7 @@
 #include "node/storage/format.h"
 #include "node/storage/journal/journal_doubt.h"
 #include "proto/error.h"
+#include "proto/lost_records.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -138,7 +139,8 @@ static int force_recover(struct repair_run *r)
     journal_each(r->journal, mark_for_recovery, r);
     snprintf(r->message, r->message_size,
              "%u replicas of node %" PRIu32 " may now lead without an intact majority; records that only the "
-             "lost disks had will be lost. Start all nodes, this one without --force-recover",
+             "lost disks had will be lost. At the next start:\n" OFFSET_JUMP_NOTICE
+             "\nStart all nodes, this one without --force-recover",
              r->count, r->config->node_id);
     return 0;
 }
@@ -228,7 +230,8 @@ static int accept_restored_copy(struct repair_run *r)
     }
     snprintf(r->message, r->message_size,
              "the peers will accept this copy, although node %" PRIu32 " has forgotten what it acknowledged "
-             "since the copy was made. Start all nodes, this one without --accept-restored-copy",
+             "since the copy was made. At the next start:\n" OFFSET_JUMP_NOTICE
+             "\nStart all nodes, this one without --accept-restored-copy",
              r->config->node_id);
     return 0;
 }
@@ -278,7 +281,7 @@ static int drop_doubtful_writes(struct repair_run *r)
         "replicas with an invalid last write: %u\n%s"
         "Such a write was almost certainly incomplete, and not acknowledged. If it was corrupted instead, "
         "its records are lost, and the missing node's replica may stop when it returns. These partitions "
-        "skip to much higher offsets. %s\n%s",
+        "skip to much higher offsets. %s\n" OFFSET_JUMP_NOTICE "\n%s",
         d->count, d->text,
         d->has_metadata ? "The metadata is among them, so all others can skip too, and transactions, "
                           "group memberships and sessions can end."

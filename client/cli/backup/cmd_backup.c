@@ -9,6 +9,7 @@
 #include "client/cli/util/operation.h"
 #include "client/cli/util/position.h"
 #include "client/cli/util/progress.h"
+#include "proto/lost_records.h"
 #include <inttypes.h>
 #include <string.h>
 
@@ -436,10 +437,12 @@ const struct cli_command backup_commands[] = {
         .summary = "End a conflict: take the archive from a copy or a later state of this cluster",
         .examples = "  flotilla backup take-over",
         .run = cli_run_operation,
-        .operation =
-            &(const struct cli_operation){
-                "takeOverBackup", .text = "this cluster takes the archive over, and uploads everything "
-                                          "again; nothing expires until `flotilla backup release`"},
+        .operation = &(
+            const struct cli_operation){"takeOverBackup",
+                                        .text = "this cluster takes the archive over, and uploads everything "
+                                                "again; nothing expires until `flotilla backup release`",
+                                        .notice = "If the other cluster is a copy of this one, all logs "
+                                                  "count as having lost its records. " OFFSET_JUMP_NOTICE},
     },
     {
         .name = "backup release",

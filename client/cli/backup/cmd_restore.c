@@ -10,6 +10,7 @@
 #include "client/cli/util/operation.h"
 #include "client/cli/util/position.h"
 #include "client/cli/util/progress.h"
+#include "proto/lost_records.h"
 #include <inttypes.h>
 #include <string.h>
 
@@ -349,6 +350,8 @@ static int restore_cluster(const struct cli_command *self, struct cli_session *s
     int error = 0;
     if (choice->is_dry_run || !state_choice_is_made(choice))
         error = call_start(s, "startRestore", state_choice_arguments(choice, arguments, true), &status);
+    else
+        cli_line(stderr, OFFSET_JUMP_NOTICE);
     int rc = review(self, s, error, status, choice, false);
     if (rc < 0)
         error = call_start(s, "startRestore", state_choice_arguments(choice, arguments, false), &status);
@@ -432,6 +435,8 @@ static int restore(const struct cli_command *self, int argc, char **argv)
         json_object_set_new(arguments, "at_ms", json_integer(at_ms));
     if (clone.name == NULL)
         return restore_cluster(self, &s, arguments, &choice);
+    if (strcmp(clone.name, clone.topic != NULL ? clone.topic : clone.queue) == 0)
+        cli_line(stderr, "Under its former name, the copy's new offsets jump to about 15 digits.");
     int error = call_start(&s, "startClone", arguments, &status);
     return restore_clone_follow(self, &s, error, status);
 }
@@ -573,6 +578,7 @@ static int promote(const struct cli_command *self, int argc, char **argv)
         /* A promotion waits for the bucket, and then enforces the choice itself. It must not wait for a new
          * version, because it would fence the primary whenever someone installs that. */
         cli_line(stderr, "what will be lost is unknown: %s", s.error);
+        cli_line(stderr, OFFSET_JUMP_NOTICE);
         error = 0;
     }
     if ((rc = review(self, &s, error, status, &choice, may_lose && !yes)) < 0)

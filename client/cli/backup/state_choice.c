@@ -1,6 +1,7 @@
 #include "client/cli/backup/state_choice.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/util/operation.h"
+#include "proto/lost_records.h"
 #include <inttypes.h>
 #include <strings.h>
 
@@ -84,6 +85,8 @@ void state_choice_print_preview(const json_t *status)
     state_choice_print_level(status);
     if (cli_member_is_true(preview, "damaged"))
         display_field("Warning", "the archive has a damaged object, which that restore point may need");
+    if (!cli_member_is_true(preview, "final") || !cli_member_is_true(status, "standby") || stale != NULL)
+        display_field("Offsets", OFFSET_JUMP_NOTICE);
     if (stale == NULL) {
         display_field("Loses", "%s",
                       cli_member_is_true(preview, "final") ? "nothing, because the primary is demoted"

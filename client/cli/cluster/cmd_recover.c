@@ -2,6 +2,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/connect.h"
 #include "flotilla_admin.h"
+#include "proto/lost_records.h"
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -122,7 +123,8 @@ static void print_text(const struct flotilla_recovery *recovery, bool acted)
                "Next, add nodes, as docs/how-to/lost-majority.md describes.\n",
                recovery->count, empty);
     else
-        printf("\nlogs without a majority: %zu, without a survivor: %zu; nothing was changed\n"
+        printf("\nlogs without a majority: %zu, without a survivor: %zu; nothing was "
+               "changed\n" OFFSET_JUMP_NOTICE "\n"
                "To give up everything that only the lost nodes have, repeat this with --accept-data-loss.\n",
                recovery->count, empty);
 }

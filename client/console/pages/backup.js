@@ -90,7 +90,8 @@ const verificationReport = job => html`
 
 const askToTakeOver = () => ask({
   title: 'Take the archive over?', action: 'Take over', danger: true, retype: 'take over',
-  text: 'Do this only on production. The other cluster loses its backup, and this one uploads everything again. Nothing is deleted until you release the claim.',
+  text: 'Do this only on production. The other cluster loses its backup, and this one uploads everything again. Nothing is deleted until you release the claim. '
+    + 'If that cluster is a copy of this one, all offsets jump to about 15 digits.',
   submit: () => change('POST', 'backup/take-over').then(() => 'Started the takeover.'),
 });
 
@@ -181,7 +182,7 @@ const askToPromote = ({ final, restore_point_ms, stale, damaged, contested }, re
     : contested ? CONTESTED
     : final ? 'The primary is demoted, and the archive has everything that it acknowledged.'
     : `The primary is not demoted, so whatever it has acknowledged after ${stale ? 'the state that you choose' : fmt.time(restore_point_ms)} is lost. `
-      + 'A primary that cannot reach the bucket keeps accepting writes.',
+      + 'A primary that cannot reach the bucket keeps accepting writes. All offsets jump to about 15 digits.',
   fields: stale ? [stateChoice({ restore_point_ms, stale, damaged })] : [],
   submit: ({ choice }) => change('POST', 'standby/promote', {
     planned: final, ignore_claim: contested, skip_damaged: !!refusal, accept_data_loss: !!refusal, ...(choice && { [choice]: true }),

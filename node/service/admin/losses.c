@@ -6,6 +6,7 @@
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
+#include "proto/lost_records.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -80,6 +81,8 @@ static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
                      records == 1 ? "record is" : "records are", verb);
     else
         add_sentence(cost, "No record is %s.", verb);
+    if (loss->end_offset < 0 && loss->state == LOSS_OPEN)
+        json_array_append_new(cost, json_string(OFFSET_JUMP_NOTICE));
     if (loss->bytes > 0)
         add_sentence(cost, "The missing entries had %" PRIu64 " bytes.", loss->bytes);
     add_time(cost, "before", loss->after_ms);
