@@ -82,6 +82,7 @@ struct cluster_options {
     uint64_t replica_refill_delay_ms; /* 0 disables the refill of nodes that are down. */
     uint64_t voter_replace_delay_ms; /* Downtime that costs a node its vote on the metadata; 0 means never. */
     uint64_t leader_return_delay_ms; /* The time that clients need to find a node that has returned. */
+    int64_t offset_jump;             /* The setting unsafe-offset-jump. */
     const struct cluster_replica_callbacks *replicas;
     void *replicas_data; /* The `data` argument of the replica callbacks. */
     enum access_control access_control;

@@ -97,6 +97,8 @@ struct reconciler {
 
 struct loss_report {
     bool is_due;
+    bool is_forced;       /* The command was --force-recover. */
+    bool has_led;         /* This node has been the controller since its start. */
     unsigned checks_left; /* Remaining attempts to rule the loss out. */
     uint64_t retry_ms;    /* Earliest time of the next request; UINT64_MAX while one is pending. */
     uint64_t version;     /* The metadata version that has the loss, or 0. */

@@ -7,6 +7,7 @@
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/moves/removal.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/storage/journal/journal_reports.h"
@@ -203,7 +204,8 @@ static bool is_current(const struct replica *replica, const struct topic_meta *t
                        const struct partition_meta *partition)
 {
     return topic_config_equal(&replica->config, &topic->config) &&
-           replica->start_offset == partition->start_offset && replica->offset_floor == topic->offset_floor;
+           replica->start_offset == partition->start_offset &&
+           replica->offset_floor == loss_floor_of_log(topic, partition).offset;
 }
 
 /* Passes the partition's preferred order to a running replica, and lets the mover check it. */
@@ -359,7 +361,7 @@ static void start(struct cluster *c, struct replica *replica)
                                     .joins = joins(c, partition)};
     replica->config = topic->config;
     replica->start_offset = partition->start_offset;
-    replica->offset_floor = topic->offset_floor;
+    replica->offset_floor = loss_floor_of_log(topic, partition).offset;
     c->reconciler.starting++;
     /* The callback may call cluster_replica_started synchronously. */
     c->options.replicas->start(c->options.replicas_data, topic, partition, options);
@@ -498,7 +500,7 @@ static void reconcile_partition(struct cluster *c, const struct topic_meta *topi
     if (replica->state == REPLICA_RUNNING && !is_current(replica, topic, partition)) {
         replica->config = topic->config;
         replica->start_offset = partition->start_offset;
-        replica->offset_floor = topic->offset_floor;
+        replica->offset_floor = loss_floor_of_log(topic, partition).offset;
         c->options.replicas->configure(c->options.replicas_data, topic, partition);
     }
 }

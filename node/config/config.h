@@ -151,6 +151,7 @@ struct node_config {
     enum log_level log_level;
     uint32_t default_partitions;
     uint32_t default_replicas;
+    uint32_t unsafe_offset_jump;
     bool auto_create_topics; /* Applies only to clients that allow it. */
     bool allow_fault_injection;
     uint32_t offsets_partitions;

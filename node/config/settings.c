@@ -194,6 +194,10 @@ static const struct setting table[] = {
     {"offsets-partitions", SETTING_NUMBER, FIELD(offsets_partitions), 1, 1000, "16", NULL,
      "Number of partitions of __consumer_offsets. It applies only when the cluster starts for the first "
      "time."},
+    {"unsafe-offset-jump", SETTING_NUMBER, FIELD(unsafe_offset_jump), 0, 1000000000, "0", NULL,
+     "Number of offsets that a topic's partition skips after a possible loss of records. Setting it accepts "
+     "that offsets are issued twice if more records were lost. 0 selects a jump that is always large "
+     "enough."},
     {"voter-replace-delay", SETTING_DURATION, FIELD(voter_replace_delay_ms), 100, DAY, "5min", NULL,
      "Time after which a node that is down loses its vote on the metadata to another node, if one is "
      "available. The controller's value applies."},

@@ -196,7 +196,7 @@ static void replica_configure(void *data, const struct topic_meta *topic, const 
         return;
     partition_configure(p, &topic->config);
     partition_delete_below(p, meta->start_offset);
-    p->offset_floor = topic->offset_floor;
+    p->floor = loss_floor_of_log(topic, meta);
     if (partition_is_running(p))
         raft_group_check_next_offset(p->group);
 }

@@ -4,6 +4,7 @@
 
 #include "node/base/id_map.h"
 #include "node/base/log_limit.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/partition/cleaner/replica.h"
 #include "node/partition/extension.h"
 #include "node/partition/gate.h"
@@ -97,7 +98,7 @@ struct partition {
     struct offset_set skips;
     struct bytes skip_epochs; /* The leader epoch (u32) and the first offset (u64) of each skip. */
     struct lost_offsets lost_offsets;
-    int64_t offset_floor; /* As in struct topic_meta. */
+    struct log_floor floor;
     struct tiering tiering;
     int64_t high_watermark;
     /* The high watermark at the time this replica last became the ready leader. */

@@ -266,20 +266,35 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
     return 0;
 }
 
+/* A small jump does not reach the floor. The log has made it if it has a skip from the floor's term on. */
+static int64_t end_after_floor(const struct partition *p, int64_t end_offset)
+{
+    if (p->floor.jump == 0 || end_offset >= p->floor.offset)
+        return MAX(end_offset, p->floor.offset);
+    int32_t earlier_epoch = (int32_t)loss_term_floor(p->floor.offset) - 1;
+    return partition_skip_after_epoch(p, earlier_epoch) == INT64_MAX ? end_offset + p->floor.jump
+                                                                     : end_offset;
+}
+
 /* A migration copies the lost records again, to the same offsets. The floor applies from its cutover. */
 static int64_t on_next_offset(void *data, int64_t end_offset, bool may_have_lost)
 {
     const struct partition *p = data;
     if (p->config.is_migrating || env_sabotaged(p->broker->env, SABOTAGE_OFFSETS_REUSED))
         return end_offset;
-    int64_t offset = MAX(end_offset, p->offset_floor);
-    return may_have_lost ? offset_after_loss(partition_time_ms(p), offset) : offset;
+    int64_t offset = end_after_floor(p, end_offset);
+    if (!may_have_lost)
+        return offset;
+
+    int64_t jump = p->floor.allows_small_jump ? loss_offset_jump(p->broker->cluster) : 0;
+    return jump > 0 ? MAX(offset, end_offset + jump)
+                    : offset_after_loss(partition_time_ms(p), MAX(offset, p->floor.offset));
 }
 
 static uint64_t on_term_floor(void *data)
 {
     const struct partition *p = data;
-    return loss_term_floor(p->offset_floor);
+    return loss_term_floor(p->floor.offset);
 }
 
 static void on_failed(void *data, int status, const char *message)
@@ -348,7 +363,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     p->topic = memory_strdup(topic->name);
     p->config = topic->config;
     p->deleted_below = meta->start_offset;
-    p->offset_floor = topic->offset_floor;
+    p->floor = loss_floor_of_log(topic, meta);
     p->producers = producer_table_create(topic->inherited_producer_ids, &b->producer_count);
     producer_table_share(p->producers, b->env);
     produce_queue_init(&p->produce_queue);

@@ -308,6 +308,7 @@ static int start_cluster(struct module_start *s)
                                             .replica_refill_delay_ms = n->config.replica_refill_delay_ms,
                                             .voter_replace_delay_ms = n->config.voter_replace_delay_ms,
                                             .leader_return_delay_ms = n->config.leader_return_delay_ms,
+                                            .offset_jump = n->config.unsafe_offset_jump,
                                             .replicas = &broker_replica_callbacks,
                                             .replicas_data = n->broker,
                                             .access_control = n->config.security.access_control,

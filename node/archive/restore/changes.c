@@ -4,6 +4,7 @@
 #include "node/archive/restore/internal.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/cluster/role.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
@@ -372,6 +373,7 @@ static void store_start(struct restore_change *c, const cluster_job *active)
             c->asked.accepts_loss || active == NULL || (!active->is_standby && active->accepts_loss);
         next.cut = h->number;
         next.chosen_ms = max_i64(cluster_time_ms(c->restore->options.cluster), c->history.newest->time_ms);
+        next.offset_jump = loss_offset_jump(c->restore->options.cluster);
         next.cut_id = h->id;
         next.restore_point_ms = archive_state_time_ms(h);
         next.stale = h->stale;

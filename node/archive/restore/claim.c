@@ -2,6 +2,7 @@
  * new controller reaches the same conclusion as the one that wrote it. */
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/recovery/loss.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
 
@@ -43,6 +44,7 @@ static void on_previous_cut(struct history_req *req, int status)
     next.phase = FLOTILLA__RESTORE__PHASE__FILLING;
     next.cut = c->newest->number;
     next.chosen_ms = max_i64(cluster_time_ms(c->restore->options.cluster), c->newest->time_ms);
+    next.offset_jump = loss_offset_jump(c->restore->options.cluster);
     next.cut_id = c->newest->id;
     next.restore_point_ms = archive_state_time_ms(c->newest);
     next.stale_groups = c->newest->stale_groups;

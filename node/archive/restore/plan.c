@@ -89,6 +89,7 @@ static bool plan_loss(struct restore_planning *p, const cluster_job *job, Flotil
     if (job->is_final && job->is_standby && job->stale_groups == 0 && job->n_left_out == 0)
         return false;
     loss->time_ms = job->chosen_ms;
+    loss->offset_jump = job->offset_jump;
     loss->end_offset = p->highest_offset;
     loss_check_clock(p->archived, loss, p->logger);
     for (size_t i = 0; i < p->plan->count; i++) {

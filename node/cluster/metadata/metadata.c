@@ -291,6 +291,8 @@ void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
             .raft_group_id = records[i]->raft_group_id,
             .replica_count = (unsigned)records[i]->n_replicas,
             .start_offset = records[i]->start_offset > 0 ? records[i]->start_offset : 0,
+            .offset_floor = records[i]->offset_floor,
+            .offset_jump = records[i]->offset_jump,
         };
         memcpy(partition->replicas, records[i]->replicas,
                records[i]->n_replicas * sizeof *partition->replicas);
@@ -389,6 +391,7 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     tables_set_author(&topic->meta.republish_author, record->republish_author);
     topic->meta.config = topic_effective_config(&topic->meta, &topic->meta.settings, &m->defaults);
     topic->meta.offset_floor = record->offset_floor;
+    topic->meta.offset_jump = record->offset_jump;
     if (record->queue_id == 0) {
         index_name(m, topic);
     }

@@ -84,6 +84,7 @@ struct partition_meta {
     /* Records below this offset were deleted by DeleteRecords. Only the recovery from a lost majority lowers
      * it. */
     int64_t start_offset;
+    int64_t offset_floor, offset_jump; /* As in struct topic_meta, after a loss that spared other logs. */
     uint64_t changed; /* The metadata version of the last change that concerned only this partition, or 0. */
 };
 
@@ -127,6 +128,7 @@ struct topic_meta {
     int64_t inherited_producer_ids;
     /* Lost records may have had any lower offset, so no new record gets one (recovery/loss.h). */
     int64_t offset_floor;
+    int64_t offset_jump; /* If not 0, the operator has chosen to skip only this many offsets instead. */
     /* The metadata version in which the topic last changed. Restoring a snapshot counts as a change. */
     uint64_t changed;
     uint64_t changed_entirely; /* The same, without the changes that concern only single partitions. */

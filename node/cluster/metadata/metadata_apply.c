@@ -82,6 +82,7 @@ int tables_create_topic(struct metadata *m, const Flotilla__TopicRecord *record)
          */
         Flotilla__TopicRecord created = *record;
         created.offset_floor = m->recovery.offset_floor;
+        created.offset_jump = m->recovery.offset_jump;
         rc = tables_add_topic(m, &created);
     }
     if (rc == 0) {

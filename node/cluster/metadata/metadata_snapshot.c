@@ -27,6 +27,8 @@ static void fill_partitions(struct topic_pack *pack, const struct topic_meta *to
         record->n_replicas = topic->partitions[i].replica_count;
         record->replicas = topic->partitions[i].replicas;
         record->start_offset = topic->partitions[i].start_offset;
+        record->offset_floor = topic->partitions[i].offset_floor;
+        record->offset_jump = topic->partitions[i].offset_jump;
         membership_encode_partition(&topic->partitions[i], record);
         pack->partition_list[i] = record;
     }
@@ -48,6 +50,7 @@ static void topic_pack_fill(struct topic_pack *pack, struct topic_meta *topic)
     }
     pack->record.inherited_producer_ids = topic->inherited_producer_ids;
     pack->record.offset_floor = topic->offset_floor;
+    pack->record.offset_jump = topic->offset_jump;
     fill_partitions(pack, topic);
     pack->record.subjects_author = topic->subjects_author;
     pack->record.republish_author = topic->republish_author;

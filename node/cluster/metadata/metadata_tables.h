@@ -58,6 +58,7 @@ struct recovery_tables {
     int64_t first_producer_id;    /* See metadata_recovered_producer_id. */
     int64_t restored_producer_id; /* See metadata_restored_producer_id. */
     int64_t offset_floor;         /* That of new logs. */
+    int64_t offset_jump;          /* Likewise. */
     int64_t loss_ms;              /* The time of the loss that has set it. */
 };
 

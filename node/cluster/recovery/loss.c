@@ -55,6 +55,19 @@ int64_t loss_floor_of_new_log(const struct metadata *m, int64_t own_floor)
     return next_floor(m, &(Flotilla__Loss){.time_ms = time_of(own_floor)});
 }
 
+struct log_floor loss_floor_of_log(const struct topic_meta *topic, const struct partition_meta *partition)
+{
+    struct log_floor floor = {topic->offset_floor, topic->offset_jump,
+                              !topic->internal && topic->queue_id == 0};
+    if (partition->offset_floor > floor.offset) {
+        floor.offset = partition->offset_floor;
+        floor.jump = partition->offset_jump;
+    }
+    if (!floor.allows_small_jump)
+        floor.jump = 0;
+    return floor;
+}
+
 void loss_check_clock(const struct metadata *m, const Flotilla__Loss *loss, struct logger *logger)
 {
     int64_t end_offset = max_i64(loss->end_offset, m->recovery.offset_floor);
@@ -93,10 +106,29 @@ static int64_t advance(int64_t counter, struct floor_change floor, int64_t offse
     return counter + distance + (floor.to - floor.from) / offsets_per_id;
 }
 
+static int64_t raise_floor(int64_t own, int64_t floor, const Flotilla__Loss *loss)
+{
+    return own < floor ? floor : offset_after_loss(loss->time_ms, own);
+}
+
+void loss_apply_to_logs(struct metadata *m, const Flotilla__Loss *loss)
+{
+    for (size_t i = 0; i < loss->n_raft_group_ids; i++) {
+        struct topic_entry *topic;
+        struct partition_meta *p = tables_partition(m, loss->raft_group_ids[i], &topic);
+        if (p == NULL)
+            continue;
+        p->offset_floor = raise_floor(loss_floor_of_log(&topic->meta, p).offset, next_floor(m, loss), loss);
+        p->offset_jump = loss->offset_jump;
+        tables_note_change(m, topic);
+    }
+}
+
 void loss_apply(struct metadata *m, const Flotilla__Loss *loss)
 {
     const struct floor_change floor = {m->recovery.offset_floor, next_floor(m, loss)};
     m->recovery.offset_floor = floor.to;
+    m->recovery.offset_jump = loss->offset_jump;
     m->recovery.loss_ms = loss->time_ms;
 
     m->next_producer_id = advance(m->next_producer_id, floor, 1, DISTANCE_MIN);
@@ -112,7 +144,10 @@ void loss_apply(struct metadata *m, const Flotilla__Loss *loss)
 
     for (struct topic_entry *topic = m->topics_by_id; topic != NULL; topic = topic->by_id.next) {
         int64_t own = topic->meta.offset_floor;
-        topic->meta.offset_floor = own < floor.to ? floor.to : offset_after_loss(loss->time_ms, own);
+        for (uint32_t i = 0; i < topic->meta.partition_count; i++)
+            own = max_i64(own, topic->meta.partitions[i].offset_floor);
+        topic->meta.offset_floor = raise_floor(own, floor.to, loss);
+        topic->meta.offset_jump = loss->offset_jump;
         tables_note_change(m, topic);
     }
 }

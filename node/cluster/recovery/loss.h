@@ -9,6 +9,15 @@
 struct cluster;
 struct logger;
 struct metadata;
+struct partition_meta;
+struct topic_meta;
+
+/* What the recorded losses demand of one log. */
+struct log_floor {
+    int64_t offset; /* The offset floor, which also sets the lowest term. */
+    int64_t jump;   /* If not 0, the log skips this many offsets, once, instead of reaching the floor. */
+    bool allows_small_jump; /* False for the logs of queues and coordinators, which rely on unique offsets. */
+};
 
 /* Returns the body of the command RECORD_LOSS, which may be repeated. `known_ms` is a time that has certainly
  * passed, and `end_offset` the highest known end of a log; either may be 0. */
@@ -19,6 +28,11 @@ void loss_check_clock(const struct metadata *m, const Flotilla__Loss *loss, stru
 /* Raises the offset floor of all existing and later logs, skips ids, and ends the transactions, group
  * memberships, receipts and sessions of the lost history. */
 void loss_apply(struct metadata *m, const Flotilla__Loss *loss);
+/* Raises only the floors of the logs that the loss lists. It ignores those that are deleted. */
+void loss_apply_to_logs(struct metadata *m, const Flotilla__Loss *loss);
+struct log_floor loss_floor_of_log(const struct topic_meta *topic, const struct partition_meta *partition);
+/* Returns this node's setting unsafe-offset-jump. */
+int64_t loss_offset_jump(const struct cluster *c);
 
 /* Returns an offset above `end_offset`, and above all that the lost continuations of a log with that end have
  * reached by the cluster time `time_ms`. */

@@ -1,18 +1,28 @@
 /* Reports the loss that a repair command has flagged on this core's metadata replica. The flag stays until
  * the metadata has the loss, or the other nodes prove to have all records. Until then, the core starts no
- * replica, accepts no write and issues no producer id. */
+ * replica, accepts no write and issues no producer id. If the metadata is intact, the loss names the
+ * logs that depend on this node, and the others keep their offsets. */
 #include "node/cluster/internal.h"
 #include "node/cluster/recovery/loss.h"
+#include "proto/util/memory.h"
 #include "proto/util/minmax.h"
+#include <stdlib.h>
 
 enum { REPORT_TIMEOUT_MS = 10000, RETRY_MS = 200 };
-enum { CHECKS = 5 }; /* The announcements of other leaders can arrive after that of the controller. */
+enum { CHECKS = 15 }; /* Other logs can elect and announce their leaders later than the metadata log. */
+enum { LISTED_LOGS_MAX = 10000 }; /* Limits the size of the command. */
+
+int64_t loss_offset_jump(const struct cluster *c)
+{
+    return c->options.offset_jump;
+}
 
 Flotilla__Loss loss_describe(const struct cluster *c, int64_t known_ms, int64_t end_offset)
 {
     Flotilla__Loss loss = FLOTILLA__LOSS__INIT;
     loss.time_ms = max_i64(cluster_time_ms(c), known_ms);
     loss.end_offset = end_offset;
+    loss.offset_jump = loss_offset_jump(c);
     loss_check_clock(c->metadata_log.metadata, &loss, c->logger);
     return loss;
 }
@@ -27,9 +37,12 @@ static void on_reported(void *data, int status, const Flotilla__ControllerRespon
     cluster_wake(c);
 }
 
-static void send_report(struct cluster *c)
+/* Reports a loss in these logs or, if there are none, in the metadata and all logs. */
+static void send_report(struct cluster *c, uint64_t *raft_group_ids, size_t count)
 {
     Flotilla__Loss loss = loss_describe(c, 0, 0);
+    loss.raft_group_ids = raft_group_ids;
+    loss.n_raft_group_ids = count;
     const Flotilla__ControllerRequest request =
         request_for_command(METADATA_COMMAND(RECORD_LOSS, .record_loss = &loss));
     c->loss_report.retry_ms = UINT64_MAX;
@@ -47,9 +60,15 @@ static bool runs_without_self(const struct cluster *c, uint64_t raft_group_id, c
     return others > count / 2;
 }
 
+/* Sorts this node's partitions. Flagged nodes cannot vouch for each other, because theirs have not started.
+ */
 struct loss_check {
     const struct cluster *cluster;
-    bool is_possible;
+    uint64_t
+        *dependent; /* The logs that have no majority without this node, even if all others are intact. */
+    size_t dependent_count;
+    bool has_witness;   /* A log runs without this node, so other nodes have kept their data. */
+    bool is_widespread; /* Other nodes may have lost data too, or a coordinator's log depends on this one. */
 };
 
 static void check_topic(void *data, const struct topic_meta *topic)
@@ -58,23 +77,37 @@ static void check_topic(void *data, const struct topic_meta *topic)
     for (const struct partition_meta *p = topic->partitions; p < topic->partitions + topic->partition_count;
          p++) {
         const struct node_set voters = partition_voters(p);
-        check->is_possible |= partition_has_replica(p, check->cluster->self.id) &&
-                              !runs_without_self(check->cluster, p->raft_group_id, voters.ids, voters.count);
+        if (!partition_has_replica(p, check->cluster->self.id))
+            continue;
+        if (runs_without_self(check->cluster, p->raft_group_id, voters.ids, voters.count))
+            check->has_witness = true;
+        else if (topic->internal || voters.count > 2 || check->dependent_count == LISTED_LOGS_MAX)
+            check->is_widespread = true;
+        else
+            check->dependent[check->dependent_count++] = p->raft_group_id;
     }
 }
 
-/* Flagged nodes cannot vouch for each other, because their partitions have not started. */
-static bool is_loss_possible(const struct cluster *c)
+/* The voters can be in sync merely because this node has refilled them, even before a restart. A witness
+ * shows that they had data of their own. */
+static bool is_metadata_intact(const struct cluster *c, const struct loss_check *check)
 {
+    const struct loss_report *r = &c->loss_report;
     const struct raft_group *g = c->metadata_log.group;
     if (g == NULL)
-        return true;
+        return false;
+    if (!raft_group_has_voter(g, c->self.id))
+        return !r->has_led;
+
     unsigned count;
     const uint32_t *voters = raft_group_voters(g, &count);
-    struct loss_check check = {c, raft_group_has_voter(g, c->self.id) &&
-                                      !runs_without_self(c, METADATA_GROUP_ID, voters, count)};
-    metadata_each_stored_topic(c->metadata_log.metadata, check_topic, &check);
-    return check.is_possible;
+    if (!runs_without_self(c, METADATA_GROUP_ID, voters, count))
+        return false;
+    if (!r->has_led)
+        return check->has_witness || (!r->is_forced && check->dependent_count == 0);
+
+    /* A leader that is no restored copy forms an intact majority with the witnesses, if every host votes. */
+    return r->is_forced && check->has_witness && metadata_host_count(c->metadata_log.metadata) == count;
 }
 
 static void clear_flag(struct cluster *c)
@@ -86,15 +119,22 @@ static void clear_flag(struct cluster *c)
 static void check_or_report(struct cluster *c)
 {
     struct loss_report *r = &c->loss_report;
-    if (r->checks_left == 0 || cluster_controller(c) == c->self.id) {
-        r->checks_left = 0;
-        send_report(c);
-    } else if (is_loss_possible(c)) {
+    struct loss_check check = {.cluster = c, .dependent = memory_alloc(LISTED_LOGS_MAX * sizeof(uint64_t))};
+    metadata_each_stored_topic(c->metadata_log.metadata, check_topic, &check);
+    bool is_local = !check.is_widespread && is_metadata_intact(c, &check);
+    bool may_become_local = !r->has_led || r->is_forced;
+
+    if (is_local && check.dependent_count == 0) {
+        clear_flag(c);
+    } else if (is_local) {
+        send_report(c, check.dependent, check.dependent_count);
+    } else if (r->checks_left > 0 && may_become_local && metadata_host_count(c->metadata_log.metadata) > 1) {
         r->checks_left--;
         r->retry_ms = env_now_ms(c->env) + RETRY_MS;
     } else {
-        clear_flag(c);
+        send_report(c, NULL, 0);
     }
+    free(check.dependent);
 }
 
 void loss_report_start(struct cluster *c)
@@ -102,7 +142,8 @@ void loss_report_start(struct cluster *c)
     struct journal_group state;
     journal_get(c->options.journal, METADATA_GROUP_ID, &state);
     c->loss_report.is_due = state.must_skip;
-    c->loss_report.checks_left = state.mark == JOURNAL_MARK_RECOVER ? 0 : CHECKS;
+    c->loss_report.is_forced = state.mark == JOURNAL_MARK_RECOVER;
+    c->loss_report.checks_left = CHECKS;
 }
 
 void loss_report_step(struct cluster *c)
@@ -110,6 +151,7 @@ void loss_report_step(struct cluster *c)
     struct loss_report *r = &c->loss_report;
     if (!r->is_due)
         return;
+    r->has_led |= cluster_controller(c) == c->self.id;
     if (r->version == 0) {
         if (cluster_metadata_current(c) && cluster_clock_trusted(c) && env_now_ms(c->env) >= r->retry_ms)
             check_or_report(c);

@@ -32,8 +32,13 @@ static void note_skipped(struct recovery_tables *r, uint64_t first_group_id)
 
 static int record_loss(struct metadata *m, const Flotilla__Loss *loss)
 {
-    if ((uint64_t)loss->time_ms > LOSS_NUMBER_MAX || (uint64_t)loss->end_offset > LOSS_NUMBER_MAX)
+    if ((uint64_t)loss->time_ms > LOSS_NUMBER_MAX || (uint64_t)loss->end_offset > LOSS_NUMBER_MAX ||
+        (uint64_t)loss->offset_jump > LOSS_NUMBER_MAX)
         return ERR_INVALID_ARGUMENT;
+    if (loss->n_raft_group_ids > 0) {
+        loss_apply_to_logs(m, loss);
+        return 0;
+    }
     if (m->recovery.count >= RECOVERIES_MAX)
         return ERR_TOO_LARGE;
     note_skipped(&m->recovery, m->next_group_id);
@@ -119,6 +124,7 @@ Flotilla__RecoverySnapshot *recovery_encode(const struct recovery_tables *r,
     record->first_producer_id = r->first_producer_id;
     record->restored_producer_id = r->restored_producer_id;
     record->offset_floor = r->offset_floor;
+    record->offset_jump = r->offset_jump;
     record->loss_ms = r->loss_ms;
     return r->count > 0 || r->first_producer_id > 0 || r->restored_producer_id > 0 || r->offset_floor > 0
                ? record
@@ -135,6 +141,7 @@ int recovery_decode(struct recovery_tables *r, const Flotilla__RecoverySnapshot 
     r->first_producer_id = record->first_producer_id;
     r->restored_producer_id = record->restored_producer_id;
     r->offset_floor = record->offset_floor;
+    r->offset_jump = record->offset_jump;
     r->loss_ms = record->loss_ms;
     return 0;
 }

@@ -1,5 +1,6 @@
 /* Looks up offsets by timestamp and by leader epoch. */
 #include "node/service/data/positions.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/env/work/turn_queue.h"
 #include "node/partition/holes/lost_offsets.h"
 #include "node/partition/partition.h"
@@ -224,7 +225,8 @@ static bool is_migrated(const struct partition_call *base)
 {
     const struct topic_meta *topic =
         metadata_topic_by_id(cluster_metadata(base->service->cluster), base->id.topic);
-    if (topic == NULL || topic->offset_floor == 0)
+    if (topic == NULL || base->id.index >= topic->partition_count ||
+        loss_floor_of_log(topic, &topic->partitions[base->id.index]).offset == 0)
         return base->route.leader_epoch > MIGRATION_FIRST_EPOCH;
     return topic->config.is_migrating || topic_setting(topic, MIGRATION_SOURCE) != NULL;
 }

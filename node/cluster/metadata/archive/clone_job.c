@@ -113,6 +113,7 @@ static int add_topic(struct metadata *m, const Flotilla__TopicRecord *planned)
         topic.inherited_producer_ids = tables_inherited_producer_ids(m, topic.name);
     }
     topic.offset_floor = loss_floor_of_new_log(m, planned->offset_floor);
+    topic.offset_jump = planned->offset_floor == 0 ? m->recovery.offset_jump : 0;
     return tables_add_topic(m, &topic);
 }
 

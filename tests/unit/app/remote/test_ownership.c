@@ -189,7 +189,7 @@ static bool serves_with_floor(void *data)
     (void)data;
     for (unsigned node = 0; node < NODES; node++)
         if (replica(node) != NULL && cluster_is_active(cluster.nodes[node]->cluster)) {
-            assert_true(replica(node)->offset_floor > 0);
+            assert_true(replica(node)->floor.offset > 0);
             return true;
         }
     return false;

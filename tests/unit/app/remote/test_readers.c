@@ -490,7 +490,7 @@ static void test_epoch_end_before_a_skip_needs_few_reads(void **state)
     int32_t epoch = (int32_t)partition_leader_term(leading());
     int64_t end = leading()->high_watermark;
     const struct topic_meta *topic = metadata_topic(cluster_metadata(cluster.nodes[leader()]->cluster), "t");
-    ((struct topic_meta *)topic)->offset_floor = leading()->offset_floor = INT64_C(1) << 46;
+    ((struct topic_meta *)topic)->offset_floor = leading()->floor.offset = INT64_C(1) << 46;
     raft_group_check_next_offset(leading()->group);
     WAIT_UNTIL(leading()->high_watermark > end);
     push_out();

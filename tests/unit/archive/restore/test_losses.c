@@ -9,6 +9,7 @@
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
 #include "proto/kafka/migration.h"
+#include "proto/lost_records.h"
 #include "tests/unit/archive/restore/fixture.h"
 
 static void test_standby_follows_copy_that_takes_over_and_supersedes_loser(void **state)
@@ -173,19 +174,20 @@ static void lose_by_takeover(void)
     recovery_report_clear(&report);
 }
 
+static const struct {
+    const char *name;
+    void (*lose)(void);
+} events[] = {{"rollback", lose_by_rollback},
+              {"restore", lose_by_restore},
+              {"second restore", lose_by_restore},
+              {"accepted copy", lose_by_accepted_copy},
+              {"forced recovery", lose_by_forced_recovery},
+              {"takeover", lose_by_takeover},
+              {"promotion", lose_by_promotion}};
+
 /* Each event loses what the one before it has issued, including the record of that loss. */
 static void test_no_loss_repeats_a_value_that_clients_keep(void **state)
 {
-    static const struct {
-        const char *name;
-        void (*lose)(void);
-    } events[] = {{"rollback", lose_by_rollback},
-                  {"restore", lose_by_restore},
-                  {"second restore", lose_by_restore},
-                  {"accepted copy", lose_by_accepted_copy},
-                  {"forced recovery", lose_by_forced_recovery},
-                  {"takeover", lose_by_takeover},
-                  {"promotion", lose_by_promotion}};
     unsigned repeated = 0;
     (void)state;
     succeed(&primary, "createTopic",
@@ -214,31 +216,81 @@ static void test_no_loss_repeats_a_value_that_clients_keep(void **state)
     assert_int_equal(repeated, 0);
 }
 
-static void accept_copy(unsigned node)
+static void repair(unsigned node, enum repair_command command)
 {
     local_nodes_kill_node(&primary, node);
     run_ms(&primary, SETTLE_MS);
     struct env *env = sim_host_restart(primary.hosts[node]);
-    assert_int_equal(
-        repair_command_run(env, &primary.configs[node], REPAIR_ACCEPT_COPY, message, sizeof message), 0);
+    char output[1024];
+    assert_int_equal(repair_command_run(env, &primary.configs[node], command, output, sizeof output), 0);
+    assert_non_null(strstr(output, OFFSET_JUMP_NOTICE));
     start_again(&primary, node);
     run_ms(&primary, 5 * SETTLE_MS);
     assert_false(cluster_is_checking_role(primary.nodes[node]->cluster));
 }
 
-static void test_accepted_copy_is_a_loss_only_if_a_log_depends_on_it(void **state)
+static uint64_t skipped(const struct local_nodes *c, const char *name, uint32_t index)
 {
-    (void)state;
-    for (unsigned node = 0; node < primary.count; node++)
-        accept_copy(node);
-    succeed(&primary, "createTopic", "{'name': 'lone', 'partitions': 1, 'replicas': 1}");
-    run_ms(&primary, SETTLE_MS);
-    const struct metadata *m = cluster_metadata(primary.nodes[0]->cluster);
-    assert_int_equal(metadata_restored_producer_id(m), 0);
-    assert_int_equal(partition_skips(leader_of(&primary, metadata_topic(m, "t")))->offsets, 0);
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(c->nodes[0]->cluster), name);
+    return partition_skips(leader_of(c, &(struct topic_meta){.partitions = topic->partitions + index}))
+        ->offsets;
+}
 
-    accept_copy(metadata_topic(m, "lone")->partitions[0].replicas[0] - 1);
-    assert_true(cluster_restored_producer_id(primary.nodes[0]->cluster) > 0);
+static void test_repair_of_one_node_moves_only_the_logs_that_depend_on_it(void **state)
+{
+    static const enum repair_command commands[] = {REPAIR_ACCEPT_COPY, REPAIR_FORCE_RECOVER};
+    (void)state;
+    for (unsigned i = 0; i < 2 * primary.count; i++)
+        repair(i / 2, commands[i % 2]);
+    succeed(&primary, "createTopic", "{'name': 'lone', 'partitions': 3, 'replicas': 1}");
+    run_ms(&primary, SETTLE_MS);
+
+    for (uint32_t i = 0; i < 2; i++) {
+        const struct metadata *m = cluster_metadata(primary.nodes[0]->cluster);
+        repair(metadata_topic(m, "lone")->partitions[i].replicas[0] - 1, commands[i]);
+        for (uint32_t k = 0; k < 3; k++)
+            assert_int_equal(skipped(&primary, "lone", k) > UINT32_MAX, k <= i);
+    }
+    succeed(&primary, "createTopic", "{'name': 'later', 'partitions': 1}");
+    run_ms(&primary, SETTLE_MS);
+    assert_int_equal(skipped(&primary, "t", 0) + skipped(&primary, "later", 0), 0);
+    assert_int_equal(cluster_restored_producer_id(primary.nodes[0]->cluster), 0);
+
+    /* The floor raises the leader epoch, which a restored copy has rolled back too. */
+    const struct topic_meta *lone = metadata_topic(cluster_metadata(primary.nodes[0]->cluster), "lone");
+    assert_true(lone->partitions[0].offset_floor > 0 && lone->partitions[2].offset_floor == 0);
+}
+
+static void test_every_loss_makes_the_chosen_small_jump_once(void **state)
+{
+    enum { JUMP = 5000 };
+    (void)state;
+    run_ms(&primary, SETTLE_MS);
+    open_copy(&primary); /* It continues the archive, so that the rollback is noticed. */
+    run_ms(&other, 3 * SETTLE_MS);
+    for (size_t e = 0; e < sizeof events / sizeof *events; e++) {
+        local_nodes_start_simulated(&host, ++seed, primary.count);
+        for (unsigned i = 0; i < host.count; i++) {
+            local_nodes_kill_node(&host, i);
+            host.configs[i].unsafe_offset_jump = primary.configs[i].unsafe_offset_jump = JUMP;
+        }
+        run_ms(&host, (e + 1) * BETWEEN_LOSSES_MS);
+        events[e].lose();
+        run_ms(&host, 5 * SETTLE_MS);
+        const uint64_t offsets = skipped(&host, "t", 0);
+        /* Each repaired node records a loss of its own, and the log may have skipped by itself before. */
+        if (offsets < JUMP || offsets > (host.count + 1) * JUMP)
+            fail_msg("%s: %llu offsets are skipped", events[e].name, (unsigned long long)offsets);
+        assert_true(skipped(&host, OFFSETS_TOPIC, 0) > UINT32_MAX);
+
+        local_nodes_kill_node(&host, 0);
+        host.configs[0].unsafe_offset_jump = 0;
+        (void)sim_host_restart(host.hosts[0]);
+        start_again(&host, 0);
+        run_ms(&host, 5 * SETTLE_MS);
+        assert_int_equal(skipped(&host, "t", 0), offsets);
+        close_cluster(&host);
+    }
 }
 
 int main(int argc, char **argv)
@@ -247,7 +299,8 @@ int main(int argc, char **argv)
         TEST(test_standby_follows_copy_that_takes_over_and_supersedes_loser),
         TEST(test_copy_of_standby_does_not_repeat_its_promotion),
         TEST(test_no_loss_repeats_a_value_that_clients_keep),
-        TEST(test_accepted_copy_is_a_loss_only_if_a_log_depends_on_it),
+        TEST(test_repair_of_one_node_moves_only_the_logs_that_depend_on_it),
+        TEST(test_every_loss_makes_the_chosen_small_jump_once),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

@@ -173,7 +173,7 @@ static void test_follower_serves_offset_in_deleted_skip(void **state)
         const struct node *n = cluster.nodes[i];
         const struct topic_meta *topic = metadata_topic(cluster_metadata(n->cluster), "orders");
         struct partition *p = broker_partition(n->broker, topic->partitions[0].raft_group_id);
-        p->offset_floor = floor;
+        p->floor.offset = floor;
         raft_group_check_next_offset(p->group);
     }
     run_ms(6000); /* The floor raises the term, so the leader may change. */
