@@ -467,7 +467,7 @@ void clock_create(struct cluster *c, const struct cluster_options *options);
 void clock_start(struct cluster *c);
 void clock_stop(struct cluster *c);
 /* Returns the time for an address book that is about to be written. */
-struct saved_time clock_save(struct cluster *c);
+void clock_save(struct cluster *c, struct address_book *book);
 void clock_check(const struct cluster *c, struct problem_list *list);
 /* Handles RPC_REQUEST_CLOCK. `data` is the cluster. */
 void clock_handle_request(void *data, struct rpc_call *call, const struct rpc_received *request);

@@ -44,6 +44,7 @@
     X(NO_BACK_PRESSURE, "requests are admitted beyond the limits")                                           \
     X(RETENTION_TOO_EARLY, "records are deleted before their retention expires")                             \
     X(OWN_CLOCK_TRUSTED, "a node trusts its wall clock without comparing it")                                \
+    X(STAMPED_BY_OWN_CLOCK, "a node takes the timestamps of records from its own clock")                     \
     X(TIME_SET_ALONE, "a starting node or core takes the cluster time from its own clock")                   \
     X(LISTENERS_UNPUBLISHED, "a node registers only its first two listeners")                                \
     X(METADATA_COMMAND_SKIPPED, "a follower skips a metadata command")                                       \

@@ -134,13 +134,12 @@ static bool awaits_expiry(struct fetch_req *req)
         batch_header_decode(first->data, first->size, first->size, &header) != 0)
         return false;
     if (req->expiry_checks == 0)
-        req->read_ms = partition_time_ms(p) - partition_age_margin_ms(p);
-    int64_t timestamp_ms =
-        batch_is_log_append_time(&header) ? header.max_timestamp_ms : header.base_timestamp_ms;
-    if (timestamp_ms > req->read_ms - p->config.retention_ms)
+        req->read_ms = partition_time_ms(p);
+    const int64_t time_ms = partition_time_of(
+        p, batch_is_log_append_time(&header) ? header.max_timestamp_ms : header.base_timestamp_ms);
+    if (time_ms > req->read_ms - p->config.retention_ms)
         return false; /* Messages expire in the order of their offsets. */
-    if (req->expired_end < 0 &&
-        p->gate->is_expiring(p->gate, timestamp_ms, req->read.next_offset, req->read_ms))
+    if (req->expired_end < 0 && p->gate->is_expiring(p->gate, time_ms, req->read.next_offset, req->read_ms))
         return true;
     if (req->expired_end < 0)
         req->expired_end = partition_next_kept(p, REMOVALS_AHEAD, 0);

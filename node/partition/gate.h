@@ -15,7 +15,7 @@ struct partition_gate {
      * partition_release_responses or the end of the term. */
     bool (*may_acknowledge)(struct partition_gate *gate, int64_t end_offset);
     /* Returns true if a fetch may have a message that was expired at `time_ms`, and is not in REMOVALS_AHEAD
-     * yet. `timestamp_ms` is that of its first record. */
+     * yet. `timestamp_ms` is its first record's, as a cluster time. */
     bool (*is_expiring)(struct partition_gate *gate, int64_t timestamp_ms, int64_t end_offset,
                         int64_t time_ms);
 };

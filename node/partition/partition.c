@@ -3,6 +3,7 @@
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
+#include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/recovery/loss.h"
@@ -15,6 +16,7 @@
 #include "node/partition/producers/producer_users.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -579,10 +581,40 @@ int64_t partition_time_ms(const struct partition *p)
     return cluster_time_ms(p->broker->cluster);
 }
 
-int64_t partition_age_margin_ms(const struct partition *p)
+/* The coordinators measure durations by the timestamps of their records. */
+static bool stamps_cluster_time(const struct partition *p)
 {
-    int64_t lead_ms = cluster_time_lead_ms(p->broker->cluster);
-    return lead_ms > 0 && !p->config.log_append_time ? lead_ms : 0;
+    return p->is_internal && !p->is_private;
+}
+
+static enum stamped_by stamped_by(const struct partition *p)
+{
+    return p->config.log_append_time ? STAMPED_BY_CLUSTER : STAMPED_BY_PRODUCER;
+}
+
+int64_t partition_timestamp_ms(const struct partition *p)
+{
+    return stamps_cluster_time(p) ? partition_time_ms(p) : cluster_wall_ms(p->broker->cluster);
+}
+
+int64_t partition_time_of(const struct partition *p, int64_t timestamp_ms)
+{
+    return stamps_cluster_time(p) ? timestamp_ms
+                                  : timestamp_to_time(p->broker->cluster, timestamp_ms, stamped_by(p));
+}
+
+int64_t partition_timestamp_of(const struct partition *p, int64_t time_ms)
+{
+    return stamps_cluster_time(p) ? time_ms : timestamp_of_time(p->broker->cluster, time_ms);
+}
+
+int64_t retention_oldest_ms(const struct partition *p, int64_t limit_ms)
+{
+    if (limit_ms < 0 || !partition_clock_trusted(p))
+        return -1;
+    if (stamps_cluster_time(p))
+        return max_i64(partition_time_ms(p) - limit_ms, 0);
+    return timestamp_older_than(p->broker->cluster, limit_ms, stamped_by(p));
 }
 
 int64_t partition_paused_ms(const struct partition *p)

@@ -92,8 +92,11 @@ struct env *partition_env(const struct partition *p);
 /* These functions return cluster_time_ms and cluster_clock_trusted for this node. */
 int64_t partition_time_ms(const struct partition *p);
 bool partition_clock_trusted(const struct partition *p);
-/* Returns by how much the cluster time may overstate a record's age, if a producer's clock has stamped it. */
-int64_t partition_age_margin_ms(const struct partition *p);
+/* Returns the timestamp for a record that is appended now. */
+int64_t partition_timestamp_ms(const struct partition *p);
+/* These two convert a record's timestamp to the cluster time, and back (cluster/clock/timestamps.h). */
+int64_t partition_time_of(const struct partition *p, int64_t timestamp_ms);
+int64_t partition_timestamp_of(const struct partition *p, int64_t time_ms);
 void *partition_state(const struct partition *p); /* Returns the state machine's state, or NULL. */
 /* Returns true if the partition belongs to an internal topic, to which clients may not write. */
 bool partition_is_internal(const struct partition *p);

@@ -283,8 +283,8 @@ static int64_t next_time_us(const struct partition *p)
 {
     /* Beyond this, a wrong time or a flood of records would delay retention. */
     enum { AHEAD_MAX_US = 60 * 1000 * 1000 };
-    /* The cluster time has only milliseconds, so a clock that agrees with it provides the rest. */
-    int64_t now_us = max_i64(partition_time_ms(p), 0) * 1000;
+    /* A timestamp has only milliseconds, so a clock that agrees with it provides the rest. */
+    int64_t now_us = max_i64(partition_timestamp_ms(p), 0) * 1000;
     const int64_t clock_us = env_wall_us(p->broker->env);
     if (clock_us >= now_us && clock_us < now_us + 2000)
         now_us = clock_us;
@@ -313,7 +313,7 @@ static int start_in_flight(struct partition *p, const struct slice *batch, const
     if (sets_append_time && topic_config_has_exact_times(&p->config)) {
         f->log_append_time_ms = batch_set_exact_time(batch->data, batch->size, next_time_us(p));
     } else if (sets_append_time) {
-        f->log_append_time_ms = partition_time_ms(p);
+        f->log_append_time_ms = partition_timestamp_ms(p);
         batch_set_log_append_time(batch->data, batch->size, f->log_append_time_ms);
     }
     f->proposed_ns = env_clock_ns(b->env);

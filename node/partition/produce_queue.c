@@ -118,18 +118,18 @@ static struct validation_options options_of(const struct partition *p, const str
                                             size_t effort_bytes)
 {
     const struct cluster *cluster = p->broker->cluster;
-    return (struct validation_options){
-        .config = req->is_copy ? validation_config_of_clone(&p->config) : p->config,
-        .is_copy = req->is_copy,
-        .now_ms = req->is_from_client ? cluster_wall_ms(cluster) : cluster_time_ms(cluster),
-        .clock_trusted = cluster_time_is_agreed(cluster),
-        .effort_bytes = effort_bytes,
-        .memory_bytes_max = decode_pool_large_bytes(p->broker->env),
-        .is_from_client = req->is_from_client,
-        .names_records = req->is_from_client,
-        .header_check = req->header_check,
-        .visitor = req->check != NULL ? &req->check->visitor : NULL,
-        .held_bytes = req->check != NULL ? &req->check->held_bytes : NULL};
+    return (struct validation_options){.config =
+                                           req->is_copy ? validation_config_of_clone(&p->config) : p->config,
+                                       .is_copy = req->is_copy,
+                                       .now_ms = partition_timestamp_ms(p),
+                                       .clock_trusted = cluster_time_is_agreed(cluster),
+                                       .effort_bytes = effort_bytes,
+                                       .memory_bytes_max = decode_pool_large_bytes(p->broker->env),
+                                       .is_from_client = req->is_from_client,
+                                       .names_records = req->is_from_client,
+                                       .header_check = req->header_check,
+                                       .visitor = req->check != NULL ? &req->check->visitor : NULL,
+                                       .held_bytes = req->check != NULL ? &req->check->held_bytes : NULL};
 }
 
 static void resume(void *data);

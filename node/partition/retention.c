@@ -13,7 +13,9 @@
  * The partition's queues hold the records that they have not settled (partition_extension.held_offset).
  * Retention by age stops there, but size limits and DeleteRecords do not. A queue's private topic has no
  * limits, and is trimmed to the held offset instead (decision 51). */
+#include "node/cluster/clock/timestamps.h"
 #include "node/partition/internal.h"
+#include "node/storage/log/log_cleaning.h"
 #include "proto/util/units.h"
 
 #include "node/cluster/role.h"
@@ -93,14 +95,22 @@ uint64_t partition_retained_bytes(const struct partition *p)
     return size > unneeded ? size - unneeded : 0;
 }
 
-int64_t retention_oldest_ms(const struct partition *p, int64_t limit_ms)
+/* Returns the end of the segments that have been on this disk for the whole retention time. After a step back
+ * of the wall time, their append times can lie in the future. */
+static int64_t outstayed_end(const struct partition *p, int64_t limit_offset)
 {
-    if (limit_ms < 0)
-        return -1;
-    int64_t now_ms = partition_time_ms(p) - partition_age_margin_ms(p);
-    if (!partition_clock_trusted(p))
-        return -1;
-    return now_ms > limit_ms ? now_ms - limit_ms : 0;
+    if (p->config.retention_ms < 0 || !p->config.log_append_time || !timestamps_went_back(p->broker->cluster))
+        return 0;
+
+    size_t count;
+    int64_t end = 0;
+    struct log_segment_summary *segments = log_summarize(raft_group_log(p->group), &count);
+    for (const struct log_segment_summary *s = segments;
+         s < segments + count && s->end_offset <= limit_offset; s++)
+        if (s->max_timestamp_ms >= 0 && s->held_ms > p->config.retention_ms)
+            end = s->end_offset;
+    free(segments);
+    return end;
 }
 
 /* Returns the start offset that the topic's limits and DeleteRecords requests require. */
@@ -119,6 +129,7 @@ static int64_t wanted_start(struct partition *p, int64_t oldest_ms)
     if (max_bytes > 0) /* Kept entries must not displace records. */
         max_bytes += min_i64((int64_t)kept_entries_of(p).bytes, INT64_MAX - max_bytes);
     int64_t held = retention_held_offset(p);
+    wanted = max_i64(wanted, outstayed_end(p, held));
     if (!remote_log_is_empty(&p->tiering.log))
         return max_i64(wanted, tiering_retention_offset(p, max_bytes, oldest_ms, held));
     int64_t limit = log_retention_offset(log, max_bytes, oldest_ms, held);

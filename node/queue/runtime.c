@@ -2,6 +2,7 @@
 #include "node/queue/runtime_internal.h"
 
 #include "node/base/assert.h"
+#include "node/cluster/clock/timestamps.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/changes.h"
 #include "node/cluster/queue_changes.h"
@@ -68,6 +69,16 @@ static int64_t time_ms(void *data)
     return cluster_time_ms(((struct queue_runtime *)data)->cluster);
 }
 
+static int64_t time_of(void *data, int64_t timestamp_ms)
+{
+    return timestamp_to_time(((struct queue_runtime *)data)->cluster, timestamp_ms, STAMPED_BY_CLUSTER);
+}
+
+static int64_t timestamp_of(void *data, int64_t time_ms)
+{
+    return timestamp_of_time(((struct queue_runtime *)data)->cluster, time_ms);
+}
+
 static bool clock_trusted(void *data)
 {
     return cluster_clock_trusted(((struct queue_runtime *)data)->cluster);
@@ -84,6 +95,8 @@ static void open_transient_log(struct queue_runtime *runtime, const struct queue
                                                .owner = q->user,
                                                .time_ms = time_ms,
                                                .clock_trusted = clock_trusted,
+                                               .time_of = time_of,
+                                               .timestamp_of = timestamp_of,
                                                .data = runtime};
     struct queue_log *log = memory_log_create(&options);
     add_engine(runtime, log);

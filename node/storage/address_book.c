@@ -41,6 +41,21 @@ void address_book_close(struct address_book *book)
 
 /* ---- reading ---- */
 
+/* The steps continue the line of the times, where a version without them ignores them. */
+static bool decode_steps(const char *line, struct wall_steps *steps)
+{
+    steps->count = 0;
+    for (const char *at = strstr(line, " step="); at != NULL; at = strstr(at + 1, " step=")) {
+        struct wall_step s;
+        if (steps->count == WALL_STEPS_MAX ||
+            sscanf(at, " step=%" SCNd64 ",%" SCNd64, &s.from_ms, &s.to_ms) != 2 ||
+            !saved_time_is_in_range(s.from_ms) || !saved_time_is_in_range(s.to_ms))
+            return false;
+        steps->items[steps->count++] = s;
+    }
+    return true;
+}
+
 static bool decode_line(const char *line, struct address_book *book)
 {
     struct address_entry e;
@@ -51,7 +66,8 @@ static bool decode_line(const char *line, struct address_book *book)
     if (sscanf(line, "time=%" SCNd64 " wall=%" SCNd64 " clock=%" SCNd64 " uptime=%" SCNd64, &t->time_ms,
                &t->wall_ms, &t->clock_ms, &t->uptime_ms) == 4)
         return saved_time_is_in_range(t->time_ms) && saved_time_is_in_range(t->wall_ms) &&
-               saved_time_is_in_range(t->clock_ms) && saved_time_is_in_range(t->uptime_ms);
+               saved_time_is_in_range(t->clock_ms) && saved_time_is_in_range(t->uptime_ms) &&
+               decode_steps(line, &book->steps);
     if (sscanf(line, "retired=%" SCNu32, &e.id) == 1) {
         id_set_add(&book->retired, e.id);
         return e.id != 0;
@@ -108,9 +124,13 @@ static void encode(const struct address_book *book, struct bytes *out)
     if (book->generation.directory_id != 0)
         append_line(out, "directory_id=%016" PRIx64 " generation=%" PRIu64 "\n",
                     book->generation.directory_id, book->generation.count);
-    if (book->time.time_ms != 0)
-        append_line(out, "time=%" PRId64 " wall=%" PRId64 " clock=%" PRId64 " uptime=%" PRId64 "\n",
+    if (book->time.time_ms != 0) {
+        append_line(out, "time=%" PRId64 " wall=%" PRId64 " clock=%" PRId64 " uptime=%" PRId64,
                     book->time.time_ms, book->time.wall_ms, book->time.clock_ms, book->time.uptime_ms);
+        for (const struct wall_step *s = book->steps.items; s < book->steps.items + book->steps.count; s++)
+            append_line(out, " step=%" PRId64 ",%" PRId64, s->from_ms, s->to_ms);
+        append_line(out, "\n");
+    }
     for (size_t i = 0; i < book->node_count; i++) {
         const struct address_entry *e = &book->nodes[i];
         append_line(out, "node=%" PRIu32 " version=%" PRIu64 " port=%u host=%s\n", e->id, e->version, e->port,

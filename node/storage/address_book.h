@@ -17,6 +17,16 @@ struct address_entry {
     uint64_t version; /* Of two addresses of one node, the one with the higher version is the newer. */
 };
 
+enum { WALL_STEPS_MAX = 32 };
+
+/* The latest steps of the majority's wall time, oldest first (cluster/clock/wall_steps.h). */
+struct wall_steps {
+    unsigned count;
+    struct wall_step {
+        int64_t from_ms, to_ms;
+    } items[WALL_STEPS_MAX];
+};
+
 /* The times at which the book was written (cluster/clock/timekeeper.h); all zeros if they are unknown. */
 struct saved_time {
     int64_t time_ms, wall_ms, clock_ms, uptime_ms;
@@ -35,6 +45,7 @@ struct address_book {
     struct id_set retired;        /* Includes the directory's own node once that is retired. */
     struct generation generation; /* That of the directory which contains the book. */
     struct saved_time time;
+    struct wall_steps steps;
 };
 
 /* The book must not list the node yet. `host` is copied. */

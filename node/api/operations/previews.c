@@ -5,6 +5,7 @@
  * unknown. */
 #include "node/api/operations/policies.h"
 #include "node/api/values.h"
+#include "node/service/timestamps.h"
 #include "proto/queue/dependencies.h"
 #include "proto/queue/removal_causes.h"
 #include "proto/util/memory.h"
@@ -367,7 +368,8 @@ static void on_message(struct inspect_req *req, const struct scanned_message *m)
     w->log = log;
     message_facts_of(&m->record, &facts);
     w->preview->listed_bytes += MESSAGE_COST_BYTES + facts.body_size;
-    const int64_t since_ms = max_i64(facts.timestamp_ms, facts.due_ms);
+    const int64_t since_ms =
+        max_i64(service_time_of(w->preview->call->service, facts.timestamp_ms), facts.due_ms);
     if (m->state == MESSAGE_READY && (w->causes & CAUSE_TTL) != 0 && since_ms > 0 &&
         service_time_ms(w->preview->call->service) - since_ms >= w->after.ttl_ms) {
         w->certain++;

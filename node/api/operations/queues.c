@@ -9,6 +9,7 @@
 #include "node/service/access/access_admin.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/default_queue_type.h"
+#include "node/service/timestamps.h"
 #include "proto/queue/dependencies.h"
 #include "proto/util/memory.h"
 #include "schema/json_text.h"
@@ -244,9 +245,11 @@ static json_t *summarize(const struct session *session, const struct queue_meta 
     if (admin_visible_owner(session, ACL_QUEUE, scoped, q->user) != NULL)
         json_object_set_new(result, "owner", value_of_text(q->user));
     if (q->created_ms != 0)
-        json_object_set_new(result, "created_ms", json_integer(q->created_ms));
+        json_object_set_new(result, "created_ms",
+                            json_integer(service_timestamp_of(session->service, q->created_ms)));
     if (q->changed_ms != 0)
-        json_object_set_new(result, "changed_ms", json_integer(q->changed_ms));
+        json_object_set_new(result, "changed_ms",
+                            json_integer(service_timestamp_of(session->service, q->changed_ms)));
     if (q->storage == QUEUE_STREAM)
         json_object_set_new(result, "stream", json_true());
     if (q->storage == QUEUE_STREAM || q->storage == QUEUE_ATTACHED)

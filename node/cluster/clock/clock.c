@@ -3,6 +3,7 @@
  * not grow with the cluster. The only source of any other core is core 0, so a host has one time and one
  * vote. */
 #include "node/cluster/clock/timekeeper.h"
+#include "node/cluster/clock/timestamps.h"
 #include "node/cluster/internal.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
@@ -34,6 +35,7 @@ struct clock_source {
     struct clock_request *request; /* The one in flight, or NULL. */
     bool has_sample, is_agreed;
     struct clock_sample sample;
+    struct wall_steps steps;
 };
 
 struct cluster_clock {
@@ -74,7 +76,8 @@ static struct clock_reading read_clocks_together(struct env *env)
 static struct clock_ballot ballot_of(const struct cluster *c, struct clock_reading now)
 {
     const struct cluster_clock *k = c->clock;
-    const struct clock_sample own = {timekeeper_report(&k->keeper, now), now.uptime_ms, now.uptime_ms};
+    const struct clock_sample own = {timekeeper_report(&k->keeper, now), now.uptime_ms, now.uptime_ms,
+                                     &k->keeper.steps};
     if (!k->keeper.is_set && env_sabotaged(c->env, SABOTAGE_TIME_SET_ALONE))
         return (struct clock_ballot){.voters = 1, .count = 1, .samples = {own}};
     struct clock_ballot ballot = {.voters = k->source_count};
@@ -165,6 +168,14 @@ void clock_handle_request(void *data, struct rpc_call *call, const struct rpc_re
     response.wall_ms = report.wall_ms;
     response.clock_ms = is_sibling ? report.wall_ms : report.clock_ms;
     response.corrected_ms = report.corrected_ms;
+
+    const struct wall_steps *steps = &c->clock->keeper.steps;
+    int64_t steps_ms[2 * WALL_STEPS_MAX];
+    response.steps_ms = steps_ms;
+    for (unsigned i = 0; i < steps->count; i++) {
+        steps_ms[response.n_steps_ms++] = steps->items[i].from_ms;
+        steps_ms[response.n_steps_ms++] = steps->items[i].to_ms;
+    }
     rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
 }
 
@@ -173,8 +184,12 @@ static void take_sample(const struct clock_request *request, const Flotilla__Clo
     const struct clock_report report = {r->is_set, r->time_ms, r->wall_ms, r->clock_ms, r->corrected_ms};
     struct clock_source *s = request->source;
     s->has_sample = clock_report_is_valid(&report);
+    s->steps.count = 0;
+    for (size_t i = 0; i + 1 < r->n_steps_ms && s->has_sample; i += 2)
+        s->has_sample = wall_steps_load(&s->steps, (struct wall_step){r->steps_ms[i], r->steps_ms[i + 1]});
     s->is_agreed = r->is_agreed;
-    s->sample = (struct clock_sample){report, request->sent_ms, env_uptime_ms(request->cluster->env)};
+    s->sample =
+        (struct clock_sample){report, request->sent_ms, env_uptime_ms(request->cluster->env), &s->steps};
     update(request->cluster);
 }
 
@@ -242,9 +257,12 @@ void clock_create(struct cluster *c, const struct cluster_options *options)
 {
     struct cluster_clock *k = c->clock = memory_zalloc(sizeof *k);
     k->cluster = c;
-    if (options->addresses != NULL && !options->resets_time)
+    const bool has_saved = options->addresses != NULL && !options->resets_time;
+    if (has_saved)
         k->saved = options->addresses->time;
     timekeeper_init(&k->keeper, k->saved, read_clocks_together(c->env));
+    if (has_saved)
+        k->keeper.steps = options->addresses->steps;
 }
 
 void clock_start(struct cluster *c)
@@ -259,14 +277,16 @@ void clock_stop(struct cluster *c)
         reset_source(&c->clock->sources[i], 0);
 }
 
-struct saved_time clock_save(struct cluster *c)
+void clock_save(struct cluster *c, struct address_book *book)
 {
     struct cluster_clock *k = c->clock;
     if (k->keeper.is_set && is_first_core(c)) {
         k->saved = timekeeper_save(&k->keeper, read_clocks_together(c->env));
         k->save_due_ms = k->saved.uptime_ms + SAVE_INTERVAL_MS;
     }
-    return k->saved;
+    book->time = k->saved;
+    if (is_first_core(c))
+        book->steps = k->keeper.steps;
 }
 
 /* ---- queries ---- */
@@ -289,6 +309,18 @@ int64_t cluster_time_ms(const struct cluster *c)
 int64_t cluster_time_lead_ms(const struct cluster *c)
 {
     return timekeeper_lead_ms(&c->clock->keeper);
+}
+
+int64_t cluster_wall_ms(const struct cluster *c)
+{
+    if (env_sabotaged(c->env, SABOTAGE_STAMPED_BY_OWN_CLOCK))
+        return read_clocks(c->env).clock_ms;
+    return cluster_time_ms(c) - cluster_time_lead_ms(c);
+}
+
+const struct wall_steps *cluster_wall_steps(const struct cluster *c)
+{
+    return &c->clock->keeper.steps;
 }
 
 bool cluster_clock_trusted(const struct cluster *c)

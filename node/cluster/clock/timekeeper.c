@@ -9,6 +9,9 @@ enum { SLEW_MARGIN_MS = 25 };
 /* A clock that is this far before the saved time is certainly wrong, however much that time had drifted. */
 enum { IMPLAUSIBLE_MS = 60000 };
 
+/* A smaller change of the wall time is imprecision, and not a step. */
+enum { STEP_MIN_MS = 2 * CLOCK_PRECISION_MS };
+
 struct interval {
     int64_t low_ms, high_ms;
 };
@@ -125,6 +128,26 @@ static void aim(struct timekeeper *k, const struct clock_ballot *ballot, int64_t
                                                            : approach(k->target_ms, k->wall_base_ms, slew_ms);
 }
 
+/* Records a step if the cluster time is no longer `lead_ms` ahead of the wall time. */
+static void note_step(struct timekeeper *k, int64_t lead_ms, struct clock_reading now)
+{
+    const int64_t size_ms = lead_ms - timekeeper_lead_ms(k);
+    if (llabs(size_ms) > STEP_MIN_MS)
+        wall_steps_add(&k->steps, now.uptime_ms + k->wall_base_ms, size_ms, now.uptime_ms - k->voted_ms);
+}
+
+/* A node whose uptime had stopped may receive the wall time before the cluster time. It withdraws that step
+ * when the cluster time follows, and so no longer is `lead_ms` ahead. */
+static void withdraw_step(struct timekeeper *k, int64_t lead_ms)
+{
+    const int64_t rise_ms = timekeeper_lead_ms(k) - lead_ms;
+    if (k->steps.count == 0 || rise_ms <= STEP_MIN_MS)
+        return;
+    const struct wall_step *last = &k->steps.items[k->steps.count - 1];
+    if (llabs(last->to_ms - last->from_ms - rise_ms) <= STEP_MIN_MS)
+        k->steps.count--;
+}
+
 /* ---- setting the time ---- */
 
 static bool is_better_source(const struct clock_sample *a, const struct clock_sample *b)
@@ -184,9 +207,14 @@ static int64_t response_delay(const struct clock_ballot *ballot, const struct cl
 static struct timekeeper propose(const struct clock_ballot *ballot, const struct clock_sample *source,
                                  struct clock_reading now, int64_t known_error_ms)
 {
-    struct timekeeper k = {.is_set = true, .updated_ms = now.uptime_ms};
+    struct timekeeper k = {.is_set = true, .voted_ms = now.uptime_ms, .updated_ms = now.uptime_ms};
     k.target_ms = source != NULL ? source->report.time_ms - source->received_ms : -now.uptime_ms;
     k.wall_base_ms = source != NULL ? source->report.wall_ms - source->received_ms : -now.uptime_ms;
+    if (source != NULL && source->steps != NULL)
+        k.steps = *source->steps;
+    /* A version that has recorded no steps has stamped its records with the cluster time. */
+    const int64_t lead_ms = k.steps.count > 0 ? timekeeper_lead_ms(&k) : 0;
+
     if (source == NULL || !source->report.is_set) {
         /* A lag outlasts the outage, or durations would end early. A lead may shrink, since time stood still.
          */
@@ -201,6 +229,7 @@ static struct timekeeper propose(const struct clock_ballot *ballot, const struct
     follow_clocks(&k, ballot, now);
     aim(&k, ballot, 0);
     k.base_ms = k.target_ms;
+    note_step(&k, lead_ms, now);
     return k;
 }
 
@@ -280,12 +309,21 @@ int64_t timekeeper_update(struct timekeeper *k, const struct clock_ballot *ballo
         try_to_set(k, ballot, now);
         return 0;
     }
+    const int64_t lead_ms = timekeeper_lead_ms(k), wall_base_ms = k->wall_base_ms;
     k->base_ms = base_at(k, now.uptime_ms);
     follow_clocks(k, ballot, now);
     /* A node that was frozen learns from the others how far they have slewed meanwhile. */
     int64_t slew_ms = now.uptime_ms / CLOCK_CLUSTER_SLEW - k->updated_ms / CLOCK_CLUSTER_SLEW;
     aim(k, ballot, min_i64(slew_ms, SLEW_MARGIN_MS));
     k->updated_ms = now.uptime_ms;
+
+    if (is_close(k->wall_base_ms, wall_base_ms))
+        withdraw_step(k, lead_ms);
+    else
+        note_step(k, lead_ms, now);
+    if (ballot->count >= majority_of(ballot->voters))
+        k->voted_ms = now.uptime_ms;
+
     int64_t step_ms = llabs(k->target_ms - k->base_ms) > CLOCK_TOLERANCE_MS ? k->target_ms - k->base_ms : 0;
     k->base_ms += step_ms;
     return step_ms;

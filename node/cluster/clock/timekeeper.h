@@ -12,7 +12,7 @@
 #ifndef CLUSTER_CLOCK_TIMEKEEPER_H
 #define CLUSTER_CLOCK_TIMEKEEPER_H
 
-#include "node/storage/address_book.h"
+#include "node/cluster/clock/wall_steps.h"
 
 enum {
     CLOCK_VOTERS_MAX = 9,
@@ -46,6 +46,7 @@ struct clock_report {
 struct clock_sample {
     struct clock_report report;
     int64_t sent_ms, received_ms; /* The local uptimes of the request and of the response. */
+    const struct wall_steps *steps; /* Those that the voter knows, or NULL. */
 };
 
 /* The recent samples of the voters, including this node's if it votes. */
@@ -59,11 +60,14 @@ struct timekeeper {
     bool is_set;    /* Read-only. The node has learned the cluster time, and never loses it again. */
     bool is_agreed; /* Read-only. A majority of the clocks is within the tolerance of the wall time. */
     int64_t doubt_until_ms; /* Read-only. The uptime at which CLOCK_DOUBT_MS ends, or 0 before a doubt. */
+    /* Read-only, but the caller stores the saved ones here after timekeeper_init. */
+    struct wall_steps steps;
     bool has_saved;         /* The remaining fields are private. */
     bool has_measured_outage;
     int64_t saved_error_ms;
     int64_t patient_until_ms; /* 0 while the reports do not suffice to set the time. */
     int64_t wall_base_ms;
+    int64_t voted_ms; /* The uptime of the last ballot with a majority of the voters. */
     /* The base of the cluster time slews from `base_ms`, at the uptime `updated_ms`, to `target_ms`. */
     int64_t base_ms, target_ms, updated_ms;
 };

@@ -493,7 +493,7 @@ static void save(struct cluster *c)
     for (size_t i = 0; i < t->retired.count; i++)
         id_set_add(&t->save.book.retired, t->retired.ids[i]);
     t->save.book.generation = t->generation;
-    t->save.book.time = clock_save(c);
+    clock_save(c, &t->save.book);
     t->is_dirty = false;
     t->is_saving = true;
     data_dir_save_addresses(c->options.data_dir, &t->save, on_saved);

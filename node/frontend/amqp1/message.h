@@ -41,11 +41,14 @@ void amqp1_import_add_header(struct amqp1_import *import, const struct record_he
 
 /* ---- from a record to AMQP 1.0 ---- */
 
+struct service;
+
 struct amqp1_export_options {
     const char *queue;       /* The queue that delivers the record, for destination_of_message. */
     uint32_t delivery_count; /* The earlier deliveries that failed. JMSRedelivered is true unless it is 0. */
     bool was_acquired;       /* True if it has been delivered before, even without a failure. */
     bool is_from_stream;     /* Adds the record's offset as the annotation x-stream-offset. */
+    const struct service *service; /* For service_due_timestamp. */
 };
 
 /* The encoded message is `head`, `body` and `tail`, in this order; the last two may be empty. Start with a

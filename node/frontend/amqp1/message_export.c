@@ -3,6 +3,7 @@
 #include "node/frontend/amqp1/message.h"
 #include "node/frontend/amqp1/message_destinations.h"
 #include "node/selector/jms_fields.h"
+#include "node/service/timestamps.h"
 #include "proto/amqp/header_types.h"
 #include "proto/amqp/message.h"
 #include "proto/queue/death.h"
@@ -412,7 +413,8 @@ static void put_annotations(struct export *e)
     if (!e->is_native)
         amqp1_put_number(put_key(e, AMQP1_SYMBOL, "x-opt-jms-dest"), AMQP_INT8, amqp1_jms_kind(e->to.kind));
     if (!e->is_native && message_header_number(message_header(e->record, HEADER_DUE), &due_ms))
-        amqp1_put_number(put_key(e, AMQP1_SYMBOL, "x-opt-delivery-time"), AMQP_INT64, due_ms);
+        amqp1_put_number(put_key(e, AMQP1_SYMBOL, "x-opt-delivery-time"), AMQP_INT64,
+                         service_due_timestamp(e->options->service, e->record));
     if (e->properties[PROPERTY_REPLY_TO] != NULL && !e->has_original_reply_to)
         put_reply_kind(e, value_of(e->properties[PROPERTY_REPLY_TO]));
     if (e->options->is_from_stream)

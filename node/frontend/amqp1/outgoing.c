@@ -185,11 +185,12 @@ void amqp1_outgoing_write(struct amqp1_connection *c)
 }
 
 static pn_delivery_t *transfer(struct amqp1_link *l, const struct record *record,
-                               const struct amqp1_export_options *options)
+                               struct amqp1_export_options *options)
 {
     struct amqp1_connection *c = l->connection;
     struct amqp1_consumer *k = l->consumer;
     struct amqp1_export *m = &c->frontend->export;
+    options->service = c->base.server->service;
     amqp1_export_message(m, record, options);
     const struct amqp_text parts[] = {
         {(const char *)m->head.data, m->head.size}, m->body, {(const char *)m->tail.data, m->tail.size}};

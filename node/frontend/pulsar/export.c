@@ -1,6 +1,7 @@
 /* Converts any record to a Pulsar message (docs/reference/messages.md). */
 #include "node/frontend/pulsar/message.h"
 #include "node/frontend/pulsar/pulsar_connection.h"
+#include "node/service/timestamps.h"
 #include "proto/queue/message.h"
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"
@@ -89,7 +90,8 @@ struct exported {
     char omitted[24], *key;
 };
 
-static void export_record(const struct pulsar_topic *topic, const struct record *record, struct exported *e)
+static void export_record(const struct pulsar_connection *c, const struct pulsar_topic *topic,
+                          const struct record *record, struct exported *e)
 {
     Pulsar__Metadata m = PULSAR__METADATA__INIT;
     const struct record_header *producer = message_header(record, HEADER_PULSAR_PRODUCER);
@@ -99,7 +101,7 @@ static void export_record(const struct pulsar_topic *topic, const struct record 
     m.publish_time_ms = record->timestamp_ms > 0 ? (uint64_t)record->timestamp_ms : 0; /* Seeks go by it. */
     m.event_time_ms = (uint64_t)number_or(record, HEADER_PULSAR_EVENT_TIME, 0);
     m.has_event_time_ms = m.event_time_ms != 0;
-    m.deliver_at_ms = number_or(record, HEADER_DUE, 0);
+    m.deliver_at_ms = service_due_timestamp(c->base.server->service, record);
     m.has_deliver_at_ms = m.deliver_at_ms != 0;
     m.has_value_is_null = m.value_is_null = record->value == NULL;
 
@@ -168,7 +170,7 @@ static bool send_batch(struct pulsar_connection *c, const struct pulsar_topic *t
             append_message(&items, head);
         } else {
             struct exported e;
-            export_record(topic, records[next], &e);
+            export_record(c, topic, records[next], &e);
             append_message(&items, &e);
             free_exported(&e);
         }
@@ -190,7 +192,7 @@ bool pulsar_send_entry(struct pulsar_connection *c, const struct pulsar_topic *t
                        const struct record *const *records, size_t count)
 {
     struct exported head;
-    export_record(topic, count > 0 ? records[0] : &(struct record){.value = (const unsigned char *)""},
+    export_record(c, topic, count > 0 ? records[0] : &(struct record){.value = (const unsigned char *)""},
                   &head);
     bool fits = entry.is_batch
                     ? send_batch(c, topic, delivery, entry, records, count, &head)

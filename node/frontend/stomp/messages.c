@@ -4,6 +4,7 @@
 #include "node/frontend/common/destinations/instructions.h"
 #include "node/frontend/stomp/stomp_connection.h"
 #include "node/selector/jms_fields.h"
+#include "node/service/timestamps.h"
 #include "proto/amqp/header_types.h"
 #include "proto/amqp/table.h"
 #include "proto/queue/expiry.h"
@@ -336,12 +337,12 @@ static void put_reply_to(struct stomp_connection *c, const struct record_header 
         put_renamed(c, HEADER_REPLY_TO, h->value, h->value_size);
 }
 
-static int64_t expiry_of(const struct record *record)
+static int64_t expiry_of(const struct service *service, const struct record *record)
 {
+    const int64_t due_ms = service_due_timestamp(service, record);
     int64_t expires_ms = number_of(record, HEADER_EXPIRES, 0), ttl_ms = number_of(record, HEADER_TTL, -1),
             end_ms;
-    if (ttl_ms < 0 ||
-        __builtin_add_overflow(number_of(record, HEADER_DUE, record->timestamp_ms), ttl_ms, &end_ms))
+    if (ttl_ms < 0 || __builtin_add_overflow(due_ms != 0 ? due_ms : record->timestamp_ms, ttl_ms, &end_ms))
         return expires_ms;
     return expires_ms > 0 && expires_ms < end_ms ? expires_ms : end_ms;
 }
@@ -357,7 +358,7 @@ void stomp_put_message(struct stomp_connection *c, const char *queue, const stru
         put_number(c, "content-length", (int64_t)record->value_size);
     put_number(c, "priority", jms_priority(record, JMS_VIEW_PLAIN));
     put_number(c, "timestamp", jms_timestamp_ms(record, JMS_VIEW_PLAIN));
-    put_number(c, "expires", expiry_of(record));
+    put_number(c, "expires", expiry_of(c->base.server->service, record));
     stomp_put(c, "persistent", jms_is_persistent(record) ? "true" : NULL);
     stomp_put(c, "redelivered", delivery->ref.delivery > 1 ? "true" : NULL);
     put_reply_to(c, message_header(record, HEADER_REPLY_TO));

@@ -10,6 +10,7 @@
 #include "node/storage/log/log_rewrite.h"
 #include "proto/schema/peer.pb-c.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 /* Both messages have at most one varint and one boolean per partition. */
@@ -122,12 +123,15 @@ static bool next_command(const struct partition *p, struct batch_compact *comman
         .skips = &p->skips,
         .now_ms = partition_clock_trusted(p) ? partition_time_ms(p) : -1,
         .wall_ms = env_wall_ms(p->broker->env),
-        .age_margin_ms = partition_age_margin_ms(p),
         /* The dirty ratio is known only after this replica has reached the current target. */
         .limit_offset = cleaned_in_files(p) >= state.target_offset ? limit_offset(p) : 0,
         .cleaned_by_all = least.cleaned_offset,
     };
     struct log_segment_summary *segments = log_summarize(raft_group_log(p->group), &input.segment_count);
+    /* A timestamp from before a step back of the wall time can hide newer records, so it does not count. */
+    const int64_t latest_ms = partition_timestamp_ms(p);
+    for (struct log_segment_summary *s = segments; s < segments + input.segment_count; s++)
+        s->max_timestamp_ms = partition_time_of(p, min_i64(s->max_timestamp_ms, latest_ms));
     input.segments = segments;
     bool changes = policy_decide(&input, command);
     free(segments);

@@ -29,8 +29,7 @@ uint64_t policy_bytes_between(const struct log_segment_summary *segments, size_t
 static int64_t newest_ms(const struct policy_input *in, const struct log_segment_summary *s)
 {
     int64_t appended_ms = in->now_ms - s->held_ms;
-    return s->max_timestamp_ms < appended_ms - in->age_margin_ms ? s->max_timestamp_ms + in->age_margin_ms
-                                                                 : appended_ms;
+    return s->max_timestamp_ms < appended_ms ? s->max_timestamp_ms : appended_ms;
 }
 
 /* Measures the segment's age as the log does to roll it: by the clock that dated it, and as a distance,

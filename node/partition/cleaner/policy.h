@@ -16,7 +16,6 @@ struct policy_input {
     /* Cluster time, or -1 if the clock is not trusted. Nothing then counts as old. */
     int64_t now_ms;
     int64_t wall_ms;       /* This node's clock, which dated the creation of the segments. It may be wrong. */
-    int64_t age_margin_ms; /* See partition_age_margin_ms. */
     int64_t limit_offset;  /* Records from this offset on must stay as they are. */
     /* Offset below which every replica has just reported its log as cleaned; 0 if a report is missing. */
     int64_t cleaned_by_all;

@@ -117,7 +117,7 @@ static int propose(struct partition *p, struct marker_req *req, struct marker ma
     if (status < 0)
         return status;
     marker.first_offset = before.first_offset;
-    marker.timestamp_ms = partition_time_ms(p);
+    marker.timestamp_ms = partition_timestamp_ms(p);
     struct bytes encoded;
     bytes_init(&encoded);
     marker_encode(&encoded, &marker);

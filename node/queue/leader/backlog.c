@@ -112,6 +112,7 @@ struct message_fate backlog_fate(const struct served_queue *q, const struct reco
         return (struct message_fate){.kind = MESSAGE_FATE_SKIPPED};
     struct message_facts facts;
     message_facts_of(record, &facts);
+    facts.timestamp_ms = log->ops->time_of(log, facts.timestamp_ms);
     if (!awaits_take_up(q, record->offset, &facts))
         return (struct message_fate){.kind = MESSAGE_FATE_SETTLED};
     facts.due_ms = timer_due_ms(q, &facts);
@@ -671,7 +672,7 @@ static int64_t expiry_ms(const struct served_queue *q, const struct head *head)
 
 static bool has_expired(const struct served_queue *q, const struct head *head)
 {
-    int64_t now_ms = q->leader->now_ms - q->leader->age_margin_ms;
+    int64_t now_ms = q->leader->now_ms;
     if (!q->leader->is_active || expiry_ms(q, head) > now_ms)
         return false;
     bool is_own = time_after(head->since_ms, own_ttl_ms(q, head)) <= now_ms;

@@ -121,7 +121,6 @@ static void read_clock(struct leader *l)
     int64_t now_ms = l->log->ops->time_ms(l->log);
     l->now_ms =
         now_ms > 0 ? now_ms : 1; /* A time of 0 means none, and operations have no negative numbers. */
-    l->age_margin_ms = l->log->ops->age_margin_ms != NULL ? l->log->ops->age_margin_ms(l->log) : 0;
     const struct archive_meta *archive =
         metadata_archive(l->replica->runtime->metadata(l->replica->runtime->data));
     l->is_primary = l->replica->runtime->role(l->replica->runtime->data) == ROLE_PRIMARY;

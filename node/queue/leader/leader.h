@@ -20,7 +20,6 @@ struct leader {
     uint64_t term;
     int64_t end;         /* The queues end here: after the last proposed record, or at an open transaction. */
     int64_t now_ms;      /* The log's time in the current pass or request. */
-    int64_t age_margin_ms;      /* See partition_age_margin_ms. */
     struct env_timer time_wait; /* Runs until the node knows the cluster time. */
     /* False while the node may lack a change of the settings. They then discard no message and no queue. */
     bool has_current_settings;

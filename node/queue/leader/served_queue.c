@@ -410,7 +410,9 @@ static void apply_redrive(struct served_queue *q, int64_t offset, struct cached_
     record->is_reopened = open != NULL && open->reopened_ms != 0;
     if (!record->is_reopened)
         return;
-    record->run = (struct record_run){offset, 1, open->reopened_ms, .is_log_append_time = true};
+    const struct queue_log *log = q->leader->log;
+    record->run = (struct record_run){offset, 1, log->ops->timestamp_of(log, open->reopened_ms),
+                                      .is_log_append_time = true};
     record->facts.timestamp_ms = open->reopened_ms;
     record->facts.ttl_ms = MESSAGE_NO_TTL;
     apply_edit(q, offset, record);
@@ -424,6 +426,8 @@ static enum read_result read_record(struct served_queue *q, int64_t offset, stru
     const struct range *open = offset < q->state->floor ? range_set_at(&q->state->open, offset) : NULL;
     int64_t relocated_by = open != NULL ? open->relocated_by : 0;
     int status = record_cache_get(records_at(q, offset), offset + relocated_by, record);
+    if (status == 0) /* The leader schedules by the cluster time. */
+        record->facts.timestamp_ms = l->log->ops->time_of(l->log, record->facts.timestamp_ms);
     if (status == 0 && l->log->index != NULL &&
         stream_index_may_expire(l->log->index, offset, l->now_ms - max_i64(record->facts.timestamp_ms, 0))) {
         enum { RECHECK_MS = 10 };

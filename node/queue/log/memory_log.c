@@ -87,6 +87,11 @@ static struct memory_log *memory_log_of(const struct queue_log *log)
     return container_of(log, struct memory_log, log);
 }
 
+static int64_t timestamp_of(const struct memory_log *m, int64_t time_ms)
+{
+    return m->options.timestamp_of != NULL ? m->options.timestamp_of(m->options.data, time_ms) : time_ms;
+}
+
 static void schedule(struct memory_log *m)
 {
     env_defer(m->log.env, &m->task, on_task);
@@ -321,7 +326,8 @@ static struct batch_header propose_batch(struct memory_log *m, const struct slic
 {
     struct memory_entry *e = entry_propose(m, batch->data, batch->size);
     struct batch_header header;
-    batch_set_log_append_time(e->bytes.data, e->bytes.size, m->options.time_ms(m->options.data));
+    batch_set_log_append_time(e->bytes.data, e->bytes.size,
+                              timestamp_of(m, m->options.time_ms(m->options.data)));
     batch_stamp(e->bytes.data, m->end_offset, TERM);
     ASSERT(batch_header_decode(e->bytes.data, e->bytes.size, BATCH_MAX_SIZE, &header) == 0);
     e->base_offset = e->gap_offset = m->end_offset;
@@ -642,6 +648,17 @@ static int64_t op_stable_offset(const struct queue_log *log)
     return memory_log_of(log)->high_watermark;
 }
 
+static int64_t op_time_of(const struct queue_log *log, int64_t timestamp_ms)
+{
+    const struct memory_log_options *options = &memory_log_of(log)->options;
+    return options->time_of != NULL ? options->time_of(options->data, timestamp_ms) : timestamp_ms;
+}
+
+static int64_t op_timestamp_of(const struct queue_log *log, int64_t time_ms)
+{
+    return timestamp_of(memory_log_of(log), time_ms);
+}
+
 static int64_t op_time_ms(const struct queue_log *log)
 {
     const struct memory_log_options *options = &memory_log_of(log)->options;
@@ -669,6 +686,8 @@ static const struct queue_log_ops ops = {
     .start_offset = op_start_offset,
     .stable_offset = op_stable_offset,
     .time_ms = op_time_ms,
+    .time_of = op_time_of,
+    .timestamp_of = op_timestamp_of,
     .clock_trusted = op_clock_trusted,
 };
 

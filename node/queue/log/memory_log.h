@@ -45,6 +45,9 @@ struct memory_log_options {
     struct memory_log_budget *budget;
     int64_t (*time_ms)(void *data);
     bool (*clock_trusted)(void *data);
+    /* See struct queue_log_ops. If they are NULL, timestamps equal times. */
+    int64_t (*time_of)(void *data, int64_t timestamp_ms);
+    int64_t (*timestamp_of)(void *data, int64_t time_ms);
     void *data;
     const char *owner; /* NULL, or the user for whose shares the log counts. Copied. */
 };

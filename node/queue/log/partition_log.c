@@ -393,9 +393,14 @@ static int64_t op_time_ms(const struct queue_log *log)
     return partition_time_ms(partition_of(log));
 }
 
-static int64_t op_age_margin_ms(const struct queue_log *log)
+static int64_t op_time_of(const struct queue_log *log, int64_t timestamp_ms)
 {
-    return partition_age_margin_ms(partition_of(log));
+    return partition_time_of(partition_of(log), timestamp_ms);
+}
+
+static int64_t op_timestamp_of(const struct queue_log *log, int64_t time_ms)
+{
+    return partition_timestamp_of(partition_of(log), time_ms);
 }
 
 static int64_t op_paused_ms(const struct queue_log *log)
@@ -511,7 +516,8 @@ static const struct queue_log_ops ops = {
     .time_ms = op_time_ms,
     .clock_trusted = op_clock_trusted,
     .paused_ms = op_paused_ms,
-    .age_margin_ms = op_age_margin_ms,
+    .time_of = op_time_of,
+    .timestamp_of = op_timestamp_of,
     .compacted_end = op_compacted_end,
     .may_delete = op_may_delete,
     .high_watermark = op_high_watermark,

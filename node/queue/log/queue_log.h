@@ -145,8 +145,10 @@ struct queue_log_ops {
     /* These two return cluster_time_ms and cluster_clock_trusted. */
     int64_t (*time_ms)(const struct queue_log *log);
     bool (*clock_trusted)(const struct queue_log *log);
-    int64_t (*paused_ms)(const struct queue_log *log);     /* Returns cluster_paused_ms. May be NULL. */
-    int64_t (*age_margin_ms)(const struct queue_log *log); /* See partition_age_margin_ms. May be NULL. */
+    int64_t (*paused_ms)(const struct queue_log *log); /* Returns cluster_paused_ms. May be NULL. */
+    /* These two work like partition_time_of and partition_timestamp_of. */
+    int64_t (*time_of)(const struct queue_log *log, int64_t timestamp_ms);
+    int64_t (*timestamp_of)(const struct queue_log *log, int64_t time_ms);
 
     const char *(*owner)(const struct queue_log *log); /* Works like partition_owner. May be NULL. */
 

@@ -144,7 +144,7 @@ static bool read_death(const struct record_header *header, struct death *death)
 
 static void describe_death(const struct letter *letter, const struct letter_input *input, struct death *death)
 {
-    *death = (struct death){.reason = input->departure->reason, .time_ms = input->departure->time_ms};
+    *death = (struct death){.reason = input->departure->reason, .time_ms = letter->record.timestamp_ms};
     snprintf(death->queue, sizeof(death->queue), "%s", input->queue);
     const struct record_header *exchange = message_header(input->record, HEADER_EXCHANGE);
     if (exchange != NULL)
@@ -254,10 +254,11 @@ static void add_bcc(struct letter *letter, const struct letter_input *input)
         letter->headers[letter->record.header_count++] = input->bcc;
 }
 
-static void add_delay(struct letter *letter, struct letter_delay delay)
+static void add_delay(struct letter *letter, const struct letter_input *input)
 {
+    const struct letter_delay delay = input->delay;
     int64_t due_ms;
-    if (__builtin_add_overflow(letter->record.timestamp_ms, delay.duration_ms, &due_ms))
+    if (__builtin_add_overflow(input->departure->time_ms, delay.duration_ms, &due_ms))
         due_ms = INT64_MAX;
     if (delay.is_of_exchange) {
         letter->record.header_count =
@@ -289,7 +290,7 @@ void letter_compose(struct letter *letter, const struct letter_input *input)
         letter->routing_keys = memory_realloc(letter->routing_keys, letter->capacity * sizeof(char *));
     }
     letter->record = *record;
-    letter->record.timestamp_ms = input->departure->time_ms;
+    letter->record.timestamp_ms = input->timestamp_ms != 0 ? input->timestamp_ms : input->departure->time_ms;
     letter->record.headers = letter->headers;
     letter->record.header_count = 0;
     letter->exchange = NULL;
@@ -302,7 +303,7 @@ void letter_compose(struct letter *letter, const struct letter_input *input)
     if (input->departure->reason != 0)
         add_dead_letter_headers(letter, input);
     if (input->delay.duration_ms > 0)
-        add_delay(letter, input->delay);
+        add_delay(letter, input);
     add_bcc(letter, input);
     if (input->target == LETTER_TO_GUARDED_SUBJECTS)
         remove_subject(letter);

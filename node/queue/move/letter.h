@@ -43,6 +43,7 @@ struct letter_input {
     bool is_from_topic; /* The record stays in this partition of a topic. */
     uint32_t partition;
     struct letter_delay delay;
+    int64_t timestamp_ms; /* The departure's time as a timestamp, or 0 if they are equal. */
 };
 
 /* Start with a zeroed struct, and reuse it. The public fields point into the input and into the struct. */

@@ -89,10 +89,11 @@ int move_advisory_compose(struct mover *m, const struct departure *d, const stru
     size_t subject_size = strlen(subject);
     bytes_clear(text);
     bytes_append(text, subject, subject_size);
+    advisory.time_ms = m->log->ops->timestamp_of(m->log, d->time_ms);
     advisory_encode(&advisory, text);
     m->advised.header =
         (struct record_header){HEADER_ROUTING_KEY, strlen(HEADER_ROUTING_KEY), text->data, subject_size};
-    m->letter.record = (struct record){.timestamp_ms = d->time_ms,
+    m->letter.record = (struct record){.timestamp_ms = advisory.time_ms,
                                        .value = text->data + subject_size,
                                        .value_size = text->size - subject_size,
                                        .headers = &m->advised.header,

@@ -273,6 +273,7 @@ int mover_compose(struct mover *m, struct letter_input input)
         record = edited;
     record.offset = d->offset;
     input.record = &record;
+    input.timestamp_ms = m->log->ops->timestamp_of(m->log, d->time_ms);
     input.is_from_topic = !m->log->is_private;
     input.partition = m->log->partition;
     letter_compose(&m->letter, &input);

@@ -103,11 +103,11 @@ static int64_t dedup_window(const struct route_request *r, int64_t window_ms)
     return window_ms > 0 && applies(r, ROUTE_DEDUP) && message_dedup_id(r->record) != NULL ? window_ms : 0;
 }
 
-static bool is_delayed(const struct record *record)
+static bool is_delayed(const struct route_request *r)
 {
     int64_t due_ms;
-    return message_header_number(message_header(record, HEADER_DUE), &due_ms) &&
-           due_ms > record->timestamp_ms;
+    return message_header_number(message_header(r->record, HEADER_DUE), &due_ms) &&
+           due_ms > (r->time_ms != 0 ? r->time_ms : r->record->timestamp_ms);
 }
 
 static int64_t queue_delay_ms(const struct route_request *r, const struct queue_meta *q)
@@ -149,7 +149,7 @@ static enum route_rule check_queue(const struct route_request *r, const struct q
     if (applies(r, ROUTE_POLICY) && r->permits != NULL && !r->permits(r->data, q))
         return ROUTE_POLICY;
     if (applies(r, ROUTE_NO_DELAY) && (q->settings.ordered_by_key || stream != NULL) &&
-        (is_held || is_delayed(r->record)))
+        (is_held || is_delayed(r)))
         return ROUTE_NO_DELAY;
     if (applies(r, ROUTE_INBOX_ORDER) && queue_inbox_breaks_order(q, r->record))
         return ROUTE_INBOX_ORDER;

@@ -69,6 +69,7 @@ struct route_request {
     struct routing_input input;     /* Its record is the message as its origin has sent it. */
     const struct record *record;    /* The message as it will be stored. */
     size_t size;                    /* Its batch_record_size_bound. */
+    int64_t time_ms;                /* Its timestamp as a cluster time, or 0 if they are equal. */
     bool has_delay;                 /* The sender has chosen a delay, even if that is 0. */
     bool needs_dedup;               /* A queue without a window must check the id too. */
 };

@@ -167,13 +167,18 @@ static enum step check_subjects(struct stream_index *x)
 
 /* ---- the partition ---- */
 
+/* Returns the cluster time at which the catalog's first message was stamped. */
+static int64_t first_time_ms(const struct stream_index *x)
+{
+    return partition_time_of(x->partition, max_i64(x->catalog.first_time_us / 1000, 0));
+}
+
 static enum step expire(struct stream_index *x)
 {
     const struct topic_config *c = x->config;
     if (c->retention_ms < 0 || !topic_config_deletes(c) || x->admission.screen != NULL)
         return STEP_IDLE;
-    int64_t age_ms = partition_time_ms(x->partition) - partition_age_margin_ms(x->partition) -
-                     max_i64(x->catalog.first_time_us / 1000, 0);
+    int64_t age_ms = partition_time_ms(x->partition) - first_time_ms(x);
     if (age_ms < c->retention_ms)
         index_wake_within(
             x, (uint64_t)min_i64(c->retention_ms - max_i64(age_ms, 0), EXPIRY_CHECK_MAX_MS - 1) + 1);
@@ -199,14 +204,12 @@ static bool is_due(const struct stream_index *x, int64_t offset, int64_t age_ms,
     if (!x->catalog.knows_first || x->catalog.messages == 0)
         return x->catalog.messages > 0;
     /* An earlier message with a later time keeps this one. */
-    return time_ms - max_i64(x->catalog.first_time_us / 1000, 0) >= c->retention_ms;
+    return time_ms - first_time_ms(x) >= c->retention_ms;
 }
 
 bool stream_index_may_expire(const struct stream_index *x, int64_t offset, int64_t age_ms)
 {
-    int64_t margin_ms = partition_age_margin_ms(x->partition);
-    return x->is_open && age_ms >= margin_ms &&
-           is_due(x, offset, age_ms - margin_ms, partition_time_ms(x->partition) - margin_ms);
+    return x->is_open && age_ms >= 0 && is_due(x, offset, age_ms, partition_time_ms(x->partition));
 }
 
 bool enforcement_is_expiring(struct partition_gate *gate, int64_t timestamp_ms, int64_t end_offset,

@@ -48,8 +48,9 @@ static size_t waiting_size(size_t subject_size)
  * ones. */
 static int64_t latest_time_us(const struct stream_index *x)
 {
-    return partition_clock_trusted(x->partition) ? (partition_time_ms(x->partition) + CLOCK_SKEW_MS) * 1000
-                                                 : INT64_MAX;
+    return partition_clock_trusted(x->partition)
+               ? (partition_timestamp_ms(x->partition) + CLOCK_SKEW_MS) * 1000
+               : INT64_MAX;
 }
 
 static void take_record(struct stream_index *x, const struct record *record, int64_t latest_us)

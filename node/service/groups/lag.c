@@ -46,7 +46,7 @@ static int64_t batch_time_ms(struct slice batch)
 
 static void set_age(struct lag_call *call, int64_t time_ms)
 {
-    int64_t now_ms = service_time_ms(call->partition.service);
+    int64_t now_ms = service_wall_ms(call->partition.service);
     call->has_record = true;
     call->lag_ms = time_ms < 0 || time_ms > now_ms + CLOCK_TOLERANCE_MS ? -1 : max_i64(now_ms - time_ms, 1);
 }

@@ -155,7 +155,7 @@ void share_settings_for_queue(const struct service *s, const char *group, const 
     for (enum key_index k = 0; k <= SESSION; k++)
         translate(out, &keys[k], own_value(s, group, k));
     const char *reset = value_of(s, group, OFFSET_RESET);
-    int64_t age_ms = parse_by_duration(reset), now_ms = cluster_time_ms(s->cluster);
+    int64_t age_ms = parse_by_duration(reset), now_ms = cluster_wall_ms(s->cluster);
     if (age_ms >= 0 && age_ms < now_ms)
         add_number(out, "start-time", now_ms - age_ms, "");
     else

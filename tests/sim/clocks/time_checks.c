@@ -1,6 +1,7 @@
 #include "tests/sim/clocks/time_checks.h"
 #include "node/app/node_internal.h"
 #include "node/cluster/clock/timekeeper.h"
+#include "node/cluster/clock/timestamps.h"
 #include "node/cluster/internal.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -72,6 +73,21 @@ static void note_start(struct time_checks *c, const struct sim_node *n, int64_t 
         c->omitted_ms = max_i64(c->omitted_ms, -error_ms);
 }
 
+/* Unlike the cluster time, a timestamp keeps no error once a majority of the clocks has responded. */
+static void check_timestamp(struct time_checks *c, const struct sim_node *n, int64_t allowed_ms)
+{
+    const struct cluster *cluster = n->node->cluster;
+    const int64_t timestamp_ms = cluster_wall_ms(cluster),
+                  error_ms = timestamp_ms - sim_wall_ms(c->cluster->sim);
+    if (llabs(error_ms) > allowed_ms + (cluster_time_is_agreed(cluster) ? CLOCK_TOLERANCE_MS : c->omitted_ms))
+        history_fail(c->history, "the timestamps of node %u are off by %" PRId64 " ms", n->id, error_ms);
+
+    const int64_t age_ms =
+        cluster_time_ms(cluster) - timestamp_to_time(cluster, timestamp_ms, STAMPED_BY_CLUSTER);
+    if (llabs(age_ms) > ERROR_MAX_MS)
+        history_fail(c->history, "a new record on node %u is %" PRId64 " ms old", n->id, age_ms);
+}
+
 static void check_time(struct time_checks *c, const struct sim_node *n)
 {
     struct time_reading *last = &c->last[n->slot];
@@ -82,6 +98,7 @@ static void check_time(struct time_checks *c, const struct sim_node *n)
         note_start(c, n, error_ms);
     if (error_ms > allowed_ms || error_ms < -allowed_ms - c->omitted_ms)
         history_fail(c->history, "the cluster time of node %u is off by %" PRId64 " ms", n->id, error_ms);
+    check_timestamp(c, n, allowed_ms);
 
     /* Within the limits above, a node steps to the others' time if it has lost that. */
     int64_t change_ms = llabs(error_ms - last->error_ms);

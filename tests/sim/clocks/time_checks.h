@@ -2,6 +2,7 @@
  * (clocks/wrong_clocks.h), so:
  * - A node's time is the true time, but for the precision and the drift that was injected.
  * - It does not step.
+ * - Its timestamps are the true time, and a record that it stamps has no age yet.
  * - It may omit a part of an outage only if a node has waited CLOCK_DOUBT_MS for a majority of right clocks,
  *   and still reaches none.
  * - A node that does not know the time has no loaded metadata and no routing lease.

@@ -2,6 +2,7 @@
  * partition and coordinates a consumer group, so it alone decides when the records and offsets are deleted.
  */
 #include "node/app/node_internal.h"
+#include "node/cluster/clock/timestamps.h"
 #include "proto/error.h"
 #include "proto/queue/expiry.h"
 #include "proto/queue/message.h"
@@ -498,8 +499,93 @@ static void test_producers_times_age_by_the_earlier_time(void **state)
 {
     open_aging_topics(state, "CreateTime");
     assert_records_age_on_time(2 * HOUR_MS);
+    assert_records_age_on_time(0);
     step_majority(-4 * HOUR_MS);
     assert_records_age_on_time(0);
+}
+
+/* ---- timestamps ---- */
+
+/* Checks the record at this position, counted from 1, in each topic. */
+static void assert_timestamps(size_t position, int64_t expected_ms)
+{
+    for (unsigned i = 0; i < 3; i++) {
+        json_t *page;
+        assert_int_equal(
+            client_run(&client, &page, "readRecords", "{'topic': '%s', 'partition': 0}", aging_topics[i]), 0);
+        const json_t *record = json_array_get(json_object_get(page, "records"), position - 1);
+        assert_in_range(json_integer_value(json_object_get(record, "timestamp_ms")), expected_ms - 1000,
+                        expected_ms + 1000);
+        json_decref(page);
+    }
+}
+
+static void produce_to_each(void)
+{
+    for (unsigned i = 0; i < 3; i++)
+        CALL("produceRecord", "{'topic': '%s', 'value': 'v'}", aging_topics[i]);
+}
+
+static void test_append_times_follow_the_majority_of_clocks(void **state)
+{
+    open_aging_topics(state, "LogAppendTime");
+    const int64_t before_ms = true_time_ms();
+    produce_to_each();
+    step_majority(8 * HOUR_MS);
+    produce_to_each();
+    assert_timestamps(1, before_ms);
+    assert_timestamps(2, true_time_ms() + 8 * HOUR_MS);
+
+    step_majority(-10 * HOUR_MS);
+    produce_to_each();
+    assert_timestamps(3, true_time_ms() - 2 * HOUR_MS);
+    assert_readable(3);
+}
+
+static void test_queues_show_wall_times_after_a_step(void **state)
+{
+    open_queues(state, 3);
+    const int64_t before_ms = true_time_ms();
+    step_majority(8 * HOUR_MS);
+    send_to_all("'delay_ms': 7200000");
+
+    json_t *page;
+    assert_int_equal(client_run(&client, &page, "browseQueue", "{'queue': 'q0'}"), 0);
+    for (size_t i = 0; i < 2; i++) {
+        const json_t *message = json_array_get(json_object_get(page, "messages"), i);
+        const int64_t sent_ms = i == 0 ? before_ms : true_time_ms();
+        assert_in_range(json_integer_value(json_object_get(message, "timestamp_ms")) - sent_ms + 1000,
+                        (int64_t)i * 8 * HOUR_MS, (int64_t)i * 8 * HOUR_MS + 2000);
+        assert_in_range(json_integer_value(json_object_get(message, "due_ms")) - sent_ms + 1000,
+                        (9 + (int64_t)i) * HOUR_MS, (9 + (int64_t)i) * HOUR_MS + 2000);
+    }
+    json_decref(page);
+}
+
+static void test_records_from_before_a_step_outlast_a_restart(void **state)
+{
+    open_queues(state, 3);
+    CALL("putQueue", "{'queue': 'kept', 'settings': {'ttl': '1h', 'dead-letter': 'drop'}}");
+    CALL("publishToQueue", "{'queue': 'kept', 'value': 'v'}");
+    local_nodes_stop_node(&cluster, 2, false); /* It can learn the step only from its peers. */
+    set_clock_error(8 * HOUR_MS);
+    sim_host_step_wall_clock(cluster.hosts[1], 8 * HOUR_MS);
+    run_for_ms(SEVERAL_CHECKS_MS);
+    client_close(&client);
+    for (unsigned i = 0; i < 2; i++)
+        local_nodes_stop_node(&cluster, i, false);
+    start_first(3);
+    run_for_ms(SEVERAL_CHECKS_MS);
+
+    json_t *queue;
+    assert_int_equal(client_run(&client, &queue, "getQueue", "{'queue': 'kept'}"), 0);
+    assert_int_equal(json_integer_value(json_object_get(queue, "ready")), 1);
+    json_decref(queue);
+    for (unsigned i = 0; i < 3; i++) {
+        assert_int_equal(cluster_wall_steps(cluster.nodes[i]->cluster)->count, 1);
+        assert_in_range(cluster_wall_ms(cluster.nodes[i]->cluster) - true_time_ms(), 8 * HOUR_MS - 1000,
+                        8 * HOUR_MS + 1000);
+    }
 }
 
 int main(void)
@@ -529,6 +615,9 @@ int main(void)
         cmocka_unit_test_teardown(test_expiry_times_follow_the_majority_of_clocks, tear_down),
         cmocka_unit_test_teardown(test_append_times_age_by_the_cluster_time, tear_down),
         cmocka_unit_test_teardown(test_producers_times_age_by_the_earlier_time, tear_down),
+        cmocka_unit_test_teardown(test_append_times_follow_the_majority_of_clocks, tear_down),
+        cmocka_unit_test_teardown(test_queues_show_wall_times_after_a_step, tear_down),
+        cmocka_unit_test_teardown(test_records_from_before_a_step_outlast_a_restart, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -38,8 +38,9 @@ static void update(struct host *h)
     struct clock_ballot ballot = {.voters = count};
     FOR_EACH_HOST (peer)
         if (peer->is_up)
-            ballot.samples[ballot.count++] = (struct clock_sample){
-                report_of(peer), h->uptime_ms - (peer != h ? round_trip_ms : 0), h->uptime_ms};
+            ballot.samples[ballot.count++] =
+                (struct clock_sample){report_of(peer), h->uptime_ms - (peer != h ? round_trip_ms : 0),
+                                      h->uptime_ms, &peer->keeper.steps};
     steps += timekeeper_update(&h->keeper, &ballot, reading_of(h)) != 0;
     if (h->keeper.is_set)
         h->saved = timekeeper_save(&h->keeper, reading_of(h));
@@ -282,7 +283,7 @@ static void test_start_with_a_late_response_takes_a_clock_that_it_confirms(void 
         h->error_ms = error_ms;
         start(h);
         h->is_up = false;
-        struct clock_sample late = {report_of(&hosts[1]), h->uptime_ms, h->uptime_ms + DELAY_MS};
+        struct clock_sample late = {report_of(&hosts[1]), h->uptime_ms, h->uptime_ms + DELAY_MS, NULL};
         for (unsigned i = 0; i < 3; i++) {
             run(DELAY_MS);
             const struct clock_ballot ballot = {
@@ -303,7 +304,7 @@ static int64_t error_after_slow_round_trip(int64_t response_ms)
     start(&hosts[2]);
     h->is_up = hosts[2].is_up = false;
     const struct clock_sample slow = {report_of(&hosts[1]), h->uptime_ms + response_ms - 1000,
-                                      h->uptime_ms + response_ms};
+                                      h->uptime_ms + response_ms, NULL};
     for (run(response_ms); !h->keeper.is_set; run(TICK_MS)) {
         const struct clock_ballot ballot = {.voters = 3,
                                             .count = 3,

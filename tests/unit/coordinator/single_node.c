@@ -1,6 +1,8 @@
 /* Assembles the single test node and implements its blocking request helpers. */
 #include "tests/unit/coordinator/single_node.h"
 
+#include "node/cluster/clock/timestamps.h"
+#include "node/cluster/clock/wall_steps.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/role.h"
 #include "proto/util/memory.h"
@@ -81,6 +83,18 @@ int64_t cluster_time_lead_ms(const struct cluster *c)
 {
     (void)c;
     return 0;
+}
+
+int64_t cluster_wall_ms(const struct cluster *c)
+{
+    return cluster_time_ms(c);
+}
+
+const struct wall_steps *cluster_wall_steps(const struct cluster *c)
+{
+    static const struct wall_steps none;
+    (void)c;
+    return &none;
 }
 
 bool cluster_clock_trusted(const struct cluster *c)

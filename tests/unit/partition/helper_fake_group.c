@@ -1,4 +1,6 @@
 /* Implements the fake Raft group and the fake cluster, data directory and journal functions. */
+#include "node/cluster/clock/timestamps.h"
+#include "node/cluster/clock/wall_steps.h"
 #include "node/cluster/leadership.h"
 #include "node/consensus/image.h"
 #include "node/consensus/recovery/full_follower.h"
@@ -542,6 +544,18 @@ int64_t cluster_time_lead_ms(const struct cluster *c)
 {
     (void)c;
     return 0;
+}
+
+int64_t cluster_wall_ms(const struct cluster *c)
+{
+    return cluster_time_ms(c);
+}
+
+const struct wall_steps *cluster_wall_steps(const struct cluster *c)
+{
+    static const struct wall_steps none;
+    (void)c;
+    return &none;
 }
 
 bool cluster_clock_trusted(const struct cluster *c)

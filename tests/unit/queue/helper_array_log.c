@@ -75,6 +75,12 @@ static int64_t op_stable_offset(const struct queue_log *log)
     return array_log_of(log)->high_watermark;
 }
 
+static int64_t op_same_time(const struct queue_log *log, int64_t ms)
+{
+    (void)log;
+    return ms;
+}
+
 static int64_t op_time_ms(const struct queue_log *log)
 {
     return array_log_of(log)->time_ms;
@@ -86,6 +92,8 @@ void array_log_init(struct array_log *a, uint64_t seed)
                                              .stop_read = op_stop_read,
                                              .start_offset = op_start_offset,
                                              .stable_offset = op_stable_offset,
+                                             .time_of = op_same_time,
+                                             .timestamp_of = op_same_time,
                                              .time_ms = op_time_ms};
     *a = (struct array_log){.sim = sim_create(seed), .time_ms = 1000000};
     a->host = sim_host_create(a->sim, "node");

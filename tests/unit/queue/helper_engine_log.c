@@ -361,6 +361,12 @@ int64_t rig_now_ms(struct rig *r)
     return INT64_C(1700000000000) + (int64_t)(sim_now_ns(r->sim) / 1000000) + r->clock_shift_ms;
 }
 
+static int64_t op_same_time(const struct queue_log *log, int64_t ms)
+{
+    (void)log;
+    return ms;
+}
+
 static int64_t op_time_ms(const struct queue_log *log)
 {
     return rig_now_ms(rig_of(log));
@@ -381,6 +387,8 @@ static const struct queue_log_ops ops = {
     .stable_offset = op_stable_offset,
     .compacted_end = op_compacted_end,
     .high_watermark = op_high_watermark,
+    .time_of = op_same_time,
+    .timestamp_of = op_same_time,
     .time_ms = op_time_ms,
     .clock_trusted = op_clock_trusted,
     .search = op_search,

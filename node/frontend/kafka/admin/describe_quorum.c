@@ -15,7 +15,7 @@ struct quorum_call {
 static bool fill_partition(struct request *r, const Flotilla__Balance__Quorum *quorum,
                            struct kafka_describe_quorum_response_partition *p)
 {
-    const int64_t now_ms = service_time_ms(r->server->service);
+    const int64_t now_ms = service_wall_ms(r->server->service);
     p->leader_id = (int32_t)quorum->leader;
     p->leader_epoch = (int32_t)quorum->term;
     p->high_watermark = (int64_t)quorum->commit_index;

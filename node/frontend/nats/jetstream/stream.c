@@ -99,7 +99,7 @@ json_t *js_stream_info(const struct session *session, const struct topic_meta *s
     json_t *info = json_pack("{s:o,s:o,s:{s:i},s:o,s:o}", "config", stream_config_to_json(s, stream),
                              "created", js_time(created != NULL ? strtoll(created, NULL, 10) : 0), "state",
                              "consumer_count", js_stream_consumer_count(session, stream), "cluster",
-                             js_stream_cluster(s, stream), "ts", js_time(service_time_ms(s)));
+                             js_stream_cluster(s, stream), "ts", js_time(service_wall_ms(s)));
     js_stream_info_set_state(info, &(struct stream_state){.first_time_us = -1, .last_time_us = -1});
     return info;
 }

@@ -53,7 +53,7 @@ static void submit_change(struct js_request *r, struct change *change, const str
         js_request_reject(r, &error);
         return;
     }
-    stream_config_complete(config, topic, service_time_ms(r->session.service));
+    stream_config_complete(config, topic, service_wall_ms(r->session.service));
     change->spec = stream_config_spec(config, r->stream);
     if (topic != NULL) {
         admin_alter_topic(&r->session, &change->req, &change->spec, on_changed);

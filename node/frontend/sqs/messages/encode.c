@@ -2,6 +2,7 @@
 
 #include "node/frontend/sqs/messages/text.h"
 #include "node/service/queues/consume/leases.h"
+#include "node/service/timestamps.h"
 #include <inttypes.h>
 #include <openssl/sha.h>
 
@@ -182,11 +183,12 @@ static json_t *encode_token(const void *data, size_t size)
 
 /* A queue does not store the time of a delivery. After the first one, the result is the earliest time at
  * which that delivery was possible. */
-static int64_t first_receive_ms(const struct delivery *delivery, int64_t now_ms)
+static int64_t first_receive_ms(const struct delivery *delivery, const struct sqs_receive_options *options)
 {
-    int64_t ready_ms = delivery->record.timestamp_ms, due_ms;
-    if (message_header_number(message_header(&delivery->record, HEADER_DUE), &due_ms) && due_ms > ready_ms &&
-        due_ms <= now_ms) /* Otherwise the delay was shortened. */
+    const int64_t now_ms = options->now_ms,
+                  due_ms = service_due_timestamp(options->service, &delivery->record);
+    int64_t ready_ms = delivery->record.timestamp_ms;
+    if (due_ms > ready_ms && due_ms <= now_ms) /* Otherwise the delay was shortened. */
         ready_ms = due_ms;
     return delivery->ref.delivery == 1 && now_ms > ready_ms ? now_ms : ready_ms;
 }
@@ -201,7 +203,7 @@ static json_t *encode_system_attributes(const struct delivery *delivery, json_t 
     json_object_set_new(map, "SentTimestamp", json_sprintf("%" PRId64, record->timestamp_ms));
     json_object_set_new(map, "ApproximateReceiveCount", json_sprintf("%" PRIu32, delivery->ref.delivery));
     json_object_set_new(map, "ApproximateFirstReceiveTimestamp",
-                        json_sprintf("%" PRId64, first_receive_ms(delivery, options->now_ms)));
+                        json_sprintf("%" PRId64, first_receive_ms(delivery, options)));
     json_object_set_new(map, "AWSTraceHeader", encode_text(message_header(record, SQS_HEADER_TRACE)));
     if (options->is_fifo) {
         json_object_set_new(map, "SequenceNumber", sqs_sequence_number(delivery->ref.offset));

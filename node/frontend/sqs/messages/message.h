@@ -43,11 +43,14 @@ void sqs_message_close(struct sqs_message *m);
 
 /* ---- receiving ---- */
 
+struct service;
+
 struct sqs_receive_options {
     uint64_t queue_id;
     uint64_t receipt_queue_id; /* See lease_scramble_queue_id. */
     bool is_fifo;
     int64_t now_ms;
+    const struct service *service; /* For service_due_timestamp. */
     json_t *attribute_names; /* An array of strings, or NULL. */
 };
 

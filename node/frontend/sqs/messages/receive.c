@@ -67,7 +67,8 @@ static bool on_delivery(void *data, const struct delivery *delivery)
     struct receive *r = call->state;
     if (r->messages == NULL) {
         r->messages = json_array();
-        r->options.now_ms = service_time_ms(call->session->service);
+        r->options.service = call->session->service;
+        r->options.now_ms = service_wall_ms(call->session->service);
     }
     json_t *message = sqs_message_encode(delivery, &r->options);
     json_object_set_new(json_object_get(message, "Attributes"), "DeadLetterQueueSourceArn",

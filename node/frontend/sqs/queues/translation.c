@@ -2,6 +2,7 @@
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/service/queue_protection.h"
 #include "node/service/queues/definitions/notifications.h"
+#include "node/service/timestamps.h"
 #include "proto/util/memory.h"
 #include "schema/json_text.h"
 #include <inttypes.h>
@@ -371,8 +372,9 @@ static json_t *all_attributes(const struct sqs_call *call, const struct queue_me
     put_number(all, "ApproximateNumberOfMessages", (int64_t)stats->ready);
     put_number(all, "ApproximateNumberOfMessagesNotVisible", (int64_t)(stats->in_flight + stats->moving));
     put_number(all, "ApproximateNumberOfMessagesDelayed", (int64_t)stats->delayed);
-    put_number(all, "CreatedTimestamp", q->created_ms / 1000);
-    put_number(all, "LastModifiedTimestamp", q->changed_ms / 1000);
+    const struct service *service = call->session->service;
+    put_number(all, "CreatedTimestamp", service_timestamp_of(service, q->created_ms) / 1000);
+    put_number(all, "LastModifiedTimestamp", service_timestamp_of(service, q->changed_ms) / 1000);
     put_number(all, "MaximumMessageSize",
                max_bytes == QUEUE_NO_LIMIT || max_bytes > MESSAGE_BYTES_MAX ? MESSAGE_BYTES_MAX : max_bytes);
     put_duration(all, "VisibilityTimeout", sqs_queue_visibility_timeout_ms(q));

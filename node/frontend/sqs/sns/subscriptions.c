@@ -227,7 +227,7 @@ static void ask_for_confirmation(struct sqs_call *call, const struct subscriptio
     char id[SUBSCRIPTION_ID_SIZE];
     struct bytes body = {0};
     sns_new_id(call, id);
-    sns_write_confirmation(sub, id, s->token, service_time_ms(call->session->service), &body);
+    sns_write_confirmation(sub, id, s->token, service_wall_ms(call->session->service), &body);
     const struct record_header headers[] = {
         {HEADER_MESSAGE_ID, strlen(HEADER_MESSAGE_ID), (const unsigned char *)id, strlen(id)},
         {HEADER_SNS_TYPE, strlen(HEADER_SNS_TYPE), (const unsigned char *)SNS_CONFIRMATION,

@@ -408,7 +408,7 @@ struct message_source *stream_reader_open(const struct session *session,
     id_lists_push(&r->router->stream_readers_by_source, r->source_id, &r->in_source);
     if (options->start == STREAM_START_AGE) {
         r->options.start = STREAM_START_TIME;
-        r->options.start_at = max_i64(cluster_time_ms(session->service->cluster) - options->start_at, 0);
+        r->options.start_at = max_i64(cluster_wall_ms(session->service->cluster) - options->start_at, 0);
     }
     r->denial = source_admit(&r->source, session, sizeof *r + options->filter_bytes);
     if (r->denial != NULL)

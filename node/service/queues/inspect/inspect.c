@@ -1,5 +1,6 @@
 /* Each call sends one request to the leader of each partition that it concerns, and adds up the results. */
 #include "node/service/queues/inspect/inspect.h"
+#include "node/cluster/clock/timestamps.h"
 #include "node/service/queues/inspect/events.h"
 
 #include "node/cluster/routing_lease.h"
@@ -264,7 +265,8 @@ static int list_run(struct inspect_op *op, const Flotilla__QueueResult *result,
     struct scanned_message message = {.ref = {op->scan.cursor.partition, wire->deliveries, 0},
                                       .failures = wire->failures,
                                       .state = (enum message_state)wire->state,
-                                      .due_ms = wire->due_ms};
+                                      .due_ms =
+                                          timestamp_of_time(op->router->service->cluster, wire->due_ms)};
     struct run_reader reader = {0};
     run_reader_start(&reader, &run, bytes, wire->size);
     int status = 0;

@@ -139,7 +139,7 @@ static void edit_and_redrive(struct edit_op *op)
     snprintf(op->entry.user, sizeof(op->entry.user), "%s", session->is_authenticated ? session->user : "");
     snprintf(op->entry.queue, sizeof(op->entry.queue), "%s", op->req->queue);
     snprintf(op->entry.target, sizeof(op->entry.target), "%s", target->name);
-    op->entry.time_ms = service_time_ms(session->service);
+    op->entry.time_ms = service_wall_ms(session->service);
     struct record changes = op->req->changes;
     if (op->key.json != NULL) {
         changes.key = op->key.encoded.data;

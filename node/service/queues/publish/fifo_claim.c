@@ -2,6 +2,7 @@
  * delay or expire it. Its key is a digest of the group. Its value is a batch of two records: the recipients,
  * and the message. */
 #include "node/service/queues/publish/fifo_claim.h"
+#include "node/cluster/clock/timestamps.h"
 #include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
 #include "node/service/queue_router/appender.h"
@@ -173,7 +174,9 @@ static void succeed_with_own(struct fifo_claim *c, const struct fifo_message *ow
 
 static void retry(struct fifo_claim *c, const struct fifo_message *original)
 {
-    if (cluster_time_ms(c->service->cluster) - original->record.timestamp_ms > RETRY_AGE_MAX_MS)
+    const struct cluster *cluster = c->service->cluster;
+    const int64_t sent_ms = timestamp_to_time(cluster, original->record.timestamp_ms, STAMPED_BY_CLUSTER);
+    if (cluster_time_ms(cluster) - sent_ms > RETRY_AGE_MAX_MS)
         fail(
             c, ERR_TIMED_OUT,
             "the first message with this id may have missed a queue, and is too old to keep its place in the "
@@ -238,7 +241,8 @@ static void find_next(struct fifo_claim *c)
     }
     snprintf(c->selector, sizeof c->selector,
              "key = '%" PRIx64 "' AND timestamp > %" PRId64 " OR offset = %" PRId64, c->group,
-             cluster_time_ms(c->service->cluster) - HELP_AGE_MAX_MS, c->outcome.offset);
+             timestamp_older_than(c->service->cluster, HELP_AGE_MAX_MS, STAMPED_BY_CLUSTER),
+             c->outcome.offset);
     start_scan(c,
                &(struct scan){SCAN_LIST,
                               {.offset = c->next_offset, .end_offset = end},

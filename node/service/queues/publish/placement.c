@@ -1,3 +1,4 @@
+#include "node/cluster/clock/timestamps.h"
 #include "node/service/forwarding.h"
 #include "node/service/queues/publish/placement_internal.h"
 #include "node/service/queues/result_address.h"
@@ -12,6 +13,7 @@
 #include "proto/queue/exchange_delay.h"
 #include "proto/queue/expiry.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -67,20 +69,45 @@ static void set_record(struct placement_attempt *a, struct record record)
     a->request.size = a->placement->size;
 }
 
-/* Converts the first header of this name from the client's time to the cluster time. `text` holds the value.
- */
-static void convert_time(struct placer *p, const char *name, int64_t lead_ms, char *text, size_t text_size)
+/* Returns the first header of this name and stores its time, or returns NULL if it has none. */
+static struct record_header *find_time(struct placer *p, const char *name, int64_t *time_ms)
 {
     struct record_header *headers = (struct record_header *)p->headers.data;
     size_t count = p->headers.size / sizeof *headers, i = 0;
-    int64_t time_ms;
     while (i < count && !is_named(&headers[i], name))
         i++;
-    if (i == count || !message_header_number(&headers[i], &time_ms) || time_ms == 0 ||
-        __builtin_add_overflow(time_ms, lead_ms, &time_ms))
+    return i < count && message_header_number(&headers[i], time_ms) && *time_ms != 0 ? &headers[i] : NULL;
+}
+
+static void set_time(struct record_header *header, int64_t time_ms, char *text, size_t text_size)
+{
+    header->value = (const unsigned char *)text;
+    header->value_size = (size_t)snprintf(text, text_size, "%" PRId64, time_ms > 0 ? time_ms : 1);
+}
+
+/* HEADER_DUE is stored as a cluster time. HEADER_EXPIRES stands for a lifetime from the greater of that
+ * number and the timestamp (struct message_facts), so it moves with that start. */
+static void convert_times(struct placer *p, int64_t timestamp_ms, int64_t delay_ms)
+{
+    int64_t due_ms = 0, expires_ms;
+    struct record_header *due = find_time(p, HEADER_DUE, &due_ms);
+    if (due == NULL && (delay_ms <= 0 || __builtin_add_overflow(timestamp_ms, delay_ms, &due_ms)))
         return;
-    headers[i].value = (const unsigned char *)text;
-    headers[i].value_size = (size_t)snprintf(text, text_size, "%" PRId64, time_ms > 0 ? time_ms : 1);
+    const int64_t deadline_ms = timestamp_to_deadline(p->router->service->cluster, due_ms);
+    if (deadline_ms == due_ms)
+        return;
+    if (due != NULL)
+        set_time(due, deadline_ms, p->due, sizeof p->due);
+
+    struct record_header *expires = find_time(p, HEADER_EXPIRES, &expires_ms);
+    const int64_t shift_ms = max_i64(timestamp_ms, deadline_ms) - max_i64(timestamp_ms, due_ms);
+    if (expires != NULL && !__builtin_add_overflow(expires_ms, shift_ms, &expires_ms))
+        set_time(expires, expires_ms, p->expires, sizeof p->expires);
+}
+
+static int64_t time_of(const struct placer *p, const struct record *record)
+{
+    return timestamp_to_time(p->router->service->cluster, record->timestamp_ms, STAMPED_BY_CLUSTER);
 }
 
 static void build_record(struct placement_attempt *a)
@@ -89,7 +116,7 @@ static void build_record(struct placement_attempt *a)
     const struct publication *pub = a->publication;
     struct record record = a->placement->admitted;
     if (a->claimed == NULL)
-        record.timestamp_ms = cluster_time_ms(p->router->service->cluster);
+        record.timestamp_ms = cluster_wall_ms(p->router->service->cluster);
     const struct record_header *key = record.key == NULL ? message_header(&record, HEADER_KEY) : NULL;
     if (key != NULL) {
         record.key = key->value;
@@ -100,25 +127,20 @@ static void build_record(struct placement_attempt *a)
     for (size_t i = 0; i < record.header_count; i++)
         if (!is_replaced(&record.headers[i], a))
             bytes_append(&p->headers, &record.headers[i], sizeof record.headers[i]);
-    int64_t lead_ms = cluster_time_lead_ms(p->router->service->cluster);
-    if (lead_ms != 0 && a->claimed == NULL) {
-        convert_time(p, HEADER_DUE, lead_ms, p->due, sizeof p->due);
-        convert_time(p, HEADER_EXPIRES, lead_ms, p->expires, sizeof p->expires);
-    }
+    a->request.time_ms = time_of(p, &record);
+    if (a->claimed == NULL)
+        convert_times(p, record.timestamp_ms, pub->delay_ms);
     if (pub->exchange[0] != '\0')
         add_header(&p->headers, HEADER_EXCHANGE, pub->exchange);
     if (!a->is_imported && !routing_key_is_implied(a))
         add_header(&p->headers, HEADER_ROUTING_KEY, pub->routing_key);
     if (pub->delay_ms > 0) {
         int64_t due_ms;
-        if (__builtin_add_overflow(record.timestamp_ms, pub->delay_ms, &due_ms))
+        if (__builtin_add_overflow(a->request.time_ms, pub->delay_ms, &due_ms))
             due_ms = INT64_MAX;
         snprintf(p->due, sizeof p->due, "%" PRId64, due_ms);
         add_header(&p->headers, HEADER_DUE, p->due);
     }
-    /* A topic's records age like those that producers stamp (partition_age_margin_ms). */
-    if (lead_ms > 0 && a->claimed == NULL && pub->topic.name != NULL)
-        record.timestamp_ms -= lead_ms;
     set_record(a, record);
 }
 
@@ -261,7 +283,7 @@ static int place_in_queues(struct placement_attempt *a)
     struct placer *p = a->placer;
     a->placement->needs_dedup = a->publication->needs_dedup && !a->is_imported;
     if (a->claimed == NULL) /* The selectors of bindings read it. */
-        a->placement->admitted.timestamp_ms = cluster_time_ms(p->router->service->cluster);
+        a->placement->admitted.timestamp_ms = cluster_wall_ms(p->router->service->cluster);
     collect_routing_keys(a);
     int status = attempt_authorize_source(a);
     if (status != 0)
@@ -365,10 +387,10 @@ static void build_result(struct placement_attempt *a, const struct result_addres
     struct record record = a->placement->admitted;
     bytes_clear(&p->headers);
     result_strip_reply(&record, &p->headers);
-    record.timestamp_ms = cluster_time_ms(p->router->service->cluster);
+    record.timestamp_ms = cluster_wall_ms(p->router->service->cluster);
     record.key = (const unsigned char *)a->publication->routing_key;
     record.key_size = strlen(a->publication->routing_key);
-    int64_t ttl_ms = address->expires_ms - record.timestamp_ms;
+    int64_t ttl_ms = address->expires_ms - time_of(p, &record);
     snprintf(p->ttl, sizeof p->ttl, "%" PRId64, ttl_ms > 0 ? ttl_ms : 0);
     add_header(&p->headers, HEADER_TTL, p->ttl);
     /* The requester pays for the space, so a worker must not store more than one reply. */
@@ -489,10 +511,10 @@ const struct record *placer_copy_for(struct placer *p, const struct placement *p
         size_t count = headers->size / sizeof *record->headers;
         bytes_extend(headers, EXCHANGE_DELAY_HEADERS * sizeof *record->headers);
         count = exchange_delay_mark((struct record_header *)headers->data, count,
-                                    placement->record.timestamp_ms + target->delay_ms, p->delayed_until);
+                                    time_of(p, &placement->record) + target->delay_ms, p->delayed_until);
         headers->size = count * sizeof *record->headers;
     } else if (target->delay_ms != 0) {
-        snprintf(p->due, sizeof p->due, "%" PRId64, record->timestamp_ms + target->delay_ms);
+        snprintf(p->due, sizeof p->due, "%" PRId64, time_of(p, record) + target->delay_ms);
         add_header(headers, HEADER_DUE, p->due);
     }
     *copy = *record;

@@ -335,7 +335,7 @@ static void send_batch(struct sequencer *s, struct batch_builder *builder, int64
 static void send_query(struct sequencer *s)
 {
     struct batch_builder builder = {0};
-    batch_builder_add(&builder, cluster_time_ms(s->client.router->service->cluster), "", 0, "", 0, NULL, 0);
+    batch_builder_add(&builder, cluster_wall_ms(s->client.router->service->cluster), "", 0, "", 0, NULL, 0);
     /* Some clients restart their send timeout and their back-off whenever they have reconnected. */
     send_batch(s, &builder, s->options.is_resending ? CHAIN_QUERY_IF_WRITABLE : CHAIN_QUERY, 0);
 }

@@ -61,9 +61,6 @@ static void test_target_stops_at_limit_and_min_lag(void **state)
     input.limit_offset = 400;
     config.min_compaction_lag_ms = 2 * HOUR;
     assert_int_equal(decide().target_offset, 200);
-    input.age_margin_ms = 2 * HOUR; /* The producers' clocks are behind the cluster time. */
-    input.now_ms += input.age_margin_ms;
-    assert_int_equal(decide().target_offset, 200);
 }
 
 static void test_target_waits_for_dirty_ratio_unless_max_lag_has_passed(void **state)

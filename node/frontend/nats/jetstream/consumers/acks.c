@@ -71,7 +71,7 @@ static void announce(struct reply *reply)
     struct bytes body = {0};
     if (!advisory_subject(&reply->advisory, subject))
         return;
-    reply->advisory.time_ms = service_time_ms(reply->js->service);
+    reply->advisory.time_ms = service_wall_ms(reply->js->service);
     advisory_encode(&reply->advisory, &body);
     jetstream_announce(reply->js, &(struct subject_message){subject, .data = body.data, .size = body.size});
     bytes_close(&body);

@@ -1,10 +1,11 @@
+#include "node/frontend/nats/jetstream/consumers/info.h"
 #include "node/api/values.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
-#include "node/frontend/nats/jetstream/consumers/info.h"
 #include "node/frontend/nats/jetstream/consumers/push/push.h"
 #include "node/frontend/nats/jetstream/stream.h"
 #include "node/service/queues/inspect/inspect.h"
+#include "node/service/timestamps.h"
 #include "proto/error.h"
 #include "proto/queue/subjects.h"
 #include "proto/util/minmax.h"
@@ -41,7 +42,7 @@ static json_t *describe(const struct js_request *r, uint64_t queue_id, struct qu
         return NULL;
     json_t *info = json_pack("{s:s, s:o, s:o}", "stream_name", q->settings.topic, "name",
                              value_of_text(js_consumer_name(q)), "config", js_consumer_config_of(q));
-    json_object_set_new(info, "created", js_time(q->created_ms));
+    json_object_set_new(info, "created", js_time(service_timestamp_of(s, q->created_ms)));
     /* The adjustment below cannot count back across the gaps between the first deliveries. */
     if (is_new && js_consumer_is_push(q) && stats.delivered > 0 &&
         strcmp(js_string(json_object_get(info, "config"), "deliver_policy"), "all") == 0)
@@ -52,7 +53,7 @@ static json_t *describe(const struct js_request *r, uint64_t queue_id, struct qu
     js_pulls_end_abandoned(r->js->pulls, q->id);
     json_object_set_new(info, "num_waiting", json_integer((json_int_t)js_pulls_waiting(r->js->pulls, q->id)));
     json_object_set_new(info, "cluster", js_stream_cluster(s, stream));
-    json_object_set_new(info, "ts", js_time(service_time_ms(s)));
+    json_object_set_new(info, "ts", js_time(service_wall_ms(s)));
     if (q->settings.paused != QUEUE_RUNNING)
         json_object_set_new(info, "paused", json_true());
     return info;

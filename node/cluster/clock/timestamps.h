@@ -1,0 +1,35 @@
+/* Converts between the two times of a cluster (docs/decisions/0166-cluster-time.md). No other code does.
+ *
+ *   a timestamp   is a wall time (cluster_wall_ms): records have one, and clients see it and select by it
+ *   a time        is a cluster time (cluster_time_ms): durations and deadlines are measured in it
+ *
+ * Both are milliseconds since the epoch, and equal unless most clocks have stepped. A value that stands for
+ * "none" or "never", being below 1 or after the year 9999, is returned as it is. */
+#ifndef CLUSTER_CLOCK_TIMESTAMPS_H
+#define CLUSTER_CLOCK_TIMESTAMPS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct cluster;
+struct wall_steps;
+
+/* A producer's clock need not have stepped with the cluster's. Its record is therefore never taken to be
+ * older than the present wall time shows. */
+enum stamped_by { STAMPED_BY_CLUSTER, STAMPED_BY_PRODUCER };
+
+/* Returns the time at which a record got this timestamp. */
+int64_t timestamp_to_time(const struct cluster *c, int64_t timestamp_ms, enum stamped_by by);
+/* Returns the timestamp to show for a past or future time. */
+int64_t timestamp_of_time(const struct cluster *c, int64_t time_ms);
+/* Returns the time of a deadline that a client has just sent. */
+int64_t timestamp_to_deadline(const struct cluster *c, int64_t timestamp_ms);
+/* Returns a timestamp, at least 0, below which every record is older than `age_ms`. */
+int64_t timestamp_older_than(const struct cluster *c, int64_t age_ms, enum stamped_by by);
+/* Returns true if a later record may have a much lower timestamp, because the wall time has stepped back. */
+bool timestamps_went_back(const struct cluster *c);
+
+/* clock.c provides this for the functions above. */
+const struct wall_steps *cluster_wall_steps(const struct cluster *c);
+
+#endif
