@@ -7,7 +7,8 @@
 enum {
     NODE_PROBLEMS_MAX = 32, /* Maximum number of problems taken from one node's report. */
     LINKS_LISTED_MAX = 4,
-    STATE_JOINING = 1, /* The values of NodeStatus.state. */
+    IDS_TEXT_SIZE = 1024, /* Holds the ids of all nodes. */
+    STATE_JOINING = 1,    /* The values of NodeStatus.state. */
     STATE_LEAVING = 2,
 };
 
@@ -166,6 +167,19 @@ __attribute__((format(printf, 5, 6))) static void problem_derive(struct survey *
     problem_add(s, node_id, code, false, message, advice);
 }
 
+static void report_down(struct survey *s, uint32_t node_id)
+{
+    char removal[80] = "", advice[HEALTH_MESSAGE_SIZE];
+    if (s->overview->controller_id != 0)
+        snprintf(removal, sizeof(removal), " If it is gone for good, run `flotilla cluster remove %u`.",
+                 node_id);
+    snprintf(advice, sizeof(advice),
+             "Start the node, or repair the network to it. If it has exited, the end of its log has the "
+             "reason, such as a version that is too old.%s",
+             removal);
+    problem_add(s, node_id, "node_down", false, "down or unreachable", advice);
+}
+
 static void check_unresponsive_node(struct survey *s, const Flotilla__NodeStatus *status)
 {
     const Flotilla__NodeInfo *node = info_of(status);
@@ -175,7 +189,7 @@ static void check_unresponsive_node(struct survey *s, const Flotilla__NodeStatus
     bool is_ipv6 = strchr(node->host, ':') != NULL;
     if (node->alive && s->is_from_peers)
         problem_derive(s, node->id, "no_response",
-                       "If this persists, run flotilla cluster status, which queries the node directly.",
+                       "If this persists, run `flotilla cluster status`, which queries the node directly.",
                        "up, but sends no report to node %u, so its state is unknown%s%s",
                        s->reports[0].node_id, reason[0] != '\0' ? ": " : "", reason);
     else if (node->alive && failure != NULL)
@@ -203,10 +217,7 @@ static void check_unresponsive_node(struct survey *s, const Flotilla__NodeStatus
                        "cert show FILE`, and read its log.",
                        "unreachable for its peers, and TLS fails: %s", failure);
     else
-        problem_derive(s, node->id, "node_down",
-                       "Start the node, or repair the network to it. If it has exited, the end of its log "
-                       "has the reason, such as a version that is too old.",
-                       "down or unreachable");
+        report_down(s, node->id);
 }
 
 /* Lists the first few links that are down, and counts the others. A joining node is still connecting. */
@@ -317,8 +328,8 @@ static void check_feature_level(struct survey *s)
     problem_add(s, 0, "upgrade_pending", true, message,
                 is_standby ? "Install the new version on the other nodes."
                 : newer == count
-                    ? "When you no longer need to roll back, run flotilla cluster upgrade."
-                    : "Install the new version on the other nodes, then run flotilla cluster upgrade.");
+                    ? "When you no longer need to roll back, run `flotilla cluster upgrade`."
+                    : "Install the new version on the other nodes, then run `flotilla cluster upgrade`.");
 }
 
 static void check_retired_nodes(struct survey *s)
@@ -326,16 +337,32 @@ static void check_retired_nodes(struct survey *s)
     const Flotilla__ClusterStatusResponse *m = s->overview;
     if (m->without_majority > 0)
         problem_derive(s, 0, "majority_lost",
-                       "Run flotilla cluster recover --lost with the ids of the removed nodes, to see which "
-                       "records survive.",
+                       "Run `flotilla cluster recover`, which first shows the records that survive.",
                        "partitions that have lost their majority with removed nodes: %u",
                        m->without_majority);
     if (m->on_retired_nodes > 0)
         problem_derive(
             s, 0, "replica_missing",
-            "If flotilla cluster moves shows no progress, add a node, or lower the replication factor with "
+            "If `flotilla cluster moves` shows no progress, add a node, or lower the replication factor with "
             "flotilla topic alter --replicas.",
             "partitions that lack the replica of a removed node: %u", m->on_retired_nodes);
+}
+
+static void report_no_majority(struct survey *s, size_t alive, size_t voters)
+{
+    const Flotilla__ClusterStatusResponse *m = s->overview;
+    char lost[IDS_TEXT_SIZE] = "", advice[IDS_TEXT_SIZE + HEALTH_MESSAGE_SIZE];
+    for (size_t i = 0, used = 0; i < m->n_nodes && used < sizeof(lost); i++)
+        if (!info_of(m->nodes[i])->alive)
+            used += (size_t)snprintf(lost + used, sizeof(lost) - used, "%s%u", used > 0 ? "," : "",
+                                     info_of(m->nodes[i])->id);
+
+    snprintf(advice, sizeof(advice),
+             "Bring more nodes back. No acknowledged record is lost by waiting. If they are gone for good, "
+             "`flotilla cluster recover --lost %s` shows the records that survive.",
+             lost);
+    problem_derive(s, 0, "no_majority", advice, "no majority: only %zu of %zu %snodes are connected", alive,
+                   voters, voters < m->n_nodes ? "voting " : "");
 }
 
 static void find_problems(struct survey *s)
@@ -354,10 +381,7 @@ static void find_problems(struct survey *s)
         check_listeners(s, own_view(s, m->nodes[i]));
     }
     if (!has_majority)
-        problem_derive(s, 0, "no_majority",
-                       "Bring more nodes back. No acknowledged record is lost by waiting.",
-                       "no majority: only %zu of %zu %snodes are connected", alive, voters,
-                       voters < m->n_nodes ? "voting " : "");
+        report_no_majority(s, alive, voters);
     if (m->leaderless > 0)
         problem_derive(s, 0, "leaderless",
                        "A partition needs a majority of its replicas: see flotilla topic describe. After a "

@@ -13,7 +13,7 @@ enum problem_severity {
 };
 
 /* Each row is X(NAME, code, severity, advice). The codes are public: docs/reference/alerts.md lists them.
- */
+ * A command stands in backticks, and the test in tests/cluster/runbooks.txt runs it as printed. */
 #define PROBLEM_TABLE(X)                                                                                     \
     X(STARTING, "starting", NOT_READY, "Wait. If this lasts, read the node's log.")                          \
     X(AWAITING_BOOTSTRAP, "awaiting_bootstrap", NOT_READY,                                                   \
@@ -77,37 +77,42 @@ enum problem_severity {
     X(SUPERSEDED, "superseded", UNHEALTHY,                                                                   \
       "Send all clients to the promoted standby. Topics stay readable. See docs/how-to/standby.md.")         \
     X(WAITING_FOR_ARCHIVE, "waiting_for_archive", UNHEALTHY,                                                 \
-      "Make the archive readable. If no standby has been promoted, run flotilla backup accept-writes.")      \
+      "Make the archive readable. If no standby has been promoted, run `flotilla backup accept-writes`.")    \
     X(UNASSIGNED, "unassigned", WARNING,                                                                     \
-      "Run flotilla standby start or flotilla restore. To use it empty, run flotilla backup accept-writes.") \
+      "Run `flotilla standby start` or `flotilla restore`. To use it empty, run `flotilla backup "           \
+      "accept-writes`.")                                                                                     \
     X(DEMOTED, "demoted", WARNING,                                                                           \
-      "Run flotilla standby promote on the standby, or flotilla standby demote --cancel here.")              \
+      "Run `flotilla standby promote --planned` on the standby, or `flotilla standby demote --cancel` "      \
+      "here.")                                                                                               \
     X(RESTORE_UNFINISHED, "restore_unfinished", WARNING,                                                     \
-      "Check the restored data, and then run flotilla restore finish.")                                      \
+      "Check the restored data, and then run `flotilla restore finish`.")                                    \
     X(BACKUP_BEHIND, "backup_behind", WARNING,                                                               \
-      "Remove the cause that flotilla backup status shows. Until then, the loss of this site costs the "     \
+      "Remove the cause that `flotilla backup status` shows. Until then, the loss of this site costs the "   \
       "recent writes.")                                                                                      \
     X(REMOTE_FAILING, "remote_storage_failing", WARNING,                                                     \
       "Repair the access to the bucket. Until then, old records are unreadable and the disks fill.")         \
     X(BACKUP_DAMAGED, "backup_damaged", WARNING,                                                             \
-      "The cluster repairs what its disks still have. If this lasts, see docs/how-to/back-up.md.")           \
+      "The cluster repairs what its disks still have. If this lasts, put the object back, and run "          \
+      "`flotilla backup verify`. See docs/how-to/back-up.md.")                                               \
     X(BACKUP_HISTORY_DAMAGED, "backup_history_damaged", WARNING,                                             \
-      "Find the cause, and put the object back if you can. See docs/how-to/back-up.md.")                     \
+      "Find the cause, put the object back if you can, and run `flotilla backup verify`. See "               \
+      "docs/how-to/back-up.md.")                                                                             \
     X(REMOTE_DAMAGED, "remote_object_damaged", WARNING,                                                      \
       "Restore the named object in the bucket. See docs/how-to/remote-storage.md.")                          \
     X(BACKUP_CONFLICT, "backup_conflict", WARNING,                                                           \
       "This cluster has no backup. Give it its own archive, or take this one over; see "                     \
       "docs/how-to/back-up.md.")                                                                             \
     X(BACKUP_CLAIMED, "backup_claimed", WARNING,                                                             \
-      "Remove the other cluster, and run flotilla backup release; see docs/how-to/back-up.md.")              \
+      "Remove the other cluster, and run `flotilla backup release`; see docs/how-to/back-up.md.")            \
     X(UPGRADE_INCOMPLETE, "upgrade_incomplete", WARNING,                                                     \
-      "Start all nodes with the new version, and run flotilla cluster upgrade again.")                       \
+      "Start all nodes with the new version, and run `flotilla cluster upgrade` again.")                     \
     X(RESTORE_STUCK, "restore_stuck", UNHEALTHY,                                                             \
-      "Remove the cause that flotilla restore status shows. See docs/how-to/restore.md.")                    \
+      "Remove the cause that `flotilla restore status` shows. See docs/how-to/restore.md.")                  \
     X(DEFINITIONS_FAILED, "definitions_failed", UNHEALTHY,                                                   \
       "Correct definitions-file and restart the node, or remove the cause. The node tries again every "      \
       "minute.")                                                                                             \
-    X(HISTORY_KEPT, "history_kept", WARNING, "Raise the setting again, or run flotilla backup shorten.")     \
+    X(HISTORY_KEPT, "history_kept", WARNING,                                                                 \
+      "Raise the setting again, or run `flotilla backup shorten`, which deletes the older restore points.")  \
     X(MONITORING_INCOMPLETE, "monitoring_incomplete", WARNING, "Run `flotilla cluster limits`.")             \
     X(SHARE_REACHED, "share_reached", WARNING, "Run `flotilla cluster limits`.")                             \
     X(CORES_LIMITED, "cores_limited", WARNING, "Lower the setting cores on this node or on others.")         \

@@ -2,17 +2,22 @@
 #include "node/monitor/alert.h"
 #include "node/base/metrics.h"
 #include "node/cluster/health.h"
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 enum { WARNING, ERROR };
+enum { ADVICE_SIZE = 4096 }; /* Exceeds every advice, even with the longest names in its commands. */
 
 #define DISK_RUNBOOK    "how-to/troubleshoot.md#the-disk-is-full"
 #define RENEWAL_RUNBOOK "how-to/certificates.md#renew-a-certificate"
 #define UPGRADE_RUNBOOK "how-to/upgrade.md#upgrade-the-cluster"
 
+/* The words NODE, QUEUE and GROUP in a command stand for the subject of the alert; see set_advice. */
 static const struct alert_rule rules[] = {
     {"node_down", ALERT_ON_NODE, ERROR, 400, 400, "how-to/repair-corruption.md#restart-a-failed-node",
-     "Start the node, or repair the network to its peer port. Stop no other node meanwhile."},
+     "Start the node, or repair the network to its peer port. Stop no other node meanwhile. If it is gone "
+     "for good, run `flotilla cluster remove NODE`."},
     {"leaderless", ALERT_ON_CLUSTER, ERROR, 3000, 400,
      "reference/alerts.md#partitions-lack-a-leader-or-replicas",
      "Start the missing nodes. A partition needs a majority of its replicas."},
@@ -20,44 +25,48 @@ static const struct alert_rule rules[] = {
      "reference/alerts.md#partitions-lack-a-leader-or-replicas",
      "Start the missing nodes, or wait until they have caught up. Stop no other node meanwhile."},
     {"replica_missing", ALERT_ON_CLUSTER, WARNING, 30000, 5000, "how-to/nodes.md#remove-a-dead-node",
-     "Add a node, or lower the replication factor."},
+     "Add a node, or lower the replication factor. `flotilla cluster moves` shows the progress."},
     {"majority_lost", ALERT_ON_CLUSTER, ERROR, 3000, 5000, "how-to/lost-majority.md",
-     "Run flotilla cluster recover."},
+     "Run `flotilla cluster recover`, which first shows the records that survive."},
     {"corruption", ALERT_ON_NODE, WARNING, 0, 10000, "how-to/repair-corruption.md#a-corrupt-replica",
      "Check the node's disk and memory (smartctl, dmesg), and replace the disk if this recurs. The node's "
      "log names every case."},
     {"disk_filling", ALERT_ON_NODE, WARNING, 0, 600000, DISK_RUNBOOK,
      "Enlarge the disk or shorten retention before it is full."},
     {"limit_near", ALERT_ON_LIMIT, WARNING, 0, 10000, "reference/limits.md",
-     "Apply the remedy that the alert names. flotilla cluster limits shows the usage."},
+     "Apply the remedy that the alert names. `flotilla cluster limits` shows the usage."},
     {"share_reached", ALERT_ON_LIMIT, WARNING, 0, 10000, "reference/shares.md",
-     "Repair, deny or delete the user, or apply the limit's remedy. flotilla cluster limits lists the "
+     "Repair, deny or delete the user, or apply the limit's remedy. `flotilla cluster limits` lists the "
      "users."},
     {"dead_letters", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#dead-letters-arrive",
-     "Read the errors with flotilla queue dead list, fix the cause, and redrive the messages."},
+     "Read the errors with `flotilla queue dead list QUEUE`, fix the cause, and run `flotilla queue dead "
+     "redrive QUEUE --all`."},
     {"move_blocked", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#a-move-is-blocked",
      "Remove the cause that the alert names. The messages stay in their queue, and then move by themselves."},
     {"transaction_stuck", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#a-transaction-is-stuck",
-     "Find the client with flotilla queue consumers. Make it commit more often, or raise the limit."},
+     "Find the client with `flotilla queue consumers QUEUE`. Make it commit more often, or raise the limit."},
     {"messages_dropped", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#messages-are-dropped",
-     "Give the queue a dead-letter queue, or bind a queue to its dead-letter exchange."},
+     "Keep further messages with `flotilla queue alter QUEUE --dead-letter queue`, or bind a queue to its "
+     "dead-letter exchange."},
     {"messages_unroutable", ALERT_ON_NODE, WARNING, 0, 10000, "reference/alerts.md#messages-are-dropped",
      "Add the missing binding or an alternate exchange, or publish with the flag mandatory."},
     {"messages_withheld", ALERT_ON_NODE, WARNING, 0, 10000,
      "reference/permissions.md#definitions-that-deliver-messages",
      "Find the route in the node's log. Delete it, or define it again as a user who may read its source."},
     {"storage_quota_reached", ALERT_ON_NODE, WARNING, 0, 10000, "how-to/quotas.md#limit-disk-space",
-     "Consume or delete the user's messages, or raise the limit with flotilla quota set."},
+     "Consume or delete the user's messages, or raise the limit, which `flotilla quota list` shows."},
     {"policy_conflict", ALERT_ON_QUEUE, WARNING, 0, 10000, "queues/policies.md#conflicts",
      "Change the policy or its pattern, or give the queue its own value of that setting."},
     {"queue_backlog", ALERT_ON_QUEUE, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",
-     "Start or add consumers, resume the queue, or delete it if it is abandoned."},
+     "Start or add consumers. If `flotilla queue describe QUEUE` shows a pause, run `flotilla queue resume "
+     "QUEUE`. Delete the queue if it is abandoned."},
     {"group_backlog", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",
-     "Start or add consumers before retention deletes unread records, or delete the group if it is "
-     "abandoned. A group readers:NODE:TOPIC is the slowest reader on that node: speed it up or close it."},
+     "Start or add consumers before retention deletes unread records, or run `flotilla group delete GROUP` "
+     "if the group is abandoned. A group readers:NODE:TOPIC is the slowest reader on that node: speed it up "
+     "or close it."},
     {"group_stalled", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-group-commits-nothing",
-     "Find the consumer with flotilla group describe, and read its log or restart it. If the alert names a "
-     "producer, find its id with flotilla transaction list, and end it with flotilla transaction abort."},
+     "Find the consumer with `flotilla group describe GROUP`, and read its log or restart it. If the alert "
+     "names a producer, find its id with `flotilla transaction list`, and abort that transaction."},
     {"breaker_tripped", ALERT_ON_QUEUE, ERROR, 0, 5000, "queues/work-queue.md#retries-and-dead-letters",
      "Read the errors with `flotilla queue dead list QUEUE`, fix the consumers, and run `flotilla queue "
      "resume QUEUE`."},
@@ -196,6 +205,56 @@ static void set_text(json_t *object, const char *member, const char *text)
     json_object_set_new(object, member, json_string(encoded));
 }
 
+/* Clients choose the names, and an operator pastes the command. A name that a shell or the tool would
+ * interpret therefore never gets into one. */
+static bool is_plain_word(const char *name)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:/@+-";
+    return name[0] != '\0' && name[0] != '-' && name[strspn(name, plain)] == '\0';
+}
+
+/* Writes the arguments that select the subject of the alert. Returns the word that they replace in a
+ * command, or NULL if there is none. */
+static const char *write_arguments(const struct alert *alert, char arguments[ALERT_SUBJECT_SIZE])
+{
+    const enum alert_scope scope = alert->rule->scope;
+    if (scope == ALERT_ON_NODE) {
+        snprintf(arguments, ALERT_SUBJECT_SIZE, "%" PRIu32, alert->node_id);
+        return "NODE";
+    }
+    if (!is_plain_word(alert->name))
+        return NULL;
+
+    if (scope == ALERT_ON_GROUP) {
+        snprintf(arguments, ALERT_SUBJECT_SIZE, "%s", alert->name);
+        return "GROUP";
+    }
+    if (scope != ALERT_ON_QUEUE || !is_plain_word(alert->vhost))
+        return NULL;
+
+    /* The operator's context may select another virtual host than the default one. */
+    snprintf(arguments, ALERT_SUBJECT_SIZE, "%s --vhost %s", alert->name, alert->vhost);
+    return "QUEUE";
+}
+
+static void set_advice(json_t *object, const struct alert *alert)
+{
+    char arguments[ALERT_SUBJECT_SIZE], advice[ADVICE_SIZE];
+    const char *word = write_arguments(alert, arguments), *rest = alert_rule_advice(alert->rule);
+    bool is_in_command = false;
+    size_t size = 0;
+    while (*rest != '\0' && size + sizeof(arguments) < sizeof(advice)) {
+        is_in_command ^= *rest == '`';
+        if (is_in_command && word != NULL && strncmp(rest, word, strlen(word)) == 0) {
+            size += (size_t)snprintf(advice + size, sizeof(arguments), "%s", arguments);
+            rest += strlen(word);
+        } else {
+            advice[size++] = *rest++;
+        }
+    }
+    json_object_set_new(object, "advice", json_stringn(advice, size));
+}
+
 json_t *alert_to_json(const struct alert *alert)
 {
     const struct alert_rule *rule = alert->rule;
@@ -203,7 +262,7 @@ json_t *alert_to_json(const struct alert *alert)
         json_pack("{ss ss}", "code", rule->code, "severity", rule->is_error ? "error" : "warning");
     set_text(object, "subject", alert->subject);
     set_text(object, "message", alert->message);
-    set_text(object, "advice", alert_rule_advice(rule));
+    set_advice(object, alert);
     set_text(object, "runbook", rule->runbook);
     json_object_set_new(object, "since_ms", json_integer(alert->since_ms));
     if (rule->scope == ALERT_ON_NODE) {

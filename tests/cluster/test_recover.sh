@@ -48,7 +48,7 @@ registers int 1
 echo first | flotilla queue send jobs >/dev/null
 eventually prints '' cluster status
 
-exits 2 'needs the ids of the lost nodes' cluster recover
+prints '^no log lacks a majority' cluster recover
 exits 2 'needs the ids of the lost nodes' cluster recover --lost 2,x
 exits 1 'node [23] is not lost' cluster recover --lost 2,3 --accept-data-loss
 for node in 2 3; do flotilla local kill $node --dir c >/dev/null; done

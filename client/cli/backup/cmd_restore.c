@@ -374,10 +374,10 @@ struct clone_choice {
 };
 
 /* Returns the mistake in the options of `flotilla restore`, or NULL. */
-static const char *check_choice(const struct clone_choice *c, bool has_url, const struct state_choice *state)
+static const char *check_choice(const struct clone_choice *c, const struct state_choice *state)
 {
     if (c->topic == NULL && c->queue == NULL && c->name == NULL && c->vhost == NULL)
-        return has_url ? NULL : "name the URL of an archive, or use --topic or --queue";
+        return NULL;
     if ((c->topic == NULL) == (c->queue == NULL) || c->name == NULL)
         return "to restore one topic or queue, use either --topic or --queue, and name the clone with --as";
     if (c->topic != NULL && c->vhost != NULL)
@@ -412,7 +412,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
     if (rc >= 0)
         return rc;
-    const char *mistake = check_choice(&clone, s.rest_count > 0, &choice);
+    const char *mistake = check_choice(&clone, &choice);
     if (mistake == NULL && (choice.skips_damaged || choice.accepts_loss) && clone.name != NULL)
         mistake = "--skip-damaged applies only to a whole cluster";
     if (mistake != NULL) {

@@ -135,7 +135,8 @@ static int recover(const struct cli_command *self, int argc, char **argv)
     const char *list = "";
     bool accepts = false;
     struct cli_option options[] = {
-        {"lost", 0, CLI_TEXT, &list, "ID,...", "the nodes that will never return", 0, 0},
+        {"lost", 0, CLI_TEXT, &list, "ID,...",
+         "the nodes that will never return; removed nodes count without it", 0, 0},
         {"accept-data-loss", 0, CLI_FLAG, &accepts, NULL, "recover, instead of only showing what survives", 0,
          0},
         CLI_TARGET_OPTIONS(s.target),
@@ -147,7 +148,7 @@ static int recover(const struct cli_command *self, int argc, char **argv)
     if (rc >= 0)
         return rc;
     size_t count = parse_ids(list, lost);
-    if (count == 0) {
+    if (count == 0 && list[0] != '\0') {
         cli_error(self, "--lost needs the ids of the lost nodes, such as --lost 2,3");
         return CLI_USAGE;
     }

@@ -199,9 +199,10 @@ static int remove_dead(const struct cli_command *self, int argc, char **argv)
     int status = begin(&r, options, CLI_COUNT(options), argc, argv);
     if (status < 0 && !dead) {
         cli_error(self,
-                  "pass --dead if node %" PRIu32
-                  " is gone for good; otherwise run flotilla cluster decommission %" PRIu32,
-                  r.node_id, r.node_id);
+                  "a removal cannot be undone, and gives up the records that only node %" PRIu32
+                  " has. If it is gone for good, run `flotilla cluster remove %" PRIu32
+                  " --dead`; otherwise run `flotilla cluster decommission %" PRIu32 "`",
+                  r.node_id, r.node_id, r.node_id);
         return CLI_USAGE;
     }
     if (status >= 0 || (status = cli_open(self, &r.session)) >= 0) {

@@ -163,8 +163,9 @@ int recovery_commit(struct majority_recovery *r, Flotilla__Recover *command)
 static int check_request(struct majority_recovery *r)
 {
     struct cluster *c = r->cluster;
-    if (r->lost_count == 0 || r->lost_count > CLUSTER_HOSTS_MAX)
-        return recovery_explain(r, ERR_INVALID_ARGUMENT, "name 1 to %d lost nodes", CLUSTER_HOSTS_MAX);
+    /* The list may be empty, because removed nodes are lost without being named. */
+    if (r->lost_count > CLUSTER_HOSTS_MAX)
+        return recovery_explain(r, ERR_INVALID_ARGUMENT, "name at most %d lost nodes", CLUSTER_HOSTS_MAX);
     for (size_t i = 0; i < r->lost_count; i++)
         if (r->lost[i] == host_of_node(c->self.id))
             return recovery_explain(r, ERR_UNSAFE,

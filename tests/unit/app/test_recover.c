@@ -233,7 +233,7 @@ static void test_recovery_with_wrong_nodes_is_rejected(void **state)
     expect(1, "23", true, ERR_UNSAFE, "node 2 is not lost: node 1 can reach it");
     expect(1, "13", true, ERR_UNSAFE, "node 1 is not lost");
     expect(1, "39", true, ERR_NOT_FOUND, "no node 9");
-    expect(1, "", true, ERR_INVALID_ARGUMENT, "");
+    expect(1, "", true, ERR_UNSAFE, "node 3 does not respond");
     kill_node(2);
     expect(1, "3", true, ERR_UNSAFE, "node 2 does not respond");
     assert_int_equal(metadata_node_count(cluster_metadata(node(1))), 3);
