@@ -28,9 +28,9 @@ TIMEOUT_S = 120
 TOPIC, GROUP, QUEUE = "payments", "books", "receipts"
 
 
-def wait_until(condition, what):
+def wait_until(condition, what, timeout_s=TIMEOUT_S):
     """Returns the first true result of `condition`. `what` is the text of a failure, or a function that returns it."""
-    deadline = time.monotonic() + TIMEOUT_S
+    deadline = time.monotonic() + timeout_s
     while not (result := condition()):
         assert time.monotonic() < deadline, f"timed out: {what() if callable(what) else what}"
         time.sleep(0.2)
@@ -73,10 +73,11 @@ class Clients:
                                              env=self.cluster.environment, stdout=self.output, stderr=subprocess.DEVNULL)
 
     def send(self, target):
-        """Returns True if five new messages were acknowledged. Otherwise their outcome is unknown."""
-        values = [str(next(self.numbers)) for _ in range(5)]
+        """Returns True if new messages were acknowledged. Otherwise their outcome is unknown."""
+        values = [str(next(self.numbers)) for _ in range(5 if target == TOPIC else 1)]
         self.sent[target].update(values)
-        command = ["produce"] if target == TOPIC else ["queue", "send"]
+        # A queue recognizes a message that the sender repeats only by its id.
+        command = ["produce"] if target == TOPIC else ["queue", "send", "--id", values[0]]
         try:
             subprocess.run(["flotilla", *command, target, *values], env=self.cluster.environment, capture_output=True, timeout=5, check=True)
         except subprocess.SubprocessError:
@@ -137,13 +138,19 @@ class Rehearsal(Cluster):
         assert not check or result.returncode == 0, f"`{command}` exited with {result.returncode}: {result.stdout}"
         return result.stdout
 
-    def restart(self, node, **variables):
-        """Restarts a node with further environment variables, such as FLOTILLA_CORES or LD_PRELOAD."""
-        subprocess.run(["flotilla", "local", "restart", str(node), "--dir", self.directory], env={**os.environ, **variables},
-                       capture_output=True, check=True)
+    def ports(self, node):
+        with open(f"{self.directory}/cluster.json") as file:
+            return json.load(file)["nodes"][node - 1]
 
-    def report(self, command):
-        result = subprocess.run(["flotilla", "cluster", command, "--json"], env=self.environment, capture_output=True, text=True)
+    def restart(self, node, check=True, **variables):
+        """Restarts a node with further environment variables, such as FLOTILLA_ARCHIVE or LD_PRELOAD."""
+        subprocess.run(["flotilla", "local", "restart", str(node), "--dir", self.directory], env={**os.environ, **variables},
+                       capture_output=True, check=check)
+
+    def report(self, *words):
+        """Returns the JSON of a command, whatever its exit status. A single word is a command of `flotilla cluster`."""
+        words = words if len(words) > 1 else ("cluster", *words)
+        result = subprocess.run(["flotilla", *words, "--json"], env=self.environment, capture_output=True, text=True)
         return json.loads(result.stdout or "{}")
 
     def findings(self):
@@ -160,9 +167,10 @@ class Rehearsal(Cluster):
             assert phrase in text, f"{code} does not advise '{phrase}': {text}"
         return text
 
-    def follow(self, text, start, confirm=False, check=True):
-        """Runs the command of `text` that begins with `start`, and returns its output. `confirm` answers its question."""
-        command = command_in(text, start) + (" --yes" if confirm else "")
+    def follow(self, text, start, *options, confirm=False, check=True):
+        """Runs the command of `text` that begins with `start`, and returns its output. `confirm` answers its question,
+        and `options` are those that its previous output has asked for."""
+        command = " ".join([command_in(text, start), *options, *(["--yes"] if confirm else [])])
         print(f"  $ {command}", flush=True)
         return self.shell(command, check)
 
@@ -177,13 +185,14 @@ class Rehearsal(Cluster):
 @contextlib.contextmanager
 def rehearsal(*options, lasting=()):
     """Yields a Rehearsal whose clients have had messages acknowledged. `options` go to `flotilla local start`, with
-    {} replaced by a scratch directory, which is also the member `scratch`. See wait_until_healthy for `lasting`."""
+    {} replaced by a scratch directory, which is also the member `scratch`. The member `cleanup` is an ExitStack.
+    See wait_until_healthy for `lasting`."""
     with tempfile.TemporaryDirectory() as scratch, contextlib.ExitStack() as cleanup:
         cleanup.callback(subprocess.run, ["flotilla", "local", "destroy", "--dir", f"{scratch}/c"], capture_output=True)
         r = Rehearsal(f"{scratch}/c", *(option.replace("{}", scratch) for option in options))
-        r.scratch = scratch
+        r.scratch, r.cleanup = scratch, cleanup
         r.tool("topic", "create", TOPIC, "--partitions", "3")
-        r.tool("queue", "create", QUEUE)
+        r.tool("queue", "create", QUEUE, "--dedup-window", "1h")
 
         cleanup.callback(r.clients.stop)
         r.clients.start()

@@ -65,7 +65,7 @@ def secure_rehearsal(preparation="", *options):
         cleanup.callback(r.stop)
         r.start(options)
         r.tool("topic", "create", TOPIC, "--partitions", "3")
-        r.tool("queue", "create", QUEUE)
+        r.tool("queue", "create", QUEUE, "--dedup-window", "1h")
 
         cleanup.callback(r.clients.stop)
         r.clients.start()

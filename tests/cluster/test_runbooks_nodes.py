@@ -1,10 +1,46 @@
 #!/usr/bin/env python3
-"""test_runbooks_nodes.py BUILD_DIR [TEST...]: mistakes with nodes and their settings; see runbook.py."""
+"""test_runbooks_nodes.py BUILD_DIR [TEST...]: mistakes with nodes, their disks and their network; see runbook.py."""
+import ctypes
+import pathlib
+import re
 import sys
 
 sys.dont_write_bytecode = True
-from runbook import rehearsal
+from runbook import BUILD, rehearsal
 from test_http_api import run_cases
+
+
+def with_faulty_disk(r, *nodes):
+    """Returns the trigger file of support/disk_fault.c."""
+    trigger = pathlib.Path(r.scratch, "disk")
+    for node in nodes:
+        r.restart(node, LD_PRELOAD=f"{BUILD}/disk_fault.so", DISK_FAULT_TRIGGER=str(trigger))
+        r.wait_until_healthy()
+    return trigger
+
+
+def close_firewall(r, blocked):
+    """`blocked` maps each node to the nodes that it cannot connect to. Returns the trigger files of support/link_fault.c."""
+    triggers = {node: pathlib.Path(r.scratch, f"firewall-{node}") for node in blocked}
+    for node, trigger in triggers.items():
+        r.restart(node, LD_PRELOAD=f"{BUILD}/link_fault.so", LINK_FAULT_TRIGGER=str(trigger))
+        r.wait_until_healthy()
+    for node, trigger in triggers.items():
+        trigger.write_text(" ".join(str(r.ports(peer)["peer_port"]) for peer in blocked[node]))
+    r.restart(3, check=False, LD_PRELOAD=f"{BUILD}/link_fault.so", LINK_FAULT_TRIGGER=str(triggers[3]))  # This ends its connections.
+    return triggers.values()
+
+
+def remove_dead_node(r):
+    error = r.follow(r.expect("node_down", "gone for good"), "flotilla cluster remove", check=False)
+    r.follow(error, "flotilla cluster remove")
+
+
+def recover(r, advice):
+    shown = r.follow(advice, "flotilla cluster recover")
+    assert "nothing was changed" in shown and "repeat this with --accept-data-loss" in shown, shown
+    r.follow(advice, "flotilla cluster recover", "--accept-data-loss")
+    return shown
 
 
 def test_node_is_killed():
@@ -13,6 +49,135 @@ def test_node_is_killed():
         r.expect("node_down", "Start the node")
         r.expect("under_replicated", "Stop no other node")
         r.local("restart", "3")
+
+
+def test_second_node_is_stopped():
+    with rehearsal() as r:
+        r.local("kill", "3")
+        r.local("kill", "2")
+        r.expect("leaderless", "needs a majority")
+        r.expect("no_majority", "Bring more nodes back")
+        r.local("start")
+
+
+def test_machine_is_deleted():
+    with rehearsal() as r:
+        r.local("kill", "3")
+        remove_dead_node(r)
+        r.follow(r.expect("replica_missing", "add a node"), "flotilla cluster moves")
+        r.local("add")
+
+
+def test_machine_with_the_only_replica_is_deleted():
+    with rehearsal() as r:
+        r.tool("topic", "create", "scratch", "--assignment", "3")
+        r.local("kill", "3")
+        remove_dead_node(r)
+        assert "scratch/0" in recover(r, r.expect("majority_lost"))
+        r.expect("replica_missing", "add a node")
+        r.local("add")
+
+
+def test_two_machines_are_deleted():
+    with rehearsal() as r:
+        r.clients.stop()  # Node 1 then gets every message, so the recovery must keep them all.
+        r.wait_until_healthy()
+        r.local("kill", "3")
+        r.local("kill", "2")
+        recover(r, r.expect("no_majority", "gone for good"))
+        r.clients.start()
+        r.expect("replica_missing", "add a node")
+        r.local("add")
+        r.local("add")
+
+
+def test_firewall_separates_two_nodes():
+    with rehearsal() as r:
+        rules = close_firewall(r, {1: [3], 3: [1]})
+        r.expect("link_relayed", "Repair the network or the firewall")
+        for rule in rules:
+            rule.unlink()
+
+
+def test_firewall_isolates_a_node():
+    with rehearsal() as r:
+        rules = close_firewall(r, {1: [3], 2: [3], 3: [1, 2]})
+        r.expect("link_down", "Check the network and the peer port")
+        for rule in rules:
+            rule.unlink()
+
+
+def test_disk_returns_errors():
+    with rehearsal() as r:
+        trigger = with_faulty_disk(r, 3)
+        trigger.write_text("pwritev /groups/")
+        r.expect("disk_failed", "repair or replace it, and restart the node")
+        trigger.unlink()
+        r.restart(3)
+
+
+def test_disk_is_shared_with_a_busy_program():
+    with rehearsal() as r:
+        trigger = with_faulty_disk(r, 3)
+        trigger.write_text("congested /node-3/")
+        r.expect("disk_slow", "Check the disk and what else uses it")
+        trigger.unlink()
+
+
+def test_write_ahead_log_hangs():
+    with rehearsal() as r:
+        trigger = with_faulty_disk(r, 3)
+        trigger.write_text("hung /wal/")
+        r.expect("out_of_sync", "check the node's disk latency")
+        trigger.unlink()
+
+
+def test_majority_cannot_write():
+    with rehearsal() as r:
+        trigger = with_faulty_disk(r, 1, 2, 3)
+        trigger.write_text("full /groups/")
+        r.local("kill", str(controller := r.report("status")["controller"]))
+        r.expect("no_controller", "a majority must be able to vote and to write")
+        trigger.unlink()
+        r.expect("node_down", "Start the node")
+        r.restart(controller)
+
+
+def test_file_system_has_a_quota():
+    with rehearsal() as r:
+        trigger = with_faulty_disk(r, 3)
+        trigger.write_text("quota /groups/")
+        r.expect("replica_stopped", "Read the node's log")
+        assert "no_space" in r.tool("local", "logs", "3", "-n", "1000")
+        trigger.unlink()
+
+
+def test_debugger_is_left_attached_to_a_core():
+    ptrace, seize, interrupt, detach = ctypes.CDLL(None).ptrace, 0x4206, 0x4207, 17
+    with rehearsal("--cores", "2") as r:
+        (thread,) = [int(p.parent.name) for p in pathlib.Path(f"/proc/{r.pid(3)}/task").glob("*/comm") if re.search(r"core.?1", p.read_text())]
+        if ptrace(seize, thread, None, None) != 0:
+            return print("  skipped, because this host forbids ptrace")
+        ptrace(interrupt, thread, None, None)
+        r.expect("core_unresponsive", "restart the node")
+        ptrace(detach, thread, None, None)
+        r.restart(3)
+
+
+def test_disk_flips_a_bit():
+    with rehearsal(lasting=["corruption"]) as r:
+        r.tool("topic", "create", "audit", "-p", "1")
+        r.tool("produce", "audit", "flipped")
+        r.tool("produce", "audit", "intact")
+        r.wait_until_healthy()
+        r.local("stop")
+        (segment,) = [p for p in pathlib.Path(r.directory, "node-3").rglob("groups/*/*.log") if b"flipped" in p.read_bytes()]
+        segment.write_bytes(segment.read_bytes().replace(b"flipped", b"flopped"))
+        r.local("start")
+        r.restart(3, FLOTILLA_SCRUB_INTERVAL="1s")
+        r.expect("corruption", "replace the disk if this recurs")
+        r.wait_until_healthy(["corruption"])
+        assert r.tool("consume", "audit", "--from", "beginning", "--exit-at-end").split() == ["flipped", "intact"]
 
 
 run_cases(globals())

@@ -27,7 +27,7 @@ def test_breaker_trips():
     with rehearsal() as r:
         r.shell("flotilla queue create jobs --breaker 0 --breaker-window 1 && flotilla queue send jobs 1")
         r.shell("flotilla queue receive jobs --outcome reject && flotilla queue send jobs 2")
-        text = r.expect("breaker_tripped").replace("QUEUE", "jobs")
+        text = r.expect("breaker_tripped")
         r.follow(text, "flotilla queue dead list")
         r.follow(text, "flotilla queue resume")
         assert r.tool("queue", "receive", "jobs").split() == ["2"]
@@ -43,7 +43,7 @@ def test_retention_overtakes_a_queue():
             return any(f["code"] == "messages_lost" for f in r.findings())
 
         wait_until(loses, "no message is lost")
-        r.follow(r.expect("messages_lost").replace("QUEUE", "jobs"), "flotilla queue alter")
+        r.follow(r.expect("messages_lost"), "flotilla queue alter")
         r.tool("produce", "brief", "kept")
         time.sleep(2)
         assert "kept" in r.tool("queue", "receive", "jobs", "--count", "0", "--timeout", "1s")
@@ -56,7 +56,7 @@ def test_worker_hangs_at_a_key():
         worker = subprocess.Popen("flotilla queue work jobs --concurrency 2 -- tail -f /dev/null".split(), env=r.environment,
                                   stderr=subprocess.DEVNULL)
         try:
-            assert "127.0.0.1" in r.follow(r.expect("queue_state_full", "repair or restart them").replace("QUEUE", "jobs"), "flotilla queue consumers")
+            assert "127.0.0.1" in r.follow(r.expect("queue_state_full", "repair or restart them"), "flotilla queue consumers")
         finally:
             while worker.poll() is None:  # The second signal kills the worker's command.
                 worker.terminate()

@@ -264,8 +264,8 @@ static void tear_last_write(const struct replica_files *files)
     bytes_close(&content);
 }
 
-/* Node 1 stays down, and node 2 has a torn write in the metadata log or in the partition. Returns the next
- * offset of another topic. */
+/* Follows the advice of doubtful_write. Node 1 stays down, and node 2 has a torn write in the metadata log or
+ * in the partition. Returns the next offset of another topic. */
 static int64_t drop_doubtful_write(bool is_in_metadata, const char *problem, const char *cost)
 {
     struct scenario *s = scenario_start("logged", 1, RECORDS, RECORDS);

@@ -4,6 +4,7 @@
  * - fdatasync, pwritev, pread: that call fails with EIO.
  * - slow: fdatasync takes an extra 200 ms.
  * - congested: fdatasync takes an extra 500 ms, and concurrent calls wait for each other.
+ * - hung: fdatasync returns only after the fault has ended.
  * - unsynced: fdatasync succeeds without doing anything.
  * - full: pwritev fails with ENOSPC.
  * - quota: fdatasync fails with EDQUOT. */
@@ -64,6 +65,9 @@ int fdatasync(int fd)
         pthread_mutex_lock(&disk);
         usleep(500000);
         pthread_mutex_unlock(&disk);
+    }
+    while (fails(fd, "hung")) {
+        usleep(50000);
     }
     bool is_skipped = fails(fd, "unsynced");
     errno = saved;
