@@ -401,7 +401,9 @@ void readiness_check(struct cluster *c, struct problem_list *list)
     if (!check_contradictions(c, list)) {
         check_failures(c, list);
     }
-    if (!c->metadata_log.has_failed && check_metadata(c, list)) {
+    if (c->metadata_log.has_failed) {
+        c->readiness.metadata_caught_up = false; /* The reopened replica must catch up again. */
+    } else if (check_metadata(c, list)) {
         check_replicas(c, list);
         c->readiness.was_ready = list->count == 0;
     }

@@ -103,6 +103,10 @@ static uint64_t fail(struct cluster *c, struct replica *replica, uint64_t first_
 {
     uint64_t now = env_now_ns(c->env);
     uint64_t pause_ns = retry_note_failure(&replica->retry, now, first_pause_ns);
+    /* Space may return at any moment, and writes may be waiting for this replica. */
+    if (replica->failure == ERR_NO_SPACE && pause_ns > retry_pause_ns) {
+        pause_ns = retry_pause_ns;
+    }
     replica->state = REPLICA_FAILED;
     replica->retry_ns = now + pause_ns;
     retry_at(&c->reconciler, replica->retry_ns);

@@ -399,7 +399,12 @@ void metadata_log_release(struct metadata_log *g)
 
 static void pause_reopening(struct metadata_log *g)
 {
+    static const uint64_t full_disk_pause_ns = 5 * NS_PER_S;
     uint64_t pause_ns = retry_note_failure(&g->retry, env_now_ns(g->options.env), reopen_pause_ns);
+    /* Space may return at any moment. */
+    if (g->failure == ERR_NO_SPACE && pause_ns > full_disk_pause_ns) {
+        pause_ns = full_disk_pause_ns;
+    }
     LOG(g->options.logger, LOG_WARN, "the metadata replica will be reopened after a backoff",
         "after_ms=%" PRIu64 " failures=%u", pause_ns / NS_PER_MS, g->retry.failures);
     g->reopening = REOPEN_BACKING_OFF;
