@@ -445,6 +445,8 @@ static void on_cores_changed(void *data, uint32_t count)
 {
     struct host *h = data;
     char message[MESSAGE_SIZE];
+    /* Core 0 may have adopted another id since its start. */
+    memcpy(h->config.cluster_id, h->cores[0]->node->config.cluster_id, sizeof h->config.cluster_id);
     h->listed_count = count;
     h->is_listing_current = true;
     if (h->stopped != NULL)

@@ -75,14 +75,18 @@ static void restart(struct node *n)
 {
     char message[1024];
     memset(&n->files, 0, sizeof *n - offsetof(struct node, files));
-    if (n->failed || n->switch_order.id == 0)
+    bool adopts = n->adopted_cluster_id[0] != '\0';
+    if (n->failed || (n->switch_order.id == 0 && !adopts))
         return;
     int rv = start_modules(&(struct module_start){n, message, sizeof message});
     if (rv == 0) {
-        LOG(n->logger, LOG_INFO, "started on the restored data", "cluster=%s", n->config.cluster_id);
+        LOG(n->logger, LOG_INFO,
+            adopts ? "adopted the cluster id of the peers" : "started on the restored data", "cluster=%s",
+            n->config.cluster_id);
         return;
     }
     n->switch_order = (struct rpc_restore){0};
+    n->adopted_cluster_id[0] = '\0';
     node_begin_stop(n, false);
     node_fail(n, rv, message);
 }
@@ -168,6 +172,7 @@ static struct node *create(struct env *env, const struct node_config *config)
     struct node *n = memory_zalloc(sizeof(*n));
     n->env = env;
     n->config = *config;
+    n->cluster_id_is_set = config->cluster_id[0] != '\0';
     n->config.cores = MAX(config->cores, 1);
     n->config.core_count = MAX(config->core_count, n->config.cores);
     core_budget_divide(&n->config, env_memory_bytes(env));

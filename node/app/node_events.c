@@ -1,5 +1,6 @@
 /* Passes each event of a lower layer to the modules that react to it. */
 #include "node/app/node_events.h"
+#include "node/app/adoption.h"
 #include "node/app/node_internal.h"
 #include "node/consensus/recovery/set_aside.h"
 #include "node/partition/partition.h"
@@ -239,8 +240,13 @@ void node_on_expelled(void *data, int status, const char *reason)
 {
     struct node *n = data;
     char message[900];
+    if (status == ERR_CLUSTER_MISMATCH && (n->stopping || adoption_begin(n, reason)))
+        return;
+
     if (status == ERR_NODE_RETIRED)
         node_explain_retirement(n, reason, message, sizeof message);
+    else if (status == ERR_CLUSTER_MISMATCH)
+        snprintf(message, sizeof message, "a peer belongs to another cluster: check the addresses in peers");
     else
         snprintf(message, sizeof message, "the cluster rejects this process, because %s", reason);
     if (!n->stopping)

@@ -22,8 +22,8 @@
 struct node_metrics;
 struct rpc_siblings;
 
-/* For the switch of a restore, the node stops all modules and starts them again. `struct node` stays in
- * place, and node.c keeps the fields that are marked. */
+/* For the switch of a restore, and to adopt a cluster id, the node stops all modules and starts them again.
+ * `struct node` stays in place, and node.c keeps the fields that are marked. */
 struct node {
     struct env *env; /* This field and those up to `switch_order` are kept. */
     struct node_config config;
@@ -39,6 +39,8 @@ struct node {
     bool started;
     bool failed;
     uint16_t bound_ports[LISTENERS_MAX]; /* A listener with port 0 returns to the port that it had. */
+    bool cluster_id_is_set;              /* The operator has set cluster-id. */
+    char adopted_cluster_id[64];         /* Empty unless the node restarts for adoption.h. */
     struct rpc_restore switch_order;
 
     struct file_budget files;

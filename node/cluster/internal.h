@@ -91,6 +91,7 @@ struct reconciler {
     bool has_run;
     uint64_t change_cursor; /* See metadata_read_changes. */
     size_t deleted_groups;  /* Since the table of leaders was last swept. */
+    uint64_t next_loss_check_ns; /* Limits the rate of commands for the losses of only replicas. */
     bool orphans_checked;
     bool has_deferred; /* Some new replicas wait until the metadata has caught up. */
 };

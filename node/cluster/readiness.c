@@ -222,7 +222,7 @@ static void count(const struct cluster *c, struct replica *r, struct tally *tall
         raft_group_add_backlog(group, &tally->backlog);
     }
     if (group == NULL) {
-        tally->not_running += r->is_established ? 1 : 0;
+        tally->not_running += r->is_established && !awaits_operator(c, r) ? 1 : 0;
     } else if (!update_caught_up(group, &r->has_caught_up)) {
         tally->behind += r->is_established && !awaits_operator(c, r) ? 1 : 0;
     } else {

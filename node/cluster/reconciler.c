@@ -10,6 +10,7 @@
 #include "node/cluster/recovery/loss.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
+#include "node/rpc/claims.h"
 #include "node/storage/journal/journal_reports.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -25,6 +26,7 @@ enum {
     STOPPING_MAX = 64,
 };
 static const uint64_t retry_pause_ns = 5000 * NS_PER_MS;
+static const uint64_t loss_check_interval_ns = 500 * NS_PER_MS;
 static const uint64_t reopen_pause_ns = 500 * NS_PER_MS;
 
 void reconciler_init(struct reconciler *r)
@@ -250,26 +252,104 @@ static Flotilla__KnownLoss final_loss(enum loss_kind kind, const struct topic_me
     return loss;
 }
 
-/* Returns true if the replica is about to restart empty (see mark_wiped), and the metadata lacks that loss.
- * The replica must wait, because its start clears the only durable trace. */
-static bool awaits_loss_record(struct cluster *c, const struct topic_meta *topic,
-                               const struct partition_meta *partition, const struct journal_group *state)
+/* An only replica on an empty disk (see mark_wiped) follows the life cycle of its loss in known_losses.h:
+ *
+ *     no loss   The replica waits, and reports one.
+ *     OPEN      It waits. If the former directory returns, its replica leads and withdraws the loss.
+ *     ACCEPTED  It starts empty, leads, and ends the loss.
+ */
+static bool is_unfinished_empty_loss(const Flotilla__KnownLoss *loss)
 {
-    if (!state->must_skip || state->term != 0 || partition->replica_count > 1 ||
+    return loss->kind == LOSS_EMPTY_REPLICA && !loss->is_final && loss->state != LOSS_DONE;
+}
+
+/* Returns true if the replica would restart empty, and no operator has accepted that. */
+static bool awaits_acceptance(struct cluster *c, const struct topic_meta *topic,
+                              const struct partition_meta *partition, const struct journal_group *state)
+{
+    if (!state->must_skip || state->term != 0 || partition_voters(partition).count > 1 ||
         env_sabotaged(c->env, SABOTAGE_LOSS_FORGOTTEN))
         return false;
+
+    size_t count;
+    Flotilla__KnownLoss *const *losses = known_losses(c->metadata_log.metadata, &count);
+    bool is_recorded = false;
+    for (size_t i = 0; i < count; i++) {
+        if (losses[i]->raft_group_id != partition->raft_group_id || !is_unfinished_empty_loss(losses[i]))
+            continue;
+        if (losses[i]->state == LOSS_ACCEPTED)
+            return false;
+        is_recorded = true;
+    }
+    if (is_recorded)
+        return true;
+
     Flotilla__KnownLoss loss = final_loss(LOSS_EMPTY_REPLICA, topic, partition);
-    loss.occurrence = rpc_session(c->options.rpc); /* A crash before the start can repeat the loss. */
-    if (known_loss_find(c->metadata_log.metadata, &loss) != NULL)
-        return false;
+    loss.is_final = false;
+    loss.effects |= LOSS_STOPS_PARTITION;
+    /* Each report needs its own key, or an earlier, completed loss would pass for it. */
+    env_random_bytes(c->env, &loss.occurrence, sizeof loss.occurrence);
     known_loss_keep_reporting(c, &loss);
     return true;
+}
+
+/* Returns true if awaits_acceptance has kept the replica from starting. */
+static bool is_held(const struct replica *replica)
+{
+    return replica->state == REPLICA_WAITING && list_empty(&replica->node);
+}
+
+/* Returns true if another directory has run as this node, and has reported a replica as lost that this one
+ * has.
+ */
+static bool has_had_stand_in(const struct cluster *c)
+{
+    size_t count;
+    Flotilla__KnownLoss *const *losses = known_losses(c->metadata_log.metadata, &count);
+    for (size_t i = 0; i < count; i++) {
+        struct journal_group state;
+        journal_get(c->options.journal, losses[i]->raft_group_id, &state);
+        if (is_unfinished_empty_loss(losses[i]) && losses[i]->state == LOSS_OPEN &&
+            losses[i]->node_id == c->self.id && state.term != 0)
+            return true;
+    }
+    return false;
+}
+
+static void follow_empty_losses(struct cluster *c)
+{
+    struct reconciler *r = &c->reconciler;
+    uint64_t now_ns = env_now_ns(c->env);
+    if (now_ns < r->next_loss_check_ns)
+        return;
+
+    size_t count;
+    Flotilla__KnownLoss *const *losses = known_losses(c->metadata_log.metadata, &count);
+    bool stands_in = false;
+    for (size_t i = 0; i < count; i++) {
+        struct replica *replica =
+            is_unfinished_empty_loss(losses[i]) ? find(r, losses[i]->raft_group_id) : NULL;
+        if (replica == NULL)
+            continue;
+        r->next_loss_check_ns = now_ns + loss_check_interval_ns;
+        if (replica->state == REPLICA_RUNNING) {
+            struct raft_group *g =
+                c->options.replicas->group(c->options.replicas_data, replica->raft_group_id);
+            if (g != NULL && raft_group_role(g) == RAFT_GROUP_LEADER)
+                known_loss_end(c, losses[i]->id);
+        } else if (losses[i]->state == LOSS_ACCEPTED) {
+            reconciler_note_loss_recorded(c, replica->raft_group_id);
+        } else {
+            stands_in |= is_held(replica);
+        }
+    }
+    rpc_set_standing_in(c->options.rpc, stands_in);
 }
 
 void reconciler_note_loss_recorded(struct cluster *c, uint64_t raft_group_id)
 {
     struct replica *replica = find(&c->reconciler, raft_group_id);
-    if (replica != NULL && replica->state == REPLICA_WAITING && list_empty(&replica->node)) {
+    if (replica != NULL && is_held(replica)) {
         list_push(&c->reconciler.waiting, &replica->node);
         cluster_wake(c);
     }
@@ -357,7 +437,7 @@ static void start(struct cluster *c, struct replica *replica)
     }
     struct journal_group state;
     journal_get(c->options.journal, replica->raft_group_id, &state);
-    if (hold_for_operator(c, replica) || awaits_loss_record(c, topic, partition, &state)) {
+    if (hold_for_operator(c, replica) || awaits_acceptance(c, topic, partition, &state)) {
         return;
     }
     replica->state = REPLICA_STARTING;
@@ -645,6 +725,9 @@ static void check_orphans(struct cluster *c)
         return;
     }
     c->reconciler.orphans_checked = true;
+    if (has_had_stand_in(c)) {
+        reconciler_mark_all_wiped(c); /* The stand-in had the replicas that were created meanwhile. */
+    }
     int rc = data_dir_each_group(c->options.data_dir, check_directory, c);
     if (rc != 0) {
         LOG(c->logger, LOG_WARN, "cannot list the data directory", "error=%s", error_name(rc));
@@ -666,7 +749,7 @@ void cluster_erase_orphans(struct cluster *c)
 
 /* Marks the replica as wiped if the journal has no state for it. The old disk may have held the replica, so
  * it must not vote or lead until a leader has brought it up to date. A partition with a single replica has no
- * other leader and restarts empty (decision 15). */
+ * other leader, and waits for its former directory or for an operator (decision 28). */
 static void mark_wiped(struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
@@ -681,8 +764,7 @@ static void mark_wiped(struct cluster *c, const struct partition_meta *partition
     journal_put_must_skip(c->options.journal, partition->raft_group_id, true);
     char name[REPLICA_NAME_SIZE];
     LOG(c->logger, LOG_ERROR,
-        "the only replica of this partition was on the lost disk: its records are lost, and it restarts "
-        "empty",
+        "the only replica of this partition is on this node's former disk, so the partition stays stopped",
         "group=%s", replica_name(c, partition->raft_group_id, name));
 }
 
@@ -750,6 +832,7 @@ void reconciler_run(struct cluster *c)
         compare(c);
     }
     check_orphans(c);
+    follow_empty_losses(c);
     retry_failed(c);
     start_next(c);
     stop_next(c);

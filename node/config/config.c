@@ -421,8 +421,11 @@ static int check_port_settings(const struct settings_state *state, char *message
 
 static const char *join_problem(const struct node_config *config)
 {
+    bool replaces_itself = config->peer_count > 1 && config->replaces == config->node_id;
+    if (config->join_count == 0 && config->replaces != 0 && !replaces_itself)
+        return "replaces has no effect without join, unless it names this node among its peers";
     if (config->join_count == 0)
-        return config->replaces != 0 ? "replaces has no effect without join" : NULL;
+        return NULL;
     if (config->peer_count > 0)
         return "join and peers exclude each other: peers lists the nodes that found a cluster, and join adds "
                "a node to a running one";

@@ -174,6 +174,9 @@ int config_identify(struct env *env, struct node_config *config, char *message, 
         return ERR_UNSUPPORTED_VERSION;
     if (status == 0)
         return identify_from_directory(env, config, &found, message, message_size);
+    /* The certificate outlasts a change of `peers`. */
+    if (status == ERR_NOT_FOUND && config->peer_count > 0 && read_certificate(env, config, &found))
+        adopt(config, &found, false);
     /* With an unreadable identity, data_dir_open restores it from the journal or reports the error. */
     if (config->cluster_id[0] == '\0' && (config->peer_count > 0 || status != ERR_NOT_FOUND))
         derive_cluster_id(config);

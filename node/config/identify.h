@@ -2,9 +2,9 @@
  *
  *   1. The settings node-id and cluster-id. data_dir_open rejects them if the directory has others.
  *   2. The data directory. It supplies the node id only to a node that has `join`, or that has joined.
- *   3. `peers`: a name-based UUID (RFC 9562, version 5) of the sorted list, on which nodes with the same list
- *      agree without communicating.
- *   4. The peer certificate, which names a cluster and a node.
+ *   3. The peer certificate, which names a cluster and a node.
+ *   4. `peers`: a name-based UUID (RFC 9562, version 5) of the sorted list, on which nodes with the same list
+ *      agree without communicating. If the list has changed, the peers correct it (node/app/adoption.h).
  *   5. For a node with `join`, the cluster's response. For a single node, a random UUID. */
 #ifndef CONFIG_IDENTIFY_H
 #define CONFIG_IDENTIFY_H

@@ -186,6 +186,11 @@ static bool is_duplicate(const struct rpc *rpc, const Flotilla__PeerHello *hello
     return p != NULL && p->state == PEER_UP && p->session != hello->session;
 }
 
+static bool has_valid_claim(const struct rpc *rpc, const Flotilla__PeerHello *hello)
+{
+    return claim_is_valid(rpc, hello->node_id, hello->claim, hello->host, hello->port);
+}
+
 /* Returns 0, or an error code and an explanation in `message`. */
 static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, char *message, size_t size)
 {
@@ -225,11 +230,26 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
                  hello->node_id, rpc->options.node_id);
         return ERR_NODE_MISMATCH;
     }
+    if (claim_is_displaced(rpc, hello)) {
+        snprintf(
+            message, size,
+            "node %u has returned with its former data directory, which has records that this one lacks: "
+            "leave this process stopped, and never start its data directory again",
+            host_of_node(hello->node_id));
+        return ERR_NODE_MISMATCH;
+    }
     if (is_duplicate(rpc, hello)) {
         snprintf(message, size,
                  "node %u runs at %.100s:%u already: check node-id, and never start a copy of a running "
                  "node's data directory",
                  host_of_node(hello->node_id), peer_target(p)->host, peer_target(p)->port);
+        return ERR_NODE_MISMATCH;
+    }
+    if (!has_valid_claim(rpc, hello)) {
+        snprintf(message, size,
+                 "node %u has its data at another address, and this data directory is empty: add a new node "
+                 "with --join and an unused id, or add --replaces %u if that data is lost for good",
+                 hello->node_id, hello->node_id);
         return ERR_NODE_MISMATCH;
     }
     if (peer_is_outdated(rpc, hello)) {
@@ -299,7 +319,8 @@ static void respond_to_hello(struct inbound *in, const struct frame *frame, cons
 {
     const struct rpc *rpc = in->rpc;
     char other_cluster[] =
-        "it belongs to another cluster: check the addresses in --peers; its log has both ids";
+        "it belongs to another cluster: check the addresses in --peers; its log has both ids. "
+        "If this node replaces a lost one at a new address, set replaces to its id";
     Flotilla__PeerHelloResponse response = FLOTILLA__PEER_HELLO_RESPONSE__INIT;
     response.error = status;
     response.message = status == ERR_CLUSTER_MISMATCH ? other_cluster : message;
@@ -308,8 +329,12 @@ static void respond_to_hello(struct inbound *in, const struct frame *frame, cons
         response.min_feature_level = rpc->feature_levels.min;
         response.max_feature_level = rpc->feature_levels.max;
     }
-    response.is_duplicate = status == ERR_NODE_MISMATCH && is_duplicate(rpc, hello);
-    response.is_outdated = status == ERR_NODE_MISMATCH && peer_is_outdated(rpc, hello);
+    if (status == ERR_CLUSTER_MISMATCH && claim_earns_cluster_id(rpc, hello, in->credentials != NULL))
+        response.cluster_id = rpc->cluster_id;
+    if (status == ERR_NODE_MISMATCH) {
+        response.is_duplicate = is_duplicate(rpc, hello) || !has_valid_claim(rpc, hello);
+        response.is_outdated = peer_is_outdated(rpc, hello) || claim_is_displaced(rpc, hello);
+    }
     if (status == 0 && rpc->address.host != NULL) {
         response.host = rpc->address.host;
         response.port = rpc->address.port;
@@ -318,6 +343,7 @@ static void respond_to_hello(struct inbound *in, const struct frame *frame, cons
     if (status == 0) {
         response.node_id = rpc->options.node_id;
         response.session = rpc->session;
+        response.claim = claim_of_self(rpc);
         response.restore_id = rpc->restore.id;
         response.restore_version = rpc->restore.version;
     }
@@ -335,6 +361,8 @@ static int on_hello(struct inbound *in, const struct frame *frame)
     if (!authenticate_hello(in, hello))
         return ERR_CLOSED;
     int status = check_hello(rpc, hello, message, sizeof message);
+    if (status == ERR_NODE_MISMATCH && hello->to_node_id == rpc->options.node_id)
+        claim_displace_stand_in(rpc, hello);
     if (status == 0 &&
         peer_has_switched(rpc, (struct rpc_restore){hello->restore_id, hello->restore_version})) {
         inbound_close(in);
@@ -428,6 +456,7 @@ static void on_ping(struct inbound *in, const struct frame *frame)
     response.is_stopping = rpc->is_stopping;
     response.directory_id = rpc->generation.directory_id;
     response.generation = rpc->generation.count;
+    response.stands_in = rpc->claims.stands_in;
     respond(in, frame, &response.base);
 }
 

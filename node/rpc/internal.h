@@ -18,6 +18,7 @@
 #include "node/base/assert.h"
 #include "node/base/id_set.h"
 #include "node/base/log_limit.h"
+#include "node/rpc/claims.h"
 #include "node/rpc/join.h"
 #include "node/rpc/restored_peers.h"
 #include "node/rpc/rpc.h"
@@ -169,6 +170,8 @@ struct rpc_peer {
     struct rpc_node_status status;
     struct generation generation; /* The newest that the peer has reported in a ping response. */
     uint64_t generation_session;  /* The process that reported it. */
+    uint64_t stand_in_session;    /* The process that has reported rpc_set_standing_in, or 0. */
+    uint64_t displaced_session;   /* The stand-in whose former directory has returned, or 0. */
     bool blocked;                 /* Set by rpc_block_peers. */
     /* True after a connection broke. A refused reconnect then means that the process has exited. */
     bool suspect;
@@ -237,6 +240,12 @@ struct rpc {
     struct peer_address address; /* This node's own. */
     uint64_t address_version;
     struct generation generation;
+    struct {
+        struct rpc_claim_options own;
+        bool stands_in;
+        rpc_address_check check;
+        void *check_data;
+    } claims;
     struct rpc_restore restore;
     struct {
         uint64_t id;
@@ -504,5 +513,17 @@ void liveness_close(struct rpc *rpc);
 /* Reports the response to any ping. */
 void liveness_peer_responded(struct rpc_peer *p, uint64_t correlation);
 void liveness_peer_lost(struct rpc_peer *p);
+
+/* ---- claims.c ---- */
+
+enum claim claim_of_self(const struct rpc *rpc);
+bool claim_seeks_cluster_id(const struct rpc *rpc);
+/* Returns false for an empty node that uses a member's id at another address without `replaces`. */
+bool claim_is_valid(const struct rpc *rpc, uint32_t node_id, uint32_t claim, const char *host, uint32_t port);
+/* Returns true if the sender, whose cluster id is wrong, is an empty member that may learn the right one. */
+bool claim_earns_cluster_id(const struct rpc *rpc, const Flotilla__PeerHello *hello, bool is_encrypted);
+/* Expels the process that stands in for the sender's directory, if there is one. */
+void claim_displace_stand_in(struct rpc *rpc, const Flotilla__PeerHello *hello);
+bool claim_is_displaced(const struct rpc *rpc, const Flotilla__PeerHello *hello);
 
 #endif

@@ -243,6 +243,8 @@ static void send_hello(struct rpc_peer *p)
     }
     hello.directory_id = rpc->generation.directory_id;
     hello.generation = rpc->generation.count;
+    hello.claim = claim_of_self(rpc);
+    hello.seeks_cluster_id = claim_seeks_cluster_id(rpc);
     hello.restore_id = rpc->restore.id;
     hello.restore_version = rpc->restore.version;
     hello.to_address_version = p->address_version;
@@ -379,6 +381,12 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
     }
     p->min_feature_level = r->min_feature_level;
     p->max_feature_level = r->max_feature_level;
+    if (r->error == ERR_CLUSTER_MISMATCH && r->cluster_id[0] != '\0' && claim_seeks_cluster_id(rpc)) {
+        NOTIFY_OBSERVERS(rpc, expelled, ERR_CLUSTER_MISMATCH, r->cluster_id);
+        peer_fail(p, ERR_CLUSTER_MISMATCH, "hello");
+        route_hello_rejected(p, is_direct);
+        return;
+    }
     if (r->error != 0 || r->node_id != p->id) {
         char quoted[256];
         LOG_LIMITED(
@@ -394,6 +402,13 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
     }
     if (peer_has_switched(rpc, (struct rpc_restore){r->restore_id, r->restore_version})) {
         peer_fail(p, ERR_SHUTTING_DOWN, "hello");
+        route_hello_rejected(p, is_direct);
+        return;
+    }
+    if (!claim_is_valid(rpc, p->id, r->claim, r->host, r->port)) {
+        log_rejection(p, "it has an empty data directory, and the id of a member at another address");
+        p->backoff_ms = BACKOFF_MAX_MS;
+        peer_fail(p, ERR_NODE_MISMATCH, "hello");
         route_hello_rejected(p, is_direct);
         return;
     }
@@ -484,6 +499,7 @@ static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
         postpone_ping(p);
     if (r == NULL)
         return;
+    p->stand_in_session = r->stands_in ? p->session : 0;
     peer_learn_generation(p, (struct generation){r->directory_id, r->generation});
 }
 

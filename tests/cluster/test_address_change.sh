@@ -75,7 +75,7 @@ works
 
 # ---- with a replaced disk, which has lost the address version ----
 
-stop 1 && rm -r 1 && start 1 1 5 4 4
+stop 1 && rm -r 1 && FLOTILLA_REPLACES=1 start 1 1 5 4 4
 wait_for all_know 1 5
 works
 

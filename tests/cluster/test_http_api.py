@@ -797,7 +797,7 @@ def test_losses():
         c.lose_topic("second")
         eventually(lambda: api("GET", "/losses")["total"] == 2)
         loss = api("GET", "/losses/1")
-        assert (loss["kind"], loss["state"], loss["node"], loss["final"]) == ("empty_replica", "open", 3, True), loss
+        assert (loss["kind"], loss["state"], loss["node"], loss["final"]) == ("empty_replica", "open", 3, False), loss
         api("GET", "/losses/3", status=404)
         api("POST", "/losses/1/accept", {"revision": 2}, 409)
         api("POST", "/losses/1/accept", {"revision": 1, "commit": [7]}, 400)
@@ -806,7 +806,7 @@ def test_losses():
         assert "flotilla cluster accept-loss --all" in run("status", status=5)
         assert "flotilla cluster accept-loss 2" in run("losses", status=0)
         assert "The way back" in run("losses", "2", status=0)
-        assert "has lost all its records" in run("accept-loss", "--all", status=1)
+        assert "lacks all its records" in run("accept-loss", "--all", status=1)
         assert "names no undecided transaction" in run("accept-loss", "2", "--abort", "7", "--yes", status=2)
         assert "check its cost again" in run("accept-loss", "2", "--revision", "5", "--yes", status=1)
         assert api("GET", "/losses/2")["state"] == "open"

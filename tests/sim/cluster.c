@@ -458,6 +458,8 @@ void cluster_change_peer_port(struct sim_node *n, uint16_t port)
 {
     struct sim_cluster *c = n->cluster;
     n->config.peer_port = port;
+    if (n->id <= c->founders && c->founders > 1)
+        n->config.replaces = n->id; /* Its disk may be wiped before the cluster knows the new address. */
     for (unsigned i = 0; i < c->founders && n->id <= c->founders; i++)
         c->nodes[i].config.peers[n->id - 1].port = port;
 }

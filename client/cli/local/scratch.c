@@ -85,20 +85,50 @@ static json_t *poll_status(struct local_poll *p)
 
 /* ---- readiness ---- */
 
+static bool has_problem(const json_t *cluster, const char *code)
+{
+    const json_t *problems = cli_member(cluster, "problems");
+    for (size_t i = 0; i < json_array_size(problems); i++) {
+        if (strcmp(cli_member_text(json_array_get(problems, i), "code"), code) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns true if a node reports a problem that ends by itself soon after the first start. */
 static bool is_starting(const json_t *cluster)
 {
     static const char *const codes[] = {"starting",           "catching_up", "no_controller",
                                         "awaiting_bootstrap", "out_of_sync", "under_replicated"};
-    const json_t *problems = cli_member(cluster, "problems");
-    for (size_t i = 0; i < json_array_size(problems); i++) {
-        for (size_t k = 0; k < CLI_COUNT(codes); k++) {
-            if (strcmp(cli_member_text(json_array_get(problems, i), "code"), codes[k]) == 0) {
-                return true;
-            }
+    for (size_t i = 0; i < CLI_COUNT(codes); i++) {
+        if (has_problem(cluster, codes[i])) {
+            return true;
         }
     }
     return false;
+}
+
+/* Returns the number of partitions that get no leader before an operator has decided about a replaced disk.
+ */
+static int64_t count_held_partitions(struct local_poll *p, const json_t *cluster)
+{
+    const char *response = NULL;
+    if (!has_problem(cluster, "data_loss") ||
+        flotilla_call(p->client, "listLosses", "{}", (int)p->response_ms, &response, NULL, 0) != 0) {
+        flotilla_result_free(response);
+        return 0;
+    }
+
+    json_t *losses = json_loads(response, 0, NULL), *loss;
+    size_t i;
+    int64_t count = 0;
+    json_array_foreach(cli_member(losses, "items"), i, loss) count +=
+        strcmp(cli_member_text(loss, "kind"), "empty_replica") == 0 &&
+        strcmp(cli_member_text(loss, "state"), "open") == 0;
+    json_decref(losses);
+    flotilla_result_free(response);
+    return count;
 }
 
 bool local_is_ready(struct local_poll *p, unsigned nodes, bool is_new)
@@ -106,7 +136,8 @@ bool local_is_ready(struct local_poll *p, unsigned nodes, bool is_new)
     json_t *cluster = poll_status(p);
     bool ready = sum_over_nodes(cluster, "alive") == nodes && cli_member_integer(cluster, "controller") > 0 &&
                  cli_member_integer(cluster, "partitions") > 0 &&
-                 cli_member_integer(cluster, "leaderless") == 0 && !(is_new && is_starting(cluster));
+                 cli_member_integer(cluster, "leaderless") <= count_held_partitions(p, cluster) &&
+                 !(is_new && is_starting(cluster));
     json_decref(cluster);
     return ready;
 }

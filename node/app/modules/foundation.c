@@ -1,4 +1,5 @@
 /* The modules that need no other node: keys, the data directory, the listeners, the journal and the WAL. */
+#include "node/app/adoption.h"
 #include "node/app/definitions_file.h"
 #include "node/app/frontends.h"
 #include "node/app/listeners.h"
@@ -77,6 +78,23 @@ static int open_data_dir(struct module_start *s)
             logger_quote(quoted, sizeof quoted, s->message));
     }
     return rv;
+}
+
+static int adopt_cluster_id(struct module_start *s)
+{
+    struct node *n = s->node;
+    if (n->adopted_cluster_id[0] == '\0')
+        return 0;
+
+    int rv = adoption_complete(n);
+    if (rv != 0) {
+        snprintf(s->message, s->message_size, "cannot record the cluster id in %s: %s%s", n->config.data_dir,
+                 error_text(rv), data_dir_advice(rv));
+        return rv;
+    }
+    data_dir_close(n->data_dir);
+    n->data_dir = NULL;
+    return open_data_dir(s);
 }
 
 static void free_data_dir(struct node *n)
@@ -323,6 +341,7 @@ static const struct module modules[] = {
     {.start = read_initial_users, .free = free_initial_users},
     {.start = read_definitions, .free = free_definitions},
     {.start = open_data_dir, .free = free_data_dir},
+    {.start = adopt_cluster_id},
     {.start = open_staging},
     {.start = read_address_book},
     {.start = open_disk_reserve, .stop_async = stop_disk_reserve},

@@ -1,4 +1,5 @@
 /* The modules that replicate data: rpc, consensus, the hosts of replicas, and the cluster. */
+#include "node/app/adoption.h"
 #include "node/app/listeners.h"
 #include "node/app/modules/module.h"
 #include "node/app/node_events.h"
@@ -9,6 +10,7 @@
 #include "node/env/limit_usage.h"
 #include "node/env/thresholds.h"
 #include "node/queue/runtime.h"
+#include "node/rpc/claims.h"
 #include "node/service/forwarding.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/storage_quota.h"
@@ -52,6 +54,16 @@ static bool accepts_plaintext_nodes(const struct node_config *c)
     return c->security.access_control != ACCESS_ENFORCE || c->security.insecure;
 }
 
+static struct rpc_claim_options describe_claim(const struct node *n)
+{
+    struct rpc_claim_options options = {.trusts_plaintext = accepts_plaintext_nodes(&n->config)};
+    if (node_is_empty_founder(n)) {
+        options.claim = n->config.replaces == n->config.node_id ? CLAIM_REPLACEMENT : CLAIM_ADDRESS;
+        options.seeks_cluster_id = !n->cluster_id_is_set;
+    }
+    return options;
+}
+
 static int start_rpc(struct module_start *s)
 {
     struct node *n = s->node;
@@ -71,6 +83,7 @@ static int start_rpc(struct module_start *s)
                                         .handshakes_max = n->files.peer_handshakes};
     n->rpc = rpc_create(&options);
     n->service.rpc = n->rpc;
+    rpc_set_claim(n->rpc, describe_claim(n));
     int rv = rpc_listen(n->rpc, config_peer_bind_host(c), c->peer_port);
     return rv == 0 ? 0
                    : listeners_report_failure("peer-port", config_peer_bind_host(c), c->peer_port, rv,

@@ -1,5 +1,6 @@
 /* Keeps the peer table, the RPC layer's links and the address book in step with the cluster. See peers.h. */
 #include "node/cluster/internal.h"
+#include "node/rpc/claims.h"
 #include "node/rpc/siblings.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -154,6 +155,24 @@ static void on_expelled(void *data, int status, const char *reason)
     expel(data, status, reason);
 }
 
+/* The table may spell an address as this node's settings do, and the metadata has the member's own spelling.
+ * A node whose metadata has not loaded yet has only its address book. */
+static bool may_start_empty_at(void *data, uint32_t node_id, const char *host, uint32_t port)
+{
+    const struct cluster *c = data;
+    const struct metadata *m = c->metadata_log.metadata;
+    const struct peer_state *peer = cluster_peer_state(c, node_id);
+    char address[ADDRESS_TEXT_SIZE];
+    if (peer != NULL && strcasecmp(peer->host, host) == 0 && peer->port == port)
+        return true;
+    if (m == NULL || metadata_version(m) == 0)
+        return !c->tracking.has_book;
+
+    const Flotilla__NodeRecord *node = metadata_node(m, node_id);
+    return node == NULL || !node_has_registered(node) ||
+           strcasecmp(node->peer_address, address_format(host, (uint16_t)port, address)) == 0;
+}
+
 /* ---- start ---- */
 
 __attribute__((format(printf, 3, 4))) static int fail_start(struct cluster *c, int status, const char *format,
@@ -267,6 +286,7 @@ int peers_start(struct cluster *c, const struct cluster_options *options)
                                         .address_changed = on_address_changed,
                                         .expelled = on_expelled};
     rpc_add_observer(options->rpc, &t->observer);
+    rpc_set_address_check(options->rpc, may_start_empty_at, c);
     add_self(c,
              is_first_core ? find_listed(options, c->self.id)
                            : &(struct cluster_peer){c->self.id, own.host, own.port},
@@ -521,8 +541,10 @@ void peers_stop(struct cluster *c)
 
 void peers_close(struct cluster *c)
 {
-    if (c->tracking.observer.data != NULL)
+    if (c->tracking.observer.data != NULL) {
         rpc_remove_observer(&c->tracking.observer);
+        rpc_set_address_check(c->options.rpc, NULL, NULL);
+    }
     for (unsigned i = 0; i < c->peer_count; i++)
         free(c->peers[i].host);
     free(c->peers);

@@ -43,12 +43,14 @@ const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLo
     else if (loss->end_offset > loss->first_offset)
         snprintf(extent, sizeof extent, "offsets %" PRId64 " to %" PRId64, loss->first_offset,
                  loss->end_offset - 1);
+    const char *cause = "the log is corrupt on";
+    if (loss->kind == LOSS_EMPTY_REPLICA)
+        cause = loss->is_final || loss->state == LOSS_DONE ? "its only replica has restarted empty on"
+                                                           : "its only replica is on the former disk of";
     int used = name_log(m, loss->raft_group_id, text, LOSS_SUMMARY_SIZE);
     snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used, "%s %s: %s node %" PRIu32 "%s",
-             loss->is_final || loss->state == LOSS_DONE ? " has lost" : " lacks", extent,
-             loss->kind == LOSS_EMPTY_REPLICA ? "its only replica has restarted empty on"
-                                              : "the log is corrupt on",
-             host_id, loss->kind == LOSS_EMPTY_REPLICA ? "" : ", and no replica has an intact copy");
+             loss->is_final || loss->state == LOSS_DONE ? " has lost" : " lacks", extent, cause, host_id,
+             loss->kind == LOSS_EMPTY_REPLICA ? "" : ", and no replica has an intact copy");
     return text;
 }
 

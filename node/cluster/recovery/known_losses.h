@@ -22,7 +22,7 @@ struct metadata;
 enum loss_kind {
     LOSS_HOLE = 1,          /* No replica can read some entries in the middle of the log. */
     LOSS_TAIL = 2,          /* The log has lost its end. */
-    LOSS_EMPTY_REPLICA = 3, /* The only replica has restarted without its files. */
+    LOSS_EMPTY_REPLICA = 3, /* The node of the only replica has started without its files. */
     LOSS_KINDS
 };
 enum loss_state { LOSS_OPEN = 0, LOSS_ACCEPTED = 1, LOSS_DONE = 2, LOSS_STATES };

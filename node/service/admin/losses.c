@@ -155,7 +155,11 @@ static const char *way_back(const Flotilla__KnownLoss *loss)
     if ((loss->effects & LOSS_READS_BUCKET) != 0)
         return "Accept the loss. That gives up only the copies on the disks, and the bucket supplies the "
                "records.";
-    if (loss->is_final)
+    if (loss->kind == LOSS_EMPTY_REPLICA && !loss->is_final && loss->state == LOSS_OPEN)
+        return "If the node's former data directory still exists, stop the node and start it on that "
+               "directory, which withdraws the loss. If you have a backup, `flotilla restore` can copy the "
+               "records to a new topic or queue.";
+    if (loss->is_final || loss->kind == LOSS_EMPTY_REPLICA)
         return "If you have a backup, `flotilla restore` can copy the records to a new topic or queue. If "
                "you have "
                "the former disk or a snapshot of it, `flotilla log dump` reads them.";

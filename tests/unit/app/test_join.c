@@ -4,6 +4,8 @@
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/recovery/known_losses.h"
+#include "node/consensus/consensus_internal.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
 #include "node/rpc/join.h"
@@ -313,6 +315,150 @@ static void test_node_with_lost_disk_at_a_new_address_needs_replaces(void **stat
     assert_string_equal(record->peer_address, "n4:9292");
     assert_int_equal(record->directory_id, data_dir_directory_id(w->hosts[4].node->data_dir));
     assert_int_equal(metadata_node_count(metadata_of(w, 4)), 3);
+}
+
+/* Gives host `i` the settings of founder 3, with its own address. */
+static struct host *twin_of_3(struct world *w, unsigned i)
+{
+    struct host *h = &w->hosts[i];
+    h->config = w->hosts[3].config;
+    strcpy(h->config.listen_host, sim_host_name(h->host));
+    strcpy(h->config.peers[2].host, sim_host_name(h->host));
+    return h;
+}
+
+static int expulsion_of(const struct host *h)
+{
+    return h->node->cluster != NULL ? h->node->cluster->tracking.expulsion : 0;
+}
+
+static void test_empty_founder_at_a_new_address_needs_replaces(void **state)
+{
+    struct world *w = *state;
+    struct host *h = twin_of_3(w, 4);
+    strcpy(h->config.cluster_id, w->hosts[3].node->config.cluster_id);
+    crash(&w->hosts[3]);
+    run_for(w, 5 * NS_PER_S);
+    assert_int_equal(start(h), 0);
+    RUN_UNTIL(w, expulsion_of(h) != 0);
+    assert_non_null(strstr(h->node->cluster->tracking.expulsion_reason, "add --replaces 3"));
+    assert_int_equal(metadata_version(metadata_of(w, 4)), 0);
+
+    crash(h);
+    h->config.replaces = 3;
+    assert_int_equal(join(w, h), 3);
+}
+
+static void test_empty_founder_is_not_accepted_at_an_address_from_the_settings(void **state)
+{
+    struct world *w = *state;
+    struct host *h = twin_of_3(w, 4);
+    strcpy(h->config.cluster_id, w->hosts[3].node->config.cluster_id);
+    crash(&w->hosts[3]);
+    crash(&w->hosts[1]);
+    w->hosts[1].config.peers[2] = h->config.peers[2];
+    assert_int_equal(join(w, &w->hosts[1]), 1);
+    assert_int_equal(start(h), 0);
+    RUN_UNTIL(w, expulsion_of(h) != 0);
+    assert_false(rpc_peer_is_up(w->hosts[1].node->rpc, 3));
+}
+
+static bool is_ready_after_restart(struct host *h)
+{
+    return h->node->cluster != NULL && is_ready(h);
+}
+
+static void test_empty_founder_adopts_the_cluster_id_after_peers_have_changed(void **state)
+{
+    struct world *w = *state;
+    struct host *h = twin_of_3(w, 4);
+    crash(&w->hosts[3]);
+    crash(h);
+    sim_disk_swap(w->hosts[3].host, h->host);
+    assert_int_equal(join(w, h), 3);
+    run_for(w, 2 * NS_PER_S);
+
+    crash(h);
+    sim_disk_wipe(h->host);
+    assert_int_equal(start(h), 0);
+    assert_string_not_equal(h->node->config.cluster_id, w->hosts[1].node->config.cluster_id);
+    RUN_UNTIL(w, is_ready_after_restart(h));
+    crash(h);
+    assert_int_equal(join(w, h), 3);
+}
+
+static void on_created(struct cluster_op *op)
+{
+    op->data = op;
+}
+
+static size_t open_losses(struct world *w)
+{
+    return known_losses_open(metadata_of(w, 1), NULL);
+}
+
+/* Moves the disk of founder 3, which has an only replica, to host 4, and starts host 3 without it. Returns
+ * true if the replica runs there. */
+static bool empty_node_runs_only_replica(struct world *w, enum sabotage sabotage)
+{
+    struct cluster_op op = {0};
+    struct host *h = &w->hosts[3];
+    cluster_create_topic(h->node->cluster, &op, "t", 3, 1, NULL, 0, on_created);
+    RUN_UNTIL(w, op.data != NULL);
+    run_for(w, 2 * NS_PER_S);
+    const struct partition_meta *p = metadata_topic(metadata_of(w, 1), "t")->partitions;
+    while (p->replicas[0] != 3)
+        p++;
+    uint64_t raft_group_id = p->raft_group_id;
+
+    crash(h);
+    crash(&w->hosts[4]);
+    sim_disk_swap(h->host, w->hosts[4].host);
+    env_of(h)->sabotage = sabotage;
+    assert_int_equal(join(w, h), 3);
+    run_for(w, 5 * NS_PER_S);
+    return consensus_group(h->node->consensus, raft_group_id) != NULL;
+}
+
+static void test_empty_node_yields_to_the_directory_with_an_only_replica(void **state)
+{
+    struct world *w = *state;
+    assert_false(empty_node_runs_only_replica(w, SABOTAGE_NONE));
+    crash(&w->hosts[3]);
+    assert_int_equal(join(w, &w->hosts[3]), 3);
+    run_for(w, 5 * NS_PER_S);
+    assert_int_equal(open_losses(w), 1);
+
+    struct host *former = twin_of_3(w, 4);
+    assert_int_equal(start(former), 0);
+    RUN_UNTIL(w, expulsion_of(&w->hosts[3]) != 0);
+    crash(&w->hosts[3]);
+    RUN_UNTIL(w, is_ready(former) && open_losses(w) == 0);
+    assert_int_equal(expulsion_of(former), 0);
+}
+
+static void test_only_replica_that_was_created_on_a_stand_in_is_a_loss(void **state)
+{
+    struct world *w = *state;
+    struct host *h = &w->hosts[3];
+    struct cluster_op op = {0};
+    const Flotilla__KnownLoss *loss;
+    assert_false(empty_node_runs_only_replica(w, SABOTAGE_NONE));
+    cluster_create_topic(h->node->cluster, &op, "later", 3, 1, NULL, 0, on_created);
+    run_for(w, 5 * NS_PER_S);
+
+    crash(h);
+    sim_disk_swap(h->host, w->hosts[4].host);
+    assert_int_equal(join(w, h), 3);
+    run_for(w, 5 * NS_PER_S);
+    assert_int_equal(known_losses_open(metadata_of(w, 1), &loss), 1);
+    assert_true(loss->raft_group_id >=
+                metadata_topic(metadata_of(w, 1), "later")->partitions[0].raft_group_id);
+}
+
+static void test_empty_node_runs_an_only_replica_with_sabotage(void **state)
+{
+    assert_true(empty_node_runs_only_replica(*state, SABOTAGE_LOSS_FORGOTTEN));
 }
 
 static bool has_metadata_entries(const struct host *h)
@@ -665,6 +811,12 @@ int main(void)
         TEST(test_node_stays_joining_until_it_has_copied_the_metadata),
         TEST(test_join_waits_for_a_controller_and_can_be_canceled),
         TEST(test_node_with_lost_disk_at_a_new_address_needs_replaces),
+        TEST(test_empty_founder_at_a_new_address_needs_replaces),
+        TEST(test_empty_founder_is_not_accepted_at_an_address_from_the_settings),
+        TEST(test_empty_founder_adopts_the_cluster_id_after_peers_have_changed),
+        TEST(test_empty_node_yields_to_the_directory_with_an_only_replica),
+        TEST(test_only_replica_that_was_created_on_a_stand_in_is_a_loss),
+        TEST(test_empty_node_runs_an_only_replica_with_sabotage),
         TEST(test_founder_with_lost_disk_survives_a_crash_in_a_grown_cluster),
         TEST(test_node_with_lost_disk_is_recognized_by_its_address),
         TEST(test_replaces_retires_the_node_and_its_id),

@@ -152,7 +152,7 @@ static void test_each_replaced_disk_of_an_only_replica_is_a_loss(void **state)
     CREATE("[3]");
     replace_disk();
     assert_int_equal(call("acceptLoss", "{'id': 1, 'revision': 2}"), ERR_CONFLICT);
-    check_error_lasts_until_acceptance("partition t/0 has lost all its records", "{'id': 1, 'revision': 1}");
+    check_error_lasts_until_acceptance("partition t/0 lacks all its records", "{'id': 1, 'revision': 1}");
     produce_batch();
     replace_disk();
     check_error_lasts_until_acceptance("'total':2", "{'id': 2, 'revision': 1}");

@@ -425,7 +425,7 @@ static void test_partition_waits_for_its_last_copy_when_two_nodes_lose_its_direc
 
 static void test_node_logs_data_loss_when_wiped_disk_held_only_replica(void **state)
 {
-    const char *loss = "the only replica of this partition was on the lost disk";
+    const char *loss = "the only replica of this partition is on this node's former disk";
     uint8_t single[16];
     (void)state;
     create(0, "single", NODES, 1, single);

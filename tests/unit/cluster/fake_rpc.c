@@ -1,5 +1,6 @@
 /* Replaces node/rpc for the nodes of fake_consensus.h. Requests and responses are deferred tasks. */
 #include "node/rpc/access_order.h"
+#include "node/rpc/claims.h"
 #include "node/rpc/cluster_level.h"
 #include "node/rpc/join.h"
 #include "proto/util/memory.h"
@@ -49,6 +50,16 @@ bool rpc_access_applied(struct rpc *rpc, uint64_t version, bool is_change)
     (void)version;
     (void)is_change;
     return false;
+}
+
+void rpc_set_address_check(struct rpc *rpc, rpc_address_check check, void *data)
+{
+    (void)rpc, (void)check, (void)data;
+}
+
+void rpc_set_standing_in(struct rpc *rpc, bool stands_in)
+{
+    (void)rpc, (void)stands_in;
 }
 
 void rpc_set_generation(struct rpc *rpc, struct generation generation)

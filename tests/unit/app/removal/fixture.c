@@ -1,4 +1,5 @@
 #include "tests/unit/app/removal/fixture.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/env/env_ops.h"
 #include "node/queue/log/batch_walk.h"
 #include "tests/sim/env/env_sim.h"
@@ -50,6 +51,21 @@ void crash(unsigned node)
     cluster.nodes[node] = NULL;
 }
 
+static void accept_open_loss(unsigned node)
+{
+    const Flotilla__KnownLoss *loss;
+    struct client c;
+    json_t *accepted = NULL;
+    if (known_losses_open(cluster_metadata(cluster.nodes[node]->cluster), &loss) == 0)
+        return;
+
+    int id = (int)loss->id;
+    local_nodes_connect(&cluster, node, &c);
+    assert_int_equal(client_run(&c, &accepted, "acceptLoss", "{'id': %d, 'revision': 1}", id), 0);
+    client_close(&c);
+    json_decref(accepted);
+}
+
 void restart(unsigned node, bool wipes)
 {
     char reason[256];
@@ -59,6 +75,9 @@ void restart(unsigned node, bool wipes)
     if (wipes)
         assert_int_equal(env_dir_create(env, cluster.directory), 0);
     local_nodes_start_node(&cluster, node);
+    WAIT_UNTIL(cluster_ready(cluster.nodes[node]->cluster, reason, sizeof reason));
+    if (wipes)
+        accept_open_loss(node);
     WAIT_UNTIL(cluster_ready(cluster.nodes[node]->cluster, reason, sizeof reason) && replica(node) != NULL);
     run(1500);
 }

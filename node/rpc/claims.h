@@ -1,0 +1,45 @@
+/* Decides which process may use a member's id (docs/decisions/0076-address-book.md).
+ *
+ * The id belongs to the member's data directory. A founder that starts empty passes no join, so each peer
+ * checks its claim in the handshake:
+ *
+ *     ADDRESS ------\
+ *                    +--the directory has a generation--> DIRECTORY
+ *     REPLACEMENT --/
+ */
+#ifndef RPC_CLAIMS_H
+#define RPC_CLAIMS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct rpc;
+
+/* The reason for which a process uses its id. The values are sent in the handshake. */
+enum claim {
+    CLAIM_DIRECTORY = 0,   /* Its directory has run as the member, or has joined. */
+    CLAIM_ADDRESS = 1,     /* It started empty. Peers accept it only at the member's address. */
+    CLAIM_REPLACEMENT = 2, /* It started empty, and the operator has declared the former directory lost. */
+};
+
+struct rpc_claim_options {
+    enum claim claim;
+    /* Asks the peers for the cluster id, which arrives in rpc_observer.expelled. Needs an empty directory. */
+    bool seeks_cluster_id;
+    /* Gives the cluster id also to an empty member that has no credentials. */
+    bool trusts_plaintext;
+};
+
+/* Call it before the loop runs. The default is a zeroed struct. */
+void rpc_set_claim(struct rpc *rpc, struct rpc_claim_options options);
+
+/* Returns false if the node has had a data directory at another address. It must not call into this layer. */
+typedef bool (*rpc_address_check)(void *data, uint32_t node_id, const char *host, uint32_t port);
+/* Sets or, with NULL, removes the check of CLAIM_ADDRESS. Without one, every address passes. */
+void rpc_set_address_check(struct rpc *rpc, rpc_address_check check, void *data);
+
+/* Reports to the peers whether this node lacks replicas that only its former directory has. While it does,
+ * they expel this process as soon as that directory connects. */
+void rpc_set_standing_in(struct rpc *rpc, bool stands_in);
+
+#endif

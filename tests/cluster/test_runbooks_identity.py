@@ -1,0 +1,69 @@
+#!/usr/bin/env python3
+"""test_runbooks_identity.py BUILD_DIR [TEST...]: nodes that start without their data directories; see runbook.py."""
+import os
+import shutil
+import sys
+
+sys.dont_write_bytecode = True
+from runbook import rehearsal
+from test_http_api import run_cases
+
+
+def unmount(r, node):
+    r.local("kill", str(node))
+    os.rename(f"{r.directory}/node-{node}/data", f"{r.scratch}/disk-{node}")
+
+
+def mount(r, node):
+    r.local("kill", str(node))
+    shutil.rmtree(f"{r.directory}/node-{node}/data")
+    os.rename(f"{r.scratch}/disk-{node}", f"{r.directory}/node-{node}/data")
+
+
+def start_without_only_replica(r):
+    """Returns the advice."""
+    r.tool("topic", "create", "logs", "--assignment", "3")
+    r.tool("produce", "logs", "old")
+    unmount(r, 3)
+    r.restart(3)
+    return r.expect("data_loss", "on the former disk of node 3")
+
+
+def read_logs(r):
+    return r.tool("consume", "logs", "--from", "beginning", "--exit-at-end").split()
+
+
+def test_disk_is_not_mounted():
+    with rehearsal() as r:
+        start_without_only_replica(r)
+        assert "start it on that directory" in " ".join(r.shell("flotilla cluster losses 1").split())
+        mount(r, 3)
+        r.restart(3)
+        r.wait_until_healthy()
+        assert read_logs(r) == ["old"]
+
+
+def test_disk_is_lost():
+    with rehearsal() as r:
+        r.follow(start_without_only_replica(r), "flotilla cluster accept-loss", confirm=True)
+        r.tool("produce", "logs", "new")
+        assert read_logs(r) == ["new"]
+
+
+def test_most_disks_are_not_mounted():
+    with rehearsal() as r:
+        r.local("kill", "1")
+        for node in 2, 3:
+            unmount(r, node)
+        for node in 2, 3:
+            r.restart(node)
+        r.expect("awaiting_bootstrap", "lost-majority.md")
+
+        # That guide begins: "First start every node that still has its disk".
+        for node in 2, 3:
+            mount(r, node)
+        for node in 1, 2, 3:
+            r.restart(node)
+
+
+run_cases(globals())
