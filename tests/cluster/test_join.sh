@@ -150,6 +150,7 @@ wait_for "a node joins a local cluster by hand" has_nodes 1 2
 flotilla topic create pair --partitions 1 --replicas 2 >/dev/null
 stop_nodes
 fails_with 'id 2 belongs to a node' flotilla local add --dir open
-start_reports() { grep -F -- "$1" <<<"$(flotilla local start --dir open --timeout 1s 2>&1)"; }
-wait_for "a start that stalls gives the reason" start_reports 'partitions without a leader: 1)'
+# The balancer may have moved partitions of __consumer_offsets to the stopped node too.
+start_reports() { grep -- "$1" <<<"$(flotilla local start --dir open --timeout 1s 2>&1)"; }
+wait_for "a start that stalls gives the reason" start_reports 'partitions without a leader: [1-9][0-9]*)'
 echo "nodes join"
