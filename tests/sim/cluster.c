@@ -3,6 +3,7 @@
 #include "node/app/join.h"
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/config/memory_budget.h"
 #include "node/env/env_ops.h"
 #include "proto/error.h"
@@ -616,6 +617,35 @@ static void note_retirements(struct sim_cluster *c, const struct sim_node *n)
         c->nodes[host_of_node(ids[i]) - 1].is_retired |= core_of_node(ids[i]) == 0;
 }
 
+static void on_loss_accepted(void *data, int status, const Flotilla__ControllerResponse *response,
+                             bool uncertain)
+{
+    (void)data, (void)status, (void)response, (void)uncertain; /* An open loss is accepted again. */
+}
+
+/* Acts as the operator, who knows that a wiped disk will not return. */
+static void accept_wiped_replicas(struct sim_node *n)
+{
+    struct cluster *c = n->node->cluster;
+    if (c == NULL || c->phase != CLUSTER_RUNNING || cluster_controller(c) != n->id ||
+        !list_empty(&c->requests))
+        return;
+
+    size_t count;
+    Flotilla__KnownLoss *const *losses = known_losses(cluster_metadata(c), &count);
+    for (size_t i = 0; i < count; i++) {
+        if (losses[i]->kind != LOSS_EMPTY_REPLICA || losses[i]->state != LOSS_OPEN)
+            continue;
+        Flotilla__AcceptLoss body = FLOTILLA__ACCEPT_LOSS__INIT;
+        body.id = losses[i]->id;
+        body.revision = losses[i]->revision;
+        const Flotilla__ControllerRequest request =
+            request_for_command(METADATA_COMMAND(ACCEPT_LOSS, .accept_loss = &body));
+        request_send(c, &request, 1000, on_loss_accepted, NULL);
+        return;
+    }
+}
+
 void cluster_step(struct sim_cluster *c)
 {
     CLUSTER_FOR_EACH_NODE (n, c)
@@ -643,6 +673,8 @@ void cluster_step(struct sim_cluster *c)
             if (core->has_run && cluster_node_is_up(core))
                 wal_coverage_step(&core->wal_coverage, core->node, c->counters);
         }
+        if (n->has_run && cluster_node_is_up(n))
+            accept_wiped_replicas(n);
         n->iterations = sim_host_iterations(n->host);
     }
 }
