@@ -97,7 +97,7 @@ enum problem_severity {
     X(BACKUP_HISTORY_DAMAGED, "backup_history_damaged", WARNING,                                             \
       "Find the cause, put the object back if you can, and run `flotilla backup verify`. See "               \
       "docs/how-to/back-up.md.")                                                                             \
-    X(REMOTE_DAMAGED, "remote_object_damaged", WARNING,                                                      \
+    X(REMOTE_DAMAGED, "remote_object_damaged", UNHEALTHY,                                                    \
       "Restore the named object in the bucket. See docs/how-to/remote-storage.md.")                          \
     X(BACKUP_CONFLICT, "backup_conflict", WARNING,                                                           \
       "This cluster has no backup. Give it its own archive, or take this one over; see "                     \

@@ -235,7 +235,7 @@ void cluster_replica_members_changed(struct cluster *c, uint64_t raft_group_id)
     }
 }
 
-/* ---- the losses of an only replica ---- */
+/* ---- the losses after which a replica continues ---- */
 
 static Flotilla__KnownLoss final_loss(enum loss_kind kind, const struct topic_meta *topic,
                                       const struct partition_meta *partition)
@@ -361,19 +361,19 @@ static void add_queue_effects(void *data, const struct queue_meta *q)
     ((Flotilla__KnownLoss *)data)->effects |= LOSS_REPEATS_JOB | LOSS_REPEATS_MOVE;
 }
 
-/* An only replica that cuts its corrupt log records that while it opens, possibly in an earlier process. */
-static void report_cut(struct cluster *c, const struct replica *replica)
+void known_loss_report_cut(struct cluster *c, uint64_t raft_group_id)
 {
     const struct metadata *m = c->metadata_log.metadata;
-    const struct journal_cut cut = journal_get_cut(c->options.journal, replica->raft_group_id);
+    const struct journal_cut cut = journal_get_cut(c->options.journal, raft_group_id);
     if (cut.id == 0)
         return;
     const struct partition_meta *partition;
-    const struct topic_meta *topic = metadata_topic_by_group(m, replica->raft_group_id, &partition);
+    const struct topic_meta *topic = metadata_topic_by_group(m, raft_group_id, &partition);
     if (topic == NULL)
         return;
 
-    Flotilla__KnownLoss loss = final_loss(LOSS_TAIL, topic, partition);
+    Flotilla__KnownLoss loss =
+        final_loss(cut.id % 2 == 0 ? LOSS_UNCERTAIN_TAIL : LOSS_TAIL, topic, partition);
     loss.occurrence = cut.id;
     if (cut.offset >= 0)
         loss.first_offset = cut.offset;
@@ -502,7 +502,7 @@ void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int stat
         replica->state = REPLICA_RUNNING;
         replica->has_caught_up = false;
         retry_note_success(&replica->retry, env_now_ns(c->env));
-        report_cut(c, replica);
+        known_loss_report_cut(c, replica->raft_group_id); /* An earlier process may have left it. */
     } else {
         replica->failure = status;
         if (!hold_for_operator(c, replica)) {

@@ -2,6 +2,7 @@
 #include "node/cluster/role.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/role_outlook.h"
 #include "node/consensus/image.h"
 
@@ -17,8 +18,10 @@ enum cluster_role cluster_role(const struct cluster *c)
     if (c->role.logged != ROLE_PRIMARY)
         return c->role.logged;
     /* The finding follows the metadata with a delay, in which a new topic or queue may already be used. */
-    bool is_outdated = c->role.finding.role == ROLE_UNASSIGNED && archive_of(c)->is_assigned;
-    return is_outdated ? ROLE_PRIMARY : c->role.finding.role;
+    bool is_obsolete = c->role.finding.role == ROLE_UNASSIGNED && archive_of(c)->is_assigned;
+    if (c->role.finding.role != ROLE_PRIMARY && !is_obsolete)
+        return c->role.finding.role;
+    return known_losses_stop_writes(c->metadata_log.metadata) ? ROLE_OUTDATED : ROLE_PRIMARY;
 }
 
 bool cluster_is_checking_role(const struct cluster *c)

@@ -20,6 +20,9 @@ struct lost_entries {
     bool is_applied;
     /* True if another replica has deleted the entries, by retention or because the bucket has them. */
     bool is_deleted;
+    /* True if the replica needs no decision, and has put a cut into the journal (journal_reports.h). The
+     * other fields are then unset. */
+    bool is_final;
 };
 
 #endif

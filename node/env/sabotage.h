@@ -208,6 +208,7 @@
     X(SECRET_IN_CLEAR, "a secret is stored in the metadata without encryption")                              \
     X(CUT_STAGGERED, "a cut takes the positions of the Raft groups at different instants")                   \
     X(OWNED_BY_TERM, "a copy of a cluster's disks takes the archive once its controller has a later term")   \
+    X(ROLLBACK_FORGOTTEN, "a cluster that finds its archive ahead of it records no loss")                    \
     X(CLAIM_IGNORED, "the backup deletes objects although another cluster claims the archive")               \
     X(START_UNCHECKED, "a cluster that starts accepts writes before it has read its archive")                \
     X(SETTING_SHORTENS_WINDOW, "a shorter archive-window deletes restore points without a command")          \

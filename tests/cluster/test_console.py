@@ -997,6 +997,8 @@ def check_conflict(c, tab):
     os.rename(c.directory + "-copy", c.directory)
     c.local("start")
     tab.shows("The archive belongs to another cluster")
+    tab.shows("The backup has later records than this cluster")
+    c.tool("cluster", "accept-loss", "--all", "--yes")
     confirm(tab, "Take over", "Take over", "take over")
     tab.shows("The backup is current")
     confirm(tab, "Release the claim", "Release", "release")

@@ -22,7 +22,7 @@ DRILL = f"""
 ip link set lo up
 flotilla local start --dir "$COPY" >/dev/null
 eval "$(flotilla local env --dir "$COPY")"
-echo drill | flotilla produce t
+until echo drill | flotilla produce t; do flotilla cluster accept-loss --all --yes; done
 [ "$(flotilla consume t --from beginning --exit-at-end | wc -l)" = {RECORDS + 1} ]
 until flotilla backup status | grep -q "^State  *$STATE"; do sleep 0.2; done
 """

@@ -240,6 +240,8 @@ backups() {
     flotilla local destroy
     mv outdated primary
     FLOTILLA_ARCHIVE_WINDOW=1h flotilla local start
+    eventually shows '.total > 0' cluster losses
+    flotilla cluster accept-loss --all --yes
     eventually shows .can_take_over backup status
     prints - backup take-over
     eventually shows '.state == "current"' backup status

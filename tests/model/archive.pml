@@ -17,7 +17,7 @@
 mtype = { Absent, Following, Checking, Serving, Superseded, Idle, Listed, Announced, Claiming };
 mtype = { Current, TermProvesOwnership, AnnouncedAfterWrite, PermitReused, ClaimIgnored, TakeoverUnclaimed,
           WindowAfterListing, UnknownIsPrimary, StandbyForgotten, WipedSiteServes, MoveIgnored, SupersededUnclaimed,
-          ServesBeforeSkip, SkipForgotten };
+          ServesBeforeSkip, SkipForgotten, LossForgotten };
 
 typedef Cut {
     byte id, owner, term, restarts;
@@ -34,7 +34,7 @@ typedef Site {
     /* On disk. */
     byte owner, term, restarts;
     byte own_cuts;          /* A set of bits. */
-    bool needs_object, has_conflict, is_taking_over, must_skip, has_standby, is_empty;
+    bool needs_object, has_conflict, is_taking_over, must_skip, has_open_loss, has_standby, is_empty;
     /* In memory. */
     mtype role = Absent, step = Idle;
     byte listed;            /* The newest cut of this round's listing. */
@@ -63,8 +63,9 @@ byte i = SITES; /* Each loop ends with this value, so it adds no states. */
 #define NO_FALSE_CONFLICT (!(last.writers & BIT(s)))
 /* A site keeps its object, unless it did not reach the bucket for a whole window. That does not excuse a moved copy. */
 #define KEEPS_NEEDED_OBJECT (!sites[i].needs_object || sites[i].was_away && !HAS_MOVED)
-/* A site that starts behind its archive and reads the bucket confirms no write before it has skipped offsets. */
-#define SKIPS_BEFORE_SERVING (!me.started_outdated)
+/* A site that starts behind its archive and reads the bucket confirms no write before it has skipped offsets,
+ * and an operator has accepted the loss. */
+#define STOPS_WHEN_OUTDATED (!me.started_outdated)
 /* A site that starts after it was replaced confirms no write, if it reads the bucket or has recorded a standby. */
 #define REPLACED_SITE_REJECTS (!me.started_replaced)
 
@@ -159,7 +160,7 @@ end:
     do
     /* The backup. */
     :: d_step { RUNS && me.step == Idle && !me.must_skip -> list_cuts() }
-    :: d_step { RUNS && me.must_skip -> me.must_skip = false; me.started_outdated = false }
+    :: d_step { RUNS && me.must_skip -> me.must_skip = false; me.has_open_loss = RULE != LossForgotten }
     :: d_step { me.step == Listed && !me.number && ids <= CUTS ->
                 send_cut(me.listed);
                 me.sent.has_object = me.needs_object;
@@ -178,9 +179,10 @@ end:
 
     /* The start (backup/clearance.c): the bucket responds, or the wait for it ends. */
     :: d_step { me.role == Checking && (RULE == UnknownIsPrimary ||
-                    !IS_SUPERSEDED && !AWAITS_SKIP && (last.owner == me.owner || !me.is_empty || RULE == WipedSiteServes)) ->
+                    !IS_SUPERSEDED && !AWAITS_SKIP && !me.has_open_loss &&
+                    (last.owner == me.owner || !me.is_empty || RULE == WipedSiteServes)) ->
                 CHECK(REPLACED_SITE_REJECTS);
-                if :: RULE != UnknownIsPrimary -> CHECK(SKIPS_BEFORE_SERVING) :: else fi;
+                if :: RULE != UnknownIsPrimary -> CHECK(STOPS_WHEN_OUTDATED) :: else fi;
                 me.role = Serving }
     :: d_step { me.role == Checking && (!me.has_standby || RULE == StandbyForgotten) ->
                 me.started_replaced = me.started_replaced && me.has_standby;
@@ -198,7 +200,9 @@ end:
                 start_process() }
 
     /* The operator. */
-    :: d_step { RUNS && me.has_conflict && last.owner == me.owner && takeovers < TAKEOVERS ->
+    :: d_step { RUNS && me.has_open_loss -> me.has_open_loss = false; me.started_outdated = false }
+    :: d_step { RUNS && me.has_conflict && !me.must_skip && !me.has_open_loss && last.owner == me.owner &&
+                takeovers < TAKEOVERS ->
                 takeovers++;
                 me.restarts = last.restarts + 1; me.has_conflict = false; me.is_taking_over = true; me.has_permit = true;
                 end_round() }
@@ -206,7 +210,7 @@ end:
     :: d_step { s == PRODUCTION && IS_SUPERSEDED && wipes < WIPES ->
                 wipes++;
                 me.owner = 3; me.own_cuts = 0; me.needs_object = false; me.has_standby = false; me.is_empty = true;
-                me.must_skip = false; me.started_outdated = false;
+                me.must_skip = false; me.has_open_loss = false; me.started_outdated = false;
                 start_process() }
 
     /* Faults. */

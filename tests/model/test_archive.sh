@@ -50,8 +50,9 @@ check TakeoverUnclaimed KEEPS_NEEDED_OBJECT "${deletion[@]}" FAULTS=0
 check WindowAfterListing KEEPS_NEEDED_OBJECT "${deletion[@]}" FAULTS=0
 check MoveIgnored KEEPS_NEEDED_OBJECT "${move[@]}" FAULTS=0
 check SupersededUnclaimed KEEPS_NEEDED_OBJECT "${failover[@]}" FAULTS=0
-check ServesBeforeSkip SKIPS_BEFORE_SERVING "${promotion[@]}"
-check SkipForgotten SKIPS_BEFORE_SERVING "${promotion[@]}" CUTS=1 FAULTS=2
+check ServesBeforeSkip STOPS_WHEN_OUTDATED "${promotion[@]}"
+check SkipForgotten STOPS_WHEN_OUTDATED "${promotion[@]}" CUTS=1 FAULTS=2
+check LossForgotten STOPS_WHEN_OUTDATED "${promotion[@]}"
 check UnknownIsPrimary REPLACED_SITE_REJECTS "${promotion[@]}"
 check StandbyForgotten REPLACED_SITE_REJECTS "${promotion[@]}"
 check WipedSiteServes REPLACED_SITE_REJECTS "${promotion[@]}"

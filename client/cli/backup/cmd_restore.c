@@ -79,6 +79,8 @@ static const char *describe_state(const json_t *status)
         return "resuming; writes are accepted once the archive is reached";
     if (has_mode(status, "waiting"))
         return "waiting for the archive, or for `flotilla backup accept-writes`";
+    if (has_mode(status, "outdated"))
+        return "outdated: the backup has later records; see `flotilla cluster losses`";
     if (has_mode(status, "unassigned"))
         return "unassigned, until `flotilla standby start`, `restore` or `backup accept-writes`";
     if (has_mode(status, "superseded"))

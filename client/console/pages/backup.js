@@ -12,15 +12,18 @@ const MODES = {
   restoring: 'This cluster is being restored, and accepts no writes.',
   standby: 'This cluster is a standby, and accepts no writes until it is promoted.',
   waiting: 'This cluster accepts no writes until it can read its archive, because its standby may have been promoted.',
+  outdated: 'The backup has later records than this cluster, which accepts no writes. Restore the backup, or accept the loss.',
   unassigned: 'This cluster is empty, and accepts no writes until it is restored or promoted.',
   demoted: 'This cluster is demoted for a switchover, and accepts no writes.',
   resuming: 'This cluster becomes the primary again with its next restore point, and accepts no writes until then.',
   superseded: 'A standby has been promoted, so this cluster accepts no writes. Move its clients to the new primary.',
 };
 
+const pageOf = mode => (mode === 'outdated' ? 'losses' : 'backup');
+
 export const modeBanner = mode => html`
-  <p class="note ${['superseded', 'waiting'].includes(mode) ? 'bad' : 'warn'}" role="status">
-    ${MODES[mode]} ${route.section !== 'backup' && html`<a href=${link('backup')}>Show details</a>`}
+  <p class="note ${['outdated', 'superseded', 'waiting'].includes(mode) ? 'bad' : 'warn'}" role="status">
+    ${MODES[mode]} ${route.section !== pageOf(mode) && html`<a href=${link(pageOf(mode))}>Show details</a>`}
   </p>`;
 
 const STATES = {

@@ -22,10 +22,13 @@
 #define BACKUP_LOST_RECORDS                                                                                  \
     "the archive has disappeared with the only copy of the remote records; mount or restore it, or give "    \
     "them up with `flotilla backup restart --accept-data-loss`"
-/* These two explain a conflict with a copy to its loser and to its winner. */
+/* These explain a conflict with a copy to its loser, to a loser with ROLE_OUTDATED, and to its winner. */
 #define BACKUP_OF_COPY                                                                                       \
     "the archive belongs to another cluster, such as a copy or a later state of this one; if this one is "   \
     "production, run `flotilla backup take-over`"
+#define BACKUP_AHEAD                                                                                         \
+    "the archive has records that this cluster lacks; `flotilla cluster losses` shows how to restore them, " \
+    "and what it costs to give them up"
 #define BACKUP_CLAIMED                                                                                       \
     "a copy of this cluster, its original or a former primary may need the archive, so nothing in it is "    \
     "deleted; once none is left, run `flotilla backup release`"
@@ -89,6 +92,8 @@ bool backup_is_behind(const struct backup *b);
 bool backup_is_current(const struct backup *b);
 /* Returns true if the cluster should have a backup, but the archive belongs to another cluster. */
 bool backup_has_conflict(const struct backup *b);
+/* Returns true if the archive is ahead of this cluster's disks, and no operator has accepted that loss. */
+bool backup_is_ahead(const struct backup *b);
 /* Returns true if the archive belongs to this cluster, but nothing is deleted because another may need it. */
 bool backup_is_claimed(const struct backup *b);
 /* Returns true if this node has a bucket, and the cluster's role is one that writes cuts. */

@@ -19,7 +19,7 @@ enum {
     /* An outage of the cluster is an interruption once a standby could have been promoted during it. */
     NO_MAJORITY_MS = 1000,
     NO_CONTROLLER_MS = 3000,
-    SKIP_PATIENCE_MS = 60000, /* A backup that is stuck must not stop a rolled-back cluster forever. */
+    SKIP_PATIENCE_MS = 60000, /* After that, the operator can clear a cluster whose backup is stuck. */
     CHECKING_REVIEW_MS = 50,
     REVIEW_MS = 250,
     ASK_TIMEOUT_MS = 1000,
@@ -302,8 +302,7 @@ static bool awaits_skip(const struct clearance *c)
 {
     const struct archive_ownership *o = &meta_of(c)->ownership;
     const Flotilla__Archive__Header *h = c->evidence.newest;
-    if (c->was_cleared || !backup_is_expected(c->backup) ||
-        (c->evidence.deadline_ms != 0 && now_ms(c) >= c->evidence.deadline_ms + SKIP_PATIENCE_MS))
+    if (c->was_cleared || c->is_accepted || !backup_is_expected(c->backup))
         return false;
     return o->must_skip || (h != NULL && h->owner == meta_of(c)->owner && !archive_is_own_cut(o, h->id) &&
                             !o->is_taking_over && !backup_has_conflict(c->backup));
@@ -328,9 +327,10 @@ static void decide(struct clearance *c)
     const struct backup_options *o = &c->backup->options;
     const struct evidence *e = &c->evidence;
     bool is_overdue = e->deadline_ms != 0 && now_ms(c) >= e->deadline_ms && !e->is_downloading;
-    if (awaits_skip(c))
-        return;
-    if (clearance_is_reserved(c) || (e->has_unreadable_cut && is_overdue && is_new(c))) {
+    if (awaits_skip(c)) {
+        if (e->deadline_ms != 0 && now_ms(c) >= e->deadline_ms + SKIP_PATIENCE_MS)
+            conclude(c, ROLE_WAITING);
+    } else if (clearance_is_reserved(c) || (e->has_unreadable_cut && is_overdue && is_new(c))) {
         conclude(c, ROLE_UNASSIGNED);
     } else if (o->bucket == NULL || (e->has_no_cut && !has_standby(c))) {
         settle(c, ROLE_PRIMARY);
@@ -433,7 +433,11 @@ bool backup_explain_role(const struct backup *b, char *message, size_t message_s
 {
     const struct clearance *c = b->clearance;
     enum cluster_role role = cluster_role(b->options.cluster);
-    if (role == ROLE_WAITING)
+    if (role == ROLE_WAITING && awaits_skip(c))
+        snprintf(message, message_size,
+                 "the archive seems to have records that the disks lack, and the controller has not recorded "
+                 "that loss; to keep them, restore the backup into a new cluster");
+    else if (role == ROLE_WAITING)
         snprintf(message, message_size,
                  "a standby may have been promoted, and the archive cannot be read: %s",
                  c->failure[0] != '\0' ? c->failure : "the bucket does not respond");

@@ -12,6 +12,8 @@ static const char *find_obstacle(const struct backup *b, enum backup_command com
     const struct metadata *m = cluster_metadata(b->options.cluster);
     if (b->status->has_other_owner)
         return "the archive belongs to another cluster; give this one its own prefix";
+    if (backup_is_ahead(b))
+        return BACKUP_AHEAD;
     if (command == BACKUP_TAKE_OVER)
         return backup_has_conflict(b)
                    ? NULL

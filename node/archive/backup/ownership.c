@@ -5,6 +5,7 @@
  * continues the archive only if it knows the id of the newest cut. */
 #include "node/archive/backup/coordinator.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss.h"
 #include "node/env/sabotage.h"
 #include "proto/crc32c.h"
@@ -22,6 +23,14 @@ bool backup_has_conflict(const struct backup *b)
 {
     return backup_is_expected(b) &&
            metadata_archive(cluster_metadata(b->options.cluster))->ownership.conflict == backup_location(b);
+}
+
+/* The coordinator records the loss one step after the conflict. */
+bool backup_is_ahead(const struct backup *b)
+{
+    const struct metadata *m = cluster_metadata(b->options.cluster);
+    const struct archive_ownership *o = &metadata_archive(m)->ownership;
+    return known_losses_stop_writes(m) || (o->must_skip && o->conflict != 0);
 }
 
 bool backup_is_claimed(const struct backup *b)
@@ -147,14 +156,35 @@ static void skip_offsets(struct backup_coordinator *c)
                    METADATA_COMMAND(RECORD_LOSS, .record_loss = &loss), coordinator_on_changed);
 }
 
+/* Starting nodes wait for `must_skip` to end, so the loss has stopped the writes by then. A retry has the
+ * same occurrence, and a later conflict follows a takeover or another cut. */
+static void report_rollback(struct backup_coordinator *c)
+{
+    const struct archive_meta *meta = &c->round.meta;
+    Flotilla__KnownLoss loss =
+        known_loss_of_cluster(LOSS_ROLLBACK, meta->ownership.own_cuts[0] + (uint64_t)meta->restarted_ms);
+    loss.node_id = cluster_self(options(c)->cluster);
+    loss.time_ms = cluster_time_ms(options(c)->cluster);
+    cluster_submit(options(c)->cluster, coordinator_begin_change(c, skip_offsets),
+                   METADATA_COMMAND(REPORT_LOSS, .report_loss = &loss), coordinator_on_changed);
+}
+
+static const char *explain_conflict(const struct backup *b)
+{
+    return backup_is_ahead(b) ? BACKUP_AHEAD : BACKUP_OF_COPY;
+}
+
 bool coordinator_skip_if_due(struct backup_coordinator *c)
 {
     if (!c->round.meta.ownership.must_skip)
         return false;
     if (backup_has_conflict(c->backup))
-        coordinator_note_failure(c, "%s", BACKUP_OF_COPY);
+        coordinator_note_failure(c, "%s", explain_conflict(c->backup));
     c->round.rival_restarted_ms = backup_status(c->backup)->rival_restarted_ms;
-    skip_offsets(c);
+    if (c->round.meta.ownership.conflict != 0 && !env_sabotaged(c->env, SABOTAGE_ROLLBACK_FORGOTTEN))
+        report_rollback(c);
+    else
+        skip_offsets(c);
     return true;
 }
 
@@ -188,8 +218,10 @@ void coordinator_yield(struct backup_coordinator *c, const Flotilla__Archive__He
         coordinator_note_failure(
             c, "the archive belongs to another cluster (%.100s); give each cluster its own prefix",
             h->cluster_id);
+    else if (o->conflict != backup_location(c->backup) && !has_owned_since_start)
+        coordinator_note_failure(c, "%s", BACKUP_AHEAD);
     else
-        coordinator_note_failure(c, "%s", BACKUP_OF_COPY);
+        coordinator_note_failure(c, "%s", explain_conflict(c->backup));
     if (c->round.meta.role == ROLE_RESUMING && c->round.has_other_owner) {
         coordinator_change_role(c, ROLE_PRIMARY); /* No standby can have followed this cluster. */
     } else if (o->conflict != backup_location(c->backup)) {

@@ -64,14 +64,33 @@ bool known_loss_covers(const Flotilla__KnownLoss *loss, const Flotilla__KnownLos
 
 /* ---- storage ---- */
 
+static bool stops_writes(const Flotilla__KnownLoss *loss)
+{
+    return loss->state == LOSS_OPEN && (loss->effects & LOSS_STOPS_WRITES) != 0;
+}
+
+bool known_losses_stop_writes(const struct metadata *m)
+{
+    return m->losses.stopping > 0;
+}
+
+static void replace_at(struct loss_table *t, size_t at, const Flotilla__KnownLoss *loss)
+{
+    t->stopping -= stops_writes(t->items[at]);
+    t->stopping += stops_writes(loss);
+    t->items[at] = definition_replace(t->items[at], &loss->base);
+}
+
 static void append(struct loss_table *t, const Flotilla__KnownLoss *loss)
 {
+    t->stopping += stops_writes(loss);
     t->items = memory_realloc(t->items, (t->count + 1) * sizeof *t->items);
     t->items[t->count++] = definition_copy(&loss->base);
 }
 
 static void remove_at(struct loss_table *t, size_t at)
 {
+    t->stopping -= stops_writes(t->items[at]);
     definition_free(t->items[at]);
     memmove(t->items + at, t->items + at + 1, (--t->count - at) * sizeof *t->items);
 }
@@ -124,6 +143,24 @@ int losses_decode(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot
 
 /* ---- reports ---- */
 
+Flotilla__KnownLoss known_loss_of_cluster(enum loss_kind kind, uint64_t occurrence)
+{
+    Flotilla__KnownLoss loss = FLOTILLA__KNOWN_LOSS__INIT;
+    loss.kind = kind;
+    loss.raft_group_id = METADATA_GROUP_ID;
+    loss.occurrence = occurrence;
+    loss.end_offset = -1;
+    loss.is_final = kind != LOSS_ROLLBACK;
+    loss.effects = LOSS_REPEATS_JOB | LOSS_REVIVES_KEY | LOSS_DROPS_OFFSETS |
+                   (kind == LOSS_ROLLBACK ? LOSS_STOPS_WRITES : 0);
+    return loss;
+}
+
+static bool is_commanded(const Flotilla__KnownLoss *loss)
+{
+    return loss->kind == LOSS_RECOVERY || loss->kind == LOSS_RESTORE;
+}
+
 /* The last loss may exceed the limit of bytes. Whether a report fits then does not depend on its size, so
  * every node knows from the table alone that reports may be waiting. */
 static struct loss_usage measure(const struct metadata *m, uint64_t omitted_id, bool counts_history)
@@ -172,9 +209,9 @@ static bool merge(const struct metadata *m, const Flotilla__KnownLoss *report, F
     *next = is_open && !supersedes(report, loss) ? *loss : *report;
     next->id = is_open ? loss->id : m->losses.last_id + 1;
     next->revision = is_open ? loss->revision : 0;
-    next->state = LOSS_OPEN;
+    next->state = is_commanded(report) ? LOSS_DONE : LOSS_OPEN;
     next->accepted_by = (char *)protobuf_c_empty_string;
-    next->accepted_ms = 0;
+    next->accepted_ms = is_commanded(report) ? report->time_ms : 0;
     if (is_open) {
         next->time_ms = loss->time_ms;
         next->effects = loss->effects | report->effects;
@@ -204,12 +241,12 @@ bool losses_need_report(const struct metadata *m, const Flotilla__KnownLoss *rep
     return has_log(m, report) && merge(m, report, &next) && has_space(m, &next, false);
 }
 
-int command_report_loss(struct metadata *m, const Flotilla__MetadataCommand *command)
+void losses_add(struct metadata *m, const Flotilla__KnownLoss *report)
 {
     struct loss_table *t = &m->losses;
     Flotilla__KnownLoss next;
-    if (!merge(m, command->report_loss, &next))
-        return 0;
+    if (!merge(m, report, &next) || !has_space(m, &next, false))
+        return;
     for (size_t i = 0; !has_space(m, &next, true);) {
         while (t->items[i]->state != LOSS_DONE)
             i++;
@@ -217,11 +254,16 @@ int command_report_loss(struct metadata *m, const Flotilla__MetadataCommand *com
     }
     size_t at = position_of(t, next.id);
     if (at < t->count) {
-        t->items[at] = definition_replace(t->items[at], &next.base);
+        replace_at(t, at, &next);
     } else {
         append(t, &next);
         t->last_id = next.id;
     }
+}
+
+int command_report_loss(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    losses_add(m, command->report_loss);
     return 0;
 }
 
@@ -287,7 +329,8 @@ int command_check_accept_loss(const struct command_check *c, const Flotilla__Met
 int command_accept_loss(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__AcceptLoss *a = command->accept_loss;
-    Flotilla__KnownLoss **loss = &m->losses.items[position_of(&m->losses, a->id)], next = **loss;
+    const size_t at = position_of(&m->losses, a->id);
+    Flotilla__KnownLoss next = *m->losses.items[at];
     if (next.state != LOSS_OPEN)
         return 0;
     for (size_t i = 0; i < next.n_transactions; i++) {
@@ -297,10 +340,10 @@ int command_accept_loss(struct metadata *m, const Flotilla__MetadataCommand *com
             t->is_chosen = true;
         }
     }
-    next.state = next.is_final ? LOSS_DONE : LOSS_ACCEPTED;
+    next.state = next.is_final || stops_writes(&next) ? LOSS_DONE : LOSS_ACCEPTED;
     next.accepted_by = a->user;
     next.accepted_ms = a->time_ms;
-    *loss = definition_replace(*loss, &next.base);
+    replace_at(&m->losses, at, &next);
     return 0;
 }
 

@@ -67,6 +67,7 @@ struct loss_table {
     Flotilla__KnownLoss **items; /* Sorted by id. */
     size_t count;
     uint64_t last_id;
+    size_t stopping; /* The number of open losses with LOSS_STOPS_WRITES. Every write checks it. */
 };
 
 struct metadata {
@@ -198,6 +199,8 @@ int losses_decode(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot
 void losses_drop_deleted(struct metadata *m);
 /* Removes the losses that a replica has yet to carry out. */
 void losses_drop_unfinished(struct loss_table *t);
+/* Applies the report like the command REPORT_LOSS, unless the table is full. */
+void losses_add(struct metadata *m, const Flotilla__KnownLoss *report);
 void losses_close(struct loss_table *t);
 /* Returns true if the command REPORT_LOSS would change the table. */
 bool losses_need_report(const struct metadata *m, const Flotilla__KnownLoss *report);

@@ -29,9 +29,39 @@ static int name_log(const struct metadata *m, uint64_t raft_group_id, char *text
     return snprintf(text, size, "queue %s in vhost %s (partition %" PRIu32 ")", q->name, q->vhost, p->index);
 }
 
+/* Returns NULL unless the loss concerns the whole cluster. */
+static const char *summary_of_cluster(const Flotilla__KnownLoss *loss)
+{
+    switch (loss->kind) {
+    case LOSS_ROLLBACK:
+        return loss->state == LOSS_OPEN
+                   ? "the backup has a later state than the disks, so the cluster accepts no writes; restore "
+                     "the backup into a new cluster to keep the later records"
+                   : "the cluster has continued from disks that were older than its backup";
+    case LOSS_RECOVERY:
+        return "the cluster was forced to continue without a majority of its disks, or from older copies";
+    case LOSS_RESTORE:
+        return "the cluster has continued from a restore point, without what its source acknowledged later";
+    default:
+        return NULL;
+    }
+}
+
 const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLoss *loss,
                                char text[LOSS_SUMMARY_SIZE])
 {
+    if (summary_of_cluster(loss) != NULL) {
+        snprintf(text, LOSS_SUMMARY_SIZE, "%s", summary_of_cluster(loss));
+        return text;
+    }
+
+    int used = name_log(m, loss->raft_group_id, text, LOSS_SUMMARY_SIZE);
+    if (loss->kind == LOSS_UNCERTAIN_TAIL) {
+        snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used,
+                 " may have lost its latest records: most replicas have lost the end of their logs");
+        return text;
+    }
+
     char extent[80] = "entries without records";
     uint32_t host_id = host_of_node(loss->node_id);
     if (loss->kind == LOSS_EMPTY_REPLICA)
@@ -47,7 +77,6 @@ const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLo
     if (loss->kind == LOSS_EMPTY_REPLICA)
         cause = loss->is_final || loss->state == LOSS_DONE ? "its only replica has restarted empty on"
                                                            : "its only replica is on the former disk of";
-    int used = name_log(m, loss->raft_group_id, text, LOSS_SUMMARY_SIZE);
     snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used, "%s %s: %s node %" PRIu32 "%s",
              loss->is_final || loss->state == LOSS_DONE ? " has lost" : " lacks", extent, cause, host_id,
              loss->kind == LOSS_EMPTY_REPLICA ? "" : ", and no replica has an intact copy");
@@ -157,6 +186,12 @@ void known_loss_keep_reporting(struct cluster *c, const Flotilla__KnownLoss *rep
     p->reports[p->count++] = definition_copy(&report->base);
     if (!env_timer_running(&p->timer))
         env_timer_start(c->env, &p->timer, 0, on_timer);
+}
+
+void known_loss_report_recovery(struct cluster *c, uint64_t occurrence)
+{
+    const Flotilla__KnownLoss loss = known_loss_of_cluster(LOSS_RECOVERY, occurrence);
+    known_loss_keep_reporting(c, &loss);
 }
 
 void known_losses_close(struct cluster *c)

@@ -3,8 +3,11 @@
  * the counters that must move on after a loss.)
  *
  *     report -> OPEN --accept--> ACCEPTED --end--> DONE
- *                |   \--accept, if is_final-------/
+ *                |   \--accept, if is_final-------/   (or if it only stops the writes)
  *                \--end--> removed
+ *
+ * A loss that an operator's own command has caused is added as DONE. A loss of the whole cluster has the Raft
+ * group of the metadata log.
  *
  * A loss is removed with its topic. The oldest DONE ones make space for new ones. If the others reach
  * LIMIT_LOSSES or LIMIT_LOSS_BYTES, the table is *full*: the replicas keep repeating their reports, and the
@@ -20,9 +23,14 @@ struct metadata;
 
 /* The values of these four enums are stored in the metadata log. */
 enum loss_kind {
-    LOSS_HOLE = 1,          /* No replica can read some entries in the middle of the log. */
-    LOSS_TAIL = 2,          /* The log has lost its end. */
-    LOSS_EMPTY_REPLICA = 3, /* The node of the only replica has started without its files. */
+    LOSS_HOLE = 1,           /* No replica can read some entries in the middle of the log. */
+    LOSS_TAIL = 2,           /* The log has lost its end. */
+    LOSS_EMPTY_REPLICA = 3,  /* The node of the only replica has started without its files. */
+    LOSS_UNCERTAIN_TAIL = 4, /* Most replicas have lost their tails, which may have had the only copies. */
+    /* These three concern the whole cluster. */
+    LOSS_ROLLBACK = 5, /* The archive has a later state than the disks. */
+    LOSS_RECOVERY = 6, /* An operator has continued without a majority, or from older copies of the disks. */
+    LOSS_RESTORE = 7,  /* An operator has restored a backup, or promoted a standby without a demotion. */
     LOSS_KINDS
 };
 enum loss_state { LOSS_OPEN = 0, LOSS_ACCEPTED = 1, LOSS_DONE = 2, LOSS_STATES };
@@ -36,6 +44,7 @@ enum loss_effect {
     LOSS_DROPS_TRANSACTIONS = 1 << 5, /* The state of a transaction coordinator can be lost. */
     LOSS_STOPS_PARTITION = 1 << 6,    /* The partition is stopped until the loss is accepted. */
     LOSS_READS_BUCKET = 1 << 7, /* The bucket has the records, and supplies them after the acceptance. */
+    LOSS_STOPS_WRITES = 1 << 8, /* The cluster has ROLE_OUTDATED until the loss is accepted. */
 };
 
 /* The results of these lookups are valid until the metadata changes. */
@@ -43,6 +52,7 @@ Flotilla__KnownLoss *const *known_losses(const struct metadata *m, size_t *count
 const Flotilla__KnownLoss *known_loss_by_id(const struct metadata *m, uint64_t id);
 /* Returns the number of open losses. If there is one, stores the first in `oldest`, which may be NULL. */
 size_t known_losses_open(const struct metadata *m, const Flotilla__KnownLoss **oldest);
+bool known_losses_stop_writes(const struct metadata *m);
 struct loss_usage {
     uint64_t count, bytes;
     bool is_full;
@@ -53,6 +63,10 @@ const Flotilla__KnownLoss *known_loss_find(const struct metadata *m, const Floti
 /* Returns true if `report` ends at no later index or offset than `loss`. Check this before you act on an
  * acceptance, after which every transaction of the loss has an outcome. */
 bool known_loss_covers(const Flotilla__KnownLoss *loss, const Flotilla__KnownLoss *report);
+
+/* Returns the report of a loss of the whole cluster. `occurrence` distinguishes it from others of its kind.
+ */
+Flotilla__KnownLoss known_loss_of_cluster(enum loss_kind kind, uint64_t occurrence);
 
 enum { LOSS_SUMMARY_SIZE = 700 };
 /* Writes a clause that names the partition, the missing offsets and the cause. Returns `text`. */
@@ -74,5 +88,9 @@ void known_loss_end(struct cluster *c, uint64_t id);
 /* Repeats known_loss_report until the table has the loss, the partition is deleted or the node stops. A
  * replica that waits for the record of its loss then starts. */
 void known_loss_keep_reporting(struct cluster *c, const Flotilla__KnownLoss *report);
+/* Does the same for the replica's cut in the journal (journal_reports.h), if it has one. */
+void known_loss_report_cut(struct cluster *c, uint64_t raft_group_id);
+/* Does the same for a LOSS_RECOVERY. */
+void known_loss_report_recovery(struct cluster *c, uint64_t occurrence);
 
 #endif

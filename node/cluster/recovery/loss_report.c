@@ -3,6 +3,7 @@
  * replica, accepts no write and issues no producer id. If the metadata is intact, the loss names the
  * logs that depend on this node, and the others keep their offsets. */
 #include "node/cluster/internal.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -156,6 +157,7 @@ void loss_report_step(struct cluster *c)
         if (cluster_metadata_current(c) && cluster_clock_trusted(c) && env_now_ms(c->env) >= r->retry_ms)
             check_or_report(c);
     } else if (metadata_version(c->metadata_log.metadata) >= r->version) {
+        known_loss_report_recovery(c, r->version);
         clear_flag(c);
     }
 }

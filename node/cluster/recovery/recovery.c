@@ -1,5 +1,6 @@
 /* Starts and ends a recovery, runs its rounds, and checks in each that exactly the survivors are alive. */
 #include "node/cluster/recovery/internal.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "proto/node_id.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -153,6 +154,8 @@ int recovery_commit(struct majority_recovery *r, Flotilla__Recover *command)
     Flotilla__MetadataCommand sent = *METADATA_COMMAND(RECOVER, .recover = command);
     r->is_committing = true;
     r->has_recorded = command->n_partitions > 0;
+    if (r->has_recorded)
+        known_loss_report_recovery(r->cluster, r->lost[0]); /* A retired id never returns. */
     const Flotilla__ControllerRequest request = request_for_command(&sent);
     request_send(r->cluster, &request, ATTEMPT_TIMEOUT_MS, on_committed, r);
     return recovery_explain(r, RECOVERY_CONTINUES, "the controller has not recorded it yet");

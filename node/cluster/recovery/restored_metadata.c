@@ -4,6 +4,7 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/env/sabotage.h"
 #include "proto/arena.h"
 #include "proto/error.h"
@@ -222,8 +223,13 @@ static void skip_ids(struct metadata *m, const struct metadata *host, const Flot
     m->recovery.restored_producer_id = m->next_producer_id;
     m->recovery.count = 0;
     m->recovery.first_node_id = host->recovery.first_node_id;
-    if (loss != NULL)
-        loss_apply(m, loss);
+    if (loss == NULL)
+        return;
+
+    loss_apply(m, loss);
+    Flotilla__KnownLoss known = known_loss_of_cluster(LOSS_RESTORE, m->version);
+    known.time_ms = loss->time_ms;
+    losses_add(m, &known);
 }
 
 void restored_reuse_producer_ids(struct metadata *archived)

@@ -1,5 +1,6 @@
 /* A survivor's part in a recovery: describes and freezes its replicas, and lets them take over. */
 #include "node/cluster/internal.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss.h"
 #include "node/cluster/recovery/poll.h"
 #include "node/cluster/recovery/recovery.h"
@@ -62,6 +63,7 @@ static void take_over(struct cluster *c, const Flotilla__Recovery__PeerRequest *
         struct slice batch = first_command(c, request);
         takeover.batch = &batch;
         (void)raft_group_take_over(group, &takeover);
+        known_loss_report_recovery(c, request->n_lost > 0 ? request->lost[0] : 0);
         slice_unref(&batch);
     } else if (metadata_version(c->metadata_log.metadata) >= request->metadata_version) {
         (void)raft_group_take_over(group, &takeover);

@@ -4,6 +4,7 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
 #include "node/storage/journal/journal_doubt.h"
+#include "node/storage/journal/journal_reports.h"
 #include "proto/util/minmax.h"
 
 static struct journal_doubt doubt_of(const struct raft_group *g)
@@ -24,7 +25,7 @@ bool doubt_is_lost_tail(const struct raft_group *g)
 
 void doubt_clear(struct raft_group *g)
 {
-    g->repair.may_doubt = false;
+    g->repair.may_doubt = g->repair.has_judged_tails = false;
     (void)journal_clear_doubt(g->consensus->options.journal, g->id);
 }
 
@@ -151,10 +152,34 @@ static bool can_begin_skip(const struct raft_group *g)
     return g->running && g->callbacks->next_offset != NULL && !g->leader.must_skip;
 }
 
+/* The partition continues only after a replica with a lost tail has all reports, so that replica records the
+ * loss first. If no voter is intact, offer_lost_tail reports it instead. */
+static void report_uncertain_tail(struct raft_group *g, const struct tally *t)
+{
+    if (!t->is_complete || g->repair.has_judged_tails)
+        return;
+    g->repair.has_judged_tails = true;
+    if (all_tails_are_lost(g, t) || env_sabotaged(raft_group_env(g), SABOTAGE_LOSS_FORGOTTEN))
+        return;
+
+    struct journal *journal = g->consensus->options.journal;
+    if (journal_get_cut(journal, g->id).id == 0)
+        journal_put_cut(journal, g->id,
+                        (struct journal_cut){2 * (raft_group_term(g) + 1), log_end_offset(g->log)});
+    if (g->callbacks->gives_up != NULL)
+        (void)g->callbacks->gives_up(g->data, &(struct lost_entries){.is_final = true}, NULL);
+}
+
 void doubt_note_reports(struct raft_group *g)
 {
-    if (!doubt_is_lost_tail(g) || !can_begin_skip(g) ||
-        !members_is_majority(&g->members, count_reports(g).unknown_ends))
+    if (!doubt_is_lost_tail(g) || !g->running || g->callbacks->next_offset == NULL)
+        return;
+    const struct tally t = count_reports(g);
+    if (!members_is_majority(&g->members, t.unknown_ends))
+        return;
+
+    report_uncertain_tail(g, &t);
+    if (g->leader.must_skip)
         return;
 
     LOG(g->consensus->options.logger, LOG_ERROR,

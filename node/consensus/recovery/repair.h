@@ -13,6 +13,7 @@ struct raft_group;
 struct repair {
     bool is_corrupt;
     bool may_doubt;           /* False if the journal has no doubt (doubt.h), which saves the lookup. */
+    bool has_judged_tails;    /* Every voter has reported since this replica lost its tail (doubt.c). */
     uint64_t sequence;        /* Journal position of the last change of is_corrupt. */
     uint64_t known_end_term;  /* Term of the log's last entry before the corruption. */
     uint64_t known_end_index; /* Index of the log's last entry before the corruption; 0 if unknown. */

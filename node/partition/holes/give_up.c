@@ -567,6 +567,11 @@ bool give_up_decide(void *partition, struct lost_entries *lost, struct bytes *ma
     struct partition *p = partition;
     if (p->phase == PARTITION_CLOSING)
         return false;
+    if (lost->is_final) {
+        known_loss_report_cut(p->broker->cluster, p->raft_group_id);
+        return true;
+    }
+
     Flotilla__KnownLoss report = describe(p, lost);
     const Flotilla__KnownLoss *loss = known_loss_find(cluster_metadata(p->broker->cluster), &report);
     if (loss != NULL && loss->end_offset == lost->end_offset && is_estimated(p, lost))

@@ -3,6 +3,7 @@
 #include "node/base/metrics.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/config/config.h"
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
@@ -12,8 +13,13 @@
 #include <stdio.h>
 #include <time.h>
 
-static const char *const kinds[LOSS_KINDS] = {
-    [LOSS_HOLE] = "hole", [LOSS_TAIL] = "tail", [LOSS_EMPTY_REPLICA] = "empty_replica"};
+static const char *const kinds[LOSS_KINDS] = {[LOSS_HOLE] = "hole",
+                                              [LOSS_TAIL] = "tail",
+                                              [LOSS_EMPTY_REPLICA] = "empty_replica",
+                                              [LOSS_UNCERTAIN_TAIL] = "uncertain_tail",
+                                              [LOSS_ROLLBACK] = "rollback",
+                                              [LOSS_RECOVERY] = "recovery",
+                                              [LOSS_RESTORE] = "restore"};
 static const char *const states[LOSS_STATES] = {"open", "accepted", "done"};
 static const char *const outcomes[LOSS_OUTCOMES] = {"undecided", "commit", "abort"};
 
@@ -32,6 +38,7 @@ static const struct {
      "The state of transactions can be lost. Check for open ones with `flotilla transaction list`."},
     {LOSS_STOPS_PARTITION, "stops_partition", "The partition is stopped until the loss is accepted."},
     {LOSS_READS_BUCKET, "reads_bucket", "The bucket has the records, and readers get them from there."},
+    {LOSS_STOPS_WRITES, "stops_writes", "The cluster accepts no writes until the loss is accepted."},
 };
 
 static void set_integer(json_t *item, const char *name, int64_t value)
@@ -74,7 +81,14 @@ static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
 {
     const char *verb = loss->is_final || loss->state == LOSS_DONE ? "gone" : "given up";
     int64_t records = loss->end_offset - loss->first_offset;
-    if (loss->end_offset < 0)
+    if (loss->kind == LOSS_ROLLBACK)
+        add_sentence(cost,
+                     "All records, topics, queues and users that only the backup has are %s. Offsets have "
+                     "jumped, and new records cannot be merged with the backup's.",
+                     verb);
+    else if (loss->kind == LOSS_UNCERTAIN_TAIL || loss->raft_group_id == METADATA_GROUP_ID)
+        add_sentence(cost, "The latest records may be gone. New records get much higher offsets.");
+    else if (loss->end_offset < 0)
         add_sentence(cost, "An unknown number of records is %s. New records get much higher offsets.", verb);
     else if (records > 0 && (loss->effects & LOSS_READS_BUCKET) == 0)
         add_sentence(cost, "At most %" PRId64 " %s %s. All other records stay.", records,
@@ -150,8 +164,26 @@ static void set_if_known(json_t *item, const char *name, int64_t value)
         set_integer(item, name, value);
 }
 
+static json_t *way_back_from_rollback(const struct service *s, const Flotilla__KnownLoss *loss)
+{
+    if (loss->state != LOSS_OPEN || s->bucket == NULL)
+        return json_string("Until the archive's window has passed, `flotilla restore --at` can restore the "
+                           "later state into a new cluster.");
+
+    char text[LOSS_SUMMARY_SIZE + sizeof s->config->archive.url];
+    snprintf(text, sizeof text,
+             "The backup has the records. Start an empty cluster with this one's keys and a new archive "
+             "prefix, and run `flotilla restore '%s'` there. Then move the clients, and remove this cluster.",
+             s->config->archive.url);
+    return text_of(text);
+}
+
 static const char *way_back(const Flotilla__KnownLoss *loss)
 {
+    if (loss->kind == LOSS_UNCERTAIN_TAIL)
+        return "Check what the producers sent last before the crash, and send again what is missing.";
+    if (loss->kind == LOSS_RESTORE)
+        return "If the former cluster's disks survive, `flotilla log dump` reads the later records.";
     if ((loss->effects & LOSS_READS_BUCKET) != 0)
         return "Accept the loss. That gives up only the copies on the disks, and the bucket supplies the "
                "records.";
@@ -168,16 +200,18 @@ static const char *way_back(const Flotilla__KnownLoss *loss)
            "backup, `flotilla restore` can copy the records to a new topic or queue.";
 }
 
-static json_t *describe(const struct metadata *m, const json_t *transactions, const Flotilla__KnownLoss *loss)
+static json_t *describe(const struct service *s, const json_t *transactions, const Flotilla__KnownLoss *loss)
 {
+    const struct metadata *m = view_metadata(s);
     char summary[LOSS_SUMMARY_SIZE];
     json_t *cost = json_array(), *names = json_array();
     json_t *item = json_pack(
-        "{sI sI ss ss sI sI sI so s[] sb so so ss}", "id", (json_int_t)loss->id, "revision",
+        "{sI sI ss ss sI sI sI so s[] sb so so so}", "id", (json_int_t)loss->id, "revision",
         (json_int_t)loss->revision, "state", states[loss->state], "kind", kinds[loss->kind], "time_ms",
         (json_int_t)loss->time_ms, "node", (json_int_t)host_of_node(loss->node_id), "first_offset",
         (json_int_t)loss->first_offset, "effects", names, "transactions", "final", loss->is_final, "summary",
-        text_of(known_loss_summary(m, loss, summary)), "cost", cost, "way_back", way_back(loss));
+        text_of(known_loss_summary(m, loss, summary)), "cost", cost, "way_back",
+        loss->kind == LOSS_ROLLBACK ? way_back_from_rollback(s, loss) : json_string(way_back(loss)));
     add_place(item, m, loss->raft_group_id);
     set_if_known(item, "first_index", (int64_t)loss->first_index);
     set_if_known(item, "end_index", (int64_t)loss->end_index);
@@ -193,7 +227,8 @@ static json_t *describe(const struct metadata *m, const json_t *transactions, co
     for (size_t i = 0; i < sizeof effects / sizeof effects[0]; i++) {
         if ((loss->effects & effects[i].bit) != 0) {
             json_array_append_new(names, json_string(effects[i].name));
-            if (effects[i].bit != LOSS_STOPS_PARTITION || loss->state == LOSS_OPEN)
+            if ((effects[i].bit & (LOSS_STOPS_PARTITION | LOSS_STOPS_WRITES)) == 0 ||
+                loss->state == LOSS_OPEN)
                 add_sentence(cost, "%s", effects[i].sentence);
         }
     }
@@ -231,7 +266,7 @@ int losses_list(const struct session *session, const json_t *transactions, int64
     for (uint32_t state = 0; state < LOSS_STATES; state++)
         for (size_t i = 0; i < count; i++)
             if (losses[i]->state == state && ++*total > skip && *total <= skip + limit)
-                json_array_append_new(items, describe(m, transactions, losses[i]));
+                json_array_append_new(items, describe(session->service, transactions, losses[i]));
     return 0;
 }
 
@@ -244,6 +279,6 @@ int losses_describe(const struct session *session, const json_t *transactions, u
     const Flotilla__KnownLoss *loss = known_loss_by_id(m, id);
     if (loss == NULL)
         return ERR_NOT_FOUND;
-    *item = describe(m, transactions, loss);
+    *item = describe(session->service, transactions, loss);
     return 0;
 }

@@ -4,9 +4,11 @@
 
 #include "node/storage/journal/journal.h"
 
-/* An only replica has continued without the end of its log, and the cluster metadata may lack that loss. */
+/* A replica has continued without the end of its log, and the cluster metadata may lack that loss. */
 struct journal_cut {
-    uint64_t id;    /* A random number that identifies the loss, or 0 if there is none. */
+    /* Identifies the loss, or is 0 if there is none. It is odd and random for an only replica. It is even if
+     * the loss is uncertain, and then follows from the term, so that the replicas report the same loss. */
+    uint64_t id;
     int64_t offset; /* The first missing offset, or -1 if no entry remains. */
 };
 struct journal_cut journal_get_cut(const struct journal *j, uint64_t raft_group_id);

@@ -143,6 +143,9 @@ def incidents(c):
     for path, content in sorted(copy.items()):
         c.put(1, path, content)
     start(c, 1, flags, [*SMALL, "ARCHIVE"])
+    c.wait(SETTLE_MS)
+    rollback = c.call("listLosses")["items"][0]
+    c.call("acceptLoss", id=rollback["id"], revision=rollback["revision"])
     c.call("takeOverBackup")
     c.wait(SETTLE_MS)
     c.call("deleteTopic", topic="deleted")

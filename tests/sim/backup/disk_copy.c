@@ -3,6 +3,9 @@
 #include "tests/sim/backup/disk_copy.h"
 #include "node/archive/backup/backup.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/commands.h"
+#include "node/cluster/recovery/known_losses.h"
+#include "node/cluster/role.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/backup/audit.h"
@@ -20,6 +23,8 @@ struct rivalry {
     struct sim_cluster *successor;     /* It has been told to take over, and has not done so yet. */
     struct sim_cluster *removed;       /* It runs no longer. */
     bool is_protected;
+    bool is_copy_behind; /* It has started behind the archive, and no operator has accepted that. */
+    struct cluster_op *acceptance;
     uint64_t deletes; /* The bucket's count when the protection began or ended. */
 };
 
@@ -97,6 +102,19 @@ static void check_bucket(struct rivalry *v, struct sim_cluster *c)
                      name_of(v, c));
 }
 
+/* A node that cannot read the bucket serves until its controller has dealt with the conflict. */
+static void check_outdated_copy(struct rivalry *v)
+{
+    CLUSTER_FOR_EACH_NODE (n, &v->copy) {
+        if (!v->is_copy_behind || !cluster_node_is_up(n) || !cluster_metadata_loaded(n->node->cluster))
+            continue;
+        const struct archive_ownership *o = &metadata_archive(cluster_metadata(n->node->cluster))->ownership;
+        if (o->conflict != 0 && !o->must_skip && cluster_role(n->node->cluster) == ROLE_PRIMARY)
+            history_fail(&v->run->history,
+                         "node %u of the copy accepts writes, although its archive is ahead", n->id);
+    }
+}
+
 /* ---- running both ---- */
 
 static void step_cluster(struct rivalry *v, struct sim_cluster *c)
@@ -112,6 +130,7 @@ static bool step(void *rivalry)
     struct rivalry *v = rivalry;
     step_cluster(v, v->original);
     step_cluster(v, &v->copy);
+    check_outdated_copy(v);
     run_restart_failed(v->run);
     archive_workload_step(v->run->archive);
     return v->run->history.violation[0] == '\0';
@@ -158,6 +177,31 @@ static bool restart_until_decided(struct rivalry *v)
 
 /* ---- the operator ---- */
 
+static void on_accepted(struct cluster_op *op)
+{
+    op->data = op;
+}
+
+/* Accepts the successor's losses in turn. Returns true once it accepts writes. */
+static bool accept_rollback(struct rivalry *v)
+{
+    const struct sim_node *n = cluster_controller_node(v->successor);
+    const Flotilla__KnownLoss *loss;
+    if (n == NULL || !backup_is_ahead(n->node->service.backup))
+        return n != NULL;
+    if ((v->acceptance != NULL && v->acceptance->data == NULL) ||
+        known_losses_open(cluster_metadata(n->node->cluster), &loss) == 0)
+        return false;
+
+    Flotilla__AcceptLoss body = FLOTILLA__ACCEPT_LOSS__INIT;
+    body.id = loss->id;
+    body.revision = loss->revision;
+    v->acceptance = memory_zalloc(sizeof *v->acceptance);
+    cluster_submit(n->node->cluster, v->acceptance, METADATA_COMMAND(ACCEPT_LOSS, .accept_loss = &body),
+                   on_accepted);
+    return false;
+}
+
 static bool has_swept(struct rivalry *v)
 {
     const struct backup *b = backup_of(v->winner);
@@ -197,6 +241,7 @@ static bool start_copy(struct rivalry *v)
     if (draw(v, 2) == 0 && !run_inject_faults(r, draw(v, r->options->duration_ms)))
         return false;
     run_note(r, "start the copy");
+    v->is_copy_behind = newest_cut(v) > v->snapshot_cut + 1;
     nemesis_heal(&r->nemesis);
     sim_freeze_all(r->sim);
     for (unsigned i = 0; i < v->original->count; i++)
@@ -221,6 +266,8 @@ static void compete(struct rivalry *v)
         run_note(r, "the loser takes over");
         counters_add(r->counters, "archive_takeovers", 1);
         v->successor = loser(v);
+        v->is_copy_behind &= v->successor != &v->copy;
+        await(v, accept_rollback, "the acceptance of the loser's loss");
         site_command(v->successor, &r->history, BACKUP_TAKE_OVER, step, v);
     }
     /* A late write could bring the claim back. */

@@ -605,7 +605,8 @@ static void check_losses(struct scattered *s)
     for (size_t i = 0; i < count; i++) {
         const struct partition_meta *p;
         const struct topic_meta *topic = metadata_topic_by_group(m, losses[i]->raft_group_id, &p);
-        if (topic != NULL && p->replica_count > 1)
+        /* No replica can know that the lost tails had nothing of their own. */
+        if (topic != NULL && p->replica_count > 1 && losses[i]->kind != LOSS_UNCERTAIN_TAIL)
             history_fail(&s->run->history,
                          "%s/%u has a loss from index %" PRIu64 ", although each entry has an intact copy",
                          topic->name, p->index, losses[i]->first_index);

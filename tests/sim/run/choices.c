@@ -471,7 +471,8 @@ static void choose_for_pauses(struct run_options *o)
 bool run_has_disk_copy(const struct run_options *o)
 {
     if (o->sabotage != SABOTAGE_NONE)
-        return o->sabotage == SABOTAGE_OWNED_BY_TERM || o->sabotage == SABOTAGE_CLAIM_IGNORED;
+        return o->sabotage == SABOTAGE_OWNED_BY_TERM || o->sabotage == SABOTAGE_CLAIM_IGNORED ||
+               o->sabotage == SABOTAGE_ROLLBACK_FORGOTTEN;
     return run_is_disaster(o) && o->membership != RUN_MEMBERSHIP_ON && !o->has_clients_ahead &&
            o->seed % 5 == 4;
 }

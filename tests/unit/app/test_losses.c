@@ -4,6 +4,7 @@
 #include "node/env/corruption.h"
 #include "node/env/env_ops.h"
 #include "node/env/limit_usage.h"
+#include "node/storage/journal/journal_doubt.h"
 #include "node/storage/journal/journal_reports.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
@@ -146,6 +147,40 @@ static void check_error_lasts_until_acceptance(const char *loss, const char *acc
     expect_no("listLosses", "'state':'open'");
 }
 
+static void lose_tails(unsigned nodes)
+{
+    CREATE("[3, 1, 2]");
+    for (unsigned i = 0; i < nodes; i++)
+        journal_put_lost_tail(cluster.nodes[i]->journal, victim_group()->id);
+    run_for(100);
+    for (unsigned i = 0; i < NODES; i++)
+        local_nodes_kill_node(&cluster, i);
+    for (unsigned i = 0; i < NODES; i++) {
+        sim_host_restart(cluster.hosts[i]);
+        local_nodes_start_node(&cluster, i);
+    }
+    run_for(SETTLE_MS);
+}
+
+static void test_lost_tails_of_most_replicas_are_one_loss(void **state)
+{
+    (void)state;
+    lose_tails(NODES - 1);
+    expect("listLosses", "'total':1");
+    check_error_lasts_until_acceptance("'kind':'uncertain_tail'", "{'id': 1, 'revision': 1}");
+}
+
+static void test_lost_tails_of_all_replicas_are_not_reported_twice(void **state)
+{
+    (void)state;
+    lose_tails(NODES);
+    expect("listLosses", "'kind':'tail'");
+    assert_int_equal(call("acceptLoss", "{'id': 1, 'revision': 1}"), 0);
+    run_for(2 * SETTLE_MS);
+    expect("getCluster", "'healthy':true");
+    expect("listLosses", "'total':1");
+}
+
 static void test_each_replaced_disk_of_an_only_replica_is_a_loss(void **state)
 {
     (void)state;
@@ -281,6 +316,8 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
     const struct CMUnitTest tests[] = {
+        TEST(test_lost_tails_of_most_replicas_are_one_loss),
+        TEST(test_lost_tails_of_all_replicas_are_not_reported_twice),
         TEST(test_each_replaced_disk_of_an_only_replica_is_a_loss),
         TEST(test_replaced_disk_with_forgotten_loss_looks_healthy),
         TEST(test_replaced_disk_of_one_of_three_replicas_is_no_loss),

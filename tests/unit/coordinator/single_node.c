@@ -496,6 +496,12 @@ void known_loss_report(struct cluster *c, const Flotilla__KnownLoss *report)
     abort(); /* No test corrupts a log. */
 }
 
+void known_loss_report_cut(struct cluster *c, uint64_t raft_group_id)
+{
+    (void)c, (void)raft_group_id;
+    abort();
+}
+
 void known_loss_end(struct cluster *c, uint64_t id)
 {
     (void)c, (void)id;

@@ -52,7 +52,7 @@ static const struct field session_fields[] = {
     STRING("listener", REQUIRED, "The listener that has accepted the request."),
     STRING("cluster_mode", OPTIONAL,
            "Absent on an ordinary primary. Otherwise paused, restoring, standby, demoted, resuming, "
-           "waiting, unassigned or superseded."),
+           "waiting, outdated, unassigned or superseded."),
     {0},
 };
 

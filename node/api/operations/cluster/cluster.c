@@ -60,7 +60,7 @@ static const struct field cluster_fields[] = {
     OBJECT("nodes", REQUIRED | LIST, node_fields, "All nodes, by id."),
     INTEGER("feature_level", OPTIONAL, "The feature level. Like the counts, it needs loaded metadata."),
     STRING("role", OPTIONAL,
-           "primary, waiting, unassigned, demoted, resuming, superseded, restoring or standby."),
+           "primary, waiting, outdated, unassigned, demoted, resuming, superseded, restoring or standby."),
     INTEGER("topics", OPTIONAL, "The number of topics."),
     INTEGER("partitions", OPTIONAL, "The number of partitions."),
     INTEGER("leaderless", OPTIONAL, "The number of partitions without a leader."),

@@ -15,10 +15,12 @@ static const struct field loss_fields[] = {
     INTEGER("id", REQUIRED, "The id of the loss."),
     INTEGER("revision", REQUIRED, "It increases whenever the extent or the cost changes."),
     STRING("state", REQUIRED, "open, accepted, or done once the replicas have carried the loss out."),
-    STRING("kind", REQUIRED, "hole, tail or empty_replica. Later versions may add kinds."),
+    STRING("kind", REQUIRED,
+           "hole, tail, uncertain_tail, empty_replica, rollback, recovery or restore. Later versions may add "
+           "kinds."),
     INTEGER("time_ms", REQUIRED, "When the loss was found."),
     INTEGER("node", REQUIRED, "The node that reported it."),
-    STRING("topic", OPTIONAL, "The topic, unless the loss is in a queue's own log."),
+    STRING("topic", OPTIONAL, "The topic, unless the loss is in a queue's own log or in the whole cluster."),
     STRING("queue", OPTIONAL, "That queue."),
     STRING("vhost", OPTIONAL, "Its virtual host."),
     INTEGER("partition", OPTIONAL, "The index of the partition."),
@@ -31,7 +33,7 @@ static const struct field loss_fields[] = {
     INTEGER("before_ms", OPTIONAL, "The timestamp of the record after the loss."),
     STRING("effects", REQUIRED | LIST,
            "Any of repeats_job, repeats_move, repeats_duplicate, revives_key, drops_offsets, "
-           "drops_transactions, stops_partition and reads_bucket."),
+           "drops_transactions, stops_partition, stops_writes and reads_bucket."),
     OBJECT("transactions", REQUIRED | LIST, transaction_fields, "The transactions whose end may be missing."),
     BOOLEAN("final", REQUIRED,
             "True if the partition continues without the records even before the acceptance."),

@@ -21,7 +21,7 @@ static const struct field preview_fields[] = {
 
 static const struct field status_fields[] = {
     STRING("cluster_mode", REQUIRED,
-           "primary, waiting, unassigned, demoted, resuming, superseded, restoring or standby."),
+           "primary, waiting, outdated, unassigned, demoted, resuming, superseded, restoring or standby."),
     BOOLEAN("paused", REQUIRED, "True while a restored cluster runs no retention, expiry or webhooks."),
     STRING(
         "phase", REQUIRED,

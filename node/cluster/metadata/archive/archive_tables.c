@@ -66,6 +66,8 @@ static const struct {
                                  "standby may have been promoted; see flotilla standby status"},
     [ROLE_UNASSIGNED] = {"unassigned", "this cluster is unassigned and accepts no writes; run flotilla "
                                        "standby start, flotilla restore or flotilla backup accept-writes"},
+    [ROLE_OUTDATED] = {"outdated", "this cluster is outdated and accepts no writes, because its backup has "
+                                   "later records; see flotilla cluster losses"},
 };
 
 const char *role_name(enum cluster_role role)

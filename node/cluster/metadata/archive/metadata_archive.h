@@ -15,6 +15,7 @@ enum cluster_role {
     /* A node that starts can find these two roles in place of ROLE_PRIMARY. They are never stored. */
     ROLE_WAITING = 6,    /* It cannot read whether its standby has been promoted. */
     ROLE_UNASSIGNED = 7, /* It is empty, and is probably meant for a restore or a standby. */
+    ROLE_OUTDATED = 8,   /* Its archive is ahead of it. This follows from the table of losses. */
     CLUSTER_ROLES
 };
 

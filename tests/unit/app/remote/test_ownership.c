@@ -4,6 +4,7 @@
 #include "node/archive/backup/damage.h"
 #include "node/archive/catalog/catalog.h"
 #include "node/cluster/archive_changes.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/role.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/app/remote/fixture.h"
@@ -58,14 +59,41 @@ static void add_history(void)
     run(2 * ARCHIVE_INTERVAL_MS);
 }
 
-static int command(const char *operation)
+static int command_with(const char *operation, const char *arguments)
 {
     struct client c;
     local_nodes_connect(&cluster, 0, &c);
-    int error = client_run(&c, NULL, operation, "{%s}", "");
+    int error = client_run(&c, NULL, operation, "{%s}", arguments);
     client_close(&c);
     run(NOTICED_MS);
     return error;
+}
+
+static int command(const char *operation)
+{
+    return command_with(operation, "");
+}
+
+static void accept_rollback(void)
+{
+    char arguments[64];
+    const Flotilla__KnownLoss *loss;
+    assert_int_equal(known_losses_open(metadata(), &loss), 1);
+    assert_int_equal(loss->kind, LOSS_ROLLBACK);
+    snprintf(arguments, sizeof arguments, "'id': %u, 'revision': %u", (unsigned)loss->id, loss->revision);
+    assert_int_equal(command_with("acceptLoss", arguments), 0);
+}
+
+static void take_over(void)
+{
+    accept_rollback();
+    assert_int_equal(command("takeOverBackup"), 0);
+}
+
+static void assert_role(enum cluster_role role)
+{
+    for (unsigned node = 0; node < NODES; node++)
+        assert_int_equal(cluster_role(cluster.nodes[node]->cluster), role);
 }
 
 static void assert_is_owner(void)
@@ -112,6 +140,13 @@ static void test_outdated_copy_stays_in_conflict_however_often_it_restarts(void 
         restart_all(false);
     assert_int_equal(command("restartBackup"), ERR_CONFLICT);
     assert_int_equal(command("releaseBackup"), ERR_CONFLICT);
+    assert_int_equal(command("takeOverBackup"), ERR_CONFLICT);
+    assert_role(ROLE_OUTDATED);
+
+    accept_rollback(); /* That gives the copy no right to the archive. */
+    restart_all(false);
+    assert_role(ROLE_PRIMARY);
+    assert_true(backup_has_conflict(backup()));
     assert_deletes_nothing();
     switch_clusters();
     assert_is_owner();
@@ -130,7 +165,7 @@ static void test_copy_that_writes_first_keeps_records_of_original(void **state)
     assert_deletes_nothing();
     switch_clusters();
     assert_history(0);
-    assert_int_equal(command("takeOverBackup"), 0);
+    take_over();
     assert_is_owner();
     switch_clusters();
     assert_true(backup_has_conflict(backup()));
@@ -157,7 +192,7 @@ static void test_takeover_deletes_nothing_until_release(void **state)
 {
     (void)state;
     run_outdated_copy();
-    assert_int_equal(command("takeOverBackup"), 0);
+    take_over();
     assert_is_owner();
     assert_deletes_nothing();
     assert_int_equal(command("releaseBackup"), 0);
@@ -172,27 +207,31 @@ static void test_outdated_copy_reuses_no_offset_of_original(void **state)
     int64_t end = leading()->high_watermark;
     switch_clusters();
     assert_true(leading()->high_watermark > end);
-    assert_int_equal(command("takeOverBackup"), 0);
+    take_over();
     switch_clusters();
+    accept_rollback();
     write_batches(1);
     assert_int_equal(command("takeOverBackup"), 0);
     switch_clusters();
     end = leading()->high_watermark;
-    assert_int_equal(command("takeOverBackup"), 0);
+    take_over();
     assert_true(leading()->high_watermark > end);
     assert_is_owner();
 }
 
-/* Returns true once a node accepts writes, and checks that it has the floor by then. */
-static bool serves_with_floor(void *data)
+/* Returns true once a node has the floor, and checks that none accepts writes. */
+static bool is_stopped_with_floor(void *data)
 {
+    bool has_floor = false;
     (void)data;
-    for (unsigned node = 0; node < NODES; node++)
-        if (replica(node) != NULL && cluster_is_active(cluster.nodes[node]->cluster)) {
-            assert_true(replica(node)->floor.offset > 0);
-            return true;
-        }
-    return false;
+    for (unsigned node = 0; node < NODES; node++) {
+        if (replica(node) == NULL)
+            continue;
+        assert_false(cluster_is_active(cluster.nodes[node]->cluster));
+        has_floor |=
+            replica(node)->floor.offset > 0 && cluster_role(cluster.nodes[node]->cluster) == ROLE_OUTDATED;
+    }
+    return has_floor;
 }
 
 static void start_outdated_copy_with_slow_bucket(void)
@@ -202,11 +241,22 @@ static void start_outdated_copy_with_slow_bucket(void)
     start_all(true);
 }
 
-static void test_outdated_copy_skips_before_it_serves(void **state)
+static void test_outdated_copy_skips_and_never_serves(void **state)
 {
     (void)state;
     start_outdated_copy_with_slow_bucket();
-    assert_true(sim_run_until(cluster.sim, WAIT_MS * NS_PER_MS, serves_with_floor, NULL));
+    assert_true(sim_run_until(cluster.sim, WAIT_MS * NS_PER_MS, is_stopped_with_floor, NULL));
+}
+
+static void test_outdated_copy_stops_once_its_bucket_returns(void **state)
+{
+    (void)state;
+    add_history();
+    set_bucket_down(true);
+    start_all(true);
+    WAIT_UNTIL(replica(0) != NULL && cluster_is_active(cluster.nodes[0]->cluster));
+    set_bucket_down(false);
+    WAIT_UNTIL(cluster_role(cluster.nodes[0]->cluster) == ROLE_OUTDATED);
 }
 
 static bool has_any_conflict(void *data)
@@ -225,7 +275,7 @@ static void test_skip_survives_crash_after_conflict_and_needs_no_bucket(void **s
     assert_true(sim_run_until(cluster.sim, WAIT_MS * NS_PER_MS, has_any_conflict, NULL));
     set_bucket_down(true);
     start_all(false);
-    assert_true(sim_run_until(cluster.sim, WAIT_MS * NS_PER_MS, serves_with_floor, NULL));
+    assert_true(sim_run_until(cluster.sim, WAIT_MS * NS_PER_MS, is_stopped_with_floor, NULL));
 }
 
 /* The nodes get other addresses at their next start. */
@@ -355,7 +405,7 @@ static void test_copy_of_pending_takeover_cannot_repeat_it(void **state)
     (void)state;
     run_outdated_copy();
     set_bucket_down(true);
-    assert_int_equal(command("takeOverBackup"), 0);
+    take_over();
     take_snapshot();
     set_bucket_down(false);
     WAIT_UNTIL(backup_is_current(backup()));
@@ -408,7 +458,8 @@ int main(void)
         TEST(test_conflict_outlasts_outage_and_loss_of_rivals_cuts),
         TEST(test_takeover_deletes_nothing_until_release),
         TEST(test_outdated_copy_reuses_no_offset_of_original),
-        TEST(test_outdated_copy_skips_before_it_serves),
+        TEST(test_outdated_copy_skips_and_never_serves),
+        TEST(test_outdated_copy_stops_once_its_bucket_returns),
         TEST(test_skip_survives_crash_after_conflict_and_needs_no_bucket),
         TEST(test_copy_at_other_place_keeps_records_of_stopped_original),
         TEST(test_moved_cluster_needs_one_release),

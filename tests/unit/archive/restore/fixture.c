@@ -1,5 +1,6 @@
 #include "tests/unit/archive/restore/fixture.h"
 #include "node/archive/catalog/catalog.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
 
@@ -86,6 +87,17 @@ void succeed(struct local_nodes *c, const char *operation, const char *arguments
 {
     if (call(c, operation, arguments) != 0)
         fail_msg("%s: %s", operation, message);
+}
+
+void accept_rollback(struct local_nodes *c)
+{
+    char arguments[64];
+    const Flotilla__KnownLoss *loss;
+    assert_int_equal(append(c, "rejected", 0), ERR_NOT_PRIMARY);
+    assert_int_equal(known_losses_open(cluster_metadata(c->nodes[first_node(c)]->cluster), &loss), 1);
+    snprintf(arguments, sizeof arguments, "{'id': %u, 'revision': %u}", (unsigned)loss->id, loss->revision);
+    succeed(c, "acceptLoss", arguments);
+    run_ms(c, SETTLE_MS);
 }
 
 int restore_at(int64_t at_ms)

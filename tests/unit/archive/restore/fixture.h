@@ -35,6 +35,8 @@ bool is_serving(const struct node *n);
 struct restore_status status_of(struct local_nodes *c);
 int call(struct local_nodes *c, const char *operation, const char *arguments);
 void succeed(struct local_nodes *c, const char *operation, const char *arguments);
+/* Checks that a cluster whose archive is ahead rejects writes, and accepts that loss. */
+void accept_rollback(struct local_nodes *c);
 int restore_at(int64_t at_ms);
 bool has_switched(const struct node *n);
 void await_switch(struct local_nodes *c);

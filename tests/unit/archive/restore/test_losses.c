@@ -3,6 +3,7 @@
 #include "node/archive/backup/backup.h"
 #include "node/archive/backup/coordinator.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/recovery.h"
 #include "node/cluster/role.h"
 #include "node/consensus/image.h"
@@ -21,6 +22,7 @@ static void test_standby_follows_copy_that_takes_over_and_supersedes_loser(void 
     archive_batch("original", RECORDS);
     run_ms(&host, SETTLE_MS);
     run_ms(&other, 3 * SETTLE_MS);
+    accept_rollback(&other);
     assert_int_equal(append(&other, "copy", RECORDS), 0);
     succeed(&other, "takeOverBackup", "{}");
     run_ms(&other, SETTLE_MS);
@@ -143,6 +145,8 @@ static void lose_by_rollback(void)
 {
     copy_disks(host.count, true, REPAIR_NONE);
     start_host();
+    run_ms(&host, 5 * SETTLE_MS);
+    accept_rollback(&host);
 }
 
 static void lose_by_accepted_copy(void)
@@ -177,13 +181,24 @@ static void lose_by_takeover(void)
 static const struct {
     const char *name;
     void (*lose)(void);
-} events[] = {{"rollback", lose_by_rollback},
-              {"restore", lose_by_restore},
-              {"second restore", lose_by_restore},
-              {"accepted copy", lose_by_accepted_copy},
-              {"forced recovery", lose_by_forced_recovery},
-              {"takeover", lose_by_takeover},
-              {"promotion", lose_by_promotion}};
+    enum loss_kind kind;
+} events[] = {{"rollback", lose_by_rollback, LOSS_ROLLBACK},
+              {"restore", lose_by_restore, LOSS_RESTORE},
+              {"second restore", lose_by_restore, LOSS_RESTORE},
+              {"accepted copy", lose_by_accepted_copy, LOSS_RECOVERY},
+              {"forced recovery", lose_by_forced_recovery, LOSS_RECOVERY},
+              {"takeover", lose_by_takeover, LOSS_RECOVERY},
+              {"promotion", lose_by_promotion, LOSS_RESTORE}};
+
+static void expect_accepted_loss(const char *event, enum loss_kind kind)
+{
+    size_t count;
+    Flotilla__KnownLoss *const *losses = known_losses(cluster_metadata(host.nodes[0]->cluster), &count);
+    while (count > 0 && (losses[count - 1]->kind != kind || losses[count - 1]->state != LOSS_DONE))
+        count--;
+    if (count == 0)
+        fail_msg("the table of losses lacks the %s", event);
+}
 
 /* Each event loses what the one before it has issued, including the record of that loss. */
 static void test_no_loss_repeats_a_value_that_clients_keep(void **state)
@@ -203,6 +218,7 @@ static void test_no_loss_repeats_a_value_that_clients_keep(void **state)
         run_ms(&host, (e + 1) * BETWEEN_LOSSES_MS);
         events[e].lose();
         run_ms(&host, 5 * SETTLE_MS);
+        expect_accepted_loss(events[e].name, events[e].kind);
         const struct counters next = read_counters(&host);
         for (size_t i = 0; i < COUNTERS; i++)
             if (next.of[i].value < lost.of[i].value + LOST_VALUES) {

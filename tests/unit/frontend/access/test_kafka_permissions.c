@@ -272,8 +272,8 @@ static void test_only_a_role_that_never_ends_causes_a_fatal_error(void **state)
     unsigned fatal = 0, final = 0;
     (void)state;
     for (enum cluster_role role = 0; role < CLUSTER_ROLES; role++) {
-        if (role == ROLE_PRIMARY || role == ROLE_WAITING ||
-            role == ROLE_UNASSIGNED) /* No node stores the last two. */
+        if (role == ROLE_PRIMARY || role == ROLE_WAITING || role == ROLE_UNASSIGNED ||
+            role == ROLE_OUTDATED) /* No node stores the last three. */
             continue;
         struct client admin;
         uint8_t id[16] = {1};

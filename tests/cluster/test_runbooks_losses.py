@@ -1,0 +1,76 @@
+#!/usr/bin/env python3
+"""test_runbooks_losses.py BUILD_DIR [TEST...]: all machines return to older snapshots; see runbook.py."""
+import json
+import os
+import shutil
+import sys
+
+sys.dont_write_bytecode = True
+from runbook import QUEUE, TOPIC, rehearsal, wait_until
+from test_http_api import Cluster, run_cases
+
+ARCHIVE = ("--archive", "{}/archive", "--node-option=--archive-interval=500ms")
+
+
+def backup_status(r):
+    return json.loads(r.shell("flotilla backup status --json 2>/dev/null", check=False) or "{}")
+
+
+def await_backup(r):
+    now_ms = wait_until(lambda: backup_status(r).get("time_ms"), "the backup has no status")
+    wait_until(lambda: (s := backup_status(r)).get("time_ms", 0) - s.get("lag_ms", now_ms) > now_ms, "the backup is behind")
+
+
+def roll_back(r):
+    """Returns the advice for the loss, and the messages that the snapshots have."""
+    r.clients.stop()
+    await_backup(r)
+    kept = {target: set(values) for target, values in r.clients.acknowledged.items()}
+    r.local("stop")
+    shutil.copytree(r.directory, f"{r.scratch}/snapshot")
+
+    r.local("start")
+    for target in TOPIC, QUEUE:
+        wait_until(lambda: r.clients.send(target), f"{target} accepts no writes")
+    await_backup(r)
+
+    r.local("stop")
+    shutil.rmtree(r.directory)
+    os.rename(f"{r.scratch}/snapshot", r.directory)
+    r.local("start")
+    assert not r.clients.send(TOPIC) and not r.clients.send(QUEUE), "the outdated cluster accepts writes"
+
+    text = r.expect("data_loss", "restore the backup")
+    assert not r.report("status")["healthy"]
+    assert "take-over" not in json.dumps(r.findings()), "a finding advises giving the records up"
+    assert "flotilla cluster losses" in r.shell("flotilla backup take-over", check=False)
+    return text, kept
+
+
+def test_rolled_back_cluster_is_restored():
+    with rehearsal(*ARCHIVE) as r:
+        text, _ = roll_back(r)
+        assert "flotilla cluster losses 1" in r.follow(text, "flotilla cluster losses")
+        way_back = r.shell("flotilla cluster losses 1")
+
+        r.local("destroy")
+        Cluster.__init__(r, r.directory, "--archive", f"{r.scratch}/new-archive", "--archive-key-file", f"{r.scratch}/archive.key")
+        r.follow(way_back, "flotilla restore")
+        r.expect("restore_unfinished", "flotilla restore finish")
+        r.tool("restore", "finish")
+
+
+def test_rollback_is_accepted():
+    with rehearsal(*ARCHIVE) as r:
+        text, kept = roll_back(r)
+        assert "given up" in r.follow(text, "flotilla cluster accept-loss", check=False)
+        assert not r.clients.send(TOPIC), "the loss was accepted without a confirmation"
+        r.follow(text, "flotilla cluster accept-loss", confirm=True)
+        r.clients.acknowledged = kept
+
+        wait_until(lambda: "take-over" in r.expect("backup_conflict"), "no takeover is advised")
+        r.follow(r.expect("backup_conflict"), "flotilla backup take-over")
+        r.follow(r.expect("backup_claimed"), "flotilla backup release")
+
+
+run_cases(globals())
