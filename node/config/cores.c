@@ -111,6 +111,8 @@ void config_of_core(const struct node_config *config, uint32_t core, struct node
     const struct config_peer *own = config_own_peer(config);
     *out = *config;
     out->node_id = node_id_of(config->node_id, core);
+    if (config->join_count == 0 && config->replaces == config->node_id)
+        out->replaces = out->node_id;
     core_dir_path(config->data_dir, core, path);
     snprintf(out->data_dir, sizeof out->data_dir, "%.*s", (int)sizeof out->data_dir - 1, path);
     if (own != NULL) {

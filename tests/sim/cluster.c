@@ -126,7 +126,7 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
 static void on_fatal(void *data, int status, const char *message)
 {
     struct sim_node *n = data;
-    (void)message;
+    LOG(n->logger, LOG_ERROR, "fatal error", "reason=\"%s\"", message);
     FOR_EACH_CORE (core, n)
         core->failed = true;
     if (status == ERR_NODE_RETIRED || status == ERR_NODE_MISMATCH)

@@ -136,6 +136,16 @@ static void test_core_gets_its_id_directory_and_ports(void **state)
     assert_int_equal(list.items[2].bind.port, 5672);
 }
 
+static void test_core_of_a_founder_that_replaces_itself_does_so_too(void **state)
+{
+    struct fixture *f = *state;
+    struct node_config core;
+    assert_int_equal(
+        choose(f, 1, "--cores=2 --node-id=7 --replaces=7 --peers=7@localhost:7000,8@localhost:7100"), 2);
+    config_of_core(&f->config, 1, &core);
+    assert_int_equal(core.replaces, core.node_id);
+}
+
 static void test_core_directory_is_created_once_and_removed(void **state)
 {
     struct fixture *f = *state;
@@ -163,6 +173,7 @@ int main(void)
         TEST(test_existing_directory_keeps_its_number),
         TEST(test_ports_that_do_not_fit_are_rejected),
         TEST(test_core_gets_its_id_directory_and_ports),
+        TEST(test_core_of_a_founder_that_replaces_itself_does_so_too),
         TEST(test_core_directory_is_created_once_and_removed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
