@@ -4,6 +4,7 @@
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/clock/wall_steps.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/cluster/role.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -494,6 +495,12 @@ void known_loss_report(struct cluster *c, const Flotilla__KnownLoss *report)
 {
     (void)c, (void)report;
     abort(); /* No test corrupts a log. */
+}
+
+int64_t loss_offset_jump(const struct cluster *c)
+{
+    (void)c;
+    return 0;
 }
 
 void known_loss_report_cut(struct cluster *c, uint64_t raft_group_id)

@@ -2,6 +2,7 @@
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/clock/wall_steps.h"
 #include "node/cluster/leadership.h"
+#include "node/cluster/recovery/loss.h"
 #include "node/consensus/image.h"
 #include "node/consensus/recovery/full_follower.h"
 #include "tests/unit/partition/helper_partition.h"
@@ -458,6 +459,12 @@ void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int stat
     assert_int_equal(raft_group_id, f->meta.raft_group_id);
     f->cluster.started++;
     f->cluster.started_status = status;
+}
+
+int64_t loss_offset_jump(const struct cluster *c)
+{
+    (void)c;
+    return 0;
 }
 
 void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id)
