@@ -43,6 +43,7 @@ int backup_describe(const struct session *session, struct backup_report *report)
         report->status = backup_status(s->backup);
         report->integrity = damage_list(s->backup);
         report->oldest_ms = damage_intact_since_ms(s->backup);
+        report->is_ahead = backup_is_ahead(s->backup);
         report->lag_ms = backup_lag_ms(s->backup);
         report->healthy_lag_ms = backup_healthy_lag_ms(s->backup);
     }

@@ -29,6 +29,7 @@ struct backup_report {
     int64_t lag_ms;                                /* -1 if it is unknown. */
     int64_t healthy_lag_ms; /* With `status`: that of the partitions that are not stale. */
     int64_t oldest_ms; /* The start of the window, which excludes known damage; 0 if there is no window. */
+    bool is_ahead;     /* The archive is ahead of the disks, and no operator has accepted that loss. */
 };
 
 /* Needs `describe` on the cluster. Returns 0, the denial, or ERR_LEADER_NOT_AVAILABLE while the node starts.

@@ -1,5 +1,4 @@
 /* The operations that show, list, verify and restart the continuous backup. */
-#include "node/archive/backup/backup.h"
 #include "node/api/operations/admin.h"
 #include "node/api/operations/cluster/remote_copy.h"
 #include "node/api/operations/cluster/stale_state.h"
@@ -154,8 +153,7 @@ static void get_backup(struct api_call *call)
         if (r.healthy_lag_ms >= 0)
             json_object_set_new(result, "healthy_lag_ms", json_integer(r.healthy_lag_ms));
         set_text(result, "failure", r.status->failure);
-        if (r.state == BACKUP_CONFLICT && !r.status->has_other_owner &&
-            !backup_is_ahead(call->session->service->backup))
+        if (r.state == BACKUP_CONFLICT && !r.status->has_other_owner && !r.is_ahead)
             json_object_set_new(result, "can_take_over", json_true());
         if (r.status->is_claimed)
             json_object_set_new(result, "claimed", json_true());
