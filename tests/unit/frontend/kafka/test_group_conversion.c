@@ -427,7 +427,8 @@ static void test_reader_of_trimmed_log_finds_idle_offsets_once(void **state)
     (void)state;
     rebalance(&old, 0, ALL);
     assert_int_equal(commit(&old, old.generation, 1), 0);
-    for (; commits < 1000 && start == 0; commits++) {
+    /* The trim waits for a durable snapshot, so a fast machine needs more commits. */
+    for (; commits < 30000 && start == 0; commits++) {
         commit_much_metadata(&old);
         start = read_offsets_topic(INT64_MAX, note_kind);
     }

@@ -228,6 +228,18 @@ static void crash_and_check(struct wal_test *t)
         check_recovered(t, i);
 }
 
+/* A replica stores a term before it writes an entry of it. Recovery takes a later one for a sign that the
+ * journal has lost its end. */
+static void store_terms(struct wal_test *t)
+{
+    uint64_t sequence = 0;
+
+    for (unsigned i = 0; i <= BUSY; i++)
+        sequence = journal_put_hard_state(t->journal, i + 1, INT32_MAX, 0);
+    sim_run_for(t->sim, 100 * NS_PER_MS);
+    assert_true(journal_durable(t->journal) >= sequence);
+}
+
 static void test_durable_entries_survive_any_sequence(void **state)
 {
     struct wal_test *t = *state;
@@ -238,6 +250,7 @@ static void test_durable_entries_survive_any_sequence(void **state)
     t->files_max = below(4) == 0 ? 2 : WAL_TEST_LOGS;
     t->checkpoint_ms = below(4) == 0 ? 100 : t->checkpoint_ms;
     wal_test_start(t);
+    store_terms(t);
     for (unsigned round = 0; round < ROUNDS; round++) {
         log_configure(t->logs[BUSY].log, 1 << 20, 0);
         for (uint64_t steps = below(below(3) == 0 ? 10 : STEPS_MAX); steps > 0; steps--)
