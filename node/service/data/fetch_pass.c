@@ -355,10 +355,16 @@ static bool has_records(const struct log_read_req *read)
     return false;
 }
 
-static bool is_filler(const struct fetch_item *item, const struct log_read_req *read)
+/* A batch from the bucket is never one: a waiting fetch drops it, and its last pass cannot wait for another
+ * download. */
+static bool is_filler(struct fetch_read *read)
 {
-    return item->fetch->call->is_kafka_client && read->next_offset >= item->partition->readable_end &&
-           !has_records(read);
+    struct fetch_item *item = read->item;
+    struct partition *partition;
+    if (!item->fetch->call->is_kafka_client || read->req.read.next_offset < item->partition->readable_end ||
+        has_records(&read->req.read))
+        return false;
+    return fetch_resolve(item, &partition) == 0 && !partition_is_remote(partition, read->offset);
 }
 
 /* Releases the batches of a read if the caller must not get them. Returns true if it did. */
@@ -393,7 +399,7 @@ static void handle_read(struct fetch_read *read, int status)
         /* The client does not pass omitted batches, so a pass that ended at them would do so forever. */
         if (!omit_empty_batches(item, result))
             item->fetch->discarded_bytes += read->req.hidden_bytes;
-        if (is_filler(item, result))
+        if (is_filler(read))
             item->fetch->filler_bytes += result->size;
         add_chunks(item, result);
         bool advanced = result->next_offset > read->offset;
