@@ -8,6 +8,7 @@
 #include "node/env/env_ops.h"
 #include "proto/error.h"
 #include "tests/sim/checkers/answers.h"
+#include "tests/sim/checkers/probe.h"
 #include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/security/accounts.h"
 #include <stdio.h>
@@ -623,8 +624,25 @@ static void on_loss_accepted(void *data, int status, const Flotilla__ControllerR
     (void)data, (void)status, (void)response, (void)uncertain; /* An open loss is accepted again. */
 }
 
-/* Acts as the operator, who knows that a wiped disk will not return. */
-static void accept_wiped_replicas(struct sim_node *n)
+/* A replica that doubts its last write may have had the entries of another's hole, so the cluster cannot know
+ * that they were never committed. */
+static bool is_uncommitted_hole(const struct sim_cluster *c, const Flotilla__KnownLoss *loss)
+{
+    bool has_doubt = false;
+    CLUSTER_FOR_EACH_NODE (n, c) {
+        const struct raft_group *g = cluster_replica_on(n, loss->raft_group_id);
+        if (g == NULL || raft_group_role(g) == RAFT_GROUP_FAILED || probe_awaits_patch(g))
+            continue;
+        if (raft_group_commit_index(g) >= loss->first_index)
+            return false;
+        has_doubt |= probe_is_in_doubt(g);
+    }
+    return loss->kind == LOSS_HOLE && has_doubt;
+}
+
+/* Acts as the operator, who knows that a wiped disk will not return. The checkers still require every
+ * acknowledged record of a partition with several replicas. */
+static void accept_expected_losses(struct sim_node *n)
 {
     struct cluster *c = n->node->cluster;
     if (c == NULL || c->phase != CLUSTER_RUNNING || cluster_controller(c) != n->id ||
@@ -634,8 +652,10 @@ static void accept_wiped_replicas(struct sim_node *n)
     size_t count;
     Flotilla__KnownLoss *const *losses = known_losses(cluster_metadata(c), &count);
     for (size_t i = 0; i < count; i++) {
-        if (losses[i]->kind != LOSS_EMPTY_REPLICA || losses[i]->state != LOSS_OPEN)
+        if (losses[i]->state != LOSS_OPEN ||
+            (losses[i]->kind != LOSS_EMPTY_REPLICA && !is_uncommitted_hole(n->cluster, losses[i])))
             continue;
+        n->cluster->has_accepted_hole |= losses[i]->kind == LOSS_HOLE;
         Flotilla__AcceptLoss body = FLOTILLA__ACCEPT_LOSS__INIT;
         body.id = losses[i]->id;
         body.revision = losses[i]->revision;
@@ -674,7 +694,7 @@ void cluster_step(struct sim_cluster *c)
                 wal_coverage_step(&core->wal_coverage, core->node, c->counters);
         }
         if (n->has_run && cluster_node_is_up(n))
-            accept_wiped_replicas(n);
+            accept_expected_losses(n);
         n->iterations = sim_host_iterations(n->host);
     }
 }

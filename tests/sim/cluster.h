@@ -130,6 +130,7 @@ struct sim_cluster_options {
 };
 
 struct sim_cluster {
+    bool has_accepted_hole; /* A partition then skips a few offsets. */
     struct sim *sim;
     struct sim_cluster_options options;
     unsigned founders;

@@ -53,7 +53,7 @@ void run_init_node_checks(struct run *r)
 
 void run_check_nodes(struct run *r)
 {
-    if (run_is_disaster(r->options))
+    if (run_is_disaster(r->options) || r->cluster.has_accepted_hole)
         ranks_update(&r->history.ranks);
     checks_step(&r->checks, r->nemesis.faulty_disk);
     time_checks_step(&r->time_checks);
