@@ -379,6 +379,9 @@ static void test_member_must_join_again_and_finds_restored_offset(void **state)
     struct kafka_client c;
     char member[200];
     (void)state;
+    /* The committed offsets need records, because OffsetFetch passes a skip. */
+    for (unsigned i = 0; i < 8; i++)
+        produce_plainly(2);
     connect_to_coordinator(&c);
     const struct kafka_join_group_response *joined =
         kafka_client_call_text(&c, KAFKA_API_JOIN_GROUP, 3,
