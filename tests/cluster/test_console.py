@@ -185,7 +185,7 @@ def test_losses():
         c.lose_topic("solo")
         tab.open("")
         tab.click("Open losses")
-        tab.click("Accept", tab.row("solo/0 has lost all its records"))
+        tab.click("Accept", tab.row("solo/0 lacks all its records"))
         tab.submit("Accept the loss")
         expect(tab.row("solo/0")).to_contain_text("done")
 
