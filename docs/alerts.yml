@@ -249,13 +249,13 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} received corrupt or invalid messages from a peer"}
       - alert: FlotillaCertificateExpiring
-        expr: (flotilla_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 28
+        expr: (flotilla_tls_certificate_warning_timestamp_seconds - time()) / 3600 < 0
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanize }} days"}
+        annotations: {summary: "{{ $labels.setting }} of {{ $labels.instance }} is due for renewal; flotilla cluster status shows when it expires"}
       - alert: FlotillaCertificateExpiryImminent
-        expr: (flotilla_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 2
+        expr: (flotilla_tls_certificate_imminent_timestamp_seconds - time()) / 3600 < 0
         labels: {severity: critical}
-        annotations: {summary: "{{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanize }} days"}
+        annotations: {summary: "{{ $labels.setting }} of {{ $labels.instance }} is about to expire, or has expired"}
       - alert: FlotillaCertificateReloadFailing
         expr: flotilla_tls_reload_failing > 0
         for: 10m

@@ -32,11 +32,18 @@ enum { KEY_OUTBOUND_SOURCES = 3 };
 /* Initializes one of the sources for requests to other servers. Returns false if it has no file. */
 bool key_source_init_outbound(struct key_source *source, const struct node_config *config, unsigned index);
 
+/* When a finding about an expiry begins for one file, and the expiry of the certificate that causes it. That
+ * need not be the first to expire, because lifetimes differ. Both are 0 if there is no such file. */
+struct key_notice {
+    int64_t from_ms, expiry_ms;
+};
+
 /* One version of the files, and the contexts that were built from it. Start with a zeroed struct. */
 struct key_set {
     struct tls_pem texts[TLS_PARTS];
     bool is_world_readable[TLS_PARTS];
     struct tls_report report;
+    struct key_notice notices[TLS_PARTS][KEY_EXPIRED + 1]; /* The second index is the finding. */
     /* Indexed by the treatment of the other side's certificate. An entry that is not needed is NULL. */
     struct tls_context *contexts[TLS_VERIFY_REQUIRED + 1];
 };
@@ -48,6 +55,8 @@ int key_set_read(struct key_set *set, struct env *env, const struct key_source *
 int key_set_build(struct key_set *set, struct tls *tls, const struct key_source *source, int64_t now_ms,
                   char message[KEY_MESSAGE_SIZE]);
 
+/* Computes the notices of a set that was built. */
+void key_set_schedule_notices(struct key_set *set);
 /* Visits the findings about the dates and the revocation of a set that was built. */
 void key_set_each_finding(const struct key_set *set, const struct key_source *source, int64_t now_ms,
                           key_finding_visitor each, void *data);

@@ -3,8 +3,9 @@
 #ifndef SECURITY_KEY_FINDINGS_H
 #define SECURITY_KEY_FINDINGS_H
 
-/* The first is below the 30 days at which cert-manager and certbot renew a certificate. */
-enum { KEY_WARNING_DAYS = 28, KEY_IMMINENT_DAYS = 2 };
+/* A finding begins that many days before an expiry, but no earlier than in that last part of the lifetime.
+ * The warning thus comes after the last third has begun, in which cert-manager and certbot renew. */
+enum { KEY_WARNING_DAYS = 28, KEY_WARNING_PERCENT = 30, KEY_IMMINENT_DAYS = 2, KEY_IMMINENT_PERCENT = 10 };
 
 #define KEY_RENEWAL_ADVICE                                                                                   \
     "Run `flotilla cert renew flotilla-cluster` where flotilla init ran, and copy each node's .crt and "     \
@@ -14,8 +15,8 @@ enum { KEY_WARNING_DAYS = 28, KEY_IMMINENT_DAYS = 2 };
     "certificate is from another CA, get a new one there."
 
 enum key_finding {
-    KEY_EXPIRING,        /* A certificate or a CA expires within KEY_WARNING_DAYS. */
-    KEY_EXPIRY_IMMINENT, /* It expires within KEY_IMMINENT_DAYS. */
+    KEY_EXPIRING,        /* A certificate or a CA is due for renewal. */
+    KEY_EXPIRY_IMMINENT, /* It is about to expire. */
     KEY_EXPIRED,
     KEY_CRL_DUE,        /* A revocation list is near or past its next update. */
     KEY_REVOKED,        /* The node's own certificate is revoked. */

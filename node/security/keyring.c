@@ -10,7 +10,7 @@
 
 /* The files are polled by content. File events and modification times miss the symbolic links that Kubernetes
  * swaps. */
-enum { CHECK_INTERVAL_MS = 5000, SLOT_METRICS_MAX = 8, SLOTS = TLS_KINDS + KEY_OUTBOUND_SOURCES };
+enum { CHECK_INTERVAL_MS = 5000, SLOT_METRICS_MAX = 12, SLOTS = TLS_KINDS + KEY_OUTBOUND_SOURCES };
 
 static const char *const kind_names[TLS_KINDS] = {[TLS_FOR_CLIENTS] = "client", [TLS_FOR_PEERS] = "peer"};
 
@@ -95,8 +95,12 @@ static void load_run(struct env_work *job)
     key_set_digest(&load->keys, digest);
     load->has_changed = memcmp(digest, load->digest, KEY_DIGEST_SIZE) != 0;
     memcpy(load->digest, digest, KEY_DIGEST_SIZE);
-    if (load->has_changed)
-        load->status = key_set_build(&load->keys, load->tls, &load->source, load->now_ms, load->message);
+    if (!load->has_changed)
+        return;
+
+    load->status = key_set_build(&load->keys, load->tls, &load->source, load->now_ms, load->message);
+    if (load->status == 0)
+        key_set_schedule_notices(&load->keys);
 }
 
 static void warn_about_uncovered_hosts(const struct keyring *k, struct tls_pem certificate)
@@ -277,16 +281,28 @@ static double read_is_failing(void *data)
     return slot->failure[0] != '\0';
 }
 
-static void add_expiry_metric(struct slot *slot, struct metrics *m, enum tls_part part, int64_t *expiry_ms)
+static void add_expiry_metrics(struct slot *slot, struct metrics *m, enum tls_part part)
 {
+    static const struct {
+        const char *name, *help;
+    } gauges[] = {
+        [KEY_EXPIRING] = {"flotilla_tls_certificate_warning_timestamp_seconds",
+                          "Unix time from which a certificate in this setting's file is due for renewal."},
+        [KEY_EXPIRY_IMMINENT] =
+            {"flotilla_tls_certificate_imminent_timestamp_seconds",
+             "Unix time from which a certificate in this setting's file is about to expire."},
+        [KEY_EXPIRED] = {
+            "flotilla_tls_certificate_expiry_timestamp_seconds",
+            "Unix time at which the first of the certificates in use from this setting's file expires."}};
+    struct key_notice *notices = slot->keys.notices[part];
     char labels[64];
-    if (*expiry_ms == 0)
+    if (notices[KEY_EXPIRED].expiry_ms == 0)
         return;
+
     snprintf(labels, sizeof(labels), "setting=\"%s\"", slot->source.files[part].setting);
-    metrics_add_gauge(
-        m, &slot->metrics[slot->metric_count++], "flotilla_tls_certificate_expiry_timestamp_seconds",
-        "Unix time at which the first of the certificates in use from this setting's file expires.", labels,
-        read_seconds, expiry_ms);
+    for (enum key_finding finding = 0; finding <= KEY_EXPIRED; finding++)
+        metrics_add_gauge(m, &slot->metrics[slot->metric_count++], gauges[finding].name, gauges[finding].help,
+                          labels, read_seconds, &notices[finding].from_ms);
 }
 
 static void add_metrics(struct slot *slot, struct metrics *m)
@@ -294,8 +310,8 @@ static void add_metrics(struct slot *slot, struct metrics *m)
     const struct tls_counters *counters = tls_counters(slot->keyring->tls, slot->source.kind);
     char labels[32];
     snprintf(labels, sizeof(labels), "kind=\"%s\"", kind_names[slot->source.kind]);
-    add_expiry_metric(slot, m, TLS_PART_CERTIFICATE, &slot->keys.report.certificate_expiry_ms);
-    add_expiry_metric(slot, m, TLS_PART_AUTHORITIES, &slot->keys.report.authority_expiry_ms);
+    add_expiry_metrics(slot, m, TLS_PART_CERTIFICATE);
+    add_expiry_metrics(slot, m, TLS_PART_AUTHORITIES);
     if (slot->keys.texts[TLS_PART_CRLS].size > 0)
         metrics_add_gauge(
             m, &slot->metrics[slot->metric_count++], "flotilla_tls_crl_next_update_timestamp_seconds",
@@ -351,7 +367,7 @@ static bool open_outbound_slot(struct keyring *k, unsigned index, struct metrics
     load_run(&load->job);
     finish_check(slot, load);
     load_destroy(load);
-    add_expiry_metric(slot, metrics, TLS_PART_AUTHORITIES, &slot->keys.report.authority_expiry_ms);
+    add_expiry_metrics(slot, metrics, TLS_PART_AUTHORITIES);
     return true;
 }
 

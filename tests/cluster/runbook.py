@@ -14,6 +14,7 @@ import contextlib
 import itertools
 import json
 import os
+import pathlib
 import re
 import subprocess
 import sys
@@ -43,6 +44,20 @@ def command_in(text, start):
     assert commands, f"no `{start}` is advised in: {text}"
     assert not re.search(r" [A-Z]{2,}\b", commands[0]), f"`{commands[0]}` cannot be pasted"
     return commands[0]
+
+
+def guide_in(text):
+    """Returns the content of the first page of the documentation that `text` names."""
+    with open(os.path.join(os.path.dirname(__file__), "../..", re.search(r"docs/[\w/-]+\.md", text)[0])) as file:
+        return file.read()
+
+
+def wrapper(r, script):
+    """Returns a program for the variable FLOTILLAD. It runs `script`, which may change "$@", and then the node."""
+    path = pathlib.Path(r.scratch, "flotillad")
+    path.write_text(f'#!/usr/bin/env bash\n{script}\nexec {BUILD}/flotillad "$@"\n')
+    path.chmod(0o700)
+    return str(path)
 
 
 class Clients:
@@ -181,6 +196,20 @@ class Rehearsal(Cluster):
 
         wait_until(lambda: self.report("status").get("healthy") and not left(), lambda: f"the advice has left {left()}")
 
+    @contextlib.contextmanager
+    def under_clients(self, lasting=()):
+        """Runs the block once the clients have had messages acknowledged, and then checks the health and the messages."""
+        self.tool("topic", "create", TOPIC, "--partitions", "3")
+        self.tool("queue", "create", QUEUE, "--dedup-window", "1h")
+        self.clients.start()
+        try:
+            wait_until(lambda: all(self.clients.acknowledged.values()), "the clients get no acknowledgement")
+            yield
+            self.wait_until_healthy(lasting)
+            self.clients.account()
+        finally:
+            self.clients.stop()
+
 
 @contextlib.contextmanager
 def rehearsal(*options, lasting=()):
@@ -191,13 +220,5 @@ def rehearsal(*options, lasting=()):
         cleanup.callback(subprocess.run, ["flotilla", "local", "destroy", "--dir", f"{scratch}/c"], capture_output=True)
         r = Rehearsal(f"{scratch}/c", *(option.replace("{}", scratch) for option in options))
         r.scratch, r.cleanup = scratch, cleanup
-        r.tool("topic", "create", TOPIC, "--partitions", "3")
-        r.tool("queue", "create", QUEUE, "--dedup-window", "1h")
-
-        cleanup.callback(r.clients.stop)
-        r.clients.start()
-        wait_until(lambda: all(r.clients.acknowledged.values()), "the clients get no acknowledgement")
-        yield r
-
-        r.wait_until_healthy(lasting)
-        r.clients.account()
+        with r.under_clients(lasting):
+            yield r

@@ -4,7 +4,6 @@
 Each rule of docs/alerts.yml must be false on a healthy cluster, must fire after its fault is injected,
 and must have a runbook entry. docs/reference/metrics.md must list every exported metric; --write
 regenerates it. Skipped (77) without PyYAML."""
-import contextlib
 import glob
 import json
 import os
@@ -18,10 +17,11 @@ import sys
 import tempfile
 import time
 import urllib.request
+from unittest import mock
 
 sys.dont_write_bytecode = True
+from impostor import frame, send_garbage_as_peer
 from tls_node import TlsNode
-from versions import PEER_PROTOCOL_VERSION
 
 try:
     import yaml
@@ -209,37 +209,6 @@ def send_invalid_bytes(node, data, count):
                 pass
 
 
-def varint(number):
-    out = b""
-    while number > 127:
-        out += bytes([number & 127 | 128])
-        number >>= 7
-    return out + bytes([number])
-
-
-def frame(kind, header):
-    return struct.pack("<IIHH4sQ", 20 + len(header), len(header), kind, 0, b"FLTL", 1) + header
-
-
-def send_garbage_as_peer(node, cluster_id, peer):
-    """Performs the handshake as node `peer`, which must be down, and sends a malformed Raft message."""
-    version = varint(PEER_PROTOCOL_VERSION)
-    hello = b"".join((b"\x08" + version, b"\x10" + version, b"\x1a" + varint(len(cluster_id)) + cluster_id, b"\x20" + varint(peer),
-                      b"\x28" + varint(node), b"\x31" + struct.pack("<Q", 7),
-                      b"\x48" + varint(1000)))  # max_feature_level: accepts the level of any cluster
-    peer_hello, peer_raft = 64, 65  # proto/frame.h
-    with socket.create_connection(("127.0.0.1", ports[node]["peer"])) as s:
-        s.sendall(frame(peer_hello, hello))
-        s.settimeout(60)
-        s.recv(4096)
-        s.sendall(frame(peer_raft, b"\xff\xff\xff\xff"))
-        # Closing a socket with unread data resets the connection, and the node might then never read the message.
-        s.shutdown(socket.SHUT_WR)
-        with contextlib.suppress(ConnectionResetError):
-            while s.recv(4096):
-                pass
-
-
 def fail_logins(node, count):
     hello, authenticate = 1, 21  # proto/frame.h
     for _ in range(count):
@@ -396,10 +365,13 @@ def check_certificates():
             node.write_crl(hours)
             node.reload()
             node.wait_until(lambda: firing() == expected, f"exactly {expected} fire with a CRL due in {hours} h")
-        for days, expected in ((29, []), (27, alerts[:1]), (1, alerts[:2]), (90, [])):
+        node.write_crl(hours=24 * 400)
+        for days, stages in ((1, (0.34, 0.29, 0.09)), (365, (29, 27, 1))):
             node.issue("node", days=days)
             node.reload()
-            node.wait_until(lambda: firing() == expected, f"exactly {expected} fire with {days} days left")
+            for count, left in enumerate(stages):
+                with mock.patch("time.time", return_value=time.time() + (days - left) * 86400):
+                    node.wait_until(lambda: firing() == alerts[:count], f"exactly {alerts[:count]} fire with {left} of {days} days left")
         os.unlink(node.path("node.key"))
         node.reload()
         node.wait_until(lambda: firing() == alerts[2:3], f"{alerts[2]} fires")
@@ -649,7 +621,7 @@ try:
     expect(healthy, "FlotillaNodeDown", "FlotillaNodesMissing", "FlotillaUnderReplicated")
     provoke_stuck_transaction(healthy, transaction)
     provoke_stuck_move(healthy)
-    send_garbage_as_peer(1, layout["cluster_id"].encode(), peer=3)
+    send_garbage_as_peer(1, ports[1]["peer"], layout["cluster_id"].encode(), peer=3)
     expect(healthy, "FlotillaCorruptMessages")
     local("kill", "2")
     expect(healthy, "FlotillaNoController", "FlotillaPartitionsLeaderless")

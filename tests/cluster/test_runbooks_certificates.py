@@ -10,7 +10,7 @@ import tempfile
 
 sys.dont_write_bytecode = True
 from ports import free_range
-from runbook import QUEUE, TOPIC, Clients, Rehearsal, wait_until
+from runbook import Clients, Rehearsal, wait_until
 from test_http_api import run_cases
 
 NODES = (1, 2, 3)
@@ -64,24 +64,17 @@ def secure_rehearsal(preparation="", *options):
         r.shell(f"set -e\n{preparation}")
         cleanup.callback(r.stop)
         r.start(options)
-        r.tool("topic", "create", TOPIC, "--partitions", "3")
-        r.tool("queue", "create", QUEUE, "--dedup-window", "1h")
-
-        cleanup.callback(r.clients.stop)
-        r.clients.start()
-        wait_until(lambda: all(r.clients.acknowledged.values()), "the clients get no acknowledgement")
-        yield r
-
-        r.wait_until_healthy()
-        assert "valid for at least 28 more days" in r.doctor(), r.doctor()
-        r.clients.account()
+        with r.under_clients():
+            yield r
+        assert "not due for renewal" in r.doctor(), r.doctor()
 
 
 def test_certificates_near_their_end():
-    with secure_rehearsal(f"{RENEW} flotilla-cluster --valid 27d") as r:
-        text = r.expect_everywhere("certificate_expiring", "a certificate in", "in 26 days")
+    """The lifetime begins a day ago, so 6 hours are its last fifth."""
+    with secure_rehearsal(f"{RENEW} flotilla-cluster --valid 6h") as r:
+        text = r.expect_everywhere("certificate_expiring", "a certificate in", "in 5 hours")
         assert r.report("status")["healthy"]
-        assert "in 26 days" in r.doctor() and f"`{RENEW} flotilla-cluster`" in r.doctor(), r.doctor()
+        assert "in 5 hours" in r.doctor() and f"`{RENEW} flotilla-cluster`" in r.doctor(), r.doctor()
         assert "ca.crt" not in r.follow(text, RENEW), "a CA that lasts must stay"
 
 

@@ -45,10 +45,10 @@ def faults_of_thresholds():
         if not any(code in codes and re.search(term, RULES.get(rule, "")) for rule, codes in PAIRS.items()):
             yield f"the rule of {code} does not compare {metric} as node/monitor/metric_checks.c does"
 
-    for rule, constant in ("FlotillaCertificateExpiring", "WARNING"), ("FlotillaCertificateExpiryImminent", "IMMINENT"):
-        days = re.search(rf"KEY_{constant}_DAYS = (\d+)", read("node/security/key_findings.h"))[1]
-        if not RULES[rule].endswith(f"/ 86400 < {days}"):
-            yield f"{rule} must fire {days} days ahead, like its built-in alert"
+    for rule, finding in ("FlotillaCertificateExpiring", "EXPIRING"), ("FlotillaCertificateExpiryImminent", "EXPIRY_IMMINENT"):
+        metric = re.search(rf'\[KEY_{finding}\] =\s+\{{"(\w+)"', read("node/security/keyring.c"))[1]
+        if RULES[rule] != f"({metric} - time()) / 3600 < 0":
+            yield f"{rule} must fire at the time in {metric}, like its built-in alert"
 
 
 def faults_of_settings():

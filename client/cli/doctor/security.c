@@ -34,7 +34,7 @@ static void check_credentials(struct doctor_report *r, const struct node_config 
             config->security.peer_security != PEER_SECURITY_OFF || config->security.tls_cert_file[0] != '\0';
         if (has_credentials && r->count == count) {
             doctor_add(r, DOCTOR_FINE, "security",
-                       "the node's TLS credentials are valid for at least %d more days", KEY_WARNING_DAYS);
+                       "the node's TLS credentials are valid, and not due for renewal");
         }
         keyring_close(keyring);
     } else {

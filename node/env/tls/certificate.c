@@ -240,6 +240,17 @@ int64_t tls_pem_trust_expiry_ms(struct tls_pem pem, int64_t now_ms)
     return is_bundle || next_ms == 0 ? last_ms : next_ms;
 }
 
+void tls_pem_each_validity(struct tls_pem pem, void (*each)(void *data, int64_t start_ms, int64_t end_ms),
+                           void *data)
+{
+    STACK_OF(X509) *certificates = certificates_parse(pem);
+    for (int i = 0; i < sk_X509_num(certificates); i++) {
+        const X509 *certificate = sk_X509_value(certificates, i);
+        each(data, time_ms(X509_get0_notBefore(certificate)), time_ms(X509_get0_notAfter(certificate)));
+    }
+    sk_X509_pop_free(certificates, X509_free);
+}
+
 /* Ignores an expired CA if another one remains, because a rotation may leave the old CA in the file. */
 static int check_authority_dates(const struct tls_credentials *c, int64_t now_ms, struct tls_report *report)
 {

@@ -150,6 +150,9 @@ int tls_check_certificates(const struct tls_options *options, int64_t now_ms, st
  * malformed: that of the first CA to expire after `now_ms`. It is that of the last CA if all have expired, or
  * if the file is a bundle of public CAs, of which one is always about to expire. */
 int64_t tls_pem_trust_expiry_ms(struct tls_pem pem, int64_t now_ms);
+/* Visits the period of validity of each certificate of `pem`, in milliseconds since the epoch. */
+void tls_pem_each_validity(struct tls_pem pem, void (*each)(void *data, int64_t start_ms, int64_t end_ms),
+                           void *data);
 /* Like tls_stream_certificate_name, for the first certificate of `pem`. */
 int tls_pem_name(struct tls_pem pem, enum tls_name type, unsigned index, char name[TLS_NAME_SIZE]);
 /* Returns true if a subject alternative name of the first certificate matches the host name or IP address. */

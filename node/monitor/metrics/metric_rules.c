@@ -99,6 +99,8 @@ const struct metric_rule_row metric_rule_rows[] = {
     {"oauth_keys", RULE_MIN},
     {"rpc_connection_encrypted", RULE_MIN},
     {"tls_certificate_expiry_timestamp_seconds", RULE_MIN},
+    {"tls_certificate_imminent_timestamp_seconds", RULE_MIN},
+    {"tls_certificate_warning_timestamp_seconds", RULE_MIN},
     {"tls_crl_next_update_timestamp_seconds", RULE_MIN},
     /* Two cores have these series while a replica or a leadership moves between them. */
     {"consumer_lag_records", RULE_MAX},

@@ -673,6 +673,32 @@ static void test_certificate_that_expires_in_use_is_found(void **state)
     assert_int_equal(next_findings(f), 0);
 }
 
+static void test_short_lived_certificate_warns_in_proportion_to_its_lifetime(void **state)
+{
+    enum { HOUR_MS = DAY_MS / 24 };
+    struct fixture *f = *state;
+    const struct {
+        int64_t lifetime_hours, left_hours;
+        unsigned findings;
+    } cases[] = {{24, 23, 0},
+                 {24, 8, 0},
+                 {24, 7, 1u << KEY_EXPIRING},
+                 {24, 2, 1u << KEY_EXPIRY_IMMINENT},
+                 {45 * 24, 15 * 24, 0},
+                 {45 * 24, 3 * 24, 1u << KEY_EXPIRING}};
+    use_for_peers(f);
+    open_keyring(f);
+
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        int64_t end_ms = env_wall_ms(f->env) + cases[i].left_hours * HOUR_MS;
+        install(f, &(struct certificate_options){.names = NAMES,
+                                                 .not_before_ms = end_ms - cases[i].lifetime_hours * HOUR_MS,
+                                                 .not_after_ms = end_ms});
+        assert_int_equal(next_findings(f), cases[i].findings);
+    }
+}
+
+/* The node's own certificate expires first, but is new. */
 static void test_intermediate_in_the_chain_warns_before_its_expiry(void **state)
 {
     struct fixture *f = *state;
@@ -681,7 +707,10 @@ static void test_intermediate_in_the_chain_warns_before_its_expiry(void **state)
     certificate_create(&middle, &f->ca,
                        &(struct certificate_options){"/CN=middle", .is_authority = true,
                                                      .not_after_ms = env_wall_ms(f->env) + 20 * DAY_MS});
-    certificate_create(&f->own, &middle, &(struct certificate_options){.names = NAMES});
+    certificate_create(&f->own, &middle,
+                       &(struct certificate_options){.names = NAMES,
+                                                     .not_before_ms = env_wall_ms(f->env),
+                                                     .not_after_ms = env_wall_ms(f->env) + DAY_MS});
     snprintf(chain, sizeof(chain), "%s%s", f->own.pem, middle.pem);
     certificate_write_file(f->env, "/cert", chain);
     certificate_write_file(f->env, "/key", f->own.key_pem);
@@ -733,6 +762,7 @@ int main(void)
         TEST(test_authority_without_crl_warns_and_stays_trusted),
         TEST(test_every_file_of_authorities_warns_before_its_expiry),
         TEST(test_certificate_that_expires_in_use_is_found),
+        TEST(test_short_lived_certificate_warns_in_proportion_to_its_lifetime),
         TEST(test_intermediate_in_the_chain_warns_before_its_expiry),
         TEST(test_bundle_of_public_authorities_does_not_warn),
     };
