@@ -348,7 +348,7 @@ add_library(consumer_workload STATIC cluster/support/consumer_workload.c cluster
 target_link_libraries(consumer_workload PUBLIC cli)
 target_link_libraries(cluster_harness PUBLIC consumer_workload cli PkgConfig::CURL ${CMOCKA_LIBRARY})
 # Tests preload these libraries into a node. They use no sanitizers, whose runtime would have to be loaded first.
-set(PRELOADED clock_fault crash_fault disk_fault link_fault sync_meter)
+set(PRELOADED clock_fault crash_fault disk_fault link_fault memory_fault sync_meter)
 foreach(name ${PRELOADED})
   add_library(${name} MODULE cluster/support/${name}.c)
   set_target_properties(${name} PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}

@@ -39,8 +39,8 @@ enum problem_severity {
     X(REPLICA_CONTRADICTED, "replica_contradicted", NOT_READY,                                               \
       "Keep this node's files: they may be the last copy. See docs/how-to/lost-majority.md.")                \
     X(DOUBTFUL_WRITE, "doubtful_write", NOT_READY,                                                           \
-      "Start the missing node. If it cannot return, stop this node and run flotillad "                       \
-      "--drop-doubtful-writes with its settings, which first shows the cost. See "                           \
+      "Start the missing node. If it cannot return, stop this node and run `flotillad "                      \
+      "--drop-doubtful-writes` with its settings, which first shows the cost. See "                          \
       "docs/how-to/repair-corruption.md.")                                                                   \
     X(DATA_LOSS, "data_loss", UNHEALTHY,                                                                     \
       "Run `flotilla cluster losses`. A disk snapshot or the backup may still have the records: see "        \

@@ -4,6 +4,7 @@
 Until the command, readers get an error and no intact byte leaves the disk. Afterwards, only the batch is missing.
 On a second node, the batches are the markers of transactions, whose outcomes the operator chooses."""
 import glob
+import json
 import os
 import re
 import subprocess
@@ -14,6 +15,7 @@ import urllib.request
 
 sys.dont_write_bytecode = True
 import lost_markers
+from runbook import command_in
 from tls_node import TlsNode
 
 build = os.path.realpath(sys.argv[1])
@@ -25,6 +27,13 @@ LOST = set(range(CORRUPT_BATCH * RECORDS, (CORRUPT_BATCH + 1) * RECORDS))
 def flotilla(*words, input=""):
     return subprocess.run([f"{build}/flotilla", *words, "--bootstrap", node.address("native", "plaintext")],
                           input=input, capture_output=True, text=True, timeout=90)
+
+
+def follow(start, *options):
+    """Runs the command that the problem data_loss advises and that begins with `start`."""
+    problems = json.loads(flotilla("cluster", "status", "--json").stdout)["problems"]
+    advice = next(problem["advice"] for problem in problems if problem["code"] == "data_loss")
+    return flotilla(*command_in(advice, start).split()[1:], *options)
 
 
 def numbers(text, name):
@@ -85,10 +94,11 @@ with node:
     jobs = numbers(flotilla("queue", "receive", "jobs", "--count", "0", "--timeout", "3s").stdout, "jobs")
     node.check(ALL - LOST <= jobs < ALL, f"the queue delivers the other messages, not {len(jobs)}")
 
-    shown = flotilla("cluster", "accept-loss", "--all")
+    node.check(follow("flotilla cluster losses").stdout.count(" open ") == 2, "the advice leads to both losses")
+    shown = follow("flotilla cluster accept-loss")
     node.check(shown.returncode != 0 and "Loss" in shown.stdout, "the command shows the cost, and needs a confirmation")
     node.check(consume().returncode != 0, "the hole stays without it")
-    accepted = flotilla("cluster", "accept-loss", "--all", "--yes")
+    accepted = follow("flotilla cluster accept-loss", "--yes")
     node.check(accepted.returncode == 0, f"the losses are carried out: {accepted.stderr}")
     read = consume()
     node.check(read.returncode == 0 and ALL - LOST <= numbers(read.stdout, "orders") < ALL, "only the batch is missing")

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """test_runbooks_nodes.py BUILD_DIR [TEST...]: mistakes with nodes, their disks and their network; see runbook.py."""
 import ctypes
+import os
 import pathlib
 import re
+import shutil
 import sys
 
 sys.dont_write_bytecode = True
-from runbook import BUILD, rehearsal
+from runbook import BUILD, QUEUE, TOPIC, guide_in, rehearsal, wait_until, wrapper
 from test_http_api import run_cases
 
 
@@ -132,6 +134,21 @@ def test_write_ahead_log_hangs():
         trigger.unlink()
 
 
+def test_disk_hangs_while_the_cluster_grows():
+    """Two more nodes change the voters of the metadata log, which node 3 cannot store."""
+    with rehearsal() as r:
+        trigger = with_faulty_disk(r, 3)
+        trigger.write_text("hung /node-3/")
+        r.expect("disk_slow")
+        r.local("add")
+        r.local("add")
+        r.expect("disk_stalled", "Stop the node", "repair its disk")
+        r.local("kill", "3")
+        wait_until(lambda: r.clients.send(QUEUE), "the clients do not move to the other nodes")
+        trigger.unlink()
+        r.restart(3)
+
+
 def test_majority_cannot_write():
     with rehearsal() as r:
         trigger = with_faulty_disk(r, 1, 2, 3)
@@ -178,6 +195,38 @@ def test_disk_flips_a_bit():
         r.expect("corruption", "replace the disk if this recurs")
         r.wait_until_healthy(["corruption"])
         assert r.tool("consume", "audit", "--from", "beginning", "--exit-at-end").split() == ["flipped", "intact"]
+
+
+def test_two_machines_return_to_snapshots():
+    """They form a majority while node 3, which has every acknowledged message, is down."""
+    with rehearsal() as r:
+        data = {node: f"{r.directory}/node-{node}/data" for node in (1, 2, 3)}
+        r.clients.stop()
+        r.local("stop")
+        for node in 1, 2:
+            shutil.copytree(data[node], f"{r.scratch}/snapshot-{node}")
+        r.local("start")
+        for target in TOPIC, QUEUE:
+            wait_until(lambda: r.clients.send(target), f"{target} accepts no writes")
+        r.wait_until_healthy()
+        r.local("stop")
+
+        for node in 1, 2:
+            shutil.rmtree(data[node])
+            os.rename(f"{r.scratch}/snapshot-{node}", data[node])
+            r.restart(node, check=False)
+        r.tool("queue", "send", QUEUE, "other history")
+        r.restart(3, check=False)
+        guide = guide_in(r.expect("replica_contradicted", "Keep this node's files"))
+
+        assert "Give all other nodes empty data directories" in guide
+        r.local("stop")
+        for node in 1, 2:
+            shutil.rmtree(data[node])
+        option = re.search(r"Run this on every survivor:\s+.* flotillad --config \S+ (\S+)", guide)[1]
+        r.restart(3, check=False, FLOTILLAD=wrapper(r, f'set -- "$@" {option}'))
+        for node in data:
+            r.restart(node, check=False)
 
 
 run_cases(globals())

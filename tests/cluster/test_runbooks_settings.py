@@ -7,19 +7,11 @@ import sys
 from unittest import mock
 
 sys.dont_write_bytecode = True
-from runbook import BUILD, QUEUE, rehearsal
+from runbook import BUILD, QUEUE, rehearsal, wrapper
 from test_http_api import run_cases
 
 NEXT = f"{BUILD}/next/flotillad"
 WEBHOOK = "--webhook-url", "http://127.0.0.1:1/", "--webhook-secret", "whsec_" + "A" * 32
-
-
-def wrapper(r, script):
-    """Returns a program for the variable FLOTILLAD. It runs `script`, which may change "$@", and then the node."""
-    path = pathlib.Path(r.scratch, "flotillad")
-    path.write_text(f'#!/usr/bin/env bash\n{script}\nexec {BUILD}/flotillad "$@"\n')
-    path.chmod(0o700)
-    return str(path)
 
 
 def restart_with_listeners(r, node, listeners):
@@ -125,6 +117,22 @@ def test_upgrade_is_left_half_done_and_then_rolled_back():
         r.restart(3, check=False)
         r.expect("version_too_old", "Install the version that the other nodes run")
         r.restart(3, FLOTILLAD=NEXT)
+
+
+def test_disk_hangs_during_an_upgrade():
+    with rehearsal() as r:
+        trigger = pathlib.Path(r.scratch, "disk")
+        for node in 1, 2:
+            r.restart(node, FLOTILLAD=NEXT)
+        r.restart(3, FLOTILLAD=NEXT, LD_PRELOAD=f"{BUILD}/disk_fault.so", DISK_FAULT_TRIGGER=str(trigger))
+        r.wait_until_healthy()
+        trigger.write_text("hung /node-3/")
+        assert "the upgrade is incomplete" in r.shell("flotilla cluster upgrade", check=False)
+        r.local("kill", "3")
+
+        advice = r.expect("upgrade_incomplete", "Start all nodes with the new version")
+        r.restart(3, FLOTILLAD=NEXT)
+        r.follow(advice, "flotilla cluster upgrade")
 
 
 run_cases(globals())

@@ -10,6 +10,7 @@ import threading
 import time
 
 sys.dont_write_bytecode = True
+from impostor import send_garbage_as_peer
 from runbook import BUILD, rehearsal, wait_until
 from test_http_api import run_cases
 
@@ -21,6 +22,26 @@ def test_descriptors_run_out():
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (used + used // 10, hard_limit))
         r.expect("descriptors_low", "Raise the limit of open files", "restart the node")
         r.local("restart", "2")
+
+
+def test_container_gets_less_memory():
+    with rehearsal("--nodes", "1") as r:
+        limit = f"{r.scratch}/limit"
+        r.restart(1, LD_PRELOAD=f"{BUILD}/memory_fault.so", MEMORY_FAULT_TRIGGER=limit)
+        r.shell(f"awk '/^RssAnon:/ {{print $2 * 1024}}' /proc/{r.pid(1)}/status >{limit}")
+        r.expect("memory_high", "Add memory")
+        os.unlink(limit)
+
+
+def test_another_program_reaches_the_peer_port():
+    with rehearsal(lasting=["peer_messages_corrupt"]) as r:
+        with open(f"{r.directory}/cluster.json") as file:
+            cluster_id = json.load(file)["cluster_id"].encode()
+        r.local("kill", "3")
+        r.expect("node_down", "Start the node")
+        send_garbage_as_peer(1, r.ports(1)["peer_port"], cluster_id, peer=3)
+        r.expect("peer_messages_corrupt", "only nodes can reach the peer port")
+        r.restart(3)
 
 
 def test_breaker_trips():

@@ -238,6 +238,8 @@ static void test_last_frame_lost_on_all_nodes_waits_until_it_is_accepted(void **
 
 /* ---- a torn write while a node stays away ---- */
 
+enum { OPTION_SIZE = 64 };
+
 struct awaited_problem {
     struct local_node *node;
     const char *text;
@@ -251,6 +253,17 @@ static bool reports_problem(void *data)
     bool reports = status == 503 && body != NULL && strstr(body, p->text) != NULL;
     free(body);
     return reports;
+}
+
+/* Copies the option of the command `flotillad OPTION` that the status advises for doubtful_write. */
+static void read_advised_option(const struct local_node *node, char option[OPTION_SIZE])
+{
+    char *status = scrape(node, NULL, "/v1/cluster", NULL);
+    assert_non_null(status);
+    const char *problem = strstr(status, "\"doubtful_write\"");
+    assert_non_null(problem);
+    assert_int_equal(sscanf(problem, "%*[^`}]`flotillad %63[^`]", option), 1);
+    free(status);
 }
 
 static void tear_last_write(const struct replica_files *files)
@@ -292,10 +305,16 @@ static int64_t drop_doubtful_write(bool is_in_metadata, const char *problem, con
 
     scenario_start_node(s, 3);
     for (int start = 0; start < 2; start++) {
+        char option[OPTION_SIZE], confirmed[2 * OPTION_SIZE];
         scenario_start_node(s, 2);
         wait_until(reports_problem, &waiting, TIMEOUT_MS, problem);
+        read_advised_option(waiting.node, option);
         scenario_stop_node(s, 2);
-        scenario_repair(s, 2, start == 0 ? "--drop-doubtful-writes" : "--drop-doubtful-writes=yes", cost);
+
+        /* The first run changes nothing, and names the option of the second. */
+        snprintf(confirmed, sizeof confirmed, "%s=yes", option);
+        scenario_repair(s, 2, start == 0 ? option : confirmed, cost);
+        assert_true(scenario_log_has(s, 2, 0, confirmed));
     }
 
     scenario_start_node(s, 2);

@@ -43,7 +43,7 @@ def fault_of_row(code, kind, detail):
     if kind == "reason":
         is_reason = len(detail.split()) >= 5 and not re.search(r"\b(yet|todo|later)\b", detail, re.I)
         return None if is_reason else "state in a sentence why no test is needed or possible"
-    return None if kind == "missing" else "the second column is test, reason or missing"
+    return "the second column is test or reason"
 
 
 def faults(rows):
@@ -60,7 +60,6 @@ def faults(rows):
 def main():
     lines = [line for line in (ROOT / TABLE).read_text().splitlines() if line and not line.startswith("#")]
     rows = [(line.split(None, 2) + ["", ""])[:3] for line in lines]
-    print("without a runbook test:", *(code for code, kind, _ in rows if kind == "missing"))
     sys.exit("\n".join(f"{TABLE}: {fault}" for fault in faults(rows)) or 0)
 
 
