@@ -52,7 +52,7 @@ enum problem_severity {
       "Check the disk and what else uses it. The node gets its leaderships back when the disk is fast "      \
       "again.")                                                                                              \
     X(CLOCK_SKEWED, "clock_skewed", UNHEALTHY,                                                               \
-      "Correct the clock and check NTP. If the clocks are right, see the setting reset-cluster-time.")       \
+      "Correct the clock of this node, and check that NTP runs and reaches its servers.")                    \
     X(OUT_OF_SYNC, "out_of_sync", UNHEALTHY, "If this lasts, check the node's disk latency and network.")    \
     X(ADDRESS_CONFLICT, "address_conflict", UNHEALTHY, "Give each node its own advertised host or port.")    \
     X(LINK_RELAYED, "link_relayed", WARNING,                                                                 \
