@@ -9,7 +9,7 @@
 #include "node/storage/address_book.h"
 
 /* Records a step by `size_ms` that has led to `now_ms`. This node may have overlooked it for `unseen_ms`. A
- * full list loses its oldest step. */
+ * full list first merges two steps, after which some timestamps look younger, but none older. */
 void wall_steps_add(struct wall_steps *steps, int64_t now_ms, int64_t size_ms, int64_t unseen_ms);
 /* Appends a step from a file or a peer. Returns false if the list is full or a time is out of range. */
 bool wall_steps_load(struct wall_steps *steps, struct wall_step step);

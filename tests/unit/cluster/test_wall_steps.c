@@ -1,6 +1,7 @@
 #include "node/cluster/clock/wall_steps.h"
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -47,15 +48,66 @@ static void test_nothing_is_too_old_after_any_two_steps(void **state)
     }
 }
 
-static void test_full_list_loses_its_oldest_step(void **state)
+enum { STEPS = 10 * WALL_STEPS_MAX, STAMPS_PER_ERA = 3, STAMPS = STEPS * STAMPS_PER_ERA };
+
+/* A record, and the time for which the cluster had run when it was written. */
+struct stamp {
+    int64_t timestamp_ms, written_ms;
+};
+
+static void test_records_expire_on_a_machine_that_sleeps_every_night(void **state)
 {
     (void)state;
     struct wall_steps steps = {0};
-    for (int64_t i = 0; i <= WALL_STEPS_MAX; i++)
-        wall_steps_add(&steps, start_ms + i * HOUR, MINUTE, 0);
+    const int64_t day_ms = 24 * HOUR, awake_ms = 8 * HOUR;
+    for (int64_t day = 1; day <= STEPS; day++) {
+        const int64_t now_ms = start_ms + day * day_ms;
+        wall_steps_add(&steps, now_ms, day_ms - awake_ms, 0);
+        for (int64_t days = 1; days <= day; days++) {
+            const int64_t age_ms = days * awake_ms - HOUR;
+            assert_in_range(wall_steps_age_ms(&steps, now_ms, now_ms - days * day_ms + HOUR), age_ms / 2,
+                            age_ms);
+        }
+    }
     assert_int_equal(steps.count, WALL_STEPS_MAX);
-    assert_int_equal(steps.items[0].to_ms, start_ms + HOUR);
     assert_false(wall_steps_load(&steps, steps.items[0]));
+}
+
+static int64_t random_duration_ms(void)
+{
+    return (int64_t)MINUTE * (1 + rand() % 60) << rand() % 8;
+}
+
+static void assert_none_is_too_old(const struct wall_steps *steps, struct stamp now,
+                                   const struct stamp *stamps, size_t count)
+{
+    for (const struct stamp *s = stamps; s < stamps + count; s++) {
+        const int64_t age_ms = now.written_ms - s->written_ms;
+        assert_true(wall_steps_age_ms(steps, now.timestamp_ms, s->timestamp_ms) <= age_ms);
+        assert_true(s->timestamp_ms >= wall_steps_lowest_ms(steps, now.timestamp_ms, age_ms + 1));
+    }
+}
+
+static void test_nothing_is_too_old_after_many_steps(void **state)
+{
+    (void)state;
+    for (unsigned seed = 0; seed < 20; seed++) {
+        static struct stamp stamps[STAMPS];
+        struct wall_steps steps = {0};
+        struct stamp now = {start_ms, 0};
+        srand(seed);
+        for (size_t count = 0; count < STAMPS;) {
+            const int64_t run_ms = random_duration_ms();
+            now = (struct stamp){now.timestamp_ms + run_ms, now.written_ms + run_ms};
+            stamps[count++] = now;
+            if (count % STAMPS_PER_ERA != 0)
+                continue;
+
+            const int64_t size_ms = random_duration_ms() * ((unsigned)rand() % 4 < seed % 5 ? -5 : 5);
+            wall_steps_add(&steps, now.timestamp_ms += size_ms, size_ms, 0);
+            assert_none_is_too_old(&steps, now, stamps, count);
+        }
+    }
 }
 
 int main(void)
@@ -63,7 +115,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_age_omits_a_step_forward),
         cmocka_unit_test(test_nothing_is_too_old_after_any_two_steps),
-        cmocka_unit_test(test_full_list_loses_its_oldest_step),
+        cmocka_unit_test(test_records_expire_on_a_machine_that_sleeps_every_night),
+        cmocka_unit_test(test_nothing_is_too_old_after_many_steps),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
