@@ -70,7 +70,7 @@ groups:
         expr: flotilla_clock_skewed > 0
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "the clock of {{ $labels.instance }} is more than 5 s from the cluster time"}
+        annotations: {summary: "the clock of {{ $labels.instance }} is more than 5 s from the majority's"}
       - alert: FlotillaLimitNear
         expr: flotilla_limit_near > 0
         for: 30s

@@ -10,8 +10,10 @@
 #include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 _Static_assert((int)NODE_SET_MAX <= (int)CLOCK_VOTERS_MAX, "every voter needs a sample");
+_Static_assert(STEP_TIMES_MAX == 2 * WALL_STEPS_MAX, "a step has two times");
 
 enum {
     POLL_INTERVAL_MS = 1000,
@@ -99,19 +101,17 @@ static void log_changes(struct cluster *c)
 {
     struct cluster_clock *k = c->clock;
     bool skewed = cluster_clock_skewed(c), adrift = is_adrift(c);
-    if (skewed == k->was_skewed && adrift == k->was_adrift)
-        return;
+    if (adrift && !k->was_adrift)
+        LOG(c->logger, LOG_WARN, "the cluster time differs from most clocks, and approaches them slowly",
+            "lead_ms=%" PRId64, cluster_time_lead_ms(c));
+    if (skewed && !k->was_skewed)
+        LOG(c->logger, LOG_ERROR, "this node's clock differs from most clocks, and is ignored",
+            "offset_ms=%" PRId64, cluster_clock_offset_ms(c));
+    if (!skewed && k->was_skewed)
+        LOG(c->logger, LOG_INFO, "this node's clock agrees with most clocks again", "offset_ms=%" PRId64,
+            cluster_clock_offset_ms(c));
     k->was_skewed = skewed;
     k->was_adrift = adrift;
-    if (adrift)
-        LOG(c->logger, LOG_ERROR, "the cluster time differs from most clocks, and approaches them slowly",
-            "lead_ms=%" PRId64, cluster_time_lead_ms(c));
-    else if (skewed)
-        LOG(c->logger, LOG_ERROR, "this node's clock differs from the cluster time, and is ignored",
-            "offset_ms=%" PRId64, cluster_clock_offset_ms(c));
-    else
-        LOG(c->logger, LOG_INFO, "this node's clock agrees with the cluster time again", "offset_ms=%" PRId64,
-            cluster_clock_offset_ms(c));
 }
 
 /* A step is saved immediately, because the next process would take it for a part of the outage. */
@@ -149,6 +149,47 @@ static void update(struct cluster *c)
     save_if_due(c, now);
 }
 
+/* ---- passing the steps on ---- */
+
+void cluster_record_clock(const struct cluster *c, struct clock_record *record)
+{
+    const struct wall_steps *steps = &c->clock->keeper.steps;
+    *record = (struct clock_record){.lead_ms = cluster_time_lead_ms(c)};
+    for (unsigned i = 0; i < steps->count; i++) {
+        record->steps_ms[record->count++] = steps->items[i].from_ms;
+        record->steps_ms[record->count++] = steps->items[i].to_ms;
+    }
+}
+
+/* Returns false, and keeps the steps before it, if one is invalid. */
+static bool load_steps(struct wall_steps *steps, const int64_t *steps_ms, size_t count)
+{
+    steps->count = 0;
+    for (size_t i = 0; i + 1 < count; i += 2)
+        if (!wall_steps_load(steps, (struct wall_step){steps_ms[i], steps_ms[i + 1]}))
+            return false;
+    return true;
+}
+
+bool cluster_inherit_steps(struct cluster *c, const int64_t *steps_ms, size_t count)
+{
+    struct wall_steps *own = &c->clock->keeper.steps, wanted;
+    (void)load_steps(&wanted, steps_ms, count);
+    if (wanted.count == 0 && own->count == 0)
+        return true;
+    /* Without any step, the next start would take this cluster's lead for one. */
+    if (wanted.count == 0)
+        (void)wall_steps_load(&wanted, (struct wall_step){0, 0});
+
+    if (own->count != wanted.count ||
+        memcmp(own->items, wanted.items, own->count * sizeof *own->items) != 0) {
+        *own = wanted;
+        c->tracking.is_dirty |= is_first_core(c);
+        cluster_wake(c);
+    }
+    return !is_first_core(c) || (!c->tracking.is_dirty && !c->tracking.is_saving);
+}
+
 /* ---- polling ---- */
 
 void clock_handle_request(void *data, struct rpc_call *call, const struct rpc_received *request)
@@ -169,13 +210,10 @@ void clock_handle_request(void *data, struct rpc_call *call, const struct rpc_re
     response.clock_ms = is_sibling ? report.wall_ms : report.clock_ms;
     response.corrected_ms = report.corrected_ms;
 
-    const struct wall_steps *steps = &c->clock->keeper.steps;
-    int64_t steps_ms[2 * WALL_STEPS_MAX];
-    response.steps_ms = steps_ms;
-    for (unsigned i = 0; i < steps->count; i++) {
-        steps_ms[response.n_steps_ms++] = steps->items[i].from_ms;
-        steps_ms[response.n_steps_ms++] = steps->items[i].to_ms;
-    }
+    struct clock_record record;
+    cluster_record_clock(c, &record);
+    response.steps_ms = record.steps_ms;
+    response.n_steps_ms = record.count;
     rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
 }
 
@@ -183,10 +221,7 @@ static void take_sample(const struct clock_request *request, const Flotilla__Clo
 {
     const struct clock_report report = {r->is_set, r->time_ms, r->wall_ms, r->clock_ms, r->corrected_ms};
     struct clock_source *s = request->source;
-    s->has_sample = clock_report_is_valid(&report);
-    s->steps.count = 0;
-    for (size_t i = 0; i + 1 < r->n_steps_ms && s->has_sample; i += 2)
-        s->has_sample = wall_steps_load(&s->steps, (struct wall_step){r->steps_ms[i], r->steps_ms[i + 1]});
+    s->has_sample = clock_report_is_valid(&report) && load_steps(&s->steps, r->steps_ms, r->n_steps_ms);
     s->is_agreed = r->is_agreed;
     s->sample =
         (struct clock_sample){report, request->sent_ms, env_uptime_ms(request->cluster->env), &s->steps};
@@ -341,14 +376,13 @@ bool cluster_clock_skewed(const struct cluster *c)
 int64_t cluster_clock_offset_ms(const struct cluster *c)
 {
     const struct clock_report now = timekeeper_report(&c->clock->keeper, read_clocks_together(c->env));
-    return now.is_set ? now.clock_ms - now.time_ms : 0;
+    return now.is_set ? now.clock_ms - now.wall_ms : 0;
 }
 
 void clock_check(const struct cluster *c, struct problem_list *list)
 {
     int64_t offset_ms = cluster_clock_offset_ms(c);
     if (llabs(offset_ms) > CLOCK_TOLERANCE_MS)
-        problem_add(list, PROBLEM_CLOCK_SKEWED, "the clock is %lld s %s the cluster's time%s",
-                    llabs(offset_ms / 1000), offset_ms < 0 ? "behind" : "ahead of",
-                    is_adrift(c) ? ", which differs from most clocks" : "");
+        problem_add(list, PROBLEM_CLOCK_SKEWED, "the clock is %lld s %s the majority's time",
+                    llabs(offset_ms / 1000), offset_ms < 0 ? "behind" : "ahead of");
 }

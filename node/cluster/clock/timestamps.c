@@ -47,3 +47,8 @@ bool timestamps_went_back(const struct cluster *c)
 {
     return wall_steps_went_back(cluster_wall_steps(c));
 }
+
+bool timestamps_differ(const struct cluster *c)
+{
+    return cluster_wall_steps(c)->count > 0 || cluster_time_lead_ms(c) != 0;
+}

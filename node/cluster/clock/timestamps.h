@@ -9,6 +9,7 @@
 #define CLUSTER_CLOCK_TIMESTAMPS_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 struct cluster;
@@ -29,7 +30,25 @@ int64_t timestamp_older_than(const struct cluster *c, int64_t age_ms, enum stamp
 /* Returns true if a later record may have a much lower timestamp, because the wall time has stepped back. */
 bool timestamps_went_back(const struct cluster *c);
 
-/* clock.c provides this for the functions above. */
+/* Returns false if the two times have always been equal. */
+bool timestamps_differ(const struct cluster *c);
+
+/* ---- provided by clock.c ---- */
+
+enum { STEP_TIMES_MAX = 64 };
+
+/* What another cluster needs to interpret this one's times and timestamps. */
+struct clock_record {
+    int64_t lead_ms; /* The cluster time minus the wall time. */
+    size_t count;
+    int64_t steps_ms[STEP_TIMES_MAX]; /* The wall times before and after each step. */
+};
+
+void cluster_record_clock(const struct cluster *c, struct clock_record *record);
+/* Replaces this node's steps with those of the cluster whose records it is about to restore. Returns true
+ * once they are durable. Until then, call it again. */
+bool cluster_inherit_steps(struct cluster *c, const int64_t *steps_ms, size_t count);
+/* Only the functions above use this. */
 const struct wall_steps *cluster_wall_steps(const struct cluster *c);
 
 #endif

@@ -163,13 +163,20 @@ static bool all_is_deleted(void *data)
     return !has_record() && !has_offset();
 }
 
-static void assert_kept_and_reported(void)
+/* `offset_ms` is how far the clock of node 1 is ahead of the majority's. */
+static void assert_kept_with_offset(int64_t offset_ms)
 {
     run_for_ms(SEVERAL_CHECKS_MS);
     assert_true(has_record());
     assert_true(has_offset());
-    assert_true(cluster_clock_skewed(cluster.nodes[0]->cluster));
-    assert_in_range(cluster_clock_offset_ms(cluster.nodes[0]->cluster) - error_ms + 1000, 0, 2000);
+    assert_int_equal(cluster_clock_skewed(cluster.nodes[0]->cluster), offset_ms != 0);
+    assert_in_range(cluster_clock_offset_ms(cluster.nodes[0]->cluster) - offset_ms + 1000, 0, 2000);
+}
+
+/* A single node is its own majority. */
+static void assert_kept_and_reported(void)
+{
+    assert_kept_with_offset(cluster.count > 1 ? error_ms : 0);
 }
 
 static void assert_deleted_on_time_with_correct_clock(void)
@@ -232,7 +239,7 @@ static void test_nothing_is_deleted_when_all_clocks_jump_ahead(void **state)
     set_clock_error(days_ms);
     for (unsigned i = 1; i < cluster.count; i++)
         sim_host_step_wall_clock(cluster.hosts[i], days_ms);
-    assert_kept_and_reported();
+    assert_kept_with_offset(0);
 }
 
 /* ---- queues ---- */
@@ -390,11 +397,12 @@ static void test_queues_keep_time_when_the_only_clock_is_corrected(void **state)
         send_to_all(fields);
         assert_due_and_expired_on_time();
     }
-    assert_true(cluster_clock_skewed(cluster.nodes[0]->cluster));
+    assert_false(cluster_clock_skewed(cluster.nodes[0]->cluster));
+    assert_true(cluster_time_lead_ms(cluster.nodes[0]->cluster) > HOUR_MS);
     stop_all();
     cluster.configs[0].reset_cluster_time = true;
     start_first(1);
-    assert_false(cluster_clock_skewed(cluster.nodes[0]->cluster));
+    assert_int_equal(cluster_time_lead_ms(cluster.nodes[0]->cluster), 0);
 }
 
 /* ---- a step of the majority ---- */
