@@ -5,6 +5,7 @@
 #include "node/api/operations.h"
 #include "node/api/operations/offsets.h"
 #include "node/api/problem.h"
+#include "node/api/times.h"
 #include "node/base/assert.h"
 #include "node/config/config.h"
 #include "node/env/activity.h"
@@ -254,6 +255,9 @@ static json_t *explain_outage(struct api_call *call, unsigned status, json_t *bo
 static void end(void *data, unsigned status, json_t *body)
 {
     struct api_call *call = data;
+    if (status < 400 && !call->is_relayed)
+        body = api_show_times(call, body);
+
     if (status == 404 && call->names_status != 0)
         report_error(complete, call, call->names_status, names_error_text(call->names_status));
     else if (call->operation->messages != NULL && !call->is_relayed && status < 400)

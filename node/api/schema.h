@@ -19,7 +19,8 @@ enum field_type {
 enum field_flag {
     OPTIONAL = 0,
     REQUIRED = 1,
-    LIST = 2, /* The value is an array of the type. */
+    LIST = 2,         /* The value is an array of the type. */
+    CLUSTER_TIME = 4, /* An operation returns a cluster time, and the client gets a timestamp (times.h). */
 };
 
 enum { SCHEMA_ITEMS_MAX = 1000 }; /* Limit on the size of a list or map in a request. */

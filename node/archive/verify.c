@@ -6,6 +6,7 @@
 #include "node/archive/verify.h"
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/catalog/history.h"
+#include "node/archive/catalog/timeline.h"
 #include "node/archive/remote/check.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/error.h"
@@ -434,7 +435,7 @@ static void on_cut(struct history_req *req, int status)
         note_header(v, req->found);
         v->full_cut = req->found->full_cut;
         v->is_restore_point = req->found->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
-        v->restore_point_ms = req->found->restore_point_ms;
+        v->restore_point_ms = timeline_timestamp(req->found->timeline, req->found->restore_point_ms);
     }
     if (fetch_status_is_damage(status)) {
         v->lacks_catalog = true;

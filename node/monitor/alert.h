@@ -39,7 +39,7 @@ struct alert {
     char name[ALERT_NAME_SIZE];       /* Of the queue or the consumer group. */
     char subject[ALERT_SUBJECT_SIZE]; /* Such as "node 2". The code and the subject identify an alert. */
     char message[ALERT_MESSAGE_SIZE];
-    int64_t since_ms; /* When this node learned of the condition, by the cluster's clock. */
+    int64_t since_ms; /* When this node learned of the condition, as a wall time. */
 };
 
 /* Returns a new object, which the HTTP API and the events share. */

@@ -59,7 +59,7 @@ static inline bool alert_is_shown(const struct alert_entry *entry)
 /* Ignores an unknown code, and a new alert on a queue or a group beyond LIMIT_OBJECT_ALERTS.
  * The cores of a host share one alert, which has the message of the first. */
 void alert_table_observe(struct alert_table *t, const struct alert_condition *condition);
-/* `now_ms` is monotonic, and `time_ms` is the cluster's clock. */
+/* `now_ms` is monotonic, and `time_ms` is the wall time. */
 void alert_table_evaluate(struct alert_table *t, uint64_t now_ms, int64_t time_ms);
 /* Writes the key of a condition, whose code must be known. */
 void alert_table_key(const struct alert_condition *condition, char key[ALERT_KEY_SIZE]);

@@ -135,7 +135,7 @@ static void add_event(const struct service *s, struct batch_builder *batch, cons
                       const char *state, json_t *alert)
 {
     static const unsigned char content_type[] = "application/json";
-    int64_t time_ms = cluster_time_ms(s->cluster);
+    int64_t time_ms = cluster_wall_ms(s->cluster);
     json_t *event = json_pack("{ss ss sI}", "type", "alert", "state", state, "time_ms", (json_int_t)time_ms);
     json_object_set_new(event, "cluster", json_string(s->config->cluster_id));
     json_object_update_missing_new(event, alert);

@@ -364,7 +364,7 @@ static void evaluate_alerts(struct monitor *m)
     observe_partitions(m, "under_replicated", under_replicated, "too few replicas in sync");
     observe_partitions(m, "replica_missing", status->on_retired_nodes, "a replica on a removed node");
     observe_partitions(m, "majority_lost", status->without_majority, "no majority without the removed nodes");
-    alert_table_evaluate(&m->alerts, env_now_ms(s->env), cluster_time_ms(s->cluster));
+    alert_table_evaluate(&m->alerts, env_now_ms(s->env), cluster_wall_ms(s->cluster));
 }
 
 static void on_alert_changed(void *data, const struct alert *alert, bool fires)

@@ -584,7 +584,7 @@ int64_t partition_time_ms(const struct partition *p)
 /* The coordinators measure durations by the timestamps of their records. */
 static bool stamps_cluster_time(const struct partition *p)
 {
-    return p->is_internal && !p->is_private;
+    return p->machine != NULL;
 }
 
 static enum stamped_by stamped_by(const struct partition *p)

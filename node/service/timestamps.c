@@ -3,6 +3,11 @@
 #include "node/service/service.h"
 #include "proto/queue/message.h"
 
+bool service_times_differ(const struct service *s)
+{
+    return timestamps_differ(s->cluster);
+}
+
 int64_t service_timestamp_of(const struct service *s, int64_t time_ms)
 {
     return timestamp_of_time(s->cluster, time_ms);

@@ -2,11 +2,14 @@
 #ifndef SERVICE_TIMESTAMPS_H
 #define SERVICE_TIMESTAMPS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct record;
 struct service;
 
+/* Returns false if the functions below change no value. */
+bool service_times_differ(const struct service *s);
 /* Returns the timestamp to show for a past or future cluster time. */
 int64_t service_timestamp_of(const struct service *s, int64_t time_ms);
 /* Returns the cluster time at which the cluster has given a record this timestamp. */

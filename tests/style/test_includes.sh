@@ -10,6 +10,7 @@ layers=(base selector env net storage config security bucket remote rpc consensu
 frontend_headers=(
     node/archive/backup/commands.h
     node/archive/catalog/staleness.h
+    node/archive/catalog/timeline.h
     node/archive/restore/restore_view.h
     node/cluster/cluster_op.h
     node/cluster/health.h

@@ -189,7 +189,7 @@ static const struct field progress_fields[] = {
     INTEGER("other_members", OPTIONAL, "The number of further members of a share group that read it."),
     INTEGER("committed_offset", OPTIONAL, "The next offset that the group reads."),
     INTEGER("initial_offset", OPTIONAL, "Before the first commit: where the owner began to read, if known."),
-    INTEGER("commit_time_ms", OPTIONAL, "The time of the commit."),
+    INTEGER("commit_time_ms", OPTIONAL | CLUSTER_TIME, "The time of the commit."),
     STRING("metadata", OPTIONAL, "The text that the client has committed with the offset."),
     INTEGER("lag", OPTIONAL, "The offsets that remain to be read, or a share group's unsettled records."),
     INTEGER("lag_ms", OPTIONAL, "The age of the oldest unread record; 0 only if there is none."),

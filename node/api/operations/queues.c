@@ -9,7 +9,6 @@
 #include "node/service/access/access_admin.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/default_queue_type.h"
-#include "node/service/timestamps.h"
 #include "proto/queue/dependencies.h"
 #include "proto/util/memory.h"
 #include "schema/json_text.h"
@@ -174,8 +173,8 @@ static void delete_vhost(struct api_call *call)
         MAP("settings", REQUIRED, "The settings that were set for this queue, and its labels."),             \
         INTEGER("partitions", OPTIONAL, "Absent if the user may not describe the queue's topic."),           \
         STRING("owner", OPTIONAL, "The user whose storage quota applies, unless anonymous or hidden."),      \
-        INTEGER("created_ms", OPTIONAL, "The time of its creation."),                                        \
-        INTEGER("changed_ms", OPTIONAL, "The time of the last change of a setting."),                        \
+        INTEGER("created_ms", OPTIONAL | CLUSTER_TIME, "The time of its creation."),                         \
+        INTEGER("changed_ms", OPTIONAL | CLUSTER_TIME, "The time of the last change of a setting."),         \
         STRING("topic", OPTIONAL, "The topic to which the queue is attached, or which the stream is."),      \
         BOOLEAN("stream", OPTIONAL,                                                                          \
                 "True for a stream. Its figures are `leader`, `ready` and `published`."),                    \
@@ -245,11 +244,9 @@ static json_t *summarize(const struct session *session, const struct queue_meta 
     if (admin_visible_owner(session, ACL_QUEUE, scoped, q->user) != NULL)
         json_object_set_new(result, "owner", value_of_text(q->user));
     if (q->created_ms != 0)
-        json_object_set_new(result, "created_ms",
-                            json_integer(service_timestamp_of(session->service, q->created_ms)));
+        json_object_set_new(result, "created_ms", json_integer(q->created_ms));
     if (q->changed_ms != 0)
-        json_object_set_new(result, "changed_ms",
-                            json_integer(service_timestamp_of(session->service, q->changed_ms)));
+        json_object_set_new(result, "changed_ms", json_integer(q->changed_ms));
     if (q->storage == QUEUE_STREAM)
         json_object_set_new(result, "stream", json_true());
     if (q->storage == QUEUE_STREAM || q->storage == QUEUE_ATTACHED)

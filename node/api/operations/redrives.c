@@ -15,7 +15,7 @@ enum { ID_DIGITS_MAX = 16, PROGRESS_TIMEOUT_MS = 2000, EDITED_JSON_MAX = 1024 * 
 const struct field redrive_fields[] = {
     STRING("id", REQUIRED, "Identifies the redrive within its queue."),
     STRING("state", REQUIRED, "running, canceling, completed, canceled or failed."),
-    INTEGER("started_ms", REQUIRED, "The time of its start."),
+    INTEGER("started_ms", REQUIRED | CLUSTER_TIME, "The time of its start."),
     STRING("to", OPTIONAL, "The target. Without one, each message returns to the queue in which it died."),
     STRING("dead_from", OPTIONAL, "Only the dead letters of this queue are selected."),
     STRING("filter", OPTIONAL, "The selector, with the conditions on the reason and the message id."),

@@ -17,7 +17,7 @@
         INTEGER("producer_id", REQUIRED, "The id of its producer."),                                         \
         INTEGER("producer_epoch", REQUIRED, "The epoch of its producer."),                                   \
         INTEGER("timeout_ms", REQUIRED, "The time after which an ongoing transaction is aborted."),          \
-        INTEGER("start_time_ms", OPTIONAL, "The start of the current or last transaction."),                 \
+        INTEGER("start_time_ms", OPTIONAL | CLUSTER_TIME, "The start of the current or last transaction."),  \
         INTEGER("age_ms", OPTIONAL, "The time since the start of an unfinished transaction."),               \
         INTEGER("time_left_ms", OPTIONAL, "The time until an ongoing transaction is aborted."),              \
         INTEGER("partition_count", REQUIRED,                                                                 \

@@ -83,6 +83,7 @@ void coordinator_publish_status(struct backup_coordinator *c)
         if (c->round.is_archived)
             status.stale = c->stale_groups > 0 ? &c->round.stale.message : NULL;
         status.is_final = h->is_final;
+        status.timeline = h->timeline;
         status.gaps = h->gaps;
         status.n_gaps = h->n_gaps;
         status.live_bytes = status.remote_bytes = 0;

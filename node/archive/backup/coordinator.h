@@ -5,6 +5,8 @@
 #include "node/archive/backup/internal.h"
 #include "node/archive/backup/plan.h"
 #include "node/archive/catalog/sections.h"
+#include "node/archive/catalog/timeline.h"
+#include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
 
 enum {
@@ -47,6 +49,8 @@ struct cut_attempt {
     uint64_t announced_after;           /* The applied index of the metadata log before that. */
     uint64_t damaged_cut;               /* The newest cut, if it cannot be loaded. */
     uint64_t places[CLUSTER_NODES_MAX]; /* See Header. */
+    struct clock_record clock;
+    struct timeline timeline;
     size_t place_count;
     bool has_moved;           /* No host has reported the place that the newest cut has for it. */
     bool has_unjudged_upload; /* The survey has met an upload of a partition without a leader. */

@@ -265,7 +265,7 @@ static void write_cut(struct backup_coordinator *c, Flotilla__Archive__Cut *cut,
     section_writer_start(&c->writer);
 }
 
-/* The result points into `previous`. */
+/* The result points into `previous` and the round. */
 static Flotilla__Archive__Header next_header(struct backup_coordinator *c,
                                              const Flotilla__Archive__Header *previous)
 {
@@ -294,6 +294,11 @@ static Flotilla__Archive__Header next_header(struct backup_coordinator *c,
         h.places = c->round.places;
         h.n_places = c->round.place_count;
     }
+
+    cluster_record_clock(options(c)->cluster, &c->round.clock);
+    h.steps_ms = c->round.clock.steps_ms;
+    h.n_steps_ms = c->round.clock.count;
+    timeline_extend(&c->round.timeline, &h, previous->time_ms, c->round.clock.lead_ms);
     return h;
 }
 

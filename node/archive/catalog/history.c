@@ -1,6 +1,7 @@
 /* A search lists the cuts, reads the newest, bisects by time, and applies the chain of the cut that it finds.
  */
 #include "node/archive/catalog/history.h"
+#include "node/archive/catalog/timeline.h"
 #include "node/bucket/envelope.h"
 #include "node/env/thresholds.h"
 #include "proto/error.h"
@@ -338,6 +339,9 @@ static void choose_from(struct history_search *s, const Flotilla__Archive__Heade
 {
     s->req->newest = archive_header_copy(newest);
     s->high = s->count - 1;
+    if (s->query.is_timestamp)
+        s->query.at_ms = timeline_time(newest->timeline, s->query.at_ms);
+
     if (s->query.target == HISTORY_NEWEST_CUT)
         choose(s, newest->number);
     else if (newest->time_ms <= s->query.at_ms)

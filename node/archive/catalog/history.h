@@ -17,6 +17,7 @@ struct history_query {
     uint64_t number;
     int64_t at_ms;     /* INT64_MAX selects the newest restore point. */
     bool allows_stale; /* A stale cut counts as a restore point. */
+    bool is_timestamp; /* `at_ms` comes from a client, and is a wall time (timeline.h). */
 };
 
 /* The caller owns the request, which starts out zeroed. The results are valid until the next history_load or

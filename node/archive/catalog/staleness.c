@@ -1,4 +1,5 @@
 #include "node/archive/catalog/staleness.h"
+#include "node/archive/catalog/timeline.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -23,13 +24,27 @@ void staleness_add(struct staleness *s, uint64_t group_id, const char *name, int
     snprintf(p->name, STALE_NAME_SIZE, "%s", name);
 }
 
-void staleness_copy(struct staleness *s, const Flotilla__Archive__Staleness *from)
+static void staleness_copy(struct staleness *s, const Flotilla__Archive__Staleness *from)
 {
     staleness_init(s, from->time_ms, from->count);
     s->message.doubts_restore_point = from->doubts_restore_point;
     for (size_t i = 0; i < from->n_partitions; i++)
         staleness_add(s, from->partitions[i]->group_id, from->partitions[i]->name,
                       from->partitions[i]->time_ms);
+}
+
+const Flotilla__Archive__Staleness *staleness_show(struct staleness *s,
+                                                   const Flotilla__Archive__Staleness *from,
+                                                   const Flotilla__Archive__Timeline *timeline)
+{
+    if (from == NULL)
+        return NULL;
+
+    staleness_copy(s, from);
+    s->message.time_ms = timeline_timestamp(timeline, from->time_ms);
+    for (size_t i = 0; i < s->message.n_partitions; i++)
+        s->items[i].time_ms = timeline_timestamp(timeline, s->items[i].time_ms);
+    return &s->message;
 }
 
 int64_t staleness_group_time_ms(const Flotilla__Archive__Staleness *s, uint64_t group_id)

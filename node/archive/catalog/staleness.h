@@ -18,7 +18,10 @@ struct staleness {
 void staleness_init(struct staleness *s, int64_t time_ms, uint32_t count);
 /* Names a partition, unless STALE_NAMES_MAX are named already. */
 void staleness_add(struct staleness *s, uint64_t group_id, const char *name, int64_t time_ms);
-void staleness_copy(struct staleness *s, const Flotilla__Archive__Staleness *from);
+/* Copies `from`, which may be NULL, with timestamps in place of its times. Returns the copy, or NULL. */
+const Flotilla__Archive__Staleness *staleness_show(struct staleness *s,
+                                                   const Flotilla__Archive__Staleness *from,
+                                                   const Flotilla__Archive__Timeline *timeline);
 /* Returns the time up to which `s`, which may be NULL, proves that the Raft group is archived, or 0. */
 int64_t staleness_group_time_ms(const Flotilla__Archive__Staleness *s, uint64_t group_id);
 

@@ -1,6 +1,8 @@
 /* Derives the definition of a clone from that of the archived topic or queue. It omits the settings that
  * would delete the restored data, or connect the clone to anything that is in use. */
+#include "node/archive/catalog/timeline.h"
 #include "node/archive/clone/internal.h"
+#include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
@@ -21,6 +23,7 @@ struct clone_definition {
     struct arena *arena;
     Flotilla__CloneJob *job;
     bool has_archive; /* Of the current cluster. */
+    int64_t restored_ms; /* The restore point as a time of the current cluster. */
 };
 
 static void *allocate(struct clone_definition *d, size_t size)
@@ -269,7 +272,7 @@ static int define_queue(struct clone_definition *d, const struct queue_meta *sou
     queue->name = copy_text(d, d->query->name);
     queue->management = define_management(d, source->name, &source->management);
     queue->user = copy_text(d, source->user);
-    queue->created_ms = queue->changed_ms = max_i64(now_ms, d->job->restore_point_ms + 1);
+    queue->created_ms = queue->changed_ms = max_i64(now_ms, d->restored_ms + 1);
     d->job->source_queue_id = source->id;
     d->job->inbox = source->inbox != NULL ? define_partitions(d, source->inbox) : NULL;
     if (source->inbox != NULL)
@@ -320,7 +323,8 @@ int definition_fill(const struct clone_options *o, const struct metadata *archiv
     job->source = copy_text(&d, query->source);
     job->cut = catalog->header->number;
     job->cut_id = catalog->header->id;
-    job->restore_point_ms = catalog->header->time_ms;
+    job->restore_point_ms = timeline_timestamp(catalog->header->timeline, catalog->header->time_ms);
+    d.restored_ms = timestamp_to_time(o->cluster, job->restore_point_ms, STAMPED_BY_CLUSTER);
     const int64_t now_ms = cluster_time_ms(o->cluster);
     if (reason == NULL &&
         (define_topic(&d, topic, now_ms) != 0 || (queue != NULL && define_queue(&d, queue, now_ms) != 0)))

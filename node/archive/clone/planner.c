@@ -1,6 +1,7 @@
 /* Finds the restore point of a clone. If the newest one lacks the name, it searches backwards, first restore
  * point by restore point and then in doubling steps, and bisects, to report when the name was deleted. */
 #include "node/archive/catalog/history.h"
+#include "node/archive/catalog/timeline.h"
 #include "node/archive/clone/internal.h"
 #include "node/archive/restore/reader.h"
 #include "node/cluster/cluster.h"
@@ -54,6 +55,11 @@ static const char *format_time(int64_t time_ms, char text[TIME_TEXT_SIZE])
     return text;
 }
 
+static int64_t cut_timestamp_ms(const struct clone_planner *p)
+{
+    return timeline_timestamp(p->catalog.header->timeline, p->catalog.header->time_ms);
+}
+
 static void fail_as_missing(struct clone_planner *p)
 {
     char message[CLONE_MESSAGE_SIZE], time[TIME_TEXT_SIZE];
@@ -61,7 +67,7 @@ static void fail_as_missing(struct clone_planner *p)
     if (p->query.at_ms != INT64_MAX)
         snprintf(message, sizeof message,
                  "the restore point %s has no %s %s; omit --at to search for the last one that has it",
-                 format_time(p->catalog.header->time_ms, time), kind, p->query.source);
+                 format_time(cut_timestamp_ms(p), time), kind, p->query.source);
     else if (p->found_ms != 0)
         snprintf(message, sizeof message,
                  "the newest restore point has no %s %s; to restore the last one that has it, add --at %s",
@@ -89,9 +95,10 @@ static void search(struct clone_planner *p)
     p->probed = p->stride != 0 ? p->high - p->stride : p->low + (p->high - p->low) / 2;
     if (++p->steps >= SINGLE_STEPS)
         p->stride *= 2;
-    history_load(&p->history, p->bucket,
-                 (struct history_query){HISTORY_RESTORE_POINT, p->probed + 1, INT64_MAX, true}, &p->catalog,
-                 on_history);
+    history_load(
+        &p->history, p->bucket,
+        (struct history_query){HISTORY_RESTORE_POINT, p->probed + 1, INT64_MAX, .allows_stale = true},
+        &p->catalog, on_history);
 }
 
 static void note_probe(struct clone_planner *p, bool has_name)
@@ -101,7 +108,7 @@ static void note_probe(struct clone_planner *p, bool has_name)
         p->stride = 1;
     }
     if (has_name) {
-        p->found_ms = p->catalog.header->time_ms;
+        p->found_ms = cut_timestamp_ms(p);
         p->low = p->probed;
         p->stride = 0;
     } else {
@@ -206,7 +213,8 @@ int clone_plan(struct clone_runner *r, const struct clone_query *query, clone_pl
                                 .load.data = p};
     catalog_init(&p->catalog);
     history_load(&p->history, bucket,
-                 (struct history_query){HISTORY_RESTORE_POINT, .at_ms = query->at_ms, .allows_stale = true},
+                 (struct history_query){HISTORY_RESTORE_POINT, .at_ms = query->at_ms, .allows_stale = true,
+                                        .is_timestamp = true},
                  &p->catalog, on_history);
     return 0;
 }

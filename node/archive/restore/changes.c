@@ -1,6 +1,7 @@
 /* Changes the job. A change is planned on this node's metadata, and takes effect only if that is still
  * current. A request whose change meets a conflict is planned again. */
 #include "node/archive/backup/backup.h"
+#include "node/archive/catalog/timeline.h"
 #include "node/archive/restore/internal.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
@@ -51,8 +52,10 @@ static const struct archive_meta *current_meta(const struct restore_change *c)
     return metadata_archive(restore_metadata(c->restore));
 }
 
-static const char *format_time(char out[TIME_SIZE], int64_t time_ms)
+static const char *format_time(char out[TIME_SIZE], const Flotilla__Archive__Timeline *timeline,
+                               int64_t time_ms)
 {
+    time_ms = timeline_timestamp(timeline, time_ms);
     time_t seconds = (time_t)(time_ms / 1000);
     struct tm parts = {0};
     (void)gmtime_r(&seconds, &parts);
@@ -173,6 +176,7 @@ static void search(struct restore_change *c, uint64_t below_cut,
                                                                              : HISTORY_RESTORE_POINT,
                                   .number = below_cut,
                                   .at_ms = c->asked.at_ms,
+                                  .is_timestamp = true,
                                   .allows_stale = !c->asked.discards_later || c->asked.preview != NULL};
     history_load(&c->history, c->bucket, query, NULL, cb);
 }
@@ -203,7 +207,7 @@ static const char *explain_damage(const struct restore_change *c, int status, ch
         snprintf(out, RESTORE_MESSAGE_SIZE,
                  "%s. The newest earlier restore point, which does not need this object, is %s: restore it "
                  "with --at",
-                 c->bad_message, format_time(time, c->history.found->time_ms));
+                 c->bad_message, format_time(time, c->history.found->timeline, c->history.found->time_ms));
     else
         snprintf(out, RESTORE_MESSAGE_SIZE, "%s. %s", c->bad_message,
                  status == ERR_NOT_FOUND ? "The archive has no restore point from before this object"
@@ -221,6 +225,11 @@ static bool check_level(struct restore_change *c, uint32_t archive_level)
     return false;
 }
 
+static int64_t asked_time_ms(const struct restore_change *c)
+{
+    return timeline_time(c->history.newest->timeline, c->asked.at_ms);
+}
+
 static void on_searched(struct history_req *req, int status)
 {
     struct restore_change *c = req->data;
@@ -228,7 +237,7 @@ static void on_searched(struct history_req *req, int status)
     if (!check_level(c, restore_archive_level(req)) || skip_bad_cut(c, status, on_searched))
         return;
     /* A cut after the requested time does not matter. A standby waits for damaged cuts to be replaced. */
-    bool is_usable = status == 0 && (c->bad_status == 0 || req->newest->time_ms >= c->asked.at_ms ||
+    bool is_usable = status == 0 && (c->bad_status == 0 || req->newest->time_ms >= asked_time_ms(c) ||
                                      c->asked.action == STANDBY_START);
     if (is_usable) {
         c->has_searched = true;
@@ -265,7 +274,7 @@ const char *changes_explain_choice(const Flotilla__Archive__Header *h, char out[
              h->restore_point == 0         ? "no restore point, but only"
              : later->doubts_restore_point ? "a restore point that may be damaged, and after it"
                                            : "a restore point, and after it",
-             format_time(time, later->time_ms), later->count,
+             format_time(time, h->timeline, later->time_ms), later->count,
              later->n_partitions > 0 ? later->partitions[0]->name : "?",
              h->n_regressed_group_ids > 0 ? ", or empty" : "",
              h->restore_point != 0 ? ", or give it up with --discard-later" : "");
@@ -281,10 +290,10 @@ static bool check_choice(struct restore_change *c)
     if (preview != NULL) {
         preview->is_known = true;
         preview->restore_point_ms = h->restore_point >= c->history.oldest_cut ? h->restore_point_ms : 0;
+        preview->restore_point_ms = timeline_timestamp(h->timeline, preview->restore_point_ms);
         preview->is_contested = history_is_contested(&c->history);
         preview->is_final = h->is_final && !preview->is_contested && h->number == c->history.newest->number;
-        if (h->stale != NULL)
-            staleness_copy(&preview->later, h->stale);
+        staleness_show(&preview->later, h->stale, h->timeline);
         succeed(c);
     } else if (h->stale != NULL && !c->asked.allows_stale) {
         finish(c, ERR_CONFLICT, "%s", changes_explain_choice(h, message));
@@ -377,9 +386,10 @@ static void store_start(struct restore_change *c, const cluster_job *active)
         next.cut_id = h->id;
         next.restore_point_ms = archive_state_time_ms(h);
         next.stale = h->stale;
+        next.timeline = c->history.newest->timeline;
         next.is_final = h->is_final;
         next.stale_groups = h->stale_groups;
-        if (!next.allows_stale && c->history.newest->time_ms <= next.at_ms)
+        if (!next.allows_stale && c->history.newest->time_ms <= asked_time_ms(c))
             next.stale_ms = archive_stale_time_ms(c->history.newest);
         choose_owner(c, &next);
     }
@@ -430,7 +440,7 @@ static void reject_for_job(struct restore_change *c, const cluster_job *job)
         finish(c, ERR_CONFLICT,
                "this cluster is restoring the point %s of %.300s: follow it with `flotilla restore status "
                "--wait`, or end it with `flotilla restore cancel`",
-               format_time(time, job->restore_point_ms), job->url);
+               format_time(time, job->timeline, job->restore_point_ms), job->url);
 }
 
 static void plan_start(struct restore_change *c)

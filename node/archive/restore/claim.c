@@ -1,6 +1,8 @@
 /* Takes over an archive by writing its next cut. Only the newest cut shows whether that has succeeded, so a
  * new controller reaches the same conclusion as the one that wrote it. */
+#include "node/archive/catalog/timeline.h"
 #include "node/archive/restore/internal.h"
+#include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/recovery/loss.h"
 #include "proto/util/minmax.h"
@@ -49,6 +51,7 @@ static void on_previous_cut(struct history_req *req, int status)
     next.restore_point_ms = archive_state_time_ms(c->newest);
     next.stale_groups = c->newest->stale_groups;
     next.stale = c->newest->stale;
+    next.timeline = c->newest->timeline;
     next.is_final = status == 0 && req->found->is_final && !c->is_contested && next.n_left_out == 0;
     next.stale_ms = status == 0 && next.stale == NULL ? archive_stale_time_ms(req->found) : 0;
     LOG(c->restore->options.logger, LOG_INFO, "this standby has taken over the archive",
@@ -75,20 +78,36 @@ static void on_sections_written(struct section_writer *w, int status, struct sli
         bucket_create(c->bucket, &c->request, archive_cut_name(w->header->number, name), content, on_created);
 }
 
+/* The caller frees the result. It keeps the steps of the primary, and continues its timeline. */
+static Flotilla__Archive__Header *promotion_header(const struct claim *c, uint64_t id)
+{
+    const struct cluster *cluster = c->restore->options.cluster;
+    Flotilla__Archive__Header *plain =
+        catalog_promotion(c->catalog, c->newest, c->job->owner, id, cluster_time_ms(cluster));
+
+    Flotilla__Archive__Header h = *plain;
+    struct clock_record clock;
+    struct timeline timeline;
+    cluster_record_clock(cluster, &clock);
+    h.timeline = c->newest->timeline;
+    timeline_extend(&timeline, &h, c->newest->time_ms, clock.lead_ms);
+
+    Flotilla__Archive__Header *result = archive_header_copy(&h);
+    archive_header_free(plain);
+    return result;
+}
+
 static void on_probed(struct bucket_req *req, int status)
 {
     struct claim *c = req->data;
-    const struct cluster *cluster = c->restore->options.cluster;
     uint64_t id;
     if (status != 0) {
         c->cb(c, status, req->message);
         return;
     }
     env_random_bytes(c->restore->options.env, &id, sizeof id);
-    c->writer = (struct section_writer){
-        c->restore->options.env, c->bucket, c->catalog,
-        catalog_promotion(c->catalog, c->newest, c->job->owner, id, cluster_time_ms(cluster)),
-        .cb = on_sections_written};
+    c->writer = (struct section_writer){c->restore->options.env, c->bucket, c->catalog,
+                                        promotion_header(c, id), .cb = on_sections_written};
     section_writer_start(&c->writer);
 }
 

@@ -6,8 +6,10 @@
  * A standby's pass ends after the fill. A seal holds for one version of the host's metadata. The switch is
  * conditional on that version, so a node that sees a later one knows that it may unseal. */
 #include "node/archive/catalog/fetch.h"
+#include "node/archive/catalog/timeline.h"
 #include "node/archive/restore/internal.h"
 #include "node/archive/restore/reader.h"
+#include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/upgrade/automatic.h"
 #include "node/storage/data_dir.h"
@@ -20,6 +22,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+enum { STEPS_SAVE_POLL_MS = 50 };
 
 enum { RETRY_MIN_MS = 250, RETRY_MAX_MS = 5000, POLLS_PER_INTERVAL = 4, POLL_MAX_MS = 5000 };
 
@@ -327,9 +331,12 @@ static void on_sealed(void *data, const struct fill_result *result)
 static void note_caught_up(struct archive_follower *f)
 {
     const Flotilla__Archive__Header *h = f->catalog.header;
-    int64_t current_ms = f->history.newest->number == h->number ? f->listed_ms : archive_state_time_ms(h);
+    const int64_t state_ms = timeline_timestamp(h->timeline, archive_state_time_ms(h));
+    int64_t current_ms = f->history.newest->number == h->number
+                             ? f->listed_ms
+                             : timestamp_to_deadline(options(f)->cluster, state_ms);
     f->report.has_caught_up = true;
-    f->report.restore_point_ms = archive_state_time_ms(h);
+    f->report.restore_point_ms = state_ms;
     f->report.is_final = f->history.newest->is_final;
     f->report.current_ms = current_ms > f->report.current_ms ? current_ms : f->report.current_ms;
     succeed(f, min_u64(options(f)->config->interval_ms / POLLS_PER_INTERVAL, POLL_MAX_MS));
@@ -354,6 +361,9 @@ static void on_filled(void *data, const struct fill_result *result)
         note_caught_up(f);
     } else if (f->plan.version != host_version(f)) {
         succeed(f, 0);
+    } else if (!cluster_inherit_steps(options(f)->cluster, f->catalog.header->steps_ms,
+                                      f->catalog.header->n_steps_ms)) {
+        succeed(f, STEPS_SAVE_POLL_MS);
     } else {
         filler_seal(f->filler, f->plan.targets, f->plan.count, on_sealed, f);
     }
@@ -655,6 +665,11 @@ struct staging_state follower_staging(const struct archive_follower *f)
 const Flotilla__Archive__Staleness *follower_staleness(const struct archive_follower *f)
 {
     return f->catalog.header != NULL ? f->catalog.header->stale : NULL;
+}
+
+const Flotilla__Archive__Timeline *follower_timeline(const struct archive_follower *f)
+{
+    return f->catalog.header != NULL ? f->catalog.header->timeline : NULL;
 }
 
 uint64_t follower_seen_owner(const struct archive_follower *f)

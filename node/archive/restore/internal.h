@@ -157,6 +157,8 @@ node_report follower_report(const struct archive_follower *f);
 struct staging_state follower_staging(const struct archive_follower *f);
 /* Describes the cut that the follower has loaded, or returns NULL unless that is stale. */
 const Flotilla__Archive__Staleness *follower_staleness(const struct archive_follower *f);
+/* Returns the timeline of the same cut, or NULL. */
+const Flotilla__Archive__Timeline *follower_timeline(const struct archive_follower *f);
 /* Returns the owner of the newest cut that the follower has seen, or 0. */
 uint64_t follower_seen_owner(const struct archive_follower *f);
 /* Returns the feature level that the follower has last seen in the job's archive, or 0. */

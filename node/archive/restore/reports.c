@@ -1,6 +1,7 @@
 /* Exchanges the nodes' reports, and derives the status from them. Every node has all reports, so it can
  * report the cluster's status, and a new controller can decide immediately. */
 #include "node/archive/backup/backup.h"
+#include "node/archive/catalog/timeline.h"
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/role.h"
@@ -209,6 +210,7 @@ static void summarize(const struct restore *r, const cluster_job *job, struct re
         s->is_final = sum.is_final && !s->is_contested;
         s->raises_level = level != 0 && level < metadata_feature_level(restore_metadata(r));
         s->stale = follower_staleness(r->follower);
+        s->timeline = follower_timeline(r->follower);
         s->stale_groups = s->stale != NULL ? s->stale->count : 0;
         s->lag_ms = sum.current_ms <= 0 ? -1 : now_ms > sum.current_ms ? now_ms - sum.current_ms : 0;
     }
@@ -230,7 +232,7 @@ void restore_status(struct restore *r, struct restore_status *s)
         /* The status may still be that of an earlier demotion. */
         const Flotilla__Archive__Status *backup = backup_status(r->options.backup);
         s->is_final = backup->is_final && backup->confirmed_ms >= restore_job(r)->demoted_ms;
-        s->restore_point_ms = backup->restore_point_ms;
+        s->restore_point_ms = timeline_timestamp(backup->timeline, backup->restore_point_ms);
     }
     if (meta->role == ROLE_DEMOTED || meta->role == ROLE_RESUMING) {
         if (!s->is_final)
@@ -242,12 +244,13 @@ void restore_status(struct restore *r, struct restore_status *s)
     s->phase = job_phase(job);
     s->is_standby = job->is_standby;
     snprintf(s->url, sizeof s->url, "%s", job->url);
-    s->restore_point_ms = job->restore_point_ms;
+    s->restore_point_ms = timeline_timestamp(job->timeline, job->restore_point_ms);
     s->is_final = job->is_final;
     s->stale_groups = job->stale_groups;
     s->stale = job->stale;
-    s->stale_ms = job->stale_ms;
-    s->whole_ms = job->whole_ms;
+    s->timeline = job->timeline;
+    s->stale_ms = timeline_timestamp(job->timeline, job->stale_ms);
+    s->whole_ms = timeline_timestamp(job->timeline, job->whole_ms);
     s->left_out_count = job->n_left_out;
     s->left_out_names = job->left_out_names;
     s->left_out_name_count = job->n_left_out_names;

@@ -1,5 +1,5 @@
 /* The requests and the status of restores and standbys (restore.h). These are value types, which the service
- * layer passes on to the API. Times are in ms since the epoch. */
+ * layer passes on to the API. Times are wall times, in ms since the epoch. */
 #ifndef ARCHIVE_RESTORE_RESTORE_VIEW_H
 #define ARCHIVE_RESTORE_RESTORE_VIEW_H
 
@@ -94,6 +94,7 @@ struct restore_status {
     bool is_contested;     /* The standby may be following a copy of the primary. */
     uint32_t stale_groups; /* Partitions that are restored to an earlier instant. */
     const Flotilla__Archive__Staleness *stale; /* Names them, or NULL. Valid in this loop iteration. */
+    const Flotilla__Archive__Timeline *timeline; /* Converts the times in `stale`. Valid as long. */
     int64_t stale_ms;                 /* The time of a later state that only `allows_stale` restores, or 0. */
     uint64_t done_bytes, total_bytes; /* Sums over the nodes. */
     /* For a standby: how long ago every node had all that the archive had; -1 if that is unknown. */

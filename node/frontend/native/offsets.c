@@ -2,6 +2,7 @@
 #include "node/env/sabotage.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/groups.h"
+#include "node/service/timestamps.h"
 #include "proto/error.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
@@ -111,7 +112,7 @@ static void add_offset(void *data, const struct offset_commit *commit)
     if (o->offset > 0 && env_sabotaged(request_session(list->request)->service->env, SABOTAGE_RESUMED_EARLY))
         o->offset--;
     o->leader_epoch = commit->leader_epoch;
-    o->commit_time_ms = commit->commit_time_ms;
+    o->commit_time_ms = service_timestamp_of(request_session(list->request)->service, commit->commit_time_ms);
     /* The native protocol has a string here, so metadata from a Kafka client ends at its first zero byte. */
     char *metadata = arena_strndup(arena, commit->metadata, commit->metadata_size);
     if (metadata != NULL)

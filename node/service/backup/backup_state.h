@@ -3,6 +3,8 @@
 #ifndef SERVICE_BACKUP_BACKUP_STATE_H
 #define SERVICE_BACKUP_BACKUP_STATE_H
 
+#include "node/archive/catalog/staleness.h"
+#include "node/archive/catalog/timeline.h"
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/config/config.h"

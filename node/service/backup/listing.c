@@ -165,8 +165,10 @@ static void on_found(struct history_req *req, int status)
         /* The restore points before a damaged newest cut are what the operator needs now. */
         snprintf(l->req->text, sizeof l->req->text, "%s", req->message);
         history_load(req, l->bucket,
-                     (struct history_query){
-                         .target = HISTORY_RESTORE_POINT, .number = req->bad_cut, .at_ms = l->at_ms},
+                     (struct history_query){.target = HISTORY_RESTORE_POINT,
+                                            .number = req->bad_cut,
+                                            .at_ms = l->at_ms,
+                                            .is_timestamp = true},
                      NULL, on_found);
         return;
     }
@@ -202,9 +204,10 @@ static int start(const struct session *session, struct listing_req *req, const s
                           .search.data = l,
                           .read.data = l};
     s->inspector->listings++;
-    history_load(&l->search, bucket,
-                 (struct history_query){.target = HISTORY_RESTORE_POINT, .at_ms = query->at_ms}, NULL,
-                 on_found);
+    history_load(
+        &l->search, bucket,
+        (struct history_query){.target = HISTORY_RESTORE_POINT, .at_ms = query->at_ms, .is_timestamp = true},
+        NULL, on_found);
     return 0;
 }
 

@@ -37,7 +37,7 @@ static const struct field description_fields[] = {
 static const struct field key_fields[] = {
     STRING("user", REQUIRED, "The user as which the key's clients act."),
     STRING("access_key_id", REQUIRED, "The key's id."),
-    INTEGER("created_ms", REQUIRED, "The time of its creation, in milliseconds since 1970."),
+    INTEGER("created_ms", REQUIRED | CLUSTER_TIME, "The time of its creation, in milliseconds since 1970."),
     {0},
 };
 

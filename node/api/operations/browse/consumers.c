@@ -7,7 +7,6 @@
 #include "node/config/config.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/consume/consumers.h"
-#include "node/service/timestamps.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -250,7 +249,7 @@ void consumers_mark_message(const struct api_call *call, json_t *message, const 
     }
     set_text(holder, "key", key_of(key, hold->boot, hold->number));
     if (hold->time_ms != 0)
-        row_set_integer(holder, "deadline_ms", service_timestamp_of(call->service, hold->time_ms));
+        row_set_integer(holder, "deadline_ms", hold->time_ms);
 }
 
 static void on_holders_named(struct api_call *call, json_t *results)
@@ -469,7 +468,8 @@ static void list_consumers(struct api_call *call)
 const struct field message_holder_fields[] = {
     CLIENT_FIELDS,
     INTEGER("age_ms", OPTIONAL, "The time since the holder got the message."),
-    INTEGER("deadline_ms", OPTIONAL, "The time at which the lease ends, unless it is extended."),
+    INTEGER("deadline_ms", OPTIONAL | CLUSTER_TIME,
+            "The time at which the lease ends, unless it is extended."),
     STRING("to", OPTIONAL, "The target of a redrive."),
     {0},
 };

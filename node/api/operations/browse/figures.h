@@ -66,7 +66,7 @@ extern const struct field queue_removed_fields[];
         STRING("transaction_stuck", OPTIONAL, "The limit at which a transaction waits, and the remedy."),    \
         STRING("hot_key", OPTIONAL, "With state_full and order by key: the key that blocks the most."),      \
         STRING("last_error", OPTIONAL, "The text of the last failed attempt under the current leader."),     \
-        INTEGER("last_error_ms", OPTIONAL, "The time of that failure."),                                     \
+        INTEGER("last_error_ms", OPTIONAL | CLUSTER_TIME, "The time of that failure."),                      \
         INTEGER("dead_letters", OPTIONAL, "The number of messages in its dead-letter queue.")
 /* Adds members to a queue's item from the result of queue_describe. */
 typedef void (*queue_figures_cb)(struct api_call *call, uint64_t queue_id, json_t *item,

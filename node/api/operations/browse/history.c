@@ -1,8 +1,9 @@
 /* The operations on the history of one topic, queue or consumer group. */
-#include "node/api/operations/browse/figures.h"
 #include "node/api/operations/browse/history.h"
+#include "node/api/operations/browse/figures.h"
 #include "node/api/operations/queues.h"
 #include "node/api/operations/topics.h"
+#include "node/api/times.h"
 #include "node/monitor/monitor.h"
 #include "node/monitor/objects.h"
 #include <math.h>
@@ -10,7 +11,8 @@
 
 /* ---- samples ---- */
 
-#define TIME_FIELD INTEGER("time_ms", REQUIRED, "The time of the sample, in milliseconds since 1970.")
+#define TIME_FIELD                                                                                           \
+    INTEGER("time_ms", REQUIRED | CLUSTER_TIME, "The time of the sample, in milliseconds since 1970.")
 #define TOPIC_SAMPLE_FIELDS                                                                                  \
     NUMBER("appended_per_s", OPTIONAL, "The growth of a topic's end offsets."),                              \
         INTEGER("records", OPTIONAL, "The number of its retained offsets."),                                 \
@@ -134,7 +136,7 @@ static void get_topic_history(struct api_call *call)
     const struct topic_meta *topic = api_find_topic(call, ACL_DESCRIBE);
     if (topic == NULL)
         return;
-    objects_read_topic(start_list(&list, call, topic_members, api_integer(call, "since_ms", 0)), topic);
+    objects_read_topic(start_list(&list, call, topic_members, api_history_since_ms(call)), topic);
     respond(call, &list);
 }
 
@@ -144,8 +146,7 @@ static void on_queue_found(struct definition_req *req, int status)
     struct sample_list list;
     if (api_definition_failed(req, status))
         return;
-    objects_read_queue(start_list(&list, call, queue_members, api_integer(call, "since_ms", 0)),
-                       req->queue_id);
+    objects_read_queue(start_list(&list, call, queue_members, api_history_since_ms(call)), req->queue_id);
     respond(call, &list);
 }
 
@@ -157,7 +158,7 @@ static void get_queue_history(struct api_call *call)
 static void get_group_history(struct api_call *call)
 {
     struct sample_list list;
-    int denial = objects_read_group(start_list(&list, call, group_members, api_integer(call, "since_ms", 0)),
+    int denial = objects_read_group(start_list(&list, call, group_members, api_history_since_ms(call)),
                                     api_string(call, "group", ""));
     if (denial != 0) {
         json_decref(list.items);

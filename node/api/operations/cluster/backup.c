@@ -34,13 +34,22 @@ static void set_text(json_t *object, const char *name, const char *text)
         json_object_set_new(object, name, value_of_text(text));
 }
 
-static void set_gaps(json_t *object, Flotilla__Archive__Gap *const *gaps, size_t count, int64_t oldest_ms)
+static void set_archive_time(json_t *object, const char *name, const Flotilla__Archive__Timeline *timeline,
+                             int64_t time_ms)
+{
+    set_known(object, name, timeline_timestamp(timeline, time_ms));
+}
+
+static void set_gaps(json_t *object, const Flotilla__Archive__Timeline *timeline,
+                     Flotilla__Archive__Gap *const *gaps, size_t count, int64_t oldest_ms)
 {
     json_t *list = json_array();
     for (size_t i = 0; i < count; i++)
         if (gaps[i]->to_ms > oldest_ms)
-            json_array_append_new(list, json_pack("{sI sI}", "from_ms", (json_int_t)gaps[i]->from_ms, "to_ms",
-                                                  (json_int_t)gaps[i]->to_ms));
+            json_array_append_new(list, json_pack("{sI sI}", "from_ms",
+                                                  (json_int_t)timeline_timestamp(timeline, gaps[i]->from_ms),
+                                                  "to_ms",
+                                                  (json_int_t)timeline_timestamp(timeline, gaps[i]->to_ms)));
     json_object_set_new(object, "gaps", list);
 }
 
@@ -49,12 +58,13 @@ static void set_gaps(json_t *object, Flotilla__Archive__Gap *const *gaps, size_t
 static const struct field known_damage_fields[] = {
     STRING("object", OPTIONAL, "Its name under the archive's URL. An entry without one stands for many."),
     STRING("message", REQUIRED, "What is wrong with it."),
-    INTEGER("found_ms", REQUIRED, "When it was found."),
+    INTEGER("found_ms", REQUIRED | CLUSTER_TIME, "When it was found."),
     INTEGER("replaced_ms", OPTIONAL, "The restore points from this time on do not need it."),
     {0},
 };
 
-static json_t *describe_damage(const Flotilla__Archive__Integrity *integrity)
+static json_t *describe_damage(const Flotilla__Archive__Integrity *integrity,
+                               const Flotilla__Archive__Timeline *timeline)
 {
     json_t *list = json_array();
     for (size_t i = 0; i < integrity->n_damage; i++) {
@@ -64,7 +74,7 @@ static json_t *describe_damage(const Flotilla__Archive__Integrity *integrity)
         json_t *item =
             json_pack("{so sI}", "message", value_of_text(d->message), "found_ms", (json_int_t)d->found_ms);
         set_text(item, "object", d->name);
-        set_known(item, "replaced_ms", d->replaced_ms);
+        set_archive_time(item, "replaced_ms", timeline, d->replaced_ms);
         json_array_append_new(list, item);
     }
     return list;
@@ -101,7 +111,7 @@ static const struct field status_fields[] = {
            "archive."),
     STRING("cluster_mode", OPTIONAL, "As in whoami."),
     STRING("url", OPTIONAL, "The setting archive of the responding node."),
-    INTEGER("time_ms", REQUIRED, "The cluster's time, in milliseconds since 1970."),
+    INTEGER("time_ms", REQUIRED | CLUSTER_TIME, "The cluster's time, in milliseconds since 1970."),
     INTEGER("interval_ms", REQUIRED, "The setting archive-interval."),
     INTEGER("window_ms", REQUIRED, "How long restore points are kept."),
     INTEGER("offsets_retention_ms", REQUIRED, "How long the offsets of unused groups are kept."),
@@ -125,7 +135,8 @@ static const struct field status_fields[] = {
             "True if nothing is deleted from the archive, because another cluster may need it."),
     BOOLEAN("awaits_accepted_loss", OPTIONAL, "True if the archive has disappeared with remote records."),
     OBJECT("damage", OPTIONAL | LIST, known_damage_fields, "The damaged objects that restore points need."),
-    INTEGER("verified_ms", OPTIONAL, "When the controller last finished reading the archive back."),
+    INTEGER("verified_ms", OPTIONAL | CLUSTER_TIME,
+            "When the controller last finished reading the archive back."),
     REMOTE_COPY_FIELD,
     {0},
 };
@@ -149,7 +160,8 @@ static void get_backup(struct api_call *call)
     set_text(result, "url", r.config->url);
     remote_copy_describe(call, result);
     if (r.status != NULL) {
-        stale_state_describe(r.status->stale, result);
+        struct staleness stale;
+        stale_state_describe(staleness_show(&stale, r.status->stale, r.status->timeline), result);
         if (r.healthy_lag_ms >= 0)
             json_object_set_new(result, "healthy_lag_ms", json_integer(r.healthy_lag_ms));
         set_text(result, "failure", r.status->failure);
@@ -157,7 +169,7 @@ static void get_backup(struct api_call *call)
             json_object_set_new(result, "can_take_over", json_true());
         if (r.status->is_claimed)
             json_object_set_new(result, "claimed", json_true());
-        json_object_set_new(result, "damage", describe_damage(r.integrity));
+        json_object_set_new(result, "damage", describe_damage(r.integrity, r.status->timeline));
         set_known(result, "verified_ms", r.status->verified_ms);
         if (r.status->awaits_accepted_loss)
             json_object_set_new(result, "awaits_accepted_loss", json_true());
@@ -168,9 +180,9 @@ static void get_backup(struct api_call *call)
         json_object_set_new(result, "lag_ms", json_integer(r.lag_ms));
         json_object_set_new(result, "bytes", json_integer((json_int_t)r.status->live_bytes));
         json_object_set_new(result, "remote_bytes", json_integer((json_int_t)r.status->remote_bytes));
-        set_known(result, "newest_ms", r.status->restore_point_ms);
-        set_known(result, "oldest_ms", r.oldest_ms);
-        set_gaps(result, r.status->gaps, r.status->n_gaps, r.oldest_ms);
+        set_archive_time(result, "newest_ms", r.status->timeline, r.status->restore_point_ms);
+        set_archive_time(result, "oldest_ms", r.status->timeline, r.oldest_ms);
+        set_gaps(result, r.status->timeline, r.status->gaps, r.status->n_gaps, r.oldest_ms);
     }
     api_respond(call, result);
 }
@@ -239,16 +251,18 @@ static void on_listed(struct listing_req *req, int status)
     const Flotilla__Archive__Header *h = r->newest;
     json_t *items = json_array();
     for (unsigned i = 0; i < r->count; i++)
-        json_array_append_new(items,
-                              json_pack("{sI sI sb}", "time_ms", (json_int_t)r->restore_points[i].time_ms,
-                                        "cut", (json_int_t)r->restore_points[i].cut, "damaged",
-                                        r->restore_points[i].may_be_damaged));
+        json_array_append_new(
+            items,
+            json_pack("{sI sI sb}", "time_ms",
+                      (json_int_t)timeline_timestamp(h->timeline, r->restore_points[i].time_ms), "cut",
+                      (json_int_t)r->restore_points[i].cut, "damaged", r->restore_points[i].may_be_damaged));
     json_t *result = json_pack("{so sb sb so}", "cluster", value_of_text(h->cluster_id), "final", h->is_final,
                                "damaged", r->has_damage, "items", items);
-    set_known(result, "oldest_ms", r->oldest_ms);
-    set_known(result, "newest_ms", r->oldest_ms != 0 ? h->restore_point_ms : 0);
-    set_known(result, "stale_ms", h->stale_restore_point > h->restore_point ? h->time_ms : 0);
-    set_gaps(result, h->gaps, h->n_gaps, r->oldest_ms);
+    set_archive_time(result, "oldest_ms", h->timeline, r->oldest_ms);
+    set_archive_time(result, "newest_ms", h->timeline, r->oldest_ms != 0 ? h->restore_point_ms : 0);
+    set_archive_time(result, "stale_ms", h->timeline,
+                     h->stale_restore_point > h->restore_point ? h->time_ms : 0);
+    set_gaps(result, h->timeline, h->gaps, h->n_gaps, r->oldest_ms);
     set_text(result, "failure", req->message);
     api_respond(req->data, result);
 }
@@ -280,7 +294,7 @@ static const struct field verification_fields[] = {
     STRING("state", REQUIRED, "running, passed, damaged, failed or canceled."),
     INTEGER("node", REQUIRED, "The node that runs it."),
     STRING("url", REQUIRED, "The archive."),
-    INTEGER("started_ms", REQUIRED, "Its start, in milliseconds since 1970."),
+    INTEGER("started_ms", REQUIRED | CLUSTER_TIME, "Its start, in milliseconds since 1970."),
     INTEGER("cuts", REQUIRED, "The objects under cuts/ that it has checked."),
     INTEGER("total_cuts", OPTIONAL, "The number of those objects, once it is known."),
     INTEGER("objects", REQUIRED, "The data objects that it has read."),

@@ -18,7 +18,7 @@ static const struct field loss_fields[] = {
     STRING("kind", REQUIRED,
            "hole, tail, uncertain_tail, empty_replica, rollback, recovery or restore. Later versions may add "
            "kinds."),
-    INTEGER("time_ms", REQUIRED, "When the loss was found."),
+    INTEGER("time_ms", REQUIRED | CLUSTER_TIME, "When the loss was found."),
     INTEGER("node", REQUIRED, "The node that reported it."),
     STRING("topic", OPTIONAL, "The topic, unless the loss is in a queue's own log or in the whole cluster."),
     STRING("queue", OPTIONAL, "That queue."),
@@ -41,7 +41,7 @@ static const struct field loss_fields[] = {
     STRING("cost", REQUIRED | LIST, "The consequences, as sentences."),
     STRING("way_back", REQUIRED, "How the records could still be saved."),
     STRING("accepted_by", OPTIONAL, "The user who accepted the loss."),
-    INTEGER("accepted_ms", OPTIONAL, "When it was accepted."),
+    INTEGER("accepted_ms", OPTIONAL | CLUSTER_TIME, "When it was accepted."),
     {0},
 };
 

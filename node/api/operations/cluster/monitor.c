@@ -1,6 +1,7 @@
 /* The operations on the nodes' figures, the history, the alerts and the client connections. */
 #include "node/monitor/monitor.h"
 #include "node/api/operations.h"
+#include "node/api/times.h"
 #include "node/api/values.h"
 #include "node/service/admin/clients.h"
 #include "proto/schema/monitor_peer.pb-c.h"
@@ -72,7 +73,7 @@ static const struct field history_parameters[] = {
     {0},
 };
 static const struct field sample_fields[] = {
-    INTEGER("time_ms", REQUIRED, "The end of the interval, in milliseconds since 1970."),
+    INTEGER("time_ms", REQUIRED | CLUSTER_TIME, "The end of the interval, in milliseconds since 1970."),
     NUMBER("records_in_per_s", OPTIONAL, "The records and messages stored."),
     NUMBER("records_out_per_s", OPTIONAL, "The records read and messages delivered."),
     NUMBER("bytes_in_per_s", OPTIONAL, "The bytes stored, without replication."),
@@ -116,8 +117,8 @@ static void add_sample(void *items, const struct sample *s)
 static void get_history(struct api_call *call)
 {
     json_t *samples = api_keep(call, json_array());
-    int error = monitor_each_sample(call->monitoring->monitor, call->session,
-                                    api_integer(call, "since_ms", 0), add_sample, samples);
+    int error = monitor_each_sample(call->monitoring->monitor, call->session, api_history_since_ms(call),
+                                    add_sample, samples);
     if (error != 0)
         api_fail(call, error, NULL);
     else

@@ -128,7 +128,8 @@ static void respond(struct api_call *call, const struct restore_preview *preview
         json_object_set_new(result, "raises_feature_level", json_true());
     set_text(result, "promotion_failure", s.promotion_failure);
     remote_copy_describe(call, result);
-    stale_state_describe(s.stale, result);
+    struct staleness stale;
+    stale_state_describe(staleness_show(&stale, s.stale, s.timeline), result);
     if (preview != NULL && preview->is_known)
         json_object_set_new(result, "preview", describe_preview(preview));
     api_respond(call, result);

@@ -1,6 +1,7 @@
 /* Handles DescribeTransactions. The transactional ids are described one after the other. */
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/transactions/transactions.h"
+#include "node/service/timestamps.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
@@ -48,7 +49,7 @@ static void describe(struct request *r, const struct transaction_view *view,
 {
     state->transaction_state = kafka_string_of(transaction_state_name(view->state));
     state->transaction_timeout_ms = view->timeout_ms;
-    state->transaction_start_time_ms = view->start_time_ms;
+    state->transaction_start_time_ms = service_timestamp_of(r->server->service, view->start_time_ms);
     state->producer_id = view->producer_id;
     state->producer_epoch = view->producer_epoch;
     struct named_partition *partitions = request_array(r, view->partition_count, sizeof(*partitions));
