@@ -26,7 +26,7 @@ static struct clients {
     bool is_consuming;
     unsigned taken;
     int32_t share_epoch;
-    int64_t share_offset;
+    int64_t share_offset, share_timestamp_ms;
     struct http_transfer *posts[POSTS_MAX]; /* NULL once a request has ended. */
     char post_body[2048];
 } own;
@@ -104,6 +104,14 @@ static bool await_input(const struct bytes *input, unsigned wait_ms)
     return input->size > 0;
 }
 
+static int64_t number_after(const char *whole, const char *name)
+{
+    const char *at = strcasestr(whole, name);
+    if (at == NULL)
+        fail_msg("no %s in %s", name, whole);
+    return atoll(at + strcspn(at, "0123456789"));
+}
+
 /* ---- Flotilla's API ---- */
 
 bool create_with_api(const char *settings)
@@ -130,7 +138,12 @@ static void settle_api(bool succeeds)
     settle_with_api(succeeds ? "done" : "retry");
 }
 
-const struct worker api_worker = {"api", take_with_api, settle_api, false};
+static int64_t shown_by_api(void)
+{
+    return json_integer_value(json_object_get(scene.message, "timestamp_ms"));
+}
+
+const struct worker api_worker = {"api", take_with_api, settle_api, false, shown_by_api};
 
 /* ---- AMQP 0-9-1 and RabbitMQ's management API ---- */
 
@@ -178,7 +191,7 @@ static void settle_amqp(bool succeeds)
                                            : METHOD(BASIC_REJECT, .delivery_tag = tag, .requeue = true));
 }
 
-const struct worker amqp_worker = {"amqp", take_with_amqp, settle_amqp, true};
+const struct worker amqp_worker = {"amqp", take_with_amqp, settle_amqp, true, NULL};
 
 /* ---- AMQP 1.0 ---- */
 
@@ -222,7 +235,12 @@ static void settle_amqp1(bool succeeds)
     amqp1_client_flush(&own.amqp1);
 }
 
-static const struct worker amqp1_worker = {"amqp1", take_with_amqp1, settle_amqp1, true};
+static int64_t shown_by_amqp1(void)
+{
+    return number_after(own.amqp1.text, "x-opt-delivery-time");
+}
+
+static const struct worker amqp1_worker = {"amqp1", take_with_amqp1, settle_amqp1, true, shown_by_amqp1};
 
 /* ---- STOMP ---- */
 
@@ -259,7 +277,12 @@ static void settle_stomp(bool succeeds)
                       stomp_header(&own.stomp.frame, "ack"));
 }
 
-static const struct worker stomp_worker = {"stomp", take_with_stomp, settle_stomp, true};
+static int64_t shown_by_stomp(void)
+{
+    return atoll(stomp_header(&own.stomp.frame, "timestamp"));
+}
+
+static const struct worker stomp_worker = {"stomp", take_with_stomp, settle_stomp, true, shown_by_stomp};
 
 /* ---- SQS ---- */
 
@@ -275,7 +298,8 @@ static json_t *sqs_message(void)
 
 static bool take_with_sqs(unsigned wait_ms)
 {
-    sqs_client_call(&own.sqs, "ReceiveMessage", "{'QueueUrl':'%s','WaitTimeSeconds':%u}", scene.queue,
+    sqs_client_call(&own.sqs, "ReceiveMessage",
+                    "{'QueueUrl':'%s','WaitTimeSeconds':%u,'AttributeNames':['All']}", scene.queue,
                     wait_ms / 1000);
     return sqs_message() != NULL;
 }
@@ -291,7 +315,13 @@ static void settle_sqs(bool succeeds)
     pass_ms(succeeds ? 0 : 1000);
 }
 
-static const struct worker sqs_worker = {"sqs", take_with_sqs, settle_sqs, false};
+static int64_t shown_by_sqs(void)
+{
+    return atoll(
+        json_string_value(json_object_get(json_object_get(sqs_message(), "Attributes"), "SentTimestamp")));
+}
+
+static const struct worker sqs_worker = {"sqs", take_with_sqs, settle_sqs, false, shown_by_sqs};
 
 /* ---- JetStream ---- */
 
@@ -315,7 +345,15 @@ static void settle_jetstream(bool succeeds)
     nats_client_publish(&scene.nats, scene.nats.reply, NULL, NULL, succeeds ? "+ACK" : "-NAK");
 }
 
-static const struct worker jetstream_worker = {"jetstream", take_with_jetstream, settle_jetstream, false};
+static int64_t shown_by_jetstream(void)
+{
+    long long time_ns = 0;
+    assert_int_equal(sscanf(scene.nats.reply, "$JS.ACK.t.c.%*u.%*u.%*u.%lld", &time_ns), 1);
+    return time_ns / (int64_t)NS_PER_MS;
+}
+
+static const struct worker jetstream_worker = {"jetstream", take_with_jetstream, settle_jetstream, false,
+                                               shown_by_jetstream};
 
 /* ---- Pulsar ---- */
 
@@ -363,7 +401,12 @@ static void settle_pulsar(bool succeeds)
         pulsar_client_send(&own.pulsar, PULSAR__COMMAND__TYPE__REDELIVER, &redeliver);
 }
 
-static const struct worker pulsar_worker = {"pulsar", take_with_pulsar, settle_pulsar, true};
+static int64_t shown_by_pulsar(void)
+{
+    return (int64_t)own.pulsar.frame.metadata->publish_time_ms;
+}
+
+static const struct worker pulsar_worker = {"pulsar", take_with_pulsar, settle_pulsar, true, shown_by_pulsar};
 
 /* ---- Kafka's share groups ---- */
 
@@ -395,6 +438,10 @@ static bool take_with_share_group(unsigned wait_ms)
     if (r.responses.count == 0 || r.responses.items->partitions.items->acquired_records.count == 0)
         return false;
     own.share_offset = r.responses.items->partitions.items->acquired_records.items->first_offset;
+
+    enum { MAX_TIMESTAMP_AT = 35 };
+    const unsigned char *batch = (const unsigned char *)r.responses.items->partitions.items->records.data;
+    own.share_timestamp_ms = (int64_t)load_be64(batch + MAX_TIMESTAMP_AT);
     return true;
 }
 
@@ -408,7 +455,13 @@ static void settle_share_group(bool succeeds)
                        &response);
 }
 
-static const struct worker share_worker = {"share", take_with_share_group, settle_share_group, false};
+static int64_t shown_by_share_group(void)
+{
+    return own.share_timestamp_ms;
+}
+
+static const struct worker share_worker = {"share", take_with_share_group, settle_share_group, false,
+                                           shown_by_share_group};
 
 /* ---- webhooks and SNS ---- */
 
@@ -464,7 +517,12 @@ static void settle_webhook(bool succeeds)
     respond(own.posts[own.taken - 1], succeeds ? 200 : 500);
 }
 
-const struct worker webhook_worker = {"webhook", take_with_webhook, settle_webhook, false};
+static int64_t shown_by_webhook(void)
+{
+    return number_after(scene.post_headers, "-timestamp") * 1000;
+}
+
+const struct worker webhook_worker = {"webhook", take_with_webhook, settle_webhook, false, shown_by_webhook};
 
 static void call_sns(const char *action, const char *parameters)
 {

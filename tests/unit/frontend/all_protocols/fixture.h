@@ -24,6 +24,8 @@ struct worker {
     /* Acknowledges the current message, or fails it without choosing a delay. */
     void (*settle)(bool succeeds);
     bool has_fixed_lease; /* The worker cannot extend a lease, so consumer-timeout applies to it. */
+    /* Returns the time that the current message shows. It is NULL if the protocol has only the sender's. */
+    int64_t (*shown_ms)(void);
 };
 extern const struct worker api_worker, amqp_worker, webhook_worker;
 
