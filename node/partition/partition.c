@@ -107,6 +107,7 @@ static void apply_skip(struct partition *p, const struct batch_header *header)
     offset_set_add(&p->skips, header->base_offset, batch_next_offset(header));
     bytes_put_u32(&p->skip_epochs, (uint32_t)header->leader_epoch);
     bytes_put_u64(&p->skip_epochs, (uint64_t)header->base_offset);
+    p->skipped_floor_term = MAX(p->skipped_floor_term, header->base_sequence);
 }
 
 /* An empty state entry stands for entries that were given up before any replica had applied them. */
@@ -268,14 +269,13 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
     return 0;
 }
 
-/* A small jump does not reach the floor. The log has made it if it has a skip from the floor's term on. */
+/* A small jump does not reach the floor. The log has made it if a skip names that floor, or a later one. */
 static int64_t end_after_floor(const struct partition *p, int64_t end_offset)
 {
     if (p->floor.jump == 0 || end_offset >= p->floor.offset)
         return MAX(end_offset, p->floor.offset);
-    int32_t earlier_epoch = (int32_t)loss_term_floor(p->floor.offset) - 1;
-    return partition_skip_after_epoch(p, earlier_epoch) == INT64_MAX ? end_offset + p->floor.jump
-                                                                     : end_offset;
+    bool has_jumped = (uint64_t)p->skipped_floor_term >= loss_term_floor(p->floor.offset);
+    return has_jumped ? end_offset : end_offset + p->floor.jump;
 }
 
 /* A migration copies the lost records again, to the same offsets. The floor applies from its cutover. */

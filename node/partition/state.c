@@ -133,6 +133,7 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     state.remote = (ProtobufCBinaryData){remote.size, remote.data};
     state.skips = (ProtobufCBinaryData){skips.size, skips.data};
     state.skip_epochs = (ProtobufCBinaryData){p->skip_epochs.size, p->skip_epochs.data};
+    state.skipped_floor_term = p->skipped_floor_term;
     state.last_time_us = p->applied_time_us;
     state.has_had_markers = p->has_had_markers;
     state.evicted_offset = p->tiering.evicted_offset;
@@ -217,6 +218,7 @@ static int restore(struct partition *p, const Flotilla__PartitionState *state)
         status = skips_decode(&p->skips, state->skips.data, state->skips.len);
     p->skip_epochs.size = 0;
     bytes_append(&p->skip_epochs, state->skip_epochs.data, state->skip_epochs.len);
+    p->skipped_floor_term = state->skipped_floor_term;
     p->applied_time_us = state->last_time_us;
     p->has_had_markers = state->has_had_markers;
     p->tiering.evicted_offset = state->evicted_offset;

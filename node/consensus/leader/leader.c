@@ -39,6 +39,16 @@ static bool is_below_a_floor(const struct raft_group *g)
     return g->leader.term < leader_term_floor(g) || needs_skip(g);
 }
 
+/* A skip has no producer, so its sequence number is free to name the floor that it satisfies. Its own term
+ * could not, because a takeover can carry that beyond the floors of later losses. */
+static void name_floor(const struct raft_group *g, unsigned char skip[BATCH_HEADER_SIZE])
+{
+    struct batch_header header;
+    (void)batch_header_decode(skip, BATCH_HEADER_SIZE, BATCH_HEADER_SIZE, &header);
+    header.base_sequence = (int32_t)leader_term_floor(g);
+    batch_seal(skip, &header);
+}
+
 static struct slice make_skip(struct raft_group *g)
 {
     unsigned char batch[BATCH_HEADER_SIZE];
@@ -46,6 +56,7 @@ static struct slice make_skip(struct raft_group *g)
     LOG(g->consensus->options.logger, LOG_INFO, "the log skips the offsets that lost records may have had",
         "group=%s end_offset=%lld next_offset=%lld", g->name, (long long)first, (long long)end);
     batch_skip_encode(batch, first, end, (int32_t)g->leader.term);
+    name_floor(g, batch);
     return slice_copy(batch, sizeof batch);
 }
 

@@ -17,15 +17,21 @@ static void on_raised(void *data, int status, const Flotilla__ControllerResponse
     assert_true(status == 0 && response->error == 0);
 }
 
-/* Makes all logs skip, and returns their new end. */
-static int64_t raise_floor(void)
+/* Records a loss in all logs, and returns their floor. */
+static int64_t record_loss(void)
 {
     struct cluster *c = cluster.nodes[leader()]->cluster;
     Flotilla__Loss loss = loss_describe(c, 0, end_offset());
-    const int64_t floor = offset_after_loss(loss.time_ms, loss.end_offset);
     const Flotilla__ControllerRequest request =
         request_for_command(METADATA_COMMAND(RECORD_LOSS, .record_loss = &loss));
     request_send(c, &request, WAIT_MS, on_raised, NULL);
+    return offset_after_loss(loss.time_ms, loss.end_offset);
+}
+
+/* Makes all logs skip, and returns their new end. */
+static int64_t raise_floor(void)
+{
+    const int64_t floor = record_loss();
     WAIT_UNTIL(end_offset() == floor);
     run(3000);
     return floor;
@@ -449,6 +455,46 @@ static void test_compaction_and_a_moved_replica_keep_the_skips(void **state)
     close_cluster();
 }
 
+/* The takeover carries the log's term beyond the floors of the next 68 minutes. */
+static void test_each_loss_after_a_takeover_makes_one_small_jump(void **state)
+{
+    enum { JUMP = 1000 };
+    (void)state;
+    open_topic(1, SMALL_SEGMENTS);
+    for (unsigned node = 0; node < NODES; node++)
+        cluster.nodes[node]->cluster->options.offset_jump = JUMP;
+    (void)record_loss();
+    run(5000);
+
+    const unsigned survivor = (leader() + 1) % NODES;
+    const uint32_t others[] = {(survivor + 1) % NODES + 1, (survivor + 2) % NODES + 1};
+    struct raft_group *g = replica(survivor)->group;
+    raft_group_freeze(g, WAIT_MS);
+    run(100);
+    const struct raft_group_takeover takeover = {
+        .term = raft_group_term(g) + RAFT_GROUP_TAKEOVER_TERM_GAP, .learners = others, .learner_count = 2};
+    assert_int_equal(raft_group_take_over(g, &takeover), 0);
+    run(5000);
+    assert_int_equal(end_offset(), 2 * JUMP);
+
+    for (int64_t jumps = 3; jumps <= 4; jumps++) {
+        (void)record_loss();
+        run(5000);
+        assert_int_equal(end_offset(), jumps * JUMP);
+    }
+
+    /* A replica that starts from a snapshot does not repeat the jump. */
+    write_batches(300);
+    const int64_t end = end_offset();
+    CALL("trimTopic", "{'topic': 't', 'to': 'end'}");
+    run(30000);
+    for (unsigned node = 0; node < NODES; node++) {
+        move_to(node);
+        assert_int_equal(end_offset(), end);
+    }
+    close_cluster();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -466,6 +512,7 @@ int main(void)
         cmocka_unit_test(test_attached_queues_count_exactly_across_skips),
         cmocka_unit_test(test_removal_across_a_skip_counts_only_records),
         cmocka_unit_test(test_length_limit_of_a_queue_with_one_replica_omits_a_skip),
+        cmocka_unit_test(test_each_loss_after_a_takeover_makes_one_small_jump),
         cmocka_unit_test(test_compaction_and_a_moved_replica_keep_the_skips),
         cmocka_unit_test(test_later_topic_starts_at_the_floor_and_skips_again_on_a_lost_disk),
     };
