@@ -156,6 +156,7 @@
     X(NODE_ID_REUSED, "a joining node receives the id of a retired one")                                     \
     X(RETIRED_ACCEPTED, "a retired node is accepted as a peer")                                              \
     X(SHORTEST_RECOVERED, "the recovery from a lost majority continues with the shortest log")               \
+    X(INTACT_LOG_JUMPS, "the repair of one node moves the offsets of logs that ran without it")              \
     X(OUTDATED_ACCEPTED, "a node that runs on an old copy of its data directory is accepted as a peer")      \
     X(COMPRESSED_UNTRACED, "the trace index omits the ids in compressed batches")                            \
     X(TRACE_FAILURE_HIDDEN, "a trace is reported as complete although a node has not responded")             \

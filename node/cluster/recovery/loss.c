@@ -111,17 +111,39 @@ static int64_t raise_floor(int64_t own, int64_t floor, const Flotilla__Loss *los
     return own < floor ? floor : offset_after_loss(loss->time_ms, own);
 }
 
+static void raise_floor_of_log(struct metadata *m, struct topic_entry *topic, struct partition_meta *p,
+                               const Flotilla__Loss *loss)
+{
+    p->offset_floor = raise_floor(loss_floor_of_log(&topic->meta, p).offset, next_floor(m, loss), loss);
+    p->offset_jump = loss->offset_jump;
+    tables_note_change(m, topic);
+}
+
+/* Ends all transactions and group memberships, which the coordinators do when they enter the floor's term.
+ * The restored id exceeds the recovered one, as after every such end at which the topics do not skip. */
+static void restart_coordinators(struct metadata *m, const Flotilla__Loss *loss)
+{
+    m->recovery.first_producer_id = m->next_producer_id;
+    m->recovery.restored_producer_id = ++m->next_producer_id;
+
+    for (struct topic_entry *topic = m->topics_by_id; topic != NULL; topic = topic->by_id.next)
+        for (uint32_t i = 0; topic->meta.internal && i < topic->meta.partition_count; i++)
+            raise_floor_of_log(m, topic, &topic->meta.partitions[i], loss);
+}
+
 void loss_apply_to_logs(struct metadata *m, const Flotilla__Loss *loss)
 {
+    bool has_coordinator = false;
     for (size_t i = 0; i < loss->n_raft_group_ids; i++) {
         struct topic_entry *topic;
         struct partition_meta *p = tables_partition(m, loss->raft_group_ids[i], &topic);
-        if (p == NULL)
-            continue;
-        p->offset_floor = raise_floor(loss_floor_of_log(&topic->meta, p).offset, next_floor(m, loss), loss);
-        p->offset_jump = loss->offset_jump;
-        tables_note_change(m, topic);
+        if (p != NULL && topic->meta.internal)
+            has_coordinator = true;
+        else if (p != NULL)
+            raise_floor_of_log(m, topic, p, loss);
     }
+    if (has_coordinator)
+        restart_coordinators(m, loss);
 }
 
 void loss_apply(struct metadata *m, const Flotilla__Loss *loss)

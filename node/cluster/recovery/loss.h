@@ -28,7 +28,8 @@ void loss_check_clock(const struct metadata *m, const Flotilla__Loss *loss, stru
 /* Raises the offset floor of all existing and later logs, skips ids, and ends the transactions, group
  * memberships, receipts and sessions of the lost history. */
 void loss_apply(struct metadata *m, const Flotilla__Loss *loss);
-/* Raises only the floors of the logs that the loss lists. It ignores those that are deleted. */
+/* Raises only the floors of the logs that the loss lists. It ignores those that are deleted. A coordinator's
+ * log stands for those of all coordinators, and ends the transactions, group memberships and receipts. */
 void loss_apply_to_logs(struct metadata *m, const Flotilla__Loss *loss);
 struct log_floor loss_floor_of_log(const struct topic_meta *topic, const struct partition_meta *partition);
 /* Returns this node's setting unsafe-offset-jump. */

@@ -5,6 +5,8 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss.h"
+#include "node/env/sabotage.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -65,12 +67,31 @@ static bool runs_without_self(const struct cluster *c, uint64_t raft_group_id, c
  */
 struct loss_check {
     const struct cluster *cluster;
-    uint64_t
-        *dependent; /* The logs that have no majority without this node, even if all others are intact. */
+    uint64_t *dependent; /* The logs that have no majority without this node. */
     size_t dependent_count;
+    bool has_too_many;  /* `dependent` is incomplete. */
     bool has_witness;   /* A log runs without this node, so other nodes have kept their data. */
-    bool is_widespread; /* Other nodes may have lost data too, or a coordinator's log depends on this one. */
+    bool is_widespread; /* A log would have a majority if all other nodes were intact, but has none. */
+    struct node_set intact_voters; /* The metadata's other voters that have evidently kept their data. */
 };
+
+/* A log that is younger than this node's flag proves nothing, because refilled nodes can have founded it. */
+static void note_intact_voters(struct loss_check *check, uint64_t raft_group_id,
+                               const struct node_set *voters)
+{
+    const struct cluster *c = check->cluster;
+    struct journal_group state;
+    journal_get(c->options.journal, raft_group_id, &state);
+    if (state.term == 0 || c->metadata_log.group == NULL)
+        return;
+
+    for (unsigned i = 0; i < voters->count && check->intact_voters.count < NODE_SET_MAX; i++) {
+        const uint32_t id = voters->ids[i];
+        if (!nodes_share_host(id, c->self.id) && consensus_in_sync(c->options.consensus, raft_group_id, id) &&
+            raft_group_has_voter(c->metadata_log.group, host_of_node(id)))
+            node_set_add(&check->intact_voters, host_of_node(id));
+    }
+}
 
 static void check_topic(void *data, const struct topic_meta *topic)
 {
@@ -80,12 +101,17 @@ static void check_topic(void *data, const struct topic_meta *topic)
         const struct node_set voters = partition_voters(p);
         if (!partition_has_replica(p, check->cluster->self.id))
             continue;
-        if (runs_without_self(check->cluster, p->raft_group_id, voters.ids, voters.count))
+        if (runs_without_self(check->cluster, p->raft_group_id, voters.ids, voters.count)) {
             check->has_witness = true;
-        else if (topic->internal || voters.count > 2 || check->dependent_count == LISTED_LOGS_MAX)
-            check->is_widespread = true;
-        else
+            note_intact_voters(check, p->raft_group_id, &voters);
+            continue;
+        }
+
+        check->is_widespread |= voters.count > 2;
+        if (check->dependent_count < LISTED_LOGS_MAX)
             check->dependent[check->dependent_count++] = p->raft_group_id;
+        else
+            check->has_too_many = true;
     }
 }
 
@@ -97,11 +123,14 @@ static bool is_metadata_intact(const struct cluster *c, const struct loss_check 
     const struct raft_group *g = c->metadata_log.group;
     if (g == NULL)
         return false;
-    if (!raft_group_has_voter(g, c->self.id))
-        return !r->has_led;
 
+    /* If other nodes may have lost data too, a single witness does not speak for a majority. */
     unsigned count;
     const uint32_t *voters = raft_group_voters(g, &count);
+    if (check->is_widespread && check->intact_voters.count <= count / 2)
+        return false;
+    if (!raft_group_has_voter(g, c->self.id))
+        return !r->has_led;
     if (!runs_without_self(c, METADATA_GROUP_ID, voters, count))
         return false;
     if (!r->has_led)
@@ -122,14 +151,17 @@ static void check_or_report(struct cluster *c)
     struct loss_report *r = &c->loss_report;
     struct loss_check check = {.cluster = c, .dependent = memory_alloc(LISTED_LOGS_MAX * sizeof(uint64_t))};
     metadata_each_stored_topic(c->metadata_log.metadata, check_topic, &check);
-    bool is_local = !check.is_widespread && is_metadata_intact(c, &check);
-    bool may_become_local = !r->has_led || r->is_forced;
+    bool may_improve = r->checks_left > 0 && (!r->has_led || r->is_forced) &&
+                       metadata_host_count(c->metadata_log.metadata) > 1;
+    /* A log that is still electing its leader must not jump. */
+    bool is_local = !check.has_too_many && !(check.is_widespread && may_improve) &&
+                    is_metadata_intact(c, &check) && !env_sabotaged(c->env, SABOTAGE_INTACT_LOG_JUMPS);
 
     if (is_local && check.dependent_count == 0) {
         clear_flag(c);
     } else if (is_local) {
         send_report(c, check.dependent, check.dependent_count);
-    } else if (r->checks_left > 0 && may_become_local && metadata_host_count(c->metadata_log.metadata) > 1) {
+    } else if (may_improve) {
         r->checks_left--;
         r->retry_ms = env_now_ms(c->env) + RETRY_MS;
     } else {

@@ -1,10 +1,12 @@
 /* Destroys a majority of the disks or machines, performs the recovery, and checks the surviving logs. */
+#include "tests/sim/faults/lost_majority.h"
 #include "node/app/repair_command.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/recovery/recovery.h"
+#include "node/partition/internal.h"
+#include "node/partition/skips.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
-#include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/nemesis.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -331,6 +333,67 @@ static void recover(struct disaster *d)
         report_violation(d, "no progress: %d s after the forced recovery, %s", CONVERGE_MS / 1000, why);
 }
 
+/* ---- the repair of one node of a healthy cluster (decision 179) ---- */
+
+struct intact_logs {
+    struct disaster *disaster;
+    const struct sim_node *repaired;
+    struct intact_log {
+        uint64_t raft_group_id, skipped;
+    } * logs;
+    size_t count;
+};
+
+/* The coordinators' logs all skip if one of them must. */
+static void note_intact_log(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
+{
+    struct intact_logs *l = data;
+    (void)node;
+    if (p == NULL || p->is_internal || !raft_group_is_ready_leader(g))
+        return;
+    l->logs = memory_realloc(l->logs, (l->count + 1) * sizeof(*l->logs));
+    l->logs[l->count++] = (struct intact_log){raft_group_id(g), partition_skips(p)->offsets};
+}
+
+static void verify_intact_log(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
+{
+    struct intact_logs *l = data;
+    (void)node;
+    for (size_t i = 0; i < l->count; i++)
+        if (l->logs[i].raft_group_id == raft_group_id(g) && partition_skips(p)->offsets > l->logs[i].skipped)
+            report_violation(l->disaster, "%s/%u has skipped offsets, although it ran without node %u",
+                             partition_topic(p), partition_index(p), l->repaired->id);
+}
+
+static void for_running_logs(struct intact_logs *l, void (*each)(void *data, struct sim_node *n,
+                                                                 struct raft_group *g, struct partition *p))
+{
+    CLUSTER_FOR_EACH_NODE (n, l->disaster->cluster)
+        if (cluster_node_is_up(n))
+            cluster_each_group(n, each, l);
+}
+
+/* Verifies that no log jumps that has a leader while the node is down. */
+static void repair_one_node(struct disaster *d)
+{
+    struct sim_node *n = &d->cluster->nodes[sim_random(d->cluster->sim, d->cluster->count)];
+    struct intact_logs l = {.disaster = d, .repaired = n};
+    char why[256] = "";
+    note(d, "repairs_of_one_node");
+    run_for(d, REFILL_MS);
+    kill_node(n, 2 * REFILL_MS);
+    run_for(d, REFILL_MS);
+    for_running_logs(&l, note_intact_log);
+
+    force_recover(d, n);
+    run_for(d, 2 * REFILL_MS);
+    if (!converges(d, CONVERGE_MS, why, sizeof(why)))
+        report_violation(d, "no progress: %d s after the repair of one node, %s", CONVERGE_MS / 1000, why);
+    for_running_logs(&l, verify_intact_log);
+    counters_add(d->cluster->counters, "intact_logs_verified", l.count);
+    free(l.logs);
+}
+
 static void lose_disks(struct disaster *d)
 {
     d->is_rollback = d->nemesis->scenario.backups[0] != NULL && sim_random(d->cluster->sim, 3) != 0;
@@ -347,6 +410,8 @@ static void lose_disks(struct disaster *d)
             cluster_each_group(n, verify_moved_log, d);
     recover(d);
     check_survivors(d);
+    if (d->violation[0] == '\0' && d->cluster->count >= 3)
+        repair_one_node(d);
 }
 
 /* ---- machines that are lost for good (decision 81) ---- */

@@ -10,7 +10,6 @@
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
 #include "proto/kafka/migration.h"
-#include "proto/lost_records.h"
 #include "tests/unit/archive/restore/fixture.h"
 
 static void test_standby_follows_copy_that_takes_over_and_supersedes_loser(void **state)
@@ -232,17 +231,21 @@ static void test_no_loss_repeats_a_value_that_clients_keep(void **state)
     assert_int_equal(repeated, 0);
 }
 
-static void repair(unsigned node, enum repair_command command)
+static void mark(struct local_nodes *c, unsigned node, enum repair_command command)
 {
-    local_nodes_kill_node(&primary, node);
-    run_ms(&primary, SETTLE_MS);
-    struct env *env = sim_host_restart(primary.hosts[node]);
     char output[1024];
-    assert_int_equal(repair_command_run(env, &primary.configs[node], command, output, sizeof output), 0);
-    assert_non_null(strstr(output, OFFSET_JUMP_NOTICE));
-    start_again(&primary, node);
-    run_ms(&primary, 5 * SETTLE_MS);
-    assert_false(cluster_is_checking_role(primary.nodes[node]->cluster));
+    local_nodes_kill_node(c, node);
+    run_ms(c, SETTLE_MS);
+    struct env *env = sim_host_restart(c->hosts[node]);
+    assert_int_equal(repair_command_run(env, &c->configs[node], command, output, sizeof output), 0);
+}
+
+static void repair(struct local_nodes *c, unsigned node, enum repair_command command)
+{
+    mark(c, node, command);
+    start_again(c, node);
+    run_ms(c, 5 * SETTLE_MS);
+    assert_false(cluster_is_checking_role(c->nodes[node]->cluster));
 }
 
 static uint64_t skipped(const struct local_nodes *c, const char *name, uint32_t index)
@@ -257,13 +260,13 @@ static void test_repair_of_one_node_moves_only_the_logs_that_depend_on_it(void *
     static const enum repair_command commands[] = {REPAIR_ACCEPT_COPY, REPAIR_FORCE_RECOVER};
     (void)state;
     for (unsigned i = 0; i < 2 * primary.count; i++)
-        repair(i / 2, commands[i % 2]);
+        repair(&primary, i / 2, commands[i % 2]);
     succeed(&primary, "createTopic", "{'name': 'lone', 'partitions': 3, 'replicas': 1}");
     run_ms(&primary, SETTLE_MS);
 
     for (uint32_t i = 0; i < 2; i++) {
         const struct metadata *m = cluster_metadata(primary.nodes[0]->cluster);
-        repair(metadata_topic(m, "lone")->partitions[i].replicas[0] - 1, commands[i]);
+        repair(&primary, metadata_topic(m, "lone")->partitions[i].replicas[0] - 1, commands[i]);
         for (uint32_t k = 0; k < 3; k++)
             assert_int_equal(skipped(&primary, "lone", k) > UINT32_MAX, k <= i);
     }
@@ -275,6 +278,49 @@ static void test_repair_of_one_node_moves_only_the_logs_that_depend_on_it(void *
     /* The floor raises the leader epoch, which a restored copy has rolled back too. */
     const struct topic_meta *lone = metadata_topic(cluster_metadata(primary.nodes[0]->cluster), "lone");
     assert_true(lone->partitions[0].offset_floor > 0 && lone->partitions[2].offset_floor == 0);
+}
+
+/* Node 2 is down, so the logs that it shares with node 1 may have had records on only these two. */
+static void test_repair_beside_a_missing_node_moves_only_the_logs_of_both(void **state)
+{
+    (void)state;
+    local_nodes_open_simulated(&host, ++seed, 5, NULL);
+    run_ms(&host, 3 * SETTLE_MS);
+    succeed(&host, "createTopic",
+            "{'name': 't', 'assignment': [{'replicas': [1, 2, 3]}, {'replicas': [1, 3, 4]}, "
+            "{'replicas': [1, 4, 5]}, {'replicas': [2, 3, 4]}]}");
+    succeed(&host, "movePartition", "{'topic': '" OFFSETS_TOPIC "', 'partition': 1, 'replicas': [1, 2, 3]}");
+    run_ms(&host, 10 * SETTLE_MS);
+    local_nodes_kill_node(&host, 1);
+    repair(&host, 0, REPAIR_ACCEPT_COPY);
+
+    for (uint32_t i = 0; i < 4; i++)
+        assert_int_equal(skipped(&host, "t", i) > 0, i == 0);
+    assert_int_equal(cluster_metadata(host.nodes[0]->cluster)->recovery.offset_floor, 0);
+
+    /* The two nodes also share the log of a coordinator. */
+    assert_true(skipped(&host, OFFSETS_TOPIC, 0) > 0);
+    assert_true(cluster_restored_producer_id(host.nodes[0]->cluster) > 0);
+}
+
+/* Three of five voters may have lost metadata, although the first log runs on the other two. */
+static void test_repair_of_a_majority_moves_all_logs_despite_a_witness(void **state)
+{
+    (void)state;
+    local_nodes_open_simulated(&host, ++seed, 5, NULL);
+    run_ms(&host, 3 * SETTLE_MS);
+    succeed(&host, "createTopic",
+            "{'name': 't', 'assignment': [{'replicas': [1, 4, 5]}, {'replicas': [2, 4, 5]}, "
+            "{'replicas': [3, 4, 5]}, {'replicas': [1, 2, 3]}]}");
+    run_ms(&host, 3 * SETTLE_MS);
+    for (unsigned i = 0; i < 3; i++)
+        mark(&host, i, REPAIR_ACCEPT_COPY);
+    for (unsigned i = 0; i < 3; i++)
+        start_again(&host, i);
+    run_ms(&host, 5 * SETTLE_MS);
+
+    for (uint32_t i = 0; i < 4; i++)
+        assert_true(skipped(&host, "t", i) > 0);
 }
 
 static void test_every_loss_makes_the_chosen_small_jump_once(void **state)
@@ -316,6 +362,8 @@ int main(int argc, char **argv)
         TEST(test_copy_of_standby_does_not_repeat_its_promotion),
         TEST(test_no_loss_repeats_a_value_that_clients_keep),
         TEST(test_repair_of_one_node_moves_only_the_logs_that_depend_on_it),
+        TEST(test_repair_beside_a_missing_node_moves_only_the_logs_of_both),
+        TEST(test_repair_of_a_majority_moves_all_logs_despite_a_witness),
         TEST(test_every_loss_makes_the_chosen_small_jump_once),
     };
     if (argc > 1)
