@@ -62,6 +62,21 @@ async def kafka_without_reset():
             consumer.assign([TopicPartition(TOPIC, 0, offset)])
 
 
+async def micro_batches(offset, max_offsets, triggers):
+    """Reads like Spark with maxOffsetsPerTrigger: each trigger takes the next range of offsets, whether or not it has records."""
+    from confluent_kafka import Consumer, KafkaError, TopicPartition
+    consumer, offset = Consumer(kafka_settings(group_id="spark", enable_auto_commit=False, enable_partition_eof=True,
+                                               auto_offset_reset="error", fetch_wait_max_ms=10)), int(offset)
+    _, end = consumer.get_watermark_offsets(TopicPartition("orders", 0), timeout=30)
+    for _ in range(int(triggers)):
+        until = min(offset + int(max_offsets), end)
+        consumer.assign([TopicPartition("orders", 0, offset)])
+        while not (message := consumer.poll(30)).error() and message.offset() < until:
+            show(message.value())
+        assert not message.error() or message.error().code() == KafkaError._PARTITION_EOF, message.error()
+        offset = until
+
+
 async def kafka_without_epochs():
     from aiokafka import AIOKafkaConsumer
     async with AIOKafkaConsumer(TOPIC, bootstrap_servers=os.environ["KAFKA_BOOTSTRAP"], auto_offset_reset="earliest") as consumer:

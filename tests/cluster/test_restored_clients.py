@@ -16,7 +16,7 @@ sys.path.append(os.path.join(HERE, "..", "compat"))
 import install  # noqa: E402
 from restored import await_restore_point  # noqa: E402
 from restored_clients import TOPIC  # noqa: E402
-from test_http_api import cluster, eventually, run_cases  # noqa: E402
+from test_http_api import Client, cluster, eventually, run_cases  # noqa: E402
 
 SKIPPED = 77
 APPLICATION = [install.PYTHON, os.path.join(HERE, "restored_clients.py")]
@@ -72,9 +72,9 @@ def keep_archive(old, root):
 
 
 @contextlib.contextmanager
-def open_restored(old, root):
+def open_restored(old, root, *options):
     port_base = old.environment["FLOTILLA_BOOTSTRAP"].rpartition(":")[2]
-    with cluster("--nodes", "1", "--archive-key-file", root + "/archive.key", "--port-base", port_base) as new:
+    with cluster("--nodes", "1", "--archive-key-file", root + "/archive.key", "--port-base", port_base, *options) as new:
         assert new.addresses == old.addresses
         new.restore_output = new.tool("restore", root + "/survivor")
         new.tool("restore", "finish")
@@ -142,6 +142,23 @@ def test_membership_or_printed_reset_gives_groups_without_a_commit_the_new_recor
             assert sorted(run(new, "kafka_group", "helped")) == ["kept", "later", "new"]
             assert sorted(run(new, "kafka_group", "missing")) == ["later", "new"]
             assert run(new, "kafka_group", "unhelped") == ["kept", "later"]
+
+
+def test_reader_of_offset_ranges_crosses_the_jump_with_either_remedy():
+    max_offsets, triggers = 300, 5
+    with tempfile.TemporaryDirectory() as root:
+        with open_origin(root) as old:
+            old.tool("topic", "create", "orders", "--partitions", "1")
+            run(old, "write_orders", 0, "kept")
+            keep_archive(old, root)
+        with open_restored(old, root) as new:
+            run(new, "write_orders", 0, "new")
+            assert run(new, "micro_batches", 0, max_offsets, triggers) == ["kept"]
+            (gap,) = Client(new.addresses[0])("GET", "/topics/orders/offsets")["items"][0]["skipped"]
+            assert run(new, "micro_batches", gap["end_offset"], max_offsets, 1) == ["new"]
+        with open_restored(old, root, "--node-option=--unsafe-offset-jump=1000") as new:
+            run(new, "write_orders", 0, "new")
+            assert run(new, "micro_batches", 0, max_offsets, triggers) == ["kept", "new"]
 
 
 if __name__ == "__main__":

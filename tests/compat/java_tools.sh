@@ -158,6 +158,9 @@ remove() {
         alter --user "$1" --delete-config SCRAM-SHA-256 &&
         alter --user "$1" --delete-config producer_byte_rate
 }
+lag() { # TOPIC GROUP
+    tool org.apache.kafka.tools.consumer.group.ConsumerGroupCommand "${b[@]}" --describe --group "$2" | awk -v topic="$1" '$2 == topic {print $6}'
+}
 
 if [ $# -gt 0 ]; then
     [ -z "${COMPAT_SECURITY:-}" ] || b+=(--command-config "$COMPAT_SECURITY/java.properties")
