@@ -15,6 +15,7 @@
 #include "node/frontend/common/file_budget.h"
 #include "node/frontend/http/console.h"
 #include "proto/error.h"
+#include "proto/lost_records.h"
 #include "proto/node_id.h"
 #include "proto/util/log_output.h"
 #include "proto/util/memory.h"
@@ -360,8 +361,35 @@ static int run(struct node_config *config)
     return d.status;
 }
 
+/* Returns false if the operator stops the command. As in the CLI, only a terminal gets a question.
+ * --drop-doubtful-writes needs none, because it acts only with =yes. */
+static bool announce_jump(enum repair_command command)
+{
+    char line[256] = "";
+    printf("flotillad: " OFFSET_JUMP_NOTICE "\n"
+           "The jump happens when the node starts again. To choose the smaller one, start all nodes with "
+           "--unsafe-offset-jump=N before that.\n");
+    bool asks = command != REPAIR_SHOW_DOUBTS && command != REPAIR_DROP_DOUBTS && isatty(STDIN_FILENO) &&
+                isatty(STDOUT_FILENO);
+    if (asks)
+        printf("Continue? [y/N] ");
+    fflush(stdout);
+    if (!asks)
+        return true;
+
+    if (fgets(line, sizeof(line), stdin) == NULL)
+        return false;
+    line[strcspn(line, "\r\n")] = '\0';
+    return strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0;
+}
+
 static int repair(const struct node_config *config)
 {
+    if (repair_command_can_jump(config->repair) && !announce_jump(config->repair)) {
+        log_output_fatal("flotillad: nothing was changed\n");
+        return EXIT_NOT_STARTED;
+    }
+
     struct env *env = env_uv_create(0);
     char message[2048];
     int rv = repair_command_run(env, config, config->repair, message, sizeof(message));

@@ -10,7 +10,6 @@
 #include "node/storage/format.h"
 #include "node/storage/journal/journal_doubt.h"
 #include "proto/error.h"
-#include "proto/lost_records.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -139,8 +138,7 @@ static int force_recover(struct repair_run *r)
     journal_each(r->journal, mark_for_recovery, r);
     snprintf(r->message, r->message_size,
              "%u replicas of node %" PRIu32 " may now lead without an intact majority; records that only the "
-             "lost disks had will be lost. At the next start:\n" OFFSET_JUMP_NOTICE
-             "\nStart all nodes, this one without --force-recover",
+             "lost disks had will be lost. Start all nodes, this one without --force-recover",
              r->count, r->config->node_id);
     return 0;
 }
@@ -230,8 +228,7 @@ static int accept_restored_copy(struct repair_run *r)
     }
     snprintf(r->message, r->message_size,
              "the peers will accept this copy, although node %" PRIu32 " has forgotten what it acknowledged "
-             "since the copy was made. At the next start:\n" OFFSET_JUMP_NOTICE
-             "\nStart all nodes, this one without --accept-restored-copy",
+             "since the copy was made. Start all nodes, this one without --accept-restored-copy",
              r->config->node_id);
     return 0;
 }
@@ -281,7 +278,7 @@ static int drop_doubtful_writes(struct repair_run *r)
         "replicas with an invalid last write: %u\n%s"
         "Such a write was almost certainly incomplete, and not acknowledged. If it was corrupted instead, "
         "its records are lost, and the missing node's replica may stop when it returns. These partitions "
-        "skip to much higher offsets. %s\n" OFFSET_JUMP_NOTICE "\n%s",
+        "skip to much higher offsets. %s\n%s",
         d->count, d->text,
         d->has_metadata ? "The metadata is among them, so all others can skip too, and transactions, "
                           "group memberships and sessions can end."
@@ -290,6 +287,23 @@ static int drop_doubtful_writes(struct repair_run *r)
             ? "The writes are dropped. Start the node without --drop-doubtful-writes"
             : "Nothing was changed. To accept this, repeat the command with --drop-doubtful-writes=yes");
     return 0;
+}
+
+/* The switch has no default, so that a new command does not compile without a decision. */
+bool repair_command_can_jump(enum repair_command command)
+{
+    switch (command) {
+    case REPAIR_FORCE_RECOVER:
+    case REPAIR_ACCEPT_COPY:
+    case REPAIR_SHOW_DOUBTS:
+    case REPAIR_DROP_DOUBTS:
+        return true;
+    case REPAIR_NONE:
+    case REPAIR_FORCE_BOOTSTRAP:
+    case REPAIR_DISCARD_STOPPED:
+        break;
+    }
+    return false;
 }
 
 static int run_command(struct repair_run *r)

@@ -11,6 +11,9 @@
 #include "node/config/config.h"
 #include "node/env/env.h"
 
+/* Returns true if logs can skip offsets as a result of the command, which the operator must learn first. */
+bool repair_command_can_jump(enum repair_command command);
+
 /* Runs `command` on config->data_dir, which it locks, and on the directories of all its cores. Blocks, and
  * runs the loop of `env` until the journal is durable. Returns 0 or an error. In both cases `message`
  * describes the result and the operator's next step. */

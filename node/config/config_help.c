@@ -54,7 +54,7 @@ static const char help_more[] =
     "  --accept-restored-copy      start on a copy that the peers reject as outdated\n"
     "  --drop-doubtful-writes      stop waiting for a missing node after a power cut;\n"
     "                              shows the cost, and acts only with =yes\n"
-    "--force-recover and the last two can make offsets jump: see unsafe-offset-jump.\n"
+    "--force-recover and the last two can make offsets jump, and announce that first.\n"
     "\n"
     "Settings:\n";
 

@@ -138,6 +138,47 @@ def promote_on_terminal(c, answer):
         return subprocess.run(["flotilla", "standby", "promote"], env=c.environment, stdin=screen, stderr=screen, stdout=subprocess.PIPE, text=True, timeout=120)
 
 
+def decline_on_terminal(c, *command):
+    """Checks that the command announces a jump of offsets before its question, and stops without consent."""
+    keyboard, terminal = os.openpty()
+    with open(keyboard, "r+b", buffering=0) as keys, open(terminal, "wb") as screen:
+        keys.write(b"n\n")
+        status = subprocess.run(command, env=c.environment, stdin=screen, stdout=screen, stderr=screen, timeout=120).returncode
+        os.write(terminal, b"\0")
+        shown = b""
+        while not shown.endswith(b"\0"):
+            shown += keys.read(65536)
+    assert status != 0 and re.search(rb"jump\s+to about 15 digits.*Continue\?.*nothing was changed", shown, re.S), (command, shown)
+
+
+def test_commands_announce_a_jump_before_they_change_anything():
+    def files(directory):
+        return {path: os.stat(path).st_mtime_ns for path in glob.glob(directory + "/**", recursive=True)}
+
+    with archived_cluster("--nodes", "1") as c:
+        add_restore_point(c)
+        for command in "backup take-over", "cluster recover --accept-data-loss", "restore --topic t --as t":
+            decline_on_terminal(c, "flotilla", *command.split())
+        with cluster("--nodes", "1", "--archive-key-file", c.archive + ".key") as new:
+            for options in [], ["--allow-stale"]:
+                decline_on_terminal(new, "flotilla", "restore", c.archive, *options)
+            assert "15 digits" in run(new, "restore", c.archive, "--json").stderr
+        with cluster("--nodes", "1", "--archive", c.archive, OFTEN) as standby:
+            standby.tool("standby", "start")
+            decline_on_terminal(standby, "flotilla", "standby", "promote")
+
+        c.local("stop")
+        data = c.directory + "/node-1/data"
+        usage = subprocess.check_output(["flotillad", "--help-all"], text=True).split("On a stopped node")[1].split("Settings:")[0]
+        repairs = set(re.findall(r"^  (--[\w-]+)", usage, re.M)) - {"--force-bootstrap", "--discard-stopped-replicas"}
+        repairs.remove("--drop-doubtful-writes")  # It acts only with =yes.
+        assert "15 digits" in subprocess.run(["flotillad", "--data-dir", data, "--drop-doubtful-writes"], capture_output=True, text=True).stdout
+        before = files(data)
+        for option in repairs:
+            decline_on_terminal(c, "flotillad", "--data-dir", data, option)
+        assert repairs and before and files(data) == before
+
+
 def test_promotion_asks_before_it_drops_healthy_topics():
     def records(c, topic):
         return run(c, "consume", topic, "--from", "beginning", "--exit-at-end").stdout.split()

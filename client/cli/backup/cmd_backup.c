@@ -397,6 +397,27 @@ static int restart(const struct cli_command *self, int argc, char **argv)
     return cli_finish_operation(self, &s, &operation, json_pack("{sb}", "accept_data_loss", accepts));
 }
 
+static int take_over(const struct cli_command *self, int argc, char **argv)
+{
+    static const struct cli_operation operation = {
+        "takeOverBackup", .text =
+                              "this cluster takes the archive over, and uploads everything again; nothing "
+                              "expires until `flotilla backup release`"};
+    static const char notice[] = "If the other cluster is a copy of this one, all logs count as having lost "
+                                 "its records. " OFFSET_JUMP_NOTICE;
+    struct cli_session s = CLI_SESSION;
+    bool yes = false;
+    const struct cli_option options[] = {
+        {"yes", 'y', CLI_FLAG, &yes, NULL, "do not ask for a confirmation", 0, 0},
+        CLI_TARGET_OPTIONS(s.target),
+    };
+    int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 0);
+    if (rc >= 0 || (rc = deletion_confirm_notice(self, yes || s.target.json, notice)) >= 0 ||
+        (rc = cli_open(self, &s)) >= 0)
+        return rc;
+    return cli_finish_operation(self, &s, &operation, json_object());
+}
+
 static const struct cli_operation accept_writes = {"acceptWrites", .text = "this cluster accepts writes"};
 
 const struct cli_command backup_commands[] = {
@@ -436,13 +457,7 @@ const struct cli_command backup_commands[] = {
         .arguments = "",
         .summary = "End a conflict: take the archive from a copy or a later state of this cluster",
         .examples = "  flotilla backup take-over",
-        .run = cli_run_operation,
-        .operation = &(
-            const struct cli_operation){"takeOverBackup",
-                                        .text = "this cluster takes the archive over, and uploads everything "
-                                                "again; nothing expires until `flotilla backup release`",
-                                        .notice = "If the other cluster is a copy of this one, all logs "
-                                                  "count as having lost its records. " OFFSET_JUMP_NOTICE},
+        .run = take_over,
     },
     {
         .name = "backup release",

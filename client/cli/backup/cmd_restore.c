@@ -322,11 +322,12 @@ static int call_start(struct cli_session *s, const char *operation, json_t *argu
     return error;
 }
 
-/* Shows the result of a dry run, and frees it. On a terminal, it asks for a missing choice or, if `confirms`,
- * for a confirmation. Without one, the cluster rejects a missing choice. Returns -1 to continue, or an exit
- * status after ending the session. */
+/* Shows the result of a dry run, which may be NULL, and frees it. If the command `may_lose` records, it
+ * always announces the jump of offsets. On a terminal, it asks for a missing choice or for a confirmation.
+ * Without one, the cluster rejects a missing choice. Returns -1 to continue, or an exit status after ending
+ * the session. */
 static int review(const struct cli_command *self, struct cli_session *s, int error, json_t *status,
-                  struct state_choice *choice, bool confirms)
+                  struct state_choice *choice, bool may_lose, bool yes)
 {
     if (error != 0 || choice->is_dry_run)
         return conclude(self, s, error, status, state_choice_print_preview, NULL);
@@ -334,10 +335,12 @@ static int review(const struct cli_command *self, struct cli_session *s, int err
     bool must_choose = json_object_get(preview, "stale") != NULL && !state_choice_is_made(choice);
     if (preview != NULL && !s->target.json)
         state_choice_print_preview(status);
+    else if (may_lose)
+        cli_line(stderr, OFFSET_JUMP_NOTICE);
     fflush(stdout);
     if (deletion_asks(s->target.json) &&
         (must_choose ? !state_choice_ask(choice, has(preview, "restore_point_ms"))
-                     : confirms && !deletion_continues()))
+                     : may_lose && !yes && !deletion_continues()))
         return conclude(self, s, 0, status, print_status, "nothing was changed");
     json_decref(status);
     return -1;
@@ -345,16 +348,14 @@ static int review(const struct cli_command *self, struct cli_session *s, int err
 
 /* Frees `arguments`. Returns the exit status. */
 static int restore_cluster(const struct cli_command *self, struct cli_session *s, json_t *arguments,
-                           struct state_choice *choice)
+                           struct state_choice *choice, bool yes)
 {
     char restore_point[DISPLAY_TEXT_SIZE];
     json_t *status = NULL;
     int error = 0;
     if (choice->is_dry_run || !state_choice_is_made(choice))
         error = call_start(s, "startRestore", state_choice_arguments(choice, arguments, true), &status);
-    else
-        cli_line(stderr, OFFSET_JUMP_NOTICE);
-    int rc = review(self, s, error, status, choice, false);
+    int rc = review(self, s, error, status, choice, true, yes);
     if (rc < 0)
         error = call_start(s, "startRestore", state_choice_arguments(choice, arguments, false), &status);
     json_decref(arguments);
@@ -393,7 +394,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     const char *at = NULL;
-    bool keeps_login = false;
+    bool keeps_login = false, yes = false;
     struct clone_choice clone = {0};
     struct state_choice choice = {0};
     int64_t at_ms = 0;
@@ -409,6 +410,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
         {"keep-login", 0, CLI_FLAG, &keeps_login, NULL,
          "keep your present password, instead of the archived one", 0, 0},
         {"as", 0, CLI_TEXT, &clone.name, "NEW", "the name of the restored topic or queue", 0, 0},
+        {"yes", 'y', CLI_FLAG, &yes, NULL, "do not ask for a confirmation", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
@@ -425,6 +427,10 @@ static int restore(const struct cli_command *self, int argc, char **argv)
         cli_error(self, "--at takes " POSITION_TIME_HELP " or a time ago (-5m), not \"%s\"", at);
         return CLI_USAGE;
     }
+    static const char jump[] = "Under its former name, the copy's new offsets jump to about 15 digits.";
+    if (clone.name != NULL && strcmp(clone.name, clone.topic != NULL ? clone.topic : clone.queue) == 0 &&
+        (rc = deletion_confirm_notice(self, yes || s.target.json, jump)) >= 0)
+        return rc;
     if ((rc = cli_open(self, &s)) >= 0)
         return rc;
     json_t *status, *arguments = clone.name == NULL
@@ -436,9 +442,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     if (at != NULL)
         json_object_set_new(arguments, "at_ms", json_integer(at_ms));
     if (clone.name == NULL)
-        return restore_cluster(self, &s, arguments, &choice);
-    if (strcmp(clone.name, clone.topic != NULL ? clone.topic : clone.queue) == 0)
-        cli_line(stderr, "Under its former name, the copy's new offsets jump to about 15 digits.");
+        return restore_cluster(self, &s, arguments, &choice, yes);
     int error = call_start(&s, "startClone", arguments, &status);
     return restore_clone_follow(self, &s, error, status);
 }
@@ -580,10 +584,9 @@ static int promote(const struct cli_command *self, int argc, char **argv)
         /* A promotion waits for the bucket, and then enforces the choice itself. It must not wait for a new
          * version, because it would fence the primary whenever someone installs that. */
         cli_line(stderr, "what will be lost is unknown: %s", s.error);
-        cli_line(stderr, OFFSET_JUMP_NOTICE);
         error = 0;
     }
-    if ((rc = review(self, &s, error, status, &choice, may_lose && !yes)) < 0)
+    if ((rc = review(self, &s, error, status, &choice, may_lose, yes)) < 0)
         error = call_start(&s, "promoteStandby", state_choice_arguments(&choice, arguments, false), &status);
     json_decref(arguments);
     return rc >= 0 ? rc : follow_job(self, &s, error, status);

@@ -1,5 +1,6 @@
 /* `flotilla cluster recover`: continues from the survivors after a majority of the nodes is lost for good. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/usage/deletion.h"
 #include "client/cli/util/connect.h"
 #include "flotilla_admin.h"
 #include "proto/lost_records.h"
@@ -133,12 +134,13 @@ static int recover(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     const char *list = "";
-    bool accepts = false;
+    bool accepts = false, yes = false;
     struct cli_option options[] = {
         {"lost", 0, CLI_TEXT, &list, "ID,...",
          "the nodes that will never return; removed nodes count without it", 0, 0},
         {"accept-data-loss", 0, CLI_FLAG, &accepts, NULL, "recover, instead of only showing what survives", 0,
          0},
+        {"yes", 'y', CLI_FLAG, &yes, NULL, "do not ask for a confirmation", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     const struct flotilla_recovery *recovery = NULL;
@@ -152,6 +154,8 @@ static int recover(const struct cli_command *self, int argc, char **argv)
         cli_error(self, "--lost needs the ids of the lost nodes, such as --lost 2,3");
         return CLI_USAGE;
     }
+    if (accepts && (rc = deletion_confirm_notice(self, yes || s.target.json, OFFSET_JUMP_NOTICE)) >= 0)
+        return rc;
     if ((rc = cli_open(self, &s)) >= 0)
         return rc;
     rc = flotilla_cluster_recover(s.client, lost, count, accepts, (int)s.target.timeout_ms, &recovery,

@@ -45,6 +45,15 @@ int deletion_confirm(const struct cli_command *command, struct cli_target *targe
     return CLI_FAILED;
 }
 
+int deletion_confirm_notice(const struct cli_command *command, bool yes, const char *notice)
+{
+    cli_line(stderr, "%s", notice);
+    if (!deletion_asks(yes) || deletion_continues())
+        return -1;
+    cli_error(command, "nothing was changed; --yes skips the question");
+    return CLI_FAILED;
+}
+
 static bool is_selected(const struct affected_queues *a, const json_t *queue, const char *vhost)
 {
     const char *name = cli_member_text(queue, "name"), *topic = cli_member_text(queue, "topic");

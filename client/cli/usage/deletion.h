@@ -28,6 +28,10 @@ bool deletion_continues(void);
 int deletion_confirm(const struct cli_command *command, struct cli_target *target, bool yes,
                      const char *format, ...) __attribute__((format(printf, 4, 5)));
 
+/* Prints a consequence of the command that cannot be undone, and asks to continue if deletion_asks. Returns
+ * like deletion_confirm. */
+int deletion_confirm_notice(const struct cli_command *command, bool yes, const char *notice);
+
 /* Selects the queues that are attached to a topic, those of a share group, or those that are both. */
 struct affected_queues {
     const char *topic, *group; /* One may be NULL. */

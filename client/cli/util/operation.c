@@ -194,7 +194,5 @@ int cli_run_operation(const struct cli_command *self, int argc, char **argv)
     while (count < CLI_OPERATION_ARGUMENTS_MAX && self->operation->arguments[count] != NULL)
         count++;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, count, count);
-    if (status < 0 && self->operation->notice != NULL)
-        cli_line(stderr, "%s", self->operation->notice);
     return status >= 0 ? status : cli_finish_operation(self, &s, self->operation, json_object());
 }

@@ -66,7 +66,6 @@ struct cli_operation {
     const struct cli_column *columns; /* For the result's "items". May be NULL. */
     /* The line to print if there are no items or no columns, or NULL. It formats the first two arguments. */
     const char *text;
-    const char *notice; /* cli_run_operation prints it to stderr before the call. May be NULL. */
     void (*print)(const json_t *result); /* Prints whatever follows the table. May be NULL. */
     bool checks_group; /* The first argument is a group, whose absence the operation does not report. */
 };
