@@ -33,12 +33,13 @@ def drop_later_rows(probe, result, expected):
 
 
 def undo_passed_skips(probe, result, expected):
-    """In 1.0.0-rc.1, OffsetFetch did not pass the skip of a restore. getGroup still shows the stored offset."""
+    """In 1.0.0-rc.1, OffsetFetch did not pass the skip of a restore. getGroup still shows the stored offset.
+    A newer set omits the offset after a skip, which depends on the time."""
     for t, topic in enumerate(result.get("topics", ()) if probe[0] == "kafka" and probe[1][0] == "OffsetFetch" else ()):
         for p, row in enumerate(topic["partitions"]):
             if row["committed_offset"] > 2**40 and row["committed_leader_epoch"] == -1:
                 for key in "committed_offset", "committed_leader_epoch":
-                    row[key] = json.loads(expected[f"result.topics.{t}.partitions.{p}.{key}"])
+                    row[key] = json.loads(expected.get(f"result.topics.{t}.partitions.{p}.{key}", "null"))
     return result
 
 
