@@ -132,15 +132,43 @@ static void test_node_that_slept_has_no_clock_problem(void **state)
     scene_close();
 }
 
+static void test_alert_and_its_event_have_wall_times(void **state)
+{
+    (void)state;
+    scene_open(creators);
+    assert_true(create_with_api("'dead-letter':'queue'"));
+    require("putQueue", "{'queue':'watch','settings':{'topic':'" EVENTS_TOPIC "'}}");
+    sim_host_step_wall_clock(scene.cluster.hosts[0], SLEEP_MS);
+    pass_ms(NOTICE_MS);
+
+    const int64_t woke_ms = wall_ms();
+    publish("a");
+    assert_true(api_worker.take(1000));
+    settle_with_api("dead");
+    pass_ms(30000);
+    require("listAlerts", "{}");
+    json_t *alert = json_array_get(json_object_get(scene.result, "items"), 0);
+    assert_in_range(json_integer_value(json_object_get(alert, "since_ms")), woke_ms, wall_ms());
+
+    require("readRecords", "{'topic':'" EVENTS_TOPIC "','partition':0}");
+    json_t *record = json_array_get(json_object_get(scene.result, "records"), 0);
+    json_t *event = json_loads(json_string_value(json_object_get(record, "value")), 0, NULL);
+    assert_in_range(json_integer_value(json_object_get(record, "timestamp_ms")), woke_ms, wall_ms());
+    assert_in_range(json_integer_value(json_object_get(event, "time_ms")), woke_ms, wall_ms());
+    json_decref(event);
+    scene_close();
+}
+
 int main(void)
 {
-    struct CMUnitTest tests[3 + CREATORS_MAX] = {
+    struct CMUnitTest tests[4 + CREATORS_MAX] = {
         cmocka_unit_test(test_no_operation_shows_cluster_time),
         cmocka_unit_test(test_history_continues_after_the_last_shown_sample),
         cmocka_unit_test(test_node_that_slept_has_no_clock_problem),
+        cmocka_unit_test(test_alert_and_its_event_have_wall_times),
     };
-    size_t count = 3;
-    for (const struct creator *c = creators; c->name != NULL && count < 3 + CREATORS_MAX; c++)
+    size_t count = 4;
+    for (const struct creator *c = creators; c->name != NULL && count < 4 + CREATORS_MAX; c++)
         tests[count++] = (struct CMUnitTest){c->name, test_delivery_follows_wall_time,
                                              .initial_state = (void *)(uintptr_t)c};
     return _cmocka_run_group_tests("timestamps", tests, count, NULL, NULL);
