@@ -233,6 +233,22 @@ class Release:
         return ids
 
 
+def lose_only_replica(release, ids):
+    """The empty pod must become ready while its partition waits, or else it would block rollouts."""
+    release.tool(f"topic create scratch --assignment {ids[1]}")
+    release.tool("produce scratch lost")
+    release.delete_pods(1)
+    release.delete_claims(1)
+    release.wait_until("the empty pod is ready", lambda: release.pods[1].is_ready())
+    release.wait_until("the loss is reported", lambda: "scratch/0" in release.tool("cluster losses"))
+
+    release.tool("cluster accept-loss --all --yes")
+    check(release.settle("pod 1 loses an only replica", ids) == ids, "a pod has changed its id")
+    release.tool("produce scratch new")
+    check(release.tool("consume scratch --from beginning --exit-at-end").split() == ["new"], "the partition has not restarted empty")
+    release.tool("topic delete scratch --yes")
+
+
 def from_three(release):
     release.settle("install three", [1, 2, 3])
     ids = release.grow(5, [1, 2, 3, 4, 5])
@@ -241,6 +257,7 @@ def from_three(release):
         release.delete_pods(index)
         release.delete_claims(index)
         check(release.settle(f"pod {index} loses its volume", ids) == ids, "a pod has changed its id")
+    lose_only_replica(release, ids)
 
     release.upgrade(3)
     release.upgrade(5)
