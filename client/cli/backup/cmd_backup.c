@@ -403,8 +403,9 @@ static int take_over(const struct cli_command *self, int argc, char **argv)
         "takeOverBackup", .text =
                               "this cluster takes the archive over, and uploads everything again; nothing "
                               "expires until `flotilla backup release`"};
-    static const char notice[] = "If the other cluster is a copy of this one, all logs count as having lost "
-                                 "its records. " OFFSET_JUMP_NOTICE;
+    static const char notice[] =
+        "If the other cluster is a copy of this one and has run since the last jump, all logs count as "
+        "having lost its records. " OFFSET_JUMP_NOTICE;
     struct cli_session s = CLI_SESSION;
     bool yes = false;
     const struct cli_option options[] = {

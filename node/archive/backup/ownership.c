@@ -143,15 +143,29 @@ static void on_skipped(struct backup_coordinator *c)
     coordinator_store_meta(c);
 }
 
-/* Clients may have read the records that only the other cluster has, so no new record may get their offsets.
- */
-static void skip_offsets(struct backup_coordinator *c)
+static int64_t highest_offset(const struct backup_coordinator *c)
 {
     int64_t end_offset = 0;
     LIST_FOR_EACH (node, &c->catalog.groups)
         end_offset = max_i64(end_offset, LIST_ITEM(node, struct catalog_group, node)->end_offset);
+    return end_offset;
+}
+
+/* Returns true if this cluster takes the archive over, and has skipped since the other one's newest cut. */
+static bool has_skipped_already(const struct backup_coordinator *c)
+{
+    const struct archive_ownership *o = &c->round.meta.ownership;
+    const Flotilla__Archive__Header *h = c->catalog.header;
+    return o->is_taking_over && h != NULL && !archive_is_own_cut(o, h->id) &&
+           loss_covers(cluster_metadata(options(c)->cluster), h->time_ms, highest_offset(c));
+}
+
+/* Clients may have read the records that only the other cluster has, so no new record may get their offsets.
+ */
+static void skip_offsets(struct backup_coordinator *c)
+{
     int64_t known_ms = c->catalog.header != NULL ? c->catalog.header->time_ms : 0;
-    Flotilla__Loss loss = loss_describe(options(c)->cluster, known_ms, end_offset);
+    Flotilla__Loss loss = loss_describe(options(c)->cluster, known_ms, highest_offset(c));
     cluster_submit(options(c)->cluster, coordinator_begin_change(c, on_skipped),
                    METADATA_COMMAND(RECORD_LOSS, .record_loss = &loss), coordinator_on_changed);
 }
@@ -183,6 +197,8 @@ bool coordinator_skip_if_due(struct backup_coordinator *c)
     c->round.rival_restarted_ms = backup_status(c->backup)->rival_restarted_ms;
     if (c->round.meta.ownership.conflict != 0 && !env_sabotaged(c->env, SABOTAGE_ROLLBACK_FORGOTTEN))
         report_rollback(c);
+    else if (has_skipped_already(c))
+        on_skipped(c);
     else
         skip_offsets(c);
     return true;

@@ -68,6 +68,11 @@ struct log_floor loss_floor_of_log(const struct topic_meta *topic, const struct 
     return floor;
 }
 
+bool loss_covers(const struct metadata *m, int64_t time_ms, int64_t end_offset)
+{
+    return time_ms <= m->recovery.loss_ms && end_offset < m->recovery.offset_floor;
+}
+
 void loss_check_clock(const struct metadata *m, const Flotilla__Loss *loss, struct logger *logger)
 {
     int64_t end_offset = max_i64(loss->end_offset, m->recovery.offset_floor);

@@ -22,6 +22,8 @@ struct log_floor {
 /* Returns the body of the command RECORD_LOSS, which may be repeated. `known_ms` is a time that has certainly
  * passed, and `end_offset` the highest known end of a log; either may be 0. */
 Flotilla__Loss loss_describe(const struct cluster *c, int64_t known_ms, int64_t end_offset);
+/* Returns true if the last loss in all logs came after another history had this time and highest offset. */
+bool loss_covers(const struct metadata *m, int64_t time_ms, int64_t end_offset);
 /* Logs a warning if the time of a loss that `m` is about to apply is evidently wrong. */
 void loss_check_clock(const struct metadata *m, const Flotilla__Loss *loss, struct logger *logger);
 

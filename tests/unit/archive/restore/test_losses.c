@@ -323,6 +323,29 @@ static void test_repair_of_a_majority_moves_all_logs_despite_a_witness(void **st
         assert_true(skipped(&host, "t", i) > 0);
 }
 
+static void test_takeover_after_a_rollback_jumps_only_if_the_other_cluster_has_continued(void **state)
+{
+    for (int continues = 0; continues < 2; continues++) {
+        open_copy(&primary);
+        archive_batch("original", RECORDS);
+        run_ms(&other, 3 * SETTLE_MS);
+        accept_rollback(&other);
+        const uint64_t before = skipped(&other, "t", 0);
+        if (continues) {
+            run_ms(&primary, 5 * SETTLE_MS);
+            archive_batch("later", 2 * RECORDS);
+        }
+        run_ms(&other, 5 * SETTLE_MS);
+
+        succeed(&other, "takeOverBackup", "{}");
+        run_ms(&other, 3 * SETTLE_MS);
+        assert_true(before > 0 && backup_is_current(other.nodes[0]->service.backup));
+        assert_int_equal(skipped(&other, "t", 0) > before, continues);
+        (void)tear_down(state);
+        (void)set_up(state);
+    }
+}
+
 static void test_every_loss_makes_the_chosen_small_jump_once(void **state)
 {
     enum { JUMP = 5000 };
@@ -364,6 +387,7 @@ int main(int argc, char **argv)
         TEST(test_repair_of_one_node_moves_only_the_logs_that_depend_on_it),
         TEST(test_repair_beside_a_missing_node_moves_only_the_logs_of_both),
         TEST(test_repair_of_a_majority_moves_all_logs_despite_a_witness),
+        TEST(test_takeover_after_a_rollback_jumps_only_if_the_other_cluster_has_continued),
         TEST(test_every_loss_makes_the_chosen_small_jump_once),
     };
     if (argc > 1)
