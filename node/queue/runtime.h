@@ -93,7 +93,8 @@ void queue_runtime_each_of_session(const struct queue_runtime *runtime, uint64_t
 void queue_runtime_each_drop(const struct queue_runtime *runtime, uint64_t window_ms,
                              void (*each)(void *data, const char *vhost, const char *name, const char *cause),
                              void *data);
-/* Appends to `text` a clause that names the topics and queues which use most of this node's disk. */
+/* Appends to `text` a clause that names the topics and queues which use most of this node's disk, with a
+ * command that deletes the data of one. */
 void queue_runtime_describe_space(const struct queue_runtime *runtime, char *text, size_t size);
 /* Returns the messages that this node's transient queues have stored. */
 struct traffic queue_runtime_transient_traffic(const struct queue_runtime *runtime);

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { SPACE_USERS_NAMED = 3, MIB = 1024 * 1024 };
 
@@ -130,6 +131,36 @@ static void describe_user(const struct space_user *u, const char *prefix, char *
                  u->queue->vhost, mib);
 }
 
+/* Clients choose the names, and an operator pastes them into a shell. */
+static bool needs_no_quotes(const char *name)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./";
+    return name[0] != '-' && name[strspn(name, plain)] == '\0';
+}
+
+/* Appends the command that deletes the user's data, completely or not at all. Returns true if it did. Both
+ * commands ask for a confirmation. */
+static bool advise_deletion(const struct space_user *u, char *text, size_t size)
+{
+    const size_t used = strlen(text);
+    int length = 0;
+
+    if (u->topic != NULL && !u->topic->internal && topic_config_deletes(&u->topic->config) &&
+        needs_no_quotes(u->topic->name))
+        length =
+            snprintf(text + used, size - used,
+                     " (to delete all its records: `flotilla topic trim %s --before end`)", u->topic->name);
+    else if (u->topic == NULL && u->queue != NULL && needs_no_quotes(u->queue->name) &&
+             needs_no_quotes(u->queue->vhost))
+        length = snprintf(text + used, size - used,
+                          " (to delete all its messages: `flotilla queue purge %s --vhost %s`)",
+                          u->queue->name, u->queue->vhost);
+
+    if ((size_t)length >= size - used)
+        text[used] = '\0';
+    return text[used] != '\0';
+}
+
 void queue_runtime_describe_space(const struct queue_runtime *runtime, char *text, size_t size)
 {
     struct space_user *users = memory_zalloc((HASH_COUNT(runtime->engines) + 1) * sizeof *users);
@@ -144,10 +175,14 @@ void queue_runtime_describe_space(const struct queue_runtime *runtime, char *tex
             add_partition(runtime, h, &topics, &users[count]);
     }
     qsort(users, count, sizeof *users, compare_size);
+
+    bool has_command = false;
     for (size_t i = 0; i < count && i < SPACE_USERS_NAMED && users[i].bytes >= MIB; i++) {
         size_t used = strlen(text);
         describe_user(&users[i], i == 0 ? "; the largest data: " : ", ", text + used, size - used);
+        has_command = has_command || advise_deletion(&users[i], text, size);
     }
+
     id_map_close(&topics);
     free(users);
 }

@@ -44,7 +44,7 @@ def write_clicks(r, size):
 
 
 def shorten_retention(r, code):
-    """How much may be deleted is the operator's decision, so the advice has no command to paste."""
+    """How much to keep is the operator's decision, so this part of the advice has no command to paste."""
     text = r.expect(code, "shorten retention", "the largest data")
     r.tool("topic", "alter", re.search(r"the largest data: topic '(\w+)'", text)[1], "--config", "retention.ms=1s")
 
@@ -53,7 +53,7 @@ def test_disk_runs_low():
     with small_disk() as (r, disk):
         while (excess := shutil.disk_usage(disk).free - LOW_BYTES) > 0:
             write_clicks(r, max(excess // 3, 2 * RECORD_BYTES))
-        shorten_retention(r, "disk_low")
+        r.follow(r.expect("disk_low"), "flotilla topic trim clicks", confirm=True)
 
 
 def test_disk_fills_during_a_catch_up():
