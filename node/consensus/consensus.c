@@ -172,6 +172,7 @@ static void on_closed(struct env_task *task)
     arena_close(&c->arena);
     id_map_close(&c->groups_by_id);
     id_map_close(&c->truncations);
+    id_map_close(&c->lacking_space);
     ticks_close(&c->ticks);
     presence_close(&c->presence);
     free(c);

@@ -55,6 +55,8 @@ int raft_group_start(struct raft_group *g, char *message, size_t message_size)
 static void finish_open(struct raft_group *g, int status, const char *message)
 {
     g->life.opening = false;
+    if (status == ERR_NO_SPACE)
+        deleted_range_note_lack_of_space(g);
     if (status != 0) {
         /* The open callback reports the failure instead. */
         env_task_stop(raft_group_env(g), &g->life.fail_task);
@@ -188,6 +190,13 @@ static bool is_blank(const struct raft_group *g, const struct journal_group *sta
 
 static int open_log(struct raft_group *g);
 
+void raft_group_open_log(struct raft_group *g)
+{
+    int rv = open_log(g);
+    if (rv != 0)
+        finish_open(g, rv, "can't open the replica's log again");
+}
+
 struct reopening {
     struct raft_group *group;
     uint64_t missing_index;
@@ -198,9 +207,7 @@ static void on_log_closed(void *data)
     const struct reopening r = *(struct reopening *)data;
     free(data);
     only_replica_expect_entry(r.group, r.missing_index);
-    int rv = open_log(r.group);
-    if (rv != 0)
-        finish_open(r.group, rv, "can't open the replica's log again");
+    raft_group_open_log(r.group);
 }
 
 /* Only the recovery of a log can block it at a hole. */
@@ -262,10 +269,10 @@ static void on_log_out_of_space(void *data)
     quiescence_wake(data);
 }
 
-static int open_log(struct raft_group *g)
+struct log_options raft_group_log_options(struct raft_group *g)
 {
     const struct consensus_options *o = &g->consensus->options;
-    struct log_options options = {
+    return (struct log_options){
         .env = o->env,
         .logger = o->logger,
         .flusher = o->flusher,
@@ -286,6 +293,11 @@ static int open_log(struct raft_group *g)
         .patched = patch_note_filled,
         .data = g,
     };
+}
+
+static int open_log(struct raft_group *g)
+{
+    const struct log_options options = raft_group_log_options(g);
     if (id_map_find(&g->consensus->truncations, g->id) == NULL)
         return log_open(&options, &g->life.open_req, on_log_open);
     id_map_remove(&g->consensus->truncations, g->id);
@@ -346,7 +358,7 @@ int raft_group_open(struct consensus *c, const struct raft_group_options *o, str
     g->survey.mark = state.mark;
     g->leader.must_skip = state.must_skip || state.mark == JOURNAL_MARK_RECOVER;
     g->life.opened = cb;
-    int rv = open_log(g);
+    int rv = deleted_range_free_unopened(g) ? 0 : open_log(g);
     if (rv != 0)
         raft_group_free(g);
     else

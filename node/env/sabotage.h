@@ -293,6 +293,9 @@
     X(LOSS_EXCEEDED, "giving up a hole also removes the next intact batch")                                  \
     X(LOST_MARKER_OMITTED, "a hole is given up without a replacement for its marker")                        \
     X(SET_ASIDE_FORGOTTEN, "a replica that opens does not check for set-aside files")                        \
+    X(DELETED_RANGE_KEPT, "a full follower keeps the entries that its leader has deleted")                   \
+    X(ONLY_REPLICA_TAKEN, "an empty node restarts an only replica before its loss is accepted")              \
+    X(STAND_IN_HIDDEN, "an empty node keeps its id although the former directory returns")                   \
     X(LIMIT_RETRIED, "a router repeats a request that has met a limit, instead of reporting that")           \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \

@@ -237,6 +237,11 @@ struct env_disk_usage disk_reserve_usage(const struct disk_reserve *r)
     return (struct env_disk_usage){min_u64(r->state->free_bytes, size_bytes), size_bytes};
 }
 
+uint64_t disk_reserve_left_bytes(const struct disk_reserve *r)
+{
+    return current(r).available_bytes;
+}
+
 uint64_t disk_reserve_bytes(const struct disk_reserve *r)
 {
     return r->state->reserve_bytes;

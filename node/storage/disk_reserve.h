@@ -41,6 +41,8 @@ void disk_reserve_charge(struct disk_reserve *r, uint64_t bytes);
 /* Changes the number of charged bytes that are written much later, and so must count in every measurement. */
 void disk_reserve_note_unwritten(struct disk_reserve *r, int64_t change);
 enum disk_space disk_reserve_space(const struct disk_reserve *r);
+/* Returns the space that is left, including the reserve, after all charges. */
+uint64_t disk_reserve_left_bytes(const struct disk_reserve *r);
 /* Returns the last measurement, or zeros if it failed or `r` is NULL. */
 struct env_disk_usage disk_reserve_usage(const struct disk_reserve *r);
 uint64_t disk_reserve_bytes(const struct disk_reserve *r); /* Returns the size that applies to this disk. */

@@ -1,6 +1,8 @@
 /* Frees the disk of a follower that waits for space, as far as its leader has deleted the log. */
 #include "node/consensus/recovery/deleted_range.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/env/sabotage.h"
+#include "node/storage/log/log_unopened.h"
 #include "proto/util/minmax.h"
 
 enum { INTERVAL_MS = 1000, RESPONSE_TIMEOUT_MS = 5000 };
@@ -58,29 +60,71 @@ static void on_response(struct peer_pull *pull, const Flotilla__CatchupResponse 
     }
 }
 
-/* The leader comes from the node's table, because libraft receives no newer term while a write is pending. */
-void deleted_range_tick(struct raft_group *g)
+/* Returns true if `cb` will be called. The leader comes from the node's table, because libraft receives no
+ * newer term while a write is pending. */
+static bool ask_leader(struct raft_group *g, uint64_t index, pull_cb *cb)
 {
     struct consensus *c = g->consensus;
+    const uint32_t leader = consensus_leader_of(c, g->id, NULL);
+    if (leader == 0 || leader == c->options.node_id ||
+        env_sabotaged(raft_group_env(g), SABOTAGE_DELETED_RANGE_KEPT))
+        return false;
+
+    Flotilla__CatchupRequest request = FLOTILLA__CATCHUP_REQUEST__INIT;
+    request.raft_group_id = g->id;
+    request.from_index = request.to_index = index;
+    request.max_bytes = 1;
+    return pull_start(c, &g->deleted_range.pull, leader, &request, RESPONSE_TIMEOUT_MS, cb) == 0;
+}
+
+void deleted_range_tick(struct raft_group *g)
+{
     struct deleted_range *d = &g->deleted_range;
     const uint64_t now_ms = env_now_ms(raft_group_env(g));
 
     if (!should_free_space(g) || now_ms < d->next_request_ms || env_timer_running(&d->pull.timer))
         return;
     d->next_request_ms = now_ms + INTERVAL_MS;
-
-    const uint32_t leader = consensus_leader_of(c, g->id, NULL);
-    if (leader == 0 || leader == c->options.node_id)
-        return;
-
-    Flotilla__CatchupRequest request = FLOTILLA__CATCHUP_REQUEST__INIT;
-    request.raft_group_id = g->id;
-    request.from_index = request.to_index = log_first_index(g->log);
-    request.max_bytes = 1;
-    (void)pull_start(c, &d->pull, leader, &request, RESPONSE_TIMEOUT_MS, on_response);
+    (void)ask_leader(g, log_first_index(g->log), on_response);
 }
 
 void deleted_range_stop(struct raft_group *g)
 {
     pull_stop(g->consensus, &g->deleted_range.pull);
+}
+
+/* ---- a replica that cannot open ---- */
+
+static void on_freed(void *g)
+{
+    raft_group_open_log(g);
+}
+
+static void on_unopened_response(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
+                                 const struct slice *payload)
+{
+    struct raft_group *g = container_of(pull, struct raft_group, deleted_range.pull);
+    const struct log_options options = raft_group_log_options(g);
+    (void)payload;
+
+    if (response->error == ERR_NOT_FOUND && response->first_index > FIRST_INDEX && !g->life.closing)
+        log_free_unopened(&options, (struct deleted_prefix){response->first_index, response->first_term},
+                          on_freed, g);
+    else
+        raft_group_open_log(g);
+}
+
+void deleted_range_note_lack_of_space(struct raft_group *g)
+{
+    if (!g->snapshot_replaces_log && id_map_find(&g->consensus->lacking_space, g->id) == NULL)
+        id_map_add(&g->consensus->lacking_space, g->id, g->consensus);
+}
+
+bool deleted_range_free_unopened(struct raft_group *g)
+{
+    if (id_map_find(&g->consensus->lacking_space, g->id) == NULL)
+        return false;
+
+    id_map_remove(&g->consensus->lacking_space, g->id);
+    return ask_leader(g, FIRST_INDEX, on_unopened_response);
 }

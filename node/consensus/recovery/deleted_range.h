@@ -8,6 +8,7 @@
 #define CONSENSUS_RECOVERY_DELETED_RANGE_H
 
 #include "node/consensus/recovery/pull.h"
+#include "node/storage/log/log.h"
 
 struct deleted_range {
     struct peer_pull pull;
@@ -16,5 +17,15 @@ struct deleted_range {
 
 void deleted_range_tick(struct raft_group *g);
 void deleted_range_stop(struct raft_group *g); /* Cancels the request, if one is in flight. */
+
+/* Notes that the replica cannot start for lack of space. It frees its files before it opens again. */
+void deleted_range_note_lack_of_space(struct raft_group *g);
+/* Returns true if it frees the files of such a replica first, and then calls raft_group_open_log. */
+bool deleted_range_free_unopened(struct raft_group *g);
+
+/* ---- raft_group_open.c ---- */
+
+struct log_options raft_group_log_options(struct raft_group *g);
+void raft_group_open_log(struct raft_group *g); /* Continues the opening, or ends it with an error. */
 
 #endif

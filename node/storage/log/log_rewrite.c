@@ -266,11 +266,17 @@ static void on_admitted(struct throttle_req *permit)
     decode_job_start_reading(r->log->options.env, &r->step, TURN_OWNER_NODE, step_work, step_done);
 }
 
+/* Even the fullest disk allows a small copy, because nothing else frees a segment of superseded records. */
 static bool has_space(const struct rewrite *r)
 {
-    if (free_space(r) == DISK_SPACE_LOW)
-        return r->run_written_bytes < disk_reserve_bytes(r->log->options.reserve) / RESERVE_PART;
-    return free_space(r) == DISK_SPACE_OK;
+    const struct disk_reserve *reserve = r->log->options.reserve;
+
+    if (free_space(r) == DISK_SPACE_OK)
+        return true;
+
+    const uint64_t left_bytes =
+        free_space(r) == DISK_SPACE_LOW ? disk_reserve_bytes(reserve) : disk_reserve_left_bytes(reserve);
+    return r->run_written_bytes < left_bytes / RESERVE_PART;
 }
 
 static void request_step(struct rewrite *r)

@@ -135,6 +135,7 @@ void wal_adopt_pin(struct wal *w, struct wal_client *client, uint64_t raft_group
 
 struct wal_restore_req {
     char message[256];                                   /* Result: the reason for an error. */
+    uint64_t last_index; /* Result, also after an error: of the newest record, or UINT64_MAX if unknown. */
     void (*cb)(struct wal_restore_req *req, int status); /* private from here */
 };
 /* Replays and fences the group's abandoned records on a worker, before its log opens again. Returns false,

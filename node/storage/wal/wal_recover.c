@@ -7,6 +7,7 @@
 #include "node/storage/wal/wal_internal.h"
 #include "node/storage/wal/wal_replay.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -369,6 +370,15 @@ static void on_restored(struct env_work *job)
     struct wal_restore_req *req = r->req;
     int status = r->status;
 
+    req->last_index = status != 0 || r->replica.end_is_unknown
+                          ? UINT64_MAX
+                          : max_u64(r->replica.durable_index, r->replica.invalid_index);
+    if (status == 0 && r->replica.lacks_space) {
+        status = ERR_NO_SPACE;
+        snprintf(r->replay.message, sizeof(r->replay.message), "cannot copy records from the WAL: %s%s",
+                 error_text(status), data_dir_advice(status));
+    }
+
     if (status == 0) {
         (void)report_problems(r->wal, &r->replay.scan, true);
         record_result(r->wal, &r->replica);
@@ -393,6 +403,7 @@ bool wal_restore(struct wal *w, uint64_t raft_group_id, struct wal_restore_req *
     r->req = req;
     r->replica = (struct wal_replica){.raft_group_id = raft_group_id, .incarnation = orphan->incarnation};
     r->replay = replay_of(w, &r->replica, 1);
+    r->replay.skips_on_full_disk = true;
     if (w->awaits_replay) {
         r->replay.scan.state = w->inherited;
     } else {

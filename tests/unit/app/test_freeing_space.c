@@ -1,7 +1,9 @@
 /* A node whose disk is full recovers by itself once the data has been deleted. Each remedy is tried for each
  * activity during which the disk can fill up. The disks never grow. */
 #include "node/app/node_internal.h"
-#include "node/consensus/consensus_internal.h"
+#include "node/consensus/raft_group_internal.h"
+#include "node/env/corruption.h"
+#include "node/storage/log/log_internal.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/router_clients.h"
 #include <setjmp.h>
@@ -13,14 +15,12 @@ enum {
     NODES = 3,
     VICTIM = 2, /* The index of the node whose disk fills up. */
     FREE_BYTES = 2 << 20,
+    FREED_BY_START_BYTES = 64 << 10,
     MESSAGES = 80,
     MESSAGE_BYTES = 64 << 10,
-    RECOVERY_MS = 15000, /* Far less than the interval of the retention checks. */
+    SMALL_MESSAGE_BYTES = 8 << 10, /* Such a message is written to the WAL. */
+    RECOVERY_MS = 15000,           /* Far less than the interval of the retention checks. */
 };
-
-enum activity { FOLLOWING, CATCHING_UP, RESTARTED, CHANGING_LEADER, LEARNING, STORING_METADATA, ACTIVITIES };
-static const char *const activity_names[] = {"following",           "catching up", "restarted",
-                                             "changing the leader", "learning",    "storing metadata"};
 
 struct remedy {
     const char *operation, *arguments;
@@ -54,11 +54,11 @@ static void run(uint64_t ms)
     sim_run_for(cluster.sim, ms * NS_PER_MS);
 }
 
-static void shrink_disk(unsigned index, uint64_t left_bytes)
+static void shrink_disk(unsigned index, int64_t left_bytes)
 {
     struct env_disk_usage disk;
     assert_int_equal(env_disk_usage(local_nodes_env(&cluster, index), "/", &disk), 0);
-    sim_disk_capacity(cluster.hosts[index], disk.size_bytes - disk.free_bytes + left_bytes);
+    sim_disk_capacity(cluster.hosts[index], disk.size_bytes - disk.free_bytes + (uint64_t)left_bytes);
 }
 
 static void place_replicas(const char *replicas)
@@ -94,9 +94,9 @@ static void end(void)
     local_nodes_close(&cluster);
 }
 
-static void write_messages(const struct remedy *remedy)
+static void write_messages(const struct remedy *remedy, unsigned count)
 {
-    for (unsigned stored = 0; stored < MESSAGES;) {
+    for (unsigned stored = 0; stored < count;) {
         if (remedy->topic_settings == NULL)
             test_publish(&publisher, "t", 1);
         else
@@ -130,43 +130,168 @@ static void block_metadata_log(void)
     }
 }
 
-static void fill_disk(enum activity activity, const struct remedy *remedy)
-{
-    const bool is_away = activity == CATCHING_UP || activity == RESTARTED;
-
-    if (activity == LEARNING)
-        place_replicas("[2, 1]");
-    if (is_away)
-        local_nodes_stop_node(&cluster, VICTIM, true);
-    shrink_disk(VICTIM, FREE_BYTES);
-    write_messages(remedy);
-    if (is_away)
-        local_nodes_start_node(&cluster, VICTIM);
-    if (activity == LEARNING)
-        place_replicas("[2, 1, 3]");
-    run(5000);
-
-    if (activity == RESTARTED)
-        restart(VICTIM);
-    if (activity == CHANGING_LEADER)
-        restart(1);
-    if (activity == STORING_METADATA)
-        block_metadata_log();
-    run(5000);
-}
-
 static bool is_full(unsigned index)
 {
     return local_nodes_metric(&cluster, index, "flotilla_replicas_disk_full") > 0 ||
            local_nodes_metric(&cluster, index, "flotilla_disk_reserve_in_use") > 0;
 }
 
-static bool recovers(enum activity activity, const struct remedy *remedy, uint64_t seed)
+/* ---- activities ---- */
+
+static void follow(const struct remedy *remedy)
+{
+    shrink_disk(VICTIM, FREE_BYTES);
+    write_messages(remedy, MESSAGES);
+    run(5000);
+}
+
+static void catch_up(const struct remedy *remedy)
+{
+    local_nodes_stop_node(&cluster, VICTIM, true);
+    shrink_disk(VICTIM, FREE_BYTES);
+    write_messages(remedy, MESSAGES);
+    local_nodes_start_node(&cluster, VICTIM);
+    run(5000);
+}
+
+static void restart_in_catch_up(const struct remedy *remedy)
+{
+    catch_up(remedy);
+    restart(VICTIM);
+}
+
+static void change_leader(const struct remedy *remedy)
+{
+    follow(remedy);
+    restart(1);
+}
+
+static void store_metadata(const struct remedy *remedy)
+{
+    follow(remedy);
+    block_metadata_log();
+}
+
+static void receive_moved_replica(const struct remedy *remedy)
+{
+    place_replicas("[2, 1]");
+    follow(remedy);
+    place_replicas("[2, 1, 3]");
+}
+
+static const struct raft_group *victim_group(void)
+{
+    const struct metadata *m = cluster_metadata(cluster.nodes[0]->cluster);
+    const struct queue_meta *q = metadata_queue(m, VHOST_DEFAULT, "t");
+    const struct topic_meta *t = q != NULL ? metadata_topic_by_id(m, q->topic_id) : metadata_topic(m, "t");
+    return consensus_group(cluster.nodes[VICTIM]->consensus, t->partitions[0].raft_group_id);
+}
+
+static void truncate_file(const char *path, uint64_t size)
+{
+    struct env *env = local_nodes_env(&cluster, VICTIM);
+    struct env_file *file;
+    assert_int_equal(env_file_open(env, path, ENV_WRITE, &file), 0);
+    assert_int_equal(env_file_truncate(file, size), 0);
+    assert_int_equal(env_file_sync(file), 0);
+    env_file_close(env, file);
+}
+
+/* The oldest segment loses its end, and the space that this has freed is gone. */
+static void patch_hole(const struct remedy *remedy)
+{
+    char path[FORMAT_PATH_MAX];
+    write_messages(remedy, MESSAGES);
+    run(5000);
+    format_segment_path(path, victim_group()->life.directory, 1, ".log");
+
+    local_nodes_stop_node(&cluster, VICTIM, false);
+    truncate_file(path, 2 * MESSAGE_BYTES);
+    shrink_disk(VICTIM, 0);
+    local_nodes_start_node(&cluster, VICTIM);
+}
+
+/* The other replicas shrink, so a size limit deletes nothing. With small segments, the victim must compact
+ * too. */
+static void compact(const struct remedy *remedy)
+{
+    write_messages(remedy, MESSAGES);
+    shrink_disk(VICTIM, 0);
+    run(2000);
+    assert_true(is_full(VICTIM));
+
+    assert_int_equal(client_run(&admin, NULL, "alterTopic",
+                                "{'topic': 't', 'settings': {'cleanup.policy': 'compact,delete'}}"),
+                     0);
+    run(20000);
+}
+
+/* Returns the path of the victim's newest segment. */
+static void find_active_segment(char path[FORMAT_PATH_MAX])
+{
+    const struct raft_group *g = victim_group();
+    format_segment_path(path, g->life.directory, log_active(g->log)->header.base_index, ".log");
+}
+
+/* The newest records are only in the WAL, and no longer fit into their segment, so the replica cannot open.
+ */
+static void replay_wal(const struct remedy *remedy)
+{
+    char path[FORMAT_PATH_MAX], reserve[FORMAT_PATH_MAX];
+    write_messages(remedy, MESSAGES - 2);
+    run(2000); /* The snapshot is stored lazily. */
+    publisher.padding = SMALL_MESSAGE_BYTES;
+    write_messages(remedy, 1);
+    run(100);
+    const uint64_t size = log_active(victim_group()->log)->end.position;
+    write_messages(remedy, 1);
+    run(100);
+    find_active_segment(path);
+
+    local_nodes_kill_node(&cluster, VICTIM);
+    format_path(reserve, cluster.configs[VICTIM].data_dir, "reserve");
+    assert_int_equal(env_remove(sim_host_restart(cluster.hosts[VICTIM]), reserve), 0);
+    truncate_file(path, size);
+    shrink_disk(VICTIM, -FREED_BY_START_BYTES);
+    local_nodes_start_node(&cluster, VICTIM);
+    run(1000);
+    assert_null(victim_group());
+}
+
+struct activity {
+    const char *name;
+    void (*fill_disk)(const struct remedy *remedy);
+    bool needs_topic;
+};
+
+static const struct activity activities[] = {
+    {"following", follow, false},
+    {"catching up", catch_up, false},
+    {"restarted", restart_in_catch_up, false},
+    {"changing the leader", change_leader, false},
+    {"storing metadata", store_metadata, false},
+    {"receiving a moved replica", receive_moved_replica, true},
+    {"patching a hole", patch_hole, true},
+    {"compacting", compact, true},
+    {"replaying the WAL", replay_wal, false},
+};
+
+/* ---- tests ---- */
+
+static bool has_found_corruption(void)
+{
+    struct corruption_summary summary;
+    corruption_summarize(local_nodes_env(&cluster, VICTIM), &summary);
+    return summary.is_recent;
+}
+
+static bool recovers(const struct activity *activity, const struct remedy *remedy, uint64_t seed)
 {
     char reason[128] = "";
     begin(remedy, seed);
-    fill_disk(activity, remedy);
-    assert_true(is_full(VICTIM));
+    activity->fill_disk(remedy);
+    run(5000);
+    assert_true(is_full(VICTIM) || activity->fill_disk == compact);
 
     assert_int_equal(client_run(&admin, NULL, remedy->operation, "%s", remedy->arguments), 0);
     run(RECOVERY_MS);
@@ -174,8 +299,10 @@ static bool recovers(enum activity activity, const struct remedy *remedy, uint64
     const bool is_ready = cluster_ready(cluster.nodes[VICTIM]->cluster, reason, sizeof(reason));
     const bool has_recovered = is_ready && !is_full(VICTIM);
     if (!has_recovered)
-        print_message("no recovery: %s, %s %s: %s\n", activity_names[activity], remedy->operation,
-                      remedy->arguments, reason);
+        print_message("no recovery: %s, %s %s: %s\n", activity->name, remedy->operation, remedy->arguments,
+                      reason);
+    if (activity->fill_disk != patch_hole)
+        assert_false(has_found_corruption());
     end();
     return has_recovered;
 }
@@ -185,9 +312,9 @@ static void test_full_node_recovers_after_each_remedy_in_each_activity(void **st
     unsigned failures = 0, seed = 0;
     (void)state;
     for (size_t i = 0; i < sizeof(remedies) / sizeof(remedies[0]); i++)
-        for (enum activity activity = 0; activity < ACTIVITIES; activity++)
-            if (activity != LEARNING || remedies[i].topic_settings != NULL)
-                failures += !recovers(activity, &remedies[i], ++seed);
+        for (size_t k = 0; k < sizeof(activities) / sizeof(activities[0]); k++)
+            if (!activities[k].needs_topic || remedies[i].topic_settings != NULL)
+                failures += !recovers(&activities[k], &remedies[i], ++seed);
     assert_int_equal(failures, 0);
 }
 
