@@ -268,7 +268,7 @@ static bool awaits_acceptance(struct cluster *c, const struct topic_meta *topic,
                               const struct partition_meta *partition, const struct journal_group *state)
 {
     if (!state->must_skip || state->term != 0 || partition_voters(partition).count > 1 ||
-        env_sabotaged(c->env, SABOTAGE_LOSS_FORGOTTEN))
+        env_sabotaged(c->env, SABOTAGE_LOSS_FORGOTTEN) || env_sabotaged(c->env, SABOTAGE_ONLY_REPLICA_TAKEN))
         return false;
 
     size_t count;
@@ -316,6 +316,30 @@ static bool has_had_stand_in(const struct cluster *c)
     return false;
 }
 
+static bool is_only_voter(const struct partition_meta *partition, const struct journal_group *state)
+{
+    return state->members.index != 0 ? state->members.is_only_voter : partition_voters(partition).count == 1;
+}
+
+/* Returns true if the former directory may have a replica that this one has not received yet, and if nothing
+ * would be lost with this one. */
+static bool lacks_copies(const struct cluster *c)
+{
+    bool lacks = !c->reconciler.orphans_checked || !list_empty(&c->reconciler.waiting);
+
+    for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
+        struct journal_group state;
+        journal_get(c->options.journal, r->raft_group_id, &state);
+        const struct partition_meta *partition = partition_of(c, r->raft_group_id);
+        if (is_held(r))
+            return true;
+        if (r->state == REPLICA_RUNNING && partition != NULL && is_only_voter(partition, &state))
+            return false;
+        lacks |= state.wiped;
+    }
+    return lacks;
+}
+
 static void follow_empty_losses(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
@@ -329,6 +353,10 @@ static void follow_empty_losses(struct cluster *c)
     for (size_t i = 0; i < count; i++) {
         struct replica *replica =
             is_unfinished_empty_loss(losses[i]) ? find(r, losses[i]->raft_group_id) : NULL;
+        /* Core 0 stands in for its siblings, because the former directory starts them only once it is
+         * accepted. */
+        stands_in |= is_unfinished_empty_loss(losses[i]) && losses[i]->state == LOSS_OPEN &&
+                     losses[i]->node_id != c->self.id && host_of_node(losses[i]->node_id) == c->self.id;
         if (replica == NULL)
             continue;
         r->next_loss_check_ns = now_ns + loss_check_interval_ns;
@@ -343,7 +371,13 @@ static void follow_empty_losses(struct cluster *c)
             stands_in |= is_held(replica);
         }
     }
-    rpc_set_standing_in(c->options.rpc, stands_in);
+
+    enum claim_lack lack = stands_in ? LACKS_ONLY_REPLICA : LACKS_NOTHING;
+    if (!stands_in && rpc_is_refilling(c->options.rpc) && lacks_copies(c)) {
+        r->next_loss_check_ns = now_ns + loss_check_interval_ns;
+        lack = LACKS_COPIES;
+    }
+    rpc_report_lack(c->options.rpc, lack);
 }
 
 void reconciler_note_loss_recorded(struct cluster *c, uint64_t raft_group_id)
@@ -541,11 +575,6 @@ static bool has_caught_up(const struct cluster *c)
 {
     return c->reconciler.orphans_checked ||
            (cluster_controller(c) != 0 && metadata_log_caught_up(&c->metadata_log));
-}
-
-static bool is_only_voter(const struct partition_meta *partition, const struct journal_group *state)
-{
-    return state->members.index != 0 ? state->members.is_only_voter : partition_voters(partition).count == 1;
 }
 
 /* Returns false while opening the replica could bring back a deleted or moved one. After a restart the

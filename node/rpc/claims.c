@@ -1,26 +1,84 @@
 /* The claims of processes to a node id; see claims.h. */
+#include "node/env/sabotage.h"
 #include "node/rpc/internal.h"
 
 /* ---- this node's claim ---- */
 
-void rpc_set_claim(struct rpc *rpc, struct rpc_claim_options options)
-{
-    rpc->claims.own = options;
-}
+enum { OWNER, EMPTY, REPLACING, REFILLING, STANDING_IN };
 
-void rpc_set_standing_in(struct rpc *rpc, bool stands_in)
-{
-    rpc->claims.stands_in = stands_in;
-}
+static const struct sm_state states[] = {
+    [OWNER] = {"owner", SM_BIT(EMPTY) | SM_BIT(REPLACING) | SM_BIT(STANDING_IN)},
+    [EMPTY] = {"empty", SM_BIT(REFILLING)},
+    [REPLACING] = {"replacing", SM_BIT(OWNER)},
+    [REFILLING] = {"refilling", SM_BIT(STANDING_IN) | SM_BIT(OWNER)},
+    [STANDING_IN] = {"standing in", SM_BIT(OWNER)},
+};
 
 static bool is_established(const struct rpc *rpc)
 {
     return rpc->generation.directory_id != 0;
 }
 
+static void check_claim(const struct state_machine *m)
+{
+    const struct rpc *rpc = container_of(m, struct rpc, claims.machine);
+
+    ASSERT(!sm_is_any(m, SM_BIT(EMPTY) | SM_BIT(REPLACING)) || !is_established(rpc));
+    ASSERT(!sm_is(m, REFILLING) || is_established(rpc));
+}
+
+static const struct sm_type claim_type = SM_TYPE("claim", states, check_claim);
+
+void claim_init(struct rpc *rpc)
+{
+    sm_init(&rpc->claims.machine, &claim_type);
+}
+
+void rpc_set_claim(struct rpc *rpc, struct rpc_claim_options options)
+{
+    rpc->claims.own = options;
+    if (options.claim != CLAIM_DIRECTORY)
+        sm_move(&rpc->claims.machine, options.claim == CLAIM_ADDRESS ? EMPTY : REPLACING);
+}
+
+void claim_note_generation(struct rpc *rpc)
+{
+    struct state_machine *m = &rpc->claims.machine;
+
+    if (is_established(rpc) && sm_is(m, EMPTY))
+        sm_move(m, REFILLING);
+    else if (is_established(rpc) && sm_is(m, REPLACING))
+        sm_move(m, OWNER);
+}
+
+/* The acceptance of a loss is the operator's explicit step, so it also ends the wait for copies. */
+void rpc_report_lack(struct rpc *rpc, enum claim_lack lack)
+{
+    struct state_machine *m = &rpc->claims.machine;
+
+    if (lack == LACKS_ONLY_REPLICA) {
+        if (sm_is_any(m, SM_BIT(OWNER) | SM_BIT(REFILLING)))
+            sm_move(m, STANDING_IN);
+    } else if (sm_is(m, STANDING_IN) || (sm_is(m, REFILLING) && lack == LACKS_NOTHING)) {
+        sm_move(m, OWNER);
+    }
+}
+
+bool rpc_is_refilling(const struct rpc *rpc)
+{
+    return sm_is(&rpc->claims.machine, REFILLING);
+}
+
 enum claim claim_of_self(const struct rpc *rpc)
 {
-    return is_established(rpc) ? CLAIM_DIRECTORY : rpc->claims.own.claim;
+    const bool is_empty = sm_is_any(&rpc->claims.machine, SM_BIT(EMPTY) | SM_BIT(REPLACING));
+    return is_empty ? rpc->claims.own.claim : CLAIM_DIRECTORY;
+}
+
+bool claim_yields(const struct rpc *rpc)
+{
+    return sm_is_any(&rpc->claims.machine, SM_BIT(EMPTY) | SM_BIT(REFILLING) | SM_BIT(STANDING_IN)) &&
+           !env_sabotaged(rpc->options.env, SABOTAGE_STAND_IN_HIDDEN);
 }
 
 bool claim_seeks_cluster_id(const struct rpc *rpc)
@@ -57,7 +115,12 @@ void claim_displace_stand_in(struct rpc *rpc, const Flotilla__PeerHello *hello)
 {
     struct rpc_peer *p = peer_find(rpc, hello->node_id);
     if (p == NULL || p->stand_in_session == 0 || p->stand_in_session == hello->session ||
-        hello->directory_id == 0 || hello->directory_id == p->generation.directory_id)
+        hello->directory_id == 0)
+        return;
+
+    /* The known generation is the former directory's until the stand-in has reported its own. */
+    const bool is_same_directory = hello->directory_id == p->generation.directory_id;
+    if ((is_same_directory && p->generation_session == p->stand_in_session) || peer_is_outdated(rpc, hello))
         return;
 
     p->displaced_session = p->stand_in_session;

@@ -1,11 +1,17 @@
 /* Decides which process may use a member's id (docs/decisions/0076-address-book.md).
  *
  * The id belongs to the member's data directory. A founder that starts empty passes no join, so each peer
- * checks its claim in the handshake:
+ * checks its claim in the handshake. A process then passes through these states (claims.c):
  *
- *     ADDRESS ------\
- *                    +--the directory has a generation--> DIRECTORY
- *     REPLACEMENT --/
+ *     EMPTY ------(generation)--> REFILLING ---(lacks an only replica)--> STANDING_IN
+ *                                     | (lacks nothing)                      ^    | (loss accepted)
+ *                                     v                                      |    |
+ *     REPLACING --(generation)--> OWNER ------(lacks an only replica)--------+    +--> OWNER
+ *
+ * In EMPTY, REFILLING and STANDING_IN, the former directory may have what no other node has, so the peers
+ * expel the process as soon as that directory connects. An OWNER is never expelled for it: the former
+ * directory then has nothing of its own, and lacks the owner's votes and writes. It is accepted once the
+ * owner has stopped.
  */
 #ifndef RPC_CLAIMS_H
 #define RPC_CLAIMS_H
@@ -38,8 +44,15 @@ typedef bool (*rpc_address_check)(void *data, uint32_t node_id, const char *host
 /* Sets or, with NULL, removes the check of CLAIM_ADDRESS. Without one, every address passes. */
 void rpc_set_address_check(struct rpc *rpc, rpc_address_check check, void *data);
 
-/* Reports to the peers whether this node lacks replicas that only its former directory has. While it does,
- * they expel this process as soon as that directory connects. */
-void rpc_set_standing_in(struct rpc *rpc, bool stands_in);
+/* What this node still lacks of the replicas that its former directory had. */
+enum claim_lack {
+    LACKS_NOTHING,
+    LACKS_COPIES,       /* Other replicas have yet to refill some, or the node cannot tell. */
+    LACKS_ONLY_REPLICA, /* An only replica waits for that directory, or for an operator. */
+};
+
+void rpc_report_lack(struct rpc *rpc, enum claim_lack lack);
+/* Returns true while LACKS_COPIES and LACKS_NOTHING have different effects. */
+bool rpc_is_refilling(const struct rpc *rpc);
 
 #endif

@@ -231,11 +231,19 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
         return ERR_NODE_MISMATCH;
     }
     if (claim_is_displaced(rpc, hello)) {
-        snprintf(
-            message, size,
-            "node %u has returned with its former data directory, which has records that this one lacks: "
-            "leave this process stopped, and never start its data directory again",
-            host_of_node(hello->node_id));
+        snprintf(message, size,
+                 "node %u has returned with its former data directory, which may have records that this one "
+                 "lacks: "
+                 "leave this process stopped, and never start its data directory again",
+                 host_of_node(hello->node_id));
+        return ERR_NODE_MISMATCH;
+    }
+    if (is_duplicate(rpc, hello) && hello->directory_id != 0 &&
+        hello->directory_id != p->generation.directory_id) {
+        snprintf(message, size,
+                 "node %u runs at %.80s:%u already, on another data directory that has taken over its "
+                 "replicas: check node-id, or leave this directory stopped",
+                 host_of_node(hello->node_id), peer_target(p)->host, peer_target(p)->port);
         return ERR_NODE_MISMATCH;
     }
     if (is_duplicate(rpc, hello)) {
@@ -456,7 +464,7 @@ static void on_ping(struct inbound *in, const struct frame *frame)
     response.is_stopping = rpc->is_stopping;
     response.directory_id = rpc->generation.directory_id;
     response.generation = rpc->generation.count;
-    response.stands_in = rpc->claims.stands_in;
+    response.stands_in = claim_yields(rpc);
     respond(in, frame, &response.base);
 }
 

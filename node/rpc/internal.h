@@ -18,6 +18,7 @@
 #include "node/base/assert.h"
 #include "node/base/id_set.h"
 #include "node/base/log_limit.h"
+#include "node/base/state_machine.h"
 #include "node/rpc/claims.h"
 #include "node/rpc/join.h"
 #include "node/rpc/restored_peers.h"
@@ -170,7 +171,7 @@ struct rpc_peer {
     struct rpc_node_status status;
     struct generation generation; /* The newest that the peer has reported in a ping response. */
     uint64_t generation_session;  /* The process that reported it. */
-    uint64_t stand_in_session;    /* The process that has reported rpc_set_standing_in, or 0. */
+    uint64_t stand_in_session;    /* The process that has reported claim_yields, or 0. */
     uint64_t displaced_session;   /* The stand-in whose former directory has returned, or 0. */
     bool blocked;                 /* Set by rpc_block_peers. */
     /* True after a connection broke. A refused reconnect then means that the process has exited. */
@@ -242,7 +243,7 @@ struct rpc {
     struct generation generation;
     struct {
         struct rpc_claim_options own;
-        bool stands_in;
+        struct state_machine machine;
         rpc_address_check check;
         void *check_data;
     } claims;
@@ -516,7 +517,11 @@ void liveness_peer_lost(struct rpc_peer *p);
 
 /* ---- claims.c ---- */
 
+void claim_init(struct rpc *rpc);
+void claim_note_generation(struct rpc *rpc);
 enum claim claim_of_self(const struct rpc *rpc);
+/* Returns true if the peers shall expel this process when its node's former directory connects. */
+bool claim_yields(const struct rpc *rpc);
 bool claim_seeks_cluster_id(const struct rpc *rpc);
 /* Returns false for an empty node that uses a member's id at another address without `replaces`. */
 bool claim_is_valid(const struct rpc *rpc, uint32_t node_id, uint32_t claim, const char *host, uint32_t port);

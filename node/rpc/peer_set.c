@@ -129,6 +129,7 @@ void rpc_retire_peer(struct rpc *rpc, uint32_t node_id)
 void rpc_set_generation(struct rpc *rpc, struct generation generation)
 {
     rpc->generation = generation;
+    claim_note_generation(rpc);
 }
 
 void peer_learn_generation(struct rpc_peer *p, struct generation reported)

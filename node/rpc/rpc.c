@@ -72,6 +72,7 @@ struct rpc *rpc_create(const struct rpc_options *options)
     list_init(&rpc->observers);
     list_init(&rpc->channels);
     rpc->access.applied = UINT64_MAX;
+    claim_init(rpc);
     liveness_init(rpc);
     security_init(rpc);
     rpc_set_message_handler(rpc, FRAME_PEER_ADDRESSES, peer_receive_addresses, rpc);

@@ -5,7 +5,7 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/commands.h"
 #include "node/cluster/recovery/known_losses.h"
-#include "node/consensus/consensus_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
 #include "node/rpc/join.h"
@@ -437,6 +437,60 @@ static void test_empty_node_yields_to_the_directory_with_an_only_replica(void **
     assert_int_equal(expulsion_of(former), 0);
 }
 
+/* Moves the disk of founder 3, which has one of two replicas, to host 4, and starts host 3 without it. */
+static void start_3_without_its_replica(struct world *w, bool has_source)
+{
+    struct cluster_op op = {0};
+    struct host *h = &w->hosts[3];
+    cluster_create_topic(h->node->cluster, &op, "t", 3, 2, NULL, 0, on_created);
+    RUN_UNTIL(w, op.data != NULL);
+    run_for(w, 2 * NS_PER_S);
+
+    crash(h);
+    crash(&w->hosts[4]);
+    sim_disk_swap(h->host, w->hosts[4].host);
+    const struct partition_meta *partitions = metadata_topic(metadata_of(w, 1), "t")->partitions;
+    for (unsigned i = 0; i < 3 * 2 && !has_source; i++) {
+        struct raft_group *g =
+            consensus_group(w->hosts[1 + i / 3].node->consensus, partitions[i % 3].raft_group_id);
+        if (g != NULL)
+            raft_group_fail(g, ERR_UNSUPPORTED_VERSION, "the replica stays stopped");
+    }
+    assert_int_equal(start(h), 0);
+    run_for(w, 15 * NS_PER_S);
+    assert_int_equal(open_losses(w), 0);
+}
+
+static void test_empty_node_yields_while_no_other_replica_can_refill_it(void **state)
+{
+    struct world *w = *state;
+    start_3_without_its_replica(w, false);
+
+    struct host *former = twin_of_3(w, 4);
+    assert_int_equal(start(former), 0);
+    RUN_UNTIL(w, expulsion_of(&w->hosts[3]) != 0);
+    crash(&w->hosts[3]);
+    RUN_UNTIL(w, rpc_peer_is_up(former->node->rpc, 1));
+    assert_int_equal(expulsion_of(former), 0);
+}
+
+static void test_refilled_node_keeps_its_id_only_while_it_runs(void **state)
+{
+    struct world *w = *state;
+    start_3_without_its_replica(w, true);
+
+    struct host *former = twin_of_3(w, 4);
+    assert_int_equal(start(former), 0);
+    RUN_UNTIL(w, expulsion_of(former) != 0);
+    assert_non_null(strstr(former->node->cluster->tracking.expulsion_reason, "another data directory"));
+    assert_int_equal(expulsion_of(&w->hosts[3]), 0);
+
+    crash(former);
+    crash(&w->hosts[3]);
+    run_for(w, 10 * NS_PER_S);
+    assert_int_equal(join(w, former), 3);
+}
+
 static void test_only_replica_that_was_created_on_a_stand_in_is_a_loss(void **state)
 {
     struct world *w = *state;
@@ -815,6 +869,8 @@ int main(void)
         TEST(test_empty_founder_is_not_accepted_at_an_address_from_the_settings),
         TEST(test_empty_founder_adopts_the_cluster_id_after_peers_have_changed),
         TEST(test_empty_node_yields_to_the_directory_with_an_only_replica),
+        TEST(test_empty_node_yields_while_no_other_replica_can_refill_it),
+        TEST(test_refilled_node_keeps_its_id_only_while_it_runs),
         TEST(test_only_replica_that_was_created_on_a_stand_in_is_a_loss),
         TEST(test_empty_node_runs_an_only_replica_with_sabotage),
         TEST(test_founder_with_lost_disk_survives_a_crash_in_a_grown_cluster),

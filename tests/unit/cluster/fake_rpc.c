@@ -57,9 +57,15 @@ void rpc_set_address_check(struct rpc *rpc, rpc_address_check check, void *data)
     (void)rpc, (void)check, (void)data;
 }
 
-void rpc_set_standing_in(struct rpc *rpc, bool stands_in)
+void rpc_report_lack(struct rpc *rpc, enum claim_lack lack)
 {
-    (void)rpc, (void)stands_in;
+    (void)rpc, (void)lack;
+}
+
+bool rpc_is_refilling(const struct rpc *rpc)
+{
+    (void)rpc;
+    return false;
 }
 
 void rpc_set_generation(struct rpc *rpc, struct generation generation)
