@@ -653,6 +653,8 @@ static void accept_expected_losses(struct sim_node *n)
     Flotilla__KnownLoss *const *losses = known_losses(cluster_metadata(c), &count);
     for (size_t i = 0; i < count; i++) {
         if (losses[i]->state != LOSS_OPEN ||
+            (losses[i]->kind == LOSS_EMPTY_REPLICA &&
+             cluster_node(n->cluster, losses[i]->node_id)->first_core->stands_in) ||
             (losses[i]->kind != LOSS_EMPTY_REPLICA && !is_uncommitted_hole(n->cluster, losses[i])))
             continue;
         n->cluster->has_accepted_hole |= losses[i]->kind == LOSS_HOLE;

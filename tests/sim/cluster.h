@@ -74,6 +74,7 @@ struct sim_node {
     bool is_retired;        /* True once any node has applied its retirement. */
     bool is_lost;           /* True if its machine has failed for good. */
     int expelled_status;    /* Not 0 once the cluster has turned the node away. */
+    bool stands_in;         /* True if it may lack its directory. No loss is then accepted for it. */
     bool is_joining;        /* True while its process asks for a node id. `node` is NULL meanwhile. */
     uint64_t join_crash_ns; /* If not 0, the node loses power at this time if it is still joining. */
     uint64_t iterations;    /* The host's loop iteration count at the last cluster_step. */

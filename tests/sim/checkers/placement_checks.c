@@ -56,7 +56,7 @@ void placement_checks_step(struct placement_checks *c)
         if (cluster_node_is_up(n) && n->node->config.node_id != n->id)
             history_fail(c->history, "a new node has received the id %u instead of %u",
                          n->node->config.node_id, n->id);
-        if (n->expelled_status != 0 && n->expelled_status != ERR_NODE_RETIRED)
+        if (n->expelled_status != 0 && n->expelled_status != ERR_NODE_RETIRED && !n->stands_in)
             history_fail(c->history, "node %u was turned away: %s", n->id, error_text(n->expelled_status));
     }
 }

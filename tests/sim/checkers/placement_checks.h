@@ -2,7 +2,8 @@
  *
  * At all times:
  * - A node that joins gets an id that was never used.
- * - Only a retired node is expelled, and no node that knows of the retirement keeps a link to it.
+ * - Only a retired node or a stand-in is expelled, and no node that knows of the retirement keeps a link to
+ * it.
  *
  * After the faults:
  * - Every node is active or retired. The metadata log has exactly the active ones as its members.

@@ -402,6 +402,7 @@ static void audit(struct loss_trial *t)
 
 void loss_trial_run(struct run *r)
 {
+    static const unsigned replica_counts[] = {1, 1, 1, 2, 3, 3, 3};
     if (!run_has_loss_trial(r))
         return;
     struct loss_trial *t = memory_zalloc(sizeof(*t));
@@ -410,7 +411,7 @@ void loss_trial_run(struct run *r)
     run_note(r, "try a loss");
     queue_workload_stop_checks(r->queues); /* They would take the trial's messages for their own. */
     nemesis_calm(&r->nemesis);
-    lossy_topic_create(&t->topic, r);
+    lossy_topic_create(&t->topic, r, replica_counts[draw(t, sizeof(replica_counts) / sizeof(unsigned))]);
     if (has_failed(t))
         return;
     write_records(t);

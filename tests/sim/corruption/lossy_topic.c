@@ -67,13 +67,12 @@ static void define(struct lossy_topic *t, const char *operation, json_t *argumen
     json_decref(body);
 }
 
-void lossy_topic_create(struct lossy_topic *t, struct run *r)
+void lossy_topic_create(struct lossy_topic *t, struct run *r, unsigned replica_count)
 {
-    static const unsigned counts[] = {1, 1, 1, 2, 3, 3, 3};
     uint32_t hosts = cluster_members(&r->cluster);
     json_t *ids = json_array();
     t->run = r;
-    for (unsigned n = counts[draw(t, sizeof(counts) / sizeof(counts[0]))]; n > 0 && hosts != 0; n--) {
+    for (unsigned n = replica_count; n > 0 && hosts != 0; n--) {
         struct sim_node *host = cluster_draw_node(&r->cluster, hosts);
         hosts &= ~cluster_node_bit(host);
         json_array_append_new(ids, json_integer(host->id));

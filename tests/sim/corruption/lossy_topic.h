@@ -49,7 +49,8 @@ struct lossy_topic {
     int64_t read_offsets[LOSSY_ISOLATIONS]; /* Of the readers. The trial may set them to 0. */
 };
 
-void lossy_topic_create(struct lossy_topic *t, struct run *r);
+/* The topic has fewer replicas if the cluster has fewer hosts. */
+void lossy_topic_create(struct lossy_topic *t, struct run *r, unsigned replica_count);
 /* Writes batches with new producers, and ends all of their transactions. The queue's worker runs meanwhile.
  */
 void lossy_topic_write(struct lossy_topic *t, unsigned batches);

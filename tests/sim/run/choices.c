@@ -334,6 +334,26 @@ bool run_has_loss_trial(const struct run *r)
            one_run_in(o, 8, FIRST_OTHER_CHOICE + 22);
 }
 
+static bool needs_mistake(enum sabotage sabotage)
+{
+    return is_between(sabotage, SABOTAGE_DELETED_RANGE_KEPT, SABOTAGE_STAND_IN_HIDDEN);
+}
+
+/* Returns the mistake whose trial ends the run. Every plain run without the trial of a loss has one. */
+enum mistake run_mistake(const struct run *r)
+{
+    const struct run_options *o = r->options;
+    if (r->cluster.founders < 3 || r->scenario == SCENARIO_LOST_MAJORITY || r->scenario == SCENARIO_UPGRADE ||
+        run_is_secure(o) || run_changes_access(o) || run_has_membership(o) || run_has_backup(o))
+        return MISTAKE_NONE;
+    if (needs_mistake(o->sabotage))
+        return o->sabotage == SABOTAGE_DELETED_RANGE_KEPT ? MISTAKE_FULL_DISK : MISTAKE_MISSING_DIRECTORY;
+
+    if (!is_mixed(o) || !run_allows_corruption(o) || run_has_scattered_corruption(o) || run_has_loss_trial(r))
+        return MISTAKE_NONE;
+    return one_run_in(o, 2, FIRST_OTHER_CHOICE + 31) ? MISTAKE_FULL_DISK : MISTAKE_MISSING_DIRECTORY;
+}
+
 /* Returns true if access control is enforced. By default, it is in 8 of 21 runs without a deliberate bug. */
 bool run_is_secure(const struct run_options *o)
 {

@@ -3,6 +3,7 @@
 #ifndef SIM_RUN_CHOICES_H
 #define SIM_RUN_CHOICES_H
 
+#include "tests/sim/progress/mistake_trial.h"
 #include "tests/sim/run_internal.h"
 #include "tests/sim/scheduling/trial.h"
 
@@ -37,6 +38,7 @@ bool run_has_group_trial(const struct run_options *o);
 bool run_allows_corruption(const struct run_options *o);
 bool run_has_scattered_corruption(const struct run_options *o);
 bool run_has_loss_trial(const struct run *r);
+enum mistake run_mistake(const struct run *r);
 bool run_has_trial(const struct run *r, enum trial_focus *focus);
 unsigned run_member_count(const struct run_options *o);
 unsigned run_small_limits(const struct run_options *o);
