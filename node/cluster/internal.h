@@ -8,6 +8,7 @@
 #include "node/base/id_set.h"
 #include "node/base/log_limit.h"
 #include "node/base/metrics.h"
+#include "node/base/state_machine.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata_log.h"
@@ -96,13 +97,14 @@ struct reconciler {
     bool has_deferred; /* Some new replicas wait until the metadata has caught up. */
 };
 
+/* See loss_report.c. */
 struct loss_report {
-    bool is_due;
+    struct state_machine state;
     bool is_forced;       /* The command was --force-recover. */
     bool has_led;         /* This node has been the controller since its start. */
     unsigned checks_left; /* Remaining attempts to rule the loss out. */
-    uint64_t retry_ms;    /* Earliest time of the next request; UINT64_MAX while one is pending. */
-    uint64_t version;     /* The metadata version that has the loss, or 0. */
+    uint64_t retry_ms;    /* Earliest time of the next request. */
+    uint64_t version;     /* The metadata version that has skipped the offsets, or 0. */
 };
 
 /* See known_loss_keep_reporting. */
@@ -425,6 +427,8 @@ void role_check(const struct cluster *c, struct problem_list *list);
 /* These two are defined in recovery/loss_report.c. */
 void loss_report_start(struct cluster *c);
 void loss_report_step(struct cluster *c);
+/* Returns true while the core must start no replica, accept no write and issue no producer id. */
+bool loss_report_is_due(const struct cluster *c);
 /* These two are defined in recovery/known_losses.c. */
 void known_losses_check(const struct cluster *c, struct problem_list *list);
 void known_losses_close(struct cluster *c);
@@ -601,7 +605,7 @@ typedef void (*request_done_cb)(void *data, int status, const Flotilla__Controll
 /* Returns a request that points to the command, for a sender that does not wait as cluster_submit does. */
 Flotilla__ControllerRequest request_for_command(Flotilla__MetadataCommand *command);
 /* Sends a request to the current controller. Retries across controller changes until a response arrives or
- * the timeout expires, and then calls `done`. */
+ * the timeout expires, and then calls `done`, which may be NULL. */
 void request_send(struct cluster *c, const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
                   request_done_cb done, void *data);
 /* Convert the error of a failed request to the one that an operation reports, and that one to a message. */

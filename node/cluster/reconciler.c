@@ -490,7 +490,7 @@ static void start_next(struct cluster *c)
     struct reconciler *r = &c->reconciler;
     while (!list_empty(&r->waiting)) {
         struct replica *replica = LIST_ITEM(list_first(&r->waiting), struct replica, node);
-        if (r->starting >= (replica->is_established ? OPENING_MAX : CREATING_MAX) || c->loss_report.is_due) {
+        if (r->starting >= (replica->is_established ? OPENING_MAX : CREATING_MAX) || loss_report_is_due(c)) {
             break;
         }
         list_remove(&replica->node);

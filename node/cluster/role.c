@@ -27,7 +27,7 @@ enum cluster_role cluster_role(const struct cluster *c)
 bool cluster_is_checking_role(const struct cluster *c)
 {
     const struct role_finding *f = &c->role.finding;
-    return (f->is_checking || c->loss_report.is_due ||
+    return (f->is_checking || loss_report_is_due(c) ||
             (f->expires_ms != 0 && env_uptime_ms(c->env) >= f->expires_ms)) &&
            cluster_role(c) == ROLE_PRIMARY;
 }

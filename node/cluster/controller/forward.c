@@ -52,7 +52,8 @@ static void complete(struct forwarded_request *r, int status, const Flotilla__Co
     list_remove(&r->node);
     env_timer_stop(c->env, &r->timer);
     r->cluster = NULL;
-    r->done(r->data, status, reply, r->uncertain);
+    if (r->done != NULL)
+        r->done(r->data, status, reply, r->uncertain);
     if (!r->is_attempting) {
         request_free(r);
     }

@@ -107,20 +107,11 @@ void known_losses_check(const struct cluster *c, struct problem_list *list)
 
 /* ---- commands ---- */
 
-static void ignore_response(void *data, int status, const Flotilla__ControllerResponse *response,
-                            bool uncertain)
-{
-    (void)data;
-    (void)status;
-    (void)response;
-    (void)uncertain;
-}
-
 static void send_command(struct cluster *c, Flotilla__MetadataCommand *command)
 {
     const Flotilla__ControllerRequest request = request_for_command(command);
     if (c->phase < CLUSTER_CLOSING)
-        request_send(c, &request, TIMEOUT_MS, ignore_response, NULL);
+        request_send(c, &request, TIMEOUT_MS, NULL, NULL);
 }
 
 void known_loss_report(struct cluster *c, const Flotilla__KnownLoss *report)

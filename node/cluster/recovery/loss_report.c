@@ -1,7 +1,13 @@
 /* Reports the loss that a repair command has flagged on this core's metadata replica. The flag stays until
  * the metadata has the loss, or the other nodes prove to have all records. Until then, the core starts no
  * replica, accepts no write and issues no producer id. If the metadata is intact, the loss names the
- * logs that depend on this node, and the others keep their offsets. */
+ * logs that depend on this node, and the others keep their offsets.
+ *
+ *     CLEAR --flag--> CHECKING <--> SKIPPING --> APPLYING --> LISTING --> CLEAR
+ *                        \--nothing is lost--> CLEAR
+ *
+ * Only the flag is durable, so a restart begins at CHECKING again. A repetition only skips once more. */
+#include "node/base/assert.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss.h"
@@ -14,6 +20,33 @@
 enum { REPORT_TIMEOUT_MS = 10000, RETRY_MS = 200 };
 enum { CHECKS = 15 }; /* Other logs can elect and announce their leaders later than the metadata log. */
 enum { LISTED_LOGS_MAX = 10000 }; /* Limits the size of the command. */
+
+enum {
+    CLEAR,    /* The journal has no flag. */
+    CHECKING, /* The other nodes may yet prove to have all records. */
+    SKIPPING, /* The command that skips the offsets is in flight. */
+    APPLYING, /* That command is committed, and this node has yet to apply it. */
+    LISTING,  /* The table of losses has yet to show the recovery. */
+};
+
+static const struct sm_state states[] = {
+    [CLEAR] = {"clear", SM_BIT(CHECKING)},
+    [CHECKING] = {"checking", SM_BIT(SKIPPING) | SM_BIT(CLEAR)},
+    [SKIPPING] = {"skipping", SM_BIT(CHECKING) | SM_BIT(APPLYING)},
+    [APPLYING] = {"applying", SM_BIT(LISTING)},
+    [LISTING] = {"listing", SM_BIT(CLEAR)},
+};
+
+static void check_invariants(const struct state_machine *m)
+{
+    const struct cluster *c = container_of(m, struct cluster, loss_report.state);
+    if (sm_is_any(m, SM_BIT(CHECKING) | SM_BIT(SKIPPING)))
+        ASSERT(c->loss_report.version == 0);
+    if (sm_is(m, LISTING))
+        ASSERT(metadata_version(c->metadata_log.metadata) >= c->loss_report.version);
+}
+
+static const struct sm_type report_type = SM_TYPE("loss report", states, check_invariants);
 
 int64_t loss_offset_jump(const struct cluster *c)
 {
@@ -33,10 +66,16 @@ Flotilla__Loss loss_describe(const struct cluster *c, int64_t known_ms, int64_t 
 static void on_reported(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
 {
     struct cluster *c = data;
-    (void)uncertain; /* A repetition only skips once more. */
-    c->loss_report.retry_ms = env_now_ms(c->env) + RETRY_MS;
-    if (status == 0 && response->error == 0)
-        c->loss_report.version = response->version;
+    struct loss_report *r = &c->loss_report;
+    (void)uncertain;
+
+    if (status == 0 && response->error == 0) {
+        r->version = response->version;
+        sm_move(&r->state, APPLYING);
+    } else {
+        r->retry_ms = env_now_ms(c->env) + RETRY_MS;
+        sm_move(&r->state, CHECKING);
+    }
     cluster_wake(c);
 }
 
@@ -48,7 +87,7 @@ static void send_report(struct cluster *c, uint64_t *raft_group_ids, size_t coun
     loss.n_raft_group_ids = count;
     const Flotilla__ControllerRequest request =
         request_for_command(METADATA_COMMAND(RECORD_LOSS, .record_loss = &loss));
-    c->loss_report.retry_ms = UINT64_MAX;
+    sm_move(&c->loss_report.state, SKIPPING);
     request_send(c, &request, REPORT_TIMEOUT_MS, on_reported, c);
 }
 
@@ -143,7 +182,7 @@ static bool is_metadata_intact(const struct cluster *c, const struct loss_check 
 static void clear_flag(struct cluster *c)
 {
     journal_put_must_skip(c->options.journal, METADATA_GROUP_ID, false);
-    c->loss_report.is_due = false;
+    sm_move(&c->loss_report.state, CLEAR);
 }
 
 static void check_or_report(struct cluster *c)
@@ -170,26 +209,54 @@ static void check_or_report(struct cluster *c)
     free(check.dependent);
 }
 
+/* A full table is an error in the status already, and must not keep the node from serving. */
+static void list_recovery(struct cluster *c)
+{
+    struct loss_report *r = &c->loss_report;
+    const struct metadata *m = c->metadata_log.metadata;
+    const Flotilla__KnownLoss loss = known_loss_of_cluster(LOSS_RECOVERY, r->version);
+
+    if (known_loss_find(m, &loss) != NULL || env_sabotaged(c->env, SABOTAGE_LOSS_FORGOTTEN)) {
+        clear_flag(c);
+    } else if (known_losses_usage(m).is_full) {
+        known_loss_keep_reporting(c, &loss);
+        clear_flag(c);
+    } else if (env_now_ms(c->env) >= r->retry_ms) {
+        r->retry_ms = env_now_ms(c->env) + RETRY_MS;
+        known_loss_report(c, &loss);
+    }
+}
+
 void loss_report_start(struct cluster *c)
 {
+    struct loss_report *r = &c->loss_report;
     struct journal_group state;
     journal_get(c->options.journal, METADATA_GROUP_ID, &state);
-    c->loss_report.is_due = state.must_skip;
-    c->loss_report.is_forced = state.mark == JOURNAL_MARK_RECOVER;
-    c->loss_report.checks_left = CHECKS;
+    r->is_forced = state.mark == JOURNAL_MARK_RECOVER;
+    r->checks_left = CHECKS;
+
+    sm_init(&r->state, &report_type);
+    if (state.must_skip)
+        sm_move(&r->state, CHECKING);
+}
+
+bool loss_report_is_due(const struct cluster *c)
+{
+    return !sm_is(&c->loss_report.state, CLEAR);
 }
 
 void loss_report_step(struct cluster *c)
 {
     struct loss_report *r = &c->loss_report;
-    if (!r->is_due)
+    if (!loss_report_is_due(c))
         return;
     r->has_led |= cluster_controller(c) == c->self.id;
-    if (r->version == 0) {
-        if (cluster_metadata_current(c) && cluster_clock_trusted(c) && env_now_ms(c->env) >= r->retry_ms)
-            check_or_report(c);
-    } else if (metadata_version(c->metadata_log.metadata) >= r->version) {
-        known_loss_report_recovery(c, r->version);
-        clear_flag(c);
-    }
+
+    if (sm_is(&r->state, CHECKING) && cluster_metadata_current(c) && cluster_clock_trusted(c) &&
+        env_now_ms(c->env) >= r->retry_ms)
+        check_or_report(c);
+    if (sm_is(&r->state, APPLYING) && metadata_version(c->metadata_log.metadata) >= r->version)
+        sm_move(&r->state, LISTING);
+    if (sm_is(&r->state, LISTING))
+        list_recovery(c);
 }

@@ -164,15 +164,6 @@ void await_loss(uint64_t first, uint64_t end)
     router_fixture_run(&f, 1100); /* The partitions poll the table of losses. */
 }
 
-static void ignore_response(void *data, int status, const Flotilla__ControllerResponse *response,
-                            bool uncertain)
-{
-    (void)data;
-    (void)status;
-    (void)response;
-    (void)uncertain;
-}
-
 void accept_loss(const bool *commits)
 {
     int64_t ids[2][4];
@@ -191,7 +182,7 @@ void accept_loss(const bool *commits)
     body.n_commits = counts[true];
     const Flotilla__ControllerRequest request =
         request_for_command(METADATA_COMMAND(ACCEPT_LOSS, .accept_loss = &body));
-    request_send(cluster->nodes[0]->cluster, &request, AWAIT_MS, ignore_response, NULL);
+    request_send(cluster->nodes[0]->cluster, &request, AWAIT_MS, NULL, NULL);
     AWAIT(loss()->state == LOSS_DONE);
     router_fixture_run(&f, 1500);
 }

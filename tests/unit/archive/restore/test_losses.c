@@ -148,10 +148,31 @@ static void lose_by_rollback(void)
     accept_rollback(&host);
 }
 
+static void expect_accepted_loss(const char *event, enum loss_kind kind)
+{
+    size_t count;
+    Flotilla__KnownLoss *const *losses = known_losses(cluster_metadata(host.nodes[0]->cluster), &count);
+    while (count > 0 && (losses[count - 1]->kind != kind || losses[count - 1]->state != LOSS_DONE))
+        count--;
+    if (count == 0)
+        fail_msg("the table of losses lacks the %s", event);
+}
+
+static bool accepts_writes(const struct cluster *c)
+{
+    return c != NULL && cluster_metadata_current(c) && cluster_is_active(c);
+}
+
+/* Only the flag in the journal outlasts a crash, so it must stay until the table has the loss. */
 static void lose_by_accepted_copy(void)
 {
     copy_disks(host.count, false, REPAIR_ACCEPT_COPY);
     start_host();
+    for (unsigned waited_ms = 0; !accepts_writes(host.nodes[0]->cluster); waited_ms++) {
+        assert_true(waited_ms < PATIENCE_MS);
+        run_ms(&host, 1);
+    }
+    expect_accepted_loss("accepted copy of a node that serves", LOSS_RECOVERY);
 }
 
 static void lose_by_forced_recovery(void)
@@ -188,16 +209,6 @@ static const struct {
               {"forced recovery", lose_by_forced_recovery, LOSS_RECOVERY},
               {"takeover", lose_by_takeover, LOSS_RECOVERY},
               {"promotion", lose_by_promotion, LOSS_RESTORE}};
-
-static void expect_accepted_loss(const char *event, enum loss_kind kind)
-{
-    size_t count;
-    Flotilla__KnownLoss *const *losses = known_losses(cluster_metadata(host.nodes[0]->cluster), &count);
-    while (count > 0 && (losses[count - 1]->kind != kind || losses[count - 1]->state != LOSS_DONE))
-        count--;
-    if (count == 0)
-        fail_msg("the table of losses lacks the %s", event);
-}
 
 /* Each event loses what the one before it has issued, including the record of that loss. */
 static void test_no_loss_repeats_a_value_that_clients_keep(void **state)
