@@ -211,7 +211,13 @@ static int search(struct list_offset_req *req)
             continue;
         if (!partition_is_remote(req->partition, range.first))
             return search_disk(req, range);
-        if (may_be_remote(req, range)) {
+
+        const struct offset_run lost =
+            offset_set_within(&req->partition->lost_offsets.given_up, range.first, range.end);
+        if (lost.first < lost.end) {
+            push_range(req, lost.end, range.end);
+            push_range(req, range.first, lost.first);
+        } else if (may_be_remote(req, range)) {
             search_bucket(req, range);
             return 0;
         }

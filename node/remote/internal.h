@@ -4,6 +4,7 @@
 
 #include "node/base/log_limit.h"
 #include "node/remote/cache.h"
+#include "node/remote/problems.h"
 #include "node/remote/reader.h"
 #include "node/remote/walk.h"
 
@@ -53,6 +54,8 @@ struct remote_store {
     } damages[REMOTE_DAMAGES_MAX];
     remote_damage_cb watcher;
     void *watcher_data;
+    remote_exempt_cb exempts;
+    void *exempts_data;
     struct remote_problem read_failure, write_failure;
     struct range_pin recheck;
     struct env_timer tick; /* Runs while there is a problem. */

@@ -1,5 +1,5 @@
-/* The problems that remote_store_health shows. A problem ends with a success, with the deletion of its
- * records, or when no request has met it for long.
+/* The problems that remote_store_health shows. A problem ends with a success, with the deletion or
+ * exemption of its records, or when no request has met it for long.
  *
  * Readers may give up, so the store repeats their failed downloads. Such a recheck can end a problem but
  * never prolongs it, because nothing may need the range any more. */
@@ -20,6 +20,17 @@ enum { TICK_MS = 1000, FAILURE_RECHECK_MS = 3000, DAMAGE_RECHECK_MS = 10000 };
 static bool is_shown(const struct remote_store *s, const struct remote_problem *p)
 {
     return env_now_ms(s->env) < p->until_ms;
+}
+
+static bool is_exempt(const struct remote_store *s, const struct remote_range *range)
+{
+    return s->exempts != NULL && s->exempts(s->exempts_data, range->raft_group_id, &range->part);
+}
+
+void remote_store_exempt(struct remote_store *s, remote_exempt_cb cb, void *data)
+{
+    s->exempts = cb;
+    s->exempts_data = data;
 }
 
 /* ---- rechecks ---- */
@@ -57,6 +68,11 @@ static void on_tick(struct env_timer *timer)
     const struct range_entry *e = s->recheck.entry;
     if (e != NULL && (e->state == RANGE_READY || e->state == RANGE_FAILED))
         range_cache_unpin(s, &s->recheck, true);
+
+    for (size_t i = 0; i < REMOTE_DAMAGES_MAX; i++)
+        if (is_shown(s, &s->damages[i].problem) && is_exempt(s, &s->damages[i].problem.range))
+            s->damages[i].problem.until_ms = 0;
+
     struct remote_problem *p = next_to_recheck(s);
     if (p != NULL && s->recheck.entry == NULL && env_now_ms(s->env) >= p->recheck_ms) {
         recheck_later(s, p);
@@ -152,7 +168,8 @@ void remote_store_note_read(struct remote_store *s, const struct range_entry *e,
         if (is_damage) /* The bucket has responded. */
             s->read_failure.until_ms = 0;
     } else if (is_damage) {
-        add_damage(s, e, status == ERR_NOT_FOUND, message);
+        if (!is_exempt(s, &e->range))
+            add_damage(s, e, status == ERR_NOT_FOUND, message);
     } else {
         s->read_failure.range = e->range;
         add_failure(s, &s->read_failure, message);

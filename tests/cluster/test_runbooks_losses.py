@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""test_runbooks_losses.py BUILD_DIR [TEST...]: all machines return to older snapshots; see runbook.py."""
+"""test_runbooks_losses.py BUILD_DIR [TEST...]: all machines return to older snapshots, or the bucket loses records; see runbook.py."""
+import glob
 import json
 import os
 import shutil
@@ -71,6 +72,47 @@ def test_rollback_is_accepted():
         wait_until(lambda: "take-over" in r.expect("backup_conflict"), "no takeover is advised")
         r.follow(r.expect("backup_conflict"), "flotilla backup take-over")
         r.follow(r.expect("backup_claimed"), "flotilla backup release")
+
+
+def fill_remote_storage(r):
+    """Returns the records, of which the first ones are only in the bucket."""
+    records = [f"{i:01000}" for i in range(3000)]
+    r.tool("topic", "create", "history", "-p", "1", "-c", "remote.storage.enable=true", "-c", "local.retention.bytes=1MiB")
+    r.tool("produce", "history", input="".join(f"{record}\n" for record in records))
+    wait_until(lambda: r.report("topic", "describe", "history")["partition_details"][0]["local_start_offset"], "nothing is evicted")
+    await_backup(r)
+    return records
+
+
+def assert_lacks_only_listed_offsets(r, records):
+    lost = {offset for loss in r.report("cluster", "losses")["items"] if loss["kind"] == "remote"
+            for offset in range(loss["first_offset"], loss["end_offset"])}
+    read = {int(line) for line in r.tool("consume", "history", "--from", "beginning", "--exit-at-end").split()}
+    assert 0 not in read and read | lost == set(range(len(records))), f"{len(read)} records are read, and {len(lost)} lost"
+
+
+def test_lost_remote_object_is_accepted():
+    with rehearsal(*ARCHIVE, "--nodes", "1") as r:
+        records = fill_remote_storage(r)
+        os.remove(min(glob.glob(f"{r.scratch}/archive/remote/*")))
+        r.shell("flotilla backup verify", check=False)
+        text = r.expect("data_loss", "history/0")
+        assert "Put back the objects" in r.shell("flotilla cluster losses 1")
+        r.follow(text, "flotilla cluster accept-loss", confirm=True)
+        r.wait_until_healthy()
+        assert_lacks_only_listed_offsets(r, records)
+
+
+def test_vanished_archive_is_accepted():
+    with rehearsal(*ARCHIVE, "--nodes", "1") as r:
+        records = fill_remote_storage(r)
+        os.rename(f"{r.scratch}/archive", f"{r.scratch}/gone")
+        os.mkdir(f"{r.scratch}/archive")
+        text = r.expect("data_loss", "the archive has disappeared")
+        assert "Mount the archive again" in r.shell("flotilla cluster losses 1")
+        r.follow(text, "flotilla cluster accept-loss", confirm=True)
+        r.wait_until_healthy()
+        assert_lacks_only_listed_offsets(r, records)
 
 
 run_cases(globals())

@@ -2,6 +2,7 @@
 #include "node/archive/backup/adopter.h"
 #include "node/archive/backup/damage.h"
 #include "node/archive/backup/internal.h"
+#include "node/archive/backup/remote_losses.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "proto/util/memory.h"
@@ -202,6 +203,7 @@ static void on_role_check(struct env_timer *timer)
     if (g != NULL && raft_group_is_ready_leader(g))
         backup_renew_former_claim(b);
     damage_keeper_poll(b->damage);
+    remote_losses_poll(b);
     calls_expire(b);
     env_timer_start(b->options.env, timer, ROLE_CHECK_MS * NS_PER_MS, on_role_check);
 }

@@ -20,8 +20,8 @@
 
 /* The failure that goes with Status.awaits_accepted_loss. */
 #define BACKUP_LOST_RECORDS                                                                                  \
-    "the archive has disappeared with the only copy of the remote records; mount or restore it, or give "    \
-    "them up with `flotilla backup restart --accept-data-loss`"
+    "the archive has disappeared with the only copy of the remote records; `flotilla cluster losses` "       \
+    "shows how to get them back, and what it costs to give them up"
 /* These explain a conflict with a copy to its loser, to a loser with ROLE_OUTDATED, and to its winner. */
 #define BACKUP_OF_COPY                                                                                       \
     "the archive belongs to another cluster, such as a copy or a later state of this one; if this one is "   \

@@ -98,6 +98,7 @@ struct backup_coordinator {
     struct spare_keeper *spares;       /* NULL until it is needed. */
     uint64_t remote_boundary, next_remote_sweep_ms;
     struct archive_scrubber *scrubber;
+    uint64_t next_loss_check_ms; /* See remote_losses.h. */
 };
 
 static inline const struct backup_options *options(const struct backup_coordinator *c)

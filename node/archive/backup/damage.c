@@ -1,10 +1,11 @@
 #include "node/archive/backup/damage.h"
 #include "node/archive/backup/internal.h"
+#include "node/archive/backup/remote_losses.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
 #include "node/partition/partition.h"
 #include "node/partition/tiering/tiering.h"
-#include "node/remote/store.h"
+#include "node/remote/problems.h"
 #include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -121,6 +122,12 @@ uint64_t damage_group(const archive_damage *d)
     return d->part != NULL && remote_parse_name(d->name, &id, &object) ? id : 0;
 }
 
+bool damage_is_given_up(const struct backup *b, const archive_damage *d)
+{
+    return d->part != NULL &&
+           remote_losses_are_accepted(b, damage_group(d), d->part->first_offset, d->part->end_offset);
+}
+
 /* In a long list, a later object of the same remote log stands for an earlier one, which is trimmed first. */
 archive_damage *damage_find_cover(const archive_integrity *list, const archive_damage *d)
 {
@@ -216,7 +223,8 @@ void damage_suspect(const struct backup *b, const archive_damage *d)
 {
     archive_integrity *suspects = b->damage->suspects;
     if (backup_is_expected(b) && !backup_has_conflict(b) && suspects->n_damage < ENTRIES_MAX &&
-        damage_find_cover(suspects, d) == NULL && (d->part == NULL || !has_inheritance(b)))
+        damage_find_cover(suspects, d) == NULL && (d->part == NULL || !has_inheritance(b)) &&
+        !damage_is_given_up(b, d))
         damage_add(suspects, d);
 }
 
@@ -230,6 +238,11 @@ static void on_failed_read(void *backup, const char *name, const struct remote_p
     d.message = (char *)(uintptr_t)message;
     d.size = (uint64_t)part->position + part->size;
     damage_suspect(backup, &d);
+}
+
+static bool is_given_up(void *backup, uint64_t raft_group_id, const struct remote_part *part)
+{
+    return remote_losses_are_accepted(backup, raft_group_id, part->first_offset, part->end_offset);
 }
 
 /* ---- the keeper ---- */
@@ -271,12 +284,14 @@ struct damage_keeper *damage_keeper_create(struct backup *b)
     struct damage_keeper *k = memory_alloc(sizeof *k);
     *k = (struct damage_keeper){.backup = b, .suspects = unpack((ProtobufCBinaryData){0})};
     remote_store_watch(b->options.remote, on_failed_read, b);
+    remote_store_exempt(b->options.remote, is_given_up, b);
     return k;
 }
 
 void damage_keeper_destroy(struct damage_keeper *k)
 {
     remote_store_watch(k->backup->options.remote, NULL, NULL);
+    remote_store_exempt(k->backup->options.remote, NULL, NULL);
     if (k->change != NULL)
         k->change->keeper = NULL;
     flotilla__archive__integrity__free_unpacked(k->list, NULL);

@@ -51,6 +51,8 @@ void damage_keeper_poll(struct damage_keeper *k);
 archive_damage *damage_find_cover(const archive_integrity *list, const archive_damage *d);
 /* Returns the Raft group of a remote object, and 0 for any other. */
 uint64_t damage_group(const archive_damage *d);
+/* Returns true for a remote object whose loss the operator has accepted (remote_losses.h). */
+bool damage_is_given_up(const struct backup *b, const archive_damage *d);
 
 /* Returns a copy of the list to change, or NULL while this node is storing another one. */
 archive_integrity *damage_edit(const struct backup *b);

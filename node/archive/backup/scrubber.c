@@ -1,5 +1,5 @@
 /* An entry leaves the list if its object can be read again, if the sweep has deleted all cuts that need it,
- * or if it was replaced and a complete pass that could have met it has not. */
+ * if it was replaced and a complete pass that could have met it has not, or if its records are given up. */
 #include "node/archive/backup/scrubber.h"
 #include "node/archive/backup/damage.h"
 #include "node/archive/catalog/fetch.h"
@@ -542,6 +542,11 @@ void archive_scrubber_review(struct archive_scrubber *s)
     suspect_lost_cut(s);
     for (size_t i = list->n_damage; i-- > 0;) {
         archive_damage *d = list->damage[i];
+        if (damage_is_given_up(s->backup, d)) {
+            s->is_due |= list->n_damage >= DAMAGE_LISTED_MAX;
+            damage_remove(list, i);
+            continue;
+        }
         if (d->found_ms != 0 && d->replaced_cut == 0 && !is_needed(catalog, d)) {
             mark_replaced(d, catalog);
             s->is_due |= list->n_damage >= DAMAGE_LISTED_MAX;
@@ -571,6 +576,11 @@ void archive_scrubber_review(struct archive_scrubber *s)
 int64_t archive_scrubber_verified_ms(const struct archive_scrubber *s)
 {
     return s->verified_ms;
+}
+
+bool archive_scrubber_has_verified_since(const struct archive_scrubber *s, int64_t since_ms)
+{
+    return s->began_ms >= since_ms && !s->is_in_pass && !s->is_due;
 }
 
 struct archive_scrubber *archive_scrubber_create(struct backup_coordinator *c)

@@ -20,5 +20,7 @@ int64_t archive_scrubber_verified_ms(const struct archive_scrubber *s);
 bool archive_scrubber_plan_repairs(struct archive_scrubber *s);
 /* Updates which restore points need the damaged objects, and starts a pass if one is due. */
 void archive_scrubber_review(struct archive_scrubber *s);
+/* Returns true if a pass that began at or after this cluster time has ended, and no further one is due. */
+bool archive_scrubber_has_verified_since(const struct archive_scrubber *s, int64_t since_ms);
 
 #endif

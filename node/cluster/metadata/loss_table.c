@@ -150,6 +150,9 @@ Flotilla__KnownLoss known_loss_of_cluster(enum loss_kind kind, uint64_t occurren
     loss.raft_group_id = METADATA_GROUP_ID;
     loss.occurrence = occurrence;
     loss.end_offset = -1;
+    if (kind == LOSS_ARCHIVE)
+        return loss; /* The disks have all state, and the offsets do not move. */
+
     loss.is_final = kind != LOSS_ROLLBACK;
     loss.effects = LOSS_REPEATS_JOB | LOSS_REVIVES_KEY | LOSS_DROPS_OFFSETS |
                    (kind == LOSS_ROLLBACK ? LOSS_STOPS_WRITES : 0);

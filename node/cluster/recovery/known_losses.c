@@ -42,6 +42,8 @@ static const char *summary_of_cluster(const Flotilla__KnownLoss *loss)
         return "the cluster was forced to continue without a majority of its disks, or from older copies";
     case LOSS_RESTORE:
         return "the cluster has continued from a restore point, without what its source acknowledged later";
+    case LOSS_ARCHIVE:
+        return "the archive has disappeared with the only copy of the records in remote storage";
     default:
         return NULL;
     }
@@ -73,13 +75,20 @@ const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLo
     else if (loss->end_offset > loss->first_offset)
         snprintf(extent, sizeof extent, "offsets %" PRId64 " to %" PRId64, loss->first_offset,
                  loss->end_offset - 1);
+    const char *verb = loss->is_final || loss->state == LOSS_DONE ? "has lost" : "lacks";
+    if (loss->kind == LOSS_REMOTE) {
+        snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used,
+                 " %s %s: objects in the bucket are corrupt or missing, and cannot be written again", verb,
+                 extent);
+        return text;
+    }
+
     const char *cause = "the log is corrupt on";
     if (loss->kind == LOSS_EMPTY_REPLICA)
         cause = loss->is_final || loss->state == LOSS_DONE ? "its only replica has restarted empty on"
                                                            : "its only replica is on the former disk of";
-    snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used, "%s %s: %s node %" PRIu32 "%s",
-             loss->is_final || loss->state == LOSS_DONE ? " has lost" : " lacks", extent, cause, host_id,
-             loss->kind == LOSS_EMPTY_REPLICA ? "" : ", and no replica has an intact copy");
+    snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used, " %s %s: %s node %" PRIu32 "%s", verb, extent,
+             cause, host_id, loss->kind == LOSS_EMPTY_REPLICA ? "" : ", and no replica has an intact copy");
     return text;
 }
 
@@ -129,6 +138,18 @@ void known_loss_end(struct cluster *c, uint64_t id)
     const Flotilla__KnownLoss *loss = known_loss_by_id(c->metadata_log.metadata, id);
     if (loss != NULL && !loss->is_final && loss->state != LOSS_DONE)
         send_command(c, METADATA_COMMAND(END_LOSS, .end_loss = id));
+}
+
+void known_loss_accept_with(struct cluster *c, const Flotilla__KnownLoss *loss,
+                            const Flotilla__KnownLoss *cause)
+{
+    Flotilla__AcceptLoss body = FLOTILLA__ACCEPT_LOSS__INIT;
+    body.id = loss->id;
+    body.revision = loss->revision;
+    body.user = cause->accepted_by;
+    body.time_ms = cluster_time_ms(c);
+    if (loss->state == LOSS_OPEN)
+        send_command(c, METADATA_COMMAND(ACCEPT_LOSS, .accept_loss = &body));
 }
 
 /* ---- repeated reports ---- */

@@ -27,10 +27,13 @@ enum loss_kind {
     LOSS_TAIL = 2,           /* The log has lost its end. */
     LOSS_EMPTY_REPLICA = 3,  /* The node of the only replica has started without its files. */
     LOSS_UNCERTAIN_TAIL = 4, /* Most replicas have lost their tails, which may have had the only copies. */
-    /* These three concern the whole cluster. */
+    /* These four concern the whole cluster. */
     LOSS_ROLLBACK = 5, /* The archive has a later state than the disks. */
     LOSS_RECOVERY = 6, /* An operator has continued without a majority, or from older copies of the disks. */
     LOSS_RESTORE = 7,  /* An operator has restored a backup, or promoted a standby without a demotion. */
+    LOSS_ARCHIVE = 8,  /* The archive has disappeared with the only copy of the remote records. */
+    /* This one concerns a partition again. */
+    LOSS_REMOTE = 9, /* Objects of remote storage are corrupt or missing, and cannot be written again. */
     LOSS_KINDS
 };
 enum loss_state { LOSS_OPEN = 0, LOSS_ACCEPTED = 1, LOSS_DONE = 2, LOSS_STATES };
@@ -73,7 +76,7 @@ enum { LOSS_SUMMARY_SIZE = 700 };
 const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLoss *loss,
                                char text[LOSS_SUMMARY_SIZE]);
 
-/* These two send a command unless the table already has its effect, and report no result. Repeat the call
+/* These three send a command unless the table already has its effect, and report no result. Repeat the call
  * about once a second, until the table shows the effect. */
 
 /* Adds a loss, or updates the open one that known_loss_find returns. The effects of all reports accumulate.
@@ -84,6 +87,10 @@ void known_loss_report(struct cluster *c, const Flotilla__KnownLoss *report);
  * retention has deleted it), and marks an accepted one as carried out. It has no effect on a final loss. A
  * delayed report can add a withdrawn loss again. */
 void known_loss_end(struct cluster *c, uint64_t id);
+
+/* Accepts an open loss without transactions, in the name of the operator who has accepted `cause`. */
+void known_loss_accept_with(struct cluster *c, const Flotilla__KnownLoss *loss,
+                            const Flotilla__KnownLoss *cause);
 
 /* Repeats known_loss_report until the table has the loss, the partition is deleted or the node stops. A
  * replica that waits for the record of its loss then starts. */

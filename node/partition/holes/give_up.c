@@ -19,6 +19,7 @@
 #include "node/env/sabotage.h"
 #include "node/partition/holes/marker_scan.h"
 #include "node/partition/internal.h"
+#include "node/partition/tiering/tiering.h"
 #include "node/storage/log/log_cleaning.h"
 #include "node/storage/log/log_holes.h"
 #include "proto/schema/storage.pb-c.h"
@@ -662,6 +663,21 @@ const struct lost_offsets *partition_lost_offsets(const struct partition *p)
     return &p->lost_offsets;
 }
 
+/* Returns the end of the offsets that an accepted loss takes from readers. The records of a lost remote
+ * object stay until they leave the disk. */
+static int64_t given_up_end(const struct partition *p, const Flotilla__KnownLoss *loss)
+{
+    if (loss->kind != LOSS_REMOTE)
+        return loss->end_offset;
+    return partition_is_running(p) ? min_i64(loss->end_offset, partition_local_start_offset(p)) : 0;
+}
+
+static bool has_outgrown_note(const struct partition *p, const Flotilla__KnownLoss *loss)
+{
+    return loss->state != LOSS_OPEN &&
+           offset_set_skip(&p->lost_offsets.given_up, loss->first_offset) < given_up_end(p, loss);
+}
+
 void give_up_note_losses(struct partition *p)
 {
     struct lost_offsets *lost = &p->lost_offsets;
@@ -673,12 +689,13 @@ void give_up_note_losses(struct partition *p)
         if (loss->raft_group_id != p->raft_group_id || loss->is_final || loss->first_offset < 0)
             continue;
         if (loss->state == LOSS_OPEN) {
-            offset_set_add(&lost->unreadable, loss->first_offset, loss->end_offset);
+            if (loss->kind != LOSS_REMOTE) /* Readers wait for the bucket with a retriable error. */
+                offset_set_add(&lost->unreadable, loss->first_offset, loss->end_offset);
         } else if ((loss->effects & LOSS_READS_BUCKET) != 0) {
             lost->replaced_end = max_i64(lost->replaced_end, loss->end_offset);
         } else { /* The markers have the first offsets. */
             offset_set_add(&lost->given_up, loss->first_offset + (int64_t)loss->n_transactions,
-                           loss->end_offset);
+                           given_up_end(p, loss));
             lost->reported_ms = max_i64(lost->reported_ms, loss->time_ms);
         }
     }
@@ -703,8 +720,12 @@ static void on_tick(struct env_timer *timer)
         hash = (hash ^ losses[i]->id << 24 ^ losses[i]->revision << 2 ^ losses[i]->state) *
                UINT64_C(0x100000001b3);
         struct partition *p = broker_partition(b, losses[i]->raft_group_id);
-        if (p != NULL && losses[i]->state != LOSS_DONE && !losses[i]->is_final)
+        if (p == NULL || losses[i]->is_final)
+            continue;
+        if (losses[i]->kind != LOSS_REMOTE && losses[i]->state != LOSS_DONE)
             probe(p, losses[i]);
+        else if (losses[i]->kind == LOSS_REMOTE && has_outgrown_note(p, losses[i]))
+            give_up_note_losses(p);
     }
     if (hash != b->give_ups.table_hash)
         LIST_FOR_EACH (node, &b->partitions)

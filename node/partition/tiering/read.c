@@ -219,7 +219,7 @@ static void join_load(struct partition *p, struct remote_load *load, struct buck
 int partition_await_bucket(struct partition *p, struct bucket_wait *w, int64_t offset,
                            void (*cb)(struct bucket_wait *w))
 {
-    if (!partition_is_remote(p, offset))
+    if (!partition_is_remote(p, offset) || offset_set_has(&p->lost_offsets.given_up, offset))
         return 0;
     struct remote_load *load = find_load(p, offset);
     if (recent_error(load) != 0)
@@ -288,6 +288,18 @@ static void take(struct partition_read *read, struct remote_load *load)
     load_destroy(load);
 }
 
+/* A Kafka consumer advances only by the batches that it receives, so the result is an empty one. */
+static void pass_given_up(struct partition_read *read, int64_t end)
+{
+    struct log_read_req *result = read->result;
+    unsigned char batch[BATCH_HEADER_SIZE];
+    result->next_offset = min_i64(end, read->limit_offset);
+    batch_empty_encode(batch, read->offset, result->next_offset,
+                       (int32_t)log_last_term(raft_group_log(read->partition->group)));
+    result->slices[result->n++] = slice_copy(batch, sizeof batch);
+    result->size = sizeof batch;
+}
+
 static void on_read_woken(struct bucket_wait *w);
 
 /* Returns 1 if the result is set, 0 if the read waits, or an error. */
@@ -301,6 +313,13 @@ static int read_remote(struct partition_read *read)
                        !partition_is_deleted(p, read->offset)
                    ? ERR_REMOTE_UNAVAILABLE
                    : ERR_OFFSET_OUT_OF_RANGE;
+
+    const int64_t kept = offset_set_skip(&p->lost_offsets.given_up, read->offset);
+    if (kept > read->offset) {
+        pass_given_up(read, kept);
+        return 1;
+    }
+
     struct remote_load *load = find_load(p, read->offset);
     if (recent_error(load) != 0)
         return load->error;

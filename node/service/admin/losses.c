@@ -19,7 +19,9 @@ static const char *const kinds[LOSS_KINDS] = {[LOSS_HOLE] = "hole",
                                               [LOSS_UNCERTAIN_TAIL] = "uncertain_tail",
                                               [LOSS_ROLLBACK] = "rollback",
                                               [LOSS_RECOVERY] = "recovery",
-                                              [LOSS_RESTORE] = "restore"};
+                                              [LOSS_RESTORE] = "restore",
+                                              [LOSS_ARCHIVE] = "archive",
+                                              [LOSS_REMOTE] = "remote"};
 static const char *const states[LOSS_STATES] = {"open", "accepted", "done"};
 static const char *const outcomes[LOSS_OUTCOMES] = {"undecided", "commit", "abort"};
 
@@ -77,15 +79,29 @@ static void add_time(json_t *cost, const char *side, int64_t time_ms)
         add_sentence(cost, "The record %s the loss has the timestamp %s UTC.", side, text);
 }
 
+/* The cluster serves if it cannot read its archive at its start, so both histories can have records. */
+static void add_rollback_extent(json_t *cost, const char *verb)
+{
+    add_sentence(cost,
+                 "All records, topics, queues and users that only the backup has are %s. Offsets have "
+                 "jumped, and new records cannot be merged with the backup's.",
+                 verb);
+    add_sentence(cost, "Records that the cluster accepted while it could not read its archive stay. They can "
+                       "have the offsets of lost records, so a consumer that read those can miss them.");
+}
+
 static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
 {
     const char *verb = loss->is_final || loss->state == LOSS_DONE ? "gone" : "given up";
     int64_t records = loss->end_offset - loss->first_offset;
     if (loss->kind == LOSS_ROLLBACK)
-        add_sentence(cost,
-                     "All records, topics, queues and users that only the backup has are %s. Offsets have "
-                     "jumped, and new records cannot be merged with the backup's.",
-                     verb);
+        add_rollback_extent(cost, verb);
+    else if (loss->kind == LOSS_ARCHIVE)
+        add_sentence(
+            cost,
+            "All restore points and all records that only the bucket had are %s. The cluster begins a "
+            "new archive, and lists the missing offsets of each partition as accepted losses.",
+            verb);
     else if (loss->kind == LOSS_UNCERTAIN_TAIL || loss->raft_group_id == METADATA_GROUP_ID)
         add_sentence(cost, "The latest records may be gone. New records get much higher offsets.");
     else if (loss->end_offset < 0)
@@ -95,7 +111,7 @@ static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
                      records == 1 ? "record is" : "records are", verb);
     else
         add_sentence(cost, "No record is %s.", verb);
-    if (loss->end_offset < 0 && loss->state == LOSS_OPEN)
+    if (loss->end_offset < 0 && loss->state == LOSS_OPEN && loss->kind != LOSS_ARCHIVE)
         json_array_append_new(cost, json_string(OFFSET_JUMP_NOTICE));
     if (loss->bytes > 0)
         add_sentence(cost, "The missing entries had %" PRIu64 " bytes.", loss->bytes);
@@ -173,7 +189,9 @@ static json_t *way_back_from_rollback(const struct service *s, const Flotilla__K
     char text[LOSS_SUMMARY_SIZE + sizeof s->config->archive.url];
     snprintf(text, sizeof text,
              "The backup has the records. Start an empty cluster with this one's keys and a new archive "
-             "prefix, and run `flotilla restore '%s'` there. Then move the clients, and remove this cluster.",
+             "prefix, and run `flotilla restore '%s'` there. The new cluster lacks whatever this one "
+             "accepted while it could not read its archive. Its topics stay readable, so copy those records. "
+             "Then move the clients, and remove this cluster.",
              s->config->archive.url);
     return text_of(text);
 }
@@ -182,6 +200,16 @@ static const char *way_back(const Flotilla__KnownLoss *loss)
 {
     if (loss->kind == LOSS_UNCERTAIN_TAIL)
         return "Check what the producers sent last before the crash, and send again what is missing.";
+    if (loss->kind == LOSS_ARCHIVE && loss->state == LOSS_OPEN)
+        return "Mount the archive again, or restore it from the bucket's versions, which withdraws the loss.";
+    if (loss->kind == LOSS_REMOTE && loss->state == LOSS_OPEN)
+        return "Put back the objects that `flotilla backup status` names, for example from the bucket's "
+               "versions, which withdraws the loss. Or let `flotilla restore --at` copy the records to a new "
+               "topic or queue, from a time before they were uploaded.";
+    if (loss->kind == LOSS_ARCHIVE || loss->kind == LOSS_REMOTE)
+        return "If you have an intact copy of the archive, `flotilla restore` can copy the records from "
+               "there "
+               "to a new topic or queue.";
     if (loss->kind == LOSS_RESTORE)
         return "If the former cluster's disks survive, `flotilla log dump` reads the later records.";
     if ((loss->effects & LOSS_READS_BUCKET) != 0)

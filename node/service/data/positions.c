@@ -169,6 +169,10 @@ static void find_block(struct epoch_search *search, struct partition *partition)
 static void continue_search(struct epoch_search *search)
 {
     struct partition *partition = router_replica(&search->call->partition);
+    /* The epochs of records that are given up are unknown, so those count as part of the wanted one. */
+    const struct offset_set *lost = partition != NULL ? &partition_lost_offsets(partition)->given_up : NULL;
+    if (lost != NULL)
+        search->from = offset_set_skip(lost, search->from);
     if (search->from >= search->to || partition == NULL) {
         end_search(search, search->from >= search->to ? 0 : ERR_NOT_LEADER);
         return;
@@ -186,7 +190,7 @@ static void continue_search(struct epoch_search *search)
         int64_t local_start = partition_local_start_offset(partition);
         if (local_start < search->to) {
             search->probe = local_start;
-        } else if (!search->has_block) {
+        } else if (!search->has_block && offset_set_count(lost, search->from, search->to) == 0) {
             find_block(search, partition);
             return;
         }

@@ -1,6 +1,7 @@
 #include "tests/sim/backup/damage.h"
 #include "node/archive/backup/damage.h"
 #include "node/archive/backup/internal.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "tests/sim/backup/audit.h"
 #include "tests/sim/backup/phases.h"
 
@@ -73,6 +74,16 @@ static bool has_verified_last_cut(const struct backup *b, const struct victim *v
            strcmp(archive_cut_name(backup_status(b)->anchor_cut, newest), v->last_cut) == 0;
 }
 
+static bool reports_remote_loss(const struct backup *b)
+{
+    size_t count;
+    Flotilla__KnownLoss *const *losses = known_losses(cluster_metadata(b->options.cluster), &count);
+    for (size_t i = 0; i < count; i++)
+        if (losses[i]->kind == LOSS_REMOTE || losses[i]->kind == LOSS_ARCHIVE)
+            return true;
+    return false;
+}
+
 /* Returns true once the cluster claims that its archive is intact. The faults may have garbled two reads of a
  * remote object in a row, so such an entry need only end. */
 static bool check_report(struct run *r, const struct backup *b, struct victim *v)
@@ -105,6 +116,7 @@ static bool check_report(struct run *r, const struct backup *b, struct victim *v
     else if (v->passes <= CHECKED_PASSES)
         archive_cut_name(backup_status(b)->anchor_cut, v->last_cut);
     return v->passes > CHECKED_PASSES && list->n_damage == 0 && !damage_summarize(b).has_suspects &&
+           !reports_remote_loss(b) &&
            (sim_bucket_find(bucket, v->last_cut) == NULL || has_verified_last_cut(b, v));
 }
 

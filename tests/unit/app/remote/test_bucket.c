@@ -343,10 +343,10 @@ static void assert_awaits_accepted_loss(void)
     struct client c;
     run(NOTICED_MS);
     assert_int_equal(status()->anchor_cut, 0);
-    assert_contains(failure_of(0), "--accept-data-loss`");
+    assert_contains(failure_of(0), "`flotilla cluster losses`");
     local_nodes_connect(&cluster, 0, &c);
     assert_int_equal(client_run(&c, NULL, "restartBackup", "{}"), ERR_CONFLICT);
-    assert_contains(c.message, "--accept-data-loss`");
+    assert_contains(c.message, "`flotilla cluster losses`");
     client_close(&c);
 }
 

@@ -255,8 +255,21 @@ static void test_outdated_copy_stops_once_its_bucket_returns(void **state)
     set_bucket_down(true);
     start_all(true);
     WAIT_UNTIL(replica(0) != NULL && cluster_is_active(cluster.nodes[0]->cluster));
+    run(NOTICED_MS);
+    write_batches(2);
+    const int64_t end = leading()->high_watermark;
     set_bucket_down(false);
     WAIT_UNTIL(cluster_role(cluster.nodes[0]->cluster) == ROLE_OUTDATED);
+
+    set_bucket_down(true);
+    restart_all(false);
+    assert_role(ROLE_OUTDATED);
+    CALL("getLoss", "{'id': 1}");
+    assert_non_null(
+        strstr(json_string_value(json_object_get(result, "way_back")), "lacks whatever this one"));
+    assert_non_null(strstr(json_string_value(json_array_get(json_object_get(result, "cost"), 1)), "stay"));
+    CALL("readRecords", "{'topic': 't', 'partition': 0, 'offset': %d, 'limit': 1}", (int)end - 1);
+    assert_int_equal(json_array_size(json_object_get(result, "records")), 1);
 }
 
 static bool has_any_conflict(void *data)
