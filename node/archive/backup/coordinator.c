@@ -458,6 +458,7 @@ struct backup_coordinator *coordinator_create(struct backup *b, uint64_t term)
     c->policy.merge_count =
         (unsigned)env_threshold(c->env, THRESHOLD_ARCHIVE, MERGE_COUNT, SMALL_MERGE_COUNT);
     catalog_init(&c->catalog);
+    catalog_init(&c->rollback.common);
     sweeper_init(&c->sweeper, b);
     env_timer_start(c->env, &c->timer, 0, begin_round);
     return c;
@@ -490,6 +491,7 @@ void coordinator_destroy(struct backup_coordinator *c)
     spare_keeper_destroy(c->spares);
     clear_round(c);
     catalog_clear(&c->catalog);
+    catalog_clear(&c->rollback.common);
     id_map_close(&c->policy.emptied);
     free(c);
 }

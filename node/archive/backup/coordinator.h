@@ -57,6 +57,14 @@ struct cut_attempt {
     struct id_map images;     /* The reported ones by their group ids, for the survey. */
 };
 
+/* See rollback_count.c. */
+struct rollback_count {
+    uint64_t loss_id; /* That of the last attempt, which is repeated only after a failure of the bucket. */
+    uint64_t low_cut; /* The last cut that is known to be the cluster's own or missing, or 0. */
+    uint64_t foreign_cut, probed_cut; /* The first one that is known to be neither, and the one being read. */
+    struct catalog common;
+};
+
 struct backup_coordinator {
     struct backup *backup;
     struct env *env;
@@ -98,6 +106,7 @@ struct backup_coordinator {
     struct spare_keeper *spares;       /* NULL until it is needed. */
     uint64_t remote_boundary, next_remote_sweep_ms;
     struct archive_scrubber *scrubber;
+    struct rollback_count rollback;
     uint64_t next_loss_check_ms; /* See remote_losses.h. */
 };
 
@@ -147,6 +156,12 @@ void coordinator_start_uploads(struct backup_coordinator *c);
 
 /* Loads and checks the newest cut, and then continues or ends the round. */
 void coordinator_on_probed(struct bucket_req *req, int status);
+
+/* ---- rollback_count.c ---- */
+
+/* Returns true if it takes over the rest of a round in conflict, to add the number of records to an open
+ * LOSS_ROLLBACK. */
+bool coordinator_count_rollback(struct backup_coordinator *c);
 
 /* ---- ownership.c ---- */
 

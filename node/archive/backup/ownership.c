@@ -248,7 +248,7 @@ void coordinator_yield(struct backup_coordinator *c, const Flotilla__Archive__He
         coordinator_store_meta(c);
     } else if (!c->history.is_claimed && (!c->round.has_other_owner || coordinator_has_own_location(c))) {
         coordinator_put_claim(c, on_claim_written);
-    } else {
+    } else if (!coordinator_count_rollback(c)) {
         coordinator_fail_round(c, "");
     }
 }

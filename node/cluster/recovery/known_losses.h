@@ -28,7 +28,9 @@ enum loss_kind {
     LOSS_EMPTY_REPLICA = 3,  /* The node of the only replica has started without its files. */
     LOSS_UNCERTAIN_TAIL = 4, /* Most replicas have lost their tails, which may have had the only copies. */
     /* These four concern the whole cluster. */
-    LOSS_ROLLBACK = 5, /* The archive has a later state than the disks. */
+    /* The archive has a later state than the disks. Its records count as one log, from index 1 to before
+     * `end_index`, which is 0 if their number is unknown. */
+    LOSS_ROLLBACK = 5,
     LOSS_RECOVERY = 6, /* An operator has continued without a majority, or from older copies of the disks. */
     LOSS_RESTORE = 7,  /* An operator has restored a backup, or promoted a standby without a demotion. */
     LOSS_ARCHIVE = 8,  /* The archive has disappeared with the only copy of the remote records. */

@@ -80,7 +80,7 @@ static void add_time(json_t *cost, const char *side, int64_t time_ms)
 }
 
 /* The cluster serves if it cannot read its archive at its start, so both histories can have records. */
-static void add_rollback_extent(json_t *cost, const char *verb)
+static void add_rollback_extent(json_t *cost, const Flotilla__KnownLoss *loss, const char *verb)
 {
     add_sentence(cost,
                  "All records, topics, queues and users that only the backup has are %s. Offsets have "
@@ -88,6 +88,9 @@ static void add_rollback_extent(json_t *cost, const char *verb)
                  verb);
     add_sentence(cost, "Records that the cluster accepted while it could not read its archive stay. They can "
                        "have the offsets of lost records, so a consumer that read those can miss them.");
+    if (loss->end_index > 0)
+        add_sentence(cost, "The number of records that only the backup has is at most %" PRIu64 ".",
+                     loss->end_index - 1);
 }
 
 static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
@@ -95,7 +98,7 @@ static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
     const char *verb = loss->is_final || loss->state == LOSS_DONE ? "gone" : "given up";
     int64_t records = loss->end_offset - loss->first_offset;
     if (loss->kind == LOSS_ROLLBACK)
-        add_rollback_extent(cost, verb);
+        add_rollback_extent(cost, loss, verb);
     else if (loss->kind == LOSS_ARCHIVE)
         add_sentence(
             cost,
@@ -242,7 +245,8 @@ static json_t *describe(const struct service *s, const json_t *transactions, con
         loss->kind == LOSS_ROLLBACK ? way_back_from_rollback(s, loss) : json_string(way_back(loss)));
     add_place(item, m, loss->raft_group_id);
     set_if_known(item, "first_index", (int64_t)loss->first_index);
-    set_if_known(item, "end_index", (int64_t)loss->end_index);
+    if (loss->kind != LOSS_ROLLBACK)
+        set_if_known(item, "end_index", (int64_t)loss->end_index);
     if (loss->end_offset >= 0)
         set_integer(item, "end_offset", loss->end_offset);
     set_if_known(item, "bytes", (int64_t)loss->bytes);

@@ -272,6 +272,29 @@ static void test_outdated_copy_stops_once_its_bucket_returns(void **state)
     assert_int_equal(json_array_size(json_object_get(result, "records")), 1);
 }
 
+static void test_rollback_counts_the_records_that_only_the_backup_has(void **state)
+{
+    char sentence[40];
+    (void)state;
+    for (unsigned node = 0; node < NODES; node++)
+        cluster.configs[node].archive.window_ms = WAIT_MS;
+    restart_all(false);
+    take_snapshot();
+
+    const uint64_t common = backup_status(backup())->anchor_cut;
+    const int64_t first = leading()->high_watermark;
+    while (backup_status(backup())->anchor_cut < common + 2 * ARCHIVE_OWN_CUTS) {
+        write_batches(1);
+        run(ARCHIVE_INTERVAL_MS / 2);
+    }
+    run(2 * ARCHIVE_INTERVAL_MS);
+    snprintf(sentence, sizeof sentence, "at most %d.", (int)(leading()->high_watermark - first));
+
+    switch_clusters();
+    CALL("getLoss", "{'id': 1}");
+    assert_non_null(strstr(json_string_value(json_array_get(json_object_get(result, "cost"), 2)), sentence));
+}
+
 static bool has_any_conflict(void *data)
 {
     (void)data;
@@ -473,6 +496,7 @@ int main(void)
         TEST(test_outdated_copy_reuses_no_offset_of_original),
         TEST(test_outdated_copy_skips_and_never_serves),
         TEST(test_outdated_copy_stops_once_its_bucket_returns),
+        TEST(test_rollback_counts_the_records_that_only_the_backup_has),
         TEST(test_skip_survives_crash_after_conflict_and_needs_no_bucket),
         TEST(test_copy_at_other_place_keeps_records_of_stopped_original),
         TEST(test_moved_cluster_needs_one_release),
