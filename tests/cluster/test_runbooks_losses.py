@@ -5,6 +5,7 @@ import json
 import os
 import shutil
 import sys
+import time
 
 sys.dont_write_bytecode = True
 from runbook import QUEUE, TOPIC, rehearsal, wait_until
@@ -72,6 +73,42 @@ def test_rollback_is_accepted():
         wait_until(lambda: "take-over" in r.expect("backup_conflict"), "no takeover is advised")
         r.follow(r.expect("backup_conflict"), "flotilla backup take-over")
         r.follow(r.expect("backup_claimed"), "flotilla backup release")
+
+
+def test_rolled_back_cluster_starts_before_its_mount():
+    with rehearsal(*ARCHIVE) as r:
+        r.clients.stop()
+        r.tool("topic", "create", "orders", "-p", "1")
+        await_backup(r)
+        r.local("stop")
+        shutil.copytree(r.directory, f"{r.scratch}/snapshot")
+        r.local("start")
+        r.tool("produce", "orders", input="lost\n")
+        await_backup(r)
+
+        r.local("stop")
+        shutil.rmtree(r.directory)
+        os.rename(f"{r.scratch}/snapshot", r.directory)
+        os.rename(f"{r.scratch}/archive", f"{r.scratch}/unmounted")
+        os.mkdir(f"{r.scratch}/archive")
+        started = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+        r.local("start")
+        r.tool("produce", "orders", input="meanwhile\n")
+        shutil.rmtree(f"{r.scratch}/archive")
+        os.rename(f"{r.scratch}/unmounted", f"{r.scratch}/archive")
+
+        r.expect("data_loss", "records that the other lacks")
+        wait_until(lambda: "is at most" in r.shell("flotilla cluster losses 1"), "the cost has no count")
+        way_back = r.shell("flotilla cluster losses 1")
+        assert "do not remove this cluster" in way_back
+        own = r.follow(way_back.replace("TOPIC", "orders").replace("TIME", started), "flotilla consume")
+
+        r.local("destroy")
+        Cluster.__init__(r, r.directory, "--archive", f"{r.scratch}/new-archive", "--archive-key-file", f"{r.scratch}/archive.key")
+        r.follow(way_back, "flotilla restore")
+        r.tool("restore", "finish")
+        r.tool("produce", "orders", input=own)
+        assert r.tool("consume", "orders", "--from", "beginning", "--exit-at-end") == "lost\nmeanwhile\n"
 
 
 def fill_remote_storage(r):

@@ -276,6 +276,11 @@ bool clearance_is_reserved(const struct clearance *c)
     return c->backup->options.config->start_as != START_AS_PRIMARY && !c->evidence.is_settled && is_new(c);
 }
 
+bool clearance_was_given(const struct clearance *c)
+{
+    return c->was_cleared;
+}
+
 static void conclude(struct clearance *c, enum cluster_role role)
 {
     c->finding = (struct role_finding){.role = role};

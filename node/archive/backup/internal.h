@@ -106,6 +106,8 @@ bool clearance_serve(struct clearance *c, const Flotilla__Archive__Request *requ
                      struct responder *responder);
 /* Returns true while the setting start-as applies. Such a cluster must not claim the archive. */
 bool clearance_is_reserved(const struct clearance *c);
+/* Returns true if the node has been allowed to accept writes since its start. */
+bool clearance_was_given(const struct clearance *c);
 
 /* ---- standby_watch.c ---- */
 

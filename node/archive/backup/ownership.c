@@ -177,6 +177,8 @@ static void report_rollback(struct backup_coordinator *c)
     const struct archive_meta *meta = &c->round.meta;
     Flotilla__KnownLoss loss =
         known_loss_of_cluster(LOSS_ROLLBACK, meta->ownership.own_cuts[0] + (uint64_t)meta->restarted_ms);
+    if (clearance_was_given(c->backup->clearance))
+        loss.effects |= LOSS_HAS_FORKED;
     loss.node_id = cluster_self(options(c)->cluster);
     loss.time_ms = cluster_time_ms(options(c)->cluster);
     cluster_submit(options(c)->cluster, coordinator_begin_change(c, skip_offsets),

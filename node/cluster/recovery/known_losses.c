@@ -34,6 +34,11 @@ static const char *summary_of_cluster(const Flotilla__KnownLoss *loss)
 {
     switch (loss->kind) {
     case LOSS_ROLLBACK:
+        if (loss->state == LOSS_OPEN && (loss->effects & LOSS_HAS_FORKED) != 0)
+            return "the backup has a later state than the disks had, and the cluster accepted writes before "
+                   "it "
+                   "could read that; it accepts no more, and each of the two can have records that the other "
+                   "lacks";
         return loss->state == LOSS_OPEN
                    ? "the backup has a later state than the disks, so the cluster accepts no writes; restore "
                      "the backup into a new cluster to keep the later records"

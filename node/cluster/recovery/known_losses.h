@@ -50,6 +50,7 @@ enum loss_effect {
     LOSS_STOPS_PARTITION = 1 << 6,    /* The partition is stopped until the loss is accepted. */
     LOSS_READS_BUCKET = 1 << 7, /* The bucket has the records, and supplies them after the acceptance. */
     LOSS_STOPS_WRITES = 1 << 8, /* The cluster has ROLE_OUTDATED until the loss is accepted. */
+    LOSS_HAS_FORKED = 1 << 9,   /* The cluster accepted writes before it found its archive to be ahead. */
 };
 
 /* The results of these lookups are valid until the metadata changes. */

@@ -41,6 +41,8 @@ static const struct {
     {LOSS_STOPS_PARTITION, "stops_partition", "The partition is stopped until the loss is accepted."},
     {LOSS_READS_BUCKET, "reads_bucket", "The bucket has the records, and readers get them from there."},
     {LOSS_STOPS_WRITES, "stops_writes", "The cluster accepts no writes until the loss is accepted."},
+    {LOSS_HAS_FORKED, "has_forked",
+     "The cluster did accept writes before it could read its archive, and has the only copy of them."},
 };
 
 static void set_integer(json_t *item, const char *name, int64_t value)
@@ -189,13 +191,18 @@ static json_t *way_back_from_rollback(const struct service *s, const Flotilla__K
         return json_string("Until the archive's window has passed, `flotilla restore --at` can restore the "
                            "later state into a new cluster.");
 
+    /* A controller that has restarted since cannot rule such writes out. */
+    const char *own_records = (loss->effects & LOSS_HAS_FORKED) != 0
+                                  ? "The backup lacks what this cluster has accepted since its start"
+                                  : "If this cluster accepted writes before it could read its archive, the "
+                                    "backup lacks them";
     char text[LOSS_SUMMARY_SIZE + sizeof s->config->archive.url];
     snprintf(text, sizeof text,
-             "The backup has the records. Start an empty cluster with this one's keys and a new archive "
-             "prefix, and run `flotilla restore '%s'` there. The new cluster lacks whatever this one "
-             "accepted while it could not read its archive. Its topics stay readable, so copy those records. "
-             "Then move the clients, and remove this cluster.",
-             s->config->archive.url);
+             "The backup has the lost records. Start an empty cluster with this one's keys and a new archive "
+             "prefix, run `flotilla restore '%s'` there, and move the clients. %s, so do not remove this "
+             "cluster before you have copied those records. `flotilla consume TOPIC --from TIME "
+             "--exit-at-end` reads them here.",
+             s->config->archive.url, own_records);
     return text_of(text);
 }
 

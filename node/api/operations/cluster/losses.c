@@ -33,7 +33,7 @@ static const struct field loss_fields[] = {
     INTEGER("before_ms", OPTIONAL, "The timestamp of the record after the loss."),
     STRING("effects", REQUIRED | LIST,
            "Any of repeats_job, repeats_move, repeats_duplicate, revives_key, drops_offsets, "
-           "drops_transactions, stops_partition, stops_writes and reads_bucket."),
+           "drops_transactions, stops_partition, stops_writes, has_forked and reads_bucket."),
     OBJECT("transactions", REQUIRED | LIST, transaction_fields, "The transactions whose end may be missing."),
     BOOLEAN("final", REQUIRED,
             "True if the partition continues without the records even before the acceptance."),

@@ -136,6 +136,7 @@ static void test_outdated_copy_stays_in_conflict_however_often_it_restarts(void 
 {
     (void)state;
     run_outdated_copy();
+    assert_int_equal(known_loss_by_id(metadata(), 1)->effects & LOSS_HAS_FORKED, 0);
     for (unsigned i = 0; i < 3; i++)
         restart_all(false);
     assert_int_equal(command("restartBackup"), ERR_CONFLICT);
@@ -265,8 +266,7 @@ static void test_outdated_copy_stops_once_its_bucket_returns(void **state)
     restart_all(false);
     assert_role(ROLE_OUTDATED);
     CALL("getLoss", "{'id': 1}");
-    assert_non_null(
-        strstr(json_string_value(json_object_get(result, "way_back")), "lacks whatever this one"));
+    assert_non_null(strstr(json_string_value(json_object_get(result, "way_back")), "has accepted since"));
     assert_non_null(strstr(json_string_value(json_array_get(json_object_get(result, "cost"), 1)), "stay"));
     CALL("readRecords", "{'topic': 't', 'partition': 0, 'offset': %d, 'limit': 1}", (int)end - 1);
     assert_int_equal(json_array_size(json_object_get(result, "records")), 1);
