@@ -213,8 +213,8 @@ static void test_outdated_copy_reuses_no_offset_of_original(void **state)
     accept_rollback();
     write_batches(1);
     assert_int_equal(command("takeOverBackup"), 0);
-    switch_clusters();
     end = leading()->high_watermark;
+    switch_clusters();
     take_over();
     assert_true(leading()->high_watermark > end);
     assert_is_owner();
