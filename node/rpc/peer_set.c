@@ -132,6 +132,19 @@ void rpc_set_generation(struct rpc *rpc, struct generation generation)
     claim_note_generation(rpc);
 }
 
+struct generation rpc_peer_generation(const struct rpc *rpc, uint32_t node_id)
+{
+    const struct rpc_peer *p = peer_find(rpc, node_id);
+    return p != NULL ? p->generation : (struct generation){0};
+}
+
+void rpc_set_peer_generation(struct rpc *rpc, uint32_t node_id, struct generation generation)
+{
+    struct rpc_peer *p = peer_find(rpc, node_id);
+    if (p != NULL)
+        p->generation = generation;
+}
+
 void peer_learn_generation(struct rpc_peer *p, struct generation reported)
 {
     if (reported.directory_id == 0 || generation_precedes(reported, p->generation))

@@ -90,9 +90,13 @@ void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data);
 /* Adds a peer or changes its address, unless an address with a higher version is known or the node is
  * retired. For this node's id, sets the address that its handshakes announce. `node_id` must not be 0. */
 void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port, uint64_t version);
-/* Announces the generation of this node's data directory, which must be durable. Until they exit, peers
- * reject every later process of this node that has an earlier one. */
+/* Announces the generation of this node's data directory, which must be durable. Peers then reject every
+ * later process of this node that has an earlier one. */
 void rpc_set_generation(struct rpc *rpc, struct generation generation);
+/* Returns the newest generation that a peer has reported, or a zeroed struct. */
+struct generation rpc_peer_generation(const struct rpc *rpc, uint32_t node_id);
+/* Restores what rpc_peer_generation returned in an earlier process. An unknown node is ignored. */
+void rpc_set_peer_generation(struct rpc *rpc, uint32_t node_id, struct generation generation);
 /* Gives a peer a second address, which is tried in turn with the first until a link comes up. */
 void rpc_set_fallback_address(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port);
 /* Closes the peer's connections, fails the requests to it, and frees it. An unknown node is ignored. Must not

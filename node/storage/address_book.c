@@ -12,16 +12,17 @@
 
 enum {
     FILE_BYTES_MAX = 4 << 20, /* Enough for 200,000 retired nodes. */
-    LINE_SIZE = ADDRESS_BOOK_HOST_SIZE + 80,
+    LINE_SIZE = ADDRESS_BOOK_HOST_SIZE + 128,
 };
 
-void address_book_add(struct address_book *book, uint32_t id, const char *host, uint16_t port,
-                      uint64_t version)
+struct address_entry *address_book_add(struct address_book *book, uint32_t id, const char *host,
+                                       uint16_t port, uint64_t version)
 {
     book->nodes = memory_realloc(book->nodes, (book->node_count + 1) * sizeof *book->nodes);
     struct address_entry *entry = &book->nodes[book->node_count++];
     *entry = (struct address_entry){.id = id, .port = port, .version = version};
     snprintf(entry->host, sizeof entry->host, "%s", host);
+    return entry;
 }
 
 const struct address_entry *address_book_find(const struct address_book *book, uint32_t id)
@@ -56,6 +57,14 @@ static bool decode_steps(const char *line, struct wall_steps *steps)
     return true;
 }
 
+/* The generation continues the line of its node, where a version without it ignores it. */
+static bool decode_seen(const char *line, struct generation *seen)
+{
+    const char *at = strstr(line, " seen=");
+    return at == NULL || (sscanf(at, " seen=%" SCNx64 ",%" SCNu64, &seen->directory_id, &seen->count) == 2 &&
+                          seen->directory_id != 0);
+}
+
 static bool decode_line(const char *line, struct address_book *book)
 {
     struct address_entry e;
@@ -76,8 +85,7 @@ static bool decode_line(const char *line, struct address_book *book)
                &e.port, e.host) != 4 ||
         e.id == 0 || address_book_find(book, e.id) != NULL)
         return false;
-    address_book_add(book, e.id, e.host, e.port, e.version);
-    return true;
+    return decode_seen(line, &address_book_add(book, e.id, e.host, e.port, e.version)->seen);
 }
 
 /* Overwrites the line ends in `text`. */
@@ -133,8 +141,11 @@ static void encode(const struct address_book *book, struct bytes *out)
     }
     for (size_t i = 0; i < book->node_count; i++) {
         const struct address_entry *e = &book->nodes[i];
-        append_line(out, "node=%" PRIu32 " version=%" PRIu64 " port=%u host=%s\n", e->id, e->version, e->port,
+        append_line(out, "node=%" PRIu32 " version=%" PRIu64 " port=%u host=%s", e->id, e->version, e->port,
                     e->host);
+        if (e->seen.directory_id != 0)
+            append_line(out, " seen=%016" PRIx64 ",%" PRIu64, e->seen.directory_id, e->seen.count);
+        append_line(out, "\n");
     }
     for (size_t i = 0; i < book->retired.count; i++)
         append_line(out, "retired=%" PRIu32 "\n", book->retired.ids[i]);

@@ -15,6 +15,7 @@ struct address_entry {
     char host[ADDRESS_BOOK_HOST_SIZE];
     uint16_t port;
     uint64_t version; /* Of two addresses of one node, the one with the higher version is the newer. */
+    struct generation seen; /* The newest that the node has reported to this one, or a zeroed struct. */
 };
 
 enum { WALL_STEPS_MAX = 32 };
@@ -48,9 +49,10 @@ struct address_book {
     struct wall_steps steps;
 };
 
-/* The book must not list the node yet. `host` is copied. */
-void address_book_add(struct address_book *book, uint32_t id, const char *host, uint16_t port,
-                      uint64_t version);
+/* The book must not list the node yet. `host` is copied. Returns the entry, which is valid until the next
+ * addition. */
+struct address_entry *address_book_add(struct address_book *book, uint32_t id, const char *host,
+                                       uint16_t port, uint64_t version);
 /* Returns the node's entry, or NULL. */
 const struct address_entry *address_book_find(const struct address_book *book, uint32_t id);
 /* Frees the contents, and leaves the book empty. */

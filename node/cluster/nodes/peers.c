@@ -11,6 +11,10 @@
 
 static const uint64_t save_backoff_ns = 1000 * NS_PER_MS;
 static const uint64_t generation_interval_ns = 10 * NS_PER_S;
+static const uint64_t generation_poll_ns = NS_PER_S;
+
+static void poll_generations(struct env_timer *timer);
+static void save(struct cluster *c);
 
 /* ---- the table ---- */
 
@@ -233,8 +237,11 @@ static void load_book(struct cluster *c, const struct address_book *book)
         retire(c, book->retired.ids[i]);
     for (size_t i = 0; i < book->node_count; i++) {
         const struct address_entry *e = &book->nodes[i];
-        if (e->id != c->self.id && !is_retired(c, e->id))
-            (void)add_peer(c, e->id, e->host, e->port, e->version);
+        if (e->id != c->self.id && !is_retired(c, e->id) &&
+            add_peer(c, e->id, e->host, e->port, e->version)) {
+            cluster_peer_state(c, e->id)->seen = e->seen;
+            rpc_set_peer_generation(c->options.rpc, e->id, e->seen);
+        }
     }
     c->tracking.is_dirty = was_dirty;
     c->tracking.generation = book->generation;
@@ -296,6 +303,7 @@ int peers_start(struct cluster *c, const struct cluster_options *options)
     for (unsigned i = 0; is_first_core && i < options->peer_count; i++)
         load_listed(c, &options->peers[i], book);
     assume_voters(c);
+    env_timer_start(c->env, &t->generation_poll, generation_poll_ns, poll_generations);
     return 0;
 }
 
@@ -477,6 +485,8 @@ static void on_saved(struct data_dir_addresses_req *req, int status)
         t->is_backing_off = true;
         env_timer_start(c->env, &t->backoff, save_backoff_ns, on_backoff_over);
     }
+    if (status == 0 && c->phase == CLUSTER_CLOSING && c->close_clean)
+        save(c);
     cluster_wake(c);
 }
 
@@ -498,6 +508,32 @@ static void advance_generation(struct cluster *c)
     t->is_dirty = true;
 }
 
+/* Marks the book as dirty if it lacks a peer's directory id or, with `includes_counts`, its count. */
+static void note_peer_generations(struct cluster *c, bool includes_counts)
+{
+    for (unsigned i = 0; i < c->peer_count && c->tracking.expulsion == 0; i++) {
+        struct generation seen = c->peers[i].seen,
+                          newest = rpc_peer_generation(c->options.rpc, c->peers[i].id);
+        c->tracking.is_dirty |=
+            newest.directory_id != seen.directory_id || (includes_counts && newest.count != seen.count);
+    }
+}
+
+/* Writes to partitions do not wake the cluster. Every save includes the peers' counts, so they add at most
+ * one save per interval, however many peers there are. */
+static void poll_generations(struct env_timer *timer)
+{
+    struct cluster *c = container_of(timer, struct cluster, tracking.generation_poll);
+    env_timer_start(c->env, timer, generation_poll_ns, poll_generations);
+    if (c->phase != CLUSTER_RUNNING)
+        return;
+
+    advance_generation(c);
+    note_peer_generations(c, env_now_ns(c->env) >= c->tracking.next_seen_ns);
+    if (c->tracking.is_dirty)
+        cluster_wake(c);
+}
+
 static void save(struct cluster *c)
 {
     struct peer_tracking *t = &c->tracking;
@@ -507,9 +543,12 @@ static void save(struct cluster *c)
     if (!is_enabled || !t->is_dirty || t->is_saving || t->is_backing_off)
         return;
     for (unsigned i = 0; i < c->peer_count; i++) {
-        const struct peer_state *peer = &c->peers[i];
-        address_book_add(&t->save.book, peer->id, peer->host, peer->port, peer->address_version);
+        struct peer_state *peer = &c->peers[i];
+        peer->seen = rpc_peer_generation(c->options.rpc, peer->id);
+        address_book_add(&t->save.book, peer->id, peer->host, peer->port, peer->address_version)->seen =
+            peer->seen;
     }
+    t->next_seen_ns = env_now_ns(c->env) + generation_interval_ns;
     for (size_t i = 0; i < t->retired.count; i++)
         id_set_add(&t->save.book.retired, t->retired.ids[i]);
     t->save.book.generation = t->generation;
@@ -537,10 +576,16 @@ void peers_step(struct cluster *c)
 void peers_stop(struct cluster *c)
 {
     env_timer_stop(c->env, &c->tracking.backoff);
+    env_timer_stop(c->env, &c->tracking.generation_poll);
+    if (c->close_clean && c->metadata_log.metadata != NULL) {
+        note_peer_generations(c, true);
+        save(c);
+    }
 }
 
 void peers_close(struct cluster *c)
 {
+    env_timer_stop(c->env, &c->tracking.generation_poll);
     if (c->tracking.observer.data != NULL) {
         rpc_remove_observer(&c->tracking.observer);
         rpc_set_address_check(c->options.rpc, NULL, NULL);

@@ -31,6 +31,7 @@ struct peer_state {
     int64_t lease_until_ms; /* The end of the routing lease that this node has granted, by env_uptime_ms. */
     bool is_leaving;        /* The node was leaving when the metadata last listed it. */
     uint64_t parted_by_ns;  /* For a retired node that is still stopping, the deadline; otherwise 0. */
+    struct generation seen; /* The peer's generation as of the last save of the address book. */
 };
 
 /* The state behind the table. */
@@ -48,6 +49,8 @@ struct peer_tracking {
     struct generation generation; /* The newest, which may not be durable yet. */
     uint64_t generation_sequence; /* The journal's durable sequence number when `generation` advanced. */
     uint64_t next_generation_ns;  /* The earliest time of the next advance; 0 before this process's first. */
+    uint64_t next_seen_ns;        /* The earliest time of a save for the peers' counts alone. */
+    struct env_timer generation_poll;
     bool is_dirty;                /* The address book differs from the table. */
     bool is_saving;
     struct data_dir_addresses_req save;
@@ -64,7 +67,8 @@ int peers_start(struct cluster *c, const struct cluster_options *options);
  * ERR_CLUSTER_MISMATCH with the reason in c->start_message. */
 int peers_check_founders(struct cluster *c);
 void peers_step(struct cluster *c);
-/* Stops retrying. A save may still be in flight afterwards; its completion calls cluster_wake. */
+/* Stops retrying and, at a clean close, saves the peers' generations. A save may still be in flight
+ * afterwards; its completion calls cluster_wake. */
 void peers_stop(struct cluster *c);
 void peers_close(struct cluster *c);
 

@@ -40,7 +40,8 @@ struct disaster {
     bool is_lost[CLUSTER_MAX_HOSTS];
     bool is_rollback;
     bool is_outdated[CLUSTER_MAX_HOSTS]; /* The node has announced a later generation than its backup has. */
-    bool has_witness;                    /* A survivor has kept running, and so remembers the generations. */
+    bool has_witness;                    /* A survivor has kept running. */
+    bool is_remembered[CLUSTER_MAX_HOSTS]; /* A survivor rejects the backup also after a restart. */
     struct cluster_op op;                /* The operator's `cluster recover`. */
     struct recovery_report report;
     bool has_result;
@@ -201,7 +202,7 @@ static void check_nodes(struct disaster *d)
 {
     for (unsigned i = 0; i < d->cluster->count; i++) {
         const struct sim_node *n = &d->cluster->nodes[i];
-        if (d->has_witness && d->is_outdated[i] && n->expelled_status == 0)
+        if (((d->has_witness && d->is_outdated[i]) || d->is_remembered[i]) && n->expelled_status == 0)
             report_violation(d, "node %u runs on an outdated copy of its data directory", n->id);
         counters_add(d->cluster->counters, "outdated_copies_rejected", n->expelled_status != 0);
         if (!cluster_node_is_up(n))
@@ -246,13 +247,30 @@ static struct generation stored_generation(struct sim_host *disk)
     return generation;
 }
 
+/* The copies can form a majority before a survivor returns, and then advance their generations once. */
+static bool is_remembered(const struct disaster *d, uint32_t node_id, struct generation copied)
+{
+    copied.count++;
+    for (unsigned i = 0; i < d->cluster->count; i++) {
+        const struct sim_node *n = &d->cluster->nodes[i];
+        if (d->is_lost[i] || !cluster_node_is_up(n))
+            continue;
+        const struct peer_state *peer = cluster_peer_state(n->node->cluster, node_id);
+        if (peer != NULL && generation_precedes(copied, peer->seen))
+            return true;
+    }
+    return false;
+}
+
 static void find_outdated_backups(struct disaster *d)
 {
     for (unsigned i = 0; i < d->cluster->count; i++) {
         const struct sim_node *n = &d->cluster->nodes[i];
-        d->is_outdated[i] = d->is_lost[i] && cluster_node_is_up(n) &&
-                            generation_precedes(stored_generation(d->nemesis->scenario.backups[i]),
-                                                n->node->cluster->tracking.generation);
+        if (!d->is_lost[i] || !cluster_node_is_up(n))
+            continue;
+        struct generation copied = stored_generation(d->nemesis->scenario.backups[i]);
+        d->is_outdated[i] = generation_precedes(copied, n->node->cluster->tracking.generation);
+        d->is_remembered[i] = is_remembered(d, n->id, copied);
     }
 }
 

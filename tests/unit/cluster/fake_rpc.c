@@ -74,6 +74,17 @@ void rpc_set_generation(struct rpc *rpc, struct generation generation)
     (void)generation;
 }
 
+struct generation rpc_peer_generation(const struct rpc *rpc, uint32_t node_id)
+{
+    (void)rpc, (void)node_id;
+    return (struct generation){0};
+}
+
+void rpc_set_peer_generation(struct rpc *rpc, uint32_t node_id, struct generation generation)
+{
+    (void)rpc, (void)node_id, (void)generation;
+}
+
 void rpc_set_fallback_address(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port)
 {
     (void)rpc, (void)node_id, (void)host, (void)port;

@@ -21,7 +21,8 @@ static int set_up(void **state)
     f.host = sim_host_create(f.sim, "n1");
     f.env = sim_host_env(f.host);
     address_book_add(&book, 1, "one.example", 9292, 0);
-    address_book_add(&book, 70000, "fe80::1%eth0", 65535, UINT64_MAX);
+    address_book_add(&book, 70000, "fe80::1%eth0", 65535, UINT64_MAX)->seen =
+        (struct generation){UINT64_MAX, UINT64_MAX - 1};
     id_set_add(&book.retired, 2);
     assert_int_equal(env_dir_create(f.env, "/data"), 0);
     assert_int_equal(address_book_write(f.env, "/data", &book), 0);
@@ -46,6 +47,8 @@ static void test_book_reads_back_as_written(void **state)
     assert_string_equal(entry->host, "fe80::1%eth0");
     assert_int_equal(entry->port, 65535);
     assert_int_equal(entry->version, UINT64_MAX);
+    assert_true(entry->seen.directory_id == UINT64_MAX && entry->seen.count == UINT64_MAX - 1);
+    assert_int_equal(address_book_find(&book, 1)->seen.directory_id, 0);
     assert_true(id_set_has(&book.retired, 2) && !id_set_has(&book.retired, 1));
     address_book_close(&book);
     assert_int_equal(address_book_read(f->env, "/other", &book), ERR_NOT_FOUND);
