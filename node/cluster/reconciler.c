@@ -395,6 +395,16 @@ static void add_queue_effects(void *data, const struct queue_meta *q)
     ((Flotilla__KnownLoss *)data)->effects |= LOSS_REPEATS_JOB | LOSS_REPEATS_MOVE;
 }
 
+Flotilla__KnownLoss known_loss_of_tail(const struct metadata *m, enum loss_kind kind,
+                                       const struct topic_meta *topic, const struct partition_meta *partition)
+{
+    Flotilla__KnownLoss loss = final_loss(kind, topic, partition);
+    if (topic_config_compacts(&topic->config) && !topic->internal)
+        loss.effects |= LOSS_REVIVES_KEY;
+    metadata_each_queue_of_topic(m, topic->id, add_queue_effects, &loss);
+    return loss;
+}
+
 void known_loss_report_cut(struct cluster *c, uint64_t raft_group_id)
 {
     const struct metadata *m = c->metadata_log.metadata;
@@ -407,13 +417,10 @@ void known_loss_report_cut(struct cluster *c, uint64_t raft_group_id)
         return;
 
     Flotilla__KnownLoss loss =
-        final_loss(cut.id % 2 == 0 ? LOSS_UNCERTAIN_TAIL : LOSS_TAIL, topic, partition);
+        known_loss_of_tail(m, cut.id % 2 == 0 ? LOSS_UNCERTAIN_TAIL : LOSS_TAIL, topic, partition);
     loss.occurrence = cut.id;
     if (cut.offset >= 0)
         loss.first_offset = cut.offset;
-    if (topic_config_compacts(&topic->config) && !topic->internal)
-        loss.effects |= LOSS_REVIVES_KEY;
-    metadata_each_queue_of_topic(m, topic->id, add_queue_effects, &loss);
     known_loss_keep_reporting(c, &loss);
 }
 

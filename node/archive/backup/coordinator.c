@@ -252,6 +252,7 @@ static void on_uploaded(void *data, uint32_t node_id, int status, Flotilla__Arch
 void coordinator_start_uploads(struct backup_coordinator *c)
 {
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
+    coordinator_withhold_lost_tails(c);
     cut_plan_omit_announcements(c->round.plan, c->announcements_after, c->announcements_end);
     c->policy.round++;
     cut_plan_choose_ranges(c->round.plan, &c->policy, REWRITE_MIN_BYTES + 2 * c->appended_bytes);

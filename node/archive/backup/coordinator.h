@@ -176,6 +176,13 @@ void coordinator_yield(struct backup_coordinator *c, const Flotilla__Archive__He
 bool coordinator_skip_if_due(struct backup_coordinator *c);
 void coordinator_put_claim(struct backup_coordinator *c, bucket_cb cb);
 
+/* ---- lost_tails.c ---- */
+
+/* Keeps the logs that lack archived entries out of `round.plan`, and reports their losses. */
+void coordinator_withhold_lost_tails(struct backup_coordinator *c);
+/* Returns true, and ends the round, if such logs have to skip offsets first. That needs no bucket. */
+bool coordinator_skip_lost_tails(struct backup_coordinator *c);
+
 /* ---- survey.c ---- */
 
 /* Checks the reports for signs that this cluster is a copy, and then continues or ends the round. */

@@ -414,6 +414,7 @@ void coordinator_finish_cut(struct backup_coordinator *c)
         coordinator_end_round(c, 0);
         return;
     }
+    coordinator_withhold_lost_tails(c);
     const Flotilla__Archive__Header *previous = c->catalog.header;
     struct cut_plan_result result = cut_plan_finish(c->round.plan);
     Flotilla__Archive__Header h = next_header(c, previous);

@@ -193,7 +193,7 @@ static const char *explain_conflict(const struct backup *b)
 bool coordinator_skip_if_due(struct backup_coordinator *c)
 {
     if (!c->round.meta.ownership.must_skip)
-        return false;
+        return coordinator_skip_lost_tails(c);
     if (backup_has_conflict(c->backup))
         coordinator_note_failure(c, "%s", explain_conflict(c->backup));
     c->round.rival_restarted_ms = backup_status(c->backup)->rival_restarted_ms;

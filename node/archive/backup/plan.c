@@ -310,6 +310,37 @@ static bool has_diverged(const struct planned_group *g)
            (e->previous_term != 0 && e->previous_term != g->archived->last_term);
 }
 
+static bool has_lost_tail(const struct planned_group *g, const struct catalog_group *a)
+{
+    const Flotilla__Archive__Image *image = g->image;
+    return image->last_index < a->last_index || image->end_offset < a->end_offset ||
+           (image->last_index == a->last_index && image->last_term != a->last_term) || has_diverged(g);
+}
+
+void cut_plan_each_lost_tail(const struct cut_plan *p,
+                             void (*each)(void *data, const struct catalog_group *archived,
+                                          const Flotilla__Archive__Image *image),
+                             void *data)
+{
+    for (const struct planned_group *g = p->groups; g != NULL; g = g->next) {
+        const struct catalog_group *a = catalog_group(p->catalog, g->id);
+        if (g->image != NULL && a != NULL && a->last_index > 0 && has_lost_tail(g, a))
+            each(data, a, g->image);
+    }
+}
+
+bool cut_plan_withhold(struct cut_plan *p, uint64_t raft_group_id)
+{
+    struct planned_group *g = id_map_find(&p->groups_by_id, raft_group_id);
+    if (g == NULL || g->image == NULL)
+        return false;
+
+    g->image = NULL;
+    g->leader = 0;
+    g->is_current = false;
+    return true;
+}
+
 static void add_extents(Flotilla__Archive__Group *change, const struct task *t)
 {
     change->extents =

@@ -36,6 +36,15 @@ void cut_plan_choose_ranges(struct cut_plan *p, const struct rewrite_policy *pol
 Flotilla__Archive__Upload *cut_plan_upload(struct cut_plan *p, uint32_t node_id);
 void cut_plan_add_uploaded(struct cut_plan *p, uint32_t node_id, const Flotilla__Archive__Uploaded *uploaded);
 
+/* Calls `each` for the groups whose images lack archived entries. For a log that has outgrown the archived
+ * one, only the uploaded extents show that. `each` may call cut_plan_withhold. */
+void cut_plan_each_lost_tail(const struct cut_plan *p,
+                             void (*each)(void *data, const struct catalog_group *archived,
+                                          const Flotilla__Archive__Image *image),
+                             void *data);
+/* Makes the group stale, so that its archived copy stays as it is. Returns false if it has no image. */
+bool cut_plan_withhold(struct cut_plan *p, uint64_t raft_group_id);
+
 struct cut_plan_result {
     Flotilla__Archive__Cut cut; /* Without a header. It is valid until cut_plan_destroy. */
     Flotilla__Archive__Consistency consistency;

@@ -29,9 +29,17 @@ static int name_log(const struct metadata *m, uint64_t raft_group_id, char *text
     return snprintf(text, size, "queue %s in vhost %s (partition %" PRIu32 ")", q->name, q->vhost, p->index);
 }
 
+bool known_loss_is_rollback_of_log(const Flotilla__KnownLoss *loss)
+{
+    return loss->kind == LOSS_ROLLBACK && loss->raft_group_id != METADATA_GROUP_ID;
+}
+
 /* Returns NULL unless the loss concerns the whole cluster. */
 static const char *summary_of_cluster(const Flotilla__KnownLoss *loss)
 {
+    if (loss->raft_group_id != METADATA_GROUP_ID)
+        return NULL;
+
     switch (loss->kind) {
     case LOSS_ROLLBACK:
         if (loss->state == LOSS_OPEN && (loss->effects & LOSS_HAS_FORKED) != 0)
@@ -63,6 +71,14 @@ const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLo
     }
 
     int used = name_log(m, loss->raft_group_id, text, LOSS_SUMMARY_SIZE);
+    if (loss->kind == LOSS_ROLLBACK) {
+        snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used,
+                 " has gone back to an older state: it lacks records before offset %" PRId64 " that %s",
+                 loss->end_offset,
+                 loss->state == LOSS_OPEN ? "the backup has, and is not backed up until the loss is accepted"
+                                          : "the backup had");
+        return text;
+    }
     if (loss->kind == LOSS_UNCERTAIN_TAIL) {
         snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used,
                  " may have lost its latest records: most replicas have lost the end of their logs");

@@ -20,6 +20,8 @@
 
 struct cluster;
 struct metadata;
+struct partition_meta;
+struct topic_meta;
 
 /* The values of these four enums are stored in the metadata log. */
 enum loss_kind {
@@ -27,7 +29,7 @@ enum loss_kind {
     LOSS_TAIL = 2,           /* The log has lost its end. */
     LOSS_EMPTY_REPLICA = 3,  /* The node of the only replica has started without its files. */
     LOSS_UNCERTAIN_TAIL = 4, /* Most replicas have lost their tails, which may have had the only copies. */
-    /* These four concern the whole cluster. */
+    /* These four concern the whole cluster. But see known_loss_is_rollback_of_log. */
     /* The archive has a later state than the disks. Its records count as one log, from index 1 to before
      * `end_index`, which is 0 if their number is unknown. */
     LOSS_ROLLBACK = 5,
@@ -73,6 +75,12 @@ bool known_loss_covers(const Flotilla__KnownLoss *loss, const Flotilla__KnownLos
 /* Returns the report of a loss of the whole cluster. `occurrence` distinguishes it from others of its kind.
  */
 Flotilla__KnownLoss known_loss_of_cluster(enum loss_kind kind, uint64_t occurrence);
+/* Returns the report of a log that has continued without its end. */
+Flotilla__KnownLoss known_loss_of_tail(const struct metadata *m, enum loss_kind kind,
+                                       const struct topic_meta *topic,
+                                       const struct partition_meta *partition);
+/* Returns true for a LOSS_ROLLBACK of one partition, whose archived copy ends at `end_offset`. */
+bool known_loss_is_rollback_of_log(const Flotilla__KnownLoss *loss);
 
 enum { LOSS_SUMMARY_SIZE = 700 };
 /* Writes a clause that names the partition, the missing offsets and the cause. Returns `text`. */

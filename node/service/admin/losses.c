@@ -6,6 +6,7 @@
 #include "node/config/config.h"
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
+#include "node/service/timestamps.h"
 #include "proto/error.h"
 #include "proto/lost_records.h"
 #include <inttypes.h>
@@ -99,7 +100,12 @@ static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
 {
     const char *verb = loss->is_final || loss->state == LOSS_DONE ? "gone" : "given up";
     int64_t records = loss->end_offset - loss->first_offset;
-    if (loss->kind == LOSS_ROLLBACK)
+    if (known_loss_is_rollback_of_log(loss))
+        add_sentence(cost,
+                     "The records that only the backup has are %s. Records that the log accepted before this "
+                     "was known can have their offsets. New records get much higher offsets.",
+                     loss->state == LOSS_OPEN ? "deleted there one window after the acceptance" : verb);
+    else if (loss->kind == LOSS_ROLLBACK)
         add_rollback_extent(cost, loss, verb);
     else if (loss->kind == LOSS_ARCHIVE)
         add_sentence(
@@ -185,8 +191,36 @@ static void set_if_known(json_t *item, const char *name, int64_t value)
         set_integer(item, name, value);
 }
 
+/* The occurrence is the time of the last upload, and the restore point of that cut is no later. */
+static json_t *way_back_for_log(const struct service *s, const Flotilla__KnownLoss *loss)
+{
+    const struct metadata *m = view_metadata(s);
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(m, loss->raft_group_id, &partition);
+    if (topic == NULL || topic->internal)
+        return json_string("`flotilla restore --at` can restore the later state into a new cluster.");
+
+    char at[40] = "", text[2 * LOSS_SUMMARY_SIZE];
+    struct tm parts;
+    time_t seconds = (time_t)(service_timestamp_of(s, (int64_t)loss->occurrence) / 1000 + 1);
+    if (gmtime_r(&seconds, &parts) != NULL)
+        (void)strftime(at, sizeof at, "%Y-%m-%dT%H:%M:%S", &parts);
+
+    const struct queue_meta *q = metadata_queue_by_id(m, topic->queue_id);
+    const char *name = q != NULL ? q->name : topic->name;
+    snprintf(
+        text, sizeof text,
+        "The backup has the records. Run `flotilla restore --%s '%.255s'%s%.255s%s --as '%.200s-restored' "
+        "--at %s` to copy them, and then accept the loss.",
+        q != NULL ? "queue" : "topic", name, q != NULL ? " --vhost '" : "", q != NULL ? q->vhost : "",
+        q != NULL ? "'" : "", name, at);
+    return text_of(text);
+}
+
 static json_t *way_back_from_rollback(const struct service *s, const Flotilla__KnownLoss *loss)
 {
+    if (known_loss_is_rollback_of_log(loss))
+        return way_back_for_log(s, loss);
     if (loss->state != LOSS_OPEN || s->bucket == NULL)
         return json_string("Until the archive's window has passed, `flotilla restore --at` can restore the "
                            "later state into a new cluster.");
